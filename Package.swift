@@ -30,6 +30,7 @@ let package = Package(
     .systemLibrary(name: "CMD", pkgConfig: "libmd", providers: [.apt(["libmd-dev"])]),
     .systemLibrary(name: "CCrypto", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
     .systemLibrary(name: "CZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
+    .systemLibrary(name: "CZstd", pkgConfig: "libzstd", providers: [.apt(["libzstd-dev"])]),
     .systemLibrary(name: "CLMDB", pkgConfig: "lmdb", providers: [.apt(["liblmdb-dev"])]),
     .systemLibrary(name: "CExpat", pkgConfig: "expat", providers: [.apt(["libexpat1-dev"])]),
     .systemLibrary(name: "CSystemd", pkgConfig: "libsystemd", providers: [.apt(["libsystemd-dev"])]),
@@ -43,28 +44,43 @@ let package = Package(
     .target(
       name: "KVLinux",
       dependencies: [
-        "KVCore", "KVHTTP", "CLinux", "CXXHash", "CMD", "CCrypto", "CZlib", "CLMDB", "CExpat", "CSystemd", collections,
-        heap,
+        "KVCore", "KVHTTP", "CLinux", "CXXHash", "CMD", "CCrypto", "CZlib", "CZstd", "CLMDB", "CExpat", "CSystemd",
+        collections, heap,
       ],
       swiftSettings: strict),
     .target(name: "KVWire", dependencies: ["KVLinux", "KVCore", "KVHTTP"], swiftSettings: safe),
     .target(
       name: "KVStore", dependencies: ["KVCluster", "KVLinux", "KVCore", "KVHTTP"], swiftSettings: safe),
     .target(
+      name: "KVReplica",
+      dependencies: ["KVStore", "KVWire", "KVCluster", "KVDialect", "KVLinux", "KVCore", "KVHTTP", logging],
+      swiftSettings: safe),
+    .target(
       name: "KVServer",
       dependencies: [
-        "KVStore", "KVWire", "KVCluster", "KVPage", "KVS3", "KVDialect", "KVLinux", "KVCore", "KVHTTP", logging,
+        "KVReplica", "KVStore", "KVWire", "KVCluster", "KVPage", "KVS3", "KVDialect", "KVLinux", "KVCore", "KVHTTP",
+        logging,
       ],
       swiftSettings: safe),
     .executableTarget(
-      name: "kvnode", dependencies: ["KVServer", "KVStore", "KVCluster", "KVLinux", "KVCore", logging],
+      name: "kvnode", dependencies: ["KVServer", "KVReplica", "KVStore", "KVCluster", "KVLinux", "KVCore", logging],
       swiftSettings: safe),
     .executableTarget(
       name: "kvctl",
       dependencies: ["KVStore", "KVWire", "KVCluster", "KVDialect", "KVLinux", "KVCore", "KVHTTP", arguments],
       swiftSettings: safe),
+    .target(name: "SimulationSupport", path: "Tests/SimulationSupport", swiftSettings: safe),
     .executableTarget(
-      name: "simulate", dependencies: ["KVCluster", "KVCore", heap], path: "Tests/Simulation", swiftSettings: safe),
+      name: "simulate", dependencies: ["SimulationSupport", "KVCluster", "KVCore", heap], path: "Tests/Simulation",
+      swiftSettings: safe),
+    .target(name: "SimulatedSystem", path: "Tests/SimulatedSystem"),
+    .executableTarget(
+      name: "simulate-nodes",
+      dependencies: [
+        "SimulationSupport", "SimulatedSystem", "KVServer", "KVReplica", "KVWire", "KVLinux", "KVCore", "KVHTTP",
+        logging,
+      ],
+      path: "Tests/NodeSimulation", swiftSettings: safe),
     .target(
       name: "TestSupport", dependencies: ["KVStore", "KVWire", "KVLinux", "KVCore", "KVHTTP"], path: "Tests/Support",
       resources: [.copy("Vectors")], swiftSettings: strict),
@@ -73,7 +89,7 @@ let package = Package(
     .testTarget(
       name: "KVDialectTests", dependencies: ["KVDialect", "KVCore", "KVHTTP", "TestSupport"], swiftSettings: strict),
     .testTarget(
-      name: "KVS3Tests", dependencies: ["KVS3", "KVLinux", "KVCore", "KVHTTP"], swiftSettings: strict),
+      name: "KVS3Tests", dependencies: ["KVS3", "KVLinux", "KVCore", "KVHTTP", "TestSupport"], swiftSettings: strict),
     .testTarget(
       name: "KVClusterTests", dependencies: ["KVCluster", "KVLinux", "KVCore", "KVHTTP", "TestSupport"],
       swiftSettings: strict),
@@ -87,9 +103,15 @@ let package = Package(
       dependencies: ["KVStore", "KVCluster", "KVLinux", "KVCore", "KVHTTP", "TestSupport"],
       swiftSettings: strict),
     .testTarget(
+      name: "KVReplicaTests",
+      dependencies: [
+        "KVReplica", "KVStore", "KVWire", "KVCluster", "KVDialect", "KVLinux", "KVCore", "KVHTTP", "TestSupport",
+      ],
+      swiftSettings: strict),
+    .testTarget(
       name: "KVServerTests",
       dependencies: [
-        "KVServer", "KVStore", "KVWire", "KVCluster", "KVDialect", "KVPage", "KVLinux", "KVCore", "KVHTTP",
+        "KVServer", "KVReplica", "KVStore", "KVWire", "KVCluster", "KVDialect", "KVPage", "KVLinux", "KVCore", "KVHTTP",
         "TestSupport",
       ],
       swiftSettings: strict),

@@ -1,6 +1,8 @@
+#include <openssl/core_names.h>
 #include <openssl/err.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
+#include <openssl/params.h>
 #include <openssl/ssl.h>
 #include <openssl/x509.h>
 #include <openssl/x509v3.h>
@@ -143,3 +145,25 @@ static inline int ccrypto_set_socket(SSL *session, BIO_METHOD *method, int socke
 static inline STACK_OF(X509_NAME) *ccrypto_no_names(void) { return sk_X509_NAME_new_null(); }
 
 static inline EVP_PKEY *ccrypto_make_key(void) { return EVP_EC_gen("P-256"); }
+
+// Has a ticket encrypted, or decrypted, by AES-256 and its code made by HMAC-SHA-256, with keys of 32 bytes each.
+static inline int ccrypto_use_ticket_key(EVP_CIPHER_CTX *cipher, EVP_MAC_CTX *code, const unsigned char *cipher_key,
+                                         const unsigned char *code_key, const unsigned char *vector, int encrypts) {
+  OSSL_PARAM parameters[] = {
+      OSSL_PARAM_construct_octet_string(OSSL_MAC_PARAM_KEY, (void *)code_key, 32),
+      OSSL_PARAM_construct_utf8_string(OSSL_MAC_PARAM_DIGEST, (char *)"SHA256", 0),
+      OSSL_PARAM_construct_end(),
+  };
+  return EVP_MAC_CTX_set_params(code, parameters) == 1 &&
+         EVP_CipherInit_ex(cipher, EVP_aes_256_cbc(), 0, cipher_key, vector, encrypts) == 1;
+}
+
+typedef int (*ccrypto_ticket_callback)(SSL *, unsigned char *, unsigned char *, EVP_CIPHER_CTX *, EVP_MAC_CTX *, int);
+
+// `owner` is what the callback finds the keys by.
+static inline void ccrypto_set_ticket_keys(SSL_CTX *context, void *owner, ccrypto_ticket_callback callback) {
+  SSL_CTX_set_app_data(context, owner);
+  SSL_CTX_set_tlsext_ticket_key_evp_cb(context, callback);
+}
+
+static inline void *ccrypto_owner(SSL *session) { return SSL_CTX_get_app_data(SSL_get_SSL_CTX(session)); }

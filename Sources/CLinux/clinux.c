@@ -7,6 +7,7 @@
 #include <linux/fsmap.h>
 #include <linux/magic.h>
 #include <linux/openat2.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -36,9 +37,16 @@ int clinux_open_at(int directory, const char *path, int flags, mode_t mode) {
   return openat(directory, path, flags | O_CLOEXEC, mode);
 }
 
+int clinux_open_for_reading(int directory, const char *path, int flags) {
+  int file = openat(directory, path, flags | O_RDONLY | O_NOATIME | O_CLOEXEC);
+  // Only the owner may do so.
+  return file < 0 && errno == EPERM ? openat(directory, path, flags | O_RDONLY | O_CLOEXEC) : file;
+}
+
+// To note when a file was read may take the disk.
 int clinux_open_cached(int directory, const char *path) {
   struct open_how how = {
-      .flags = O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC,
+      .flags = O_RDONLY | O_NOATIME | O_NONBLOCK | O_NOCTTY | O_CLOEXEC,
       .resolve = RESOLVE_CACHED | RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS,
   };
   return (int)syscall(SYS_openat2, directory, path, &how, sizeof how);
@@ -47,6 +55,17 @@ int clinux_open_cached(int directory, const char *path) {
 bool clinux_is_in_memory(int file) {
   struct statfs system;
   return fstatfs(file, &system) == 0 && system.f_type == TMPFS_MAGIC;
+}
+
+long clinux_cached_pages(int file, off_t offset, off_t bytes) {
+  struct {
+    uint64_t offset, bytes;
+  } range = {(uint64_t)offset, (uint64_t)bytes};
+  struct {
+    uint64_t cached, dirty, written_back, evicted, recently_evicted;
+  } found;
+  // cachestat(2), which older headers do not know.
+  return syscall(451, file, &range, &found, 0) == 0 ? (long)found.cached : -1;
 }
 
 ssize_t clinux_read_cached(int file, void *buffer, size_t bytes, off_t offset) {
@@ -124,6 +143,8 @@ unsigned clinux_major(dev_t device) { return major(device); }
 
 unsigned clinux_minor(dev_t device) { return minor(device); }
 
+int clinux_sync_file_system(int file) { return syncfs(file); }
+
 int clinux_fallocate(int file, off_t bytes) { return fallocate(file, 0, 0, bytes); }
 
 int clinux_share_blocks(int source, off_t source_offset, off_t bytes, int target, off_t target_offset) {
@@ -182,6 +203,10 @@ ssize_t clinux_get_attribute(int file, const char *name, void *value, size_t byt
   return fgetxattr(file, name, value, bytes);
 }
 
+ssize_t clinux_list_attributes(int file, char *names, size_t bytes) { return flistxattr(file, names, bytes); }
+
+int clinux_create_unnamed(int directory) { return openat(directory, ".", O_TMPFILE | O_RDWR | O_CLOEXEC, 0640); }
+
 int clinux_set_attribute(int file, const char *name, const void *value, size_t bytes) {
   return fsetxattr(file, name, value, bytes, 0);
 }
@@ -196,4 +221,18 @@ void clinux_name_thread(pthread_t thread, const char *name) { pthread_setname_np
 const char *clinux_error_text(int code) {
   const char *text = strerrordesc_np(code);
   return text ? text : "Unknown error";
+}
+
+int clinux_processor_count(void) {
+  // The kernel refuses a set that is smaller than its own.
+  for (int bits = 1024; bits <= 1 << 20; bits *= 4) {
+    cpu_set_t *set = CPU_ALLOC(bits);
+    if (!set) return -1;
+    size_t bytes = CPU_ALLOC_SIZE(bits);
+    int result = sched_getaffinity(0, bytes, set);
+    int count = result == 0 ? CPU_COUNT_S(bytes, set) : -1;
+    CPU_FREE(set);
+    if (result == 0 || errno != EINVAL) return count;
+  }
+  return -1;
 }

@@ -2,7 +2,7 @@ import KVCore
 
 /// How much of all copies each member is to hold: in proportion to its weight as far as the rule lets it.
 ///
-/// Two things stand against proportion: nobody holds two copies of a slot, and zones take turns. With as many zones as
+/// Two things stand against proportion: no member holds two copies of a slot, and zones take turns. With as many zones as
 /// copies the smallest zone gets a copy of everything, however few members it has.
 package struct MemberShares: Sendable {
   /// A copy of every slot.
@@ -60,7 +60,7 @@ extension MemberShares {
     var atLeast: UInt64 = 0
     var atMost: UInt64 = 0
 
-    /// What the members get by weight at that rate, nobody more than the whole.
+    /// What the members get by weight at that rate, none more than the whole.
     func sum(rate: UInt64) -> UInt64 { weights.reduce(0) { $0 + share($1, rate: rate) } }
 
     /// The same within the bounds.

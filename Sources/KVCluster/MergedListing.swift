@@ -54,7 +54,7 @@ package struct MergedListing: Sendable {
     return findings
   }
 
-  /// The name up to which everything has been told: the first of what is left, or the end; nil where nothing is left.
+  /// The name up to which everything has been told: the first of what is left, or the end; nil if nothing is left.
   package var place: [UInt8]? {
     let names = parts.compactMap(\.name) + [end].compactMap { $0 }
     return names.min { $0.lexicographicallyPrecedes($1) }
@@ -76,7 +76,7 @@ package struct MergedListing: Sendable {
     return taken
   }
 
-  /// Nil where there is nothing to list.
+  /// Nil if there is nothing to list.
   private func finding(_ told: [(member: Member, entry: ListEntry)]) -> Finding? {
     var values: [(member: Member, value: ListedValue)] = []
     for (member, entry) in told {
@@ -108,7 +108,7 @@ extension Layout {
   package func outlives(_ gone: Set<Member>) -> Bool { hasCopies && hasMajorities(without: gone) }
 
   /// Whether a majority of the owners of each key is left without these members. Of what moves, also of the owners to be:
-  /// once a majority of them goes by a later layout, its first owners may know no more what is decided. Where nobody is
+  /// once a majority of them uses a later layout, its first owners may no longer know what is decided. If no host is
   /// missing but who was given up, those who are left are all that there is.
   package func hasMajorities(without missing: Set<Member>) -> Bool {
     if missing.isSubset(of: lost) { return true }

@@ -24,6 +24,8 @@ package enum NodeQuestion: Hashable, Sendable {
   case reads([ReadQuestion])
   /// What are the values of these keys?
   case values([ReadQuestion])
+  /// Where shall I read this version for my cache? Or: this came of it.
+  case transfer(TransferNote)
 }
 
 /// A question about what is held of a key, which changes nothing: such are put together.
@@ -43,7 +45,7 @@ package enum ReadAnswer: Hashable, Sendable {
   case register(RegisterAnswer, Member)
   /// The one who was asked goes by another layout, of that version.
   case otherLayout(UInt64)
-  /// Somebody is at the key: it is to be asked about alone.
+  /// Another request is at the key: it is to be asked about alone.
   case busy
 }
 
@@ -74,7 +76,7 @@ package struct SmallValue: Hashable, Sendable {
   }
 }
 
-/// A request about a key, from somebody who goes by a version of the layout.
+/// A request about a key, with the sender's version of the layout.
 package struct RegisterQuestion: Hashable, Sendable {
   package let version: UInt64
   /// The epoch of the key's group.
@@ -139,6 +141,8 @@ package enum NodeAnswer: Hashable, Sendable {
   case reads([ReadAnswer])
   /// The same.
   case values([ValueAnswer])
+  /// Where to fill a cache from.
+  case source(TransferSource)
   /// The one who was asked goes by another layout, of that version.
   case otherLayout(UInt64)
 }
@@ -187,6 +191,9 @@ extension NodeQuestion {
     case .reads(let questions):
       writer.write(UInt8(11))
       writer.write(questions) { $1.write(to: &$0) }
+    case .transfer(let note):
+      writer.write(UInt8(13))
+      note.write(to: &writer)
     case .values(let questions):
       writer.write(UInt8(12))
       writer.write(questions) { $1.write(to: &$0) }
@@ -215,6 +222,7 @@ extension NodeQuestion {
     case 10: self = .look(try reader.key())
     case 11: self = .reads(try ReadQuestion.list(reading: &reader))
     case 12: self = .values(try ReadQuestion.list(reading: &reader))
+    case 13: self = .transfer(try TransferNote(reading: &reader))
     case let other: throw ByteReader.Malformed("the question \(other)")
     }
     try reader.end()
@@ -268,6 +276,10 @@ extension NodeAnswer {
     case .reads(let answers):
       writer.write(UInt8(10))
       writer.write(answers) { $1.write(to: &$0) }
+    case .source(let source):
+      writer.write(UInt8(12))
+      writer.write(source.host)
+      writer.write(source.depth)
     case .values(let answers):
       writer.write(UInt8(11))
       writer.write(answers) { $1.write(to: &$0) }
@@ -311,16 +323,9 @@ extension NodeAnswer {
         try KeyState(reading: &reader)
       }
       self = .states(states, isLast: try reader.bool())
-    case 10:
-      let answers = try reader.list(max: ReadQuestion.countMax) { reader throws(ByteReader.Malformed) in
-        try ReadAnswer(reading: &reader)
-      }
-      self = .reads(answers)
-    case 11:
-      let answers = try reader.list(max: ReadQuestion.countMax) { reader throws(ByteReader.Malformed) in
-        try ValueAnswer(reading: &reader)
-      }
-      self = .values(answers)
+    case 10: self = .reads(try reader.list(max: ReadQuestion.countMax, ReadAnswer.init(reading:)))
+    case 11: self = .values(try reader.list(max: ReadQuestion.countMax, ValueAnswer.init(reading:)))
+    case 12: self = .source(TransferSource(host: try reader.hostName(), depth: try reader.byte()))
     case let other: throw ByteReader.Malformed("the answer \(other)")
     }
     try reader.end()

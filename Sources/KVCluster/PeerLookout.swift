@@ -1,6 +1,6 @@
 import KVCore
 
-/// Which of the other nodes are to be looked at, because nothing has been heard of them for a while: of a node that nobody
+/// Which of the other nodes are to be looked at, because nothing has been heard of them for a while: of a node that no request
 /// asks for anything it would otherwise not be known that it is down.
 package struct PeerLookout: Sendable {
   /// How long after the last word of a node it is looked at. Not all are looked at together, nor by all at once: each time
@@ -16,7 +16,7 @@ package struct PeerLookout: Sendable {
 
   private var entries: [PeerAddress: Entry] = [:]
 
-  /// Nobody has been looked at.
+  /// No node has been looked at.
   package init() {}
 
   /// Those of the peers that are due, which count as looked at from now on. `heardAt` says when a node last told by a

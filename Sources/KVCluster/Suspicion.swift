@@ -17,7 +17,7 @@ package struct PeerSuspicion: Equatable, Sendable {
     case failFast(reason: String)
   }
 
-  /// What an event has changed, to be told to whoever watches.
+  /// What an event has changed, to be told to the code that watches.
   package enum Change: Equatable, Sendable {
     /// Requests fail at once from now on, the next probe so much later.
     case suspected(pause: Duration)
@@ -30,7 +30,7 @@ package struct PeerSuspicion: Equatable, Sendable {
     case trusted(failureCount: Int)
     /// Nothing goes to the node until the pause is over.
     case suspect(since: Instant, pause: Duration, reason: String)
-    /// One request is on its way to the node. Should nobody tell what has become of it, another may go after the pause.
+    /// One request is on its way to the node. Should no request tell what has become of it, another may go after the pause.
     case probing(since: Instant, pause: Duration, reason: String)
   }
 

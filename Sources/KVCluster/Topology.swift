@@ -1,7 +1,7 @@
 import KVCore
 
 /// Who is in the cluster and who owns what: as the layout says that the nodes have decided on, or, until there is one, as
-/// this node's peer list says it. Whoever serves a request holds it, so it is shared.
+/// this node's peer list says it. Each task that serves a request holds it, so it is shared.
 package final class Topology: Sendable {
   /// Where a request goes.
   package enum Route: Equatable, Sendable {
@@ -24,11 +24,16 @@ package final class Topology: Sendable {
   package let layout: Layout?
   /// This node's disk in it.
   package let ownDisk: DiskID?
+  /// Whether this node answers for every key because it has always served on its own. Its peer list says only with which
+  /// hosts it is to agree on a layout.
+  package let isAlone: Bool
   /// Sixteen hex digits that stand for the peer list, its order and the placement rule. Nodes that agree on
   /// them agree on the owner of every key, as long as there is no layout.
   package let fingerprint: String
   private let placement: Placement
-  /// This node's place in the list; nil where that does not name it.
+  /// The listed nodes that store values, in order.
+  private let storing: [Peer]
+  /// This node's place in the list; nil if that does not name it.
   private let ownIndex: Int?
   /// Every node whose address is known, by name.
   private let addresses: [String: Peer]
@@ -37,17 +42,19 @@ package final class Topology: Sendable {
   /// list does not name any more.
   package init(
     nodeName: String, peers: [Peer], digest: ([UInt8]) -> [UInt8], layout: Layout? = nil, ownDisk: DiskID? = nil,
-    known: [Peer] = []
+    known: [Peer] = [], isAlone: Bool = false
   ) {
+    self.isAlone = isAlone && layout == nil
     self.nodeName = nodeName
     self.peers = peers
     (self.layout, layoutVersion) = (layout, layout?.version)
     self.ownDisk = ownDisk
     isGivenUp = layout.map { layout in ownDisk.flatMap(layout.member(of:)).map(layout.lost.contains) ?? false } ?? false
-    placement = Placement(nodeCount: max(peers.count, 1))
-    ownIndex = peers.isEmpty ? 0 : peers.firstIndex { $0.name == nodeName }
+    storing = peers.filter { $0.weight > 0 }
+    placement = Placement(nodeCount: max(storing.count, 1))
+    ownIndex = peers.isEmpty ? 0 : storing.firstIndex { $0.name == nodeName }
     addresses = Dictionary((peers + known).map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
-    let canonical = "ranges\n" + peers.map { "\($0.name)=\($0.address)\n" }.joined()
+    let canonical = "ranges\n" + peers.map { "\($0.name)=\($0.address)\($0.weight == 0 ? " weight=0" : "")\n" }.joined()
     fingerprint = digest(Array(canonical.utf8)).prefix(8).map(Self.hexDigits).joined()
     let mark = layout.map { LayoutMark(cluster: "\($0.cluster)", version: $0.version) }
     relayMark = RelayMark(node: nodeName, fingerprint: fingerprint, layout: mark)
@@ -66,6 +73,11 @@ package final class Topology: Sendable {
   package var otherPeers: [Peer] {
     let others = (layout?.members ?? []).map(\.name).filter { name in !peers.contains { $0.name == name } }
     return (peers + others.compactMap { addresses[$0] }).filter { $0.name != nodeName }
+  }
+
+  /// Those of them that may have values: a host with `weight=0` has some until they have moved.
+  package var otherStoringPeers: [Peer] {
+    otherPeers.filter { peer in peer.weight > 0 || layout?.members.contains { $0.name == peer.name } == true }
   }
 
   /// The nodes that the list does not name, as far as their addresses are known.
@@ -93,13 +105,13 @@ package final class Topology: Sendable {
   /// Whether this node answers for the slot.
   package func owns(_ slot: Slot) -> Bool {
     if let layout { return !isGivenUp && layout.isCoordinator(ownDisk, of: slot) }
-    return placement.owner(of: slot) == ownIndex
+    return isAlone || placement.owner(of: slot) == ownIndex
   }
 
   /// The node that answers for the slot, or nil for a node on its own, and where its address is not known.
   package func owner(of slot: Slot) -> Peer? {
     if let layout { return addresses[layout.coordinator(of: slot).name] }
-    return peers.isEmpty ? nil : peers[placement.owner(of: slot)]
+    return isAlone || storing.isEmpty ? nil : storing[placement.owner(of: slot)]
   }
 
   /// The names of all nodes that answer for the slot, the one that is asked first in front.
@@ -127,7 +139,7 @@ package final class Topology: Sendable {
     return owner.name
   }
 
-  /// What tells whether another node means the same owner of a slot's only copy; nil where there is none such.
+  /// What tells whether another node means the same owner of a slot's only copy; nil if there is none such.
   package func epoch(ofOneOwned slot: Slot) -> UInt64? {
     guard let say = layout?.say(slot.group), !say.isShared else { return nil }
     return say.epoch
@@ -150,12 +162,21 @@ package final class Topology: Sendable {
       return .refused(
         Failure(.unavailable, "\(subject()): \(name) answers for the key, and \(nodeName) does not know its address"))
     }
+    if layout != nil, owner.name == nodeName { return .refused(lostDisk(mark != nil, about: subject())) }
     guard let mark else { return .peer(owner, others: others) }
     return .refused(
       Failure(
         .misdirected,
         "\(subject()): \(mark.node) takes \(nodeName) for the owner, but it is \(owner.name); "
           + (layout == nil ? "is Name= the same on two nodes?" : "their layouts differ")))
+  }
+
+  /// What to say of a key whose only copy is on the disk that this host had before.
+  private func lostDisk(_ isRelayed: Bool, about subject: String) -> Failure {
+    Failure(
+      isRelayed ? .misdirected : .unavailable,
+      "\(subject): \(nodeName) has another disk than before, and the value's only copy was on that: mount it, or give up "
+        + "what was on it (kvctl layout force --accept-loss \(nodeName))")
   }
 
   /// Whether a node goes by a later layout than this one.
@@ -165,7 +186,7 @@ package final class Topology: Sendable {
     return other.cluster == own.cluster && other.version > own.version
   }
 
-  /// What to tell a node that goes by another peer list, or belongs to another cluster; nil where both agree. Where both
+  /// What to tell a node that has another peer list, or belongs to another cluster; nil if both agree. If both
   /// have a layout, their lists do not count.
   package func disagreement(with mark: RelayMark, about subject: String) -> Failure? {
     if let own = relayMark.layout, let other = mark.layout {

@@ -39,7 +39,7 @@ package enum WriteReport: Hashable, Sendable {
   case repeatedOtherwise
   /// Nothing was written, for too few owners took part.
   case notWritten
-  /// Nobody can say whether it was, or will be, written.
+  /// No node can say whether it was, or will be, written.
   case unknown
   /// The owners are others by now.
   case moved(mayBeWritten: Bool)

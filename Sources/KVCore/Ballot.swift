@@ -1,7 +1,7 @@
 /// The number that a layout gives to one disk, and never again to another. Votes are counted by it: what a host is called
 /// says nothing about what its disk remembers.
 package struct Member: Hashable, Comparable, Sendable {
-  /// The number; 0 is nobody's.
+  /// The number; 0 is no member's.
   package let number: UInt16
 
   package init(_ number: UInt16) { self.number = number }

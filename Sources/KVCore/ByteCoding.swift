@@ -129,8 +129,8 @@ package struct ByteReader: Sendable {
     try bool() ? try some(&self) : nil
   }
 
-  /// A number that somebody has counted up to. Those that are so high that counting on from them could overflow are
-  /// nobody's.
+  /// A number that a node has counted up to. Those that are so high that counting on from them could overflow are
+  /// refused.
   package mutating func count() throws(Malformed) -> UInt64 {
     let count = try integer64()
     guard count <= Self.countMax else { throw Malformed("the number \(count)") }
@@ -169,6 +169,6 @@ package struct ByteReader: Sendable {
 }
 
 extension Array<UInt8> {
-  /// Bytes that nobody can guess (getrandom(2)).
+  /// Bytes that no attacker can guess (getrandom(2)).
   package static func random(count: Int) -> [UInt8] { (0..<count).map { _ in UInt8.random(in: .min ... .max) } }
 }

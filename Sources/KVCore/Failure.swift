@@ -1,6 +1,6 @@
 import KVHTTP
 
-/// Why a request could not be served, fit to be told to whoever asked.
+/// Why a request could not be served, fit to be told to the client that asked.
 ///
 /// The cases divide by what the client can do about them, and so by HTTP status.
 package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
@@ -38,7 +38,7 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
   /// By which algorithm a value did not have the digest that was stated.
   package let wrongDigest: StatedDigest.Algorithm?
 
-  /// What it is called in the dialect of S3, whose clients go by more than the status; nil where the kind says it.
+  /// What it is called in the dialect of S3, whose clients read more than the status; nil if the kind says it.
   package let s3Code: String?
 
   /// A failure to be told in one line.
@@ -53,7 +53,7 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
     self.s3Code = s3Code
   }
 
-  /// Whether the cluster is to blame, and not whoever asked.
+  /// Whether the cluster is to blame, and not the client that asked.
   package var isOurs: Bool { kind.rawValue >= 500 || kind == .misdirected }
 
   /// What a client is told past `MaxConnections=` of a node.

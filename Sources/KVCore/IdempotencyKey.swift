@@ -23,7 +23,7 @@ package struct IdempotencyKey: Equatable, Sendable {
     text = String(decoding: inner, as: UTF8.self)
   }
 
-  /// One that nobody else has: 128 bits by chance.
+  /// A unique one: 128 random bits.
   package static func random() -> IdempotencyKey {
     let numbers = [UInt64.random(in: .min ... .max), UInt64.random(in: .min ... .max)]
     return IdempotencyKey(text: Hexadecimal.digits(numbers.flatMap { BigEndian.bytes(Int64(bitPattern: $0)) }))
@@ -31,7 +31,7 @@ package struct IdempotencyKey: Equatable, Sendable {
 
   private init(text: String) { self.text = text }
 
-  /// The key in a request's fields, or nil where none is there.
+  /// The key in a request's fields, or nil if none is there.
   package init?(_ fields: HTTPFields) throws(HTTPSyntaxError) {
     let values = fields.all(Self.fieldName)
     guard let field = values.first else { return nil }

@@ -1,4 +1,4 @@
-/// A point of a monotonic clock, in nanoseconds. Whoever decides by the time is given it.
+/// A point of a monotonic clock, in nanoseconds. Code that decides by the time is given it.
 package struct Instant: Comparable, Sendable {
   /// Nanoseconds since the clock's beginning.
   package let nanoseconds: Int64

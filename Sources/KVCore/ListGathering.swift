@@ -47,7 +47,7 @@ package struct ListGathering: Sendable {
     next = Self.firstName(behind: group)
   }
 
-  /// The first bytes after all that begin with these, or nil where nothing can come after.
+  /// The first bytes after all that begin with these, or nil if nothing can come after.
   package static func firstName(behind group: [UInt8]) -> [UInt8]? {
     guard let last = group.lastIndex(where: { $0 < 0xFF }) else { return nil }
     return group[..<last] + [group[last] + 1]

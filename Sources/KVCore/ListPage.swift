@@ -4,13 +4,16 @@ import KVHTTP
 package struct ListedValue: Equatable, Sendable {
   package let key: [UInt8]
   package let byteCount: Int
-  /// Nil where none was recorded.
+  /// Nil if none was recorded.
   package let checksum: ValueChecksum?
   package let modifiedAt: HTTPDate
-  /// Nil where nothing was said of it.
+  /// Nil if nothing was said of it.
   package let contentType: String?
   /// The tag that clients of S3 know the value by, where there is one.
   package let tag: String?
+  /// Whether the key's owners hold different things, and too few of them answer to decide: then a GET fails, and this is
+  /// only what one of them has.
+  package var isUndecided = false
 
   package init(
     key: [UInt8], byteCount: Int, checksum: ValueChecksum?, modifiedAt: HTTPDate, contentType: String? = nil,
@@ -57,7 +60,7 @@ package struct ListPage: Equatable, Sendable {
 
   /// The entries, in byte order.
   package let entries: [ListEntry]
-  /// The first key that no longer fits, or nil where all fit.
+  /// The first key that no longer fits, or nil if all fit.
   package let next: [UInt8]?
   /// The nodes whose values may be missing.
   package var missing: [String] = []
@@ -79,14 +82,16 @@ package struct ListPage: Equatable, Sendable {
     switch format {
     case .json: json
     case .lines: lines
+    case .keysAlone: keysAlone
     }
   }
 
-  /// `{"values":[{"key":…,"size":…,"time":…,"etag":…,"tag":…,"type":…},…],"prefixes":[…],"next":…}`, each key percent-encoded as it
-  /// stands in a path.
+  /// `{"values":[{"key":…,"size":…,"time":…,"etag":…,"tag":…,"type":…,"undecided":…},…],"keys":[…],"prefixes":[…],"next":…}`, each
+  /// key percent-encoded as it stands in a path. Programs written for the first release know the keys alone.
   private var json: [UInt8] {
     var text = "{\"values\":["
     var groups: [String] = []
+    var keys: [String] = []
     var isFirst = true
     for entry in entries {
       switch entry {
@@ -94,14 +99,18 @@ package struct ListPage: Equatable, Sendable {
       case .value(let value):
         if !isFirst { text += "," }
         isFirst = false
-        text += "{\"key\":\"\(Self.encoded(value.key))\",\"size\":\(value.byteCount),"
+        let key = Self.encoded(value.key)
+        keys.append("\"\(key)\"")
+        text += "{\"key\":\"\(key)\",\"size\":\(value.byteCount),"
         text += "\"time\":\"\(value.modifiedAt.timestamp)\""
         if let checksum = value.checksum { text += ",\"etag\":\"\(checksum.entityTag)\"" }
         if let tag = value.tag { text += ",\"tag\":\(JSONText.quoted(tag))" }
-        text += ",\"type\":\(JSONText.quoted(value.contentType ?? ValueFields.standardContentType))}"
+        text += ",\"type\":\(JSONText.quoted(value.contentType ?? ValueFields.standardContentType))"
+        text += value.isUndecided ? ",\"undecided\":true}" : "}"
       }
     }
-    text += "],\"prefixes\":[\(groups.map { "\"\($0)\"" }.joined(separator: ","))]"
+    text +=
+      "],\"keys\":[\(keys.joined(separator: ","))],\"prefixes\":[\(groups.map { "\"\($0)\"" }.joined(separator: ","))]"
     if let next { text += ",\"next\":\"\(ListToken.encode(next))\"" }
     if !missing.isEmpty { text += ",\"missing\":[\(missing.map(JSONText.quoted).joined(separator: ","))]" }
     return Array("\(text)}\n".utf8)
@@ -117,12 +126,15 @@ package struct ListPage: Equatable, Sendable {
         text += "value\t\(Self.encoded(value.key))\t\(value.byteCount)\t\(value.modifiedAt.timestamp)\t"
         text += "\(value.checksum?.entityTag ?? "-")\t"
         text += Self.encoded(Array((value.contentType ?? ValueFields.standardContentType).utf8))
-        text += (value.tag.map { "\t\(Self.encoded(Array($0.utf8)))" } ?? "") + "\n"
+        if value.tag != nil || value.isUndecided { text += "\t\(Self.encoded(Array((value.tag ?? "").utf8)))" }
+        text += value.isUndecided ? "\t\(Self.undecided)\n" : "\n"
       }
     }
     for node in missing { text += "missing\t\(node)\n" }
     return Array((text + (next.map { "next\t\(ListToken.encode($0))\n" } ?? "end\n")).utf8)
   }
+
+  private static let undecided = "undecided"
 
   private static func encoded(_ bytes: [UInt8]) -> String {
     String(decoding: PercentCoding.encode(bytes), as: UTF8.self)
@@ -130,7 +142,7 @@ package struct ListPage: Equatable, Sendable {
 }
 
 extension ListPage {
-  /// Reads the lines of a page that another node wrote, or fails where the text is not such a page.
+  /// Reads the lines of a page that another node wrote, or fails if the text is not such a page.
   package init(parsing text: [UInt8]) throws(HTTPSyntaxError) {
     var entries: [ListEntry] = []
     var missing: [String] = []
@@ -141,7 +153,7 @@ extension ListPage {
       guard !isComplete else { throw Self.malformed }
       let words = line.split(separator: UInt8(ascii: "\t"), omittingEmptySubsequences: false)
       switch (String(decoding: words[0], as: UTF8.self), words.count) {
-      case ("value", 6), ("value", 7): entries.append(.value(try Self.value(words)))
+      case ("value", 6...8): entries.append(.value(try Self.value(words)))
       case ("prefix", 2): entries.append(.group(try PercentCoding.decode(Array(words[1]).span)))
       case ("member", 2):
         guard let number = UInt16(String(decoding: words[1], as: UTF8.self)) else { throw Self.malformed }
@@ -166,14 +178,18 @@ extension ListPage {
     let key = try PercentCoding.decode(Array(words[1]).span)
     let type = String(decoding: try PercentCoding.decode(Array(words[5]).span), as: UTF8.self)
     let entityTag = String(decoding: words[4], as: UTF8.self)
-    let tag = words.count > 6 ? String(decoding: try PercentCoding.decode(Array(words[6]).span), as: UTF8.self) : nil
+    let tag = words.count > 6 ? String(decoding: try PercentCoding.decode(Array(words[6]).span), as: UTF8.self) : ""
+    let isUndecided = words.count > 7
+    guard !isUndecided || words[7].elementsEqual(undecided.utf8) else { throw malformed }
     guard let byteCount = Int(decimalDigits: String(decoding: words[2], as: UTF8.self)),
       let modifiedAt = HTTPDate(timestamp: Array(words[3])), !key.isEmpty, key.count <= Key.bytesMax
     else { throw malformed }
     let checksum = ValueChecksum(entityTag: entityTag[...])
     guard checksum != nil || entityTag == "-" else { throw malformed }
-    return ListedValue(
+    var value = ListedValue(
       key: key, byteCount: byteCount, checksum: checksum, modifiedAt: modifiedAt,
-      contentType: type == ValueFields.standardContentType ? nil : type, tag: tag)
+      contentType: type == ValueFields.standardContentType ? nil : type, tag: tag.isEmpty ? nil : tag)
+    value.isUndecided = isUndecided
+    return value
   }
 }

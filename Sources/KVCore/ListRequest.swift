@@ -7,6 +7,8 @@ package struct ListRequest: Equatable, Sendable {
     case json
     /// A line an entry, for shells and between nodes.
     case lines
+    /// JSON with the keys alone, as `EarlierClient` reads it.
+    case keysAlone = "keys"
   }
 
   /// The most entries a page has.
@@ -40,7 +42,7 @@ package struct ListRequest: Equatable, Sendable {
   /// Whether the nodes' own keys are meant, which are left out otherwise.
   package var isOfReserved: Bool { Key.isReserved(prefix) }
 
-  /// The group that a key of the listing belongs to, or nil where it stands for itself.
+  /// The group that a key of the listing belongs to, or nil if it stands for itself.
   package func group(of key: [UInt8]) -> [UInt8]? {
     guard !delimiter.isEmpty, key.count >= prefix.count + delimiter.count else { return nil }
     for start in prefix.count...(key.count - delimiter.count)
@@ -59,7 +61,7 @@ package enum ListToken {
   /// The word for a first key.
   package static func encode(_ key: [UInt8]) -> String { mark + Hexadecimal.digits(key) }
 
-  /// The first key, or nil where the text is no such word.
+  /// The first key, or nil if the text is no such word.
   package static func decode(_ text: [UInt8]) -> [UInt8]? {
     guard text.starts(with: mark.utf8), text.count <= mark.utf8.count + 2 * Key.bytesMax else { return nil }
     return Hexadecimal.bytes(text.dropFirst(mark.utf8.count))

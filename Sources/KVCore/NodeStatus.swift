@@ -20,10 +20,19 @@ package struct NodeStatus: Equatable, Sendable {
   package var health: String
   /// How many parts of the store are still to be counted; until there is none, `values` and `bytes` are too few.
   package var uncountedParts = 0
+  /// How much less than `bytes` the values take because they are packed.
+  package var savedBytes = 0
+  /// How many bytes the cache has; how many GETs it has answered since the start, and with how many bytes.
+  package var cacheBytes = 0
+  package var cacheHits = 0
+  package var cacheSavedBytes = 0
   /// How many damaged values lie in quarantine.
   package var quarantined = 0
   /// How many values lie here that the peer list gives to other nodes.
   package var stranded = 0
+  /// How many values from before the host joined the cluster does not have yet, and how many it has not taken.
+  package var joining = 0
+  package var refused = 0
   /// The version of the layout that the node goes by; 0 where there is none.
   package var layout = 0
   /// How a change of the layout gets on, while there is one.
@@ -32,8 +41,14 @@ package struct NodeStatus: Equatable, Sendable {
   package var behind = 0
   /// How repair gets on, while it has something to do.
   package var repair: String?
+  /// In how many days the disk will be full if its use grows as in the last month.
+  package var fullInDays: Int?
   /// What an administrator has to know of although the node does its work.
   package var attention: String?
+  /// Whether nothing of that waits for the operator.
+  package var isOnlyNoted = false
+  /// What clients on other machines need; nil for a node of an earlier release, which does not tell.
+  package var access: AccessRule?
 
   /// A status to be told.
   package init(
@@ -56,7 +71,7 @@ package struct NodeStatus: Equatable, Sendable {
   /// Reads a status that another node told. Members that are not known here are a newer node's, and left out.
   package init(parsing text: [UInt8]) throws(NodeStatusError) {
     let object: FlatJSONObject
-    do throws(FlatJSONError) { object = try FlatJSONObject(parsing: text) } catch {
+    do throws(JSONError) { object = try FlatJSONObject(parsing: text) } catch {
       throw NodeStatusError(reason: "\(error)")
     }
     node = try Self.string("node", of: object)
@@ -72,19 +87,34 @@ package struct NodeStatus: Equatable, Sendable {
     health = try Self.string("health", of: object)
     // Absent where there is nothing to tell.
     uncountedParts = object.integer("counting") ?? 0
+    savedBytes = object.integer("saved") ?? 0
+    cacheBytes = object.integer("cache_bytes") ?? 0
+    cacheHits = object.integer("cache_hits") ?? 0
+    cacheSavedBytes = object.integer("cache_saved") ?? 0
     quarantined = object.integer("quarantined") ?? 0
     stranded = object.integer("stranded") ?? 0
+    joining = object.integer("joining") ?? 0
+    refused = object.integer("refused") ?? 0
     layout = object.integer("layout") ?? 0
     progress = object.string("progress").map { PrintableText.escape(Array($0.utf8)) }
     behind = object.integer("behind") ?? 0
     repair = object.string("repair").map { PrintableText.escape(Array($0.utf8)) }
     attention = object.string("attention").map { PrintableText.escape(Array($0.utf8)) }
+    isOnlyNoted = object.integer("noted") == 1
+    fullInDays = object.integer("full_in_days")
+    access = object.string("access").flatMap(AccessRule.init)
   }
 
   /// The status as it is told.
   package var json: JSONObject {
     var object = JSONObject()
     object.add("node", node)
+    addDetails(to: &object)
+    return object
+  }
+
+  /// Adds all but the name.
+  package func addDetails(to object: inout JSONObject) {
     object.add("version", version)
     object.add("fingerprint", fingerprint)
     object.add("peers", peers)
@@ -96,14 +126,22 @@ package struct NodeStatus: Equatable, Sendable {
     object.add("connections", connections)
     object.add("health", health)
     if uncountedParts > 0 { object.add("counting", uncountedParts) }
+    if savedBytes > 0 { object.add("saved", savedBytes) }
+    if cacheBytes > 0 { object.add("cache_bytes", cacheBytes) }
+    if cacheHits > 0 { object.add("cache_hits", cacheHits) }
+    if cacheSavedBytes > 0 { object.add("cache_saved", cacheSavedBytes) }
     if quarantined > 0 { object.add("quarantined", quarantined) }
     if stranded > 0 { object.add("stranded", stranded) }
+    if joining > 0 { object.add("joining", joining) }
+    if refused > 0 { object.add("refused", refused) }
     if layout > 0 { object.add("layout", layout) }
     if let progress { object.add("progress", progress) }
     if behind > 0 { object.add("behind", behind) }
     if let repair { object.add("repair", repair) }
     if let attention { object.add("attention", attention) }
-    return object
+    if isOnlyNoted { object.add("noted", 1) }
+    if let fullInDays { object.add("full_in_days", fullInDays) }
+    if let access { object.add("access", access.rawValue) }
   }
 
   /// Whether the values are still being counted, as after a start.
@@ -111,6 +149,9 @@ package struct NodeStatus: Equatable, Sendable {
 
   /// Whether the node finds nothing wrong with itself.
   package var isHealthy: Bool { health == "ok" }
+
+  /// Whether clients can store values on the node. It says that it starts until its first look at the disk.
+  package var takesValues: Bool { isHealthy || health == "starting" }
 
   private static func string(_ name: String, of object: FlatJSONObject) throws(NodeStatusError) -> String {
     guard let text = object.string(name) else { throw NodeStatusError(reason: "no text under '\(name)'") }
@@ -133,5 +174,5 @@ package struct NodeStatusError: Error, Equatable {
 /// What the programs of this source tree call themselves; packaging/debian/changelog has the package's version.
 package enum Version {
   /// The version.
-  package static let current = "0.1.0"
+  package static let current = "0.2.0"
 }

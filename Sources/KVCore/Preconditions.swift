@@ -15,6 +15,8 @@ package struct Preconditions: Equatable, Sendable {
   private enum Validator: Equatable, Sendable {
     case tag(EntityTag)
     case date(HTTPDate)
+    /// Nothing that can be read, and so no value that there is.
+    case unreadable
   }
 
   /// What was said. Most requests say nothing, and all of them are passed from hand to hand: so it lies apart.
@@ -30,14 +32,20 @@ package struct Preconditions: Equatable, Sendable {
     var ifRange: Validator?
     /// The fields as they were sent, for a relayed request.
     var fields = HTTPFields()
+    var ignoresUnreadable = false
 
     mutating func take<Condition>(
       _ name: String, _ sent: HTTPFields, _ parse: ([String]) throws(HTTPSyntaxError) -> Condition
     ) throws(HTTPSyntaxError) -> Condition? {
       let values = sent.all(name)
       if values.isEmpty { return nil }
+      let condition: Condition
+      do throws(HTTPSyntaxError) { condition = try parse(values) } catch {
+        if ignoresUnreadable { return nil }
+        throw .bad("\(name): \(error.reason)")
+      }
       for value in values { fields.append(name, value) }
-      do throws(HTTPSyntaxError) { return try parse(values) } catch { throw .bad("\(name): \(error.reason)") }
+      return condition
     }
   }
 
@@ -46,10 +54,11 @@ package struct Preconditions: Equatable, Sendable {
   /// No condition.
   package init() {}
 
-  /// The conditions in a request's fields. One that cannot be read is an error, where RFC 9110 would have some ignored:
-  /// whoever sends a condition does not want what it was to prevent.
-  package init(_ fields: HTTPFields, now: HTTPDate) throws(HTTPSyntaxError) {
+  /// The conditions in a request's fields. A malformed one is ignored if `ignoresUnreadable` (RFC 9110 section 13.1). Otherwise it
+  /// is an error, since a write must not ignore the condition that was to prevent it.
+  package init(_ fields: HTTPFields, now: HTTPDate, ignoresUnreadable: Bool = false) throws(HTTPSyntaxError) {
     var read = Conditions()
+    read.ignoresUnreadable = ignoresUnreadable
     read.ifMatch = try read.take("If-Match", fields, EntityTagList.parse)
     read.ifUnmodifiedSince = try read.take("If-Unmodified-Since", fields) { values throws(HTTPSyntaxError) in
       try Self.date(values, now)
@@ -59,13 +68,24 @@ package struct Preconditions: Equatable, Sendable {
       try Self.date(values, now)
     }
     read.ifRange = try read.take("If-Range", fields) { values throws(HTTPSyntaxError) in
-      try Self.validator(values, now)
+      do throws(HTTPSyntaxError) { return try Self.validator(values, now) } catch {
+        guard ignoresUnreadable else { throw error }
+        return .unreadable
+      }
     }
     if !read.fields.isEmpty { stated = .conditions(read) }
   }
 
   /// Whether there is any condition.
   package var isEmpty: Bool { stated == nil }
+
+  /// Adds the condition that there is no value.
+  package mutating func demandAbsence() {
+    var conditions = if case .conditions(let stated) = stated { stated } else { Conditions() }
+    conditions.ifNoneMatch = .any
+    conditions.fields.replace("If-None-Match", by: "*")
+    stated = .conditions(conditions)
+  }
 
   /// The conditions as fields, for a relayed request.
   package func append(to fields: inout HTTPFields) {
@@ -112,6 +132,7 @@ package struct Preconditions: Equatable, Sendable {
     case nil: true
     case .tag(let tag): !tag.isWeak && state.isNamed(tag)
     case .date(let date): date == state.modifiedAt && state.modifiedAt < now
+    case .unreadable: false
     }
   }
 
@@ -132,7 +153,7 @@ package struct Preconditions: Equatable, Sendable {
 
 /// What conditions are compared with.
 package struct ValueState: Equatable, Sendable {
-  /// The value's checksum; nil where none was recorded, and then no tag names the value.
+  /// The value's checksum; nil if none was recorded, and then no tag names the value.
   package let checksum: ValueChecksum?
   /// When the value was committed, to the second.
   package let modifiedAt: HTTPDate

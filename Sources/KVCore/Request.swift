@@ -34,10 +34,13 @@ package indirect enum Request: Equatable, Sendable {
     }
   }
 
-  /// Why no client may ask this, whatever it may do else; nil where clients may.
+  /// Why no client may ask this, whatever it may do else; nil if clients may.
   package var reservation: Failure? {
     if case .value(let request) = self, request.options.isComposed {
       return Failure(.badRequest, "\(subject): only nodes make values of others")
+    }
+    if case .value(let request) = self, request.options.storedAtNanoseconds != nil {
+      return Failure(.badRequest, "\(subject): only nodes say when a value was stored")
     }
     let isReserved =
       switch self {
@@ -48,6 +51,13 @@ package indirect enum Request: Equatable, Sendable {
     guard isReserved else { return nil }
     let prefix = PrintableText.escape(Key.reservedPrefix)
     return Failure(.badRequest, "\(subject): keys that begin with \(prefix) are the nodes' own")
+  }
+
+  /// Has a value stored only where there is none.
+  package mutating func demandAbsence() {
+    guard case .value(var request) = self else { return }
+    request.preconditions.demandAbsence()
+    self = .value(request)
   }
 
   /// Set when another node asks, for a client or for itself.
@@ -67,15 +77,15 @@ package enum NodeRequest: Equatable, Sendable {
   case status
   /// The same of every node of its list.
   case cluster
-  /// What it has had to do in the last hour.
-  case history
-  /// Which layout it goes by, and who wishes what: for programs of this source tree, or as JSON for everybody else.
+  /// What it has had to do in the last hour, or another node has.
+  case history(of: String?)
+  /// The layout in force and the list of each host: binary for programs of this source tree, or JSON for others.
   case layout(isBinary: Bool)
   /// Which nodes answer for a key, whether or not it has a value.
   case owners(of: Key)
   /// Something to show in a query, by which a browser fetches the key's value without a token.
   case pass(to: Key)
-  /// Whether it does well, for whoever chooses among nodes.
+  /// Whether it does well, for a balancer that chooses among nodes.
   case health
   /// What answers here, for people.
   case welcome
@@ -163,6 +173,8 @@ package struct RequestOptions: Equatable, Sendable {
   package var range: String?
   /// The upload whose bytes another node wants, wherever they lie here; or which it brings, or takes back.
   package var upload: UploadID?
+  /// When the value was first stored, in nanoseconds since 1970; nil if that is now. Only nodes say it.
+  package var storedAtNanoseconds: Int64?
 
   /// None of them.
   package init() {}

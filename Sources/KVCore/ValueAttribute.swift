@@ -93,7 +93,7 @@ package struct ValueAttribute: Equatable, Sendable {
     return bytes.count > 54 && bytes[54] & requestFlag != 0 ? byteCountMax : byteCount
   }
 
-  /// What a value without a ballot of its own counts as: nobody's, at the time at which it came.
+  /// What a value without a ballot of its own counts as: no member's, at the time at which it came.
   package static func versions(committedAtNanoseconds: Int64) -> (UploadID, Ballot) {
     let nanoseconds = UInt64(max(committedAtNanoseconds, 0))
     return (

@@ -1,6 +1,6 @@
 import KVHTTP
 
-/// What is kept beside a value for whoever fetches it: its type and some other fields, which are given back as they came.
+/// What is kept beside a value for the client that fetches it: its type and some other fields, which are given back as they came.
 ///
 /// docs/value-format.md specifies the extended attribute that holds them.
 package struct ValueFields: Equatable, Sendable {
@@ -25,7 +25,7 @@ package struct ValueFields: Equatable, Sendable {
   /// What the names of a client's own fields begin with.
   package static let ownPrefix = "Kvnode-Meta-"
 
-  /// What the value is said to be, or nil where nothing was said.
+  /// What the value is said to be, or nil if nothing was said.
   package private(set) var contentType: String?
   /// The other fields, in the order they came in.
   package private(set) var others = HTTPFields()
@@ -85,6 +85,9 @@ package struct ValueFields: Equatable, Sendable {
 
   /// The digests that are kept, as the field says them.
   package var digests: String? { others.isEmpty ? nil : others[Self.digestName] }
+
+  /// Whether a cache may keep the value (RFC 9111 section 5.2.2.5).
+  package var mayBeCached: Bool { !others.contains(token: "no-store", in: "Cache-Control") }
 
   /// Whether there is nothing to keep.
   package var isEmpty: Bool { contentType == nil && others.isEmpty }

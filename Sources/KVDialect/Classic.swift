@@ -15,7 +15,7 @@ package enum ClassicDialect {
     return request
   }
 
-  /// The token in a line before the request, `AUTH token`, its LF excluded; nil where it is another line.
+  /// The token in a line before the request, `AUTH token`, its LF excluded; nil if it is another line.
   package static func credential(line: ArraySlice<UInt8>) throws(Failure) -> Credential? {
     let line = line.last == UInt8(ascii: "\r") ? line.dropLast() : line
     let words = line.split(separator: UInt8(ascii: " "))
@@ -37,7 +37,7 @@ package enum ClassicDialect {
     }
   }
 
-  /// The reason in the line that tells of a failure, its LF excluded, or nil where it is another line.
+  /// The reason in the line that tells of a failure, its LF excluded, or nil if it is another line.
   package static func failureReason(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
     line.starts(with: failureOpening.utf8) ? line.dropFirst(failureOpening.utf8.count) : nil
   }

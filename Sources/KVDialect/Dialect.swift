@@ -29,7 +29,7 @@ package enum Dialect: Equatable, Sendable {
 }
 
 extension ListRequest {
-  /// The listing that a head asks for, or nil where it asks for something else.
+  /// The listing that a head asks for, or nil if it asks for something else.
   package init?(_ head: HTTPRequestHead, _ query: HTTPQuery) throws(Failure) {
     guard head.method == "GET", query.parameters.contains(where: { $0.name == "list" }) else { return nil }
     do throws(HTTPSyntaxError) { self.init(prefix: try head.target.keyBytes()) } catch { throw Failure(error) }
@@ -38,6 +38,7 @@ extension ListRequest {
       throw Failure(.badRequest, "LIST: no key is longer than \(Key.bytesMax) bytes")
     }
     relayed = try PeerProtocol.mark(head.fields)
+    if format == .json, EarlierClient.isAsking(head.fields) { format = .keysAlone }
   }
 
   private mutating func read(_ parameter: HTTPQuery.Parameter) throws(Failure) {
@@ -45,10 +46,8 @@ extension ListRequest {
     switch parameter.name {
     case "list": break
     case "start":
-      guard let key = ListToken.decode(parameter.value) else {
-        throw Failure(.badRequest, "start= is no \"next\" of a page; from= takes a key")
-      }
-      from = key
+      // Clients of earlier releases give a key.
+      from = ListToken.decode(parameter.value) ?? parameter.value
     case "from": from = parameter.value
     case "limit":
       guard let limit = Int(decimalDigits: text), (1...Self.entriesMax).contains(limit) else {
@@ -61,7 +60,9 @@ extension ListRequest {
       }
       delimiter = parameter.value
     case "format":
-      guard let format = Format(rawValue: text) else { throw Failure(.badRequest, "format= is neither json nor lines") }
+      guard let format = Format(rawValue: text) else {
+        throw Failure(.badRequest, "format= is neither json, keys nor lines")
+      }
       self.format = format
     case "partial":
       isPartial = try Self.truth(parameter.name, text)
@@ -109,24 +110,43 @@ extension ListRequest {
 /// How a node is asked about itself: by the path `/` alone, which names no key; and, beside the owners of a key, by
 /// browsers.
 extension NodeRequest {
-  /// The page, where a head is that of somebody who opens a path that ends in a slash in a browser. Programs, and the page's
-  /// own script, do not ask for HTML, and a query says that something else is meant.
+  /// The page, if a browser opens a path that ends in a slash. Most queries say that something else is meant.
   package init?(page head: HTTPRequestHead) {
-    guard head.method == "GET" || head.method == "HEAD", head.target.query == nil,
-      head.fields.all("Accept").contains(where: { $0.lowercased().contains("text/html") }),
-      (try? head.target.keyBytes()).map({ $0.isEmpty || $0.last == HTTPByte.slash }) == true
-    else { return nil }
+    guard Self.isForPage(head), Self.acceptsHTML(head) else { return nil }
     self = .page
   }
 
-  /// The question in a head, or nil where it is about something else.
+  /// The folder that is probably meant if a browser opens a path under which there is no value: the path with a slash behind
+  /// it. Nil for other requests.
+  package static func folder(meantBy head: HTTPRequestHead) -> String? {
+    guard head.method == "GET", head.target.query == nil, acceptsHTML(head) else { return nil }
+    let path = String(decoding: head.target.path, as: UTF8.self)
+    // A path that begins with two slashes would lead to another site.
+    guard path.hasPrefix("/"), !path.hasPrefix("//"), !path.hasSuffix("/") else { return nil }
+    return path + "/"
+  }
+
+  /// Whether a browser opens an address. Programs, and the page's own script, do not ask for HTML.
+  private static func acceptsHTML(_ head: HTTPRequestHead) -> Bool {
+    head.fields.all("Accept").contains { $0.lowercased().contains("text/html") }
+  }
+
+  /// Whether a head is answered with the page if it accepts one.
+  static func isForPage(_ head: HTTPRequestHead) -> Bool {
+    (head.method == "GET" || head.method == "HEAD") && head.target.hasOnlyTracking
+      && (try? head.target.keyBytes()).map { $0.isEmpty || $0.last == HTTPByte.slash } == true
+  }
+
+  /// The question in a head, or nil if it is about something else.
   package init?(_ head: HTTPRequestHead, _ query: HTTPQuery) {
     let isAsterisk = head.target.path == [HTTPByte.asterisk] && head.method == "OPTIONS"
     let isAboutNode = head.target.path == [HTTPByte.slash] || isAsterisk
     switch (head.method, isAboutNode, query.parameters.map(\.name)) {
     case ("GET", true, ["status"]), ("HEAD", true, ["status"]): self = .status
     case ("GET", true, ["cluster"]), ("HEAD", true, ["cluster"]): self = .cluster
-    case ("GET", true, ["history"]), ("HEAD", true, ["history"]): self = .history
+    case ("GET", true, ["history"]), ("HEAD", true, ["history"]): self = .history(of: nil)
+    case ("GET", true, ["history", "node"]):
+      self = .history(of: String(decoding: query.parameters[1].value, as: UTF8.self))
     case ("GET", false, ["owners"]):
       guard let bytes = try? head.target.keyBytes(), let key = try? Key(bytes) else { return nil }
       self = .owners(of: key)
@@ -165,7 +185,12 @@ package enum StatusRequest {
     head(PeerProtocol.fields(to: peer, mark: mark))
   }
 
-  private static func head(_ fields: HTTPFields) -> HTTPRequestHead {
-    HTTPRequestHead(method: "GET", target: HTTPTarget(key: [], query: Array("status".utf8)), fields: fields)
+  /// The head by which another node asks for the last hour.
+  package static func historyHead(to peer: Peer, mark: RelayMark) -> HTTPRequestHead {
+    head(PeerProtocol.fields(to: peer, mark: mark), "history")
+  }
+
+  private static func head(_ fields: HTTPFields, _ question: String = "status") -> HTTPRequestHead {
+    HTTPRequestHead(method: "GET", target: HTTPTarget(key: [], query: Array(question.utf8)), fields: fields)
   }
 }

@@ -17,13 +17,16 @@ package enum HTTPDialect {
     _ head: HTTPRequestHead, now: HTTPDate, servesPage: Bool = false
   ) throws(Failure) -> Request {
     try checkNothingElseIsMeant(head.fields)
-    let page = servesPage ? NodeRequest(page: head) : nil
-    // Whoever asks something else than for a value has a query, or names no key.
-    if page == nil, head.target.query == nil, head.target.path.count > 1, Operation(method: head.method) != nil {
+    if servesPage, let page = NodeRequest(page: head) {
+      return try withoutBody(.node(page, relayed: try PeerProtocol.mark(head.fields)), head)
+    }
+    if head.target.path.count > 1, let operation = Operation(method: head.method),
+      head.target.query == nil || operation.isRead && !head.target.hasKnownParameter
+    {
       return .value(try valueRequest(head, now: now))
     }
     let query = try translatingError(Failure.init) { () throws(HTTPSyntaxError) in try HTTPQuery(head.target.query) }
-    if let request = page ?? NodeRequest(head, query) {
+    if let request = NodeRequest(head, query) {
       return try withoutBody(.node(request, relayed: try PeerProtocol.mark(head.fields)), head)
     }
     if let mark = try PeerProtocol.messageMark(head, query) {
@@ -58,7 +61,7 @@ package enum HTTPDialect {
     if operation == .get, let range = head.fields["Range"] { request.options.range = range }
     request.consistency = try PeerProtocol.consistency(head.fields, of: request)
     do throws(HTTPSyntaxError) {
-      request.preconditions = try Preconditions(head.fields, now: now)
+      request.preconditions = try Preconditions(head.fields, now: now, ignoresUnreadable: operation.isRead)
       if operation == .put { try readWhatIsStored(head.fields, &request) }
     } catch {
       throw Failure(.badRequest, "\(request.subject): \(error.reason)")
@@ -95,12 +98,14 @@ package enum HTTPDialect {
     options.digests = try StatedDigest.parse(fields)
     options.idempotencyKey = try IdempotencyKey(fields)
     options.isComposed = try PeerProtocol.isComposed(fields)
+    options.storedAtNanoseconds = try PeerProtocol.storedAt(fields)
     request.options = options
   }
 
   /// Refuses what the clients of other stores say in fields: here it would be done to the whole value, or their wrapping
   /// would be stored with it.
   private static func checkNothingElseIsMeant(_ fields: HTTPFields) throws(Failure) {
+    if let reason = fields.unsupportedUpload { throw Failure(.notImplemented, reason) }
     if fields.contains(prefix: "x-amz-") {
       for name in ["x-amz-copy-source", "x-amz-decoded-content-length"] where fields.contains(name) {
         throw Failure(.badRequest, "the field \(name) has no meaning here; nothing was done")
@@ -114,12 +119,12 @@ package enum HTTPDialect {
     }
   }
 
-  /// A query means nothing to a value, and whoever sends one means something: all but a pass, which says who asks, and the
-  /// two that are only there to get past a cache.
+  /// Checks the query of a request about a value. A GET ignores unknown parameters, since shared links have some for other
+  /// programs, such as `utm_source=`. A PUT or DELETE with any is refused: it may ask for something that kvnode does not do.
   private static func check(_ query: HTTPQuery, _ request: ValueRequest) throws(Failure) {
     let isRead = request.operation.isRead
-    let meaningless = ["v", "_", ReadPass.parameter]
-    guard let other = query.parameters.first(where: { !isRead || !meaningless.contains($0.name) }) else { return }
+    let other = query.parameters.first { !isRead || $0.value.isEmpty && HTTPTarget.questions.contains($0.name) }
+    guard let other else { return }
     let name = HTTPSyntaxError.quote(Array(other.name.utf8).span)
     throw Failure(
       .badRequest,
@@ -130,9 +135,10 @@ package enum HTTPDialect {
   /// `crossOrigin` is for scripts of other sites.
   package static func encode(
     _ response: Response, keepAlive: Bool, headOnly: Bool, now: HTTPDate, crossOrigin: HTTPFields = [:],
-    value: [UInt8] = []
+    withBareTags: Bool = false, value: [UInt8] = []
   ) -> [UInt8] {
     var (head, text) = parts(response, now: now)
+    if withBareTags { head.fields = EarlierClient.translated(head.fields) }
     if !text.isEmpty && !head.fields.contains("Content-Type") {
       head.fields.append("Content-Type", "text/plain; charset=utf-8")
     }
@@ -214,7 +220,7 @@ package enum HTTPDialect {
 }
 
 extension Failure {
-  /// What is told to whoever sent malformed HTTP.
+  /// What is told to a client that sent malformed HTTP.
   package init(_ error: HTTPSyntaxError) {
     self.init(Kind(rawValue: error.status) ?? .badRequest, error.reason)
   }

@@ -15,6 +15,8 @@ package enum PeerProtocol {
   package static let valueBytesField = "Kvnode-Value-Length"
   /// `yes` where the body of a PUT is the list of what the value is to be made of.
   package static let composeField = "Kvnode-Compose"
+  /// When a value was first stored that a node takes into the cluster, in nanoseconds since 1970.
+  package static let storedAtField = "Kvnode-Stored-At"
   /// What is known of a write that failed: `none` or `unknown`.
   package static let outcomeField = "Kvnode-Outcome"
   /// By which algorithm a value did not have the digest that was stated.
@@ -26,13 +28,24 @@ package enum PeerProtocol {
   /// bytes move, and a connection that died in the pool is found out while the request can still be repeated.
   package static func head(_ request: ValueRequest, to owner: Peer, mark: RelayMark) -> HTTPRequestHead {
     var fields = fields(to: owner, mark: mark)
-    request.preconditions.append(to: &fields)
+    fields.append(contentsOf: conditions(of: request, mark))
     if let range = request.options.range { fields.append("Range", range) }
     if request.consistency == .any { fields.append(ReadConsistency.fieldName, ReadConsistency.any.rawValue) }
     if let upload = request.options.upload { fields.append(uploadField, text(upload)) }
     if request.operation == .put { appendBody(of: request, to: &fields) }
     return HTTPRequestHead(
       method: request.operation.method, target: HTTPTarget(key: request.key.bytes), fields: fields)
+  }
+
+  /// The conditions as the owner understands them. Without a layout it may be of version 0.1.0, whose entity tags are bare digits:
+  /// any other tag would name no value. Later versions accept both.
+  private static func conditions(of request: ValueRequest, _ mark: RelayMark) -> HTTPFields {
+    var stated: HTTPFields = [:]
+    request.preconditions.append(to: &stated)
+    guard !stated.isEmpty, mark.layout == nil else { return stated }
+    var conditions: HTTPFields = [:]
+    for field in stated { conditions.append(field.name, field.value.replacing("\"xxh3-", with: "\"")) }
+    return conditions
   }
 
   /// The fields that every question to another node carries.
@@ -53,7 +66,7 @@ package enum PeerProtocol {
       method: "POST", target: HTTPTarget(key: [], query: Array("message".utf8)), fields: fields)
   }
 
-  /// The mark of a message, or nil where a head is that of something else.
+  /// The mark of a message, or nil if a head is that of something else.
   static func messageMark(_ head: HTTPRequestHead, _ query: HTTPQuery) throws(Failure) -> RelayMark? {
     guard head.method == "POST", head.target.path == [HTTPByte.slash], query.parameters.map(\.name) == ["message"]
     else { return nil }
@@ -104,6 +117,13 @@ package enum PeerProtocol {
     return true
   }
 
+  /// When the value of a PUT was first stored, if that was not now.
+  static func storedAt(_ fields: HTTPFields) throws(HTTPSyntaxError) -> Int64? {
+    guard let text = fields[storedAtField] else { return nil }
+    guard let nanoseconds = Int(decimalDigits: text) else { throw .bad("\(storedAtField) is no number") }
+    return Int64(nanoseconds)
+  }
+
   private static func appendBody(of request: ValueRequest, to fields: inout HTTPFields) {
     if request.options.isComposed { fields.append(composeField, "yes") }
     if case .length(let byteCount) = bodyFraming(request) {
@@ -117,6 +137,7 @@ package enum PeerProtocol {
     StatedDigest.append(request.options.digests, to: &fields)
     StatedDigest.append(wanted: request.options.wantedDigests, to: &fields)
     if let key = request.options.idempotencyKey { fields.append(IdempotencyKey.fieldName, key.field) }
+    if let storedAt = request.options.storedAtNanoseconds { fields.append(storedAtField, "\(storedAt)") }
     fields.append("Expect", "100-continue")
   }
 
@@ -141,6 +162,11 @@ package enum PeerProtocol {
       let created = head.status == 200 ? nil : head.status == 201
       return .stored(
         request.key, checksum: checksum(head.fields), created: created, digests: head.fields[ValueFields.digestName])
+    case (.head, 200) where request.options.range != nil:
+      // Owners heed Range of GET alone, as HTTP has it; S3 has it of HEAD too.
+      let now = head.fields["Date"].flatMap { HTTPDate.parse($0, now: HTTPDate(secondsSince1970: 0)) }
+      let value = try valueHead(head)
+      return ReadOutcome.response(to: request, value, now: now ?? value.modifiedAt)
     case (.get, 200), (.get, 206), (.head, 200): return .value(try valueHead(head))
     case (.get, 304), (.head, 304): return .notModified(try valueHead(head))
     case (.get, 416):
@@ -206,7 +232,7 @@ package enum PeerProtocol {
       .map { PrintableText.escape(Array($0)) }
       .joined(separator: "\\")
     let message = line.isEmpty ? "\(owner) answered with status \(status)" : line
-    // Whoever asks was let in by this node: that the other one does not let this one in is no fault of his.
+    // The client was admitted by this node: it is not at fault if the other node refuses this one.
     let kind = [401, 403].contains(status) ? .unavailable : Failure.Kind(rawValue: status) ?? .unavailable
     return Failure(kind, message, telling: fields)
   }
@@ -218,7 +244,13 @@ package enum PeerProtocol {
     return bytes.indices.contains { bytes[$0] == line[0] && bytes[$0...].starts(with: line) }
   }
 
-  /// The mark in a request's fields, or nil where no node relayed it.
+  /// Whether a node may have relayed the request that knows entity tags as bare digits alone, as version 0.1.0 does: it says nothing
+  /// of a layout. Later versions accept both.
+  package static func mayKnowBareTagsAlone(_ fields: HTTPFields) -> Bool {
+    fields.contains(nodeField) && !fields.contains(layoutField)
+  }
+
+  /// The mark in a request's fields, or nil if no node relayed it.
   package static func mark(_ fields: HTTPFields) throws(Failure) -> RelayMark? {
     switch (fields[nodeField], fields[fingerprintField]) {
     case (nil, nil): return nil

@@ -13,7 +13,7 @@ package struct PeerSignature: Equatable, Sendable {
   package let code: [UInt8]
   private let claims: [UInt8]
 
-  /// What came with a head; nil where nothing did, or nothing of that form.
+  /// What came with a head; nil if nothing did, or nothing of that form.
   package init?(_ head: HTTPRequestHead) {
     let values = head.fields.all(Self.field)
     guard values.count == 1, let value = values.first else { return nil }

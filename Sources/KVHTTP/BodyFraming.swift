@@ -9,7 +9,7 @@ package enum BodyFraming: Equatable, Sendable {
   /// Everything until the connection ends; in HTTP, responses only.
   case untilEnd
   /// So many bytes, and the sender may or may not end the connection behind them; never in HTTP. What else has come by then
-  /// is handed over too, for whoever counts.
+  /// is handed over too, for a caller that counts.
   case exactly(Int)
 }
 
@@ -34,7 +34,7 @@ extension HTTPResponseHead {
 }
 
 extension HTTPFields {
-  /// The Content-Length, or nil where there is none; a second one, or anything but digits, is an error.
+  /// The Content-Length, or nil if there is none; a second one, or anything but digits, is an error.
   package func contentLength() throws(HTTPSyntaxError) -> Int? {
     guard let index = firstIndex(named: "content-length") else { return nil }
     guard firstIndex(named: "content-length", from: index + 1) == nil else {
@@ -56,7 +56,7 @@ extension HTTPFields {
     return length
   }
 
-  /// What Content-Length and Transfer-Encoding say, or nil where there is neither.
+  /// What Content-Length and Transfer-Encoding say, or nil if there is neither.
   fileprivate func bodyFraming(in version: HTTPVersion) throws(HTTPSyntaxError) -> BodyFraming? {
     guard contains("transfer-encoding") else {
       guard let length = try contentLength() else { return nil }

@@ -28,7 +28,7 @@ package enum ByteRange: Equatable, Sendable {
     }
   }
 
-  /// The offsets of a value of that size, or nil where no byte of it is asked for: 416.
+  /// The offsets of a value of that size, or nil if no byte of it is asked for: 416.
   package func offsets(byteCount: Int) -> Range<Int>? {
     let start: Int
     var end = byteCount

@@ -16,10 +16,13 @@ package struct EntityTagList: Equatable, Sendable {
   /// The tags, where it is not.
   package let tags: [EntityTag]
 
+  /// What any value matches.
+  package static let any = EntityTagList(isAny: true, tags: [])
+
   /// Reads the values of all fields of the name.
   package static func parse(_ values: [String]) throws(HTTPSyntaxError) -> EntityTagList {
     let text = values.joined(separator: ",")
-    if trimmed(text[...]) == "*" { return EntityTagList(isAny: true, tags: []) }
+    if trimmed(text[...]) == "*" { return .any }
     var tags: [EntityTag] = []
     var rest = skippingSeparators(text[...])
     while !rest.isEmpty {

@@ -108,6 +108,13 @@ package struct HTTPFields: Sendable {
     }
   }
 
+  /// Puts one field in the place of all fields of that name, in whatever case.
+  package mutating func replace(_ name: String, by value: String) {
+    var replaced: HTTPFields = [name: value]
+    replaced.append(contentsOf: selected { other, _ in !HTTPByte.isEqualIgnoringCase(other, name.utf8.span) })
+    self = replaced
+  }
+
   /// Those of the fields that are wanted by their name and value, in their order.
   package func selected(_ isWanted: (_ name: Span<UInt8>, _ value: Span<UInt8>) -> Bool) -> HTTPFields {
     var selected = HTTPFields()

@@ -2,7 +2,7 @@
 package struct HTTPHeadLines {
   /// The request or status line without its CRLF.
   package let startLine: Range<Int>
-  /// All field lines, each with its CRLF; empty where there are none.
+  /// All field lines, each with its CRLF; empty if there are none.
   package let fieldSection: Range<Int>
   /// How many lines the field section has.
   package let fieldCount: Int

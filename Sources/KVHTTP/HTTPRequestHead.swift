@@ -19,18 +19,23 @@ package struct HTTPRequestHead: Equatable, Sendable {
 
   /// Reads a head from the first byte of a message on; what follows its blank line is not looked at.
   ///
-  /// Empty lines before it are no part of it: whoever forgives them (RFC 9112 section 2.2) leaves them out.
+  /// Empty lines before it are no part of it: a reader that forgives them (RFC 9112 section 2.2) leaves them out.
   package static func parse(
     _ bytes: Span<UInt8>, limits: HTTPHeadLimits = .ofClients
   ) throws(HTTPSyntaxError) -> HTTPParsed<HTTPRequestHead> {
     guard let lines = try HTTPHeadLines.scan(bytes, limits: limits) else { return .needMore }
-    var head = try parseRequestLine(bytes.extracting(lines.startLine))
+    var (head, host) = try parseRequestLine(bytes.extracting(lines.startLine))
     head.fields = try HTTPFields.parse(bytes, lines: lines)
     try head.checkHost()
+    // The host in the target counts, whatever the field says (RFC 9112 section 3.2.2).
+    if let host { head.fields.replace("Host", by: host) }
     return .head(head, byteCount: lines.byteCount)
   }
 
-  private static func parseRequestLine(_ line: Span<UInt8>) throws(HTTPSyntaxError) -> HTTPRequestHead {
+  /// The head without its fields, and the host where the target names one.
+  private static func parseRequestLine(
+    _ line: Span<UInt8>
+  ) throws(HTTPSyntaxError) -> (head: HTTPRequestHead, host: String?) {
     var methodEnd = 0
     while methodEnd < line.count, HTTPByte.isToken(line[methodEnd]) { methodEnd += 1 }
     var targetEnd = methodEnd + 1
@@ -39,9 +44,11 @@ package struct HTTPRequestHead: Equatable, Sendable {
       throw .bad("\(HTTPSyntaxError.quote(line)) is no request line: method, target and version, one space between")
     }
     let version = try HTTPVersion.parse(line.extracting((targetEnd + 1)..<line.count))
-    let target = try HTTPTarget.parse(line.extracting((methodEnd + 1)..<targetEnd))
-    return HTTPRequestHead(
-      method: String(decoding: [UInt8](copying: line, 0..<methodEnd), as: UTF8.self), target: target, version: version)
+    let target = line.extracting((methodEnd + 1)..<targetEnd)
+    let head = HTTPRequestHead(
+      method: String(decoding: [UInt8](copying: line, 0..<methodEnd), as: UTF8.self),
+      target: try HTTPTarget.parse(target), version: version)
+    return (head, target[0] == HTTPByte.slash ? nil : HTTPTarget.host(of: target))
   }
 
   /// Exactly one Host in HTTP/1.1 and at most one in HTTP/1.0, of the bytes a host may have (RFC 9112 section 3.2).

@@ -76,6 +76,7 @@ package enum HTTPStatus {
     case 201: "Created"
     case 204: "No Content"
     case 206: "Partial Content"
+    case 303: "See Other"
     case 304: "Not Modified"
     case 400: "Bad Request"
     case 401: "Unauthorized"

@@ -2,7 +2,7 @@
 package struct HTTPTarget: Equatable, Sendable {
   /// The path, still percent-encoded: it begins with a slash, or is `*` alone.
   package let path: [UInt8]
-  /// What follows the first `?`, still percent-encoded; nil where there is none.
+  /// What follows the first `?`, still percent-encoded; nil if there is none.
   package let query: [UInt8]?
 
   /// The target that names a key.
@@ -17,7 +17,7 @@ package struct HTTPTarget: Equatable, Sendable {
   }
 
   /// Reads the middle word of a request line: `/path?query`, `*`, or `http://host/path?query`, of which only path and
-  /// query are kept. The authority form is for proxies, and refused.
+  /// query are kept here. The authority form is for proxies, and refused.
   package static func parse(_ target: Span<UInt8>) throws(HTTPSyntaxError) -> HTTPTarget {
     for index in target.indices where !HTTPByte.isTarget(target[index]) {
       let wrong = HTTPSyntaxError.quote(target.extracting(index..<(index + 1)))
@@ -35,6 +35,14 @@ package struct HTTPTarget: Equatable, Sendable {
     let path = pathStart == pathEnd ? [HTTPByte.slash] : [UInt8](copying: target, pathStart..<pathEnd)
     let query = pathEnd < target.count ? [UInt8](copying: target, (pathEnd + 1)..<target.count) : nil
     return HTTPTarget(path: path, query: query)
+  }
+
+  /// The host of a target of the absolute form that could be read; nil if it is another.
+  static func host(of target: Span<UInt8>) -> String? {
+    guard let start = endOfPrefix("http://", of: target) ?? endOfPrefix("https://", of: target),
+      let end = try? endOfAuthority(target)
+    else { return nil }
+    return String(decoding: [UInt8](copying: target, start..<end), as: UTF8.self)
   }
 
   /// The index after the scheme and the host of an absolute form, where its path, its query or nothing follows.

@@ -162,7 +162,7 @@ package enum Base64 {
     return String(decoding: text, as: UTF8.self)
   }
 
-  /// The bytes of a text, or nil where it is none, or not as `encode` would write it.
+  /// The bytes of a text, or nil if it is none, or not as `encode` would write it.
   package static func decode(_ text: String) -> [UInt8]? {
     let characters = Array(text.utf8)
     guard characters.count.isMultiple(of: 4) else { return nil }

@@ -88,7 +88,7 @@ package enum Hexadecimal {
     }
   }
 
-  /// The bytes of digits in lower or upper case, or nil where the text has others, or an odd number.
+  /// The bytes of digits in lower or upper case, or nil if the text has others, or an odd number.
   package static func bytes(_ digits: ArraySlice<UInt8>) -> [UInt8]? {
     guard digits.count.isMultiple(of: 2) else { return nil }
     var bytes: [UInt8] = []

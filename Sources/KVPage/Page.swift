@@ -10,14 +10,18 @@ package struct Page: Sendable {
 
   /// The scripts in the order in which they run, as one: what a file declares the later ones know.
   private static let scripts = [
-    PackageResources.format_js, PackageResources.node_js, PackageResources.alarms_js, PackageResources.cluster_js,
-    PackageResources.plots_js, PackageResources.keys_js, PackageResources.values_js, PackageResources.details_js,
-    PackageResources.uploads_js, PackageResources.page_js,
+    PackageResources.format_js, PackageResources.node_js, PackageResources.keys_js, PackageResources.place_js,
+    PackageResources.alarms_js, PackageResources.cluster_js, PackageResources.figures_js, PackageResources.hosts_js,
+    PackageResources.plots_js, PackageResources.values_js, PackageResources.listing_js, PackageResources.search_js,
+    PackageResources.keyboard_js, PackageResources.preview_js, PackageResources.commands_js,
+    PackageResources.details_js, PackageResources.dialogs_js, PackageResources.jobs_js, PackageResources.moves_js,
+    PackageResources.uploads_js, PackageResources.drops_js, PackageResources.page_js,
   ]
 
   /// Puts the files together. `digest` is SHA-256.
   package init(digest: ([UInt8]) -> [UInt8]) {
-    let style = PackageResources.page_css
+    // What is for narrow windows overrides the rest.
+    let style = PackageResources.page_css + PackageResources.values_css + PackageResources.narrow_css
     let script = Array(Self.scripts.joined())
     rest = Self.filled(PackageResources.page_html, ["<style>": style, "<script>": script])
     fields = [
@@ -50,12 +54,12 @@ package struct Page: Sendable {
   }
 
   /// Nothing runs but the page's own script, which can make no HTML out of text, and nothing is loaded but from the node that
-  /// served it.
+  /// served it. The frame is for the browser's viewer of PDFs, which gets them from the script.
   private static func policy(styleHash: [UInt8], scriptHash: [UInt8]) -> String {
     [
       "default-src 'none'", "script-src 'sha256-\(Base64.encode(scriptHash))'",
       "style-src 'sha256-\(Base64.encode(styleHash))'", "connect-src 'self'", "img-src 'self' data:",
-      "media-src 'self'", "base-uri 'none'", "form-action 'none'", "frame-ancestors 'none'",
+      "media-src 'self'", "frame-src blob:", "base-uri 'none'", "form-action 'none'", "frame-ancestors 'none'",
       "require-trusted-types-for 'script'", "trusted-types 'none'",
     ].joined(separator: "; ")
   }

@@ -9,16 +9,18 @@ package struct S3Properties: Equatable, Sendable {
 
   /// The entity tag without quotes, where it is not the MD5 of the value.
   package var tag: String?
-  /// The upload that it was made by: whoever completes it once more is answered the same.
+  /// The upload that it was made by: a client that completes it once more is answered the same.
   package var uploadID: String?
   /// How many parts it was uploaded in; nil for one that was not.
   package var partCount: Int?
-  /// Their sizes; empty where they did not fit.
+  /// Their sizes; empty if they did not fit.
   package var partSizes: [Int] = []
-  /// Their checksums in base64; empty where there are none, or where they did not fit.
+  /// Their checksums in base64; empty if there are none, or where they did not fit.
   package var partChecksums: [String] = []
   /// The checksum of an object of parts. That of another is kept with the value, as `Repr-Digest`.
   package var checksum: S3Checksum?
+  /// With the record of a completion that has begun: what the object's key held before.
+  package var replaced: String?
   /// Who stored it.
   package var owner: String?
   package var tags: [S3Tags.Tag] = []
@@ -48,6 +50,7 @@ package struct S3Properties: Equatable, Sendable {
   private func text(hasChecksums: Bool, hasSizes: Bool) -> [UInt8] {
     var pairs: [(String, String?)] = [
       ("etag", tag), ("upload", uploadID), ("count", partCount.map { "\($0)" }), ("owner", owner),
+      ("replaced", replaced),
       ("sum", checksum.map { "\($0.algorithm.rawValue),\($0.kind.rawValue),\($0.text)" }),
     ]
     if hasSizes, !partSizes.isEmpty { pairs.append(("parts", Self.runs(partSizes))) }
@@ -99,6 +102,7 @@ package struct S3Properties: Equatable, Sendable {
     case "upload": uploadID = value
     case "count": partCount = Int(decimalDigits: value)
     case "owner": owner = value
+    case "replaced": replaced = value
     case "parts": partSizes = Self.sizes(value)
     case "sums": partChecksums = Self.isFieldText(value) ? value.split(separator: ",").map(String.init) : []
     case "sum":

@@ -5,7 +5,7 @@ import KVLinux
 
 /// How what was decided about a key becomes what its file says.
 extension Store {
-  /// Makes something the key's, durably. False where something else lies there by now than at the ballot before.
+  /// Makes something the key's, durably. False if something else lies there by now than at the ballot before.
   func put(
     _ held: Held, of key: Key, from source: Acceptor.Source, over before: Ballot?, if isCurrent: () -> Bool
   ) async throws(StoreError) -> Bool {
@@ -14,7 +14,15 @@ extension Store {
     switch (source, held.descriptor.kind) {
     case (.staging, _):
       let name = StoreName.upload(held.descriptor.upload, of: key)
-      return try await rename(name, attribute, to: key, over: before, if: isCurrent)
+      let hasBytes = try StoreError.reading { () throws(SystemError) in try layout.staging.status(of: name) } != nil
+      let isPut =
+        if hasBytes {
+          try await rename(name, attribute, to: key, over: before, if: isCurrent)
+        } else {
+          try await acceptFields(attribute, of: key, over: before, if: isCurrent)
+        }
+      if isPut { _ = try? layout.staging.removeFile(FieldsUpload.name(attribute.upload, of: key)) }
+      return isPut
     case (.place, .deletion):
       let name = "\(StoreName.upload(held.descriptor.upload, of: key))-deletion"
       defer { _ = try? layout.staging.removeFile(name) }
@@ -57,26 +65,23 @@ extension Store {
     for _ in 0..<Self.placeAttemptsMax {
       let place = try await makePlace(of: key)
       do throws(StoreError) {
-        var old: Handoff<File>?
-        defer { if let old { free(old) } }
         var markedName: [UInt8]?
-        let isRenamed = try locks.withLock(for: key) { () throws(StoreError) in
+        let renamed = try locks.withLock(for: key) { () throws(StoreError) in
           guard isCurrent() else { throw .shared }
           let present = try present(in: place)
-          guard present.ballot == before, try isStaged() else { return false }
+          guard present.ballot == before, try isStaged() else { return nil as Replaced? }
           markedName = present.markedName
-          _ = try replacing(
-            key, in: place, newBytes: attribute.isDeletion ? nil : attribute.valueBytes, keepingOpen: &old,
-            StoreError.init(writing:)
+          let replaced = try replacing(
+            key, in: place, newBytes: attribute.isDeletion ? nil : attribute.valueBytes, StoreError.init(writing:)
           ) { () throws(SystemError) in
             try layout.staging.rename(name, to: place.path.fileName, in: place.directory)
           }
           index.note(key.bytes, listed)
-          return true
+          return replaced
         }
-        guard isRenamed else { return false }
-        try await syncName(in: place, StoreError.init(writing:))
-        try checkWritable()
+        guard let renamed else { return false }
+        defer { if let file = renamed.file { free(file) } }
+        try await syncName(in: place, after: renamed.change, StoreError.init(writing:))
         if let markedName { dropHealed(markedName, attribute) }
         return true
       } catch {
@@ -86,7 +91,7 @@ extension Store {
     throw .failed(.absent(call: "renameat"))
   }
 
-  /// The ballot of what lies in a place, nil where nothing does; and where in quarantine the value lies, where a mark is
+  /// The ballot of what lies in a place, nil if nothing does; and where in quarantine the value lies, where a mark is
   /// there.
   private func present(in place: borrowing Place) throws(StoreError) -> (ballot: Ballot?, markedName: [UInt8]?) {
     do throws(SystemError) {
@@ -119,6 +124,7 @@ extension Store {
       guard let file = try layout.quarantine.openFile(name), let damaged = try ValueAttribute.read(file),
         damaged.upload == attribute.upload, damaged.checksum == attribute.checksum
       else { return }
+      try MovedKey.remove(of: name, in: layout.quarantine)
       _ = try layout.quarantine.removeFile(name)
     } catch { return }
   }
@@ -143,7 +149,7 @@ extension Store {
     _ attribute: ValueAttribute, of key: Key, over before: Ballot?, if isCurrent: () -> Bool
   ) async throws(StoreError) -> Bool {
     guard let place = try openPlace(of: key) else { return false }
-    let opened = try translatingError(StoreError.init(writing:)) { () throws(SystemError) in
+    let opened = try StoreError.writing { () throws(SystemError) in
       try place.directory.openFile(place.path.fileName)
     }
     guard let file = opened else { return false }
@@ -151,16 +157,21 @@ extension Store {
       usage.beginChange(shard: place.path.shardNumber)
       defer { usage.endChange(shard: place.path.shardNumber, from: nil, to: nil) }
       guard isCurrent() else { throw .shared }
-      // The file is the one that its name leads to: another would have another ballot.
-      guard try present(in: place).ballot == before else { return false }
-      do throws(SystemError) { try file.setAttribute(ValueAttribute.name, attribute.encoded) } catch {
-        throw StoreError(writing: error)
+      return try withoutCheck(place, StoreError.init(writing:)) { () throws(SystemError) in
+        // A check may have put a mark in its place, which has the same ballot.
+        guard try place.directory.status(of: place.path.fileName)?.inode == file.status().inode,
+          try ValueAttribute.read(file)?.ballot == before
+        else { return false }
+        try changing(key) { () throws(SystemError) in
+          try file.setAttribute(ValueAttribute.name, attribute.encoded)
+        }
+        return true
       }
-      return true
     }
     guard isNoted else { return false }
     do throws(SystemError) { try await syncs.sync(file) } catch { throw StoreError(writing: error) }
-    try checkWritable()
+    // A packer may have given the file its name just now. A power cut must not bring back the file without the vote.
+    try await syncName(in: place, after: nil, StoreError.init(writing:))
     return true
   }
 
@@ -168,20 +179,19 @@ extension Store {
   package func remove(_ key: Key, holding ballot: Ballot, if isCurrent: () -> Bool) async throws(StoreError) {
     try checkWritable()
     guard let place = try openPlace(of: key) else { return }
-    var old: Handoff<File>?
-    defer { if let old { free(old) } }
-    let isRemoved = try locks.withLock(for: key) { () throws(StoreError) in
+    let removed = try locks.withLock(for: key) { () throws(StoreError) in
       guard isCurrent() else { throw .shared }
-      guard try present(in: place).ballot == ballot else { return false }
+      guard try present(in: place).ballot == ballot else { return nil as Replaced? }
       votes.forget(group: UInt8(place.path.shardNumber))
-      _ = try replacing(key, in: place, newBytes: nil, keepingOpen: &old, StoreError.failed) { () throws(SystemError) in
+      let removed = try replacing(key, in: place, newBytes: nil, StoreError.failed) { () throws(SystemError) in
         _ = try place.directory.removeFile(place.path.fileName)
       }
       index.note(key.bytes, nil)
-      return true
+      return removed
     }
-    guard isRemoved else { return }
-    try await syncName(in: place, StoreError.failed)
+    guard let removed else { return }
+    defer { if let file = removed.file { free(file) } }
+    try await syncName(in: place, after: removed.change, StoreError.failed)
     try pruneDirectories(of: place.path)
   }
 }

@@ -9,16 +9,18 @@ import KVLinux
 package struct ComposedPart: ~Copyable {
   private let part: Composition.Part
   private let source: StoredValue
+  private let reader: PlainReader
   private let checksum = Checksum()
   private var offset: Int
   /// Up to where the new file has the blocks already.
   private var sharedTo = 0
 
-  /// Nil where the value is not the one that is meant, or is too short.
+  /// Nil if the value is not the one that is meant, or is too short.
   package init?(_ part: Composition.Part, of source: consuming StoredValue) {
     guard source.head.checksum == part.checksum, part.offsets.upperBound <= source.head.byteCount else { return nil }
     source.file.expectSequentialReading()
     self.part = part
+    reader = PlainReader(source.label)
     self.source = source
     offset = part.offsets.lowerBound
   }
@@ -30,19 +32,11 @@ package struct ComposedPart: ~Copyable {
   package mutating func move(
     into value: inout StagedValue, of byteCount: Int, _ look: (RawSpan) -> Void
   ) throws(StoreError) -> Int {
-    if offset == part.offsets.lowerBound { sharedTo = try value.share(source.file, part.offsets, of: byteCount) }
-    let isShared = offset < sharedTo
-    let bytesMax = (isShared ? sharedTo : part.offsets.upperBound) - offset
-    let count = try ThreadBuffer.withBytes { bytes throws(StoreError) in
-      let count: Int
-      do throws(SystemError) { count = try source.file.read(into: &bytes, at: offset, bytesMax: bytesMax) } catch {
-        throw .failed(error)
-      }
-      let piece = bytes.bytes.extracting(first: count)
+    if offset == part.offsets.lowerBound { sharedTo = try value.share(source, part.offsets, of: byteCount) }
+    let rest = offset..<part.offsets.upperBound
+    let count = try value.take(from: source.file, by: reader, rest, sharedTo: sharedTo) { piece in
       checksum.update(piece)
       look(piece)
-      try value.append(piece, isWritten: isShared)
-      return count
     }
     guard count > 0 else { throw .damaged(detail: "the file of '\(part.key)' ends at \(offset) bytes") }
     offset += count

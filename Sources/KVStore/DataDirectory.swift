@@ -6,6 +6,8 @@ import KVLinux
 package struct DataDirectory: ~Copyable, Sendable {
   /// What the file `format` says.
   package static let format = "kvnode 1\n"
+  /// What it says while files may be packed: releases that cannot read those refuse the directory.
+  static let packedFormat = "kvnode 2\n"
   private static let formatBytesMax = 64
 
   package let root: Directory
@@ -36,6 +38,18 @@ package struct DataDirectory: ~Copyable, Sendable {
     return layout
   }
 
+  /// Opens a directory below `values/`, or nil if it is not there.
+  func directory(at names: ArraySlice<String>) throws(SystemError) -> Directory? {
+    guard let first = names.first else { return nil }
+    // It was there at the start: without it nothing can be said of any of its keys.
+    guard var directory = try values.directory(first) else { throw .absent(call: "openat") }
+    for name in names.dropFirst() {
+      guard let next = try directory.directory(name) else { return nil }
+      directory = next
+    }
+    return directory
+  }
+
   private static func subdirectory(
     _ name: String, of root: borrowing Directory, _ path: String
   ) throws(StoreOpenError) -> Directory {
@@ -47,7 +61,10 @@ package struct DataDirectory: ~Copyable, Sendable {
       for shard in ValuePath.shards { _ = try values.makeDirectory(shard) }
       try values.sync()
       try root.sync()
-      for name in try staging.names() { _ = try staging.removeFile(name) }
+      for name in try staging.names() {
+        if name.hasPrefix(FieldsUpload.acceptedPrefix) { try FieldsUpload.read(name, in: staging)?.complete(in: self) }
+        _ = try staging.removeFile(name)
+      }
     } catch {
       throw .unusable(path: path, error)
     }
@@ -95,9 +112,14 @@ package struct DataDirectory: ~Copyable, Sendable {
   }
 
   private static func check(format found: [UInt8], _ path: String) throws(StoreOpenError) {
-    guard found != Array(format.utf8) else { return }
-    let expected = PrintableText.escape(format.utf8.dropLast())
+    guard found != Array(format.utf8), found != Array(packedFormat.utf8) else { return }
+    let expected = "\(format.dropLast())' or '\(packedFormat.dropLast())"
     throw .unknownFormat(path: path, found: PrintableText.escape(found), expected: expected)
+  }
+
+  /// Whether the format of a data directory allows packed files.
+  static func allowsPacked(_ root: borrowing Directory) throws(SystemError) -> Bool {
+    try root.contents(of: StoreName.format, bytesMax: formatBytesMax) == Array(packedFormat.utf8)
   }
 
   /// Fails unless the directory holds a store of this format already; makes nothing in it.
@@ -123,11 +145,12 @@ package struct DataDirectory: ~Copyable, Sendable {
   }
 }
 
-/// Why a data directory cannot be served. Each is one line for whoever starts the node.
+/// Why a data directory cannot be served. Each is one line for the operator who starts the node.
 package enum StoreOpenError: Error, Sendable, CustomStringConvertible {
   case unusable(path: String, SystemError)
   case inUse(path: String)
   case beingRepaired(path: String)
+  case beingPacked(path: String)
   case noStore(path: String)
   case unknownFormat(path: String, found: String, expected: String)
   case withoutAttributes(path: String)
@@ -145,7 +168,7 @@ package enum StoreOpenError: Error, Sendable, CustomStringConvertible {
     switch self {
     case .unusable(_, let error), .stateUnusable(_, let error): error.isForAdministrator
     // These pass: the other process ends.
-    case .inUse, .beingRepaired: false
+    case .inUse, .beingRepaired, .beingPacked: false
     case .noStore, .unknownFormat, .withoutAttributes, .unknownIdentifier, .unknownNode, .vanished, .replaced,
       .unknownMarker:
       true
@@ -158,6 +181,7 @@ package enum StoreOpenError: Error, Sendable, CustomStringConvertible {
     case .unusable(let path, let error): "data directory \(path): \(error)"
     case .inUse(let path): "data directory \(path): another kvnode is using it"
     case .beingRepaired(let path): "data directory \(path): another check is repairing it"
+    case .beingPacked(let path): "data directory \(path): another kvctl compress is at work in it"
     case .noStore(let path): "data directory \(path): holds no store of kvnode's: it has no file 'format'"
     case .unknownFormat(let path, let found, let expected):
       "data directory \(path): its file 'format' says '\(found)', expected '\(expected)'"

@@ -4,14 +4,22 @@ import KVLinux
 
 /// What a disk holds of a whole group of keys, for those who move it.
 extension Store {
-  /// Whether there is any value.
+  /// Whether there is any value. Fails if none is found and not all directories can be read.
   package func hasValues() throws(SystemError) -> Bool {
+    var failure: SystemError?
     for shard in ValuePath.shards {
-      var walk = try Walk(values: layout.values, shard: shard)
-      while let entry = walk.next() {
-        if case .value = entry { return true }
+      do throws(SystemError) {
+        var walk = try Walk(values: layout.values, shard: shard)
+        while let entry = walk.next() {
+          // What cannot be read is a directory of long keys.
+          if case .stray = entry { continue }
+          return true
+        }
+      } catch {
+        failure = error
       }
     }
+    if let failure { throw failure }
     return false
   }
 
@@ -26,25 +34,21 @@ extension Store {
         if slot.group == group, isWanted(slot) { keys.append(key) }
       case .stray: continue
       // Without it a group would be silently short.
-      case .unreadable(_, let error): throw error
+      case .unreadable(let path, let error): throw error.naming(path)
       }
     }
     return keys.sorted { $0.bytes.lexicographicallyPrecedes($1.bytes) }
   }
 
-  /// What a disk holds of the keys of a group behind one, a page of them, and whether it is the last.
-  package func held(
-    of group: Int, behind last: Key?, limit: Int, where isWanted: (Slot) -> Bool
-  ) async throws(StoreError) -> (page: [HeldKey], isLast: Bool) {
-    var page: [HeldKey] = []
-    for key in try keys(of: group, behind: last, where: isWanted) {
-      guard page.count < limit else { return (page, false) }
-      // It may have been removed since. Until the page is full others take its place: an empty one would say of no key
-      // that it is not here.
-      guard let held = try await held(key) else { continue }
-      page.append(HeldKey(key: key, ballot: held.ballot, descriptor: held.descriptor))
+  /// Runs a call whose error is to name the key's file.
+  func naming<Result>(
+    _ key: Key, _ call: () async throws(StoreError) -> Result
+  ) async throws(StoreError) -> Result {
+    do throws(StoreError) { return try await call() } catch {
+      guard case .failed(let error) = error else { throw error }
+      let path = ValuePath(key: key, slot: key.slot)
+      throw .failed(error.naming(["values"] + path.directories + [path.fileName]))
     }
-    return (page, true)
   }
 
   /// A group's keys behind one.
@@ -90,13 +94,13 @@ extension Store {
       switch entry {
       case .value(let key, let place, let name):
         let slot = key.slot
-        guard slot.group == group, isMissed(slot), let file = try place.directory.openFile(name) else { continue }
-        let status = try file.status()
-        try openValues.changing(key) { () throws(SystemError) in
-          // A deletion that was missed is of no use to anybody.
-          if try !place.directory.isDeletion(name, status) {
-            try file.setAttribute(StoreName.quarantinedKeyAttribute, key.bytes)
-            try place.directory.rename(name, to: "\(name.prefix(Self.asideNameMax)).\(status.inode)", in: aside)
+        guard slot.group == group, isMissed(slot), let status = try place.directory.status(of: name) else { continue }
+        try changing(key) { () throws(SystemError) in
+          // An outdated deletion is removed. A file that cannot be read may be a value, so it goes to `aside/` too.
+          if (try? place.directory.isDeletion(name, status)) != true {
+            let newName = try StoreName.nameAside(name, status, in: place.directory, aside)
+            try MovedKey.write(key, of: name, in: place.directory, as: newName, in: aside)
+            try place.directory.rename(name, to: newName, in: aside)
           } else {
             _ = try place.directory.removeFile(name)
           }
@@ -104,7 +108,7 @@ extension Store {
         index.note(key.bytes, nil)
         count += 1
       case .stray: continue
-      case .unreadable(_, let error): throw error
+      case .unreadable(let path, let error): throw error.naming(path)
       }
     }
     usage.noteChange(shard: group)
@@ -114,5 +118,48 @@ extension Store {
     return count
   }
 
-  private static let asideNameMax = 200
+  /// Takes the bytes of an upload that were set aside back into the staging area, if they are what was recorded of them: what
+  /// the owners of the key have decided need not come from another host then. False if they are not there. On the disk threads.
+  package func recall(_ descriptor: Descriptor, of key: Key) async throws(StoreError) -> Bool {
+    guard descriptor.kind == .value else { return false }
+    do throws(SystemError) {
+      let name = StoreName.nameAside(ValuePath(key: key, slot: key.slot).fileName, descriptor.upload)
+      guard let aside = try layout.root.directory(StoreName.aside), let file = try aside.openFile(name),
+        try MovedKey.read(of: name, in: aside) == key,
+        let attribute = try ValueAttribute.read(file), attribute.checksum == descriptor.checksum,
+        attribute.valueBytes == descriptor.valueBytes, try attribute.fits(file, file.status())
+      else { return false }
+      let label = try PackedLabel.read(file, file.status(), attribute)
+      if label != nil, try !DataDirectory.allowsPacked(layout.root) { return false }
+      guard (try? await PlainReader(label).checksum(of: file)) == descriptor.checksum else { return false }
+      try MovedKey.remove(of: name, in: aside)
+      try file.removeAttribute(StoreName.quarantinedKeyAttribute)
+      try aside.rename(name, to: StoreName.upload(descriptor.upload, of: key), in: layout.staging)
+      return true
+    } catch {
+      throw .failed(error)
+    }
+  }
+}
+
+extension StoreName {
+  private static let asideCharactersMax = 200
+
+  /// What a value's file is called in `aside/`, by its upload.
+  fileprivate static func nameAside(_ name: String, _ upload: UploadID) -> String {
+    "\(name.prefix(asideCharactersMax)).\(upload.member.number)-\(upload.counter)"
+  }
+
+  /// The same of a file that is to be moved there: by its inode, if its upload is not known or there is one of that name.
+  fileprivate static func nameAside(
+    _ name: String, _ status: File.Status, in source: borrowing Directory, _ aside: borrowing Directory
+  ) throws(SystemError) -> String {
+    let byInode = "\(name.prefix(asideCharactersMax)).\(status.inode)"
+    // What cannot be read is kept too.
+    guard let opened = try? source.openFile(name), let attribute = (try? ValueAttribute.read(opened)) ?? nil else {
+      return byInode
+    }
+    let byUpload = nameAside(name, attribute.upload)
+    return try aside.status(of: byUpload) == nil ? byUpload : byInode
+  }
 }

@@ -1,20 +1,31 @@
 import KVCluster
 import KVCore
+import KVLinux
 import Synchronization
 
 /// Which groups of keys this node decides about alone, and since when. What it does alone is done under the lock of the key,
 /// where it looks here: so nothing that began alone is done any more once others have got a say.
 package final class GroupGates: Sendable {
-  private let gates = Mutex([Say](repeating: .alone, count: ValuePath.shards.count))
+  private struct State {
+    var gates = [Say](repeating: .alone, count: ValuePath.shards.count)
+    /// Whether nothing is done alone for a moment, whatever the gates say.
+    var isHeld = false
+  }
+
+  private let state = Mutex(State())
+
+  var isHeld: Bool { state.withLock { $0.isHeld } }
 
   /// Whether this node has decided about the group alone ever since the epoch.
   func isAlone(_ group: Int, since epoch: UInt64) -> Bool {
-    gates.withLock { $0[group] } == Say(epoch: epoch, isShared: false)
+    state.withLock { !$0.isHeld && $0.gates[group] == Say(epoch: epoch, isShared: false) }
   }
+
+  func hold(_ isHeld: Bool) { state.withLock { $0.isHeld = isHeld } }
 
   func set(_ new: [Say]) {
     precondition(new.count == ValuePath.shards.count, "each group has a gate")
-    gates.withLock { $0 = new }
+    state.withLock { $0.gates = new }
   }
 }
 
@@ -25,8 +36,39 @@ extension Store {
   /// Says who has a say about each group. When this returns, nothing is under way that began under the old gates of those
   /// that differ.
   package func set(_ gates: [Say]) {
+    let isVoting = gates.contains { $0.isShared }
+    if isVoting { prepareToVote() }
     self.gates.set(gates)
     passCommits()
+    if !isVoting { _ = syncs.set(isVoting: false) }
+  }
+
+  /// Makes durable what was stored without that (Durability=relaxed), and all that comes from now on: other hosts are about to rely
+  /// on what this disk votes. That may take long, once. After a failure the disk votes no more.
+  package func prepareToVote() {
+    // The call that comes second waits for the first.
+    preparation.withLock { _ in
+      guard syncs.set(isVoting: true) else { return }
+      passCommits()
+      _ = try? syncAll()
+    }
+  }
+
+  /// Makes all changes durable, also if the setting does not ask for it.
+  func syncAll() throws(StoreError) {
+    do throws(SystemError) { try layout.values.syncFileSystem() } catch {
+      throw StoreError(writing: syncs.failed(error))
+    }
+  }
+
+  /// Whether writes that need no other node wait, while the hosts agree on the owners of keys.
+  package var isHeld: Bool { gates.isHeld }
+
+  /// Has the node do nothing alone, or go on. When this returns, no change is under way that began before a hold.
+  package func hold(_ isHeld: Bool) {
+    guard isHeld != gates.isHeld else { return }
+    gates.hold(isHeld)
+    if isHeld { passCommits() }
   }
 
   /// Waits until every change that has looked whether it may be made is made.

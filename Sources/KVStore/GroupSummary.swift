@@ -14,6 +14,11 @@ package struct GroupSummary: Sendable {
 
   /// Whether there may be more of them.
   package var isFull: Bool { deletions.count >= Self.deletionsMax }
+
+  fileprivate mutating func add(_ key: Key, _ held: Held) {
+    digest.add(KeyState(key: key, ballot: held.ballot, hasBytes: held.hasBytes), key.slot)
+    if held.descriptor.kind == .deletion, !isFull { deletions.append(key) }
+  }
 }
 
 /// The summaries of groups that have not changed since.
@@ -44,34 +49,38 @@ extension Store {
     if let summary = summaries.summary(of: group, usage) { return summary }
     let glimpse = usage.glimpse(shard: group)
     var summary = GroupSummary()
+    // A file that cannot be read is left out, so that the other owners report its key as missing here. The next call tries again.
+    var isWhole = true
     do throws(SystemError) {
       var walk = try Walk(values: layout.values, shard: ValuePath.shards[group])
       while let entry = walk.next() {
         switch entry {
         case .value(let key, let place, let name):
-          let slot = key.slot
-          guard slot.group == group, let file = try place.directory.openFile(name) else { continue }
-          let held: Held?
-          do throws(StoreError) { held = try await self.held(file) } catch {
-            guard case .failed(let error) = error else { continue }
-            throw error
-          }
-          guard let held else { continue }
-          summary.digest.add(KeyState(key: key, ballot: held.ballot, hasBytes: held.hasBytes), slot)
-          if held.descriptor.kind == .deletion, summary.deletions.count < GroupSummary.deletionsMax {
-            summary.deletions.append(key)
+          guard key.slot.group == group else { continue }
+          do throws(StoreError) {
+            guard let held = try await held(name, in: place.directory) else { continue }
+            summary.add(key, held)
+          } catch {
+            isWhole = false
           }
           if IOExecutor.turnIsOver { await IOExecutor.pause() }
         case .stray: continue
         // Without it the group would look as if it held less.
-        case .unreadable(_, let error): throw error
+        case .unreadable(let path, let error): throw error.naming(path)
         }
       }
     } catch {
       throw .failed(error)
     }
-    summaries.keep(summary, of: group, since: glimpse)
+    if isWhole { summaries.keep(summary, of: group, since: glimpse) }
     return summary
+  }
+
+  private func held(_ name: String, in directory: borrowing Directory) async throws(StoreError) -> Held? {
+    let file: File?
+    do throws(SystemError) { file = try directory.openFile(name) } catch { throw .failed(error) }
+    guard let file else { return nil }
+    return try await held(file)
   }
 
   /// What a disk holds of the keys of some slots behind one, a page of them, and whether it is the last.
@@ -81,7 +90,8 @@ extension Store {
     var page: [KeyState] = []
     for key in try keys(of: group, behind: last, where: { slots.contains($0) }) {
       guard page.count < limit else { return (page, false) }
-      guard let held = try await held(key) else { continue }
+      // What cannot be read is left out, as from the summary.
+      guard let held = (try? await held(key)) ?? nil else { continue }
       page.append(KeyState(key: key, ballot: held.ballot, hasBytes: held.hasBytes))
     }
     return (page, true)

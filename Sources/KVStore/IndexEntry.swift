@@ -5,7 +5,7 @@ import KVLinux
 /// How a value stands in the index: under which name, and as which bytes.
 ///
 /// A name has at most 511 bytes and a key up to 1024. A longer key's name is its beginning and a digest: names with the
-/// same beginning are then in no order, so whoever goes through them takes all of those before the next one.
+/// same beginning are then in no order, so a listing that goes through them takes all of those before the next one.
 enum IndexEntry {
   /// How many bytes of a longer key its name begins with.
   static let stemBytes = OrderedMap.keyBytesMax - 17
@@ -38,7 +38,7 @@ enum IndexEntry {
     return value.key.count <= stemBytes ? bytes : bytes + value.key
   }
 
-  /// Reads it, or gives nil where this version did not write it.
+  /// Reads it, or gives nil if this version did not write it.
   static func decode(_ name: [UInt8], _ bytes: [UInt8]) -> ListedValue? {
     guard bytes.count >= 20, bytes[0] == version, bytes[1] & ~(checksumFlag | tagFlag) == 0 else { return nil }
     var rest = bytes[20...]

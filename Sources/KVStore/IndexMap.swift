@@ -58,7 +58,7 @@ final class IndexPlace: Sendable {
     self.path = "\(path)/\(StoreName.index)"
   }
 
-  /// Removes the map's file. Whoever has it open keeps it.
+  /// Removes the map's file. A reader that has it open keeps it.
   func removeMap() throws(SystemError) { _ = try directory.removeFile(OrderedMap.fileName) }
 
   /// Whether the index is whole. From now on it is not, until that is said again.
@@ -78,7 +78,7 @@ final class IndexPlace: Sendable {
   }
 
   /// What the mark says: a digest of the number and the time of change of the index's file and of the directories below
-  /// `values/`. Whoever restores a backup over them, or puts a file in, cannot but change one.
+  /// `values/`. An operator who restores a backup over them, or puts a file in, cannot but change one.
   private func cleanMark() throws(SystemError) -> [UInt8] {
     var facts = try Self.fact(of: OrderedMap.fileName, in: directory)
     for shard in ValuePath.shards { facts += try Self.fact(of: shard, in: values) }

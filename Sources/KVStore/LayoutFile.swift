@@ -61,11 +61,12 @@ package enum LayoutFile {
     return layout.members.allSatisfy { $0.disk != found.disk || $0.name == name }
   }
 
-  /// What is in the file of a data directory, whoever serves that, and the disk's id; nil where there is neither.
+  /// What is in the file of a data directory, whichever process serves that, and the disk's id; nil if there is neither.
   package static func found(inDataDirectory path: String) throws(Unusable) -> (contents: Contents, disk: DiskID)? {
     guard let root = try? Directory(path: path), let identifier = (try? StoreIdentifier.read(in: root, path)) ?? nil
     else { return nil }
-    return (try read(in: root, path), DiskID(identifier))
+    let record = (try? NodeRecord.read(in: root, path)) ?? nil
+    return (try read(in: root, path), record?.disk ?? DiskID(identifier))
   }
 
   /// Writes it, durably.

@@ -6,7 +6,7 @@ import Synchronization
 package final class OpenValue: Sendable {
   package let value: StoredValue
   private let firstPrepared = AtomicLazyReference<PreparedValue>()
-  /// When it was last seen to be the same; 0 where nobody has looked since it is kept.
+  /// When it was last seen to be the same; 0 where no reader has looked since it is kept.
   private let seenAtNanoseconds = Atomic<Int64>(0)
 
   fileprivate init(_ value: consuming StoredValue) { self.value = value }
@@ -40,7 +40,7 @@ package final class PreparedValue: Sendable {
     var head = value.head
     head.prepare(now: .now)
     self.head = head
-    bytes = head.byteCount <= Self.bytesMax ? value.file.cachedBytes(0..<head.byteCount) : nil
+    bytes = head.byteCount <= Self.bytesMax ? value.cachedBytes(0..<head.byteCount) : nil
   }
 
   /// The bytes at the offsets, where they are here.
@@ -53,7 +53,7 @@ package final class PreparedValue: Sendable {
 ///
 /// A change that this node makes is announced, and forgotten about before it is acknowledged: meanwhile each reader looks at the
 /// file. One that others make, by hand or by a check, is seen a moment later. What a reader brings after the change may be old,
-/// as it was opened before: so nothing is trusted that nobody has looked at since it came.
+/// as it was opened before: so nothing is trusted that no reader has looked at since it came.
 final class OpenValues: Sendable {
   /// The space of a file that is deleted is free once it is closed: so large ones are not kept.
   static let valueBytesMax = 64 << 10
@@ -61,57 +61,10 @@ final class OpenValues: Sendable {
   /// look like one. So what was changed less than this ago is not kept.
   private static let settledNanoseconds: Int64 = 3_000_000_000
 
-  /// Who has not been asked for since the hand came by last gives way to the next (the algorithm CLOCK).
   private struct State {
-    struct Slot {
-      let key: Key
-      let value: OpenValue
-      var isWanted = false
-    }
-
-    let countMax: Int
-    var slots: [Slot?] = []
-    var places: [Key: Int] = [:]
-    var hand = 0
+    var kept: RecentlyUsed<OpenValue>
     /// How many are at it to change a key's value.
     var changing: [Key: Int] = [:]
-
-    init(countMax: Int) { self.countMax = countMax }
-
-    mutating func find(_ key: Key) -> OpenValue? {
-      guard let place = places[key] else { return nil }
-      slots[place]?.isWanted = true
-      return slots[place]?.value
-    }
-
-    /// Returns what has to go.
-    mutating func insert(_ value: OpenValue, _ key: Key) -> OpenValue? {
-      let place = places[key] ?? freePlace()
-      let old = slots[place]
-      if let old, old.key != key { places[old.key] = nil }
-      slots[place] = Slot(key: key, value: value)
-      places[key] = place
-      return old?.value
-    }
-
-    mutating func remove(_ key: Key) -> OpenValue? {
-      guard let place = places.removeValue(forKey: key) else { return nil }
-      defer { slots[place] = nil }
-      return slots[place]?.value
-    }
-
-    private mutating func freePlace() -> Int {
-      if slots.count < countMax {
-        slots.append(nil)
-        return slots.count - 1
-      }
-      while slots[hand]?.isWanted == true {
-        slots[hand]?.isWanted = false
-        hand = (hand + 1) % countMax
-      }
-      defer { hand = (hand + 1) % countMax }
-      return hand
-    }
   }
 
   private let state: Mutex<State>
@@ -120,28 +73,34 @@ final class OpenValues: Sendable {
 
   /// Keeps so many at most.
   init(countMax: Int, trust: Duration = .milliseconds(1)) {
-    state = Mutex(State(countMax: countMax))
+    state = Mutex(State(kept: RecentlyUsed(countMax: countMax)))
     self.trust = trust
   }
 
   /// The key's value, if it is kept and still the same.
   func value(of key: Key) -> OpenValue? {
-    let (found, isChanging) = state.withLock { ($0.find(key), $0.changing[key] != nil) }
+    let (found, isChanging) = state.withLock { ($0.kept.find(key), $0.changing[key] != nil) }
     guard let found else { return nil }
     if found.isCurrent(trust: isChanging ? .zero : trust) { return found }
-    _ = state.withLock { $0.remove(key) }
+    _ = state.withLock { $0.kept.remove(key) }
     return nil
   }
 
   /// Keeps a value, if it is small and was not changed shortly before it was opened, at that time. What has become of it since,
   /// while a client received it, is found out when it is asked for again.
   func keep(_ value: consuming StoredValue, of key: Key, openedAt nanoseconds: Int64) {
-    guard value.status.byteCount <= Self.valueBytesMax, value.status.linkCount > 0,
+    guard value.label == nil, value.status.byteCount <= Self.valueBytesMax, value.status.linkCount > 0,
       value.status.changedAtNanoseconds < nanoseconds - Self.settledNanoseconds
     else { return }
     let kept = OpenValue(value)
     // What gives way is closed behind the lock, for which others wait.
-    _ = state.withLock { $0.insert(kept, key) }
+    _ = state.withLock { $0.kept.insert(kept, key) }
+  }
+
+  /// Keeps nothing any more: many values have gone elsewhere at once.
+  func removeAll() {
+    // They are closed behind the lock.
+    _ = state.withLock { $0.kept.removeAll() }
   }
 
   /// Runs the change by which the key gets another value, or none. To be called where a call may block on the disk: the space
@@ -155,7 +114,7 @@ final class OpenValues: Sendable {
       _ = state.withLock { state in
         let left = state.changing[key, default: 1] - 1
         state.changing[key] = left > 0 ? left : nil
-        return state.remove(key)
+        return state.kept.remove(key)
       }
     }
     return try change()

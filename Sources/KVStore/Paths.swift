@@ -8,6 +8,13 @@ package enum StoreName {
   package static let quarantine = "quarantine"
   /// What was missed while others had the say about its keys.
   package static let aside = "aside"
+  /// What the host stored before it belonged to a cluster, on its way there; and what of it the cluster has not taken.
+  package static let joining = "joining"
+  package static let refused = "refused"
+  /// Copies of values that other hosts own.
+  static let cache = "cache"
+  /// Where `kvctl compress` works.
+  static let packing = "packing"
   /// The directory of the index, and the file in it that says that the index is whole.
   package static let index = "index"
   package static let cleanIndex = "clean"
@@ -23,10 +30,21 @@ package enum StoreName {
   /// The file with the cluster's layout, and the same on its way.
   package static let layout = "layout"
   package static let newLayout = "layout.new"
+  /// The file that says that the node has stored values on its own, and the same on its way.
+  static let alone = "alone"
+  static let newAlone = "alone.new"
+  /// The file with the use of the disk over a month, and the same on its way.
+  static let growth = "growth"
+  static let newGrowth = "growth.new"
   /// What is written to `staging/` to see whether the disk works.
   static let probe = "probe"
   /// The extended attribute that holds the key of a file in quarantine, for its name may be cut short.
   package static let quarantinedKeyAttribute = "user.kvnode.key"
+  /// The extended attribute of a value in `refused/`: why the cluster has not taken it.
+  package static let refusalAttribute = "user.kvnode.refused"
+  /// The extended attribute of a value in `joining/` that is to replace another: that one's entity tag, with its quotes;
+  /// empty until the node has looked.
+  package static let replacedAttribute = "user.kvnode.replaced"
   /// The extended attribute of a mark: the name in quarantine of the file that it stands for.
   static let markAttribute = "user.kvnode.damaged"
   /// Of a mark: what was recorded of the value.
@@ -74,7 +92,7 @@ package struct ValuePath: Hashable, Sendable {
   /// The 256 directories directly below `values/`.
   package static let shards: [String] = (0..<256).map(shard)
 
-  /// The key whose value lies at these names below a shard, or nil where they are not a key's.
+  /// The key whose value lies at these names below a shard, or nil if they are not a key's.
   package static func key(names: [String]) -> Key? {
     // Most names are their keys as they stand, which saves writing them anew for comparison.
     if names.count == 1, let bytes = unescapedName(names[0]) { return try? Key(bytes) }

@@ -13,7 +13,7 @@ package struct Quarantine: ~Copyable, Sendable {
 
   package let directory: Directory
 
-  /// The name in quarantine of the value that a file stands for, or nil where the file is a value itself.
+  /// The name in quarantine of the value that a file stands for, or nil if the file is a value itself.
   package static func markedName(_ file: borrowing File, _ status: File.Status) throws(SystemError) -> [UInt8]? {
     guard status.byteCount == 0 else { return nil }
     return try file.attribute(StoreName.markAttribute, bytesMax: nameBytesMax)
@@ -28,7 +28,7 @@ package struct Quarantine: ~Copyable, Sendable {
     return try file.attribute(ValueAttribute.name, bytesMax: ValueAttribute.byteCountMax) == nil
   }
 
-  /// Makes sure that values can be moved here, and takes away what a killed check has left. False where another check
+  /// Makes sure that values can be moved here, and takes away what a killed check has left. False if another check
   /// is at work.
   package func claim() throws(SystemError) -> Bool {
     try directory.checkWritable()
@@ -38,53 +38,73 @@ package struct Quarantine: ~Copyable, Sendable {
     return true
   }
 
-  /// Moves a value's file here and returns its name. Nil where `name` leads to another file by now.
+  /// Moves a value's file here and returns its name. Nil if `name` leads to another file by now.
   package func take(
     _ name: String, of key: Key, in source: borrowing Directory, _ file: borrowing File
   ) throws(SystemError) -> String? {
     let inode = try file.status().inode
-    // Best effort: the file is worth keeping without its full name too.
-    try? file.setAttribute(StoreName.quarantinedKeyAttribute, key.bytes)
-    let record = try? file.attribute(ValueAttribute.name, bytesMax: ValueAttribute.byteCountMax)
+    var record = Self.record(of: file)
     let markName = try makeMark(stem: "\(name.prefix(Self.nameCharactersMax)).\(inode)", record: record)
+    // Best effort: the file is worth keeping without its full name too.
+    try? MovedKey.write(key, of: name, in: source, as: markName, in: directory)
     do throws(SystemError) {
-      let isMoved = try source.withExclusiveLock { () throws(SystemError) in
-        try exchange(name, in: source, inode: inode, with: markName)
+      for _ in 0..<Self.attemptsMax {
+        let exchange = try source.withExclusiveLock { () throws(SystemError) -> Exchange in
+          // The node may have recorded a vote since, which it must not forget. What is in the mark is durable before the mark
+          // is in place, and no disk is waited for under the lock.
+          let present = Self.record(of: file)
+          guard present == record else { return .outdated(present) }
+          return try source.exchange(name, ifInode: inode, with: markName, in: directory) ? .done : .replaced
+        }
+        switch exchange {
+        case .done: return markName
+        case .replaced:
+          dropMark(markName)
+          return nil
+        case .outdated(let present):
+          record = present
+          try note(present, in: markName)
+        case nil: throw .locked
+        }
       }
-      guard let isMoved else { throw .locked }
-      if isMoved { return markName }
+      throw .locked
     } catch {
       dropMark(markName)
       throw error
     }
-    dropMark(markName)
-    return nil
   }
 
-  /// Has a value's file and its mark change places. False where the name leads to another file by now.
-  private func exchange(
-    _ name: String, in source: borrowing Directory, inode: UInt, with markName: String
-  ) throws(SystemError) -> Bool {
-    guard try source.status(of: name)?.inode == inode else { return false }
-    guard try source.exchange(name, with: markName, in: directory) else { throw .absent(call: "renameat2") }
-    // A node changes what a name leads to under the same lock, so that the exchange takes what was looked at. Whoever
-    // else puts files among the values does not, and gets back what it put there.
-    guard let taken = try? directory.status(of: markName), taken.inode != inode else { return true }
-    _ = try source.exchange(name, with: markName, in: directory)
-    try source.sync()
-    try directory.sync()
-    return false
+  /// What came of having a value and its mark change places.
+  private enum Exchange {
+    case done
+    /// The name leads to another file by now.
+    case replaced
+    /// This is recorded of the value by now, and the mark says something else.
+    case outdated([UInt8]?)
+  }
+
+  /// What is recorded of a value; nil if nothing is, or it cannot be read.
+  private static func record(of file: borrowing File) -> [UInt8]? {
+    (try? file.attribute(ValueAttribute.name, bytesMax: ValueAttribute.byteCountMax)) ?? nil
+  }
+
+  /// Has a mark say, durably, what is recorded of its value.
+  private func note(_ record: [UInt8]?, in markName: String) throws(SystemError) {
+    guard let record, let mark = try directory.openFile(markName) else { throw .absent(call: "fgetxattr") }
+    try mark.setAttribute(StoreName.markedRecordAttribute, record)
+    try mark.sync()
   }
 
   /// Removes a mark that was not used, and nothing else that may lie there under its name. If it stays, the next check
   /// removes it.
   private func dropMark(_ name: String) {
     guard (try? Self.isUnusedMark(name, in: directory)) ?? false else { return }
+    try? MovedKey.remove(of: name, in: directory)
     _ = try? directory.removeFile(name)
   }
 
   /// Makes a mark under the name that the value's file is to have here, and returns that. What was recorded of the value
-  /// goes along: whoever votes about the key must be able to say what was here, also when the file is removed from here.
+  /// goes along: a disk that votes about the key must be able to say what was here, also when the file is removed from here.
   private func makeMark(stem: String, record: [UInt8]?) throws(SystemError) -> String {
     for attempt in 0..<Self.attemptsMax {
       let name = attempt == 0 ? stem : "\(stem).\(attempt)"
@@ -102,5 +122,21 @@ package struct Quarantine: ~Copyable, Sendable {
       return name
     }
     throw .nameTaken(call: "openat")
+  }
+}
+
+extension Directory {
+  /// Has a value's file change places with another. False if the name leads to another file by now. Under the exclusive lock.
+  func exchange(
+    _ name: String, ifInode inode: UInt, with otherName: String, in other: borrowing Directory
+  ) throws(SystemError) -> Bool {
+    guard try status(of: name)?.inode == inode else { return false }
+    guard try exchange(name, with: otherName, in: other) else { throw .absent(call: "renameat2") }
+    // A node changes what a name leads to under the same lock. A file that was put there by hand meanwhile is put back.
+    guard let taken = try? other.status(of: otherName), taken.inode != inode else { return true }
+    _ = try exchange(name, with: otherName, in: other)
+    try sync()
+    try other.sync()
+    return false
   }
 }

@@ -8,23 +8,35 @@ package final class Registers: Sendable {
   private static let attemptsMax = 3
 
   private let store: Store
-  private let turns = KeyTurns()
+  let turns = KeyTurns()
+  let fetches: UploadFetches
 
-  package init(_ store: Store) { self.store = store }
+  package init(_ store: Store) { (self.store, fetches) = (store, UploadFetches(store)) }
 
-  /// Answers a request about a key, one at a time. `fetch` brings the bytes of an upload into the staging area, if it can.
-  /// Nil where the one who asks does not go by the layout that this node goes by: `isCurrent` tells, also at the moment at
-  /// which something is stored. `content` has the bytes that the request is about, where they came along. On the disk threads.
+  /// Answers a request about a key, one at a time. `fetch` brings the bytes of an upload from `source` into the staging area;
+  /// other requests about the key are answered meanwhile. Nil if the request was made by another layout than the one that
+  /// this node goes by: `isCurrent` tells, also at the moment at which something is stored. `content` has the bytes that the
+  /// request is about, if they came along. On the disk threads.
   package func answer(
     _ request: RegisterRequest, _ key: Key, _ content: SmallContent? = nil,
-    isCurrent: @escaping @Sendable () -> Bool, fetch: (Descriptor) async -> Bool
+    isCurrent: @escaping @Sendable () -> Bool, from source: Member?, fetch: (Descriptor) async -> Bool
   ) async -> RegisterAnswer? {
     // What is not what it should be may still be fetched.
     let content = content.flatMap { $0.isContent(of: request.descriptor) ? $0 : nil }
-    return await turns.withTurn(of: key) { await self.take(request, key, content, isCurrent, fetch) } ?? .unable
+    let answer = await answerInTurn(request, key, content, isCurrent)
+    guard answer == .lacksBytes, let descriptor = request.descriptor, let source else { return answer }
+    return await fetches.answer(descriptor, of: key, from: source, fetch: fetch) {
+      await answerInTurn(request, key, content, isCurrent)
+    }
   }
 
-  /// An answer that takes no disk; nil where it does, or somebody is at the key, or the layout has changed. On any thread.
+  private func answerInTurn(
+    _ request: RegisterRequest, _ key: Key, _ content: SmallContent?, _ isCurrent: @escaping @Sendable () -> Bool
+  ) async -> RegisterAnswer? {
+    await turns.withTurn(of: key) { await self.take(request, key, content, isCurrent) } ?? .unable
+  }
+
+  /// An answer that takes no disk; nil if it does, or another request is at the key, or the layout has changed. On any thread.
   package func answerAtOnce(_ request: RegisterRequest, _ key: Key, isCurrent: () -> Bool) async -> RegisterAnswer? {
     switch request {
     case .read, .prepare: await look(request, key, isCurrent) { store.recordedAtOnce($0) }
@@ -37,10 +49,54 @@ package final class Registers: Sendable {
     await answerAtOnce(.read, key, isCurrent: isCurrent)
   }
 
-  /// What is held of a key, where that is to be had at once. Nil where somebody is at the key, its value has yet to be read
+  /// What is held of a key, where that is to be had at once. Nil if another request is at the key, its value has yet to be read
   /// for what it lacks, or the layout has changed.
   package func readNow(_ key: Key, isCurrent: () -> Bool) async -> RegisterAnswer? {
     await look(.read, key, isCurrent) { key throws(StoreError) in try store.recorded(key) }
+  }
+
+  /// A page of what the disk holds of a group's keys after `last`, and whether it is the last page. Each key is read in its turn,
+  /// so that no vote is reported before it is durable. On the disk threads.
+  package func held(
+    of group: Int, behind last: Key?, limit: Int, where isWanted: (Slot) -> Bool
+  ) async throws(StoreError) -> (page: [HeldKey], isLast: Bool) {
+    var page: [HeldKey] = []
+    for key in try store.keys(of: group, behind: last, where: isWanted) {
+      guard page.count < limit else { return (try certain(page), false) }
+      // It may have been removed since. Until the page is full others take its place: an empty one would say of no key
+      // that it is not here.
+      guard let held = try await heldInTurn(key) else { continue }
+      page.append(HeldKey(key: key, ballot: held.ballot, descriptor: held.descriptor))
+    }
+    return (try certain(page), true)
+  }
+
+  /// Returns the page, or fails after a failed sync: files may then look as if they were on the disk.
+  private func certain(_ page: [HeldKey]) throws(StoreError) -> [HeldKey] {
+    try store.checkWritable()
+    return page
+  }
+
+  /// The ballot of what the disk holds of a key, or up to which it may have forgotten something; nil if it cannot tell. On
+  /// the disk threads.
+  package func heldBallot(of key: Key) async -> Ballot? {
+    do throws(StoreError) {
+      try store.checkWritable()
+      return try await heldInTurn(key)?.ballot ?? store.votes.floor(of: UInt8(key.slot.group))
+    } catch { return nil }
+  }
+
+  private func heldInTurn(_ key: Key) async throws(StoreError) -> Held? {
+    let held = await turns.withTurn(of: key) { () async -> Result<Held?, StoreError> in
+      do throws(StoreError) {
+        let held = try await self.store.naming(key) { () async throws(StoreError) in try await self.store.held(key) }
+        // This node may have stored something alone, just before others got a vote.
+        try await self.store.pendingSyncs.wait(for: key)
+        return .success(held)
+      } catch { return .failure(error) }
+    }
+    guard let held else { throw .outbid }
+    return try held.get()
   }
 
   /// An answer that changes nothing on the disk, from what is recorded of the key.
@@ -52,7 +108,7 @@ package final class Registers: Sendable {
     return await turns.withLook(at: key) { () -> RegisterAnswer? in
       guard isCurrent() else { return nil }
       do throws(StoreError) {
-        guard case .held(let held)? = try recorded(key) else { return nil }
+        guard case .held(let held)? = try recorded(key), !store.pendingSyncs.contains(key) else { return nil }
         return store.votes.answerAtOnce(request, key, group: UInt8(key.slot.group), held)
       } catch {
         return .unable
@@ -66,28 +122,21 @@ package final class Registers: Sendable {
   }
 
   private func take(
-    _ request: RegisterRequest, _ key: Key, _ content: SmallContent?, _ isCurrent: @escaping @Sendable () -> Bool,
-    _ fetch: (Descriptor) async -> Bool
+    _ request: RegisterRequest, _ key: Key, _ content: SmallContent?, _ isCurrent: @escaping @Sendable () -> Bool
   ) async -> RegisterAnswer? {
     let group = UInt8(key.slot.group)
-    var fetched: UploadID?
-    // What was fetched and is not stored after all is of no use to anybody.
-    defer { if let fetched { store.dropUpload(fetched, of: key) } }
-    for attempt in 1...Self.attemptsMax {
+    for _ in 1...Self.attemptsMax {
       do throws(StoreError) {
         guard isCurrent() else { return nil }
         let held = try await store.held(key)
+        // This node may have stored something alone, just before others got a vote.
+        try await store.pendingSyncs.wait(for: key)
         noticeFailedSync()
         // They may be here already, where a client has sent them.
         let isStaged = try store.isStaged(request.descriptor, key)
         let content = isStaged ? nil : content
         let effects = store.votes.step(request, key, group: group, held, isStaged: isStaged || content != nil)
-        guard let answer = try await perform(effects, key, content, over: held?.ballot, isCurrent) else { continue }
-        guard answer == .lacksBytes, attempt < Self.attemptsMax, let descriptor = request.descriptor else {
-          return answer
-        }
-        guard await fetch(descriptor) else { return answer }
-        fetched = descriptor.upload
+        if let answer = try await perform(effects, key, content, over: held?.ballot, isCurrent) { return answer }
       } catch {
         if case .shared = error { return nil }
         // The reason is told by the store's health; the vote is not given.
@@ -97,7 +146,7 @@ package final class Registers: Sendable {
     return .lacksBytes
   }
 
-  /// The effects in order, each durable before the next. Nil where something else lies there by now than what they were
+  /// The effects in order, each durable before the next. Nil if something else lies there by now than what they were
   /// decided over: this node may have stored something alone meanwhile.
   private func perform(
     _ effects: [Acceptor.Effect], _ key: Key, _ content: SmallContent?, over before: Ballot?,
@@ -143,9 +192,10 @@ extension Descriptor {
 }
 
 extension Held {
-  fileprivate init(_ attribute: ValueAttribute, _ status: File.Status) {
+  fileprivate init(_ attribute: ValueAttribute, _ status: File.Status, _ label: PackedLabel?) {
     self.init(
-      ballot: attribute.ballot, descriptor: Descriptor(attribute), hasBytes: attribute.valueBytes == status.byteCount)
+      ballot: attribute.ballot, descriptor: Descriptor(attribute),
+      hasBytes: status.byteCount == label?.fileBytes ?? attribute.valueBytes)
   }
 }
 
@@ -162,6 +212,7 @@ extension ValueAttribute {
 extension Store {
   /// What the disk holds of a key. A value that came here by other means gets what it lacks.
   package func held(_ key: Key) async throws(StoreError) -> Held? {
+    if case .held(let held) = try recorded(key) { return held }
     guard let file = try openFile(of: key) else { return nil }
     return try await held(file)
   }
@@ -175,8 +226,11 @@ extension Store {
 
   /// What is recorded of what the disk holds of a key.
   func recorded(_ key: Key) throws(StoreError) -> Recorded {
+    let glimpse = knownRecords.glimpse(of: key)
     guard let file = try openFile(of: key) else { return .held(nil) }
-    return try translatingError(StoreError.failed) { () throws(SystemError) in try recorded(file) }
+    return try StoreError.reading { () throws(SystemError) in
+      try recorded(file) { knownRecords.keep($0, of: key, since: glimpse) }
+    }
   }
 
   /// The same, where telling it takes no disk.
@@ -189,49 +243,44 @@ extension Store {
       guard case .found = layout.values.lookUpCached([path.directories[0]]) else { return nil }
       return .held(nil)
     case .found(let file):
-      do throws(SystemError) {
-        let status = try file.status()
-        // A mark leads to another file.
-        guard try Quarantine.markedName(file, status) == nil else { return nil }
-        return try Self.recorded(file, status)
-      } catch { return nil }
+      // What is recorded beside its bytes may have to be read from the disk, unless that was done before.
+      guard let status = try? file.status(), let record = knownRecords.record(of: key, status) else { return nil }
+      return record.attribute.map { .held(Held($0, status, record.label)) }
     }
   }
 
   private func openFile(of key: Key) throws(StoreError) -> File? {
     guard let place = try openPlace(of: key) else { return nil }
-    return try translatingError(StoreError.failed) { () throws(SystemError) in
+    return try StoreError.reading { () throws(SystemError) in
       try place.directory.openFile(place.path.fileName)
     }
   }
 
-  private func recorded(_ file: borrowing File) throws(SystemError) -> Recorded {
+  /// `keep` gets what need not be read again.
+  private func recorded(
+    _ file: borrowing File, _ keep: (KnownRecords.Record) -> Void = { _ in }
+  ) throws(SystemError) -> Recorded {
     let status = try file.status()
-    if status.isRegular, let markedName = try Quarantine.markedName(file, status) {
+    guard status.isRegular else { return .held(nil) }
+    // A mark leads to another file.
+    if let markedName = try Quarantine.markedName(file, status) {
       return .held(try heldInQuarantine(markedName, file, status))
     }
-    return try Self.recorded(file, status)
-  }
-
-  /// The same of a file that is no mark.
-  private static func recorded(_ file: borrowing File, _ status: File.Status) throws(SystemError) -> Recorded {
-    guard status.isRegular else { return .held(nil) }
-    return try ValueAttribute.read(file).map { .held(Held($0, status)) } ?? .nothing(status)
+    guard let attribute = try ValueAttribute.read(file) else { return .nothing(status) }
+    let label = try PackedLabel.read(file, status, attribute)
+    keep(KnownRecords.Record(status: status, attribute: attribute, head: nil, label: label))
+    return .held(Held(attribute, status, label))
   }
 
   /// What a key's file stands for.
   func held(_ file: borrowing File) async throws(StoreError) -> Held? {
-    do throws(SystemError) {
-      switch try recorded(file) {
-      case .held(let held): return held
-      case .nothing(let status): return Held(try await describe(file, status), status)
-      }
-    } catch {
-      throw .failed(error)
+    switch try StoreError.reading({ () throws(SystemError) in try recorded(file) }) {
+    case .held(let held): held
+    case .nothing(let status): try await describe(file, status)
     }
   }
 
-  /// The vote does not go with the bytes. Where a mark of before does not say what was recorded of them, and somebody has
+  /// The vote does not go with the bytes. Where a mark of before does not say what was recorded of them, and an operator has
   /// taken them out of quarantine, the mark's time stands for it.
   func heldInQuarantine(
     _ markedName: [UInt8], _ markFile: borrowing File, _ mark: File.Status
@@ -252,32 +301,19 @@ extension Store {
   }
 
   /// Records beside a file's bytes what a PUT would have.
-  private func describe(_ file: borrowing File, _ status: File.Status) async throws(SystemError) -> ValueAttribute {
+  private func describe(_ file: borrowing File, _ status: File.Status) async throws(StoreError) -> Held {
+    let label = try StoreError.reading { () throws(SystemError) in try PackedLabel.read(file, status, nil) }
+    let checksum = if let label { label.checksum } else { try await PlainReader(nil).checksum(of: file) }
     let (upload, ballot) = ValueAttribute.versions(committedAtNanoseconds: status.modifiedAtNanoseconds)
     let attribute = ValueAttribute(
-      valueBytes: status.byteCount, committedAtNanoseconds: status.modifiedAtNanoseconds,
-      checksum: try await Checksum.of(file), upload: upload, ballot: ballot)
-    try file.setAttribute(ValueAttribute.name, attribute.encoded)
-    try await syncs.sync(file)
-    return attribute
-  }
-}
-
-extension Checksum {
-  /// The checksum of all bytes of a file, which others may use the threads between.
-  static func of(_ file: borrowing File) async throws(SystemError) -> ValueChecksum {
-    let checksum = Checksum()
-    var turn = Turn()
-    var offset = 0
-    while true {
-      let count = try ThreadBuffer.withBytes { bytes throws(SystemError) in
-        let count = try file.read(into: &bytes, at: offset)
-        checksum.update(bytes.bytes.extracting(first: count))
-        return count
-      }
-      if count == 0 { return checksum.value }
-      offset += count
-      await turn.moved(count)
+      valueBytes: label?.valueBytes ?? status.byteCount, committedAtNanoseconds: status.modifiedAtNanoseconds,
+      checksum: checksum, upload: upload, ballot: ballot)
+    do throws(SystemError) {
+      try file.setAttribute(ValueAttribute.name, attribute.encoded)
+      try await syncs.sync(file)
+    } catch {
+      throw .failed(error)
     }
+    return Held(attribute, status, label)
   }
 }

@@ -91,7 +91,7 @@ package struct Scrub: ~Copyable, Sendable {
     }
   }
 
-  /// Looks at one value. Nil where nothing is to be said of it, and where it was deleted since the directory was read.
+  /// Looks at one value. Nil if nothing is to be said of it, and where it was deleted since the directory was read.
   private borrowing func check(
     _ key: Key, _ path: [String], in directory: borrowing Directory, _ progress: inout Progress
   ) async throws(SystemError) -> ScrubEvent? {
@@ -107,13 +107,16 @@ package struct Scrub: ~Copyable, Sendable {
       guard let file = try directory.openFile(name) else { return nil }
       let status = try file.status()
       inode = status.inode
+      // Root reads it all the same.
+      if let owner = try values.status(of: "."), !status.isReadable(byOwnerOf: owner) {
+        throw .denied(call: "openat by the owner of values/")
+      }
       if let markedName = try Quarantine.markedName(file, status) {
         return .lost(key, path: namedPath, quarantinePath: "quarantine/\(PrintableText.escape(markedName))")
       }
       if status.byteCount == 0, try ValueAttribute.read(file)?.isDeletion == true { return nil }
       let fault = try await fault(of: file, status, &progress)
       progress.summary.values += 1
-      progress.summary.bytes += status.byteCount
       guard let fault else { return nil }
       return settle(fault, key, path, in: directory, file, inode: status.inode).map { .damaged($0) }
     } catch  where error.isDiskFault {
@@ -132,21 +135,29 @@ package struct Scrub: ~Copyable, Sendable {
   private borrowing func fault(
     of file: borrowing File, _ status: File.Status, _ progress: inout Progress
   ) async throws(SystemError) -> ScrubFinding.Fault? {
-    guard let attribute = try ValueAttribute.read(file) else {
+    let attribute = try ValueAttribute.read(file)
+    let label = try PackedLabel.read(file, status, attribute)
+    progress.summary.bytes += label?.valueBytes ?? status.byteCount
+    guard let recorded = attribute?.checksum ?? label?.checksum,
+      let fileBytes = label?.fileBytes ?? attribute?.valueBytes
+    else {
       progress.summary.unverified += 1
       return nil
     }
-    guard attribute.valueBytes == status.byteCount else {
-      return .length(recordedBytes: attribute.valueBytes, foundBytes: status.byteCount)
+    guard fileBytes == status.byteCount else { return .length(recordedBytes: fileBytes, foundBytes: status.byteCount) }
+    do throws(StoreError) {
+      guard let found = try await checksum(of: file, by: PlainReader(label), &progress.pace) else { return nil }
+      return found == recorded ? nil : .checksum(recorded: recorded, found: found)
+    } catch {
+      if case .failed(let error) = error { throw error }
+      return .packing
     }
-    guard let found = try await checksum(of: file, &progress.pace) else { return nil }
-    return found == attribute.checksum ? nil : .checksum(recorded: attribute.checksum, found: found)
   }
 
-  /// The checksum of the file as it is on the disk, or nil if the task was cancelled.
+  /// The checksum of the value as it is on the disk, or nil if the task was cancelled.
   private borrowing func checksum(
-    of file: borrowing File, _ pace: inout ScrubPace
-  ) async throws(SystemError) -> ValueChecksum? {
+    of file: borrowing File, by reader: PlainReader, _ pace: inout ScrubPace
+  ) async throws(StoreError) -> ValueChecksum? {
     let checksum = Checksum()
     var offset = 0
     // What the kernel still holds of the file may be better than what the disk has; and a scrub leaves its memory
@@ -154,18 +165,14 @@ package struct Scrub: ~Copyable, Sendable {
     file.dropCached()
     defer { file.dropCached() }
     while true {
-      let count = try ThreadBuffer.withBytes { bytes throws(SystemError) in
-        let count = try file.read(into: &bytes, at: offset)
-        checksum.update(bytes.bytes.extracting(first: count))
-        return count
-      }
+      let count = try reader.read(file, offset..<Int.max) { checksum.update($0) }
       if count == 0 { return checksum.value }
       offset += count
       guard await pace.moved(count) else { return nil }
     }
   }
 
-  /// What is to be said of a damaged file, or nil where its name leads to another file by now.
+  /// What is to be said of a damaged file, or nil if its name leads to another file by now.
   private borrowing func settle(
     _ fault: ScrubFinding.Fault, _ key: Key, _ path: [String], in directory: borrowing Directory,
     _ file: borrowing File, inode: UInt
@@ -187,7 +194,7 @@ package struct Scrub: ~Copyable, Sendable {
 
 extension StoreOpenError {
   /// Runs a call whose error is about a data directory.
-  fileprivate static func naming<Result: ~Copyable>(
+  static func naming<Result: ~Copyable>(
     _ path: String, _ call: () throws(SystemError) -> Result
   ) throws(StoreOpenError) -> Result {
     try translatingError({ StoreOpenError.unusable(path: path, $0) }, call)
@@ -196,7 +203,7 @@ extension StoreOpenError {
 
 extension Directory {
   /// Opens a directory in this one that must be there.
-  fileprivate func existing(_ name: String) throws(SystemError) -> Directory {
+  func existing(_ name: String) throws(SystemError) -> Directory {
     guard let directory = try directory(name) else { throw .absent(call: "openat") }
     return directory
   }

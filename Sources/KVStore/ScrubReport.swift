@@ -20,6 +20,8 @@ package struct ScrubFinding: Equatable, Sendable {
     case checksum(recorded: ValueChecksum, found: ValueChecksum)
     /// The file has another length than the one that was recorded.
     case length(recordedBytes: Int, foundBytes: Int)
+    /// The file is packed, and a frame or the table of frames is damaged.
+    case packing
     /// The disk does not give the bytes.
     case unreadable(SystemError)
 
@@ -29,6 +31,7 @@ package struct ScrubFinding: Equatable, Sendable {
       case .checksum(let recorded, let found): "its checksum is \(found), recorded was \(recorded)"
       case .length(let recordedBytes, let foundBytes):
         "it has \(Counted(foundBytes, "byte")), recorded were \(recordedBytes)"
+      case .packing: "it cannot be unpacked"
       case .unreadable(let error): "it cannot be read: \(error)"
       }
     }
@@ -40,7 +43,7 @@ package struct ScrubFinding: Equatable, Sendable {
   package let path: String
   /// What is wrong.
   package let fault: Fault
-  /// Where it was moved to, below the data directory, or nil where it still lies in its place.
+  /// Where it was moved to, below the data directory, or nil if it still lies in its place.
   package var quarantinePath: String?
   /// Why it was not moved, where it should have been; or why the move may be undone by a power cut.
   package var moveError: SystemError?

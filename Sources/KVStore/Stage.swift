@@ -18,6 +18,8 @@ package struct StagedValue: ~Copyable {
   let key: Key
   /// By what the request is recognised when it comes once more, where the client has said it.
   package var request: RequestToken?
+  /// When the value was first stored, in nanoseconds since 1970; nil if that is now.
+  package var storedAtNanoseconds: Int64?
   /// Its name in `staging/`.
   let name: String
   let store: Store
@@ -33,16 +35,15 @@ package struct StagedValue: ~Copyable {
   /// What listings tell of it, once that is settled.
   private var listed: ListedValue?
   private var moveAttempts = 0
-  /// The file of the value that this one has replaced, if it is large. Closing it frees its space, which can wait until
-  /// the client has its answer.
-  private var replaced: Handoff<File>?
+  /// What this value has replaced. Closing its file frees its space, which can wait until the client has its answer.
+  private var replaced: Store.Replaced?
 
   init(key: Key, name: String, epoch: UInt64, store: Store) throws(StoreError) {
     self.epoch = epoch
     self.key = key
     self.name = name
     self.store = store
-    file = try translatingError(StoreError.init(writing:)) { () throws(SystemError) in
+    file = try StoreError.writing { () throws(SystemError) in
       try store.layout.staging.createFile(name)
     }
   }
@@ -50,15 +51,15 @@ package struct StagedValue: ~Copyable {
   deinit {
     // A file that cannot be removed now is removed at the next start.
     if !isCommitted { _ = try? store.layout.staging.removeFile(name) }
-    if let replaced { store.free(replaced) }
+    if let file = replaced?.file { store.free(file) }
   }
 
   /// Has the file share the blocks of a part of another one, to be added at its end, as far as the file system can. Returns
   /// up to which offset of the part that was done. Where it was not, space is reserved for all of the value's bytes.
-  mutating func share(
-    _ file: borrowing File, _ offsets: Range<Int>, of valueBytes: Int
+  package mutating func share(
+    _ source: borrowing StoredValue, _ offsets: Range<Int>, of valueBytes: Int
   ) throws(StoreError) -> Int {
-    let sharedTo = self.file.shareBlocks(of: file, offsets, at: byteCount)
+    let sharedTo = source.label == nil ? file.shareBlocks(of: source.file, offsets, at: byteCount) : offsets.lowerBound
     if sharedTo == offsets.lowerBound, !isPreallocated, valueBytes > SmallContent.bytesMax {
       try store.awaitSpace(for: valueBytes - byteCount)
       try reserve(byteCount: valueBytes)
@@ -66,31 +67,41 @@ package struct StagedValue: ~Copyable {
     return sharedTo
   }
 
+  /// Takes over the next of those bytes of a file, which `share` may have brought here up to `sharedTo`, and shows them to
+  /// `look`. Returns how many they are.
+  package mutating func take(
+    from file: borrowing File, by reader: PlainReader, _ offsets: Range<Int>, sharedTo: Int, _ look: (RawSpan) -> Void
+  ) throws(StoreError) -> Int {
+    let isShared = offsets.lowerBound < sharedTo
+    return try reader.read(file, isShared ? offsets.lowerBound..<sharedTo : offsets) { piece throws(StoreError) in
+      look(piece)
+      try append(piece, isWritten: isShared)
+    }
+  }
+
   /// Reserves disk space for the whole value, so that a full disk is found out before the bytes come.
   mutating func reserve(byteCount: Int) throws(StoreError) {
     guard byteCount > 0 else { return }
-    do throws(SystemError) {
-      isPreallocated = try file.preallocate(byteCount: byteCount)
-    } catch {
-      throw StoreError(writing: error)
-    }
+    isPreallocated = try store.freeingSpace { () throws(SystemError) in try file.preallocate(byteCount: byteCount) }
   }
 
   /// Adds bytes at the end, which the file may have already.
   package mutating func append(_ bytes: RawSpan, isWritten: Bool = false) throws(StoreError) {
     checksum.update(bytes)
-    if !isWritten {
-      do throws(SystemError) { try file.write(bytes, at: byteCount) } catch { throw StoreError(writing: error) }
-    }
+    if !isWritten { try write(bytes) }
     let before = byteCount
     byteCount += Int(bytes.byteCount)
-    if store.durability == .full && byteCount - writeBackFrom >= Self.writeBackBytes {
+    if store.syncs.isWanted && byteCount - writeBackFrom >= Self.writeBackBytes {
       file.startWriteBack(offset: writeBackFrom, byteCount: byteCount - writeBackFrom)
       writeBackFrom = byteCount
     }
     if !isPreallocated && before / Self.spaceCheckBytes != byteCount / Self.spaceCheckBytes {
       try store.awaitSpace(for: 0)
     }
+  }
+
+  private func write(_ bytes: RawSpan) throws(StoreError) {
+    try store.freeingSpace { () throws(SystemError) in try file.write(bytes, at: byteCount) }
   }
 
   /// Records beside the bytes what is known of them.
@@ -108,7 +119,8 @@ package struct StagedValue: ~Copyable {
     do throws(SystemError) {
       let ballot = try store.votes.stamp()
       attribute = ValueAttribute(
-        valueBytes: byteCount, committedAtNanoseconds: Instant.wallNanoseconds, checksum: checksum.value,
+        valueBytes: byteCount, committedAtNanoseconds: storedAtNanoseconds ?? Instant.wallNanoseconds,
+        checksum: checksum.value,
         upload: UploadID(member: ballot.member, counter: ballot.counter), ballot: ballot, request: request)
       if !fields.isEmpty { try file.setAttribute(ValueFields.attributeName, fields.encoded) }
     } catch {
@@ -182,6 +194,9 @@ package struct StagedValue: ~Copyable {
     do throws(SystemError) { try await store.syncs.settle(file) } catch { throw StoreError(writing: error) }
   }
 
+  /// What readers wait for until the value is durable.
+  var change: PendingSyncs.Change? { replaced?.change }
+
   /// What came of giving the file its name.
   enum Move {
     case done(created: Bool)
@@ -197,7 +212,7 @@ package struct StagedValue: ~Copyable {
   ) throws(StoreError) -> Move {
     moveAttempts += 1
     do throws(StoreError) {
-      var old: Handoff<File>?
+      var replaced: Store.Replaced?
       let outcome = try store.locks.withLock(for: key) { () throws(StoreError) in
         guard store.gates.isAlone(place.path.shardNumber, since: epoch) else { throw .shared }
         // A round of before may still be under way; it must find that it comes too late.
@@ -209,15 +224,16 @@ package struct StagedValue: ~Copyable {
           return Move.doneBefore(present)
         }
         try store.check(condition, in: place)
-        let existed = try store.replacing(
-          key, in: place, newBytes: byteCount, keepingOpen: &old, StoreError.init(writing:)
+        let old = try store.replacing(
+          key, in: place, newBytes: byteCount, StoreError.init(writing:)
         ) { () throws(SystemError) in
           try store.layout.staging.rename(name, to: place.path.fileName, in: place.directory)
         }
+        replaced = old
         store.index.note(key.bytes, listed)
-        return Move.done(created: !existed)
+        return Move.done(created: !old.existed)
       }
-      replaced = old
+      self.replaced = replaced
       if case .done = outcome { isCommitted = true }
       return outcome
     } catch {

@@ -7,7 +7,7 @@ import Synchronization
 /// The values that this node keeps, one plain file each. docs/value-format.md specifies the layout.
 ///
 /// A value is staged where no reader sees it and committed by one rename, so that a reader sees the old value
-/// or the new one, whole. All calls may block on the disk: they belong on the disk threads.
+/// or the new one, whole. Calls that may block on the disk belong on the store's threads (`perform`).
 package final class Store: Sendable {
   private struct State {
     var stagedCount: UInt = 0
@@ -15,15 +15,23 @@ package final class Store: Sendable {
     var quarantinedCount = 0
     /// The shards in which another process has held a directory's lock for longer than is waited for.
     var lockedShards: Set<Int> = []
+    /// The most bytes of fields that a file can have; nil if that has not been found out yet.
+    var fieldsBytesMax: Int?
+    var mayHavePacked = false
   }
 
   package let layout: DataDirectory
-  let durability: Durability
-  private let minimumFree: FreeSpaceReserve
+  let minimumFree: DiskAmount
   /// How many values there are, and of how many bytes.
   package let usage = StoreUsage()
+  /// Copies of values that other hosts own, which give way to those of this one.
+  package let cache = ValueCache()
   /// What there is, in order.
   package let index: ValueIndex
+  /// What readers can see and the disk may not have yet.
+  let pendingSyncs = PendingSyncs()
+  /// Where calls may block on the disk; nil if the thread that calls may as well wait.
+  package let threads: IOExecutor?
   /// What makes changes durable.
   package let syncs: Syncs
   /// How the disk votes about its keys.
@@ -33,25 +41,68 @@ package final class Store: Sendable {
   let summaries = GroupSummaries()
   /// Which groups others have a say about too.
   let gates = GroupGates()
-  /// Closes large files that have lost their names; nil where whoever calls may as well wait.
+  /// Held while the disk gets ready to vote.
+  let preparation = Mutex(())
+  /// From which size on a file that has lost its name is freed only when that is durable, and no lock is held.
+  let keptOpenBytesMin: Int
+  /// What the file system's options cost, in a line; nil if there is nothing to tell.
+  package let mountNotice: String?
+  /// Closes large files that have lost their names; nil if the thread that calls may as well wait.
   private let closer: FileCloser?
   let openValues: OpenValues
+  /// What was read beside the bytes of files.
+  let knownRecords = KnownRecords()
   private let state = Mutex(State())
 
   /// Opens the data directory, makes what is missing in it and empties `staging/`. Syncs are done on `syncThreads`, or
-  /// where they are asked for if there are none. So many small values stay open at most.
+  /// where they are asked for if there are none, and so is all else on `threads`. So many small values stay open at most.
   package init(
-    path: String, durability: Durability, minimumFree: FreeSpaceReserve, stateDirectory: String? = nil,
-    syncThreads: IOExecutor? = nil, closer: FileCloser? = nil, keptOpenMax: Int = 128
+    path: String, durability: Durability, minimumFree: DiskAmount, stateDirectory: String? = nil,
+    threads: IOExecutor? = nil, syncThreads: IOExecutor? = nil, closer: FileCloser? = nil, keptOpenMax: Int = 128
   ) throws(StoreOpenError) {
+    self.threads = threads
     openValues = OpenValues(countMax: keptOpenMax)
     layout = try DataDirectory.open(path: path, stateDirectory: stateDirectory)
     votes = try Votes(in: layout.root, path: path)
     index = ValueIndex(in: layout.root, path: path)
-    self.durability = durability
     self.closer = closer
     self.minimumFree = minimumFree
-    syncs = Syncs(durability, isOrdered: layout.values.syncsInOrder, threads: syncThreads)
+    let isOrdered = layout.values.syncsInOrder
+    syncs = Syncs(durability, isOrdered: isOrdered, threads: syncThreads)
+    let commitsAsynchronously = layout.values.commitsAsynchronously == true
+    keptOpenBytesMin = commitsAsynchronously ? 0 : 1 << 20
+    mountNotice =
+      commitsAsynchronously
+      ? "\(path) is mounted with journal_async_commit, so that each value is synced twice: mount it without" : nil
+    // The last process may have died between a rename and its sync. Where syncs are in order, that of the votes was enough.
+    guard durability == .full, !isOrdered else { return }
+    do throws(SystemError) { try layout.values.syncFileSystem() } catch { throw .unusable(path: path, error) }
+  }
+
+  /// What the cluster knows the disk by.
+  package var disk: DiskID { votes.record.disk ?? DiskID(layout.identifier) }
+
+  /// Does work that may block on the disk.
+  package func perform<Outcome, Failure>(
+    _ work: () async throws(Failure) -> Outcome
+  ) async throws(Failure) -> Outcome {
+    try await withTaskExecutorPreference(threads, operation: work)
+  }
+
+  /// A ballot for a value of this node's.
+  package func stamp() async throws(SystemError) -> Ballot {
+    if let ballot = votes.stampAtOnce() { return ballot }
+    return try await perform { () async throws(SystemError) in try votes.stamp() }
+  }
+
+  /// A ballot for a round of this node's own; nil if the disk cannot say that it was given.
+  package func ballot(above highest: Ballot) async -> Ballot? {
+    if let ballot = votes.ballotAtOnce(above: highest) { return ballot }
+    do throws(SystemError) {
+      return try await perform { () async throws(SystemError) in try votes.ballot(above: highest) }
+    } catch {
+      return nil
+    }
   }
 
   /// Leaves the directory in order: the next start finds what it needs. Nothing is stored after this.
@@ -60,7 +111,7 @@ package final class Store: Sendable {
     try votes.close()
   }
 
-  /// Fails where no value of so many bytes can be stored now.
+  /// Fails if no value of so many bytes can be stored now.
   package func checkRoom(for byteCount: Int) throws(StoreError) {
     try checkWritable()
     try checkSpace(for: byteCount)
@@ -85,20 +136,39 @@ package final class Store: Sendable {
     return value
   }
 
-  /// Opens a key's value for reading, or nil where there is none. An overwritten or deleted value stays
+  /// Opens a key's value for reading, or nil if there is none. An overwritten or deleted value stays
   /// readable for those who have opened it.
   package func open(_ key: Key) throws(StoreError) -> StoredValue? {
-    guard let place = try openPlace(of: key) else { return nil }
-    return try value(in: place)
+    let glimpse = knownRecords.glimpse(of: key)
+    guard let place = try openPlace(of: key), let value = try value(in: place) else { return nil }
+    guard knownRecords.isUnchanged(since: glimpse) else {
+      // Fields that have changed meanwhile may not go with the time that was read before them.
+      return try locks.withLock(for: key) { () throws(StoreError) in Handoff(try self.value(in: place)) }.take()
+    }
+    knownRecords.keep(value.record, of: key, since: glimpse)
+    return value
   }
 
-  /// `open` where it takes no disk. Nil says nothing: there may be a value all the same.
+  /// `open` that waits until what it finds is durable. On a thread of an executor.
+  package func openDurable(_ key: Key) async throws(StoreError) -> StoredValue? {
+    let value = try open(key)
+    try await pendingSyncs.wait(for: key)
+    return value
+  }
+
+  /// Opens a value if that takes no disk I/O and the value is durable. Nil does not mean that there is no value.
   package func openCached(_ key: Key) -> StoredValue? {
+    guard knownRecords.contains(key) else { return nil }
     let path = ValuePath(key: key, slot: key.slot)
     guard let file = layout.values.openCachedFile(path.directories + [path.fileName]),
-      let status = try? file.status(), status.isRegular
+      let status = try? file.status(), let record = knownRecords.record(of: key, status), !pendingSyncs.contains(key)
     else { return nil }
-    do throws(StoreError) { return try StoredValue.read(file, status) } catch { return nil }
+    return StoredValue(file, record)
+  }
+
+  /// Runs a change of a key's file, or of what is recorded beside it. Where a call may block on the disk.
+  func changing<Result, Failure>(_ key: Key, _ change: () throws(Failure) -> Result) throws(Failure) -> Result {
+    try knownRecords.changing(key) { () throws(Failure) in try openValues.changing(key, change) }
   }
 
   /// A small value that was read before, as `keepOpen` has it, and is still the same. Nil says nothing.
@@ -109,45 +179,79 @@ package final class Store: Sendable {
     if let kept = openAgain(key) {
       let (head, offsets) = (kept.prepared.head, 0..<kept.prepared.head.byteCount)
       guard offsets.count <= bytesMax else { return nil }
-      return (kept.prepared.bytes(offsets) ?? kept.value.file.cachedBytes(offsets)).map { (head, $0) }
+      return (kept.prepared.bytes(offsets) ?? kept.value.cachedBytes(offsets)).map { (head, $0) }
     }
     let openedAtNanoseconds = Instant.wallNanoseconds
     guard let opened = openCached(key), opened.head.byteCount <= bytesMax,
-      let bytes = opened.file.cachedBytes(0..<opened.head.byteCount)
+      let bytes = opened.cachedBytes(0..<opened.head.byteCount)
     else { return nil }
     let head = opened.head
     keepOpen(opened, of: key, openedAt: openedAtNanoseconds)
     return (head, bytes)
   }
 
-  /// Keeps what was read for whoever asks for it again, if it is small.
+  /// Keeps what was read for the client that asks for it again, if it is small.
   package func keepOpen(_ value: consuming StoredValue, of key: Key, openedAt nanoseconds: Int64) {
     openValues.keep(value, of: key, openedAt: nanoseconds)
   }
 
-  /// Fails where a key's value is not as the condition demands: told early, it saves sending a value in vain.
-  package func check(_ condition: WriteCondition, _ key: Key) throws(StoreError) {
+  /// Fails if a key's value is not as the condition demands: told early, it saves sending a value in vain.
+  package func check(_ condition: WriteCondition, _ key: Key) async throws(StoreError) {
     guard !condition.isEmpty else { return }
-    guard let place = try openPlace(of: key) else { return try condition.check(nil) }
-    try check(condition, in: place)
+    do throws(StoreError) {
+      guard let place = try openPlace(of: key) else { return try condition.check(nil) }
+      try check(condition, in: place)
+    } catch {
+      try await awaitReason(of: error, key)
+      throw error
+    }
+  }
+
+  /// Waits until the value is durable for which a write is refused. On a thread of an executor.
+  func awaitReason(of refusal: StoreError, _ key: Key) async throws(StoreError) {
+    switch refusal {
+    case .preconditionFailed, .repeatedOtherwise: try await pendingSyncs.wait(for: key)
+    default: break
+    }
   }
 
   /// Writes, syncs and removes a small file, to find out whether the disk answers and would take a value.
   package func probe() throws(StoreError) {
     try checkWritable()
+    try? makeSpace(for: 0)
     do throws(SystemError) {
       defer { _ = try? layout.staging.removeFile(StoreName.probe) }
       let file = try layout.staging.createFile(StoreName.probe)
       try Array("probe\n".utf8).withBytes { bytes throws(SystemError) in try file.write(bytes, at: 0) }
       try syncs.now(file)
+      if fieldsBytesMax == nil { fieldsBytesMax = (try? file.fieldsBytesMax()) ?? nil }
     } catch {
       throw StoreError(writing: error)
     }
-    try checkSpace(for: 0)
+    try makeSpace(for: 0)
   }
 
-  /// The space of the file system with the values.
-  package func space() throws(SystemError) -> Directory.Space { try layout.values.space() }
+  /// The most bytes of fields that can be kept beside a value here, once a probe has found out.
+  private(set) var fieldsBytesMax: Int? {
+    get { state.withLock { $0.fieldsBytesMax } }
+    set { state.withLock { $0.fieldsBytesMax = newValue } }
+  }
+
+  /// Whether the data directory's format allowed packed files when values were last counted. Only counts rely on it.
+  var mayHavePacked: Bool {
+    get { state.withLock { $0.mayHavePacked } }
+    set { state.withLock { $0.mayHavePacked = newValue } }
+  }
+
+  /// When another process last packed or unpacked a value, in nanoseconds since 1970; nil if none ever has.
+  package var packedAtNanoseconds: Int64? { (try? layout.root.status(of: StoreName.packing))?.modifiedAtNanoseconds }
+
+  /// The space of the file system with the values. What the cache takes counts as free.
+  package func space() throws(SystemError) -> Directory.Space {
+    let space = try layout.values.space()
+    return Directory.Space(
+      freeBytes: min(space.freeBytes + cache.counts.bytes, space.totalBytes), totalBytes: space.totalBytes)
+  }
 
   /// Why the store takes no changes, if it does not.
   package var readOnlyReason: String? { syncs.failedReason }
@@ -165,30 +269,54 @@ package final class Store: Sendable {
   /// nothing of the disk.
   package var progress: Int { syncs.finishedCount }
 
-  /// Fails where nothing can be made durable any more.
+  /// Fails if nothing can be made durable any more.
   func checkWritable() throws(StoreError) {
     if let reason = readOnlyReason { throw .readOnly(reason: reason) }
   }
 
-  /// Fails where a value of so many bytes would eat into the reserve.
+  /// Fails if a value of so many bytes would eat into the reserve.
   package func checkSpace(for byteCount: Int) throws(StoreError) {
-    let space = try translatingError(StoreError.failed, self.space)
+    let space = try StoreError.reading { () throws(SystemError) in try layout.values.space() }
     let reserve = minimumFree.bytes(filesystemBytes: space.totalBytes)
     guard space.freeBytes - byteCount < reserve else { return }
     let wanted = byteCount == 0 ? "" : ", \(byteCount) more are needed"
     throw .full(detail: "no space: \(space.freeBytes) bytes are free\(wanted), \(reserve) are reserved (MinFree=)")
   }
 
-  /// The same once what was replaced before takes none any more. On the disk threads.
+  /// The same once what was replaced before takes none any more, and the cache has given way. On the disk threads.
   func awaitSpace(for byteCount: Int) throws(StoreError) {
     do throws(StoreError) { return try checkSpace(for: byteCount) } catch {
-      guard case .full = error, let closer else { throw error }
-      closer.finish()
+      guard case .full = error else { throw error }
     }
-    try checkSpace(for: byteCount)
+    closer?.finish()
+    try makeSpace(for: byteCount)
   }
 
-  /// Frees the space of a large file that has lost its name, without anybody having to wait for that.
+  /// Removes cached values until so many bytes fit. A value that would not fit without any costs none.
+  private func makeSpace(for byteCount: Int) throws(StoreError) {
+    while true {
+      do throws(StoreError) { return try checkSpace(for: byteCount) } catch {
+        loadCache()
+        // Under the lock no file is counted out whose space is not yet free.
+        let couldFit = cache.changing.withLock { _ in (try? checkSpace(for: byteCount - cache.counts.bytes)) != nil }
+        guard couldFit || byteCount == 0, shrinkCache() else { return try checkSpace(for: byteCount) }
+      }
+    }
+  }
+
+  /// Runs a call that needs space. If the disk is full, it is repeated once what was replaced before and the cache take none.
+  func freeingSpace<Result>(_ call: () throws(SystemError) -> Result) throws(StoreError) -> Result {
+    try StoreError.writing { () throws(SystemError) in
+      do throws(SystemError) { return try call() } catch {
+        guard error.isDiskFull else { throw error }
+        closer?.finish()
+        while shrinkCache() {}
+        return try call()
+      }
+    }
+  }
+
+  /// Frees the space of a large file that has lost its name, without a client having to wait for that.
   func free(_ file: Handoff<File>) {
     if let closer { closer.close(file) } else { _ = file.take() }
   }
@@ -203,9 +331,9 @@ package final class Store: Sendable {
     }
   }
 
-  /// Opens what lies in a place, or nil where that is no value.
+  /// Opens what lies in a place, or nil if that is no value.
   func value(in place: borrowing Place) throws(StoreError) -> StoredValue? {
-    let opened = try translatingError(StoreError.failed) { () throws(SystemError) in
+    let opened = try StoreError.reading { () throws(SystemError) in
       try place.directory.openFile(place.path.fileName)
     }
     guard let file = opened else { return nil }
@@ -219,18 +347,6 @@ package final class Store: Sendable {
       throw error
     }
   }
-
-  /// Opens a directory below `values/`, or nil where it is not there.
-  func directory(at names: ArraySlice<String>) throws(SystemError) -> Directory? {
-    guard let first = names.first else { return nil }
-    // It was there at the start: without it nothing can be said of any of its keys.
-    guard var directory = try layout.values.directory(first) else { throw .absent(call: "openat") }
-    for name in names.dropFirst() {
-      guard let next = try directory.directory(name) else { return nil }
-      directory = next
-    }
-    return directory
-  }
 }
 
 /// Locks under which a key's value is looked at and replaced or removed, so that a condition still holds when it is
@@ -243,7 +359,7 @@ final class CommitLocks: Sendable {
 
   private let locks = (0..<64).map { _ in Lock() }
 
-  /// Waits until everybody is through who holds a lock now.
+  /// Waits until every lock that is held now has been released.
   func passAll() { for lock in locks { lock.mutex.withLock { _ in } } }
 
   /// Runs the body while no other does for the same key.

@@ -4,12 +4,16 @@ import KVLinux
 
 /// Why the store did not do what it was asked. The cases divide by what the caller does about them.
 package enum StoreError: Error, Equatable, Sendable {
-  /// No room above the reserve: whoever asked may free space and try again.
+  /// No room above the reserve: the client that asked may free space and try again.
   case full(detail: String)
+  /// The disk cannot keep so many bytes of fields beside a value, however much space it has.
+  case fieldsTooLarge(byteCount: Int, bytesMax: Int)
   /// A sync failed earlier, so the store takes no further change until it is restarted.
   case readOnly(reason: String)
-  /// Another process keeps a directory to itself: whoever asked may try again.
+  /// Another process keeps a directory to itself: the client that asked may try again.
   case locked(directory: String)
+  /// The key was changed, and it is not known whether the disk has that.
+  case unsynced(reason: String)
   /// Other nodes have a say about the key too, so that nothing is done without them.
   case shared
   /// A round that others have begun about the key is above this attempt.
@@ -23,7 +27,7 @@ package enum StoreError: Error, Equatable, Sendable {
   /// Anything else that the file system refused.
   case failed(SystemError)
 
-  /// The error as it is told to whoever asked about the key.
+  /// The error as it is told to the client that asked about the key.
   package func failure(_ operation: KVCore.Operation, _ key: Key) -> Failure {
     Failure(kind, "\(operation.rawValue) \(key): \(reason)")
   }
@@ -32,8 +36,12 @@ package enum StoreError: Error, Equatable, Sendable {
   package var reason: String {
     switch self {
     case .full(let detail): detail
+    case .fieldsTooLarge(let byteCount, let bytesMax):
+      "the fields to be kept have \(byteCount) bytes, and the file system of this host takes \(bytesMax): send fewer, or"
+        + " put DataDirectory= on ext4 with blocks of 4096 bytes, or on XFS"
     case .readOnly(let reason): "the store is read-only: \(reason)"
     case .locked(let directory): "another process, such as a check that stands still, has \(directory) locked"
+    case .unsynced(let reason): "it was changed, and it is not known whether the disk has that: \(reason)"
     case .shared: "other nodes have a say about it now; try again"
     case .outbid: "others are writing it all the time; try again"
     case .damaged(let detail): "the stored value is damaged: \(detail)"
@@ -43,10 +51,21 @@ package enum StoreError: Error, Equatable, Sendable {
     }
   }
 
+  /// Runs system calls that read.
+  static func reading<Result: ~Copyable>(_ calls: () throws(SystemError) -> Result) throws(StoreError) -> Result {
+    try translatingError(StoreError.failed, calls)
+  }
+
+  /// Runs system calls that write, and so may find the disk full.
+  static func writing<Result: ~Copyable>(_ calls: () throws(SystemError) -> Result) throws(StoreError) -> Result {
+    try translatingError(StoreError.init(writing:), calls)
+  }
+
   private var kind: Failure.Kind {
     switch self {
     case .full: .diskFull
-    case .readOnly, .locked, .shared, .outbid: .unavailable
+    case .fieldsTooLarge: .headTooLarge
+    case .readOnly, .locked, .unsynced, .shared, .outbid: .unavailable
     case .preconditionFailed: .preconditionFailed
     case .repeatedOtherwise: .repeatedOtherwise
     case .damaged, .failed: .storeFailed
@@ -73,10 +92,8 @@ package struct WriteCondition: Sendable {
   /// Whether it holds whatever the key's value is.
   package var isEmpty: Bool { preconditions.isEmpty }
 
-  /// Fails unless the condition holds for the key's value, or for its absence. To delete what is not there fails by itself,
-  /// and then its conditions do not count (RFC 9110 section 13.2.1).
+  /// Fails unless the condition holds for the key's value, or for its absence.
   package func check(_ state: ValueState?) throws(StoreError) {
-    if state == nil && operation == .delete { return }
     guard preconditions.evaluate(state, for: operation) == .proceed else { throw .preconditionFailed }
   }
 }

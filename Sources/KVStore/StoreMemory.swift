@@ -27,7 +27,7 @@ package struct StoreIdentifier: Equatable, Sendable, CustomStringConvertible {
 
   private static let bytesMax = digitCount + 1
 
-  /// The identifier of the store in a data directory, or nil where it has none.
+  /// The identifier of the store in a data directory, or nil if it has none.
   static func read(in root: borrowing Directory, _ path: String) throws(StoreOpenError) -> StoreIdentifier? {
     let found: [UInt8]?
     do throws(SystemError) {
@@ -58,8 +58,8 @@ struct StoreMemory {
     self.dataPath = dataPath
   }
 
-  /// Fails where another store, or none, lies where one was. What was remembered of another directory says nothing of
-  /// this one: somebody has set `DataDirectory=` anew.
+  /// Fails if another store, or none, lies where one was. What was remembered of another directory says nothing of
+  /// this one: the operator has set `DataDirectory=` anew.
   func check(hasFormat: Bool, _ found: StoreIdentifier?) throws(StoreOpenError) {
     guard let known = try remembered(), known != found else { return }
     let marker = "\(statePath)/\(Self.name)"

@@ -20,7 +20,7 @@ package struct Stranded: Equatable, Sendable {
     countsByOwner.sorted { $0.key < $1.key }.map { "\($0.value) to \($0.key)" }.joined(separator: ", ")
   }
 
-  /// Counts those of a shard. `otherOwner` names the node that owns a slot, or is nil where this one does.
+  /// Counts those of a shard. `otherOwner` names the node that owns a slot, or is nil if this one does.
   package mutating func add(
     shard number: Int, of values: borrowing Directory, otherOwner: (Slot) -> String?
   ) throws(SystemError) {
@@ -30,7 +30,7 @@ package struct Stranded: Equatable, Sendable {
     }
   }
 
-  /// Counts those of a whole data directory, whoever serves it; nil where there is none.
+  /// Counts those of a whole data directory, whichever process serves it; nil if there is none.
   package static func count(
     dataDirectory path: String, otherOwner: (Slot) -> String?
   ) throws(SystemError) -> Stranded? {

@@ -2,7 +2,7 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// Makes files and directories durable. A sync may take as long as the disk likes, and whoever only reads must not wait
+/// Makes files and directories durable. A sync may take as long as the disk likes, and a request that only reads must not wait
 /// behind it: so only a few are done where they are asked for, which saves a change of threads, and all others on threads
 /// of their own; also those that would hold up the one thread that others need.
 ///
@@ -10,7 +10,9 @@ import Synchronization
 /// is to be changed any more, and the reason is kept.
 package final class Syncs: Sendable {
   private let durability: Durability
-  /// The threads; nil where whoever calls may as well wait itself.
+  /// Whether changes are made durable before they are acknowledged.
+  private let isWantedNow: Atomic<Bool>
+  /// The threads; nil if the thread that calls may as well wait itself.
   private let threads: IOExecutor?
   /// Whether a sync takes all earlier changes along, as `Directory.syncsInOrder` tells.
   private let isOrdered: Bool
@@ -24,6 +26,7 @@ package final class Syncs: Sendable {
   /// Syncs as durable as that, on those threads.
   package init(_ durability: Durability, isOrdered: Bool, threads: IOExecutor?) {
     self.durability = durability
+    isWantedNow = Atomic(durability == .full)
     self.isOrdered = isOrdered
     self.threads = threads
   }
@@ -33,6 +36,16 @@ package final class Syncs: Sendable {
 
   /// How many syncs have come back: while it grows, the disk is at work.
   package var finishedCount: Int { count.load(ordering: .relaxed) }
+
+  /// Whether changes are made durable before they are acknowledged.
+  var isWanted: Bool { isWantedNow.load(ordering: .acquiring) }
+
+  /// Says whether other hosts rely on this disk's votes, which it must not forget in a power cut: then changes are made
+  /// durable whatever the setting is. True if earlier ones have yet to be.
+  func set(isVoting: Bool) -> Bool {
+    guard durability == .relaxed else { return false }
+    return !isWantedNow.exchange(isVoting, ordering: .acquiringAndReleasing) && isVoting
+  }
 
   /// Makes a file's content and attributes durable, if that is wanted.
   func sync(_ file: borrowing File) async throws(SystemError) {
@@ -61,9 +74,9 @@ package final class Syncs: Sendable {
     count.add(1, ordering: .relaxed)
   }
 
-  /// Does what waits for the disk where that holds up nobody else.
+  /// Does what waits for the disk where that holds up nothing else.
   private func wait(for call: () throws(SystemError) -> Void) async throws(SystemError) {
-    guard durability == .full else { return }
+    guard isWanted else { return }
     guard let threads = takePlace() else {
       defer { leavePlace() }
       return try call()
@@ -71,7 +84,7 @@ package final class Syncs: Sendable {
     try await withTaskExecutorPreference(threads) { () async throws(SystemError) in try call() }
   }
 
-  /// Nil where the sync may be done on this thread, or else where it is to be done.
+  /// Nil if the sync may be done on this thread, or else where it is to be done.
   private func takePlace() -> IOExecutor? {
     if let threads, IOExecutor.current.isSingle { return threads }
     let isFirst = inPlaceCount.add(1, ordering: .relaxed).newValue <= Self.inPlaceMax

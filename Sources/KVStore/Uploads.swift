@@ -13,11 +13,46 @@ extension StoreName {
   }
 }
 
+/// Since when uploads have been waiting, by a clock that nothing sets: the times of their files are the wall clock's, which may
+/// jump.
+package struct WaitingUploads: Sendable {
+  /// What tells that a file has changed.
+  struct File: Equatable {
+    let inode: UInt
+    let changedAtNanoseconds: Int64
+
+    init(_ status: KVLinux.File.Status) {
+      (inode, changedAtNanoseconds) = (status.inode, status.changedAtNanoseconds)
+    }
+  }
+
+  /// As many as there are files.
+  private var seen: [String: (file: File, since: Instant)] = [:]
+
+  package init() {}
+
+  /// Takes note of the files that there are now. Those that have been the same for so long.
+  fileprivate mutating func look(at files: [String: File], _ now: Instant, unchangedFor age: Duration) -> [String] {
+    let before = seen
+    seen = [:]
+    for (name, file) in files {
+      let earlier = before[name].flatMap { $0.file == file ? $0.since : nil }
+      seen[name] = (file, earlier ?? now)
+    }
+    return seen.filter { now.since($0.value.since) >= age }.map(\.key)
+  }
+}
+
 /// Bytes that wait in the staging area until the owners of their key have decided about them.
 extension Store {
   /// Whether the bytes of a descriptor wait to be accepted.
   package func isStaged(_ descriptor: Descriptor?, _ key: Key) throws(StoreError) -> Bool {
     guard let descriptor else { return false }
+    if descriptor.valueBytes > SmallContent.bytesMax, let value = try openFieldsUpload(descriptor.upload, of: key),
+      value.status.linkCount == 1, value.head.checksum == descriptor.checksum
+    {
+      return true
+    }
     do throws(SystemError) {
       guard let file = try layout.staging.openFile(StoreName.upload(descriptor.upload, of: key)),
         let attribute = try ValueAttribute.read(file)
@@ -29,23 +64,28 @@ extension Store {
     }
   }
 
-  /// Removes the bytes of an upload that nobody has accepted.
+  /// Removes the bytes of an upload that no round has accepted.
   package func dropUpload(_ upload: UploadID, of key: Key) {
     // What cannot be removed now is removed at the next start.
     _ = try? layout.staging.removeFile(StoreName.upload(upload, of: key))
+    _ = try? layout.staging.removeFile(FieldsUpload.name(upload, of: key))
   }
 
-  /// Whether an upload is the key's value already. False where that cannot be told.
+  /// Whether an upload is the key's value already. False if that cannot be told.
   package func hasAccepted(_ upload: UploadID, of key: Key) -> Bool {
     (try? open(key))?.attribute?.upload == upload
   }
 
-  /// Removes the bytes of uploads that nobody has accepted although they have been there for so long. Returns how many.
-  package func removeUploads(untouchedForSeconds ageSeconds: Int64) throws(SystemError) -> Int {
-    let latest = Instant.wallNanoseconds - ageSeconds * 1_000_000_000
-    var count = 0
+  /// Removes uploads that no round has accepted and whose files have not changed for so long. Returns how many.
+  package func removeUploads(
+    unchangedFor age: Duration, _ seen: inout WaitingUploads, at now: Instant
+  ) throws(SystemError) -> Int {
+    var files: [String: WaitingUploads.File] = [:]
     for name in try layout.staging.names() where name.hasPrefix(StoreName.uploadPrefix) {
-      guard let status = try layout.staging.status(of: name), status.modifiedAtNanoseconds <= latest else { continue }
+      files[name] = try layout.staging.status(of: name).map(WaitingUploads.File.init)
+    }
+    var count = 0
+    for name in seen.look(at: files, now, unchangedFor: age) {
       if try layout.staging.removeFile(name) { count += 1 }
     }
     return count
@@ -63,7 +103,7 @@ extension Store {
           content.append(copying: bytes.bytes.extracting(first: count))
           return count
         }
-        // Whoever is asked to accept the value fetches what is here, or says that it cannot.
+        // An owner that is asked to accept the value fetches what is here, or says that it cannot.
         guard count > 0, content.count <= descriptor.valueBytes else { return nil }
       }
       return SmallContent(bytes: content, fields: try ValueFields.read(file) ?? ValueFields())
@@ -74,13 +114,14 @@ extension Store {
 
   /// Opens the bytes of an upload, whether they wait to be accepted or are the key's value.
   package func open(_ upload: UploadID, of key: Key) throws(StoreError) -> StoredValue? {
-    let staged = try translatingError(StoreError.failed) { () throws(SystemError) in
+    let staged = try StoreError.reading { () throws(SystemError) in
       try layout.staging.openFile(StoreName.upload(upload, of: key))
     }
     if let file = staged {
-      let status = try translatingError(StoreError.failed) { () throws(SystemError) in try file.status() }
+      let status = try StoreError.reading { () throws(SystemError) in try file.status() }
       return try StoredValue.read(file, status)
     }
+    if let value = try openFieldsUpload(upload, of: key) { return value }
     guard let value = try open(key), value.attribute?.upload == upload else { return nil }
     return value
   }

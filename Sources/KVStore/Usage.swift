@@ -9,6 +9,8 @@ package final class StoreUsage: Sendable {
   package struct Count: Equatable, Sendable {
     package var values = 0
     package var bytes = 0
+    /// How much shorter their files are because they are packed.
+    package var savedBytes = 0
   }
 
   private struct Shard {
@@ -33,6 +35,7 @@ package final class StoreUsage: Sendable {
       for count in counts {
         total.values += count.values
         total.bytes += count.bytes
+        total.savedBytes += count.savedBytes
       }
       return (total, counts.count)
     }
@@ -48,13 +51,14 @@ package final class StoreUsage: Sendable {
   package func beginChange(shard: Int) { shards.withLock { $0[shard, default: Shard()].changesBegun += 1 } }
 
   /// It has been, or the attempt has failed; nil stands for no value.
-  package func endChange(shard: Int, from oldBytes: Int?, to newBytes: Int?) {
+  package func endChange(shard: Int, from oldBytes: Int?, saving savedBytes: Int = 0, to newBytes: Int?) {
     shards.withLock { shards in
       shards[shard, default: Shard()].changesEnded += 1
       guard var count = shards[shard]?.count else { return }
       // A file that was put into place by hand is not in the count until a walk has seen it, and may be removed before.
       count.values = max(count.values + (newBytes == nil ? 0 : 1) - (oldBytes == nil ? 0 : 1), 0)
       count.bytes = max(count.bytes + (newBytes ?? 0) - (oldBytes ?? 0), 0)
+      count.savedBytes = max(count.savedBytes - savedBytes, 0)
       shards[shard]?.count = count
     }
   }
@@ -72,7 +76,7 @@ package final class StoreUsage: Sendable {
     glimpse.changesBegun == glimpse.changesEnded && self.glimpse(shard: shard) == glimpse
   }
 
-  /// Takes note that somebody else has changed something in the shard.
+  /// Takes note that another process has changed something in the shard.
   package func noteChange(shard: Int) {
     beginChange(shard: shard)
     endChange(shard: shard, from: nil, to: nil)

@@ -32,9 +32,11 @@ package final class ValueIndex: Sendable {
     var isStale = false
     var shardCount = 0
     var failureCount = 0
+    /// What could not be read when it was made.
+    var unreadable = UnreadableFiles()
   }
 
-  /// Nil where there is no place for one.
+  /// Nil if there is no place for one.
   private let place: IndexPlace?
   private let state: Mutex<State>
 
@@ -57,7 +59,8 @@ package final class ValueIndex: Sendable {
   /// Says that the index is whole, where it is: to be called last.
   package func close() {
     let whole = state.withLock { state -> IndexMap? in
-      guard case .usable = state.condition, !state.isStale else { return nil }
+      // What could not be read is tried again at the next start.
+      guard case .usable = state.condition, !state.isStale, state.unreadable.count == 0 else { return nil }
       state.condition = .missing
       return state.map
     }
@@ -87,6 +90,9 @@ package final class ValueIndex: Sendable {
       }
     }
   }
+
+  /// What could not be read when it was made.
+  package var unreadable: UnreadableFiles { state.withLock { $0.unreadable } }
 
   /// Says that files have come or gone of which no request told.
   package func markStale() { state.withLock { $0.isStale = true } }
@@ -229,9 +235,11 @@ extension ValueIndex {
   typealias Reading = (key: Key, value: ListedValue)
 
   /// Fills the other table from the files and then looks at that one. `read` gives what the files of a directory say, some
-  /// at a time. On the disk threads.
+  /// at a time, and adds what cannot be read. On the disk threads.
   func build(
-    _ read: (_ shard: Int, _ take: ([Reading]) throws(SystemError) -> Void) throws(SystemError) -> Void
+    _ read: (
+      _ shard: Int, _ unreadable: inout UnreadableFiles, _ take: ([Reading]) throws(SystemError) -> Void
+    ) throws(SystemError) -> Void
   ) async throws(SystemError) {
     guard let place else { return }
     let opened = try openedMap(in: place)
@@ -245,9 +253,10 @@ extension ValueIndex {
         }
         return table
       }
+      var unreadable = UnreadableFiles()
       for shard in ValuePath.shards.indices {
         if Task.isCancelled { return state.withLock { ($0.isBuilding, $0.isStale) = (false, true) } }
-        try read(shard) { readings throws(SystemError) in
+        try read(shard, &unreadable) { readings throws(SystemError) in
           for start in stride(from: 0, to: readings.count, by: Self.batchEntries) {
             try take(readings[start..<min(start + Self.batchEntries, readings.count)], into: table, opened)
           }
@@ -255,14 +264,17 @@ extension ValueIndex {
         state.withLock { $0.shardCount = shard + 1 }
         await IOExecutor.pause()
       }
+      // No page of the new table may look whole that is not.
+      if unreadable.hidesKeys { state.withLock { $0.unreadable = unreadable } }
       try finish(opened)
+      state.withLock { $0.unreadable = unreadable }
     } catch {
       fail(.failed(reason: "\(error)"), opened)
       throw error
     }
   }
 
-  /// The map, or a new one in the place of one that has failed. Whoever still has that one goes on with it: its files have
+  /// The map, or a new one in the place of one that has failed. A reader that still has that one goes on with it: its files have
   /// no names any more. A change that goes into it meanwhile is not lost, for its file is looked at later.
   private func openedMap(in place: IndexPlace) throws(SystemError) -> IndexMap {
     let (map, isSound) = state.withLock { state in
@@ -307,48 +319,6 @@ extension ValueIndex {
     state.withLock { if $0.failureCount == failureCount { $0.condition = .usable } }
     // What the old one holds is given back.
     try opened.map.change { change throws(SystemError) in try change.empty(try opened.other(change)) }
-  }
-}
-
-extension Store {
-  private static let readingsMax = 1024
-
-  /// Makes the index anew from the files.
-  package func buildIndex() async throws(SystemError) {
-    try await index.build { shard, take throws(SystemError) in
-      var walk = try Walk(values: layout.values, shard: ValuePath.shards[shard])
-      var readings: [ValueIndex.Reading] = []
-      while let entry = walk.next() {
-        switch entry {
-        // A file that somebody moved to another directory is no value.
-        case .value(let key, let place, let name) where key.slot.number >> 8 == shard:
-          if let value = try reading(key, place, name) { readings.append((key, value)) }
-        case .value, .stray: continue
-        // Without it a listing would be silently short.
-        case .unreadable(_, let error): throw error
-        }
-        if readings.count >= Self.readingsMax {
-          try take(readings)
-          readings = []
-        }
-      }
-      try take(readings)
-    }
-  }
-
-  private func reading(_ key: Key, _ place: Walk.Place, _ name: String) throws(SystemError) -> ListedValue? {
-    guard let file = try place.directory.openFile(name) else { return nil }
-    let status = try file.status()
-    guard status.isRegular else { return nil }
-    do throws(StoreError) {
-      guard let value = try StoredValue.read(file, status) else { return nil }
-      return ListedValue(key: key.bytes, value.head)
-    } catch {
-      // What is damaged is listed too, by what little can be said of it.
-      return ListedValue(
-        key: key.bytes, byteCount: status.byteCount, checksum: nil,
-        modifiedAt: HTTPDate(nanosecondsSince1970: status.modifiedAtNanoseconds))
-    }
   }
 }
 

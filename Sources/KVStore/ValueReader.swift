@@ -1,72 +1,120 @@
+import KVCluster
 import KVCore
 import KVHTTP
 import KVLinux
 
 /// A value open for reading. It stays as it is even when the key is overwritten or deleted meanwhile.
 package struct StoredValue: ~Copyable, Sendable {
-  /// The file with the value's bytes.
+  /// The file with the value's bytes, which may be packed: `PlainReader` reads both kinds.
   package let file: File
-  /// What is told of it. The checksum is nil where the file came here by other means: it is served unverified.
-  package let head: ValueHead
+  /// Nil unless the file is packed.
+  package let label: PackedLabel?
+  /// What is told of it. The checksum is nil if the file came here by other means: it is served unverified.
+  package private(set) var head: ValueHead
 
   /// What was recorded of it, if that is known.
-  package let attribute: ValueAttribute?
+  package private(set) var attribute: ValueAttribute?
 
   /// What the file was like before all this was read of it.
   let status: File.Status
 
-  /// Reads what was recorded of a value's file, or nil where it says that the key was deleted.
-  package static func read(_ file: consuming File, _ status: File.Status) throws(StoreError) -> StoredValue? {
-    let (attribute, head) = try described(file, status)
-    if attribute?.isDeletion == true { return nil }
-    return StoredValue(file: file, head: head, attribute: attribute, status: status)
+  /// What need not be read again.
+  var record: KnownRecords.Record {
+    KnownRecords.Record(status: status, attribute: attribute, head: head, label: label)
   }
+
+  /// A file of which all is known already; nil if that is not enough for a reader.
+  init?(_ file: consuming File, _ record: KnownRecords.Record) {
+    guard let head = record.head else { return nil }
+    (self.head, attribute, status, label) = (head, record.attribute, record.status, record.label)
+    self.file = file
+  }
+
+  /// Makes it another version of the same bytes. The file does not change.
+  mutating func describe(as attribute: ValueAttribute, _ fields: ValueFields) {
+    self.attribute = attribute
+    head = ValueHead(Descriptor(attribute), fields)
+  }
+
+  /// When it was stored, in nanoseconds since 1970.
+  package var storedAtNanoseconds: Int64 { attribute?.committedAtNanoseconds ?? status.modifiedAtNanoseconds }
+
+  /// Reads what was recorded of a value's file, or nil if it says that the key was deleted.
+  package static func read(_ file: consuming File, _ status: File.Status) throws(StoreError) -> StoredValue? {
+    let record = try described(file, status)
+    if record.attribute?.isDeletion == true { return nil }
+    return StoredValue(file, record)
+  }
+
+  /// The bytes at the offsets, which are few.
+  package func bytes(_ offsets: Range<Int>) throws(StoreError) -> [UInt8] {
+    try PlainReader(label).bytes(file, offsets)
+  }
+
+  /// The same if the page cache has them plain; else nil.
+  package func cachedBytes(_ offsets: Range<Int>) -> [UInt8]? { label == nil ? file.cachedBytes(offsets) : nil }
 
   private static func described(
     _ file: borrowing File, _ status: File.Status
-  ) throws(StoreError) -> (ValueAttribute?, ValueHead) {
+  ) throws(StoreError) -> KnownRecords.Record {
     let attribute: ValueAttribute?
+    let label: PackedLabel?
     let fields: ValueFields?
     let markedName: [UInt8]?
     do throws(SystemError) {
       markedName = try Quarantine.markedName(file, status)
       attribute = try ValueAttribute.read(file)
+      label = try PackedLabel.read(file, status, attribute)
       fields = try ValueFields.read(file)
     } catch {
       throw .failed(error)
     }
     if let markedName { throw .damaged(detail: "it lies in quarantine/\(PrintableText.escape(markedName))") }
-    if let attribute, attribute.valueBytes != status.byteCount {
-      throw .damaged(detail: "the file has \(status.byteCount) of \(attribute.valueBytes) bytes")
+    if let fileBytes = label?.fileBytes ?? attribute?.valueBytes, fileBytes != status.byteCount {
+      throw .damaged(detail: "the file has \(status.byteCount) of \(fileBytes) bytes")
     }
     let modifiedAtNanoseconds = attribute?.committedAtNanoseconds ?? status.modifiedAtNanoseconds
     let head = ValueHead(
-      byteCount: status.byteCount, checksum: attribute?.checksum,
+      byteCount: label?.valueBytes ?? status.byteCount, checksum: attribute?.checksum ?? label?.checksum,
       modifiedAt: HTTPDate(nanosecondsSince1970: modifiedAtNanoseconds),
       fields: fields ?? ValueFields())
-    return (attribute, head)
+    return KnownRecords.Record(status: status, attribute: attribute, head: head, label: label)
+  }
+}
+
+extension ValueHead {
+  /// What readers are told of a version.
+  init(_ descriptor: Descriptor, _ fields: ValueFields) {
+    self.init(
+      byteCount: descriptor.valueBytes, checksum: descriptor.checksum,
+      modifiedAt: HTTPDate(nanosecondsSince1970: descriptor.committedAtNanoseconds), fields: fields)
   }
 }
 
 extension ValueAttribute {
-  /// What a file's attribute says; nil where it has none that can be understood.
+  /// What a file's attribute says; nil if it has none that can be understood.
   package static func read(_ file: borrowing File) throws(SystemError) -> ValueAttribute? {
     try file.attribute(name, bytesMax: byteCountMax).flatMap { try? ValueAttribute(decoding: $0) }
   }
 }
 
 extension ValueFields {
-  /// What is kept beside a file's bytes; nil where that is nothing.
+  /// What is kept beside a file's bytes; nil if that is nothing.
   static func read(_ file: borrowing File) throws(SystemError) -> ValueFields? {
     try file.attribute(attributeName, bytesMax: attributeBytesMax).map { ValueFields(decoding: $0) }
   }
 }
 
 extension Directory {
-  /// How many bytes the value has that lies under a name, or nil where there is none.
-  func valueBytes(of name: String) throws(SystemError) -> Int? {
+  /// The length of the value under a name, and how much shorter its file is; nil if there is none. To tell a packed file takes a
+  /// look into it, which stores without any are spared.
+  func size(of name: String, mayBePacked: Bool) throws(SystemError) -> (valueBytes: Int, savedBytes: Int)? {
     guard let status = try status(of: name), try !isDeletion(name, status) else { return nil }
-    return status.byteCount
+    // A file that cannot be read is still counted, and can be replaced.
+    guard mayBePacked, let file = try? openFile(name),
+      let label = try? PackedLabel.read(file, file.status(), ValueAttribute.read(file))
+    else { return (status.byteCount, 0) }
+    return (label.valueBytes, label.valueBytes - label.fileBytes)
   }
 
   /// Whether a file stands for a key that was deleted. Only one without bytes can.

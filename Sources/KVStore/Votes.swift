@@ -1,12 +1,11 @@
 import KVCluster
 import KVCore
-import KVHTTP
 import KVLinux
 import Synchronization
 
 /// How this disk votes about its keys, and what it must not forget of that between two processes.
 package final class Votes: Sendable {
-  /// How far the horizon is ahead of what is used. It is raised in good time, by whoever keeps the node up, so that no
+  /// How far the horizon is ahead of what is used. It is raised in good time, by the task that keeps the node up, so that no
   /// request waits for it; after a crash the counters of ballots go on from there.
   package static let horizonStepMicroseconds: UInt64 = 600 * 1_000_000
 
@@ -18,6 +17,8 @@ package final class Votes: Sendable {
     var usedAtRaise: UInt64
     /// In no round at or below this does the disk take part.
     var begunAbove: UInt64
+    /// Whether the disk has voted since that was last noted.
+    var hasVoted = false
   }
 
   private let root: Directory
@@ -29,12 +30,12 @@ package final class Votes: Sendable {
 
   /// Takes up what the last process has left, and counts this start. On the disk threads, as all that may write the file.
   init(in root: borrowing Directory, path: String) throws(StoreOpenError) {
-    let found = try Self.read(in: root, path)
+    let found = try NodeRecord.read(in: root, path)
     let horizon = found?.horizon ?? 0
     let record = NodeRecord(
       bootCount: (found?.bootCount ?? 0) + 1,
       horizon: max(horizon, Instant.wallMicroseconds) + Self.horizonStepMicroseconds,
-      isWithheld: found?.isWithheld ?? false)
+      isWithheld: found?.isWithheld ?? false, disk: found?.disk)
     do throws(SystemError) {
       guard let root = try root.directory(".") else { throw .absent(call: "openat") }
       try Self.write(record, in: root)
@@ -83,7 +84,7 @@ package final class Votes: Sendable {
     }
   }
 
-  /// The votes count again; whoever remembers the disk as it was sees that it has come further.
+  /// The votes count again; a host that remembers the disk as it was sees that it has come further.
   package func renew(after remembered: DiskHistory) throws(SystemError) {
     try write { state in
       state.record.bootCount = max(state.record.bootCount, remembered.bootCount) + 1
@@ -91,14 +92,42 @@ package final class Votes: Sendable {
     }
   }
 
+  /// Counts on if the disk has voted since it last did. A copy of its files that was made before is then known for one: the
+  /// others have been told a higher count than it has.
+  package func noteVotes() throws(SystemError) {
+    let hasVoted = state.withLock { state in
+      defer { state.hasVoted = false }
+      // A restored disk must not count its way past what the others remember of it.
+      return state.hasVoted && !state.record.isWithheld
+    }
+    guard hasVoted else { return }
+    do throws(SystemError) { try write { $0.record.bootCount += 1 } } catch {
+      state.withLock { $0.hasVoted = true }
+      throw error
+    }
+  }
+
+  /// Is another disk from now on: what this one has promised and accepted counts for nothing any more.
+  package func beginAnew(as disk: DiskID) throws(SystemError) {
+    try write { state in
+      state.record.disk = disk
+      state.record.isWithheld = false
+    }
+  }
+
   /// A ballot, higher than all before, for a value that this node stores on its own.
   package func stamp() throws(SystemError) -> Ballot {
-    let member = member.withLock { $0 }
     while true {
-      let wall = Instant.wallMicroseconds
-      if let ballot = state.withLock({ $0.acceptor.stamp(for: member, wallMicroseconds: wall) }) { return ballot }
+      if let ballot = stampAtOnce() { return ballot }
       try raiseHorizon()
     }
+  }
+
+  /// The same, where that takes no disk.
+  package func stampAtOnce() -> Ballot? {
+    let member = member.withLock { $0 }
+    let wall = Instant.wallMicroseconds
+    return state.withLock { $0.acceptor.stamp(for: member, wallMicroseconds: wall) }
   }
 
   /// The member that the disk is in the cluster's layout, from now on.
@@ -131,15 +160,19 @@ package final class Votes: Sendable {
     _ request: RegisterRequest, _ key: Key, group: UInt8, _ held: Held?, isStaged: Bool
   ) -> [Acceptor.Effect] {
     state.withLock { state in
+      if request != .read { state.hasVoted = true }
       let testimony = Testimony(held: held, floor: state.floors.floor(of: group))
       return state.acceptor.step(request, key, group: group, testimony, isStaged: isStaged)
     }
   }
 
-  /// The answer to a read or a PREPARE, where nothing has to be written first; nil where something has.
+  /// The answer to a read or a PREPARE, where nothing has to be written first; nil if something has.
   func answerAtOnce(_ request: RegisterRequest, _ key: Key, group: UInt8, _ held: Held?) -> RegisterAnswer? {
     state.withLock { state in
-      if case .prepare(let ballot) = request, !state.acceptor.canPromiseAtOnce(ballot) { return nil }
+      if case .prepare(let ballot) = request {
+        guard state.acceptor.canPromiseAtOnce(ballot) else { return nil }
+        state.hasVoted = true
+      }
       let testimony = Testimony(held: held, floor: state.floors.floor(of: group))
       let effects = state.acceptor.step(request, key, group: group, testimony, isStaged: false)
       guard case .answer(let answer)? = effects.first else {
@@ -149,7 +182,7 @@ package final class Votes: Sendable {
     }
   }
 
-  /// A file is to be removed, so that its key will look as if it had never been: whoever asks about a key of the group is
+  /// A file is to be removed, so that its key will look as if it had never been: a round that asks about a key of the group is
   /// told that something up to this ballot may be forgotten. A later process says so of all that was before it.
   func forget(group: UInt8) {
     state.withLock { $0.floors.forget(group: group, upTo: $0.acceptor.highest) }
@@ -170,6 +203,7 @@ package final class Votes: Sendable {
   package func reach(_ counter: UInt64) throws(SystemError) {
     let horizon = state.withLock { state in
       state.acceptor.saw(counter)
+      state.hasVoted = true
       return state.record.horizon
     }
     guard counter > horizon else { return }
@@ -211,18 +245,6 @@ package final class Votes: Sendable {
         state.acceptor.raised(to: changed.record.horizon)
       }
     }
-  }
-
-  private static func read(in root: borrowing Directory, _ path: String) throws(StoreOpenError) -> NodeRecord? {
-    let found: [UInt8]?
-    do throws(SystemError) {
-      found = try root.contents(of: StoreName.node, bytesMax: NodeRecord.bytesMax + 1)
-    } catch {
-      throw .unusable(path: path, error)
-    }
-    guard let found else { return nil }
-    guard let record = NodeRecord(found) else { throw .unknownNode(path: path, found: PrintableText.escape(found)) }
-    return record
   }
 
   private static func write(_ record: NodeRecord, in root: borrowing Directory) throws(SystemError) {

@@ -33,11 +33,11 @@ package struct Walk {
 
   private var levels: [Level] = []
 
-  /// A walk that has not begun; fails where the shard cannot be read, for without it nothing would be whole.
-  package init(values: borrowing Directory, shard: String) throws(SystemError) {
+  /// A walk that has not begun; fails if the shard cannot be read, for without it nothing would be whole.
+  package init(values: borrowing Directory, shard: String, in name: String = "values") throws(SystemError) {
     guard let directory = try values.directory(shard) else { throw .absent(call: "openat") }
     let names = try directory.names()
-    levels = [Level(place: Place(directory, ["values", shard]), names: names[...])]
+    levels = [Level(place: Place(directory, [name, shard]), names: names[...])]
   }
 
   /// The next entry, in no order, or nil after the last.
@@ -74,7 +74,7 @@ package struct Walk {
 }
 
 extension Walk {
-  /// Calls `visit` with each key in a shard that has a value, in no order. A file that somebody moved to another directory
+  /// Calls `visit` with each key in a shard that has a value, in no order. A file that an operator moved to another directory
   /// is none.
   static func forEachKey(
     shard number: Int, of values: borrowing Directory, _ visit: (Key, Slot) -> Void
@@ -88,7 +88,7 @@ extension Walk {
         if try !place.directory.isDeletion(name, status) { visit(key, slot) }
       case .stray: continue
       // Without it a count would be silently short.
-      case .unreadable(_, let error): throw error
+      case .unreadable(let path, let error): throw error.naming(path)
       }
     }
   }
@@ -99,6 +99,8 @@ extension Store {
 
   /// Counts the values of a shard anew.
   package func count(shard number: Int) throws(SystemError) {
+    let mayBePacked = try DataDirectory.allowsPacked(layout.root)
+    mayHavePacked = mayBePacked
     // One that changes all the time is counted again and again, but not for ever.
     for _ in 0..<Self.countAttemptsMax {
       let glimpse = usage.glimpse(shard: number)
@@ -107,13 +109,12 @@ extension Store {
       while let entry = walk.next() {
         switch entry {
         case .value(_, let place, let name):
-          guard let status = try place.directory.status(of: name),
-            try !place.directory.isDeletion(name, status)
-          else { continue }
+          guard let size = try place.directory.size(of: name, mayBePacked: mayBePacked) else { continue }
           count.values += 1
-          count.bytes += status.byteCount
+          count.bytes += size.valueBytes
+          count.savedBytes += size.savedBytes
         case .stray: continue
-        case .unreadable(_, let error): throw error
+        case .unreadable(let path, let error): throw error.naming(path)
         }
       }
       if usage.record(shard: number, count, since: glimpse) { return }

@@ -1,3 +1,4 @@
+import KVCore
 import KVHTTP
 import KVLinux
 
@@ -59,10 +60,7 @@ package struct BodyReader {
     case .untilEnd: return .data(bytesMax: .max)
     case .length(let remaining): return .data(bytesMax: remaining)
     case .exactly(let remaining):
-      if remaining > 0 { return .data(bytesMax: remaining + 1) }
-      if try Self.isFollowed(&stream) { return .data(bytesMax: 1) }
-      state = .complete
-      return .complete
+      return remaining > 0 ? .data(bytesMax: remaining + 1) : try stepBehindLast(in: &stream)
     case .chunked(var decoder):
       let step = try Self.next(&decoder, in: &stream)
       state = step == .complete ? .complete : .chunked(decoder)
@@ -88,7 +86,7 @@ package struct BodyReader {
     }
   }
 
-  /// Hands over the next bytes of the body, if some have arrived: nil where they must be waited for, 0 at its end.
+  /// Hands over the next bytes of the body, if some have arrived: nil if they must be waited for, 0 at its end.
   @inline(__always)
   package mutating func pass(
     from stream: inout Stream, at offset: Int = 0, to consume: (RawSpan) -> Void
@@ -110,13 +108,27 @@ package struct BodyReader {
     }
   }
 
-  /// Whether more has come by now than was stated. What is whole by its length needs no word that it has ended.
-  private static func isFollowed(_ stream: inout Stream) throws(BodyError) -> Bool {
-    if !stream.unread.isEmpty { return true }
-    do throws(StreamError) { _ = try stream.fetch(bytesMax: 1) } catch {
+  /// How long the end of the stream, or a byte too many, is waited for after the last byte that was stated. Most clients send
+  /// either at once; this is as long as TCP needs on a local network to send once more what was lost.
+  package static let endWait = Duration.milliseconds(250)
+
+  /// Finds out whether more comes than was stated: a file may grow while it is sent. What is whole by its length needs no word
+  /// that it has ended, since some clients cannot give it.
+  private mutating func stepBehindLast(in stream: inout Stream) throws(BodyError) -> Step {
+    if !stream.unread.isEmpty { return .data(bytesMax: 1) }
+    var result = TransferResult.end
+    do throws(StreamError) { result = try stream.fetch(bytesMax: 1) } catch {
       guard case .tls(let reason) = error, reason.isUnannouncedEnd else { throw .stream(error) }
     }
-    return !stream.unread.isEmpty
+    let deadline = stream.silenceEnd ?? .after(Self.endWait)
+    if result == .wouldBlock, Instant.now < deadline {
+      stream.silenceEnd = deadline
+      return .wouldBlock
+    }
+    stream.silenceEnd = nil
+    if case .moved = result { return .data(bytesMax: 1) }
+    state = .complete
+    return .complete
   }
 
   private static func next(

@@ -47,7 +47,7 @@ package struct Fan {
       stream = consume taken
     }
 
-    /// Sends what a pipe holds as well, as far as the kernel takes it; false where it has to be copied.
+    /// Sends what a pipe holds as well, as far as the kernel takes it; false if it has to be copied.
     fileprivate func send(_ framing: [UInt8], sharing pipe: borrowing Pipe) -> Bool {
       guard !isLeftOut, let taken = stream.take() else { return true }
       let isShared = taken.drainsPipes && outbox.share(pipe, framing: framing)
@@ -191,10 +191,10 @@ package struct Fan {
     return result
   }
 
-  /// Moves what has arrived through a pipe, of which each sink gets a duplicate. They go first: whoever receives may be at
+  /// Moves what has arrived through a pipe, of which each sink gets a duplicate. They go first: an owner that receives may be at
   /// work while this thread is.
   ///
-  /// The kernel passes on the pages themselves. Whoever sends from the same host could change them in between, and each
+  /// The kernel passes on the pages themselves. A client that sends from the same host could change them in between, and each
   /// sink then gets other bytes: so each has to check what it got.
   private func share(
     _ pipe: inout Pipe, _ bytesMax: Int, from source: borrowing Stream, at offset: Int, _ tap: (RawSpan) -> Bool

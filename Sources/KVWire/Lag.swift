@@ -2,10 +2,10 @@ import KVCore
 
 /// How long one sink of several has held up all others, and whether that is too much.
 ///
-/// Where several lag at once, the network or the disks are as slow for one as for another, and nobody is to blame. Who
+/// Where several lag at once, the network or the disks are as slow for one as for another, and none is to blame. Who
 /// merely takes longer than others is waited for: only one that keeps a value from getting anywhere is not.
 struct Lag {
-  /// Whoever takes so many bytes a second is fast enough, whatever the others do.
+  /// A receiver that takes so many bytes a second is fast enough, whatever the others do.
   static let bytesPerSecondMin = 8 << 20
 
   /// For how long the others have waited for it alone.

@@ -1,4 +1,4 @@
-/// How long a closing connection may send what nobody wants before it is cut, and how much of it is taken: in proportion to
+/// How long a closing connection may send what no request wants before it is cut, and how much of it is taken: in proportion to
 /// what it has announced, for many clients read no answer before they have sent all of that.
 struct Linger: Equatable {
   /// How long it may be silent.
@@ -6,14 +6,14 @@ struct Linger: Equatable {
   private static let timeoutMin = Duration.seconds(30)
   /// How long any connection may take to close.
   static let timeoutMax = Duration.seconds(600)
-  /// What a client must at least manage of what it has announced, so that nobody keeps a closing connection for long.
+  /// What a client must at least manage of what it has announced, so that no client keeps a closing connection for long.
   private static let bytesPerSecond = 8 << 20
   /// How much more than it has announced: another request or two may have been sent behind it already.
   private static let excessBytesMax = 64 << 20
 
   /// How long it may go on.
   let timeout: Duration
-  /// How many bytes are taken; nil where nothing was announced, and only time tells.
+  /// How many bytes are taken; nil if nothing was announced, and only time tells.
   let bytesMax: Int?
 
   init(announcedBytes: Int) {

@@ -23,7 +23,7 @@ struct Outbox: ~Copyable {
     pending = rest[...]
   }
 
-  /// Takes what has arrived on the source into a pipe, to be sent after its framing; nil where no pipe is to be had.
+  /// Takes what has arrived on the source into a pipe, to be sent after its framing; nil if no pipe is to be had.
   mutating func take(
     from source: borrowing Stream, bytesMax: Int, framing: (Int) -> [UInt8]
   ) throws(StreamError) -> TransferResult? {
@@ -45,7 +45,7 @@ struct Outbox: ~Copyable {
     return result
   }
 
-  /// Takes what a pipe holds too, to be sent after its framing; false where no pipe is to be had for it.
+  /// Takes what a pipe holds too, to be sent after its framing; false if no pipe is to be had for it.
   mutating func share(_ other: borrowing Pipe, framing: [UInt8]) -> Bool {
     precondition(isEmpty, "a piece is sent before the one ahead of it has gone")
     guard let pipes, var pipe = pipes.take() else { return false }

@@ -18,7 +18,7 @@ package final class PipePool: Sendable {
   /// A pool without pipes yet.
   package init() {}
 
-  /// A pipe that holds nothing, or nil where none is to be had: whoever asks copies instead.
+  /// A pipe that holds nothing, or nil if none is to be had: the transfer that asks copies instead.
   package func take() -> Pipe? {
     let (idle, mayMake) = state.withLock { state -> (Handoff<Pipe>?, Bool) in
       if let pipe = state.idle.popLast() { return (pipe, false) }
@@ -50,7 +50,7 @@ package final class PipePool: Sendable {
     state.withLock { $0.idle.append(idle) }
   }
 
-  /// How many pipes there are, and how many of them nobody has borrowed.
+  /// How many pipes there are, and how many of them no transfer has borrowed.
   package var counts: (made: Int, idle: Int) { state.withLock { ($0.madeCount, $0.idle.count) } }
 
   /// Says that a lent pipe is not coming back.

@@ -34,7 +34,7 @@ package struct Pump {
   package let framesChunks: Bool
   /// Whether the sink may have something to say meanwhile. Then its failure is its answer too.
   package let heedsSink: Bool
-  /// Checks the size as it grows; nil where the source's framing is trusted.
+  /// Checks the size as it grows; nil if the source's framing is trusted.
   package let size: ValueSize?
   /// For how long nothing may come from the source; nil for its own idle limit.
   package var stallMax: Duration?

@@ -7,10 +7,12 @@ import KVLinux
 /// It belongs to one task at a time, which runs on an `IOExecutor`.
 @frozen package struct Stream: ~Copyable, Sendable {
   let socket: Socket
-  /// What encrypts its bytes; nil where they go as they are.
+  /// What encrypts its bytes; nil if they go as they are.
   package internal(set) var session: TLSSession?
   /// How long a call waits without a byte being moved.
   package var idleTimeout: Duration
+  /// Until when more bytes are waited for although none need come. A wait for them then ends as if some had.
+  var silenceEnd: Instant?
   /// Bytes received beyond what has been used, oldest first.
   package private(set) var unread: ArraySlice<UInt8> = []
 
@@ -18,6 +20,12 @@ import KVLinux
   package init(_ socket: consuming Socket, idleTimeout: Duration) {
     self.socket = socket
     self.idleTimeout = idleTimeout
+  }
+
+  /// A stream of nothing but these bytes, which takes none.
+  package init(of bytes: [UInt8]) {
+    self.init(Socket(owning: .none), idleTimeout: .zero)
+    unread = bytes[...]
   }
 
   /// The other side's address, or nil once the connection is gone.
@@ -116,7 +124,7 @@ import KVLinux
     }
   }
 
-  /// What encrypts bytes before the socket gets them; nil where it takes them as they are.
+  /// What encrypts bytes before the socket gets them; nil if it takes them as they are.
   private var encryption: TLSSession? { session.flatMap { $0.takesPlainBytes ? nil : $0 } }
 
   /// Gives bytes to the kernel as far as it takes them; `more` says that others follow at once.
@@ -167,7 +175,7 @@ import KVLinux
     }
   }
 
-  /// Whether nobody on the way can read its bytes.
+  /// Whether no host on the way can read its bytes.
   package var isEncrypted: Bool { session != nil }
 
   /// Whether it began with that context, or without any.
@@ -213,7 +221,7 @@ import KVLinux
       switch self {
       case .readable: .writable
       case .writable: .readable
-      // Whoever sends and listens at once has sent last.
+      // A task that sends and listens at once has sent last.
       case .readableOrWritable: .readable
       }
     }
@@ -227,11 +235,12 @@ import KVLinux
     if readiness != .writable, session?.mayHoldMore == true { return }
     // Linux 6.1 may have encrypted all that there is room for, and wait for more before it sends any of that.
     if readiness != .readable, session?.takesPlainBytes == true { socket.sendHeldBack() }
-    try await IOExecutor.current.wait(
+    let silenceEnd = readiness == .readable ? silenceEnd : nil
+    let wakeup = await IOExecutor.current.wait(
       for: socket.interest(session?.isCrossed == true ? readiness.crossed : readiness),
-      until: deadline ?? .after(idleTimeout), urgency: urgency,
-      interruptible: interruptible, by: interrupter
-    ).check()
+      until: silenceEnd ?? deadline ?? .after(idleTimeout), urgency: urgency,
+      interruptible: interruptible, by: interrupter)
+    if silenceEnd == nil || wakeup != .timedOut { try wakeup.check() }
   }
 
   /// Waits until something can be read here or from the other stream.
@@ -239,11 +248,11 @@ import KVLinux
     or other: borrowing Stream, urgency: IOExecutor.Urgency = .prompt
   ) async throws(StreamError) {
     if session?.mayHoldMore == true || other.session?.mayHoldMore == true { return }
-    try await IOExecutor.current.wait(
+    let wakeup = await IOExecutor.current.wait(
       for: socket.interest(session?.isCrossed == true ? .writable : .readable), or: other.socket.interest(.readable),
-      until: .after(idleTimeout),
-      urgency: urgency
-    ).check()
+      until: silenceEnd ?? .after(idleTimeout),
+      urgency: urgency)
+    if silenceEnd == nil || wakeup != .timedOut { try wakeup.check() }
   }
 
   /// Whether something can be read: bytes, the end of the stream or an error.
@@ -277,7 +286,7 @@ import KVLinux
   package consuming func closeInOrder(announcedBytes: Int = 0, by interrupter: Interrupter? = nil) async {
     guard await announceEnd(by: interrupter) else { return }
     // What still comes is dropped as it is.
-    session = nil
+    (session, silenceEnd) = (nil, nil)
     guard (try? socket.shutdownSending()) != nil else { return }
     let linger = Linger(announcedBytes: announcedBytes)
     let deadline = Instant.after(linger.timeout)

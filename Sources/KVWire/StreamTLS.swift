@@ -10,7 +10,7 @@ extension Stream {
   /// that was measured.
   private static let endingBytes: CInt = 384 << 10
 
-  /// How long it takes at first, and at most, until somebody looks again whether all has been delivered.
+  /// How long it takes at first, and at most, until the stream looks again whether all has been delivered.
   private static let looks = (first: Duration.milliseconds(1), max: Duration.milliseconds(500))
 
   /// Waits for the first byte, and goes through the handshake if the other side begins one.

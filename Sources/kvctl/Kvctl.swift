@@ -11,15 +11,15 @@ struct Kvctl: ParsableCommand {
     abstract: "Store, fetch and manage values in a kvnode cluster.",
     discussion: """
       Exit status: 0 success; 1 a failure without a status of its own; 2 no such key; 3 checksum mismatch; \
-      4 a node is unreachable or cannot serve; 5 the condition of --if-match or --if-absent does not hold; \
+      4 a node is unreachable or cannot serve; 5 the condition of --if-match or --no-clobber does not hold; \
       64 wrong usage; 78 the configuration cannot be used; 130 stopped by a signal, such as Ctrl-C. \
       If several values fail for different reasons, it is 1.
       """,
     version: Version.current,
     subcommands: [
       Put.self, Get.self, Cat.self, Sync.self, Copy.self, Move.self, Delete.self, Stat.self, List.self, DiskUsage.self,
-      Where.self, Status.self, LayoutCommand.self, TokenCommand.self, CertificateCommand.self, Check.self, Bench.self,
-      CompleteKeys.self,
+      Where.self, Status.self, LayoutCommand.self, TokenCommand.self, CertificateCommand.self, Check.self, Adopt.self,
+      Compress.self, Bench.self, CompleteKeys.self,
     ])
 
   @OptionGroup var nodeOptions: NodeOptions
@@ -32,7 +32,10 @@ struct Kvctl: ParsableCommand {
     }
     let arguments = Array(CommandLine.arguments.dropFirst())
     let command = Invocation.command(in: arguments)
-    if let command, !isKnown(command) { refuse("there is no command '\(command)'") }
+    if let command, !commandNames.contains(command) {
+      let guess = Invocation.nearest(to: command, among: commandNames).map { ": did you mean \($0)?" }
+      refuse("there is no command '\(command)'\(guess ?? "")")
+    }
     do {
       var command = try parseAsRoot(arguments)
       try command.run()
@@ -41,8 +44,8 @@ struct Kvctl: ParsableCommand {
     }
   }
 
-  private static func isKnown(_ command: String) -> Bool {
-    command == "help" || configuration.subcommands.contains { $0._commandName == command }
+  private static var commandNames: [String] {
+    ["help"] + configuration.subcommands.flatMap { [$0._commandName] + $0.configuration.aliases }
   }
 
   /// Ends the process as the error says; what the library says of a command line is cut to one line.

@@ -1,6 +1,7 @@
 import KVCluster
 import KVCore
 import KVLinux
+import KVReplica
 import KVServer
 import KVStore
 
@@ -71,6 +72,10 @@ struct ConfigurationCheck {
   /// Says how many of the values that are stored here others answer for: no request finds those.
   private func tellStranded(_ topology: Topology, isDecided: Bool) {
     guard isDecided || !configuration.peers.isEmpty else { return }
+    // Their host gives them until there is a layout, and they move then.
+    if !isDecided, Store.isMarkedAlone(dataDirectory: configuration.dataDirectory) { return }
+    // Values on their way lie where they do not belong yet, and every GET finds them.
+    if topology.layout?.next != nil { return }
     do throws(SystemError) {
       let stranded = try Stranded.count(
         dataDirectory: configuration.dataDirectory, otherOwner: topology.otherOwner(of:))

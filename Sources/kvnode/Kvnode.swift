@@ -1,5 +1,6 @@
 import KVCore
 import KVLinux
+import KVReplica
 import KVServer
 import KVStore
 import Logging
@@ -7,7 +8,7 @@ import Logging
 /// The daemon: reads the configuration, opens the store and the sockets, serves until told to stop.
 @main
 enum Kvnode {
-  /// How long the end of the process waits for whoever reads the log.
+  /// How long the end of the process waits for the process that reads the log.
   private static let logFlushTimeout = Duration.seconds(1)
 
   static func main() {
@@ -54,6 +55,7 @@ enum Kvnode {
       let log = try LogQueue(write: { LogSink.write($0, toJournal: isJournal) }, told: LogEntry.dropped)
       defer { log.flush(within: logFlushTimeout) }
       let logger = Logger(label: "kvnode") { _ in QueueLogHandler(log) }
+      let start = try StartExtension()
       let sockets = try Sockets.open(configuration, logger)
       let node = try Node(
         configuration, version: Version.current, openFilesMax: openFilesMax, logger: logger,
@@ -68,6 +70,7 @@ enum Kvnode {
       if configuration.servesThisHostOnly {
         logger.notice("only this host is served until [Peers], AllowedClients= or Open=yes lets others in")
       }
+      start.end()
       node.run(sockets, signals: signals, reload: { reload(files, logger) })
     } catch let error as SocketsError where error.needsAdministrator {
       end(ExitStatus.configuration, ["\(error)"])

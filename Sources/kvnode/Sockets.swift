@@ -9,7 +9,11 @@ enum Sockets {
 
   static func open(_ configuration: Configuration, _ logger: Logger) throws(SocketsError) -> [ListeningSocket] {
     let passed = try passedSockets()
-    return passed.isEmpty ? try bindAll(configuration, logger) : try adopt(passed, logger)
+    if passed.isEmpty { return try bindAll(configuration, logger) }
+    if configuration.listen != Configuration(nodeName: configuration.nodeName).listen {
+      logger.warning("Listen= is not used: systemd opens the port, which `systemctl edit kvnode.socket` changes")
+    }
+    return try adopt(passed, logger)
   }
 
   private static func passedSockets() throws(SocketsError) -> [ServiceManager.PassedSocket] {
@@ -52,7 +56,7 @@ enum Sockets {
     do throws(SocketsError) {
       sockets.append(try bind(.admin, configuration.adminListen, "AdminListen"))
     } catch {
-      // Several nodes on one host share the default, and only one can have it. An address that somebody chose
+      // Several nodes on one host share the default, and only one can have it. An address that the operator chose
       // is another matter.
       guard configuration.adminListen == Configuration.adminListenDefault else { throw error }
       logger.warning("the admin port is not served: \(error)")
@@ -81,7 +85,7 @@ enum Sockets {
   }
 }
 
-/// Why there is nothing to listen on. Each is one line for whoever starts the node.
+/// Why there is nothing to listen on. Each is one line for the operator who starts the node.
 enum SocketsError: Error, CustomStringConvertible {
   case binding(ListenAddress, setting: String, SystemError)
   case passing(SystemError)

@@ -792,12 +792,16 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let changing = Hosts.layout("a").changing(to: Hosts.list("b"), proposal: ballot)
     let start = Instant(nanoseconds: 0)
     #expect(MoveEstimate(Hosts.layout("a"), at: start) == nil)
-    let estimate = try #require(MoveEstimate(changing, at: start))
+    var estimate = try #require(MoveEstimate(changing, at: start))
     #expect(estimate.isAbout(changing) && !estimate.isAbout(Hosts.layout("a")))
     let later = Instant(nanoseconds: 3_000_000_000)
     #expect(estimate.secondsLeft(changing, at: later) == nil)
     let half = changing.moving(Array(0..<64), proposal: ballot).switching(Array(0..<64), proposal: ballot)
+    estimate.follow(half, at: later)
     #expect(estimate.secondsLeft(half, at: later) == 9)
+    let stuck = Instant(nanoseconds: 70_000_000_000)
+    estimate.follow(half, at: stuck)
+    #expect(estimate.secondsLeft(half, at: stuck) == nil)
     #expect(MoveEstimate.words(secondsLeft: 59) == "less than a minute left")
     #expect(MoveEstimate.words(secondsLeft: 61) == "about 2 min left")
     #expect(MoveEstimate.words(secondsLeft: 9000) == "about 3 h left")
@@ -891,10 +895,22 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     #expect(round.step(promise("a")) == [])
     #expect(round.step(promise("b")) == [])
     #expect(round.step(promise("b")) == [])
-    #expect(round.step(promise("c")) == [.accept(layout)])
+    #expect(round.step(promise("c")) == [.count])
+    #expect(round.step(.counted(layout)) == [.accept(layout)])
     #expect(round.step(done("a")) == [])
     #expect(round.step(done("c")) == [])
     #expect(round.step(done("b")) == [.decided(layout)])
+  }
+
+  /// Values may have been stored since the layout was planned.
+  @Test func theLayoutFollowsFromWhatTheHostsHoldOnceAllHavePromised() {
+    let other = Hosts.layout("a")
+    var round = FoundingRound(at: ballot, for: layout, askedOf: disks)
+    for name in "abc" { _ = round.step(promise(name)) }
+    #expect(round.step(.counted(other)) == [.accept(other)])
+    var failing = FoundingRound(at: ballot, for: layout, askedOf: disks)
+    for name in "abc" { _ = failing.step(promise(name)) }
+    #expect(failing.step(.counted(nil)) == [.failed(above: ballot)])
   }
 
   @Test func whatSomebodyHasAcceptedIsCarriedThrough() {
@@ -920,6 +936,30 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     #expect(round.step(promise("a")) == [])
     var late = FoundingRound(at: ballot, for: layout, askedOf: disks)
     #expect(late.step(.timedOut) == [.failed(above: ballot)])
+  }
+}
+
+@Suite struct FoundingHoldTests {
+  private let own = Hosts.disk("a")
+
+  @Test func aPromiseHoldsChangesBackUntilItIsTakenBack() {
+    var hold = FoundingHold()
+    #expect(!hold.isOn)
+    hold.promise()
+    #expect(hold.isOn && hold.isRevocable)
+    hold.revoke()
+    #expect(!hold.isOn)
+  }
+
+  @Test(arguments: [("a", false, false), ("abc", true, false), ("abc", false, true), ("b", false, true)])
+  func aHostWithoutValuesWaitsForTheLayoutThatItHasAccepted(members: String, hasValues: Bool, isOn: Bool) {
+    var hold = FoundingHold()
+    hold.promise()
+    hold.accept(Hosts.layout(members), at: own, hasValues: hasValues)
+    #expect(hold.isOn == isOn)
+    hold.promise()
+    hold.revoke()
+    #expect(hold.isOn == isOn)
   }
 }
 
@@ -973,6 +1013,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
       .write(order(content: content, conditions: Array("If-None-Match: *\r\n".utf8), mayBeWritten: true)),
       .digests(group), .states(group, SlotSet(), behind: nil), .states(group, slots, behind: key), .look(key),
       .reads([ReadQuestion(epoch: 2, key: key), ReadQuestion(epoch: .max, key: key)]),
+      .transfer(TransferNote(.kept, key, UploadID(member: Member(2), counter: 7), host: "gpu1")),
       .values([ReadQuestion(epoch: 2, key: key), ReadQuestion(epoch: .max, key: key)]),
     ] + requests.map { .register(RegisterQuestion(version: 1, epoch: 2, key: key, request: $0, source: Member(9))) }
 
@@ -998,6 +1039,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     .held([HeldKey(key: key, ballot: ballot, descriptor: descriptor)], isLast: true),
     .digests(digest), .states([KeyState(key: key, ballot: ballot, hasBytes: false)], isLast: false),
     .reads([.register(.unable, Member(2)), .otherLayout(7), .busy]),
+    .source(TransferSource(host: "gpu1", depth: 3)),
     .values([
       .alone, .value(SmallValue(ValueHead(byteCount: 2, checksum: nil, modifiedAt: modifiedAt), [1, 2])),
       .value(

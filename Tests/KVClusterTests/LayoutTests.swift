@@ -35,6 +35,17 @@ private let finished = switched.finished(proposal: ballot(4))
     #expect(!one.view(of: Slot(number: 0x0200)).isMoving)
   }
 
+  /// What a disk holds can be had from the other owners, if these are enough to decide.
+  @Test func onlyADiskOfWhichThereAreCopiesCanBeSpared() {
+    #expect(first.canSpare(Member(1)))
+    #expect(moving.canSpare(Member(1)))
+    let single = Layout(first: memberList([1, 2, 3], copies: 1), proposal: .none)
+    #expect(!single.canSpare(Member(1)))
+    #expect(!Layout(first: memberList([1, 2], copies: 2), proposal: .none).canSpare(Member(1)))
+    #expect(!single.changing(to: memberList([1, 2, 3]), proposal: ballot(1)).canSpare(Member(1)))
+    #expect(!first.losing([Member(2)], proposal: ballot(1)).canSpare(Member(1)))
+  }
+
   @Test func aChangeThatIsGivenUpLeavesTheList() {
     let ended = changing.finished(proposal: ballot(2))
     #expect(ended.current == first.current)

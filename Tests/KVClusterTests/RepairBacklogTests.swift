@@ -23,9 +23,10 @@ import Testing
   @Test mutating func whatIsNotedWhileItIsInHandIsLookedAtAgain() {
     backlog.note(sampleKey, .behind, at: at(0), due: at(0))
     _ = backlog.take(at: at(0), silent: [])
-    backlog.note(sampleKey, .behind, at: at(1), due: at(1))
+    backlog.note(sampleKey, .behind, at: at(1), due: at(3))
     _ = backlog.finish(sampleKey, .done, at: at(2))
-    #expect(backlog.take(at: at(2), silent: []) == sampleKey)
+    #expect(backlog.take(at: at(2), silent: []) == nil)
+    #expect(backlog.take(at: at(3), silent: []) == sampleKey)
     _ = backlog.finish(sampleKey, .done, at: at(3))
     #expect(backlog.take(at: at(3), silent: []) == nil)
   }

@@ -47,6 +47,36 @@ private func askToAccept(_ counter: UInt64, _ descriptor: Descriptor) -> [Round.
   [.send(.accept(ballot(counter), descriptor), to: threeOwners.owners)]
 }
 
+@Suite struct AcceptOrderTests {
+  private let done = RegisterAnswer.done
+  private let refusal = RegisterAnswer.outbid(highest: .none, accepted: .none)
+
+  private func order(_ owners: [UInt16], next: [UInt16]?) -> AcceptOrder {
+    let view = View(epoch: 1, owners: owners.map { Member($0) }, nextOwners: next?.map { Member($0) })
+    return AcceptOrder(view.voters, by: view)
+  }
+
+  @Test func allAreAskedAtOnceWhereNothingMoves() {
+    #expect(order([1, 2, 3], next: nil).first == [Member(1), Member(2), Member(3)])
+  }
+
+  @Test func thePresentOwnerIsAskedOnceTheNextOneHasAccepted() {
+    var order = order([1], next: [2])
+    #expect(order.first == [Member(2)])
+    #expect(order.take(.lacksBytes, asked: Member(2), member: Member(2)) == .wait)
+    #expect(order.take(done, asked: Member(2), member: Member(2)) == .ask([Member(1)]))
+    #expect(order.take(done, asked: Member(1), member: Member(1)) == .wait)
+  }
+
+  @Test func thePresentOwnersAreSparedIfThereWillBeNoQuorum() {
+    var order = order([1, 2, 3], next: [3, 4, 5])
+    #expect(order.first == [Member(3), Member(4), Member(5)])
+    #expect(order.take(refusal, asked: Member(3), member: Member(3)) == .wait)
+    // Another disk than the one that was asked has no vote.
+    #expect(order.take(done, asked: Member(4), member: Member(9)) == .spare([Member(1), Member(2)]))
+  }
+}
+
 @Suite struct RoundTests {
   @Test func aWriteIsPreparedAcceptedAndChosen() {
     var play = Play(write(2))

@@ -52,6 +52,15 @@ import Testing
     #expect(try route("hashmetoo", cluster) == fourth)
   }
 
+  /// Until there is a layout.
+  @Test func aNodeThatServesOnItsOwnAnswersForEveryKeyWhateverItLists() throws {
+    let alone = Topology(nodeName: "b", peers: Self.peers, digest: MD5.digest, isAlone: true)
+    #expect(try route("hashme", alone) == "own")
+    #expect(try route("hashmetoo", alone) == "own")
+    #expect(alone.otherPeers.map(\.name) == ["a", "c", "d"])
+    #expect(alone.fingerprint == cluster("b").fingerprint)
+  }
+
   @Test func aSingleNodeOwnsEverything() throws {
     let single = cluster("alone", peers: [])
     #expect(try route("hashmetoo", single) == "own")

@@ -1,4 +1,3 @@
-import KVServer
 import Testing
 
 @testable import KVCore
@@ -142,9 +141,9 @@ struct ConfigurationPeersTests {
   }
 
   @Test(arguments: [
-    ("weight=0", "expected weight= with a number from 1 to 65535"),
-    ("weight=65536", "expected weight= with a number from 1 to 65535"),
-    ("weight=", "expected weight= with a number from 1 to 65535"),
+    ("weight=0", "expected Placement=rendezvous in [Cluster] beside weight=0"),
+    ("weight=65536", "expected weight= with a number from 0 to 65535"),
+    ("weight=", "expected weight= with a number from 0 to 65535"),
     ("zone=", "expected zone= with a name of 1 to 64 letters, digits, '.', '_' or '-'"),
     ("zone=räck", "expected zone= with a name of 1 to 64 letters, digits, '.', '_' or '-'"),
     (

@@ -1,4 +1,3 @@
-import KVServer
 import Testing
 
 @testable import KVCore
@@ -125,7 +124,7 @@ struct ConfigurationTests {
         "[X]\n[Node]\nMaxConnections=1",
       ])
     #expect(configuration == Configuration(nodeName: "host"))
-    let node = "known are Name, Listen, AdminListen, DataDirectory, Durability, AccessLog, MinFree"
+    let node = "known are Name, Listen, AdminListen, DataDirectory, Durability, AccessLog, MinFree, Compression, Cache"
     let limits =
       "known are MaxConnections, MaxValueSize, MoveRate, HeaderTimeout, IdleTimeout, ConnectTimeout, DrainTimeout"
     #expect(

@@ -48,13 +48,13 @@ import Testing
     ("{\"a\":\"\\ud83d\\u0041\"}", 8), ("{a:1}", 1),
   ])
   func refusesAnythingElse(text: String, offset: Int) {
-    let error = #expect(throws: FlatJSONError.self) { try FlatJSONObject(parsing: Array(text.utf8)) }
+    let error = #expect(throws: JSONError.self) { try FlatJSONObject(parsing: Array(text.utf8)) }
     #expect(error?.offset == offset)
   }
 
   @Test func refusesBytesThatAreNotUTF8() {
     let text = Array("{\"a\":\"".utf8) + [0xC3, 0x28] + Array("\"}".utf8)
-    #expect(throws: FlatJSONError(offset: 6, expected: "a string in UTF-8")) { try FlatJSONObject(parsing: text) }
+    #expect(throws: JSONError(offset: 6, expected: "a string in UTF-8")) { try FlatJSONObject(parsing: text) }
   }
 
   @Test func refusesMoreMembersThanTheLimit() throws {
@@ -62,6 +62,6 @@ import Testing
       Array("{\((0..<count).map { "\"\($0)\":0" }.joined(separator: ","))}".utf8)
     }
     _ = try FlatJSONObject(parsing: text(FlatJSONObject.membersMax))
-    #expect(throws: FlatJSONError.self) { try FlatJSONObject(parsing: text(FlatJSONObject.membersMax + 1)) }
+    #expect(throws: JSONError.self) { try FlatJSONObject(parsing: text(FlatJSONObject.membersMax + 1)) }
   }
 }

@@ -2,13 +2,13 @@ import Testing
 
 @testable import KVCore
 
-struct FreeSpaceReserveTests {
+struct DiskAmountTests {
   @Test(arguments: [
-    ("2%", FreeSpaceReserve.share(permyriad: 200)), ("0%", .share(permyriad: 0)), ("0.5%", .share(permyriad: 50)),
+    ("2%", DiskAmount.share(permyriad: 200)), ("0%", .share(permyriad: 0)), ("0.5%", .share(permyriad: 50)),
     ("0.05%", .share(permyriad: 5)), ("99.99%", .share(permyriad: 9999)), ("10G", .bytes(10 << 30)), ("0", .bytes(0)),
   ])
-  func readsPercentagesAndSizes(text: String, reserve: FreeSpaceReserve) throws {
-    #expect(try FreeSpaceReserve(parsing: text) == reserve)
+  func readsPercentagesAndSizes(text: String, reserve: DiskAmount) throws {
+    #expect(try DiskAmount(parsing: text) == reserve)
   }
 
   @Test(arguments: [
@@ -23,15 +23,15 @@ struct FreeSpaceReserveTests {
     ("9999999T", "a size of at most 9223372036854775807 bytes"),
   ])
   func refusesTheRest(text: String, expected: String) {
-    #expect(throws: SettingError(expected: expected)) { try FreeSpaceReserve(parsing: text) }
+    #expect(throws: SettingError(expected: expected)) { try DiskAmount(parsing: text) }
   }
 
   @Test(arguments: [
-    (FreeSpaceReserve.share(permyriad: 200), 1_000_000, 20_000), (.share(permyriad: 200), 49, 0),
+    (DiskAmount.share(permyriad: 200), 1_000_000, 20_000), (.share(permyriad: 200), 49, 0),
     (.share(permyriad: 200), 50, 1), (.share(permyriad: 9999), Int.max, 9_222_449_699_651_090_329),
     (.share(permyriad: 0), Int.max, 0), (.bytes(123), 1000, 123),
   ])
-  func takesItsShareOfTheFilesystem(reserve: FreeSpaceReserve, filesystemBytes: Int, bytes: Int) {
+  func takesItsShareOfTheFilesystem(reserve: DiskAmount, filesystemBytes: Int, bytes: Int) {
     #expect(reserve.bytes(filesystemBytes: filesystemBytes) == bytes)
   }
 }

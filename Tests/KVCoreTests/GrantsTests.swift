@@ -12,6 +12,7 @@ struct GrantsTests {
     ("none", "none"), ("all", "read,write,delete,list,status"), ("read", "read"), ("list,read", "read,list"),
     ("read:a", "read:a"), ("all:a/", "read,write,delete,list:a/"), ("read,read  status", "read status"),
     ("read:a:b%20c", "read:a%3Ab%20c"), ("read:", "read"), ("write:%FF", "write:%FF"),
+    ("create,list:a/", "create,list:a/"), ("create,write", "write"),
   ])
   func areReadAndWritten(text: String, written: String) throws {
     let grants = try Grants(parsing: text)
@@ -33,13 +34,15 @@ struct GrantsTests {
     ("list:a/", .list, "", false), ("list:a/", .list, "a", false), ("list:a/", .list, "a/b", true),
     ("list", .list, "", true), ("status", .status, "", true), ("all:a", .status, "", false), ("all", .status, "", true),
     ("none", .read, "x", false), ("read:a write:b", .write, "a", false), ("read:a write:b", .write, "b", true),
+    ("create:a/", .create, "a/b", true), ("create:a/", .create, "b", false), ("create", .write, "x", false),
+    ("create", .delete, "x", false), ("write", .create, "x", true),
   ])
   func permitWhatTheySay(text: String, permission: Permission, keys: String, isPermitted: Bool) throws {
     #expect(try Grants(parsing: text).permit(Self.need(permission, keys)) == isPermitted)
   }
 
   @Test(arguments: [
-    (Operation.get, Permission.read), (.head, .read), (.put, .write), (.delete, .delete),
+    (Operation.get, Permission.read), (.head, .read), (.put, .create), (.delete, .delete),
   ])
   func eachOperationNeedsAPermissionForItsKey(operation: Operation, permission: Permission) throws {
     let request = Request.value(ValueRequest(operation, try Key("k".utf8)))

@@ -18,12 +18,12 @@ import Testing
       {"values":[{"key":"a%20b/%22c","size":5,"time":"1994-11-06T08:49:37Z",\
       "etag":"xxh3-00000000000000010000000000000002","type":"text/\\"plain"},\
       {"key":"%FF","size":0,"time":"1970-01-01T00:00:00Z","type":"application/octet-stream"}],\
-      "prefixes":["d/"],"next":"at-650a"}
+      "keys":["a%20b/%22c","%FF"],"prefixes":["d/"],"next":"at-650a"}
 
       """
     #expect(String(decoding: Self.page.written(as: .json), as: UTF8.self) == expected)
     let empty = ListPage(entries: [], next: nil).written(as: .json)
-    #expect(String(decoding: empty, as: UTF8.self) == "{\"values\":[],\"prefixes\":[]}\n")
+    #expect(String(decoding: empty, as: UTF8.self) == "{\"values\":[],\"keys\":[],\"prefixes\":[]}\n")
   }
 
   @Test func linesAreReadAsTheyAreWritten() throws {
@@ -54,6 +54,19 @@ import Testing
     #expect(String(decoding: page.written(as: .json), as: UTF8.self).contains(",\"tag\":\"\\\"a\\u0009-2\",\"type\":"))
   }
 
+  @Test(arguments: [nil, "a-2"]) func whatIsUndecidedIsMarked(tag: String?) throws {
+    var value = ListedValue(
+      key: [0x61], byteCount: 5, checksum: nil, modifiedAt: HTTPDate(secondsSince1970: 0), tag: tag)
+    value.isUndecided = true
+    let page = ListPage(entries: [.value(value)], next: nil)
+    let lines = page.written(as: .lines)
+    #expect(
+      String(decoding: lines, as: UTF8.self)
+        == "value\ta\t5\t1970-01-01T00:00:00Z\t-\tapplication/octet-stream\t\(tag ?? "")\tundecided\nend\n")
+    #expect(try ListPage(parsing: lines) == page)
+    #expect(String(decoding: page.written(as: .json), as: UTF8.self).contains("octet-stream\",\"undecided\":true}]"))
+  }
+
   @Test func aPartOfAListingTellsOfWhichDiskItIs() throws {
     var part = Self.page
     part.member = Member(65535)
@@ -69,6 +82,7 @@ import Testing
     "value\ta\t-5\t1994-11-06T08:49:37Z\t-\tx\nend\n", "value\t\t5\t1994-11-06T08:49:37Z\t-\tx\nend\n",
     "value\ta\t5\t1994-11-06T08:49:60Z\t-\tx\nend\n", "value\ta\t5\t1994-11-06T08:49:37Z\tx\tx\nend\n",
     "value\ta\t5\t1994-11-31T08:49:37Z\t-\tx\nend\n", "<html>",
+    "value\ta\t5\t1994-11-06T08:49:37Z\t-\tx\t\tdecided\nend\n",
   ])
   func refusesWhatIsNoPage(text: String) {
     #expect(throws: HTTPSyntaxError.self) { try ListPage(parsing: Array(text.utf8)) }

@@ -1,4 +1,3 @@
-import KVServer
 import Testing
 
 @testable import KVCore

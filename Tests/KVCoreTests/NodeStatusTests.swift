@@ -35,6 +35,22 @@ import Testing
     }
   }
 
+  /// Others than administrators can read it.
+  @Test func saysWhetherTokensAreNeededAndNothingOfThem() throws {
+    var access = Access()
+    #expect(access.rule == .open)
+    access.anonymous = Grants([Grant([.read], prefix: Array("public/".utf8))])
+    #expect(access.rule == .anonymous)
+    access.tokensFile = "/etc/kvnode/tokens"
+    #expect(access.rule == .tokens)
+    var status = try NodeStatus(parsing: Self.text(Self.members))
+    #expect(status.access == nil)
+    status.access = access.rule
+    #expect(status.json.description.hasSuffix(",\"access\":\"tokens\"}"))
+    #expect(try NodeStatus(parsing: status.json.bytes).access == .tokens)
+    #expect(try NodeStatus(parsing: Self.text(Self.members + [("access", "\"later\"")])).access == nil)
+  }
+
   @Test func refusesWhatIsNoObject() {
     #expect(throws: NodeStatusError.self) { try NodeStatus(parsing: Array("<html>".utf8)) }
   }

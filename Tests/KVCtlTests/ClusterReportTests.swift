@@ -40,7 +40,26 @@ import Testing
 
   @Test func namesTheVersions() throws {
     let report = ClusterReport(entries: [try entry(1), try entry(2, version: "0.2.0")], fingerprint: "aaaa")
-    #expect(report.problems == ["the versions differ: 0.1.0 on node1; 0.2.0 on node2"])
+    #expect(report.notes == ["the versions differ: 0.1.0 on node1; 0.2.0 on node2"])
+    #expect(report.problems == [])
+  }
+
+  @Test func namesTheHostThatWasLeftOutWhenTokensWereSetUp() throws {
+    let access = { (rules: [AccessRule?]) in
+      let entries = try rules.enumerated().map { index, rule in
+        let entry = try self.entry(index + 1)
+        guard case .up(var status) = entry.answer else { return entry }
+        status.access = rule
+        return ClusterReport.Entry(endpoint: entry.endpoint, answer: .up(status))
+      }
+      return ClusterReport(entries: entries, fingerprint: nil).problems
+    }
+    #expect(
+      try access([.tokens, .tokens, .open])
+        == ["the access settings differ: tokens needed on node1 and node2; no token needed on node3"])
+    #expect(try access([.tokens, .tokens]) == [])
+    // An earlier release does not tell.
+    #expect(try access([.tokens, nil]) == [])
   }
 
   @Test func findsNodesThatGoByAnotherName() throws {

@@ -34,5 +34,10 @@ import Testing
   @Test(arguments: [[], ["--help", "foo"], ["--version"], ["--bogus", "foo"], ["--", "foo"], ["--node", "foo"]])
   func findsNone(arguments: [String]) { #expect(Invocation.command(in: arguments) == nil) }
 
+  @Test(arguments: [("stauts", "status"), ("lst", "ls"), ("sycn", "sync"), ("nonsense", nil), ("x", nil)])
+  func guessesMisspeltCommands(word: String, name: String?) {
+    #expect(Invocation.nearest(to: word, among: ["put", "ls", "sync", "status"]) == name)
+  }
+
   @Test func alwaysSaysSomething() { #expect(!Invocation.complaint([], reason: "").isEmpty) }
 }

@@ -40,7 +40,19 @@ import Testing
     #expect(
       String(decoding: json, as: UTF8.self)
         == "{\"keys\":[{\"key\":\"b\",\"bytes\":1536,\"etag\":\"0123456789abcdef0123456789abcdef\","
+        + "\"entityTag\":\"xxh3-0123456789abcdef0123456789abcdef\","
         + "\"modified\":\"2026-11-28T20:22:58Z\"}]}\n")
+  }
+
+  @Test func marksWhatIsUndecided() {
+    var value = Self.known
+    value.isUndecided = true
+    var listing = ListingText(style: .plain, isLong: true)
+    #expect(listing.warning == nil)
+    #expect(listing.entry(value) == Array("         1536?  2026-11-28T20:22:58Z  b\n".utf8))
+    #expect(listing.warning?.hasPrefix("warning: 1 key is undecided") == true)
+    var json = ListingText(style: .json, isLong: true)
+    #expect(String(decoding: json.entry(value), as: UTF8.self).hasSuffix(",\"undecided\":true}"))
   }
 
   @Test(arguments: [

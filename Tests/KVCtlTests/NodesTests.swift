@@ -1,5 +1,4 @@
 import KVCore
-import KVServer
 import Testing
 
 @testable import kvctl
@@ -16,7 +15,9 @@ import Testing
   func goesStraightToTheOwner(key: String, owner: Int) throws {
     let configuration = try configuration(Self.peers)
     let nodes = Nodes(configuration, named: [])
-    #expect(nodes.candidates(for: try Key(key.utf8)) == [Endpoint(configuration.peers[owner])])
+    let candidates = nodes.candidates(for: try Key(key.utf8))
+    #expect(candidates.first == Endpoint(configuration.peers[owner]))
+    #expect(candidates.count == 4)
     #expect(nodes.owner(of: try Key(key.utf8)) == configuration.peers[owner])
     #expect(nodes.all == configuration.peers.map { Endpoint($0) })
   }
@@ -25,7 +26,9 @@ import Testing
     let configuration = try configuration(Self.peers)
     let named = try PeerAddress(parsing: "192.0.2.9:1")
     let nodes = Nodes(configuration, named: [NodeAddress(named)])
-    #expect(nodes.candidates(for: try Key("hashme".utf8)) == [Endpoint(configuration.peers[0]), Endpoint(named)])
+    #expect(
+      nodes.candidates(for: try Key("hashme".utf8)) == [Endpoint(configuration.peers[0]), Endpoint(named)]
+        + configuration.peers.dropFirst().map { Endpoint($0) })
     #expect(nodes.candidates.first == Endpoint(named))
     #expect(nodes.candidates.count == 5)
   }
@@ -73,7 +76,8 @@ import Testing
     let manner = try MannerOptions.parse([]).load(configuration, named)
     let nodes = Nodes(configuration, named: named, manner: manner)
     #expect(nodes.candidates.map { $0.tls != nil } == [true, false, true, true, true, true])
-    #expect(nodes.candidates(for: try Key("hashme".utf8)).map { $0.tls != nil } == [true, true, false])
+    #expect(
+      nodes.candidates(for: try Key("hashme".utf8)).map { $0.tls != nil } == [true, true, false, true, true, true])
     let plain = [try NodeAddress(parsing: "192.0.2.9")]
     #expect(try MannerOptions.parse([]).load(configuration, plain).tls == nil)
   }

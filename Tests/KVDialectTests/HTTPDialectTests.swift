@@ -83,8 +83,8 @@ private let host = "Host: node1"
 
   @Test(arguments: [
     ("PUT", "acl"), ("PUT", "tagging"), ("PUT", "uploadId=x&partNumber=1"), ("PUT", "list"), ("PUT", "v=1"),
-    ("DELETE", "tagging"), ("DELETE", "versionId=1"), ("DELETE", "_=1"), ("GET", "acl"), ("GET", "v=1&torrent"),
-    ("HEAD", "list"), ("HEAD", "x"), ("PUT", "status"), ("GET", "health"), ("GET", "V=1"),
+    ("DELETE", "tagging"), ("DELETE", "versionId=1"), ("DELETE", "_=1"), ("HEAD", "list"), ("PUT", "status"),
+    ("GET", "health"), ("GET", "v=1&status"),
   ])
   func refusesAQueryThatMeansNothing(method: String, query: String) {
     let failure = #expect(throws: Failure.self) {
@@ -92,6 +92,23 @@ private let host = "Host: node1"
     }
     #expect(failure?.kind == .badRequest)
     #expect(failure?.message.hasSuffix("has no meaning here; nothing was done") == true)
+  }
+
+  /// Links that people share have parameters for others.
+  @Test(arguments: [
+    "fbclid=1", "utm_source=a&utm_medium=b", "ver=6.4", "download=1", "V=1", "_=7", "status=paid", "a=100%",
+  ])
+  func readsAValueWhateverElseTheQueryHas(query: String) throws {
+    for method in ["GET", "HEAD"] { #expect(try request("\(method) /a?\(query) HTTP/1.1", host).key.bytes == [0x61]) }
+  }
+
+  @Test(arguments: [
+    "Upload-Complete: ?0", "Upload-Complete: ?0;a=1", "Trailer: Expires\r\nTrailer: Digest", "Trailer: Content-Digest",
+    "Trailer: Expires, Content-MD5",
+  ])
+  func refusesWhatWouldNotBeDone(field: String) {
+    let failure = #expect(throws: Failure.self) { _ = try request("PUT /a HTTP/1.1", host, "Content-Length: 0", field) }
+    #expect(failure?.kind == .notImplemented)
   }
 
   @Test(arguments: [
@@ -111,13 +128,20 @@ private let host = "Host: node1"
     ("If-Modified-Since", "yesterday"), ("If-Modified-Since", ""), ("If-Unmodified-Since", "1994-11-06"),
     ("If-Range", "a"), ("If-Range", "\"a\", \"b\""), ("If-Range", "W/a"),
   ])
-  func refusesAConditionThatCannotBeRead(name: String, value: String) {
-    for method in ["GET", "PUT", "DELETE", "HEAD"] {
+  func refusesAConditionThatCannotBeReadOnlyForWrites(name: String, value: String) throws {
+    for method in ["PUT", "DELETE"] {
       let failure = #expect(throws: Failure.self) {
         _ = try request("\(method) /a HTTP/1.1", host, "Content-Length: 0", "\(name): \(value)")
       }
       #expect(failure?.kind == .badRequest)
       #expect(failure?.message.contains(name) == true)
+    }
+    // A range under a condition that nothing meets is not heeded.
+    let state = ValueState(checksum: nil, modifiedAt: HTTPDate(secondsSince1970: 1))
+    for method in ["GET", "HEAD"] {
+      let conditions = try request("\(method) /a HTTP/1.1", host, "\(name): \(value)").preconditions
+      #expect(conditions.evaluate(state, for: .get) == .proceed)
+      #expect(conditions.permitsRange(of: state, now: HTTPDate(secondsSince1970: 9)) == (name != "If-Range"))
     }
   }
 
@@ -248,7 +272,8 @@ private let host = "Host: node1"
       ("HEAD /?layout HTTP/1.1", .layout(isBinary: false)),
       ("GET /?layout&format=binary HTTP/1.1", .layout(isBinary: true)),
       ("GET / HTTP/1.1", .welcome), ("HEAD / HTTP/1.1", .welcome),
-      ("GET /?cluster HTTP/1.1", .cluster), ("GET /?history HTTP/1.1", .history),
+      ("GET /?cluster HTTP/1.1", .cluster), ("GET /?history HTTP/1.1", .history(of: nil)),
+      ("GET /?history&node=node2 HTTP/1.1", .history(of: "node2")),
       ("OPTIONS / HTTP/1.0", .methodsOfNode), ("OPTIONS * HTTP/1.1", .methodsOfNode), ("OPTIONS /a HTTP/1.1", .methods),
       ("OPTIONS /a?b HTTP/1.1", .methods),
     ] as [(String, NodeRequest)])
@@ -268,13 +293,14 @@ private let host = "Host: node1"
     ("GET / HTTP/1.1", "text/html,*/*;q=0.8", true), ("GET /photos/ HTTP/1.1", "text/html", true),
     ("GET /..%2F HTTP/1.1", "text/html", true), ("HEAD / HTTP/1.1", "Text/HTML", true),
     ("GET / HTTP/1.1", "*/*", false),
-    ("GET /photos/?v HTTP/1.1", "text/html", false), ("GET /photos HTTP/1.1", "text/html", false),
+    ("GET /photos/?v HTTP/1.1", "text/html", false), ("GET /photos/?v=2 HTTP/1.1", "text/html", false),
+    ("GET /?fbclid=1 HTTP/1.1", "text/html", true), ("GET /photos HTTP/1.1", "text/html", false),
     ("GET /?status HTTP/1.1", "text/html", false), ("DELETE /photos/ HTTP/1.1", "text/html", false),
   ])
   func browsersMeanThePageByAPathThatEndsInASlash(line: String, accepted: String, isPage: Bool) throws {
     let lines = [line, host, "Accept: \(accepted)"]
     #expect((try anyRequest(lines, servesPage: true) == .node(.page)) == isPage)
-    #expect(try anyRequest(lines) != .node(.page))
+    #expect((try? anyRequest(lines)) != .node(.page))
   }
 
   @Test func anotherNodeMayAskAboutTheNodeToo() throws {

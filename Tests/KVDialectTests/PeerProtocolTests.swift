@@ -28,6 +28,17 @@ private func lines(_ lines: String...) -> String { lines.map { $0 + "\r\n" }.joi
     #expect(head(delete) == lines("DELETE /%2E%2E HTTP/1.1", fields[0], fields[1], fields[2]))
   }
 
+  /// Without a layout the owner may be of version 0.1.0, to which a tag of later versions names no value.
+  @Test(arguments: ["If-Match", "If-None-Match", "If-Range"])
+  func conditionsAreSaidAsTheOwnerKnowsThem(name: String) throws {
+    var get = ValueRequest(operation: .get, key: try key("a"))
+    get.preconditions = try Preconditions([name: Self.tag], now: .fixture)
+    #expect(PeerProtocol.head(get, to: owner, mark: mark).fields[name] == "\"\(Self.checksum)\"")
+    let layout = LayoutMark(cluster: "c", version: 1)
+    let later = RelayMark(node: "node1", fingerprint: "0123abcd", layout: layout)
+    #expect(PeerProtocol.head(get, to: owner, mark: later).fields[name] == Self.tag)
+  }
+
   @Test(
     arguments: [
       (.length(5), 5, ["Content-Length: 5"]), (.none, nil, ["Transfer-Encoding: chunked"]),
@@ -50,6 +61,23 @@ private func lines(_ lines: String...) -> String { lines.map { $0 + "\r\n" }.joi
     ] as [(BodyFraming, BodyFraming)])
   func aRelayedValueIsAlwaysFramed(body: BodyFraming, framing: BodyFraming) throws {
     #expect(PeerProtocol.bodyFraming(ValueRequest(operation: .put, key: try key("a"), body: body)) == framing)
+  }
+
+  @Test func onlyNodesSayWhenAValueWasStored() throws {
+    var put = ValueRequest(operation: .put, key: try key("a"), body: .length(5), valueBytes: 5)
+    put.options.storedAtNanoseconds = 1_700_000_000_123_456_789
+    let bytes = PeerProtocol.head(put, to: owner, mark: mark).encoded()
+    guard case .head(let head, byteCount: _) = try HTTPRequestHead.parse(bytes.span) else {
+      Issue.record("the head is not whole")
+      return
+    }
+    let request = try HTTPDialect.request(head, now: HTTPDate(secondsSince1970: 0))
+    guard case .value(let read) = request else {
+      Issue.record("it is about a value")
+      return
+    }
+    #expect(read.options.storedAtNanoseconds == 1_700_000_000_123_456_789)
+    #expect(request.reservation?.kind == .badRequest)
   }
 
   @Test func theOwnerReadsWhatTheRelayWrites() throws {

@@ -43,6 +43,13 @@ private func outcome(_ bytes: Span<UInt8>) -> Outcome {
   private static let example =
     "PUT /a%20b?x=1 HTTP/1.1\r\nHost: n:7776\r\nContent-Length:5\r\nX-Y: \t a  b\t \r\nEmpty:\r\n\r\n"
 
+  @Test(arguments: [("http://a:1/k", "a:1"), ("http://[::1]/k", "[::1]"), ("/k", "b"), ("*", "b")])
+  func theHostInTheTargetCounts(target: String, host: String) throws {
+    let head = try head("GET \(target) HTTP/1.1\r\nA: 1\r\nHost: b\r\nC: 2\r\n\r\n")
+    #expect(head.fields.all("Host") == [host])
+    #expect(head.fields["A"] == "1" && head.fields["C"] == "2")
+  }
+
   @Test func readsLineAndFields() throws {
     let head = try head(Self.example)
     #expect(head.method == "PUT")

@@ -1,6 +1,5 @@
 import Foundation
 import KVCore
-import KVServer
 import Testing
 import TestSupport
 

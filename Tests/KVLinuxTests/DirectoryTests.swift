@@ -190,4 +190,16 @@ import TestSupport
   @Test func canBeSynced() throws {
     try open().sync()
   }
+
+  /// Two lines of /proc/self/mountinfo, with an optional field more and less.
+  @Test func findsTheOptionsOfAMount() {
+    let mounts = """
+      26 1 254:0 / / rw,relatime shared:1 - ext4 /dev/vda rw,discard
+      31 26 7:0 / /srv/a\\040b rw,noatime - ext4 /dev/loop0 rw,journal_async_commit,data=writeback
+
+      """
+    #expect(Directory.mountOptions(of: "254:0", in: mounts) == ["rw", "discard"])
+    #expect(Directory.mountOptions(of: "7:0", in: mounts)?.contains("journal_async_commit") == true)
+    #expect(Directory.mountOptions(of: "7:1", in: mounts) == nil)
+  }
 }

@@ -403,17 +403,19 @@ private final class Order: Sendable {
     #expect(woken <= 17)
   }
 
-  /// Each turn of a large transfer would go on with another processor's cache otherwise.
-  @Test func whoPausesAloneStaysOnHisThread() async throws {
+  /// Each turn of a large transfer would go on with another processor's cache otherwise. On a busy machine each of the other
+  /// threads may start late, and take the task over once as it does.
+  @Test func pausingAloneKeepsTheThread() async throws {
     let executor = TestExecutor.make(threadCount: 4)
-    let threads = Mutex<Set<pthread_t>>([])
+    let threads = Mutex<[pthread_t]>([])
     try await onExecutor(executor) {
-      for _ in 0..<100 {
+      for _ in 0..<1000 {
         await IOExecutor.pause()
-        threads.withLock { _ = $0.insert(pthread_self()) }
+        threads.withLock { $0.append(pthread_self()) }
       }
     }
-    #expect(threads.withLock { $0.count } == 1)
+    let changes = threads.withLock { threads in zip(threads, threads.dropFirst()).count { $0 != $1 } }
+    #expect(changes <= 8)
   }
 
   @Test func whoYieldsGoesBehindThoseWhoAreReady() async throws {

@@ -7,7 +7,8 @@ import Testing
 enum Example {
   static let accessKey = "AKIAIOSFODNN7EXAMPLE"
   static let secret = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"
-  static let hashes = S3Hashes(sha256: SHA256.digest, hmac: { HMACSHA256.code($0, key: $1) })
+  static let hashes = S3Hashes(
+    sha256: SHA256.digest, hmac: { HMACSHA256.code($0, key: $1) }, hmacSHA1: { HMACSHA1.code($0, key: $1) })
   static let now = HTTPDate(secondsSince1970: HTTPDate.seconds(year: 2013, month: 5, day: 24))
 
   static func head(_ line: String, _ fields: HTTPFields) throws -> HTTPRequestHead {

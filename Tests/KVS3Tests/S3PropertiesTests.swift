@@ -25,6 +25,9 @@ struct S3PropertiesTests {
     let fields: HTTPFields = ["Kvnode-S3": text]
     #expect(S3Properties(decoding: fields["Kvnode-S3"] ?? "") == Self.full())
     #expect(try S3Properties().encoded() == "")
+    var record = S3Properties()
+    record.replaced = "xxh3-00,17"
+    #expect(S3Properties(decoding: try record.encoded()) == record)
   }
 
   @Test func partsHaveTheirNumbersAndChecksums() {

@@ -18,16 +18,39 @@ struct S3RequestTests {
 
   @Test(
     arguments: [
-      ("GET /b/k", [:], nil), ("PUT /b/k?uploadId=1", ["Authorization": "Bearer kvnode_1"], nil),
+      ("GET /b/k", [:], nil), ("PUT /b/k", ["Authorization": "Bearer kvnode_1"], nil),
       ("GET /b/k", ["Authorization": "AWS4-HMAC-SHA256 Credential=a"], "bbb/k"),
       ("GET /b/k", ["Authorization": "AWS AK:signature"], "bbb/k"), ("GET /b/k", ["X-Amz-Acl": "private"], "bbb/k"),
       ("GET /b/k", ["amz-sdk-request": "attempt=1"], "bbb/k"), ("GET /b/k", ["x-amazing": "1"], nil),
       ("GET /b/k?a&X-Amz-Signature=1", [:], "bbb/k"), ("GET /b/k?X-Amz-Algorithm=1", [:], "bbb/k"),
-      ("GET /b/k?q=X-Amz-Signature=1", [:], nil),
+      ("GET /b/k?Signature=1&AWSAccessKeyId=a&Expires=1", [:], "bbb/k"), ("GET /b/k?Expires=1", [:], nil),
+      ("GET /b/k?Signature=1&Key-Pair-Id=a&Expires=1", [:], nil),
+      ("GET /b/k?q=X-Amz-Signature=1", [:], nil), ("GET /b/k", ["x-amz-cf-id": "1"], nil),
+      ("GET /b/?list-type=2", [:], "bbb/"), ("GET /b/?location", [:], "bbb/"), ("GET /b/?location=", [:], "bbb/"),
+      ("GET /b/?uploads", [:], "bbb/"), ("GET /b/k?location=here", [:], nil), ("GET /b/k?versionId=null", [:], "bbb/k"),
+      ("OPTIONS /b/k?X-Amz-Signature=1", [:], nil), ("PUT /b/k", ["Content-Type": "multipart/form-data"], nil),
+      ("POST /b/", ["Content-Type": "Multipart/Form-Data; boundary=a"], "bbb/"),
+      ("POST /b/", ["Content-Type": "application/x-www-form-urlencoded"], nil),
     ] as [(String, HTTPFields, String?)])
   func onlyWhatS3HasMakesARequestItsOwn(line: String, fields: HTTPFields, resource: String?) throws {
     let request = try Self.request(line.replacing("/b/", with: "/bbb/"), fields)
     #expect(request.map { "\($0.bucket ?? "")/\(String(decoding: $0.key ?? [], as: UTF8.self))" } == resource)
+  }
+
+  @Test func aPartWithoutAnUploadIsNoObject() {
+    #expect(throws: S3Error.self) { try Self.request("PUT /bbb/k?partNumber=1") }
+  }
+
+  @Test(arguments: [S3Checksum.Algorithm.crc32, .crc32c, .sha1, .sha256])
+  func aCompositeChecksumMayLackTheNumberOfParts(algorithm: S3Checksum.Algorithm) throws {
+    let made = S3Checksum(algorithm, compositeDigest: [1, 2, 3, 4], partCount: 3)
+    for (stated, isRight) in [("AQIDBA==-3", true), ("AQIDBA==", true), ("AQIDBA==-2", false), ("AQIDBB==", false)] {
+      var fields = HTTPFields()
+      fields.append(algorithm.field, stated)
+      let head = HTTPRequestHead(method: "POST", target: HTTPTarget(key: Array("b/k".utf8)), fields: fields)
+      let request = try #require(try S3ChecksumRequest(head))
+      if isRight { try request.check(made) } else { #expect(throws: S3Error.self) { try request.check(made) } }
+    }
   }
 
   /// Who speaks plain HTTP is told in plain HTTP what is wrong with his query.
@@ -35,6 +58,17 @@ struct S3RequestTests {
   func whatURLsSayIsReadOnlyWhereTheyAreSigned(query: String) throws {
     let head = HTTPRequestHead(method: "GET", target: HTTPTarget(key: Array("k".utf8), query: Array(query.utf8)))
     #expect(try head.withFieldsOfURL() == head)
+  }
+
+  @Test func whatURLsSayIsMadeFitForFields() throws {
+    func head(_ parameter: String) throws(S3Error) -> HTTPRequestHead {
+      let target = HTTPTarget(key: Array("k".utf8), query: Array("X-Amz-Signature=1&\(parameter)".utf8))
+      return try HTTPRequestHead(method: "GET", target: target).withFieldsOfURL()
+    }
+    #expect(try head("x-amz-meta-a=%20b%09").fields["x-amz-meta-a"] == "b")
+    for parameter in ["x-amz-meta-%20=b", "x-amz-meta-%C3%A9=b", "x-amz-meta-a=%0A"] {
+      expect(.invalidArgument) { try head(parameter) }
+    }
   }
 
   @Test(arguments: [
@@ -72,7 +106,6 @@ struct S3RequestTests {
       ("PUT /bbb?versioning", .notImplemented("setting ?versioning of a bucket")),
       ("DELETE /bbb?lifecycle", .notImplemented("deleting ?lifecycle of a bucket")),
       ("GET /bbb?metrics", .notImplemented("?metrics of a bucket")),
-      ("POST /bbb", .notImplemented("uploads from forms")),
       ("POST /bbb/k?select&select-type=2", .notImplemented("?select of an object")),
     ] as [(String, S3Action)])
   func methodAndQuerySayWhatIsAskedFor(line: String, action: S3Action) throws {
@@ -100,6 +133,7 @@ struct S3RequestTests {
       ("GET /bbb/k?versionId=1", .noSuchVersion), ("PUT /bbb/k?uploadId=u", .invalidArgument),
       ("PUT /bbb/k?uploadId=u&partNumber=0", .invalidArgument),
       ("PUT /bbb/k?uploadId=u&partNumber=10001", .invalidArgument), ("POST /bbb/k", .methodNotAllowed),
+      ("POST /bbb", .preconditionFailed),
       ("PATCH /bbb/k", .methodNotAllowed), ("GET /bbb/\(String(repeating: "k", count: 1021))", .keyTooLong),
       ("GET //k", .invalidBucketName), ("GET /bbb/k?response-expires=a%0D%0Ab", .invalidArgument),
     ] as [(String, S3Error.Code)])
@@ -143,15 +177,16 @@ struct S3RequestTests {
   }
 
   @Test(arguments: [
-    ("bbb/k", "k"), ("/bbb/k", "k"), ("bbb/%3FversionId%20%C3%A9%2B/+", "?versionId é+/+"),
-    ("bbb/k?versionId=null", "k"),
+    ("bbb/k", "k", nil), ("/bbb/k", "k", nil), ("bbb/%3FversionId%20%C3%A9%2B/", "?versionId é+/", nil),
+    ("bbb/k?versionId=null", "k", nil), ("bbb/a+b%2B", "a b+", "a+b+"),
   ])
-  func aSourceIsPercentEncoded(source: String, key: String) throws {
+  func aSourceIsPercentEncodedAndAPlusMayBeABlank(source: String, key: String, other: String?) throws {
     guard case .copyObject(let copy) = try Self.request("PUT /ccc/k", ["x-amz-copy-source": source])?.action else {
       throw S3Error(.internalError)
     }
     #expect(copy.bucket == "bbb")
     #expect(String(decoding: copy.key, as: UTF8.self) == key)
+    #expect(copy.keyWithPluses.map { String(decoding: $0, as: UTF8.self) } == other)
   }
 
   @Test(arguments: ["0-2", "bytes=0", "bytes=hello-world", "bytes=0-bar", "bytes=hello-", "bytes=0-2,3-5", "bytes=-3"])

@@ -5,6 +5,7 @@ import KVWire
 import Testing
 import TestSupport
 
+@testable import KVReplica
 @testable import KVServer
 
 /// Who may ask what, from the bytes of a request on.

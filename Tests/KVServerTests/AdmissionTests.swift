@@ -1,6 +1,7 @@
 import KVCore
 import KVLinux
 import Testing
+import TestSupport
 
 @testable import KVServer
 
@@ -120,8 +121,8 @@ import Testing
     var second = try enter(admission, limits(2))
     var newcomer = try enter(admission, limits(2))
     var tooMany = try enter(admission, limits(2))
-    first.rest(at: time(11))
     second.rest(at: time(10))
+    first.rest(at: time(11))
     var admitted = [newcomer.settle(asPeer: false, at: time(13)), tooMany.settle(asPeer: true, at: time(13))]
     #expect(admitted == [true, true])
     #expect([first.resume(), second.resume()] == [true, false])
@@ -195,6 +196,22 @@ import Testing
     #expect(Taken(admission.enter(limits(2))).map(isUndecided) == true)
     #expect(admission.servedCount == 5)
     #expect(taken.count == 5)
+  }
+
+  @Test func theIdleQueueKeepsItsOrderWhateverIsAddedAndRemoved() {
+    var generator = SeededGenerator(seed: 39)
+    var (queue, expected) = (IdleQueue(), [Int]())
+    for _ in 0..<5000 {
+      let number = Int.random(in: 0..<8, using: &generator)
+      if Bool.random(using: &generator) {
+        queue.append(number)
+        if !expected.contains(number) { expected.append(number) }
+      } else {
+        queue.remove(number)
+        expected.removeAll { $0 == number }
+      }
+      #expect(queue.first == expected.first)
+    }
   }
 
   @Test func countsAreRightUnderConcurrency() async {

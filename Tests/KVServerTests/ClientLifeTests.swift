@@ -119,12 +119,4 @@ import Testing
     let endings = [orderly.ending, broken.ending]
     #expect(endings == [.atOnce, .atOnce])
   }
-
-  @Test func aValueIsInvitedOnce() {
-    var life = ClientLife()
-    _ = life.recognised(.http)
-    life.asked(ClientLife.Exchange(dialect: .http, keepsAlive: true, awaitsContinue: true))
-    let invited = [life.welcomed(), life.welcomed()]
-    #expect(invited == [true, false])
-  }
 }

@@ -5,6 +5,7 @@ import Testing
 import TestSupport
 
 @testable import KVLinux
+@testable import KVReplica
 @testable import KVServer
 
 /// What the kernel is given of an answer.

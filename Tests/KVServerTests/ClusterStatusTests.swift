@@ -3,6 +3,7 @@ import KVLinux
 import Testing
 import TestSupport
 
+@testable import KVReplica
 @testable import KVServer
 
 @Suite(.hangLimit) struct ClusterStatusTests {

@@ -7,6 +7,7 @@ import KVStore
 import Testing
 import TestSupport
 
+@testable import KVReplica
 @testable import KVServer
 
 @Suite(.hangLimit) struct ListingTests {
@@ -27,7 +28,7 @@ import TestSupport
   private func listing(_ answers: [String: String], _ decisions: Decided = Decided()) -> Listing {
     let threads = Wire.executor
     return Listing(
-      store: fixture.store, peers: MemoryPeers(answers: answers), disk: threads, network: threads,
+      store: fixture.store, peers: MemoryPeers(answers: answers), network: threads,
       decisions: decisions)
   }
 
@@ -190,17 +191,34 @@ import TestSupport
     }
   }
 
-  @Test(arguments: [(Decision.moved, Failure.Kind.misdirected), (.unavailable, .unavailable)])
-  func aKeyOfWhichNothingIsCertainFailsTheListing(decision: Decision, kind: Failure.Kind) async throws {
+  @Test func aLayoutThatChangesMeanwhileFailsTheListing() async throws {
     let key = try Self.key([1, 2, 3], 0)
     let listing = listing(
-      ["node1": Self.part(1, [(key, 5)]), "node2": Self.part(2, [(key, 7)])], Decided(keys: [key: decision]))
+      ["node1": Self.part(1, [(key, 5)]), "node2": Self.part(2, [(key, 7)])], Decided(keys: [key: .moved]))
     try await Wire.test {
       try await fixture.store.buildIndex()
       let told = await Self.failure { () async throws(ExchangeError) in
         _ = try await listing.page(ListRequest(prefix: []), Self.copiedCluster())
       }
-      #expect(told?.kind == kind)
+      #expect(told?.kind == .misdirected)
+    }
+  }
+
+  @Test(arguments: [Decision.unavailable, .unsettled])
+  func aKeyThatCannotBeDecidedIsMarkedAndHidesNoOther(decision: Decision) async throws {
+    let keys = try (0..<3).map { try Self.key([1, 2, 3], $0) }.sorted()
+    let listing = listing(
+      [
+        "node1": Self.part(1, keys.map { ($0, 5) }),
+        "node2": Self.part(2, [(keys[0], 5), (keys[1], 7), (keys[2], 5)]),
+      ], Decided(keys: [keys[1]: decision]))
+    try await Wire.test {
+      try await fixture.store.buildIndex()
+      let page = try await listing.page(ListRequest(prefix: []), Self.copiedCluster())
+      #expect(sizes(page).keys.sorted() == keys)
+      #expect(page.missing.isEmpty)
+      let undecided = page.entries.filter { if case .value(let value) = $0 { value.isUndecided } else { false } }
+      #expect(undecided.map(\.name) == [Array(keys[1].utf8)])
     }
   }
 

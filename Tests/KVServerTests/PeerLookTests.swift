@@ -4,6 +4,7 @@ import KVWire
 import TestSupport
 import Testing
 
+@testable import KVReplica
 @testable import KVServer
 
 @Suite(.hangLimit) struct PeerLookTests {
@@ -34,8 +35,7 @@ import Testing
   }
 
   @Test func oneThatCannotBeReachedIsDownAndFailedNoRequest() async throws {
-    // Nobody listens there any more.
-    let port = try ListeningPort().number
+    let port = ListeningPort.closed
     try await TestNodes.run(1, others: [port]) { nodes in
       let peer = await Self.look(nodes)
       let metrics = Self.metrics(nodes)

@@ -3,6 +3,7 @@ import KVLinux
 import Testing
 import TestSupport
 
+@testable import KVReplica
 @testable import KVServer
 
 /// What a node answers to another one, byte by byte on the wire.
@@ -34,7 +35,8 @@ import TestSupport
       try await wire.send("hello")
       let answer = try await wire.receiveAnswer()
       #expect(answer.status == 201)
-      #expect(answer["ETag"] == "\"\(Checksum.of(Array("hello".utf8)).entityTag)\"")
+      // A node that names no layout may be of version 0.1.0, whose tags are bare digits.
+      #expect(answer["ETag"] == "\"\(Checksum.of(Array("hello".utf8)))\"")
       #expect(try await nodes.ask("GET \(key)\n") == "hello")
     }
   }

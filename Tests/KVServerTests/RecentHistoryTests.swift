@@ -2,6 +2,7 @@ import KVCore
 import KVLinux
 import Testing
 
+@testable import KVReplica
 @testable import KVServer
 
 @Suite struct RecentHistoryTests {

@@ -8,7 +8,7 @@ import TestSupport
 @Suite(.hangLimit) struct RelayFailureTests {
   @Test(arguments: ["GET", "DEL", "PUT"])
   func anOwnerThatIsNotThereIsNamed(verb: String) async throws {
-    let unused = try ListeningPort().number
+    let unused = ListeningPort.closed
     try await TestNodes.run(1, others: [unused]) { nodes async throws in
       let key = try ScriptedOwner.key()
       #expect(

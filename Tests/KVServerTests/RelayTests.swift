@@ -2,6 +2,7 @@ import KVCore
 import Testing
 import TestSupport
 
+@testable import KVReplica
 @testable import KVServer
 
 /// What a node makes of an owner that keeps to the protocol.

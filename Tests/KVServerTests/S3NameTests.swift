@@ -2,6 +2,7 @@ import KVCore
 import KVHTTP
 import Testing
 
+@testable import KVReplica
 @testable import KVServer
 
 struct S3NameTests {

@@ -5,6 +5,7 @@ import KVWire
 import Testing
 import TestSupport
 
+@testable import KVReplica
 @testable import KVServer
 
 /// What a client of S3 is told while its upload is being completed, or an object copied.

@@ -5,6 +5,7 @@ import Synchronization
 import Testing
 import TestSupport
 
+@testable import KVReplica
 @testable import KVServer
 
 @Suite struct LivenessTests {
@@ -93,7 +94,7 @@ private struct Counter: Worker {
   let pace = Duration.seconds(1)
   var steps = 0
 
-  mutating func step(lateBy _: Duration) async { steps += 1 }
+  mutating func step() async { steps += 1 }
 }
 
 @Suite struct WorkerTests {

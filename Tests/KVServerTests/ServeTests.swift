@@ -1,6 +1,7 @@
 import Testing
 import TestSupport
 
+@testable import KVReplica
 @testable import KVServer
 
 @Suite(.hangLimit) struct ServeTests {

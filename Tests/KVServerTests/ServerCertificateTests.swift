@@ -33,7 +33,7 @@ import TestSupport
   @Test func aFileThatStaysIsNotReadAgain() async throws {
     let certificate = try ServerCertificate(settings, Self.quiet())
     let before = certificate.context
-    await certificate.step(lateBy: .zero)
+    await certificate.step()
     #expect(certificate.context === before)
   }
 
@@ -41,7 +41,7 @@ import TestSupport
     let certificate = try ServerCertificate(settings, Self.quiet())
     let before = certificate.context
     try certificates.make("hosts", [("server", [.name("server")])])
-    await certificate.step(lateBy: .zero)
+    await certificate.step()
     #expect(certificate.context !== before)
   }
 
@@ -49,11 +49,11 @@ import TestSupport
     let certificate = try ServerCertificate(settings, Self.quiet())
     let before = certificate.context
     try certificates.write(Array("nonsense".utf8), "server.pem")
-    await certificate.step(lateBy: .zero)
+    await certificate.step()
     #expect(certificate.context === before)
     #expect(certificate.notice?.hasPrefix("the certificate cannot be read anew, and the old one stays: ") == true)
     try certificates.make("hosts", [("server", [.name("server")])])
-    await certificate.step(lateBy: .zero)
+    await certificate.step()
     #expect(certificate.context !== before)
     // Its end is near, for the one of a test is good for a day.
     #expect(certificate.notice?.hasPrefix("the certificate expires in ") == true)
@@ -63,7 +63,7 @@ import TestSupport
     let certificate = try ServerCertificate(settings, Self.quiet())
     let before = certificate.context
     try certificates.make("hosts", [("server", [.name("server")])], days: -1)
-    await certificate.step(lateBy: .zero)
+    await certificate.step()
     #expect(certificate.context === before)
     let reason = "the old one stays: \(certificates.path("server.pem")): the certificate expired at "
     #expect(certificate.notice?.contains(reason) == true)
@@ -88,7 +88,7 @@ import TestSupport
     let lines = Lines()
     let logger = Logger(label: "test") { _ in lines }
     let certificate = try ServerCertificate(settings, logger)
-    for _ in 0..<3 { await certificate.step(lateBy: .zero) }
+    for _ in 0..<3 { await certificate.step() }
     let texts = lines.texts.withLock { $0 }
     // It is good for a day, of which a moment may have passed, or pass now.
     #expect((1...2).contains(texts.count))
@@ -144,7 +144,7 @@ import TestSupport
     try Process.remove(path)
     try #require(mkfifo(path, 0o600) == 0)
     try await withThrowingTaskGroup { group in
-      group.addTask(executorPreference: Wire.executor) { await certificate.step(lateBy: .zero) }
+      group.addTask(executorPreference: Wire.executor) { await certificate.step() }
       var writing = open(path, O_WRONLY | O_NONBLOCK)
       while writing < 0 {
         await Task.yield()

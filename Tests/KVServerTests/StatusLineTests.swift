@@ -4,6 +4,7 @@ import KVStore
 import Testing
 import TestSupport
 
+@testable import KVReplica
 @testable import KVServer
 
 @Suite struct StatusLineTests {

@@ -24,7 +24,7 @@ import Testing
   private func ask(
     _ request: RegisterRequest, fetch: (KVCluster.Descriptor) async -> Bool = { _ in false }
   ) async -> RegisterAnswer? {
-    await registers.answer(request, key, isCurrent: { true }, fetch: fetch)
+    await registers.answer(request, key, isCurrent: { true }, from: Member(9), fetch: fetch)
   }
 
   private func digest() async throws -> GroupDigest { try await store.summary(of: group).digest }

@@ -24,7 +24,7 @@ import TestSupport
   }
 
   private func keep(openedAt nanoseconds: Int64) throws {
-    guard let value = fixture.store.openCached(key) else { return }
+    guard let value = fixture.store.openRead(key) else { return }
     values.keep(value, of: key, openedAt: nanoseconds)
   }
 
@@ -84,7 +84,7 @@ import TestSupport
     try await fixture.put(key, Array("content".utf8))
     let values = OpenValues(countMax: countMax, trust: .seconds(3600))
     func keep() {
-      if let value = fixture.store.openCached(key) { values.keep(value, of: key, openedAt: later) }
+      if let value = fixture.store.openRead(key) { values.keep(value, of: key, openedAt: later) }
     }
     keep()
     #expect(values.value(of: key) != nil)
@@ -95,7 +95,7 @@ import TestSupport
     // What was opened before and comes now is looked at.
     #expect(rename(path + ".old", path) == 0)
     try awaitNextTime()
-    let opened = fixture.store.openCached(key)
+    let opened = fixture.store.openRead(key)
     try awaitNextTime()
     try await fixture.put(key, Array("CONTENT".utf8))
     if let opened { values.keep(opened, of: key, openedAt: later) }
@@ -105,7 +105,7 @@ import TestSupport
   /// A client may take long to receive it, and its file may have gone to another place meanwhile.
   @Test func whatWentAwayWhileItWasSentIsNotKept() async throws {
     try await fixture.put(key, Array("content".utf8))
-    guard let value = fixture.store.openCached(key) else {
+    guard let value = fixture.store.openRead(key) else {
       Issue.record("it is not there")
       return
     }
@@ -119,7 +119,7 @@ import TestSupport
     let keys = try (0..<3 * countMax).map { try Key(text: "key\($0)") }
     for key in keys {
       try await fixture.put(key, [1])
-      guard let value = fixture.store.openCached(key) else { continue }
+      guard let value = fixture.store.openRead(key) else { continue }
       values.keep(value, of: key, openedAt: later)
       #expect(values.value(of: keys[0]) != nil)
     }
@@ -132,12 +132,20 @@ import TestSupport
     for _ in 0..<2 {
       for key in keys {
         try await fixture.put(key, [1])
-        guard let value = fixture.store.openCached(key) else { continue }
+        guard let value = fixture.store.openRead(key) else { continue }
         values.keep(value, of: key, openedAt: later)
       }
       #expect(keys.allSatisfy { values.value(of: $0) != nil })
       for key in keys { values.changing(key) {} }
       #expect(keys.allSatisfy { values.value(of: $0) == nil })
     }
+  }
+}
+
+extension Store {
+  /// What `openCached` gives of a value that was read before.
+  fileprivate func openRead(_ key: Key) -> StoredValue? {
+    _ = try? open(key)
+    return openCached(key)
   }
 }

@@ -31,7 +31,7 @@ import Testing
     _ request: RegisterRequest, _ content: SmallContent? = nil, isCurrent: @escaping @Sendable () -> Bool = { true },
     fetch: (KVCluster.Descriptor) async -> Bool = { _ in false }
   ) async -> RegisterAnswer? {
-    await registers.answer(request, key, content, isCurrent: isCurrent, fetch: fetch)
+    await registers.answer(request, key, content, isCurrent: isCurrent, from: Member(9), fetch: fetch)
   }
 
   private func ballot() throws -> Ballot { try store.votes.ballot(above: .none) }
@@ -46,6 +46,20 @@ import Testing
     KVCluster.Descriptor(
       upload: UploadID(member: ballot.member, counter: ballot.counter), kind: .deletion, valueBytes: 0,
       committedAtNanoseconds: 1, checksum: ValueChecksum(high: 0, low: 0))
+  }
+
+  /// A disk must not forget its votes in a power cut.
+  @Test func votesAreDurableWhateverTheSettingIs() async throws {
+    let relaxed = try StoreFixture(durability: .relaxed)
+    let before = relaxed.store.progress
+    try await relaxed.put(key, [1])
+    #expect(relaxed.store.progress == before)
+    relaxed.store.set((0..<256).map { _ in Say(epoch: 1, isShared: true) })
+    let ballot = try relaxed.store.votes.ballot(above: .none)
+    let answer = await Registers(relaxed.store).answer(
+      .accept(ballot, deletion(ballot)), key, isCurrent: { true }, from: nil, fetch: { _ in false })
+    #expect(answer == .done)
+    #expect(relaxed.store.progress > before)
   }
 
   // MARK: Without the disk
@@ -63,7 +77,9 @@ import Testing
     let descriptor = try await seal([1])
     #expect(await ask(.prepare(first)) == .promised(Testimony(held: nil, floor: store.votes.floor(of: UInt8(group)))))
     #expect(await ask(.accept(first, descriptor)) == .done)
-    #expect(await atOnce(.read) == ask(.read))
+    // What is recorded beside the bytes was not read yet.
+    #expect(await atOnce(.read) == nil)
+    #expect(await ask(.read) == atOnce(.read))
     #expect(await atOnce(.read, isCurrent: false) == nil)
     let second = try ballot()
     let held = Held(ballot: first, descriptor: descriptor, hasBytes: true)
@@ -95,6 +111,7 @@ import Testing
     open(epoch: 1, isShared: true)
     let ballot = try ballot()
     #expect(await ask(.accept(ballot, try await seal([1]))) == .done)
+    #expect(await ask(.read) != .unable)
     #expect(await atOnce(.read) != .unable)
     _ = store.syncs.failed(SystemError(call: "fsync", code: EIO))
     #expect(await atOnce(.read) == .unable)
@@ -191,14 +208,26 @@ import Testing
   }
 
   @Test func uploadsThatNobodyTakesAreThrownAwayInTheEnd() async throws {
+    var waiting = WaitingUploads()
+    let start = Instant.now
+    func remove(after seconds: Int) throws -> Int {
+      try store.removeUploads(unchangedFor: .seconds(60), &waiting, at: start.advanced(by: .seconds(seconds)))
+    }
     let descriptor = try await seal([1, 2, 3])
-    #expect(try store.removeUploads(untouchedForSeconds: 60) == 0)
+    #expect(try remove(after: 0) == 0)
+    // The wall clock has jumped ahead since, so that the file looks old.
+    let name = try #require(try fixture.stagedNames().first)
+    var times = [timespec(tv_sec: 0, tv_nsec: 0), timespec(tv_sec: 0, tv_nsec: 0)]
+    #expect(utimensat(AT_FDCWD, "\(fixture.directory.path)/data/staging/\(name)", &times, 0) == 0)
+    #expect(try remove(after: 59) == 0)
     #expect(try store.open(descriptor.upload, of: key) != nil)
-    #expect(try store.removeUploads(untouchedForSeconds: -60) == 1)
+    #expect(try remove(after: 118) == 0)
+    #expect(try remove(after: 119) == 1)
     #expect(try fixture.stagedNames() == [])
     // A value on its way in has another name.
     let value = try store.stage(key, byteCount: nil)
-    #expect(try store.removeUploads(untouchedForSeconds: -60) == 0)
+    #expect(try remove(after: 200) == 0)
+    #expect(try remove(after: 300) == 0)
     _ = consume value
   }
 
@@ -376,13 +405,36 @@ import Testing
     var told: [Key] = []
     var isLast = false
     while !isLast {
-      let page = try await store.held(of: group, behind: told.last, limit: 3) { _ in true }
+      let page = try await registers.held(of: group, behind: told.last, limit: 3) { _ in true }
       told += page.page.map(\.key)
       isLast = page.isLast
       try #require(told.count <= keys.count)
     }
     #expect(told == keys)
-    #expect(try await store.held(of: group, behind: nil, limit: 3) { _ in false }.page == [])
+    #expect(try await registers.held(of: group, behind: nil, limit: 3) { _ in false }.page == [])
+  }
+
+  /// Until its turn is over a vote may not be durable, although its file is there.
+  @Test func aPageWaitsForTheVotesThatAreUnderWay() async throws {
+    let first = try await fixture.put(key, [1])
+    let (registers, group) = (registers, group)
+    let (page, last) = try await #require(
+      registers.turns.withTurn(of: key) {
+        let page = Task { try await registers.held(of: group, behind: nil, limit: 3) { _ in true }.page }
+        // Long enough for a page that does not wait.
+        for _ in 0..<100 { await Task.yield() }
+        return (page, try? await fixture.put(key, [2]))
+      })
+    #expect(last != nil && last != first)
+    #expect(try await page.value.map(\.ballot) == [last?.ballot])
+  }
+
+  @Test func noPageIsToldAfterASyncHasFailed() async throws {
+    try await fixture.put(key, [1])
+    _ = store.syncs.failed(SystemError(call: "fsync", code: EIO))
+    await #expect(throws: StoreError.self) {
+      _ = try await registers.held(of: group, behind: nil, limit: 3) { _ in true }
+    }
   }
 
   @Test func whatIsPutAsideIsKeptAndNotServed() async throws {
@@ -397,6 +449,36 @@ import Testing
     #expect(
       try File(path: fixture.directory.path + "/data/aside/\(name)").attribute("user.kvnode.key", bytesMax: 1024)
         == key.bytes)
+  }
+
+  /// Only what was decided comes back, and only whole.
+  @Test func whatWasPutAsideIsTakenBackOnceItIsDecided() async throws {
+    let stored = try await fixture.put(key, [1, 2])
+    let descriptor = Descriptor(stored)
+    #expect(try await !store.recall(descriptor, of: key))
+    #expect(try store.setAside(group: group) { _ in true } == 1)
+    let other = try Key(text: "other")
+    #expect(try await !store.recall(descriptor, of: other))
+    #expect(try await store.recall(descriptor, of: key))
+    #expect(try await !store.recall(descriptor, of: key))
+    #expect(try fixture.directory.files(in: "data/aside") == [])
+    #expect(try fixture.get(key) == nil)
+    open(epoch: 1, isShared: true)
+    let ballot = try ballot()
+    #expect(await ask(.learn(ballot, descriptor)) == .done)
+    #expect(try fixture.get(key) == [1, 2])
+    let path = "\(fixture.directory.path)/data/values/12/hashme"
+    #expect(try File(path: path).attribute("user.kvnode.key", bytesMax: 1024) == nil)
+  }
+
+  @Test func whatHasRottenAsideIsNotTakenBack() async throws {
+    let descriptor = Descriptor(try await fixture.put(key, [1, 2]))
+    #expect(try store.setAside(group: group) { _ in true } == 1)
+    let name = try #require(try fixture.directory.files(in: "data/aside").first)
+    let file = try File(writingPath: "\(fixture.directory.path)/data/aside/\(name)")
+    try [UInt8(3)].withBytes { bytes throws(SystemError) in try file.write(bytes, at: 0) }
+    #expect(try await !store.recall(descriptor, of: key))
+    #expect(try fixture.directory.files(in: "data/aside") == [name])
   }
 
   // MARK: Looking

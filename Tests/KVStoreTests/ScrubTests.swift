@@ -1,4 +1,5 @@
 import Glibc
+import KVCluster
 import KVCore
 import KVLinux
 import Testing
@@ -238,6 +239,29 @@ import TestSupport
     #expect(try quarantine.take("hashme", of: key, in: values, old) == nil)
     #expect(try directory.read("data/values/12/hashme") == [2])
     #expect(try directory.files(in: "data/quarantine") == [])
+  }
+
+  /// A vote for a higher ballot may be recorded beside the bytes after the check has looked at them: the mark must say so.
+  @Test func aMarkSaysWhatWasRecordedLast() async throws {
+    try await put(key, [1])
+    try await flip("values/12/hashme", byte: 0)
+    // Until the vote is there the check waits, as it would for a node that puts another value into the directory.
+    let lock = open("\(dataDirectory)/values/12", O_RDONLY | O_DIRECTORY)
+    #expect(flock(lock, LOCK_SH) == 0)
+    let path = dataDirectory
+    // It blocks its thread while it waits, which the other tests need.
+    let check = Task(executorPreference: TestExecutor.make(threadCount: 1)) {
+      while try await Scrub(dataDirectory: path, repairs: true).run({ _ in }).quarantined == 0 { await Task.yield() }
+    }
+    while try directory.files(in: "data/quarantine").isEmpty { await Task.yield() }
+    let held = try #require(try await store.held(key))
+    let later = try store.votes.ballot(above: held.ballot)
+    let answer = await Registers(store).answer(
+      .accept(later, held.descriptor), key, isCurrent: { true }, from: Member(9), fetch: { _ in false })
+    #expect(answer == .done)
+    close(lock)
+    try await check.value
+    #expect(try await store.held(key) == Held(ballot: later, descriptor: held.descriptor, hasBytes: false))
   }
 
   /// A check beside a key that is stored anew all the time, now and then damaged: only what is damaged goes away.

@@ -68,7 +68,7 @@ import TestSupport
     let first = try await put([1], repeating: token, if: absent, fixture)
     #expect(first.created == true)
     #expect(first.attribute.request == token)
-    try fixture.store.check(absent, key)
+    try await fixture.store.check(absent, key)
     let second = try await put([1], repeating: token, if: absent, fixture)
     #expect(second == StagedValue.Commit(attribute: first.attribute, created: nil))
     await #expect(throws: StoreError.repeatedOtherwise) { try await put([2], repeating: token, fixture) }

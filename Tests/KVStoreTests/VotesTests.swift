@@ -14,6 +14,59 @@ import Testing
     let withheld = NodeRecord(bootCount: 1, horizon: 2, isWithheld: true)
     #expect(withheld.text == "kvnode node 1\nboots 1\nhorizon 2\nvotes withheld\n")
     #expect(NodeRecord(Array(withheld.text.utf8)) == withheld)
+    let anew = NodeRecord(bootCount: 1, horizon: 2, disk: DiskID(high: 1, low: 0xabc))
+    #expect(
+      anew.text == "kvnode node 1\nboots 1\nhorizon 2\ndisk 00000000000000010000000000000abc\n")
+    #expect(NodeRecord(Array(anew.text.utf8)) == anew)
+  }
+
+  /// A copy of the file from before the last votes looks like a disk that was put back; a process that was killed does not.
+  @Test func aDiskThatWasRestoredDoesNotCountOn() throws {
+    let fixture = try StoreFixture()
+    let votes = fixture.store.votes
+    try votes.withhold()
+    try votes.reach(1)
+    try votes.noteVotes()
+    #expect(votes.record.bootCount == 1)
+  }
+
+  @Test func aDiskSaysThatItHasVotedSoThatABackupIsKnownForOne() throws {
+    let directory = try TemporaryDirectory()
+    let fixture = try StoreFixture(directory)
+    let votes = fixture.store.votes
+    let key = try Key(text: "a")
+    _ = votes.step(.read, key, group: 0, nil, isStaged: false)
+    try votes.noteVotes()
+    #expect(votes.record.bootCount == 1)
+    let backup = try directory.read("data/node")
+    _ = votes.step(.prepare(try votes.ballot(above: .none)), key, group: 0, nil, isStaged: false)
+    try votes.noteVotes()
+    try votes.noteVotes()
+    #expect(votes.record.bootCount == 2)
+    let told = votes.history()
+    let killed = try directory.read("data/node")
+    for (file, isLater) in [(backup, false), (killed, true)] {
+      let other = try TemporaryDirectory()
+      _ = try StoreFixture(other)
+      try other.write(file, to: "data/node")
+      #expect(try StoreFixture(other).store.votes.history().follows(told) == isLater)
+    }
+  }
+
+  @Test func aDiskThatBeginsAnewIsAnotherOneAlsoForLaterProcesses() throws {
+    let directory = try TemporaryDirectory()
+    let disk = DiskID.random()
+    do {
+      let store = try StoreFixture(directory).store
+      #expect(store.disk != disk)
+      try store.votes.withhold()
+      try store.votes.beginAnew(as: disk)
+      #expect(store.disk == disk)
+    }
+    let later = try StoreFixture(directory).store
+    #expect(later.disk == disk)
+    #expect(!later.votes.record.isWithheld)
+    #expect(try LayoutFile.found(inDataDirectory: directory.path + "/data")?.disk == disk)
   }
 
   /// What a disk that was put back has promised is not known: it begins above all that it may have, and whoever remembers it

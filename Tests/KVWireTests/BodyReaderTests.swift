@@ -140,6 +140,45 @@ import TestSupport
     }
   }
 
+  /// What the client does once the node has all five bytes that were stated.
+  enum Behind: CaseIterable {
+    case more
+    case end
+    case silence
+  }
+
+  @Test(arguments: Behind.allCases)
+  func aByteBehindTheStatedLengthIsNoticedAlsoIfItComesLater(behind: Behind) async throws {
+    try await Wire.test {
+      let pair = try await WirePair(ListeningPort())
+      let near = pair.near
+      var far = pair.far.stream
+      var reader = BodyReader(.exactly(5))
+      var byteCount = 0
+      try await near.send("12345")
+      while byteCount < 5 {
+        let count = try reader.pass(from: &far) { byteCount += $0.byteCount }
+        if count == nil { try await far.wait(.readable) }
+      }
+      // Nothing has come behind them yet, and the value is not whole yet.
+      let early = try reader.pass(from: &far) { _ in }
+      #expect(early == nil)
+      #expect(!reader.isComplete)
+      switch behind {
+      case .more: try await near.send("6")
+      case .end: try near.endSending()
+      case .silence: break
+      }
+      while !reader.isComplete, byteCount == 5 {
+        let count = try reader.pass(from: &far) { byteCount += $0.byteCount }
+        // Without a word of the client's this wait ends by itself.
+        if count == nil { try await far.wait(.readable) }
+      }
+      #expect(byteCount == (behind == .more ? 6 : 5))
+      #expect(reader.isComplete == (behind != .more))
+    }
+  }
+
   @Test(arguments: [BodyFraming.length(10), .untilEnd, .chunked])
   func aResetIsNoEnd(framing: BodyFraming) async throws {
     try await Wire.test {

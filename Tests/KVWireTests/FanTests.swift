@@ -42,7 +42,8 @@ import TestSupport
     var run = try await Self.fan(
       source.far.take(), pairs.map(\.near), slow: slow, pipes, framesChunks: framesChunks, countMin: countMin,
       stopsAfter: bytesMax)
-    _ = try? await sending
+    // A fan that gives up breaks it off.
+    do { try await sending } catch { if case .success = run.result { throw error } }
     run.received = try await receiving
     return run
   }

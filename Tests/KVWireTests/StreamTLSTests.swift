@@ -105,6 +105,32 @@ import TestSupport
     }
   }
 
+  /// A key makes tickets for a day, and is known for another.
+  @Test func theKeysOfTicketsAreChangedDaily() async throws {
+    try await onExecutor {
+      let later = Mutex(0)
+      let server = try TLSContext(
+        accepting: certificates.certificate("server"), minimumVersion: .tls12, peerAuthoritiesFile: nil,
+        clientAuthoritiesFile: nil, now: { 1_000_000 + later.withLock(\.self) })
+      let client = try connecting(as: nil)
+      var tickets: [TLSResumption?] = []
+      for (hours, ticket, isResumed) in [
+        (0, nil, false), (23, 0, true), (25, 0, true), (47, 0, true), (49, 0, false), (49, 2, true),
+      ]
+        as [(Int, Int?, Bool)]
+      {
+        later.withLock { $0 = hours * 3600 }
+        let pair = try await pair(client, server, resuming: ticket.flatMap { tickets[$0] })
+        let far = pair.far.take()
+        var near = pair.near.take()
+        #expect(far.session?.isResumed == isResumed, "after \(hours) hours")
+        try await far.send([1])
+        #expect(try await near.fill(bytesMax: 100))
+        tickets.append(near.resumption)
+      }
+    }
+  }
+
   @Test func aHostMustShowACertificateOfItsOwn() async throws {
     try await onExecutor {
       await #expect(throws: StreamError.self) {

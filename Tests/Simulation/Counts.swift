@@ -1,3 +1,5 @@
+import SimulationSupport
+
 /// How often what happened.
 struct Counts {
   enum What: Int, CaseIterable {
@@ -50,7 +52,7 @@ struct Counts {
 
   mutating func add(_ other: Counts) { for place in numbers.indices { numbers[place] += other.numbers[place] } }
 
-  mutating func add(_ operation: Operation) {
+  mutating func add(_ operation: ClientOperation) {
     self[.operations] += 1
     switch operation.result {
     case .found: self[.gets] += 1

@@ -1,3 +1,4 @@
+import SimulationSupport
 import KVCluster
 import KVCore
 
@@ -50,7 +51,7 @@ final class Disaster {
     victims = doomed
     for key in world.keys.indices where isLost(key) {
       losses.append((key, world.history.count))
-      var loss = Operation(key: key, kind: .loss(to: []), value: 0, begun: world.now)
+      var loss = ClientOperation(key: key, kind: .loss(to: []), value: 0, begun: world.now)
       loss.result = .done
       world.history.append(loss)
     }

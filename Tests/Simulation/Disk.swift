@@ -1,3 +1,4 @@
+import SimulationSupport
 import KVCluster
 import KVCore
 
@@ -87,6 +88,14 @@ struct Disk {
     for (_, write) in unsynced where random.chance(0.5) { durable.apply(write) }
     unsynced = []
     seen = durable
+  }
+
+  /// The files are what a backup has of them. The horizon and the votes about the layout are renewed before the disk is used,
+  /// as the layout's register alone shows (RestoredDisks).
+  mutating func putBack(_ files: [Held?]) {
+    syncAll()
+    seen.files = files
+    durable.files = files
   }
 
   /// A process ends in good order: the next one need skip only what was used.

@@ -1,3 +1,4 @@
+import SimulationSupport
 import KVCluster
 import KVCore
 
@@ -24,7 +25,7 @@ struct Exhaustion {
     var horizons: [UInt64] = [0, 0, 0]
     var held: [Held?]
     var rounds: [Round]
-    var results: [Operation.Result?] = [nil, nil]
+    var results: [ClientOperation.Result?] = [nil, nil]
     var inFlight: Set<InFlight> = []
     var restartsLeft: Int
     var attempts = [0, 0]
@@ -45,7 +46,7 @@ struct Exhaustion {
   }
 
   private let rules: Rules
-  private let kinds: [Operation.Kind]
+  private let kinds: [ClientOperation.Kind]
   private let key: Key
   private let view = View(epoch: 1, owners: (1...3).map { Member($0) })
   /// How often each of the two begins.
@@ -163,7 +164,7 @@ struct Exhaustion {
     }
   }
 
-  private func result(of outcome: Round.Outcome, _ proposer: Int) -> Operation.Result {
+  private func result(of outcome: Round.Outcome, _ proposer: Int) -> ClientOperation.Result {
     switch outcome {
     case .chosen(let held): kinds[proposer].isGet ? .found(held?.descriptor.valueBytes) : .done
     case .refused: .refused
@@ -180,12 +181,12 @@ struct Exhaustion {
     for absent in 0..<3 {
       let found = read(moment, without: absent)
       var history = kinds.indices.map { proposer in
-        var operation = Operation(key: 0, kind: kinds[proposer], value: proposer + 1, begun: 0)
+        var operation = ClientOperation(key: 0, kind: kinds[proposer], value: proposer + 1, begun: 0)
         operation.result = moment.results[proposer] ?? .unknown
         if operation.result != .unknown { operation.ended = 1 }
         return operation
       }
-      history.append(Operation(key: 0, kind: .get, value: 0, begun: 2, ended: 3, result: .found(found)))
+      history.append(ClientOperation(key: 0, kind: .get, value: 0, begun: 2, ended: 3, result: .found(found)))
       guard Checker(history).isLinearizable else {
         return "told \(moment.results.map { $0.map { "\($0)" } ?? "nothing yet" }), then found \(found ?? 0)"
       }

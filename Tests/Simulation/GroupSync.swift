@@ -17,10 +17,10 @@ final class GroupSync {
     self.member = member
     self.done = done
     let (slots, bringsAllUp) = (world.slots, world.options.rules.contains(.bringsAllUp))
+    let change = GroupChange(of: group, known.layout, rules: world.layoutRules)
     keys = slots.indices.filter { key in
-      let view = known.views[key]
-      return slots[key].group == group && view.nextOwners?.contains(member) == true
-        && (bringsAllUp || !view.owners.contains(member))
+      slots[key].group == group && change.sources(of: slots[key], for: member) != nil
+        && (bringsAllUp || !known.views[key].owners.contains(member))
     }
   }
 

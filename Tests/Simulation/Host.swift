@@ -204,7 +204,7 @@ final class Host {
     let key = inquiry.key
     guard let known else { return goOn(key) }
     if known.views[key].epoch != inquiry.known.views[key].epoch, world.options.rules.contains(.fences) {
-      answer(.layout(known), to: asked)
+      answer(refusal(of: inquiry) ?? .layout(known), to: asked)
       return goOn(key)
     }
     guard let member, known.views[key].hasVoter(member) || !world.options.rules.contains(.fences) else {
@@ -223,6 +223,17 @@ final class Host {
       if let reply = $0 { answer(.answer(reply, member: member), to: asked) }
       if isUp(since: born) { goOn(key) }
     }
+  }
+
+  /// Says what is held if a value is to be accepted by an earlier layout: it was not accepted, and never will be.
+  private func refusal(of inquiry: Inquiry) -> Reply? {
+    guard world.options.asksNextFirst, case .accept(let ballot, _) = inquiry.request, !needsReboot, let member,
+      let known,
+      known.views[inquiry.key].epoch > inquiry.known.views[inquiry.key].epoch
+    else { return nil }
+    let testimony = testimony(inquiry.key)
+    let held = testimony.held?.ballot ?? testimony.floor
+    return held < ballot ? .answer(.outbid(highest: held, accepted: held), member: member) : nil
   }
 
   func testimony(_ key: Int) -> Testimony {

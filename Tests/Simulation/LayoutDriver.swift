@@ -92,7 +92,9 @@ final class LayoutDriver: Government {
     }
     var hosts = wish.hosts
     world.count(.wishes)
-    if world.network.random.chance(world.options.exchangesOfTwo) {
+    if world.network.random.chance(world.options.rearrangements) {
+      rearrange(&hosts)
+    } else if world.network.random.chance(world.options.exchangesOfTwo) {
       for _ in 0..<2 { exchange(&hosts) }
     } else {
       switch world.network.random.below(4) {
@@ -108,6 +110,17 @@ final class LayoutDriver: Government {
 
   private func exchange(_ hosts: inout [Int]) {
     if hosts.count < world.hosts.count { hosts[world.network.random.below(hosts.count)] = spare(hosts) }
+  }
+
+  /// Of three hosts each has all, whatever their order. A fifth one behind four moves one of two keys of a group.
+  private func rearrange(_ hosts: inout [Int]) {
+    if !world.options.changesEnds {
+      world.network.random.shuffle(&hosts)
+    } else if hosts.count < world.hosts.count {
+      hosts.append(spare(hosts))
+    } else {
+      hosts.removeLast()
+    }
   }
 
   private func spare(_ hosts: [Int]) -> Int {
@@ -145,12 +158,12 @@ final class LayoutDriver: Government {
   private func advance(_ host: Host) {
     guard let known = host.known?.layout, proposingUntil[host.index] <= world.now else { return }
     let (disks, wish, synced, isCancelling, calledOff) = (world.disks, wish, synced, isCancelling, calledOff)
-    let keySlots = world.slots
+    let (keySlots, rules) = (world.slots, world.layoutRules)
     let switchesEarly = !world.options.rules.contains(.switchesWhenSynced)
     let propose: @Sendable (Layout, Ballot) -> Layout? = { layout, ballot in
       Self.following(
-        layout, ballot, wish, disks, keySlots, isCancelling: isCancelling, calledOff: calledOff,
-        isSynced: { switchesEarly || Self.isSynced($0, layout, keySlots, synced) })
+        layout, ballot, wish, disks, keySlots, rules, isCancelling: isCancelling, calledOff: calledOff,
+        isSynced: { switchesEarly || Self.isSynced($0, layout, synced, rules) })
     }
     guard propose(known, highest) != nil else { return }
     proposingUntil[host.index] = world.now + 40
@@ -172,11 +185,13 @@ final class LayoutDriver: Government {
     for target in world.hosts.indices where world.network.random.chance(world.options.hearing) {
       world.send(from: host, to: target) { $0.adopt(known) }
     }
+    // Several changes are to be over while a host is away.
+    if world.options.rearrangements > 0 { world.after(1, at: host) { [self] in advance(host) } }
   }
 
   private static func following(
-    _ layout: Layout, _ ballot: Ballot, _ wish: Wish, _ disks: [DiskID], _ keySlots: [Slot], isCancelling: Bool,
-    calledOff: MemberList?, isSynced: (Int) -> Bool
+    _ layout: Layout, _ ballot: Ballot, _ wish: Wish, _ disks: [DiskID], _ keySlots: [Slot], _ rules: LayoutRules,
+    isCancelling: Bool, calledOff: MemberList?, isSynced: (Int) -> Bool
   ) -> Layout? {
     guard let next = layout.next else {
       let list = list(wish, disks, layout)
@@ -199,7 +214,7 @@ final class LayoutDriver: Government {
     }
     if isCancelling, moving.isEmpty, old.count == layout.groups.count { return layout.finished(proposal: ballot) }
     let arrived = moving.filter { !inUse.contains($0) || isSynced($0) }
-    if !arrived.isEmpty { return layout.switching(arrived, proposal: ballot) }
+    if !arrived.isEmpty { return layout.switching(arrived, proposal: ballot, rules: rules) }
     // The groups without keys go first, and then one at a time.
     if moving.isEmpty, let group = old.first(where: { inUse.contains($0) }) {
       return layout.moving(old.filter { !inUse.contains($0) } + [group], proposal: ballot)
@@ -219,11 +234,13 @@ final class LayoutDriver: Government {
       }, copies: wish.copies)
   }
 
-  private static func isSynced(_ group: Int, _ layout: Layout, _ slots: [Slot], _ synced: [Sync: Set<Member>]) -> Bool {
+  /// As nodes do, but that nothing waits for more than a majority.
+  private static func isSynced(
+    _ group: Int, _ layout: Layout, _ synced: [Sync: Set<Member>], _ rules: LayoutRules
+  ) -> Bool {
     let members = synced[Sync(group: group, epoch: layout.groups[group].epoch)] ?? []
-    return slots.filter { $0.group == group }.allSatisfy {
-      View.isMajority(members, of: layout.view(of: $0).nextOwners ?? [])
-    }
+    return GroupChange(of: group, layout, rules: rules)
+      .isComplete(at: Array(members), absent: layout.members.map(\.member))
   }
 
   // MARK: Moving groups

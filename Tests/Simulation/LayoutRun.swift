@@ -44,13 +44,16 @@ final class FoundingRun {
   private let ballot: Ballot
   private let targets: [Int]
   private var round: FoundingRound
+  /// Finds out what follows from what the hosts hold now.
+  private let count: (_ take: @escaping (Layout?) -> Void) -> Void
   private let ended: (Layout?, _ highest: Ballot) -> Void
 
   init(
     _ host: Host, _ round: FoundingRound, _ ballot: Ballot, askedOf targets: [Int],
-    ended: @escaping (Layout?, Ballot) -> Void
+    count: @escaping (@escaping (Layout?) -> Void) -> Void, ended: @escaping (Layout?, Ballot) -> Void
   ) {
     (self.host, self.round, self.ballot, self.targets, self.ended) = (host, round, ballot, targets, ended)
+    self.count = count
   }
 
   func start() {
@@ -63,6 +66,7 @@ final class FoundingRun {
     let ballot = ballot
     for effect in effects {
       switch effect {
+      case .count: count { [self] in perform(round.step(.counted($0))) }
       case .accept(let layout): ask { $0.acceptLayout(ballot, layout) }
       case .decided(let layout): ended(layout, ballot)
       case .failed(let above): ended(nil, above)

@@ -19,7 +19,17 @@ struct Mutant {
   ) {
     self.name = name
     self.first = first
-    worlds = .clusters(Rules.all.subtracting(rule), setting)
+    worlds = .clusters(Rules.all.subtracting(rule), .all, setting)
+    self.schedulesMax = schedulesMax
+  }
+
+  private init(
+    changing name: String, _ rules: LayoutRules, _ setting: Options.Setting, from first: UInt64 = 1,
+    within schedulesMax: UInt64
+  ) {
+    self.name = name
+    self.first = first
+    worlds = .clusters(.all, LayoutRules.all.subtracting(rules), setting)
     self.schedulesMax = schedulesMax
   }
 
@@ -35,7 +45,7 @@ struct Mutant {
   ) {
     self.name = name
     self.first = first
-    worlds = .bereft(Rules.all.subtracting(rules), LayoutRules.all.subtracting(layoutRules))
+    worlds = .clusters(Rules.all.subtracting(rules), LayoutRules.all.subtracting(layoutRules), .bereft)
     self.schedulesMax = schedulesMax
   }
 
@@ -61,6 +71,7 @@ struct Mutant {
     Mutant("rejoinsEmpty", .rejoinsEmpty, .moving, within: 500),
     Mutant("switchesWhenSynced", .switchesWhenSynced, .moving, within: 3000),
     Mutant("renumbersDisks", .renumbersDisks, .losing, within: 1000),
+    Mutant("forgetsBackups", .forgetsBackups, .restoring, within: 1000),
     Mutant("syncsAtStart", .syncsAtStart, .dying, within: 5000),
     Mutant("stopsAtFailedSync", .stopsAtFailedSync, .syncing, within: 2000),
     Mutant("acceptsOnlyBytes", .acceptsOnlyBytes, .dying, within: 500),
@@ -77,10 +88,14 @@ struct Mutant {
     Mutant("recognisesOnlyUntried", .recognisesOnlyUntried, .repeating, from: 14_001, within: 1000),
     Mutant("keepsVotes", .keepsVotes, .rotting, within: 3000),
     Mutant("asksForEarlier", .asksForEarlier, .joining, within: 500),
-    Mutant(bereft: "countsTheLost", .countsTheLost, [], within: 4000),
-    Mutant(bereft: "refusesTheLost", [], .refusesTheLost, from: 3001, within: 1000),
+    Mutant(bereft: "countsTheLost", .countsTheLost, [], from: 34001, within: 1000),
+    Mutant(bereft: "refusesTheLost", [], .refusesTheLost, from: 50001, within: 1000),
+    Mutant(changing: "countsOnlyMoves", .countsOnlyMoves, .rearranging, within: 1000),
+    Mutant(changing: "comparesWholeGroups", .comparesWholeGroups, .rearranging, within: 3000),
     Mutant(founding: "asksAllFounders", .asksAllFounders, within: 1000),
     Mutant(founding: "carriesFoundingsThrough", .carriesFoundingsThrough, within: 1000),
+    Mutant(founding: "countsAfterPromises", .countsAfterPromises, within: 1000),
+    Mutant(founding: "holdsChanges", .holdsChanges, within: 1000),
     Mutant("keepsPromises", .keepsPromises, within: 1000),
     Mutant("asksPredecessors", .asksPredecessors, within: 1000),
     Mutant("asksSuccessors", .asksSuccessors, within: 1000),
@@ -96,9 +111,7 @@ struct Mutant {
 /// What kind of worlds are run.
 enum Worlds {
   /// Whole clusters; of all settings where none is given, and registers among them.
-  case clusters(Rules, Options.Setting?)
-  /// Clusters that lose most copies of some values.
-  case bereft(Rules, LayoutRules)
+  case clusters(Rules, LayoutRules, Options.Setting?)
   /// The layout's register alone.
   case registers(LayoutRules)
   /// The round about the first layout alone.
@@ -110,7 +123,7 @@ enum Worlds {
     } else if name == "firstRound" {
       self = .foundings(.all)
     } else if let setting = Options.Setting(rawValue: name) {
-      self = .clusters(.all, setting)
+      self = .clusters(.all, .all, setting)
     } else {
       return nil
     }

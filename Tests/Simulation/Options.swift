@@ -1,3 +1,4 @@
+import SimulationSupport
 import KVCluster
 
 /// What a seed decides before anything happens: how bad this world is, and in which way.
@@ -14,6 +15,8 @@ struct Options {
     case moving
     /// Disks that are lost.
     case losing
+    /// Disks that are put back to a backup.
+    case restoring
     /// Syncs that fail.
     case syncing
     /// More keys than promises can be kept for.
@@ -26,13 +29,17 @@ struct Options {
     case repeating
     /// Clients that read the same at the same hosts, at the same time, which find out together.
     case joining
+    /// Lists that change little or nothing, while a host is away for several of them.
+    case rearranging
     /// Hosts that agree on their first layout, and plan as nodes do after that.
     case founding
     /// Hosts that plan as nodes do, and lose most copies of some values.
     case bereft
 
     /// Those that are not drawn: one seed of 256 is of each, by what is left of it.
-    static let rare: [UInt64: Setting] = [100: .founding, 164: .joining, 228: .bereft]
+    static let rare: [UInt64: Setting] = [
+      36: .restoring, 100: .founding, 164: .joining, 196: .rearranging, 228: .bereft,
+    ]
   }
 
   var rules = Rules.all
@@ -43,7 +50,7 @@ struct Options {
   var operationsEach = 6
   var keyCount = 1
   /// What clients do, one of these at a time.
-  var operations: [Operation.Choice] = [.get, .get, .get, .put, .delete, .create, .exchange, .exchange]
+  var operations: [ClientOperation.Choice] = [.get, .get, .get, .put, .delete, .create, .exchange, .exchange]
   /// How often a client asks once more, at most, for what it does not know to be done, as the same request.
   var repeatsMax = 0
   var thinkingTicks = 0.0...4
@@ -75,6 +82,12 @@ struct Options {
   /// How many of the wishes are a lost disk's doing, and how many of the others exchange two hosts.
   var losses = 0.35
   var exchangesOfTwo = 0.2
+  /// How far apart the backups are that disks are put back to when they are lost; nil where there are none.
+  var backupTicks: ClosedRange<Double>?
+  /// How many of the others move little or nothing, and whether that is because they are about the end of the list and not
+  /// about its order.
+  var rearrangements = 0.0
+  var changesEnds = false
   /// How many of the hosts hear of a new layout at once.
   var hearing = 0.8
   /// When most copies of some values are lost; nil where they are not.
@@ -85,6 +98,8 @@ struct Options {
   var isOld = false
   /// How many of the owners that a write could be handed to are taken for silent.
   var suspicion = 0.0
+  /// Whether the next owners of a moving group are asked to accept a value before the present ones, as nodes do.
+  var asksNextFirst = false
   /// Whether whoever is asked to write has an owner run the round, the first that answers.
   var handsOver = false
   /// How many keys an acceptor remembers promises of.
@@ -111,12 +126,14 @@ struct Options {
     case .purging: purge(&random)
     case .moving: move(&random)
     case .losing: lose(&random)
+    case .restoring: restore(&random)
     case .syncing: failSyncs(&random)
     case .crowded: crowd(&random)
     case .dying: die(&random)
     case .rotting: rot(&random)
     case .repeating: repeatRequests(&random)
     case .joining: join(&random)
+    case .rearranging: rearrange(&random)
     case .founding: found(&random)
     case .bereft: bereave(&random)
     }
@@ -127,6 +144,7 @@ struct Options {
     var aside = Randomness(seed: peek.next())
     handsOver = aside.chance(0.5)
     suspicion = aside.pick([0, 0.1, 0.5])
+    asksNextFirst = aside.chance(0.125)
   }
 
   private mutating func mix(_ random: inout Randomness) {
@@ -201,6 +219,14 @@ struct Options {
     if random.chance(0.5) { cutTicks = 15...60 }
   }
 
+  private mutating func restore(_ random: inout Randomness) {
+    lose(&random)
+    operations = [.get, .get, .get, .put, .put, .delete, .delete, .exchange]
+    backupTicks = 2...20
+    purgeTicks = 2...8
+    repairTicks = 2...10
+  }
+
   private mutating func failSyncs(_ random: inout Randomness) {
     operations = [.get, .get, .get, .get, .put, .put, .exchange, .delete]
     failingSyncs = random.pick([0.05, 0.1, 0.2])
@@ -244,6 +270,35 @@ struct Options {
     if random.chance(0.5) { cutTicks = 15...60 }
     if random.chance(0.5) { repairTicks = 2...10 }
     if random.chance(0.3) { purgeTicks = 2...10 }
+  }
+
+  private mutating func rearrange(_ random: inout Randomness) {
+    keyCount = 2
+    operations = [.get, .get, .get, .put, .put, .exchange, .delete]
+    operationsEach = 8
+    thinkingTicks = random.pick([0...20, 10...60])
+    // A value that only two owners have, of which one goes.
+    acceptLoss = random.pick([0.1, 0.3])
+    crashTicks = 20...80
+    downTicks = 20...200
+    wishTicks = 2...10
+    losses = 0
+    exchangesOfTwo = 0
+    rearrangements = random.pick([0.8, 1])
+    changesEnds = random.chance(0.5)
+    if random.chance(0.3) { repairTicks = 20...80 }
+    if random.chance(0.5) { purgeTicks = 5...20 }
+    if changesEnds { stayBehind() }
+  }
+
+  /// Moves take a while. Until two of them are over, nothing brings an owner up that is behind: neither a client nor a repair.
+  private mutating func stayBehind() {
+    clientCount = 1
+    operationsEach = 10
+    thinkingTicks = 40...200
+    acceptLoss = 0.5
+    downTicks = 60...200
+    (repairTicks, purgeTicks) = (nil, nil)
   }
 
   private mutating func found(_ random: inout Randomness) {
@@ -308,34 +363,5 @@ struct Options {
     if random.chance(0.7) { repairTicks = 4...20 }
     if random.chance(0.3) { purgeTicks = 4...20 }
     if random.chance(0.3) { wishTicks = 10...60 }
-  }
-}
-
-/// All chance of a world (SplitMix64, Steele et al. 2014).
-struct Randomness {
-  private var state: UInt64
-
-  init(seed: UInt64) { state = seed &* 0x9e37_79b9_7f4a_7c15 ^ 0x5851_f42d_4c95_7f2d }
-
-  mutating func next() -> UInt64 {
-    state &+= 0x9e37_79b9_7f4a_7c15
-    var mixed = state
-    mixed = (mixed ^ (mixed >> 30)) &* 0xbf58_476d_1ce4_e5b9
-    mixed = (mixed ^ (mixed >> 27)) &* 0x94d0_49bb_1331_11eb
-    return mixed ^ (mixed >> 31)
-  }
-
-  mutating func below(_ limit: Int) -> Int { Int(next() % UInt64(limit)) }
-  mutating func chance(_ probability: Double) -> Bool {
-    probability > 0 && Double(next() >> 11) < probability * 9_007_199_254_740_992
-  }
-  mutating func pick<Element>(_ elements: [Element]) -> Element { elements[below(elements.count)] }
-
-  mutating func ticks(_ range: ClosedRange<Double>) -> Double {
-    range.lowerBound + (range.upperBound - range.lowerBound) * (Double(next() >> 11) / 9_007_199_254_740_992)
-  }
-
-  mutating func shuffle<Element>(_ elements: inout [Element]) {
-    for index in stride(from: elements.count - 1, to: 0, by: -1) { elements.swapAt(index, below(index + 1)) }
   }
 }

@@ -1,3 +1,4 @@
+import SimulationSupport
 import KVCluster
 import KVCore
 
@@ -219,9 +220,7 @@ final class PlanDriver: Government {
 
   private func propose(_ host: Host) {
     guard proposingUntil[host.index] <= world.now else { return }
-    let plan = LayoutPlan(
-      known: host.known?.layout, own: hello(host), heard: host.planning?.hellos(at: world.now) ?? [],
-      movingMax: Layout.groupCount, digest: { $0 })
+    let plan = plan(host)
     if let known = host.known?.layout {
       guard plan.isProposer, plan.following(known, .none) != nil else { return }
       begin(host) { [self] ballot in
@@ -235,11 +234,40 @@ final class PlanDriver: Government {
       begin(host) { [self] ballot in
         let layout = Layout(first: list, of: cluster, proposal: ballot)
         let round = FoundingRound(at: ballot, for: layout, askedOf: founders.map(\.disk), rules: rules)
-        FoundingRun(host, round, ballot, askedOf: founders.compactMap { Int($0.name) }) { [self] in
-          end(host, $0, $1)
-        }.start()
+        let targets = founders.compactMap { Int($0.name) }
+        FoundingRun(
+          host, round, ballot, askedOf: targets, count: { [self] in count(host, targets, layout, $0) },
+          ended: { [self] in end(host, $0, $1) }
+        ).start()
       }
     }
+  }
+
+  private func plan(_ host: Host) -> LayoutPlan {
+    LayoutPlan(
+      known: host.known?.layout, own: hello(host), heard: host.planning?.hellos(at: world.now) ?? [],
+      movingMax: Layout.groupCount, digest: { $0 })
+  }
+
+  /// Asks the founders again what they hold, and says what layout follows from that.
+  private func count(_ host: Host, _ targets: [Int], _ layout: Layout, _ take: @escaping (Layout?) -> Void) {
+    let (world, boot) = (world, host.boot)
+    var missing = Set(targets).subtracting([host.index])
+    let end = { [self] in
+      guard missing.isEmpty else { return }
+      take(plan(host).founding.map { Layout(first: $0, of: layout.cluster, proposal: layout.proposal) })
+    }
+    for target in missing {
+      world.send(from: host, to: target) { [self] other in
+        let told = hello(other)
+        world.send(from: other, to: host.index) { asker in
+          guard asker.isUp(since: boot), missing.remove(target) != nil else { return }
+          asker.planning?.hear(told, at: world.now)
+          end()
+        }
+      }
+    }
+    end()
   }
 
   /// Has those who are left decide what an administrator orders, whether or not it is the host's turn.

@@ -1,3 +1,4 @@
+import SimulationSupport
 import KVCluster
 import KVCore
 

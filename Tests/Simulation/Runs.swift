@@ -8,7 +8,11 @@ final class RoundRun {
   private let known: DecidedLayout
   private let boot: Int
   private var round: Round
+  /// What is to be written.
+  private let upload: UploadID?
   private var phase = 0
+  /// What the owners are being asked to accept.
+  private var acceptance: (inquiry: Inquiry, order: AcceptOrder)?
   private let finish: (Round.Outcome, _ mayBeWritten: Bool) -> Void
 
   init?(
@@ -21,6 +25,7 @@ final class RoundRun {
     self.known = known
     self.finish = finish
     boot = host.boot
+    upload = purpose.write?.upload
     round = Round(purpose, known.views[key], mayBeWritten: mayBeWritten, rules: host.world.options.rules)
   }
 
@@ -52,6 +57,14 @@ final class RoundRun {
     phase += 1
     let inquiry = Inquiry(host, boot: boot, request, key, known) { [self] in take($0, request, $1) }
     let waiting = phase
+    var members = members
+    if case .accept(_, let descriptor) = request, descriptor.upload == upload, members.count > 1,
+      host.world.options.asksNextFirst
+    {
+      let order = AcceptOrder(members, by: round.view)
+      acceptance = (inquiry, order)
+      members = order.first
+    }
     let enough = enough(for: request)
     for member in members.prefix(enough) { host.world.ask(inquiry, member) }
     if members.count > enough {
@@ -77,10 +90,24 @@ final class RoundRun {
 
   private func take(_ reply: Reply, _ request: RegisterRequest, _ asked: Member) {
     switch reply {
-    case .answer(let answer, let member): step(.answer(answer, to: request, asked: asked, member: member))
+    case .answer(let answer, let member):
+      step(.answer(answer, to: request, asked: asked, member: member))
+      goOn(after: answer, to: request, asked, member)
     case .layout(let newer):
       host.adopt(newer)
       step(.moved)
+    }
+  }
+
+  private func goOn(after answer: RegisterAnswer, to request: RegisterRequest, _ asked: Member, _ member: Member) {
+    guard let inquiry = acceptance?.inquiry, inquiry.request == request else { return }
+    switch acceptance?.order.take(answer, asked: asked, member: member) {
+    case .wait?, nil: return
+    case .ask(let others)?: for other in others { host.world.ask(inquiry, other) }
+    case .spare(let others)?:
+      for other in others {
+        step(.answer(.outbid(highest: .none, accepted: .none), to: request, asked: other, member: other))
+      }
     }
   }
 

@@ -1,3 +1,4 @@
+import SimulationSupport
 import KVCluster
 import KVCore
 
@@ -21,7 +22,7 @@ struct SimulatedClient {
 
   /// What it does not know to be done, it asks for once more, if it is one that does.
   private func end(
-    _ operation: Operation, _ result: Operation.Result, repeatsLeft: Int, _ leave: @escaping () -> Void
+    _ operation: ClientOperation, _ result: ClientOperation.Result, repeatsLeft: Int, _ leave: @escaping () -> Void
   ) {
     guard repeatsLeft > 0, result == .unknown, operation.kind.canBeRepeated else { return leave() }
     operate(operation.kind, operation.key, repeating: operation) { [self] operation, result in
@@ -29,11 +30,11 @@ struct SimulatedClient {
     }
   }
 
-  func readOnce(_ key: Int, then: @escaping (Operation.Result) -> Void) { operate(.get, key) { then($1) } }
+  func readOnce(_ key: Int, then: @escaping (ClientOperation.Result) -> Void) { operate(.get, key) { then($1) } }
 
   private func operate(
-    _ kind: Operation.Kind, _ key: Int, repeating earlier: Operation? = nil,
-    then: @escaping (Operation, Operation.Result) -> Void
+    _ kind: ClientOperation.Kind, _ key: Int, repeating earlier: ClientOperation? = nil,
+    then: @escaping (ClientOperation, ClientOperation.Result) -> Void
   ) {
     let up = world.hosts.filter { $0.isUp && $0.known != nil }
     guard !up.isEmpty else {
@@ -41,11 +42,11 @@ struct SimulatedClient {
     }
     let host = world.network.random.pick(up)
     let place = world.history.count
-    let operation = Operation(
+    let operation = ClientOperation(
       key: key, kind: kind, value: earlier?.value ?? place + 1, isRepeat: earlier != nil, begun: world.now)
     world.history.append(operation)
     var isDone = false
-    let end: (Operation.Result) -> Void = { [self] result in
+    let end: (ClientOperation.Result) -> Void = { [self] result in
       guard !isDone else { return }
       isDone = true
       if result != .unknown { world.history[place].ended = world.now }
@@ -59,7 +60,7 @@ struct SimulatedClient {
     world.after(160) { end(.unknown) }
   }
 
-  private func kind(of key: Int) -> Operation.Kind {
+  private func kind(of key: Int) -> ClientOperation.Kind {
     switch world.network.random.pick(world.options.operations) {
     case .get: return .get
     case .put: return .put
@@ -72,7 +73,7 @@ struct SimulatedClient {
     }
   }
 
-  private func perform(_ operation: Operation, at host: Host, _ end: @escaping (Operation.Result) -> Void) {
+  private func perform(_ operation: ClientOperation, at host: Host, _ end: @escaping (ClientOperation.Result) -> Void) {
     switch operation.kind {
     case .get: read(operation.key, at: host, tries: 4, end)
     case .delete: write(operation, operation.key, .deletion, at: host, end)
@@ -82,7 +83,7 @@ struct SimulatedClient {
 
   // MARK: Reading
 
-  private func read(_ key: Int, at host: Host, tries: Int, _ end: @escaping (Operation.Result) -> Void) {
+  private func read(_ key: Int, at host: Host, tries: Int, _ end: @escaping (ClientOperation.Result) -> Void) {
     guard tries > 0 else { return end(.nothing) }
     let again = { [self] in read(key, at: host, tries: tries - 1, end) }
     let take: (Decision) -> Void = { [self] decision in
@@ -144,7 +145,7 @@ struct SimulatedClient {
   /// What is decided is an answer only with its bytes.
   private func deliver(
     _ held: Held?, _ key: Int, at host: Host, _ again: @escaping () -> Void,
-    _ end: @escaping (Operation.Result) -> Void
+    _ end: @escaping (ClientOperation.Result) -> Void
   ) {
     guard let held, held.descriptor.kind == .value else { return end(.found(nil)) }
     let upload = held.descriptor.upload
@@ -160,7 +161,7 @@ struct SimulatedClient {
 
   /// The bytes go to all owners first; most must have them.
   private func stage(
-    _ operation: Operation, _ key: Int, at host: Host, _ end: @escaping (Operation.Result) -> Void
+    _ operation: ClientOperation, _ key: Int, at host: Host, _ end: @escaping (ClientOperation.Result) -> Void
   ) {
     guard let known = host.known else { return end(.nothing) }
     let view = known.views[key]
@@ -187,8 +188,8 @@ struct SimulatedClient {
   }
 
   private func write(
-    _ operation: Operation, _ key: Int, _ kind: Descriptor.Kind, _ upload: UploadID? = nil, at host: Host,
-    mayBeWritten: Bool = false, moves: Int = 5, _ end: @escaping (Operation.Result) -> Void
+    _ operation: ClientOperation, _ key: Int, _ kind: Descriptor.Kind, _ upload: UploadID? = nil, at host: Host,
+    mayBeWritten: Bool = false, moves: Int = 5, _ end: @escaping (ClientOperation.Result) -> Void
   ) {
     let descriptor = Descriptor(
       upload: upload ?? host.newUpload(), kind: kind, valueBytes: operation.value, committedAtNanoseconds: 0,
@@ -218,7 +219,7 @@ struct SimulatedClient {
 
   /// Has the first of the owners that answers run the round. What one that gives no answer has made of it nobody knows.
   private func order(
-    _ operation: Operation, _ key: Int, _ descriptor: Descriptor, at host: Host, to owners: [Int],
+    _ operation: ClientOperation, _ key: Int, _ descriptor: Descriptor, at host: Host, to owners: [Int],
     mayBeWritten: Bool, _ end: @escaping (Round.Outcome, Bool) -> Void
   ) {
     guard let target = owners.first else { return end(mayBeWritten ? .unknown : .notWritten, mayBeWritten) }
@@ -250,7 +251,7 @@ struct SimulatedClient {
   }
 }
 
-extension Operation.Kind {
+extension ClientOperation.Kind {
   /// Whether it is a client's.
   var isOrdered: Bool { if case .loss = self { false } else { true } }
 

@@ -1,3 +1,4 @@
+import SimulationSupport
 import KVCluster
 import KVCore
 
@@ -17,9 +18,9 @@ final class World {
   let groups: [Int]
   /// The numbers of those groups.
   let groupNumbers: [Int]
-  var history: [Operation] = []
+  var history: [ClientOperation] = []
   private var lastDisk: UInt64 = 0
-  private let layoutRules: LayoutRules
+  let layoutRules: LayoutRules
   private(set) lazy var layoutDriver: any Government =
     options.followsPlans ? PlanDriver(self, rules: layoutRules) : LayoutDriver(self)
   /// Whether all owners have held the same since a disk lost something last.
@@ -27,6 +28,8 @@ final class World {
   /// Called when a host is about to go by a newer layout.
   var onAdoption: ((Host, DecidedLayout) -> Void)?
   private var clientsLeft = 0
+  /// What a backup has of the disk of each host.
+  private var backups: [Int: (disk: DiskID, files: [Held?])] = [:]
   /// When the last fault was over.
   private var calmSince = Double.infinity
   private var lastRepair = 0.0
@@ -37,8 +40,9 @@ final class World {
     self.layoutRules = layoutRules
     var random = Randomness(seed: seed)
     options = Options(&random, rules: rules, setting: setting)
-    // Two of the keys share a group, and so a floor.
-    slots = [0x1000, 0x1001, 0xa000].prefix(options.keyCount).map { Slot(number: $0) }
+    // Two of the keys share a group, and so a floor; of five hosts only one of these is an owner of both.
+    let numbers = options.setting == .rearranging ? [0x3300, 0x33ff] : [0x1000, 0x1001, 0xa000]
+    slots = numbers.prefix(options.keyCount).map { Slot(number: $0) }
     let slots = slots
     groups = slots.map { slot in slots.firstIndex { $0.group == slot.group } ?? 0 }
     groupNumbers = Set(slots.map(\.group)).sorted()
@@ -81,7 +85,7 @@ final class World {
           checksum: ValueChecksum(high: 0, low: 0))
         let ballot = Ballot(counter: 1, member: Member(0))
         hosts[0].disk.writeSynced(.file(key, Held(ballot: ballot, descriptor: descriptor, hasBytes: true)))
-        var operation = Operation(key: key, kind: .put, value: key + 1, begun: -2)
+        var operation = ClientOperation(key: key, kind: .put, value: key + 1, begun: -2)
         (operation.ended, operation.result) = (-1, .done)
         history.append(operation)
       }
@@ -162,6 +166,7 @@ final class World {
     if let ticks = options.crashTicks { again(ticks) { [self] in crashSome() } }
     if let ticks = options.cutTicks { again(ticks) { [self] in cutSome() } }
     if let ticks = options.rotTicks { again(ticks) { [self] in damageSome() } }
+    if let ticks = options.backupTicks { again(ticks) { [self] in backUp(network.random.pick(hosts)) } }
     if let ticks = options.repairTicks {
       again(ticks) { [self] in Repairer(network.random.pick(hosts)).repair(someKey) }
     }
@@ -202,7 +207,28 @@ final class World {
     after(network.random.ticks(options.downTicks)) { if !host.isUp { host.start() } }
   }
 
+  private func backUp(_ host: Host) { backups[host.index] = (host.disk.id, host.disk.durable.files) }
+
+  /// The disk is put back to what the backup has. The bytes that it has wait there for what is decided, so that they need not
+  /// come from others.
+  private func restoreDisk(of host: Host, _ files: [Held?]) {
+    count(.restoredDisks)
+    host.stop(cutsPower: false)
+    guard options.rules.contains(.forgetsBackups) else {
+      host.disk.putBack(files)
+      return host.start()
+    }
+    host.replaceDisk(newDisk())
+    host.start()
+    for case let held? in files where held.hasBytes && held.descriptor.kind == .value {
+      host.stage(held.descriptor.upload)
+    }
+  }
+
   func loseDisk(of host: Host) {
+    if let backup = backups.removeValue(forKey: host.index), backup.disk == host.disk.id {
+      return restoreDisk(of: host, backup.files)
+    }
     count(.lostDisks)
     let disk = newDisk()
     host.stop(cutsPower: false)

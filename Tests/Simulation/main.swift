@@ -31,7 +31,7 @@ func fail(_ message: String) -> Never {
     }
     return (mutant.worlds, true)
   }
-  guard let name = takeOption("in") else { return (.clusters(.all, nil), false) }
+  guard let name = takeOption("in") else { return (.clusters(.all, .all, nil), false) }
   guard let worlds = Worlds(named: name) else { fail("the settings are: \(Worlds.names.joined(separator: ", "))") }
   return (worlds, false)
 }
@@ -41,19 +41,17 @@ func simulate(_ worlds: Worlds, _ seeds: Range<UInt64>, printsHistory: Bool, unt
   var report = Report()
   for seed in seeds where report.violations < violationsMax {
     switch worlds {
-    case .clusters(.all, nil) where seed % 8 == 0:
+    case .clusters(.all, .all, nil) where seed % 8 == 0:
       let world = RegisterWorld(seed: seed, rules: .all)
       report.add(world.run(), world.counts, seed: seed)
-    case .clusters(.all, nil) where seed % 8 == 4 && Options.Setting.rare[seed % 256] == nil:
+    case .clusters(.all, .all, nil) where seed % 8 == 4 && Options.Setting.rare[seed % 256] == nil:
       let world = FoundingWorld(seed: seed, rules: .all)
       report.add(world.run(), world.counts, seed: seed)
-    case .clusters(let rules, let setting):
-      let world = World(seed: seed, rules: rules, setting: setting ?? Options.Setting.rare[seed % 256])
+    case .clusters(let rules, let layoutRules, let setting):
+      let world = World(
+        seed: seed, rules: rules, layoutRules: layoutRules, setting: setting ?? Options.Setting.rare[seed % 256])
       report.add(world.run(), world.counts, seed: seed)
       if printsHistory { world.printHistory() }
-    case .bereft(let rules, let layoutRules):
-      let world = World(seed: seed, rules: rules, layoutRules: layoutRules, setting: .bereft)
-      report.add(world.run(), world.counts, seed: seed)
     case .foundings(let rules):
       let world = FoundingWorld(seed: seed, rules: rules)
       report.add(world.run(), world.counts, seed: seed)
@@ -82,7 +80,7 @@ if words.first == "mutants" {
 }
 let (worlds, isMutant) = takeWorlds()
 if words.first == "exhaust" {
-  guard words.count == 1, case .clusters(let rules, _) = worlds else { fail(usage) }
+  guard words.count == 1, case .clusters(let rules, _, _) = worlds else { fail(usage) }
   exit(exhaust(rules) ? 0 : 1)
 }
 let printsHistory = words.last == "history"

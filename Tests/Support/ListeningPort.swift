@@ -1,10 +1,12 @@
 import Glibc
 import KVLinux
 import KVWire
-import Testing
 
 /// A socket of the test's own that listens on a port the kernel chose.
 @frozen package struct ListeningPort: ~Copyable, Sendable {
+  /// A port that refuses connections. One that a test has just closed may be given to another test.
+  package static let closed: UInt16 = 4
+
   package let socket: Socket
   package let number: UInt16
 

@@ -1,16 +1,15 @@
 import Foundation
 import KVLinux
-import Testing
 
 /// A line of Vectors/placement.tsv: which node owns a key, in a cluster of so many.
-package struct PlacementVector: Sendable, CustomTestStringConvertible {
+package struct PlacementVector: Sendable, CustomStringConvertible {
   package let key: String
   package let slot: Int
   package let nodeCount: Int
   /// `node1` and so on, in the order of the peer list.
   package let owner: String
 
-  package var testDescription: String { "\(key) among \(nodeCount)" }
+  package var description: String { "\(key) among \(nodeCount)" }
 
   /// All lines but the heading; empty, which no test passes, where the file cannot be read.
   package static let all: [PlacementVector] = {

@@ -1,5 +1,4 @@
 import Foundation
-import Testing
 
 /// The lines of a file of vectors, in columns, without those that explain it.
 package enum VectorFile {
@@ -15,7 +14,7 @@ package enum VectorFile {
 }
 
 /// A line of Vectors/rendezvous.tsv: who owns a slot, as scripts/placement.py has it.
-package struct RendezvousVector: Sendable, CustomTestStringConvertible {
+package struct RendezvousVector: Sendable, CustomStringConvertible {
   /// A member as it is listed, `name=weight@zone`.
   package struct Member: Sendable {
     package let name: String
@@ -34,7 +33,7 @@ package struct RendezvousVector: Sendable, CustomTestStringConvertible {
   package let slot: Int
   package let owners: [String]
 
-  package var testDescription: String { "\(copies) of \(members.count) for \(slot)" }
+  package var description: String { "\(copies) of \(members.count) for \(slot)" }
 
   /// All lines.
   package static let all: [RendezvousVector] = VectorFile.rows("rendezvous").compactMap { RendezvousVector($0) }

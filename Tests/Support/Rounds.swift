@@ -1,5 +1,4 @@
 import Glibc
-import Testing
 
 /// How often randomised tests repeat.
 package enum Rounds {
@@ -10,9 +9,4 @@ package enum Rounds {
 
   /// The usual number, or `KVNODE_TEST_ROUNDS` for soak runs.
   package static func count(_ usual: Int) -> Int { wanted ?? usual }
-}
-
-extension Trait where Self == TimeLimitTrait {
-  /// Against tests that hang; they wait for sockets, so that a mistake is more likely to show as silence.
-  package static var hangLimit: Self { .timeLimit(.minutes(Rounds.isSoak ? 240 : 10)) }
 }

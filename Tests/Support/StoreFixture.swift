@@ -9,14 +9,14 @@ package struct StoreFixture: Sendable {
 
   /// An empty one.
   package init(
-    durability: Durability = .full, minimumFree: FreeSpaceReserve = .bytes(0), closer: FileCloser? = nil
+    durability: Durability = .full, minimumFree: DiskAmount = .bytes(0), closer: FileCloser? = nil
   ) throws {
     try self.init(TemporaryDirectory(), durability: durability, minimumFree: minimumFree, closer: closer)
   }
 
   /// One over what a directory holds already.
   package init(
-    _ directory: TemporaryDirectory, durability: Durability = .full, minimumFree: FreeSpaceReserve = .bytes(0),
+    _ directory: TemporaryDirectory, durability: Durability = .full, minimumFree: DiskAmount = .bytes(0),
     closer: FileCloser? = nil
   ) throws {
     self.directory = directory
@@ -61,7 +61,7 @@ package struct StoreFixture: Sendable {
   /// A value's bytes, or nil where there is none.
   package func get(_ key: Key) throws -> [UInt8]? {
     guard let value = try store.open(key) else { return nil }
-    return try value.file.contents(bytesMax: value.head.byteCount)
+    return try value.bytes(0..<value.head.byteCount)
   }
 }
 

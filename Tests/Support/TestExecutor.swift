@@ -1,5 +1,4 @@
 import KVLinux
-import Testing
 
 /// Executors for tests; they live as long as the process, so most tests share one.
 package enum TestExecutor {

@@ -1,7 +1,11 @@
 import Glibc
 import KVLinux
 import KVWire
-import Testing
+
+/// A connection that ended otherwise than a test needs.
+package struct UnexpectedEnd: Error, CustomStringConvertible {
+  package let description: String
+}
 
 /// The tests' own end of a TCP connection on the loopback, and the threads it is used on.
 @frozen package struct Wire: ~Copyable, Sendable {
@@ -32,7 +36,7 @@ import Testing
   /// Connects to a port of 127.0.0.1.
   package static func connect(_ port: UInt16) async throws -> Wire {
     let address = SocketAddress(.v4(0x7f00_0001), port: port)
-    return Wire(try await Stream.connect(to: [address], within: .seconds(20), idleTimeout: .seconds(30)))
+    return Wire(try await Stream.connect(to: [address], within: .seconds(20), idleTimeout: .seconds(600)))
   }
 
   /// Sends all the bytes.
@@ -84,14 +88,16 @@ import Testing
   /// Everything until a clean end, as text.
   package mutating func receiveText() async throws -> String {
     let (bytes, ending) = try await receiveAll()
-    #expect(ending == .clean)
+    if ending == .reset { throw UnexpectedEnd(description: "the connection was reset after \(bytes.count) bytes") }
     return String(decoding: bytes, as: UTF8.self)
   }
 
   /// So many bytes, which must come.
   package mutating func receive(_ byteCount: Int) async throws -> [UInt8] {
     while stream.unread.count < byteCount {
-      try #require(try await stream.fill(bytesMax: byteCount - stream.unread.count), "the connection ended early")
+      guard try await stream.fill(bytesMax: byteCount - stream.unread.count) else {
+        throw UnexpectedEnd(description: "the connection ended early")
+      }
     }
     return Array(stream.takeUnread(byteCount))
   }

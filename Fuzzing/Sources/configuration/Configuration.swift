@@ -82,6 +82,7 @@ private func written(_ configuration: Configuration) -> String {
     [
       "[Node]", "Name=\(configuration.nodeName)", "AdminListen=\(configuration.adminListen)",
       "DataDirectory=\(writtenDirectory(configuration.dataDirectory))", "Durability=\(configuration.durability)",
+      "Compression=\(configuration.compression.rawValue)", "Cache=\(written(configuration.cacheSize))",
       "AccessLog=\(configuration.logsAccess ? "yes" : "no")", "MinFree=\(written(configuration.minimumFree))",
       "Listen=",
     ] + listen + ["[Peers]"] + peers + writtenLimits(configuration.limits) + [
@@ -105,7 +106,7 @@ private func writtenDirectory(_ path: String) -> String {
   return path + "/"
 }
 
-private func written(_ reserve: FreeSpaceReserve) -> String {
+private func written(_ reserve: DiskAmount) -> String {
   switch reserve {
   case .bytes(let bytes): "\(bytes)"
   case .share(let permyriad): "\(permyriad / 100).\(permyriad % 100 / 10)\(permyriad % 10)%"

@@ -8,7 +8,7 @@ import KVHTTP
 public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
   let bytes = input(start, count)
   if let page = try? ListPage(parsing: bytes) { checkWritten(page) }
-  do throws(FlatJSONError) {
+  do throws(JSONError) {
     _ = try FlatJSONObject(parsing: bytes)
   } catch {
     require((0...bytes.count).contains(error.offset), "an error lies in the text")
@@ -31,7 +31,7 @@ private func checkText(_ text: String) {
   var object = JSONObject()
   object.add("number", Int.min)
   object.add("text", text)
-  let read = mustSucceed("an object of our own can be read") { () throws(FlatJSONError) in
+  let read = mustSucceed("an object of our own can be read") { () throws(JSONError) in
     try FlatJSONObject(parsing: object.bytes)
   }
   require(read.integer("number") == Int.min, "a number is read as it was written")

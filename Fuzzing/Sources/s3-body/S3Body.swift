@@ -75,7 +75,9 @@ private func decoder(isSigned: Bool) throws(S3Error) -> AWSChunkDecoder {
       "Authorization":
         "AWS4-HMAC-SHA256 Credential=a/20130524/r/s3/aws4_request,SignedHeaders=\(names),Signature=\(zeros)",
     ])
-  let hashes = S3Hashes(sha256: { _ in [] }, hmac: { _, _ in [UInt8](repeating: 0, count: 32) })
+  let hashes = S3Hashes(
+    sha256: { _ in [] }, hmac: { _, _ in [UInt8](repeating: 0, count: 32) },
+    hmacSHA1: { _, _ in [UInt8](repeating: 0, count: 20) })
   let now = HTTPDate(secondsSince1970: HTTPDate.seconds(year: 2013, month: 5, day: 24))
   guard let authorization = try S3Authorization(head),
     let decoder = try AWSChunkDecoder(

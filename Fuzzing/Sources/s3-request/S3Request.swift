@@ -10,7 +10,9 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
   let bytes = input(start, count)
   guard case .head(let head, _) = try? HTTPRequestHead.parse(bytes.span) else { return 0 }
   mayFail { () throws(S3Error) in
-    if let request = try S3Request(head, domain: "s3") { try checkNames(request) }
+    guard let request = try S3Request(try head.withFieldsOfURL(), domain: "s3") else { return }
+    try checkNames(request)
+    try checkOlderSignature(head, request)
   }
   mayFail { () throws(S3Error) in _ = try S3ChecksumRequest(head)?.uploadKind() }
   mayFail { () throws(S3Error) in
@@ -32,10 +34,13 @@ private func mustBeKey(_ bytes: [UInt8]) throws(S3Error) {
   _ = mustSucceed("bucket and object make a key") { () throws(KeyError) in try Key(bytes) }
 }
 
+/// Every signature of zeros is good.
+private let hashes = S3Hashes(
+  sha256: { _ in [] }, hmac: { _, _ in [UInt8](repeating: 0, count: 32) },
+  hmacSHA1: { _, _ in [UInt8](repeating: 0, count: 20) })
+
 private func checkSignature(_ head: HTTPRequestHead) throws(S3Error) {
   guard let authorization = try S3Authorization(head) else { return }
-  // Every signature of zeros is good.
-  let hashes = S3Hashes(sha256: { _ in [] }, hmac: { _, _ in [UInt8](repeating: 0, count: 32) })
   let now = HTTPDate(secondsSince1970: HTTPDate.seconds(year: 2013, month: 5, day: 24))
   _ = try authorization.verify(secret: "", head, now: now, hashes)
   var other = head
@@ -46,6 +51,11 @@ private func checkSignature(_ head: HTTPRequestHead) throws(S3Error) {
   } catch {
     require(error.code == .accessDenied, "a field that is not signed is refused")
   }
+}
+
+private func checkOlderSignature(_ head: HTTPRequestHead, _ request: S3Request) throws(S3Error) {
+  guard let signature = try S3SignatureVersion2(head) else { return }
+  try signature.verify(secret: "", hostBucket: request.hostBucket, now: HTTPDate(secondsSince1970: 0), hashes)
 }
 
 private func signs(_ head: HTTPRequestHead, _ name: String) -> Bool {

@@ -3,13 +3,24 @@ import KVCore
 import KVDialect
 import KVHTTP
 
-/// The input is what an extended attribute of a file holds: one or the other of the two that kvnode writes.
+/// The input is what an extended attribute of a file holds: one or the other of the two that kvnode writes. Or it is the label of
+/// a packed file and an entry of its table.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
   let bytes = input(start, count)
   if let attribute = try? ValueAttribute(decoding: bytes) { check(attribute, bytes) }
   check(ValueFields(decoding: bytes))
+  if let label = PackedLabel(decoding: Array(bytes.prefix(PackedLabel.byteCount))) { check(label, bytes) }
   return 0
+}
+
+private func check(_ label: PackedLabel, _ bytes: [UInt8]) {
+  require(bytes.starts(with: label.encoded), "a label is written as read")
+  require(label.framesEnd > PackedLabel.byteCount, "the table lies behind the label")
+  let (last, entry) = (label.table.frameCount - 1, bytes.dropFirst(PackedLabel.byteCount))
+  require(label.table.content(ofFrame: last).upperBound == label.valueBytes, "the frames hold the value")
+  guard let frameBytes = label.table.frameBytes(ofFrame: last, entry: entry) else { return }
+  require(label.table.entry(ofFrame: last, frameBytes: frameBytes)[...] == entry, "an entry is written as read")
 }
 
 private func check(_ attribute: ValueAttribute, _ bytes: [UInt8]) {

@@ -17,7 +17,11 @@ struct CLinuxTokens {
 
 int clinux_accept(int listener);
 int clinux_open_at(int directory, const char *path, int flags, mode_t mode);
+// Opens a file for reading without noting that in the file system, where that is allowed.
+int clinux_open_for_reading(int directory, const char *path, int flags);
 int clinux_open_cached(int directory, const char *path);
+// How many pages of a range the page cache has, or -1 where the kernel does not tell.
+long clinux_cached_pages(int file, off_t offset, off_t bytes);
 bool clinux_is_in_memory(int file);
 ssize_t clinux_read_cached(int file, void *buffer, size_t bytes, off_t offset);
 int clinux_stream_socket(int family);
@@ -36,6 +40,7 @@ int clinux_write_out(int file, off_t offset, off_t bytes, int waits);
 int clinux_keeps_own_journal(int file);
 unsigned clinux_major(dev_t device);
 unsigned clinux_minor(dev_t device);
+int clinux_sync_file_system(int file);
 int clinux_fallocate(int file, off_t bytes);
 int clinux_share_blocks(int source, off_t source_offset, off_t bytes, int target, off_t target_offset);
 int clinux_event_descriptor(void);
@@ -50,10 +55,15 @@ int clinux_epoll_watch(int epoll, int descriptor, uint64_t token);
 int clinux_epoll_arm(int epoll, int descriptor, uint32_t events, uint64_t token);
 int clinux_epoll_wait(int epoll, struct CLinuxTokens *tokens, int count_max, int timeout_milliseconds);
 ssize_t clinux_get_attribute(int file, const char *name, void *value, size_t bytes);
+ssize_t clinux_list_attributes(int file, char *names, size_t bytes);
+// Makes a file without a name in the file system of a directory (O_TMPFILE).
+int clinux_create_unnamed(int directory);
 int clinux_set_attribute(int file, const char *name, const void *value, size_t bytes);
 // To be freed by the caller. With _FORTIFY_SOURCE, Swift cannot import realpath(3) itself.
 char *clinux_real_path(const char *path);
 int clinux_remove_attribute(int file, const char *name);
+// How many processors the calling thread may run on, or -1.
+int clinux_processor_count(void);
 void clinux_name_thread(pthread_t thread, const char *name);
 const char *clinux_error_text(int code);
 

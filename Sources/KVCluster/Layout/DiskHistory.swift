@@ -3,7 +3,8 @@ import KVCore
 /// How far a disk's votes had come when its host last told of itself. It only ever goes on; a data directory that was put
 /// back to an earlier state, from a snapshot or a backup, begins before what others remember of it.
 package struct DiskHistory: Hashable, Sendable {
-  /// How often a node has been started on the disk.
+  /// How often a node has been started on the disk, or has noted there that the disk has voted since: every few seconds, so
+  /// that a copy of the disk from before is known for one.
   package let bootCount: UInt64
   /// No process before this one has used a ballot whose counter is above this.
   package let begunAbove: UInt64
@@ -24,7 +25,7 @@ package struct DiskHistory: Hashable, Sendable {
     bootCount > earlier.bootCount && begunAbove >= earlier.used && accepted >= earlier.accepted
   }
 
-  /// Whether a disk can have come so far. Nobody is started more often, or reaches higher counters; going on from there
+  /// Whether a disk can have come so far. No node is started more often, or reaches higher counters; going on from there
   /// could overflow.
   package var isPossible: Bool { bootCount <= 1 << 32 && max(begunAbove, used, accepted) <= 1 << 61 }
 
@@ -44,7 +45,7 @@ package struct RememberedDisk: Hashable, Sendable {
 
   package init(_ hello: Hello) { (disk, process, history) = (hello.disk, hello.process, hello.history) }
 
-  /// Takes note of what a host has told of the disk; false where that is of a time before what is remembered.
+  /// Takes note of what a host has told of the disk; false if that is of a time before what is remembered.
   package mutating func take(_ hello: Hello) -> Bool {
     guard hello.process == process || hello.history.follows(history) else { return false }
     history = hello.process == process ? history.joined(with: hello.history) : hello.history

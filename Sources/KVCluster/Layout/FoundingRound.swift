@@ -1,9 +1,12 @@
 import KVCore
 
 /// The round about the first layout. There is no quorum yet that could decide it, so all that are listed must agree, and a
-/// layout that one of them has accepted before is carried through.
+/// layout that one of them has accepted before is carried through. Otherwise the layout depends on which hosts have values:
+/// these are asked again once all have promised, since from then on a host without values gets none (`FoundingHold`).
 package struct FoundingRound: Sendable {
   package enum Effect: Hashable, Sendable {
+    /// Ask all hosts again what they hold.
+    case count
     case accept(Layout)
     case decided(Layout)
     case failed(above: Ballot)
@@ -11,6 +14,7 @@ package struct FoundingRound: Sendable {
 
   private enum State {
     case preparing(promised: Set<DiskID>)
+    case counting
     case accepting(Layout, done: Set<DiskID>)
     case ended
   }
@@ -43,9 +47,14 @@ package struct FoundingRound: Sendable {
       if !rules.contains(.carriesFoundingsThrough) { found = nil }
       // A layout of others than these is theirs to decide.
       if let found, !Set(found.layout.members.map(\.disk)).isSubset(of: disks) { return fail(above: ballot) }
-      let layout = found?.layout ?? proposed
-      state = .accepting(layout, done: [])
-      return [.accept(layout)]
+      if found == nil, rules.contains(.countsAfterPromises) {
+        state = .counting
+        return [.count]
+      }
+      return propose(found?.layout ?? proposed)
+    case (.counted(let layout), .counting):
+      guard let layout else { return fail(above: ballot) }
+      return propose(layout)
     case (.answer(.done, let disk), .accepting(let layout, var done)):
       done.insert(disk)
       state = .accepting(layout, done: done)
@@ -54,6 +63,11 @@ package struct FoundingRound: Sendable {
       return [.decided(layout)]
     default: return []
     }
+  }
+
+  private mutating func propose(_ layout: Layout) -> [Effect] {
+    state = .accepting(layout, done: [])
+    return [.accept(layout)]
   }
 
   private func isEnough(_ agreeing: Set<DiskID>) -> Bool {

@@ -46,22 +46,17 @@ package struct GroupSurvey: Sendable {
 
   private let group: Int
   private let slot: @Sendable (Key) -> Slot
-  /// The present owners, by the second byte of the slot; nil where nothing is to be found out.
+  /// The present owners, by the second byte of the slot; nil if nothing is to be found out.
   private let views: [View?]
   /// Those who answer, in the order of their numbers.
   private var tellings: [(member: Member, telling: Telling)]
   private var silent: [Member] = []
 
-  /// A survey of what a member needs of a group that moves. What was on a disk that is given up nobody waits for.
+  /// A survey of what a member needs of a group that moves. What was on a disk that is given up no move waits for.
   package init(of group: Int, for member: Member, _ layout: Layout, slot: @escaping @Sendable (Key) -> Slot) {
     (self.group, self.slot) = (group, slot)
-    views = LayoutPlan.slots(of: group).map { slot in
-      let view = layout.view(of: slot)
-      guard let next = view.nextOwners, next.contains(member), Set(next) != Set(view.owners) else { return nil }
-      // Who alone has decided so far has all of it. And the only copy may be gone.
-      if view.owners == [member] || Set(view.owners).isSubset(of: layout.lost) { return nil }
-      return View(epoch: view.epoch, owners: view.owners, lost: view.lost)
-    }
+    let change = GroupChange(of: group, layout)
+    views = LayoutPlan.slots(of: group).map { change.sources(of: $0, for: member) }
     let asked = Set(views.lazy.compactMap(\.?.owners).joined())
     tellings = asked.subtracting(layout.lost).sorted().map { ($0, Telling()) }
     silent = asked.intersection(layout.lost).sorted()

@@ -12,6 +12,9 @@ package struct DiskID: Hashable, Comparable, Sendable, CustomStringConvertible {
     self.low = low
   }
 
+  /// One that no other disk has.
+  package static func random() -> DiskID { DiskID(high: .random(in: 0...(.max)), low: .random(in: 0...(.max))) }
+
   /// 32 hex digits, as in the file `id`.
   package var description: String { Hexadecimal.digits(high, low) }
 
@@ -53,7 +56,7 @@ package struct GroupState: Hashable, Sendable {
   package var phase: Phase
   /// The version of the layout at which the say last changed.
   package var epoch: UInt64
-  /// How often the group has gone from one list to another for good.
+  /// How often the group has gone to other owners for good.
   package var switches: UInt32
   /// The epoch of the moving that ended so last.
   package var switchedFrom: UInt64
@@ -82,14 +85,14 @@ package struct Layout: Hashable, Sendable {
   package private(set) var current: MemberList
   /// Where the cluster is going, while it goes.
   package private(set) var next: MemberList?
-  /// Everybody in either list, each disk once, those of the present list first.
+  /// The members in either list, each disk once, those of the present list first.
   package private(set) var members: [LayoutMember]
   package private(set) var groups: [GroupState]
   /// The highest number ever given to a member.
   package private(set) var lastMember: Member
   /// The lists of the version before, whose members must agree to this one.
   package private(set) var predecessors: [MemberList]
-  /// Members that are gone for good, and what they held with them: nobody waits for their word.
+  /// Members that are gone for good, and what they held with them: no round waits for their word.
   package private(set) var lost: Set<Member> = []
   /// What was wished and then called off: nothing begins because of it before something else is wished.
   package private(set) var refused: Wish?
@@ -128,7 +131,7 @@ package struct Layout: Hashable, Sendable {
   /// The lists that are in force.
   package var lists: [MemberList] { next.map { [current, $0] } ?? [current] }
 
-  /// The number of a disk, or nil where it is no member.
+  /// The number of a disk, or nil if it is no member.
   package func member(of disk: DiskID) -> Member? { members.first { $0.disk == disk }?.member }
 
   /// Whether a majority of each list that is in force is among these.
@@ -150,7 +153,7 @@ package struct Layout: Hashable, Sendable {
   /// Whether values have several copies, or are to have.
   package var hasCopies: Bool { current.copies > 1 || next.map { $0.copies > 1 } ?? false }
 
-  /// Those that answer for a slot's keys, whoever is to be asked first in front. Where there are copies all who vote do;
+  /// Those that answer for a slot's keys, the one that is to be asked first in front. Where there are copies all who vote do;
   /// otherwise the one who has the only copy.
   package func coordinators(of slot: Slot) -> [LayoutMember] {
     guard hasCopies else { return [coordinator(of: slot)] }
@@ -163,10 +166,10 @@ package struct Layout: Hashable, Sendable {
     return coordinators(of: slot).contains { $0.disk == disk }
   }
 
-  /// Whether values move to somebody who was given up, and came from a list without one.
+  /// Whether values move to a member that was given up, and came from a list without one.
   package var leadsIntoLoss: Bool { hasLost(next) && !hasLost(current) }
 
-  /// Whether values move away from somebody who was given up.
+  /// Whether values move away from a member that was given up.
   package var leadsAway: Bool { hasLost(current) && !hasLost(next) }
 
   private func hasLost(_ list: MemberList?) -> Bool {
@@ -193,18 +196,28 @@ package struct Layout: Hashable, Sendable {
       lost: lost.isEmpty ? [] : lost.intersection(owners + (nextOwners ?? [])))
   }
 
+  /// Whether the owners of all slots of a member are enough to decide without it: then nothing is lost with its disk.
+  package func canSpare(_ member: Member) -> Bool {
+    groups.indices.allSatisfy { group in
+      LayoutPlan.slots(of: group).allSatisfy { slot in
+        let view = view(of: slot)
+        return !view.hasVoter(member) || view.isQuorum { $0 != member }
+      }
+    }
+  }
+
   /// Whether a member that went by an earlier version may keep what it has of a slot. Otherwise it missed something, and
   /// starts with nothing: else what was deleted and forgotten meanwhile would come back.
   package func keeps(_ slot: Slot, at member: Member, since earlier: Layout) -> Bool {
     let (before, now) = (earlier.view(of: slot), view(of: slot))
     let (stateBefore, state) = (earlier.groups[slot.group], groups[slot.group])
-    // Whoever alone has the say cannot lose it without having answered in the move, so that it knows of it.
+    // A sole owner stays one until it has answered in the move, so that it knows of the move.
     let isSole = before.owners == [member] && (before.nextOwners ?? [member]) == [member]
     if isSole, now.owners.contains(member) { return true }
     switch state.switches &- stateBefore.switches {
     case 0 where before.owners.contains(member): return true
     case 0: return before.hasVoter(member) && before.epoch == now.epoch
-    // Whoever was an owner of the old list has been one throughout; whoever was to be one must have been in that very move.
+    // A member that was an owner of the old list has been one throughout; one that was to be one must have been in that very move.
     case 1 where now.owners.contains(member):
       return before.owners.contains(member) || (before.hasVoter(member) && before.epoch == state.switchedFrom)
     default: return false
@@ -232,20 +245,23 @@ extension Layout {
 
   /// These groups' keys become the business of both lists' owners.
   package func moving(_ moved: [Int], proposal: Ballot) -> Layout {
-    changingGroups(moved, from: .old, to: .moving, proposal) { _, _ in }
+    changingGroups(moved, from: .old, to: .moving, proposal)
   }
 
-  /// These groups have arrived.
-  package func switching(_ moved: [Int], proposal: Ballot) -> Layout {
-    changingGroups(moved, from: .moving, to: .new, proposal) { state, epoch in
-      state.switches &+= 1
-      state.switchedFrom = epoch
+  /// These groups have arrived. If the owners of a group stay, that does not count as a switch: they have compared nothing, so
+  /// an owner that was away may be one of two that have a value, and must not drop it.
+  package func switching(_ moved: [Int], proposal: Ballot, rules: LayoutRules = .all) -> Layout {
+    var following = changingGroups(moved, from: .moving, to: .new, proposal)
+    for group in moved where !rules.contains(.countsOnlyMoves) || GroupChange(of: group, self).isMove {
+      following.groups[group].switches &+= 1
+      following.groups[group].switchedFrom = groups[group].epoch
     }
+    return following
   }
 
   /// These groups stay where they were, which is always safe: every write was there too.
   package func cancelling(_ moved: [Int], proposal: Ballot) -> Layout {
-    changingGroups(moved, from: .moving, to: .old, proposal) { _, _ in }
+    changingGroups(moved, from: .moving, to: .old, proposal)
   }
 
   /// The way back to the list that the change began with, group by group: the same change seen from its other end. What
@@ -292,7 +308,7 @@ extension Layout {
   }
 
   /// Another disk of the same host stands in for a member that was given up, in whatever lists that is. Its slots begin
-  /// with nothing; so everybody's votes about them begin anew.
+  /// with nothing; so every member's votes about them begin anew.
   package func substituting(
     _ lost: Member, by disk: DiskID, proposal: Ballot, rules: LayoutRules = .all
   ) -> Layout {
@@ -324,15 +340,13 @@ extension Layout {
   }
 
   private func changingGroups(
-    _ moved: [Int], from before: GroupState.Phase, to after: GroupState.Phase, _ proposal: Ballot,
-    _ change: (inout GroupState, UInt64) -> Void
+    _ moved: [Int], from before: GroupState.Phase, to after: GroupState.Phase, _ proposal: Ballot
   ) -> Layout {
     var following = following(proposal)
     for group in moved {
       precondition(groups[group].phase == before, "a group goes one step at a time")
       following.groups[group].phase = after
       following.groups[group].epoch = following.version
-      change(&following.groups[group], groups[group].epoch)
     }
     return following
   }

@@ -17,7 +17,7 @@ package enum LayoutOrder: Hashable, Sendable {
   /// The order to call off what is under way.
   package static func callingOff(_ layout: Layout) throws(Void) -> LayoutOrder {
     guard let next = layout.next else { throw Void("no change is under way") }
-    // To where somebody was given up nothing can go; then it may be turned round again.
+    // To where a member was given up nothing can go; then it may be turned round again.
     guard layout.current.wish != layout.refused || layout.leadsIntoLoss else {
       throw Void("the change is being gone back on already")
     }
@@ -26,7 +26,7 @@ package enum LayoutOrder: Hashable, Sendable {
     return .callOff(next.wish)
   }
 
-  /// The order to give up hosts. What they hold is lost, so nobody is given up of whom there is a sign of life.
+  /// The order to give up hosts. What they hold is lost, so no host is given up of whom there is a sign of life.
   package static func givingUp(
     _ names: [String], of layout: Layout, heard: [Hello], own: Hello
   ) throws(Void) -> LayoutOrder {
@@ -52,7 +52,7 @@ package enum LayoutOrder: Hashable, Sendable {
     "most copies of each value are left, so nobody need be given up: take the host out of [Peers], or start it with an "
     + "empty data directory"
 
-  /// The layout by which it is carried out; nil where it has been, or has nothing to be about any more.
+  /// The layout by which it is carried out; nil if it has been, or has nothing to be about any more.
   package func following(_ layout: Layout, _ ballot: Ballot, rules: LayoutRules = .all) -> Layout? {
     switch self {
     case .callOff(let wish):

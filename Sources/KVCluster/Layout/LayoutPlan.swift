@@ -14,7 +14,7 @@ package struct LayoutPlan: Sendable {
   private let heard: [String: Hello]
   /// Listed hosts that have answered, but are of a version that knows no layout.
   private let older: Set<String>
-  /// Disks of which nothing was heard for so long that nobody waits for them to get their copies; nil for all of which
+  /// Disks of which nothing was heard for so long that no move waits for them to get their copies; nil for all of which
   /// nothing is heard now.
   private let gone: Set<DiskID>?
   private let movingMax: Int
@@ -35,7 +35,7 @@ package struct LayoutPlan: Sendable {
     self.heard = Dictionary(others.map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
   }
 
-  /// Everybody who has been heard of, this host included.
+  /// All hosts that have been heard of, this one included.
   var all: [Hello] { [own] + heard.values }
 
   private func hello(_ name: String) -> Hello? { name == own.name ? own : heard[name] }
@@ -123,9 +123,9 @@ package struct LayoutPlan: Sendable {
     }
   }
 
-  /// What is to follow a layout, or nil where that is to stay.
+  /// What is to follow a layout, or nil if that is to stay.
   package func following(_ layout: Layout, _ ballot: Ballot) -> Layout? {
-    guard let next = layout.next else {
+    guard layout.next != nil else {
       if let (member, disk) = substitute(layout) { return layout.substituting(member, by: disk, proposal: ballot) }
       return beginning(layout, ballot)
     }
@@ -140,22 +140,22 @@ package struct LayoutPlan: Sendable {
     if isTakenBack(layout) { return layout.reversing(proposal: ballot) }
     let room = (layout.hasCopies ? Self.copiedFactor * movingMax : movingMax) - moving.count
     guard room > 0 else { return nil }
-    let leaving = Array(old.lazy.filter { Self.changesOwners($0, layout, to: next) }.prefix(room))
+    let leaving = Array(old.lazy.filter { GroupChange(of: $0, layout).isMove }.prefix(room))
     if !leaving.isEmpty { return layout.moving(leaving, proposal: ballot) }
     // Those whose owners stay have nothing to move, and go last, all at once.
     if !old.isEmpty { return layout.moving(old, proposal: ballot) }
     return moving.isEmpty && isSwept(layout) ? layout.finished(proposal: ballot) : nil
   }
 
-  /// Whether everybody has asked the new owners about what lies on its disk. Until then these remember what was deleted;
-  /// afterwards they could not tell it from what they never had. Nobody waits so for a host that is not there.
+  /// Whether every host has asked the new owners about what lies on its disk. Until then these remember what was deleted;
+  /// afterwards they could not tell it from what they never had. No change waits so for a host that is not there.
   private func isSwept(_ layout: Layout) -> Bool {
     let hellos = layout.members.map { member in all.first { $0.disk == member.disk } }
     guard hellos.allSatisfy({ $0 != nil }) else { return true }
     return hellos.allSatisfy { $0?.version == layout.version && $0?.isSwept == true }
   }
 
-  /// A host that was given up and is there again with a disk that is new to everybody. Where there are copies, a disk that
+  /// A host that was given up and is there again with a disk that is new to all hosts. Where there are copies, a disk that
   /// begins with nothing must not count as one that has taken part in what was decided: it gets its values first.
   private func substitute(_ layout: Layout) -> (Member, DiskID)? {
     guard !layout.hasCopies else { return nil }
@@ -171,7 +171,7 @@ package struct LayoutPlan: Sendable {
 
   /// Whether a group moves from a host that was given up to one that was not.
   private func leavesLost(_ group: Int, _ layout: Layout) -> Bool {
-    Self.exampleSlots(of: group, layout.current, layout.next).contains { slot in
+    GroupChange.exampleSlots(of: group, layout.current, layout.next).contains { slot in
       let view = layout.view(of: slot)
       return !layout.lost.isDisjoint(with: view.owners) && layout.lost.isDisjoint(with: view.nextOwners ?? [])
     }
@@ -200,25 +200,14 @@ package struct LayoutPlan: Sendable {
     return layout.isQuorum(wishing)
   }
 
-  /// Whether enough of the new owners of each of its slots have all of a group: most of them, and of the rest those that
-  /// are there, or will be back soon. What these miss only a repair would bring them, and until then the others' disks
-  /// would be all there is. Where most of them are given up, all that are left are enough, if as much was given up before.
+  /// Whether enough of the new owners have all of a group: most of them, and of the rest those that are there, or will be
+  /// back soon. What these miss only a repair would bring them, and until then the others' disks would be all there is.
   private func isSynced(_ group: Int, _ layout: Layout) -> Bool {
     let epoch = layout.groups[group].epoch
     let synced = all.filter { $0.synced.contains(SyncedGroup(group: UInt8(group), epoch: epoch)) }
       .compactMap { layout.member(of: $0.disk) }
     let absent = layout.members.filter { isGone($0, layout) }.map(\.member)
-    return Self.exampleSlots(of: group, layout.current, layout.next).allSatisfy { slot in
-      let view = layout.view(of: slot)
-      guard let next = view.nextOwners, Set(next) != Set(view.owners) else { return true }
-      return Self.isEnough(synced, of: next, layout)
-        && next.allSatisfy { synced.contains($0) || absent.contains($0) }
-    }
-  }
-
-  private static func isEnough(_ synced: [Member], of next: [Member], _ layout: Layout) -> Bool {
-    layout.hasCopies && !layout.leadsIntoLoss
-      ? View(epoch: 0, owners: next, lost: layout.lost).isQuorum(synced) : View.isMajority(synced, of: next)
+    return GroupChange(of: group, layout).isComplete(at: synced, absent: absent)
   }
 
   /// Whether some group can never arrive, for too many of those who were to own it were given up: then there is only the way
@@ -228,49 +217,19 @@ package struct LayoutPlan: Sendable {
     let left = layout.members.map(\.member).filter { !layout.lost.contains($0) }
     return layout.groups.indices.contains { group in
       layout.groups[group].phase != .new
-        && Self.exampleSlots(of: group, layout.current, next).contains { slot in
+        && GroupChange.exampleSlots(of: group, layout.current, next).contains { slot in
           let nextOwners = next.owners(of: slot, without: layout.lost)
           return Set(layout.current.owners(of: slot, without: layout.lost)) != Set(nextOwners)
-            && !Self.isEnough(left, of: nextOwners, layout)
+            && !GroupChange.isEnough(left, of: nextOwners, layout)
         }
     }
   }
 
-  /// Whether nobody waits for a disk to get its copies.
+  /// Whether no move waits for a disk to get its copies.
   func isGone(_ member: LayoutMember, _ layout: Layout) -> Bool {
     // Where its host is there with another disk, this one will not be back.
     if isGivenUp(member, layout) || hello(member.name).map({ $0.disk != member.disk }) ?? false { return true }
     return gone?.contains(member.disk) ?? !all.contains { $0.disk == member.disk }
-  }
-
-  private static func changesOwners(_ group: Int, _ layout: Layout, to next: MemberList) -> Bool {
-    let list = layout.current
-    if list.copies == 1, next.copies == 1 {
-      return exampleSlots(of: group, list, next).contains {
-        list.firstOwner(of: $0).member != next.firstOwner(of: $0).member
-      }
-    }
-    return exampleSlots(of: group, list, next).contains { slot in
-      let owners = list.owners(of: slot, without: layout.lost)
-      let nextOwners = next.owners(of: slot, without: layout.lost)
-      return owners != nextOwners && Set(owners) != Set(nextOwners)
-    }
-  }
-
-  /// Slots of a group with all owners that it has by two lists: by ranges, those with the same first owners have the same
-  /// others too, and lie side by side, so that a few stand for all.
-  private static func exampleSlots(of group: Int, _ list: MemberList, _ next: MemberList?) -> [Slot] {
-    var examples = [Slot(number: group << 8)]
-    while let last = examples.last, let following = following(last, list, next), following.number >> 8 == group {
-      examples.append(following)
-    }
-    return examples
-  }
-
-  /// The next slot that may have other owners by one of two lists.
-  private static func following(_ slot: Slot, _ list: MemberList, _ next: MemberList?) -> Slot? {
-    let following = [list.nextOwned(after: slot), next?.nextOwned(after: slot)].compactMap(\.?.number)
-    return following.min().map { Slot(number: $0) }
   }
 
   /// The slots of a group.

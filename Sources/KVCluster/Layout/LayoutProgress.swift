@@ -3,7 +3,7 @@ import KVCore
 /// How a change of the layout gets on, in words.
 package struct LayoutProgress: Hashable, Sendable {
   package var text: String
-  /// Whether nothing goes on before somebody does something.
+  /// Whether nothing goes on before the operator does something.
   package var isWaiting: Bool
   /// How long it will still take, as far as can be told.
   package var secondsLeft: Int?
@@ -15,7 +15,7 @@ package struct LayoutProgress: Hashable, Sendable {
 }
 
 extension LayoutPlan {
-  /// What goes on, or what that waits for; nil where all is as wished.
+  /// What goes on, or what that waits for; nil if all is as wished.
   package var progress: LayoutProgress? {
     guard let known else {
       if own.wish.names.isEmpty { return nil }

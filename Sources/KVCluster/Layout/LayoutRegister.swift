@@ -40,7 +40,7 @@ package struct LayoutAcceptor: Sendable {
   }
 
   /// Votes again after having been put back to an earlier state. All others have promised it the ballot, so that it may
-  /// propose what was accepted last, and accept that itself; where nobody has accepted anything, what is decided.
+  /// propose what was accepted last, and accept that itself; where no member has accepted anything, what is decided.
   package mutating func renew(at ballot: Ballot, accepted: Ballot, _ layout: Layout?) {
     guard ballot >= promise else { return }
     promise = ballot
@@ -56,6 +56,9 @@ package struct LayoutAcceptor: Sendable {
     return .promised(accepted: record.accepted, record.layout)
   }
 
+  /// Accepts nothing any more at the ballot that was promised last.
+  package mutating func revokePromise() { promise = max(promise, .last(of: promise.counter)) }
+
   package mutating func accept(_ ballot: Ballot, _ layout: Layout) -> LayoutAnswer {
     if rules.contains(.keepsPromises), ballot < promise { return .outbid(promise) }
     guard ballot >= record.accepted else { return .outbid(record.accepted) }
@@ -65,7 +68,7 @@ package struct LayoutAcceptor: Sendable {
     return .done
   }
 
-  /// A layout is known to be decided. False where a newer one is known.
+  /// A layout is known to be decided. False if a newer one is known.
   package mutating func learn(_ layout: Layout) -> Bool {
     if let known = record.known, known.version >= layout.version { return false }
     record.known = layout
@@ -90,19 +93,27 @@ package struct LayoutRules: OptionSet, Hashable, Sendable {
   package static let extendsPrepare = LayoutRules(rawValue: 1 << 3)
   /// A first layout is decided only where all that are listed agree.
   package static let asksAllFounders = LayoutRules(rawValue: 1 << 4)
-  /// A first layout that somebody has accepted before is carried through.
+  /// A first layout that a member has accepted before is carried through.
   package static let carriesFoundingsThrough = LayoutRules(rawValue: 1 << 5)
-  /// A layout that gives somebody up has a version that nobody else comes to.
+  /// Which hosts have values is asked again once all have promised a ballot for the first layout.
+  package static let countsAfterPromises = LayoutRules(rawValue: 1 << 12)
+  /// A host without values stores nothing on its own from its promise until the first layout is in force.
+  package static let holdsChanges = LayoutRules(rawValue: 1 << 13)
+  /// A layout that gives a member up has a version that no other layout reaches.
   package static let jumpsWhenForced = LayoutRules(rawValue: 1 << 6)
   /// Where a disk stands in for one that was given up, or an undecided layout is overridden, what was asked before is
   /// refused.
   package static let renewsEpochs = LayoutRules(rawValue: 1 << 7)
   /// What may be about to be decided otherwise by those who are given up is overridden, not carried through.
   package static let overridesFound = LayoutRules(rawValue: 1 << 8)
-  /// Where there are copies and somebody is given up, what was asked before is refused: by those who are given up, too.
+  /// Where there are copies and a member is given up, what was asked before is refused: by those who are given up, too.
   package static let refusesTheLost = LayoutRules(rawValue: 1 << 11)
   /// A disk that was put back to an earlier state votes only after it has asked others for what it may have accepted.
   package static let renewsVotes = LayoutRules(rawValue: 1 << 9)
   /// It asks all of them.
   package static let renewsFromAll = LayoutRules(rawValue: 1 << 10)
+  /// A change that leaves a group with the owners that it has is no switch: a disk that misses two switches drops its copies.
+  package static let countsOnlyMoves = LayoutRules(rawValue: 1 << 14)
+  /// Before a group switches, its next owners compare all its slots, also those whose owners stay.
+  package static let comparesWholeGroups = LayoutRules(rawValue: 1 << 15)
 }

@@ -8,7 +8,7 @@ package struct LayoutRenewal: Sendable {
     case prepare([LayoutMember])
     /// The disk goes on as if it had promised the ballot and accepted this.
     case renewed(accepted: Ballot, Layout?)
-    /// Somebody did not answer, or has promised a higher round: try later, above this.
+    /// A member did not answer, or has promised a higher round: try later, above this.
     case failed(above: Ballot)
   }
 
@@ -22,7 +22,7 @@ package struct LayoutRenewal: Sendable {
   private var isEnded = false
 
   /// A round at a ballot above all that the disk may have promised; `known` is the layout that it goes by, and what it has
-  /// accepted besides. Only what is later than the former can still be decided: whoever an earlier one names may be gone.
+  /// accepted besides. Only what is later than the former can still be decided: a member that an earlier one names may be gone.
   package init(at ballot: Ballot, of own: DiskID, known: [Layout], rules: LayoutRules = .all) {
     (self.ballot, self.own, self.rules) = (ballot, own, rules)
     scope = known.enumerated().filter { $0.offset == 0 || $0.element.version > known[0].version }.map(\.element)
@@ -36,7 +36,7 @@ package struct LayoutRenewal: Sendable {
   package mutating func step(_ event: LayoutRound.Event) -> [Effect] {
     guard !isEnded else { return [] }
     switch event {
-    case .timedOut, .answer(.done, _): return fail(above: ballot)
+    case .timedOut, .answer(.done, _), .counted: return fail(above: ballot)
     case .answer(.outbid(let other), _): return fail(above: max(other, ballot))
     case .answer(.promised(let accepted, let layout), let disk):
       promised.insert(disk)
@@ -48,7 +48,7 @@ package struct LayoutRenewal: Sendable {
     }
   }
 
-  /// Who has yet to promise: everybody but the disk itself, and those who are gone for good.
+  /// Who has yet to promise: all members but the disk itself, and those who are gone for good.
   private var awaited: [LayoutMember] {
     let lost = scope.reduce(into: Set<Member>()) { $0.formUnion($1.lost) }
     var seen: Set<DiskID> = [own]

@@ -90,7 +90,7 @@ extension LayoutReport {
   }
 }
 
-/// How it is written for everybody else.
+/// How it is written for other programs.
 extension LayoutReport {
   package var json: JSONObject {
     var object = JSONObject()

@@ -1,18 +1,21 @@
 import KVCore
 
-/// One round about the layout: from the layout that is known to the one that follows it, or to one that somebody else has
+/// One round about the layout: from the layout that is known to the one that follows it, or to one that another host has
 /// begun to decide on, which is carried through first.
 package struct LayoutRound: Sendable {
   package enum Event: Sendable {
     case answer(LayoutAnswer, from: DiskID)
-    /// Nobody else will answer in time.
+    /// About the first layout alone: what follows from the values that the hosts have said they hold, asked since all have
+    /// promised. Nil if there is none, or not all have answered.
+    case counted(Layout?)
+    /// No other member will answer in time.
     case timedOut
   }
 
   package enum Effect: Hashable, Sendable {
     case prepare([LayoutMember])
     case accept(Layout, [LayoutMember])
-    /// It is decided: tell everybody.
+    /// It is decided: tell all hosts.
     case decided(Layout)
     /// Nothing was proposed: what is known is in force, and nothing was wished.
     case settled

@@ -8,7 +8,7 @@ package struct LayoutMember: Hashable, Sendable {
   package let disk: DiskID
   /// How much the host is wished to hold in comparison with others.
   package let weight: Int
-  /// What it may fail together with, or nil where it fails alone.
+  /// What it may fail together with, or nil if it fails alone.
   package let zone: String?
   /// What the list places it by.
   package let draw: Draw

@@ -17,7 +17,9 @@ package struct Wish: Hashable, Sendable {
   /// What a configuration asks for.
   package init(_ configuration: Configuration) {
     self.init(
-      hosts: configuration.peers.map { WishedHost(name: $0.name, weight: $0.weight, zone: $0.zone) },
+      hosts: configuration.peers.filter { $0.weight > 0 }.map {
+        WishedHost(name: $0.name, weight: $0.weight, zone: $0.zone)
+      },
       copies: configuration.cluster.copies, rule: configuration.cluster.placement)
   }
 

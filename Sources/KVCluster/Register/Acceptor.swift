@@ -85,8 +85,8 @@ package struct Acceptor: Hashable, Sendable {
     return (Ballot(counter: counter, member: member), reach(counter))
   }
 
-  /// A ballot for what this disk decides alone, or nil where the horizon has to be raised first. A clock that is beyond the
-  /// horizon is not followed: so nothing waits for a disk as long as somebody raises the horizon in time.
+  /// A ballot for what this disk decides alone, or nil if the horizon has to be raised first. A clock that is beyond the
+  /// horizon is not followed: so nothing waits for a disk as long as the node raises the horizon in time.
   package mutating func stamp(for member: Member, wallMicroseconds: UInt64) -> Ballot? {
     let counter = wallMicroseconds <= horizon ? max(wallMicroseconds, highestCounter + 1) : highestCounter + 1
     guard counter <= horizon else { return nil }
@@ -162,7 +162,7 @@ package struct Acceptor: Hashable, Sendable {
     if testimony.held == nil, ballot <= testimony.floor, rules.contains(.raisesFloor) {
       return [.answer(.outbid(highest: testimony.floor, accepted: .none))]
     }
-    // The promise is not looked at: whoever was promised more has seen, or will see, what is decided.
+    // The promise is not looked at: a proposer that was promised more has seen, or will see, what is decided.
     guard let store = store(ballot, descriptor, testimony.held, isStaged) else { return [.answer(.lacksBytes)] }
     highestCounter = max(highestCounter, ballot.counter)
     // After a restart the horizon is the floor of what is absent: it must be above all that may be forgotten.
@@ -217,7 +217,7 @@ package struct Acceptor: Hashable, Sendable {
     return !held.hasBytes
   }
 
-  /// How the descriptor is stored, or nil where its bytes are missing.
+  /// How the descriptor is stored, or nil if its bytes are missing.
   private func store(_ ballot: Ballot, _ descriptor: Descriptor, _ held: Held?, _ isStaged: Bool) -> Effect? {
     let isInPlace = held.map { $0.hasBytes && $0.descriptor.hasBytes(of: descriptor) } ?? false
     if descriptor.kind == .deletion || isInPlace {

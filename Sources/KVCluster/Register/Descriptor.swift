@@ -72,7 +72,7 @@ package struct HeldKey: Hashable, Sendable {
 
 /// What an owner says of a key when it is asked.
 package struct Testimony: Hashable, Sendable {
-  /// What it holds, or nil where it has nothing.
+  /// What it holds, or nil if it has nothing.
   package let held: Held?
   /// The highest ballot that may have been forgotten with deletions of the key's group: "absent" is no ballot 0.
   package let floor: Ballot

@@ -29,7 +29,7 @@ package struct GroupDigest: Hashable, Sendable {
   /// Of a group without keys.
   package init() { slots = Array(repeating: 0, count: Self.slotCount) }
 
-  /// As another host has told it; nil where it has not as many slots.
+  /// As another host has told it; nil if it has not as many slots.
   package init?(slots: [UInt64]) {
     guard slots.count == Self.slotCount else { return nil }
     self.slots = slots
@@ -86,7 +86,7 @@ package struct SlotSet: Hashable, Sendable {
   }
 }
 
-/// A question about what a disk holds of a group, from somebody who goes by a version of the layout.
+/// A question about what a disk holds of a group, with the sender's version of the layout.
 package struct GroupQuestion: Hashable, Sendable {
   package let version: UInt64
   package let epoch: UInt64

@@ -1,20 +1,20 @@
 /// Has those who want to know the same at the same time find out together: one asks for all who came before he began. What he
-/// hears says nothing of a write that was acknowledged since, so whoever comes later waits for the next who asks.
+/// hears says nothing of a write that was acknowledged since, so a reader that comes later waits for the next who asks.
 package struct JointQuestion<Waiter> {
   private let rules: Rules
-  /// Whether somebody asks, or is about to.
+  /// Whether a reader asks, or is about to.
   package private(set) var isTaken = false
   /// For whom it is asked now.
   private var askedFor: [Waiter] = []
   private var waiting: [Waiter] = []
 
-  /// A question that nobody asks yet.
+  /// A question that no reader asks yet.
   package init(rules: Rules = .all) { self.rules = rules }
 
   /// How many wait for the next who asks.
   package var waitingCount: Int { waiting.count }
 
-  /// Somebody comes. True where it is for him to ask; else he has to wait.
+  /// A reader arrives. True if it is to ask; else it waits.
   package mutating func take() -> Bool {
     defer { isTaken = true }
     return !isTaken

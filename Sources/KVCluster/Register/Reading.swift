@@ -36,7 +36,7 @@ package struct Reading: Sendable {
     return waitsForAll ? nil : agreement()
   }
 
-  /// Nobody else will answer.
+  /// No other owner will answer.
   package func end() -> Outcome {
     if let agreement = agreement() { return agreement }
     return answers.isQuorum(of: view) ? .unsettled : .unavailable
@@ -61,7 +61,7 @@ package struct Reading: Sendable {
     // Only one ballot can have a quorum.
     for testimony in answers.entries.lazy.map(\.vote)
     where answers.isQuorum(of: view, where: { $0.ballot == testimony.ballot }) {
-      // Whoever holds something newer was left so by a round that did not get through. That no lesson mends.
+      // An owner that holds something newer was left so by a round that did not get through. That no lesson mends.
       if waitsForAll, let highest, highest.ballot > testimony.ballot { return nil }
       return outcome(of: testimony)
     }

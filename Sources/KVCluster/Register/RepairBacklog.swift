@@ -27,12 +27,12 @@ package struct RepairBacklog: Sendable {
     let since: Instant
     var due: Instant
     var failures = 0
-    /// Whoever had no word for it when it was looked at last.
+    /// The owners that had no word for it when it was looked at last.
     var waitingFor: Set<Member> = []
     var isTold = false
     var isInHand = false
-    /// Whether it was noted again while it was in hand.
-    var isRenewed = false
+    /// When it is due again, if it was noted while it was in hand.
+    var renewedDue: Instant?
   }
 
   /// How many keys there is room for.
@@ -58,7 +58,7 @@ package struct RepairBacklog: Sendable {
   package mutating func note(_ key: Key, _ kind: Kind, at now: Instant, due: Instant, waitingFor: Set<Member> = []) {
     if let entry = entries[key] {
       if kind == .behind, entry.kind == .deleted { entries[key]?.kind = .behind }
-      entries[key]?.isRenewed = entry.isInHand
+      if entry.isInHand { entries[key]?.renewedDue = min(entry.renewedDue ?? due, due) }
       if entry.failures == 0 { entries[key]?.due = kind == .behind ? min(entry.due, due) : entry.due }
       return
     }
@@ -70,17 +70,20 @@ package struct RepairBacklog: Sendable {
     entries[key] = Entry(kind: kind, since: now, due: due, waitingFor: waitingFor)
   }
 
-  /// One of the keys that are to be looked at now. Those that wait for somebody who is silent stay for later.
+  /// One of the keys that are to be looked at now. Those that wait for an owner that is silent stay for later.
   package mutating func take(at now: Instant, silent: Set<Member>) -> Key? {
+    var (taken, blocked) = (Key?.none, [(Key, Entry)]())
+    // A change within the loop would copy all entries, while requests wait for the lock.
     for (key, entry) in entries where entry.due <= now && !entry.isInHand {
-      guard entry.waitingFor.isDisjoint(with: silent) else {
-        postpone(key, entry, at: now)
-        continue
+      if entry.waitingFor.isDisjoint(with: silent) {
+        taken = key
+        break
       }
-      entries[key]?.isInHand = true
-      return key
+      blocked.append((key, entry))
     }
-    return nil
+    for (key, entry) in blocked { postpone(key, entry, at: now) }
+    if let taken { entries[taken]?.isInHand = true }
+    return taken
   }
 
   /// These answer again: nothing waits for them any longer.
@@ -95,15 +98,12 @@ package struct RepairBacklog: Sendable {
   /// A key that was taken has been looked at. Why it failed, where it has for the second time and that was not told.
   package mutating func finish(_ key: Key, _ outcome: Outcome, at now: Instant) -> String? {
     guard var entry = entries[key] else { return nil }
-    let isRenewed = entry.isRenewed
-    (entry.isInHand, entry.isRenewed) = (false, false)
+    let renewedDue = entry.renewedDue
+    (entry.isInHand, entry.renewedDue) = (false, nil)
     switch outcome {
-    case .done where isRenewed:
-      entry.due = now
-      entries[key] = entry
-      return nil
     case .done:
-      entries[key] = nil
+      entry.due = min(renewedDue ?? now, now.advanced(by: Self.firstPause))
+      entries[key] = renewedDue == nil ? nil : entry
       return nil
     case .notBefore(let due):
       entry.due = due

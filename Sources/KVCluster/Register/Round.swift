@@ -1,7 +1,7 @@
 import KVCore
 
 /// One round about a key: what its proposer does until the write is decided, refused or in doubt (the proposer of CASPaxos;
-/// Rystsov 2018, section 2.2). It knows neither clock nor network: whoever runs it tells it what happened, and does what it
+/// Rystsov 2018, section 2.2). It knows neither clock nor network: the driver that runs it tells it what happened, and does what it
 /// answers.
 ///
 /// After an ACCEPT that may have been taken somewhere the write is never simply made again. From then on the round ends in
@@ -9,7 +9,7 @@ import KVCore
 package struct Round: Sendable {
   /// What the round is to do.
   package struct Purpose: Sendable {
-    /// What is written, or nil where what is there is only to be made certain.
+    /// What is written, or nil if what is there is only to be made certain.
     package let write: Descriptor?
     /// Whether it may be written over what is there; nil stands for nothing, never for a deletion.
     package let condition: @Sendable (Descriptor?) -> Bool
@@ -30,7 +30,7 @@ package struct Round: Sendable {
     case answer(RegisterAnswer, to: RegisterRequest, asked: Member, member: Member)
     /// The bytes that an owner lacked are there.
     case supplied(Member)
-    /// Nobody else will answer in time.
+    /// No other owner will answer in time.
     case timedOut
     /// The owners are others by now.
     case moved
@@ -52,7 +52,7 @@ package struct Round: Sendable {
     case refused(Held?)
     /// Nothing was written, for too few owners took part.
     case notWritten
-    /// Nobody can say whether it was, or will be, written.
+    /// No node can say whether it was, or will be, written.
     case unknown
     /// The owners are others by now, and a round of theirs is to go on.
     case moved
@@ -209,7 +209,7 @@ package struct Round: Sendable {
     _ current: Held, as write: Descriptor, _ isChosen: Bool, at ballot: Ballot, _ promises: Votes<Testimony>
   ) -> [Effect] {
     let isSame = current.descriptor.hasContent(of: write)
-    // Where nobody is known to have the bytes, those that have come now are as good.
+    // Where no owner is known to have the bytes, those that have come now are as good.
     if isSame, holder == nil { return propose(write, at: ballot) }
     let outcome = isSame ? Outcome.chosen : Outcome.refused
     if isChosen || !rules.contains(.recognisesOnlyChosen) { return finish(outcome(current)) }

@@ -30,7 +30,7 @@ package struct Rules: OptionSet, Hashable, Sendable {
   package static let countsDisks = Rules(rawValue: 1 << 9)
   /// An owner answers only those who go by the layout that it goes by.
   package static let fences = Rules(rawValue: 1 << 10)
-  /// Whoever becomes an owner again starts with nothing.
+  /// A member that becomes an owner again starts with nothing.
   package static let rejoinsEmpty = Rules(rawValue: 1 << 11)
   /// A group is its new owners' only after a quorum of them has all of it.
   package static let switchesWhenSynced = Rules(rawValue: 1 << 12)
@@ -56,7 +56,7 @@ package struct Rules: OptionSet, Hashable, Sendable {
   package static let promisesBeforePurge = Rules(rawValue: 1 << 23)
   /// A write that is handed to one owner after another is marked from the second on: the first may have made it.
   package static let marksHandovers = Rules(rawValue: 1 << 24)
-  /// Whoever stays an owner is brought up to what the others have decided before it counts for the new list, as is who
+  /// A member that stays an owner is brought up to what the others have decided before it counts for the new list, as is who
   /// becomes one.
   package static let bringsAllUp = Rules(rawValue: 1 << 25)
   /// A request that comes once more is not carried out again while its value is in force, nor refused because of it.
@@ -67,8 +67,10 @@ package struct Rules: OptionSet, Hashable, Sendable {
   package static let recognisesOnlyUntried = Rules(rawValue: 1 << 28)
   /// Those who were given up count for how many a majority is, as far as others are left.
   package static let countsTheLost = Rules(rawValue: 1 << 29)
-  /// Whoever asks for others too does so for those alone who came before he began.
+  /// A coalesced read answers only the requests that arrived before it was sent.
   package static let asksForEarlier = Rules(rawValue: 1 << 30)
+  /// A disk that was put back to an earlier state is another member, and begins with nothing.
+  package static let forgetsBackups = Rules(rawValue: 1 << 31)
   /// Losing the bytes of a value does not lose the vote for it.
   package static let keepsVotes = Rules(rawValue: 1 << 22)
 }

@@ -18,7 +18,7 @@ package struct View: Hashable, Sendable {
     self.lost = lost
   }
 
-  /// Everybody who is asked, each once.
+  /// The members that are asked, each once.
   package var voters: [Member] {
     let all = nextOwners.map { next in owners + next.filter { !owners.contains($0) } } ?? owners
     return lost.isEmpty ? all : all.filter { !lost.contains($0) }
@@ -49,7 +49,7 @@ package struct View: Hashable, Sendable {
   /// How many of the present owners are enough.
   package var quorumCount: Int { Self.quorumCount(of: owners, without: lost) }
 
-  /// How many are enough: a majority, of those who were given up too. What was decided before is then found by whoever of
+  /// How many are enough: a majority, of those who were given up too. What was decided before is then found by whichever of
   /// it is left. Where fewer are left than that, it takes them all.
   private static func quorumCount(of owners: [Member], without lost: Set<Member>) -> Int {
     let majority = owners.count / 2 + 1

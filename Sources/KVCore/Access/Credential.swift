@@ -11,7 +11,7 @@ package indirect enum Credential: Sendable, Equatable {
   /// Something that cannot be understood, and why.
   case unusable(reason: String)
 
-  /// How whoever shows nothing is told what could be shown: the values of WWW-Authenticate (RFC 9110 section 11.6.1).
+  /// How a client that shows nothing is told what could be shown: the values of WWW-Authenticate (RFC 9110 section 11.6.1).
   package static let challenges = ["Bearer realm=\"kvnode\"", "Basic realm=\"kvnode\", charset=\"UTF-8\""]
 
   /// What a head shows: the Authorization field or, where there is none, a pass in the query.

@@ -1,9 +1,11 @@
 import KVHTTP
 
-/// What somebody may be allowed to do.
+/// What a client may be allowed to do.
 package enum Permission: String, Sendable, CaseIterable {
   /// GET and HEAD.
   case read
+  /// PUT where there is no value yet: what is there cannot be changed.
+  case create
   /// PUT, whether there is a value already or not.
   case write
   /// DELETE, and DEL.
@@ -21,7 +23,7 @@ package enum Permission: String, Sendable, CaseIterable {
 package struct Need: Equatable, Sendable {
   /// What is to be done.
   package let permission: Permission
-  /// The key, or how the keys begin; empty where it is about no key or about all.
+  /// The key, or how the keys begin; empty if it is about no key or about all.
   package let keys: [UInt8]
 
   /// By default it is about no key, or about all.
@@ -29,7 +31,7 @@ package struct Need: Equatable, Sendable {
 }
 
 extension Request {
-  /// What it takes; nil where anybody may ask it, as whoever chooses among nodes does, and for what only nodes ask.
+  /// What it takes; nil if any client may ask it, as a balancer that chooses among nodes does, and for what only nodes ask.
   package var need: Need? {
     switch self {
     case .value(let request): Need(request.operation.permission, keys: request.key.bytes)
@@ -47,7 +49,7 @@ extension Operation {
   fileprivate var permission: Permission {
     switch self {
     case .get, .head: .read
-    case .put: .write
+    case .put: .create
     case .delete: .delete
     }
   }
@@ -63,7 +65,12 @@ package struct Grant: Sendable, Equatable {
   /// Traps where a permission that is not about keys is confined to some.
   package init(_ permissions: Set<Permission>, prefix: [UInt8] = []) {
     precondition(prefix.isEmpty || permissions.allSatisfy(\.isAboutKeys), "status has no keys")
-    (self.permissions, self.prefix) = (permissions, prefix)
+    (self.permissions, self.prefix) = (Self.complete(permissions), prefix)
+  }
+
+  /// Who may write may create too.
+  private static func complete(_ permissions: Set<Permission>) -> Set<Permission> {
+    permissions.contains(.write) ? permissions.union([.create]) : permissions
   }
 
   /// Reads `read,write:backup/`.
@@ -89,17 +96,19 @@ package struct Grant: Sendable, Equatable {
     guard prefix.count <= Key.bytesMax else {
       throw SettingError(expected: "a prefix of at most \(Key.bytesMax) bytes, as no key is longer")
     }
-    self.permissions = permissions
+    self.permissions = Self.complete(permissions)
   }
 
   /// The text that reads back as this grant.
   fileprivate var text: String {
-    let names = Permission.allCases.filter(permissions.contains).map(\.rawValue).joined(separator: ",")
+    // Earlier releases know no other word than write.
+    let told = permissions.contains(.write) ? permissions.subtracting([.create]) : permissions
+    let names = Permission.allCases.filter(told.contains).map(\.rawValue).joined(separator: ",")
     return prefix.isEmpty ? names : "\(names):\(String(decoding: PercentCoding.encode(prefix), as: UTF8.self))"
   }
 }
 
-/// All that somebody may do. docs/security.md has the syntax.
+/// All that a client may do. docs/security.md has the syntax.
 package struct Grants: Sendable, Equatable, CustomStringConvertible {
   /// The most that are given at once.
   package static let countMax = 64
@@ -109,7 +118,8 @@ package struct Grants: Sendable, Equatable, CustomStringConvertible {
   package static let none = Grants([])
 
   fileprivate static let expected = SettingError(
-    expected: "none, or permissions such as read,list or read,write:backup/ (read, write, delete, list, status or all)")
+    expected:
+      "none, or permissions such as read,list or read,write:backup/ (read, create, write, delete, list, status or all)")
 
   private let grants: [Grant]
 

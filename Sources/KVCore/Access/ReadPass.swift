@@ -1,6 +1,6 @@
 import KVHTTP
 
-/// Lets whoever has it read one value for some hours, in the name of a token that he need not know: what a browser fetches by
+/// Lets its holder read one value for some hours, in the name of a token that stays secret: what a browser fetches by
 /// an address alone shows none. docs/protocol.md specifies it.
 package struct ReadPass: Equatable, Sendable {
   /// The parameter of a query that shows one, or asks for one.
@@ -23,7 +23,7 @@ package struct ReadPass: Equatable, Sendable {
     self.code = code(Self.signed(key.bytes, holder, until))
   }
 
-  /// The one that a request shows, whoever has signed it; nil where it shows none, or asks for more than the value alone.
+  /// The one that a request shows, whichever node has signed it; nil if it shows none, or asks for more than the value alone.
   package init?(_ head: HTTPRequestHead) {
     guard head.method == "GET" || head.method == "HEAD", let query = try? HTTPQuery(head.target.query),
       let parameter = query.parameters.first, query.parameters.count == 1, parameter.name == Self.parameter,
@@ -40,7 +40,7 @@ package struct ReadPass: Equatable, Sendable {
   /// The parameter's value.
   package var text: String { "\(until.secondsSince1970)-\(Hexadecimal.digits(code))-\(holder)" }
 
-  /// Why it is good for nothing; nil where it is good. `recognises` says whether a code was made here of a text.
+  /// Why it is good for nothing; nil if it is good. `recognises` says whether a code was made here of a text.
   package func flaw(at now: HTTPDate, recognises: (_ code: [UInt8], _ text: [UInt8]) -> Bool) -> String? {
     guard recognises(code, Self.signed(key, holder, until)) else {
       return "the pass is not of this node, or for another key"

@@ -1,6 +1,6 @@
 import KVHTTP
 
-/// Somebody who is known by a secret, and what he may do.
+/// A client that is known by a secret, and its permissions.
 package struct Token: Sendable, Equatable {
   /// How every token begins, so that people and scanners of secrets recognise one.
   package static let opening = "kvnode_"
@@ -13,10 +13,10 @@ package struct Token: Sendable, Equatable {
   package let digest: [UInt8]
   /// What it allows.
   package let grants: Grants
-  /// The last day on which it is good, in UTC, or nil where it does not end.
+  /// The last day on which it is good, in UTC, or nil if it does not end.
   package let until: Day?
-  /// What signs requests in the dialect of S3, whose access key is the name; nil where it signs none. A signature can only
-  /// be checked by whoever has the secret itself.
+  /// What signs requests in the dialect of S3, whose access key is the name; nil if it signs none. A signature can only
+  /// be checked by a node that has the secret itself.
   package let signingSecret: String?
 
   /// A token of that name.
@@ -31,7 +31,7 @@ package struct Token: Sendable, Equatable {
   /// The text of a token, from random bytes.
   package static func text(_ randomBytes: [UInt8]) -> String { opening + Hexadecimal.digits(randomBytes) }
 
-  /// A text for people to read, without the tokens that somebody put where none belongs.
+  /// A text for people to read, without the tokens that a user put where none belongs.
   package static func masked(_ text: String) -> String {
     guard text.contains(opening) else { return text }
     var masked = ""

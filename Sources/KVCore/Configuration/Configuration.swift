@@ -21,7 +21,11 @@ package struct Configuration: Sendable, Equatable {
   /// Whether each request is logged.
   package var logsAccess = false
   /// What stays free of the data directory's filesystem.
-  package var minimumFree = FreeSpaceReserve.share(permyriad: 200)
+  package var minimumFree = DiskAmount.share(permyriad: 200)
+  /// Whether the weekly timer packs values.
+  package var compression = Compression.no
+  /// How much of that filesystem may hold copies of values that other hosts own.
+  package var cacheSize = DiskAmount.bytes(0)
   /// All nodes in order, this one included, at most 1024; empty for a single node. Names and addresses differ.
   package var peers: [Peer] = []
   /// What all nodes are to agree on besides.
@@ -43,6 +47,12 @@ package struct Configuration: Sendable, Equatable {
   /// Whether other hosts are refused, because nothing says which of them may come: a node fresh from its package is on a
   /// network that its administrator has not thought about yet.
   package var servesThisHostOnly: Bool { peers.isEmpty && access.isUnset }
+
+  /// Whether the node keeps what it relays again and again.
+  package var hasCache: Bool { cacheSize != .bytes(0) && cacheSize != .share(permyriad: 0) }
+
+  /// Whether the list has that host store nothing. Such a host is no member of the layout, and has no vote.
+  package func onlyRelays(_ name: String) -> Bool { peers.contains { $0.weight == 0 && $0.name == name } }
 
   /// The defaults, for a node of this name.
   package init(nodeName: String) {
@@ -79,7 +89,7 @@ package struct ClusterSettings: Sendable, Equatable {
   package var placement = PlacementRule.ranges
   /// What reads are answered from that do not say it themselves. Each node goes by its own.
   package var reads = ReadConsistency.majority
-  /// The file with the cluster's secret, an absolute path or the name of a credential; nil where there is none.
+  /// The file with the cluster's secret, an absolute path or the name of a credential; nil if there is none.
   package var secretFile: String?
   /// What the file has. Only a node reads it.
   package var secret: ClusterSecret?
@@ -162,7 +172,7 @@ package struct Limits: Sendable, Equatable {
 package struct TLSSettings: Sendable, Equatable {
   /// Who must connect so.
   package enum Requirement: String, Sendable, WordSetting {
-    /// Nobody.
+    /// None.
     case no
     /// All but other nodes.
     case clients
@@ -180,7 +190,7 @@ package struct TLSSettings: Sendable, Equatable {
     case required
   }
 
-  /// The file with the certificate and its chain, an absolute path; nil where nothing is encrypted.
+  /// The file with the certificate and its chain, an absolute path; nil if nothing is encrypted.
   package var certificateFile: String?
   /// The file with its key, an absolute path, or the name of a credential until the file has been looked for.
   package var privateKeyFile: String?
@@ -258,11 +268,11 @@ package struct Access: Sendable, Equatable {
 
   /// Whether a node without peers serves other hosts although no list says which.
   package var isOpenToAll = false
-  /// The file with the tokens, an absolute path; nil where there are none.
+  /// The file with the tokens, an absolute path; nil if there are none.
   package var tokensFile: String?
-  /// What the file has. Only a node reads it: until then nobody is known.
+  /// What the file has. Only a node reads it: until then no token is known.
   package var tokens = TokenList([])
-  /// What whoever shows no token may do; nil where nothing is said of it.
+  /// What a client that shows no token may do; nil if nothing is said of it.
   package var anonymous: Grants?
 
   /// Whether the admin port asks for tokens too.
@@ -314,23 +324,29 @@ package enum Durability: String, Sendable, WordSetting {
   case relaxed
 }
 
+/// How values are packed once they have come to rest.
+package enum Compression: String, Sendable, WordSetting {
+  case no
+  case zstd
+}
+
 /// One node of the cluster, this one included: a line of `[Peers]`.
 package struct Peer: Sendable, Hashable, CustomStringConvertible {
   /// The node's name, see `NodeName`.
   package let name: String
   /// Where the other nodes reach it.
   package let address: PeerAddress
-  /// How much it is to hold in comparison with the others.
+  /// How much it is to hold in comparison with the others; 0 for a host that only relays.
   package let weight: Int
-  /// What it may fail together with, or nil where it fails alone.
+  /// What it may fail together with, or nil if it fails alone.
   package let zone: String?
 
-  /// The weights there are.
+  /// The weights of hosts that store values.
   package static let weights = 1...65_535
 
   /// A peer of this name at this address.
   package init(name: String, address: PeerAddress, weight: Int = 1, zone: String? = nil) {
-    precondition(Self.weights.contains(weight), "a weight is 1 to \(Self.weights.upperBound)")
+    precondition(weight == 0 || Self.weights.contains(weight), "a weight is 0 to \(Self.weights.upperBound)")
     (self.name, self.address, self.weight, self.zone) = (name, address, weight, zone)
   }
 

@@ -16,7 +16,7 @@ package struct ConfigurationProblem: Sendable, Equatable, CustomStringConvertibl
 
   /// A problem with one assignment, whose text begins the message.
   init(_ assignment: SettingsFile.Assignment, _ message: String) {
-    // Somebody may have put the secret itself, or a token, in place of the file that has it.
+    // The operator may have put the secret itself, or a token, in place of the file that has it.
     let value = ["Secret", "Tokens"].contains(assignment.key) ? "…" : assignment.value
     let text = Self.shortened("\(assignment.key)=\(value)")
     self.init(file: assignment.file, line: assignment.line, message: "\(text): \(message)")
@@ -75,7 +75,7 @@ struct ConfigurationProblemList {
 /// Why the text of one setting is refused.
 ///
 /// The parsers of this folder throw it without knowing which file, line and key the text came from;
-/// whoever knows adds them, see `ConfigurationProblem`.
+/// the caller that knows adds them, see `ConfigurationProblem`.
 package struct SettingError: Error, Equatable, CustomStringConvertible {
   /// What was expected instead, as the end of a sentence: "a size such as 128M".
   package let expected: String

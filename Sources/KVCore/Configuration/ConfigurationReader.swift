@@ -99,7 +99,9 @@ struct ConfigurationReader {
     ("DataDirectory", { $0.set(\.dataDirectory, $1, DirectoryPath.parse) }),
     ("Durability", { $0.set(\.durability, $1, Durability.init(parsing:)) }),
     ("AccessLog", { $0.set(\.logsAccess, $1, Switch.parse) }),
-    ("MinFree", { $0.set(\.minimumFree, $1, FreeSpaceReserve.init(parsing:)) }),
+    ("MinFree", { $0.set(\.minimumFree, $1, DiskAmount.init(parsing:)) }),
+    ("Compression", { $0.set(\.compression, $1, Compression.init(parsing:)) }),
+    ("Cache", { $0.set(\.cacheSize, $1, DiskAmount.init(parsing:)) }),
   ]
 
   private static let clusterKeys: Keys = [
@@ -208,6 +210,7 @@ struct ConfigurationReader {
     configuration.peers = peerList.peers
     checkAdminListen()
     checkCopies()
+    checkRelays()
     checkGuard()
     checkTokens()
     checkTLS()
@@ -235,16 +238,27 @@ struct ConfigurationReader {
     }
   }
 
+  /// A host that is meant to store nothing must not be given values without a word.
+  private mutating func checkRelays() {
+    guard let assignment = peerList.weighed.first(where: { $0.peer.weight == 0 })?.assignment else { return }
+    if configuration.cluster.placement != .rendezvous {
+      errors.append(ConfigurationProblem(assignment, "expected Placement=rendezvous in [Cluster] beside weight=0"))
+    } else if configuration.peers.allSatisfy({ $0.weight == 0 }) {
+      errors.append(ConfigurationProblem(assignment, "expected at least one host with a weight above 0"))
+    }
+  }
+
   /// No node holds two copies of a value.
   private mutating func checkCopies() {
     guard let assignment = deciding["Replicas"], !refused.contains("Replicas") else { return }
-    let count = max(configuration.peers.count, 1)
+    let count = max(configuration.peers.count { $0.weight > 0 }, 1)
     guard configuration.cluster.copies > count else { return }
     let nodes = count == 1 ? "there is 1 node" : "there are \(count) nodes"
-    errors.append(ConfigurationProblem(assignment, "expected at most \(count), for \(nodes)"))
+    let which = count < configuration.peers.count ? " without weight=0" : ""
+    errors.append(ConfigurationProblem(assignment, "expected at most \(count), for \(nodes)\(which)"))
   }
 
-  /// Whoever passes for a node needs no token: so it must be said who may.
+  /// A host that passes for a node needs no token: so it must be said who may.
   private mutating func checkGuard() {
     let access = configuration.access
     guard access.isGuarded, configuration.peers.count > 1, deciding["AllowedPeers"] == nil,
@@ -268,7 +282,7 @@ struct ConfigurationReader {
     }
   }
 
-  /// Whoever asks a node by its name must not ask for a bucket.
+  /// A client that asks a node by its name must not ask for a bucket.
   private mutating func checkDomain() {
     guard let domain = configuration.s3.domain, let assignment = deciding["Domain"] else { return }
     let hosts = configuration.peers.compactMap { if case .name(let name) = $0.address.host { name } else { nil } }

@@ -103,8 +103,8 @@ private enum PeerLine {
   }
 
   private static func parseWeight(_ text: Substring) throws(SettingError) -> Int {
-    guard let weight = Int(decimalDigits: text), Peer.weights.contains(weight) else {
-      throw SettingError(expected: "weight= with a number from 1 to \(Peer.weights.upperBound)")
+    guard let weight = Int(decimalDigits: text), weight <= Peer.weights.upperBound else {
+      throw SettingError(expected: "weight= with a number from 0 to \(Peer.weights.upperBound)")
     }
     return weight
   }

@@ -2,11 +2,11 @@ import KVHTTP
 
 /// The `[S3]` section: how the node answers in the dialect of S3. docs/s3.md specifies that.
 package struct S3Settings: Sendable, Equatable {
-  /// Behind which domain hosts have the names of buckets, in lower case; nil where only paths name them.
+  /// Behind which domain hosts have the names of buckets, in lower case; nil if only paths name them.
   package var domain: String?
   /// What the region is called. Clients that are told no other sign for this one.
   package var region = "us-east-1"
-  /// After which time an upload in parts is given up that nobody has ended.
+  /// After which time an upload in parts is given up that no client has ended.
   package var uploadExpiry = Duration.seconds(7 * 24 * 3600)
 
   /// What an object's entity tag is.

@@ -94,8 +94,8 @@ package struct TimeSpan: Sendable, Equatable {
   }
 }
 
-/// How much of the data filesystem stays free: a share of its size, or a number of bytes.
-package enum FreeSpaceReserve: Sendable, Equatable {
+/// An amount of the data filesystem: a share of its size, or a number of bytes.
+package enum DiskAmount: Sendable, Equatable {
   /// Ten-thousandths of the filesystem's size, 0 to 9999: 2 % is 200.
   case share(permyriad: Int)
   /// A number of bytes, 0 or more.
@@ -118,7 +118,7 @@ package enum FreeSpaceReserve: Sendable, Equatable {
     self = .share(permyriad: whole * 100 + fraction * (decimals.utf8.count == 1 ? 10 : 1))
   }
 
-  /// The reserve in bytes on a filesystem of `filesystemBytes` bytes, rounded down.
+  /// The amount in bytes on a filesystem of `filesystemBytes` bytes, rounded down.
   package func bytes(filesystemBytes: Int) -> Int {
     switch self {
     case .bytes(let bytes):
@@ -166,7 +166,7 @@ enum DirectoryPath {
   }
 }
 
-/// A file with something that nobody else may read.
+/// A file with a secret, which other users may not read.
 enum CredentialPath {
   /// An absolute path, or a name without a slash: that of a credential which the service manager passes (systemd.exec(5)).
   static func parse(_ text: String) throws(SettingError) -> String {

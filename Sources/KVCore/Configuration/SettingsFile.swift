@@ -11,7 +11,7 @@ struct SettingsFile {
     /// The line that the key stands on, counted from 1.
     let line: Int
     let key: String
-    /// Empty where nothing follows the equals sign.
+    /// Empty if nothing follows the equals sign.
     let value: String
   }
 

@@ -1,4 +1,5 @@
 import CCrypto
+import CMD
 import CZlib
 import KVCore
 import KVHTTP
@@ -51,6 +52,7 @@ extension BodyDigests {
 private final class BodyDigest {
   private enum Method {
     case digest(OpaquePointer)
+    case md5(UnsafeMutablePointer<MD5_CTX>)
     case zlib(UInt)
     case sum(CyclicCheck)
   }
@@ -65,7 +67,7 @@ private final class BodyDigest {
       switch algorithm {
       case .sha256: Self.digest(EVP_sha256())
       case .sha512: Self.digest(EVP_sha512())
-      case .md5: Self.digest(EVP_md5())
+      case .md5: Self.md5()
       case .sha: Self.digest(EVP_sha1())
       case .crc32: .zlib(0)
       case .crc32c: .sum(.crc32c)
@@ -74,19 +76,41 @@ private final class BodyDigest {
   }
 
   private static func digest(_ type: OpaquePointer?) -> Method {
-    guard let context = EVP_MD_CTX_new(), EVP_DigestInit_ex(context, type, nil) == 1 else {
-      preconditionFailure("libcrypto lacks a digest, or memory")
-    }
+    guard let context = context(type) else { preconditionFailure("libcrypto lacks a digest, or memory") }
     return .digest(context)
   }
 
-  deinit { if case .digest(let context) = method { EVP_MD_CTX_free(context) } }
+  private static func context(_ type: OpaquePointer?) -> OpaquePointer? {
+    guard let context = EVP_MD_CTX_new() else { return nil }
+    if EVP_DigestInit_ex(context, type, nil) == 1 { return context }
+    EVP_MD_CTX_free(context)
+    ERR_clear_error()
+    return nil
+  }
+
+  /// By libcrypto, which is faster, or by libmd: where only FIPS's algorithms are allowed, libcrypto has no MD5.
+  private static func md5() -> Method {
+    if let context = context(EVP_md5()) { return .digest(context) }
+    let context = UnsafeMutablePointer<MD5_CTX>.allocate(capacity: 1)
+    context.initialize(to: MD5_CTX())
+    MD5Init(context)
+    return .md5(context)
+  }
+
+  deinit {
+    switch method {
+    case .digest(let context): EVP_MD_CTX_free(context)
+    case .md5(let context): context.deallocate()
+    case .zlib, .sum: break
+    }
+  }
 
   /// Takes further bytes in.
   func update(_ bytes: RawSpan) {
     switch method {
     case .digest(let context):
       bytes.withUnsafeBytes { _ = EVP_DigestUpdate(context, $0.baseAddress, $0.count) }
+    case .md5(let context): bytes.withUnsafeBytes { MD5Update(context, $0.baseAddress, $0.count) }
     case .zlib(let sum):
       // Without bytes there may be no address, for which zlib begins anew.
       guard !bytes.isEmpty else { return }
@@ -103,6 +127,10 @@ private final class BodyDigest {
     case .digest(let context):
       var bytes = [UInt8](repeating: 0, count: algorithm.byteCount)
       _ = EVP_DigestFinal_ex(context, &bytes, nil)
+      return bytes
+    case .md5(let context):
+      var bytes = [UInt8](repeating: 0, count: algorithm.byteCount)
+      MD5Final(&bytes, context)
       return bytes
     case .zlib(let sum): return (0..<4).map { UInt8(truncatingIfNeeded: sum >> (24 - 8 * UInt($0))) }
     case .sum(let sum): return sum.bytes
@@ -125,11 +153,25 @@ package enum SHA256 {
 package enum HMACSHA256 {
   /// The 32 bytes of the code.
   package static func code(_ bytes: [UInt8], key: [UInt8]) -> [UInt8] {
-    var code = [UInt8](repeating: 0, count: 32)
-    let result = HMAC(EVP_sha256(), key, CInt(key.count), bytes, bytes.count, &code, nil)
-    precondition(result != nil, "libcrypto has no sha-256, or no memory")
-    return code
+    authenticationCode(of: bytes, key: key, EVP_sha256(), byteCount: 32)
   }
+}
+
+/// HMAC-SHA-1 (RFC 2104; libcrypto), for URLs that clients of S3 have signed in the older way.
+package enum HMACSHA1 {
+  /// The 20 bytes of the code.
+  package static func code(_ bytes: [UInt8], key: [UInt8]) -> [UInt8] {
+    authenticationCode(of: bytes, key: key, EVP_sha1(), byteCount: 20)
+  }
+}
+
+private func authenticationCode(
+  of bytes: [UInt8], key: [UInt8], _ digest: OpaquePointer?, byteCount: Int
+) -> [UInt8] {
+  var code = [UInt8](repeating: 0, count: byteCount)
+  let result = HMAC(digest, key, CInt(key.count), bytes, bytes.count, &code, nil)
+  precondition(result != nil, "libcrypto lacks a digest, or memory")
+  return code
 }
 
 extension ClusterSecret {

@@ -2,13 +2,13 @@ import KVCore
 
 /// Finds and reads the configuration's files: the main one, then the drop-ins beside it in name order.
 package struct ConfigurationFiles: Sendable {
-  /// The main file where nobody names another.
+  /// The main file where no argument names another.
   package static let standardPath = "/etc/kvnode.conf"
   private static let bytesMax = 1 << 20
 
   /// The main file; its drop-ins are `*.conf` in the directory of that name with `.d` added.
   package let path: String
-  /// Whether it is an error that the main file is missing: it is where somebody named it.
+  /// Whether it is an error that the main file is missing: it is where the user named it.
   let isRequired: Bool
 
   /// The files that go with a main file; nil stands for the standard one, which may be missing.
@@ -42,7 +42,7 @@ package struct ConfigurationFiles: Sendable {
     do throws(ConfigurationError) {
       if let name = configuration.access.tokensFile {
         let path = try credentialPath(name, "Tokens")
-        // Nobody else may be able to add one. Their hashes may be read by all.
+        // No other user may be able to add one. Their hashes may be read by all.
         let contents = try contents(of: path, "go-w") { $0.isWritableByOthers }
         configuration.access.tokens = try TokenList(parsing: contents, named: path)
         if configuration.access.tokens.hasSecrets { _ = try secretContents(of: path) }
@@ -63,7 +63,7 @@ package struct ConfigurationFiles: Sendable {
     }
   }
 
-  /// Nodes need no token: where those pass that sign nothing, and anybody can be one, nobody needs one.
+  /// Nodes need no token: where those pass that sign nothing, and any host can be one, no client needs one.
   private static func checkUnsigned(
     _ configuration: Configuration, _ path: String, _ warnings: inout [ConfigurationProblem]
   ) throws(ConfigurationError) {
@@ -87,7 +87,7 @@ package struct ConfigurationFiles: Sendable {
     return "\(directory)/\(name)"
   }
 
-  /// What is in a file that not everybody may read.
+  /// What is in a file that not every user may read.
   private static func secretContents(of path: String) throws(ConfigurationError) -> [UInt8] {
     try contents(of: path, "g-w,o-rwx") { $0.isWritableByOthers || $0.isReadableByAll }
   }

@@ -52,7 +52,7 @@ package enum MD5 {
 }
 
 extension RequestToken {
-  /// Half of a checksum tells the few requests about one key apart; whoever contrives two that are alike finds out when he
+  /// Half of a checksum tells the few requests about one key apart; a client that contrives two that are alike finds out when it
   /// sends another value, or gets what he sent.
   package init(_ key: IdempotencyKey) {
     let checksum = Checksum()

@@ -32,7 +32,7 @@ package struct Directory: ~Copyable, Sendable {
     descriptor = opened
   }
 
-  /// Makes a directory; false where it is there already.
+  /// Makes a directory; false if it is there already.
   private static func make(_ path: String) throws(SystemError) -> Bool {
     do throws(SystemError) {
       _ = try systemCall("mkdir") { mkdir(path, 0o750) }
@@ -51,7 +51,7 @@ package struct Directory: ~Copyable, Sendable {
 
   init(owning descriptor: consuming FileDescriptor) { self.descriptor = descriptor }
 
-  /// Opens a directory in this one, or nil where there is none of that name.
+  /// Opens a directory in this one, or nil if there is none of that name.
   package func directory(_ name: String) throws(SystemError) -> Directory? {
     let number = try unlessAbsent { () throws(SystemError) in
       try systemCall("openat") {
@@ -62,7 +62,7 @@ package struct Directory: ~Copyable, Sendable {
     return Directory(owning: FileDescriptor(owning: number))
   }
 
-  /// Makes a directory here; false where it is there already.
+  /// Makes a directory here; false if it is there already.
   package func makeDirectory(_ name: String) throws(SystemError) -> Bool {
     do throws(SystemError) {
       _ = try systemCall("mkdirat") { mkdirat(descriptor.number, name, 0o750) }
@@ -80,7 +80,7 @@ package struct Directory: ~Copyable, Sendable {
     return directory
   }
 
-  /// Makes a new file, for writing; one that everybody may read who gets to it, if so said, whatever umask(2) says.
+  /// Makes a new file, for writing; one that every user may read who gets to it, if so said, whatever umask(2) says.
   package func createFile(_ name: String, isReadableByAll: Bool = false) throws(SystemError) -> File {
     let mode: mode_t = isReadableByAll ? 0o644 : 0o640
     let number = try systemCall("openat") {
@@ -91,18 +91,18 @@ package struct Directory: ~Copyable, Sendable {
     return file
   }
 
-  /// Opens a file for reading, or nil where there is none. Never blocks on a FIFO.
+  /// Opens a file for reading, or nil if there is none. Never blocks on a FIFO.
   package func openFile(_ name: String) throws(SystemError) -> File? {
     let number = try unlessAbsent { () throws(SystemError) in
       try systemCall("openat") {
-        clinux_open_at(descriptor.number, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY, 0)
+        clinux_open_for_reading(descriptor.number, name, O_NOFOLLOW | O_NONBLOCK | O_NOCTTY)
       }
     }
     guard let number else { return nil }
     return File(owning: FileDescriptor(owning: number))
   }
 
-  /// The bytes of a small file, or nil where there is none; what is beyond the limit is left out.
+  /// The bytes of a small file, or nil if there is none; what is beyond the limit is left out.
   package func contents(of name: String, bytesMax: Int) throws(SystemError) -> [UInt8]? {
     guard let file = try openFile(name) else { return nil }
     return try file.contents(bytesMax: bytesMax)
@@ -175,7 +175,7 @@ package struct Directory: ~Copyable, Sendable {
     }
   }
 
-  /// Has two files of the same file system change places, at once; false where either is missing (RENAME_EXCHANGE,
+  /// Has two files of the same file system change places, at once; false if either is missing (RENAME_EXCHANGE,
   /// rename(2)).
   package func exchange(
     _ name: String, with otherName: String, in other: borrowing Directory
@@ -196,14 +196,14 @@ package struct Directory: ~Copyable, Sendable {
     return result.map { _ in File.Status(status) }
   }
 
-  /// Removes a file; false where there is none.
+  /// Removes a file; false if there is none.
   package func removeFile(_ name: String) throws(SystemError) -> Bool {
     try unlessAbsent { () throws(SystemError) in
       try systemCall("unlinkat") { unlinkat(descriptor.number, name, 0) }
     } != nil
   }
 
-  /// Removes an empty directory; false where it is not there or not empty.
+  /// Removes an empty directory; false if it is not there or not empty.
   package func removeDirectory(_ name: String) throws(SystemError) -> Bool {
     do throws(SystemError) {
       return try unlessAbsent { () throws(SystemError) in
@@ -217,21 +217,26 @@ package struct Directory: ~Copyable, Sendable {
   /// Makes the directory's entries durable (fsync(2)).
   package func sync() throws(SystemError) { _ = try systemCall("fsync") { fsync(descriptor.number) } }
 
+  /// Makes all changes of the file system durable (syncfs(2)).
+  package func syncFileSystem() throws(SystemError) {
+    _ = try systemCall("syncfs") { clinux_sync_file_system(descriptor.number) }
+  }
+
   /// Takes a lock that ends with the process, or says that another process holds it (flock(2)).
   package func lock() throws(SystemError) -> Bool { try tryLock(LOCK_EX) }
 
-  /// Runs a call while nobody else runs one under `withExclusiveLock` of the directory, in whatever process (flock(2)).
+  /// Runs a call while nothing else runs one under `withExclusiveLock` of the directory, in whatever process (flock(2)).
   ///
-  /// Where somebody does, it is waited for, a second at most, or not at all; then nothing is called, and nil returned.
+  /// Where something does, it is waited for, a second at most, or not at all; then nothing is called, and nil returned.
   package func withSharedLock<Result>(
     waiting: Bool, _ call: () throws(SystemError) -> Result
   ) throws(SystemError) -> Result? {
     try withLock(LOCK_SH, napsMax: waiting ? Self.lockNapsMax : 0, call)
   }
 
-  /// Runs a call while nobody else runs one under a lock of the directory, in whatever process (flock(2)).
+  /// Runs a call while nothing else runs one under a lock of the directory, in whatever process (flock(2)).
   ///
-  /// Where somebody does, it is waited for, a second at most; then nothing is called, and nil returned.
+  /// Where something does, it is waited for, a second at most; then nothing is called, and nil returned.
   package func withExclusiveLock<Result>(_ call: () throws(SystemError) -> Result) throws(SystemError) -> Result? {
     try withLock(LOCK_EX, napsMax: Self.lockNapsMax, call)
   }
@@ -259,13 +264,18 @@ package struct Directory: ~Copyable, Sendable {
     }
   }
 
-  /// Fails where this process may not make or remove names in the directory (faccessat(2)).
+  /// Fails if this process may not make or remove names in the directory (faccessat(2)).
   package func checkWritable() throws(SystemError) {
     _ = try systemCall("faccessat") { faccessat(descriptor.number, ".", W_OK | X_OK, AT_EACCESS) }
   }
 
   /// The names in the directory, in no order, without `.` and `..`.
-  package func names() throws(SystemError) -> [String] {
+  package func names() throws(SystemError) -> [String] { try names(max: .max) }
+
+  /// Whether there is no name in it.
+  package func isEmpty() throws(SystemError) -> Bool { try names(max: 1).isEmpty }
+
+  private func names(max countMax: Int) throws(SystemError) -> [String] {
     let number = try systemCall("openat") {
       clinux_open_at(descriptor.number, ".", O_RDONLY | O_DIRECTORY, 0)
     }
@@ -276,15 +286,17 @@ package struct Directory: ~Copyable, Sendable {
     }
     defer { closedir(stream) }
     var names: [String] = []
-    while true {
+    while names.count < countMax {
       // Nothing else tells an error from the end (readdir(3)).
       errno = 0
-      guard let entry = readdir(stream) else { break }
+      guard let entry = readdir(stream) else {
+        let code = errno
+        if code != 0 { throw SystemError(call: "readdir", code: code) }
+        break
+      }
       let name = withUnsafeBytes(of: &entry.pointee.d_name) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
       if name != "." && name != ".." { names.append(name) }
     }
-    let code = errno
-    if code != 0 { throw SystemError(call: "readdir", code: code) }
     return names
   }
 

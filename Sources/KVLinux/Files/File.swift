@@ -21,7 +21,7 @@ package struct File: ~Copyable, Sendable {
       owning: try systemCall("open") { clinux_open_at(AT_FDCWD, path, O_RDWR | O_CREAT, 0o666) })
   }
 
-  /// Makes a file that only its owner may read and write; fails where there is one of that name.
+  /// Makes a file that only its owner may read and write; fails if there is one of that name.
   package init(newPrivatePath path: String) throws(SystemError) {
     descriptor = FileDescriptor(
       owning: try systemCall("open") { clinux_open_at(AT_FDCWD, path, O_RDWR | O_CREAT | O_EXCL, 0o600) })
@@ -45,18 +45,28 @@ package struct File: ~Copyable, Sendable {
     package let isDirectory: Bool
     /// The file system's number for it.
     package let inode: UInt
-    /// When its bytes, or what is known of them, last changed; nobody can set it.
+    /// When its bytes, or what is known of them, last changed; no program can set it.
     package let changedAtNanoseconds: Int64
     /// How many names lead to it: none once it was deleted or replaced.
     package let linkCount: UInt
     /// Who may do what with it.
     fileprivate let mode: mode_t
+    fileprivate let userID: uid_t
+    fileprivate let groupID: gid_t
 
-    /// Whether the owner's group, or anybody, may write to it.
+    /// Whether it belongs to this process's user.
+    package var isOwn: Bool { userID == Self.ownUserID }
+    /// Whether the owner's group, or any user, may write to it.
     package var isWritableByOthers: Bool { mode & (S_IWGRP | S_IWOTH) != 0 }
-    /// Whether anybody who is neither the owner nor of its group may read it.
+    /// Whether any user who is neither the owner nor of its group may read it.
     package var isReadableByAll: Bool { mode & S_IROTH != 0 }
-    /// Whether the owner's group, or anybody, may read or write it.
+    /// Whether the user and group that another file belongs to may read it, by its mode alone.
+    package func isReadable(byOwnerOf other: Status) -> Bool {
+      if other.userID == 0 { return true }
+      if userID == other.userID { return mode & S_IRUSR != 0 }
+      return mode & (groupID == other.groupID ? S_IRGRP : S_IROTH) != 0
+    }
+    /// Whether the owner's group, or any user, may read or write it.
     package var isOpenToOthers: Bool { mode & (S_IRWXG | S_IRWXO) != 0 }
   }
 
@@ -99,10 +109,19 @@ package struct File: ~Copyable, Sendable {
     return contents
   }
 
-  /// The bytes at the offsets if the page cache has all of them, else nil (preadv2(2), RWF_NOWAIT). To be asked for
-  /// no more than a thread buffer holds.
+  /// The bytes at the offsets, fewer if the file ends before. To be asked for no more than a thread buffer holds.
+  package func bytes(_ offsets: Range<Int>) throws(SystemError) -> [UInt8] {
+    try ThreadBuffer.withBytes { bytes throws(SystemError) in
+      let count = try read(into: &bytes, at: offsets.lowerBound, bytesMax: offsets.count)
+      return [UInt8](copying: bytes.bytes.extracting(first: count))
+    }
+  }
+
+  /// The same if the page cache has all of them, else nil (preadv2(2), RWF_NOWAIT).
   package func cachedBytes(_ offsets: Range<Int>) -> [UInt8]? {
     if offsets.isEmpty { return [] }
+    // To look for what is not there begins a read, and that waits if the disk has too much to do.
+    if hasAllCached(offsets) == false { return nil }
     return ThreadBuffer.withBytes { bytes in
       let count = bytes.withUnsafeMutableBytes { buffer in
         clinux_read_cached(
@@ -115,9 +134,21 @@ package struct File: ~Copyable, Sendable {
   /// Whether it lies in a file system that has no disk: then all of it is in memory at all times.
   package var isInMemory: Bool { clinux_is_in_memory(descriptor.number) }
 
-  /// Whether the page cache seems to have the bytes at the offsets: it has them here and there, and at the end. To look at
-  /// every page (mincore(2)) would cost as much as to send it.
+  /// Whether the page cache has all the bytes at the offsets (cachestat(2)). Nil if the kernel does not tell, as before
+  /// Linux 6.5.
+  private func hasAllCached(_ offsets: Range<Int>) -> Bool? {
+    let pageBytes = Self.pageBytes
+    let pageCount = (offsets.upperBound - 1) / pageBytes - offsets.lowerBound / pageBytes + 1
+    let cachedCount = clinux_cached_pages(descriptor.number, off_t(offsets.lowerBound), off_t(offsets.count))
+    return cachedCount < 0 ? nil : cachedCount >= pageCount
+  }
+
+  private static let pageBytes = Int(getpagesize())
+
+  /// Whether the page cache has the bytes at the offsets, or seems to, where the kernel does not tell: then it has them here
+  /// and there, and at the end. To look at every page (mincore(2)) would cost as much as to send it.
   package func isMostlyCached(_ offsets: Range<Int>) -> Bool {
+    if hasAllCached(offsets) == false { return false }
     for offset in stride(from: offsets.lowerBound, to: offsets.upperBound, by: Self.cachedSampleBytes) {
       guard isCached(offset) else { return false }
     }
@@ -133,7 +164,7 @@ package struct File: ~Copyable, Sendable {
 
   /// Reserves disk space for so many bytes, so that a full disk is found out first (fallocate(2)).
   ///
-  /// False where the file system cannot.
+  /// False if the file system cannot.
   package func preallocate(byteCount: Int) throws(SystemError) -> Bool {
     do throws(SystemError) {
       _ = try systemCall("fallocate") { clinux_fallocate(descriptor.number, off_t(byteCount)) }
@@ -176,7 +207,7 @@ package struct File: ~Copyable, Sendable {
     _ = try systemCall("ftruncate") { ftruncate(descriptor.number, off_t(byteCount)) }
   }
 
-  /// Takes a lock that ends with this file, and waits for whoever has it.
+  /// Takes a lock that ends with this file, and waits for the process that has it.
   package func waitForLock() throws(SystemError) {
     _ = try systemCall("flock") { flock(descriptor.number, LOCK_EX) }
   }
@@ -211,7 +242,7 @@ package struct File: ~Copyable, Sendable {
     return Status(status)
   }
 
-  /// What is at a path, symbolic links followed, or nil where there is nothing (stat(2)).
+  /// What is at a path, symbolic links followed, or nil if there is nothing (stat(2)).
   package static func status(ofPath path: String) throws(SystemError) -> Status? {
     var status = stat()
     do throws(SystemError) {
@@ -235,7 +266,7 @@ package struct File: ~Copyable, Sendable {
     _ = try systemCall("fsetxattr") { clinux_set_attribute(descriptor.number, name, value, value.count) }
   }
 
-  /// An extended attribute of at most so many bytes, or nil where the file has none of that name.
+  /// An extended attribute of at most so many bytes, or nil if the file has none of that name.
   package func attribute(_ name: String, bytesMax: Int) throws(SystemError) -> [UInt8]? {
     // Nearly all are short, and most are absent.
     var short = InlineArray<128, UInt8>(repeating: 0)
@@ -272,6 +303,8 @@ package struct File: ~Copyable, Sendable {
 }
 
 extension File.Status {
+  private static let ownUserID = geteuid()
+
   init(_ status: stat) {
     byteCount = Int(status.st_size)
     // A time that 64 bits of nanoseconds cannot hold, which anyone may give a file, becomes the last that they can.
@@ -283,6 +316,7 @@ extension File.Status {
     inode = UInt(status.st_ino)
     linkCount = UInt(status.st_nlink)
     mode = status.st_mode
+    (userID, groupID) = (status.st_uid, status.st_gid)
     changedAtNanoseconds = Int64(status.st_ctim.tv_sec) &* 1_000_000_000 &+ Int64(status.st_ctim.tv_nsec)
   }
 }
@@ -329,7 +363,7 @@ extension File {
     }
   }
 
-  /// Whoever shares the descriptor with us may have made it non-blocking: then the blocking is done here.
+  /// A process that shares the descriptor with us may have made it non-blocking: then the blocking is done here.
   private func whenReady(_ events: CInt, _ call: () throws(SystemError) -> Int) throws(SystemError) -> Int {
     while true {
       do throws(SystemError) {

@@ -19,7 +19,7 @@ package final class OrderedMap: Sendable {
   package static let fileName = "data.mdb"
   private static let readersMax: UInt32 = 1024
 
-  /// Sharing the pointer is safe: it never changes, the environment is open until `deinit`, when nobody holds this object
+  /// Sharing the pointer is safe: it never changes, the environment is open until `deinit`, when nothing holds this object
   /// any more, and any thread may use it, and with MDB_NOTLS a transaction too (lmdb.h, mdb_env_open).
   private nonisolated(unsafe) let environment: OpaquePointer
 
@@ -49,7 +49,7 @@ package final class OrderedMap: Sendable {
   /// Lets LMDB find its table of readers, `lock.mdb`, in memory while it opens a map, and leaves no such file behind.
   ///
   /// It writes to that table through a mapping, which on a full disk ends the process (SIGBUS). The table is for processes
-  /// that share a map; nobody shares this one.
+  /// that share a map; no process shares this one.
   private static func withReadersInMemory(
     directory path: String, _ open: () throws(SystemError) -> Void
   ) throws(SystemError) {
@@ -182,7 +182,7 @@ package final class OrderedMap: Sendable {
       try OrderedMap.check("mdb_put", result)
     }
 
-    /// Takes a key out; false where it was not there.
+    /// Takes a key out; false if it was not there.
     package func remove(_ key: [UInt8], from table: Table) throws(SystemError) -> Bool {
       let result = OrderedMap.withValues(key, []) { key, _ in mdb_del(transaction, table.handle, &key, nil) }
       if result == MDB_NOTFOUND { return false }

@@ -19,7 +19,7 @@ package struct Pipe: ~Copyable, Sendable {
   private let readEnd: FileDescriptor
   private let writeEnd: FileDescriptor
 
-  /// A pipe of a useful size, or nil where the user's pipes have used up what they may
+  /// A pipe of a useful size, or nil if the user's pipes have used up what they may
   /// (/proc/sys/fs/pipe-user-pages-soft).
   package static func make() throws(SystemError) -> Pipe? {
     var ends: (CInt, CInt) = (-1, -1)
@@ -58,7 +58,7 @@ package struct Pipe: ~Copyable, Sendable {
     return result
   }
 
-  /// Puts what another pipe holds into this empty one too, without copying (tee(2)); false where it does not all fit, and
+  /// Puts what another pipe holds into this empty one too, without copying (tee(2)); false if it does not all fit, and
   /// then there is no use for what this one holds.
   package mutating func duplicate(_ other: borrowing Pipe) throws(SystemError) -> Bool {
     precondition(byteCount == 0, "a pipe is filled only when it is empty")

@@ -31,7 +31,7 @@ package struct Socket: ~Copyable, Sendable {
     return socket
   }
 
-  /// Makes two sockets that are connected with each other (socketpair(2)), and gives them to whoever uses them.
+  /// Makes two sockets that are connected with each other (socketpair(2)), and gives them to the code that uses them.
   package static func pair<Result>(
     _ use: (consuming Socket, consuming Socket) -> Result
   ) throws(SystemError) -> Result {
@@ -62,7 +62,7 @@ package struct Socket: ~Copyable, Sendable {
     return code == 0 ? nil : SystemError(call: "connect", code: code)
   }
 
-  /// The next connection, or nil where none waits.
+  /// The next connection, or nil if none waits.
   package func accept() throws(SystemError) -> Socket? {
     do throws(SystemError) {
       let number = try systemCall("accept4") { clinux_accept(descriptor.number) }

@@ -1,6 +1,6 @@
 import CCrypto
 
-/// What somebody with a certificate may be taken for: it says who one is, and its authority what that is worth.
+/// The role that a certificate gives: its name identifies the holder, and its authority says how far that is trusted.
 package struct TLSTrust: OptionSet, Sendable {
   package let rawValue: UInt8
 
@@ -8,7 +8,7 @@ package struct TLSTrust: OptionSet, Sendable {
 
   /// A node, if its certificate is for one.
   package static let peer = TLSTrust(rawValue: 1)
-  /// Somebody who is known by the name in it.
+  /// A client who is known by the name in it.
   package static let client = TLSTrust(rawValue: 2)
 }
 
@@ -45,7 +45,7 @@ final class TLSAuthorities {
   /// Lets those connect who are asked for a certificate and show one from one of these, among others.
   func admit(to context: OpaquePointer) throws(TLSError) {
     guard SSL_CTX_load_verify_file(context, file) == 1 else { throw .last(file) }
-    // Whoever has several certificates chooses by these names (RFC 8446 section 4.2.4).
+    // A client that has several certificates chooses by these names (RFC 8446 section 4.2.4).
     let names = SSL_CTX_get_client_CA_list(context).flatMap(SSL_dup_CA_list) ?? ccrypto_no_names()
     guard let names, SSL_add_file_cert_subjects_to_stack(names, file) == 1 else { throw .last(file) }
     SSL_CTX_set_client_CA_list(context, names)

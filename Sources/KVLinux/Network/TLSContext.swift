@@ -36,9 +36,10 @@ package final class TLSContext: @unchecked Sendable {
   /// Whether the kernel is to encrypt what is sent, wherever it can.
   let usesKernel: Bool
   private let now: Clock
+  private let ticketKeys = TLSTicketKeys()
   /// Whose certificates those who connect may show.
   private let authorities: [TLSAuthorities]
-  /// When the certificate ends, in seconds since 1970; nil where none is shown.
+  /// When the certificate ends, in seconds since 1970; nil if none is shown.
   package let expiresAtSeconds: Int?
 
   /// The two files of a certificate, in PEM, the first with its chain.
@@ -51,7 +52,7 @@ package final class TLSContext: @unchecked Sendable {
   }
 
   /// For those who connect to this host. Who shows a certificate must have it from one of the authorities in one of the
-  /// files; nobody must show one. The kernel may encrypt what is sent only where the process ignores SIGPIPE.
+  /// files; showing one is optional. The kernel may encrypt what is sent only if the process ignores SIGPIPE.
   package init(
     accepting certificate: Certificate, minimumVersion: TLSVersion, peerAuthoritiesFile: String?,
     clientAuthoritiesFile: String?, usesKernel: Bool = false, now: @escaping Clock = wallClock
@@ -70,6 +71,7 @@ package final class TLSContext: @unchecked Sendable {
     // Each session holds on to its context, and nothing is called but by a session.
     let this = Unmanaged.passUnretained(self).toOpaque()
     SSL_CTX_set_alpn_select_cb(context, Self.chooseProtocol, this)
+    ccrypto_set_ticket_keys(context, this, Self.prepareTicket)
     if !authorities.isEmpty { SSL_CTX_set_session_ticket_cb(context, Self.writeTicket, Self.takeTicket, this) }
     // Sessions that are taken up again must be ours, where certificates are looked at (SSL_CTX_set_session_id_context(3)).
     SSL_CTX_set_session_id_context(context, "kvnode", 6)
@@ -102,7 +104,7 @@ package final class TLSContext: @unchecked Sendable {
   /// How its sessions reach their sockets.
   var socketMethod: OpaquePointer? { usesKernel ? Self.kernelSocketMethod : Self.usualSocketMethod }
 
-  /// What whoever has connected counts as, by the certificate that was shown.
+  /// What the side that has connected counts as, by the certificate that was shown.
   func trust(in session: OpaquePointer) -> TLSTrust {
     guard SSL_get_verify_result(session) == X509_V_OK, let certificate = SSL_get0_peer_certificate(session),
       let current = SSL_get_session(session)
@@ -114,13 +116,24 @@ package final class TLSContext: @unchecked Sendable {
     return authorities.filter { $0.vouch(for: certificate, chain) }.reduce(into: []) { $0.formUnion($1.trust) }
   }
 
+  // Spelled out: modules that import this class would import OpenSSL's headers with a type of theirs, and with _FORTIFY_SOURCE these
+  // contradict Glibc's.
+  private static let prepareTicket:
+    @convention(c) (
+      OpaquePointer?, UnsafeMutablePointer<UInt8>?, UnsafeMutablePointer<UInt8>?, OpaquePointer?, OpaquePointer?, CInt
+    ) -> CInt = { session, name, vector, cipher, code, encrypts in
+      guard let owner = ccrypto_owner(session), let name, let vector, let cipher, let code else { return -1 }
+      let this = Unmanaged<TLSContext>.fromOpaque(owner).takeUnretainedValue()
+      return this.ticketKeys.prepare(name, vector, cipher, code, encrypts: encrypts == 1, at: this.now())
+    }
+
   private static let writeTicket: @convention(c) (OpaquePointer?, UnsafeMutableRawPointer?) -> CInt = {
     guard let session = $0, let argument = $1, let current = SSL_get_session(session) else { return 0 }
     let this = Unmanaged<TLSContext>.fromOpaque(argument).takeUnretainedValue()
     return this.trust(in: session).write(in: current) ? 1 : 0
   }
 
-  /// Whoever comes with a ticket that can be read is known again; others go through the whole handshake.
+  /// A client that comes with a ticket that can be read is known again; others go through the whole handshake.
   private static let takeTicket:
     @convention(c) (
       OpaquePointer?, OpaquePointer?, UnsafePointer<UInt8>?, Int, SSL_TICKET_STATUS, UnsafeMutableRawPointer?
@@ -131,7 +144,7 @@ package final class TLSContext: @unchecked Sendable {
       return status == SSL_TICKET_SUCCESS ? SSL_TICKET_RETURN_USE : SSL_TICKET_RETURN_USE_RENEW
     }
 
-  /// Whether the certificate that the other side showed when the session began, if any, is still good. Nobody else looks: each
+  /// Whether the certificate that the other side showed when the session began, if any, is still good. Nothing else looks: each
   /// connection that takes a session up brings another ticket, and so they would go on for ever.
   func mayGoOn(_ session: OpaquePointer) -> Bool {
     guard let certificate = SSL_SESSION_get0_peer(session) else { return true }
@@ -148,7 +161,7 @@ package final class TLSContext: @unchecked Sendable {
       let version = minimumVersion == .tls13 ? ccrypto_tls13() : ccrypto_tls12()
       guard ccrypto_set_minimum_version(context, version) == 1 else { throw .last("MinimumVersion=") }
       guard SSL_CTX_set_cipher_list(context, ciphers) == 1 else { throw .last("SSL_CTX_set_cipher_list") }
-      // Nobody is there to be asked for a key's pass phrase.
+      // No user is there to be asked for a key's pass phrase.
       SSL_CTX_set_default_passwd_cb(context) { _, _, _, _ in -1 }
       try prepare(context)
     } catch {
@@ -175,7 +188,7 @@ package final class TLSContext: @unchecked Sendable {
   }
 
   /// A client that offers other protocols alone is turned away (RFC 7301 section 3.2): it takes this for another server, or
-  /// somebody wants it to. One that offers none shows by its first line what it speaks.
+  /// a client wants it to. One that offers none shows by its first line what it speaks.
   private static let chooseProtocol:
     @convention(c) (
       OpaquePointer?, UnsafeMutablePointer<UnsafePointer<UInt8>?>?, UnsafeMutablePointer<UInt8>?,

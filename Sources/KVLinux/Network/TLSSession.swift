@@ -37,7 +37,7 @@ package final class TLSSession: @unchecked Sendable {
   /// its keys when it writes, if the other side has asked for that, and the kernel's would stay.
   package var takesPlainBytes: Bool { isSentByKernel && !hasFailed }
 
-  /// For a connection that somebody has made to this host. The socket must outlive it.
+  /// For a connection that a client has made to this host. The socket must outlive it.
   package init(accepting socket: borrowing Socket, _ context: TLSContext) throws(TLSError) {
     (session, self.context) = (try Self.make(socket, context), context)
     SSL_set_accept_state(session)
@@ -94,7 +94,7 @@ package final class TLSSession: @unchecked Sendable {
     }
   }
 
-  /// What the next connection to the same host can go on with; nil where the other side has offered nothing.
+  /// What the next connection to the same host can go on with; nil if the other side has offered nothing.
   package var resumption: TLSResumption? { TLSResumption(of: session, context) }
 
   /// Whether an earlier session was taken up again.
@@ -199,7 +199,7 @@ package final class TLSSession: @unchecked Sendable {
     return (try? after(result, isRead: true)) != .wouldBlock
   }
 
-  /// Says that nothing more will be sent (close_notify); false where that must be said again once the socket is writable.
+  /// Says that nothing more will be sent (close_notify); false if that must be said again once the socket is writable.
   package func announceEnd() -> Bool {
     guard !hasFailed else { return true }
     ERR_clear_error()

@@ -10,13 +10,16 @@ package enum Process {
     return String(decoding: name.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
   }
 
-  /// How many processors this process may use.
-  package static var processorCount: Int { max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))) }
+  /// How many processors this process may use (sched_getaffinity(2)).
+  package static var processorCount: Int {
+    let count = Int(clinux_processor_count())
+    return count > 0 ? count : max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN)))
+  }
 
   /// The machine's memory in bytes.
   package static let memoryBytes = Int(sysconf(Int32(_SC_PHYS_PAGES))) * Int(sysconf(Int32(_SC_PAGESIZE)))
 
-  /// A variable of the environment; nil where it is not set, is empty or is not UTF-8 (getenv(3)).
+  /// A variable of the environment; nil if it is not set, is empty or is not UTF-8 (getenv(3)).
   package static func environment(_ name: String) -> String? {
     guard let value = getenv(name), let text = String(validatingCString: value), !text.isEmpty else { return nil }
     return text
@@ -40,7 +43,7 @@ package enum Process {
     }
   }
 
-  /// The path that a file's name stands for once symbolic links are followed, or nil where there is no such file
+  /// The path that a file's name stands for once symbolic links are followed, or nil if there is no such file
   /// (realpath(3)).
   package static func resolvedPath(_ path: String) -> String? {
     guard let resolved = clinux_real_path(path) else { return nil }
@@ -103,16 +106,21 @@ package enum Terminal {
     isatty(STDERR_FILENO) == 1 && getenv("TERM").map { strcmp($0, "dumb") != 0 } ?? true
   }
 
-  /// Whether standard input comes from a terminal, where somebody can be asked.
+  /// Whether standard input comes from a terminal, where the user can be asked.
   package static var isStandardInput: Bool { isatty(STDIN_FILENO) == 1 }
 
   /// Whether standard output goes to a terminal.
   package static var isStandardOutput: Bool { isatty(STDOUT_FILENO) == 1 }
 
-  /// How many characters fit in a line of standard error's terminal; 80 where nobody says.
-  package static var columns: Int {
+  /// How many characters fit in a line of standard error's terminal; 80 if it does not say.
+  package static var columns: Int { size(\.ws_col) ?? 80 }
+
+  /// How many lines it has; 24 if it does not say.
+  package static var lines: Int { size(\.ws_row) ?? 24 }
+
+  private static func size(_ side: KeyPath<winsize, UInt16>) -> Int? {
     var size = winsize()
-    guard ioctl(STDERR_FILENO, UInt(TIOCGWINSZ), &size) == 0, size.ws_col > 0 else { return 80 }
-    return Int(size.ws_col)
+    guard ioctl(STDERR_FILENO, UInt(TIOCGWINSZ), &size) == 0, size[keyPath: side] > 0 else { return nil }
+    return Int(size[keyPath: side])
   }
 }

@@ -37,3 +37,16 @@ package final class Signals: Sendable {
     }
   }
 }
+
+extension Process {
+  /// Ends the process by SIGINT, as if nothing had caught it: so a shell ends the loop or script too that runs it.
+  package static func endByInterrupt() -> Never {
+    var signals = sigset_t()
+    sigemptyset(&signals)
+    sigaddset(&signals, SIGINT)
+    _ = signal(SIGINT, SIG_DFL)
+    pthread_sigmask(SIG_UNBLOCK, &signals, nil)
+    raise(SIGINT)
+    exit(128 + SIGINT)
+  }
+}

@@ -21,6 +21,11 @@ package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible 
     return String(cString: clinux_error_text(code))
   }
 
+  /// The same with the path that the call was about, as the names that lead to it.
+  package func naming(_ path: [String]) -> SystemError {
+    SystemError(call: "\(call) \(path.joined(separator: "/"))", code: code)
+  }
+
   /// The call and the reason.
   package var description: String { "\(call): \(reason)" }
 
@@ -29,6 +34,15 @@ package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible 
 
   /// What a call that makes or renames something says where the name is taken.
   package static func nameTaken(call: String) -> SystemError { SystemError(call: call, code: EEXIST) }
+
+  /// What a call says that may not be made.
+  package static func denied(call: String) -> SystemError { SystemError(call: call, code: EACCES) }
+
+  /// What a call that writes says where there is no room.
+  package static func full(call: String) -> SystemError { SystemError(call: call, code: ENOSPC) }
+
+  /// What a call says that wants a regular file.
+  package static func isNoFile(call: String) -> SystemError { SystemError(call: call, code: EINVAL) }
 
   /// What flock(2) says where another process has the lock.
   package static let locked = SystemError(call: "flock", code: EWOULDBLOCK)
@@ -96,10 +110,15 @@ package struct FileDescriptor: ~Copyable, Sendable {
     self.number = number
   }
 
+  /// Stands where a descriptor belongs and none is needed: each system call on it fails.
+  package static var none: FileDescriptor { FileDescriptor() }
+
+  private init() { number = -1 }
+
   deinit {
     // close(2) frees the number even when it reports an error, so that there is nothing to retry; a file
     // whose bytes matter has been synced before.
-    close(number)
+    if number >= 0 { close(number) }
   }
 
   /// The number, for messages and /proc.

@@ -12,7 +12,7 @@ package enum ServiceManager {
     package let name: String
     fileprivate let number: CInt
 
-    /// The socket, made non-blocking, or nil where it is no listening stream socket. To be called once.
+    /// The socket, made non-blocking, or nil if it is no listening stream socket. To be called once.
     package func takeListening() throws(SystemError) -> Socket? {
       let socket = Socket(owning: FileDescriptor(owning: number))
       guard sd_is_socket(number, AF_UNSPEC, CInt(CLINUX_STREAM), 1) > 0 else { return nil }
@@ -43,7 +43,7 @@ package enum ServiceManager {
   /// The time of CLOCK_MONOTONIC in microseconds, which `RELOADING=1` must carry.
   package static var monotonicMicroseconds: Int64 { Instant.now.nanoseconds / 1000 }
 
-  /// How often the service manager must hear `WATCHDOG=1` at the least, or nil where it does not care.
+  /// How often the service manager must hear `WATCHDOG=1` at the least, or nil if it does not care.
   package static func watchdogTimeout() -> Duration? {
     var microseconds: UInt64 = 0
     guard sd_watchdog_enabled(0, &microseconds) > 0 else { return nil }
@@ -65,7 +65,7 @@ package enum Journal {
     return String(cString: stream) == "\(status.st_dev):\(status.st_ino)"
   }
 
-  /// Sends an entry of `NAME=value` fields; false where the journal cannot take it.
+  /// Sends an entry of `NAME=value` fields; false if the journal cannot take it.
   package static func send(_ fields: [String]) -> Bool {
     let fields = fields.prefix(fieldsMax).map { Array($0.utf8) }
     let total = fields.reduce(0) { $0 + $1.count }

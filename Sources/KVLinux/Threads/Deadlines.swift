@@ -24,7 +24,7 @@ struct Deadlines {
   /// Takes in the deadline of a wait.
   mutating func insert(_ deadline: Instant, token: UInt64) { heap.insert(Entry(at: deadline, token: token)) }
 
-  /// Takes out the next wait whose deadline has passed, or returns nil where there is none.
+  /// Takes out the next wait whose deadline has passed, or returns nil if there is none.
   mutating func popOverdue(at now: Instant, isLive: (UInt64) -> Bool) -> UInt64? {
     while let entry = heap.min, entry.at <= now {
       heap.removeMin()
@@ -47,5 +47,16 @@ struct Deadlines {
   mutating func compact(liveCount: Int, isLive: (UInt64) -> Bool) {
     guard heap.count > 2 * liveCount + Self.staleMax else { return }
     heap = Heap(heap.unordered.filter { isLive($0.token) })
+  }
+}
+
+extension IOExecutor.State {
+  /// Takes out the waits whose deadline has passed.
+  mutating func takeOverdue(at now: Instant) -> [UnsafeContinuation<IOExecutor.Wakeup, Never>] {
+    var overdue: [UnsafeContinuation<IOExecutor.Wakeup, Never>] = []
+    while let token = deadlines.popOverdue(at: now, isLive: { waiters[$0] != nil }) {
+      if let waiter = waiters.removeValue(forKey: token) { overdue.append(waiter.continuation) }
+    }
+    return overdue
   }
 }

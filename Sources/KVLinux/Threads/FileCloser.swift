@@ -1,8 +1,8 @@
 import KVCore
 import Synchronization
 
-/// Closes files on a thread of its own. Whoever is the last to close a file that has lost its name frees its space, which takes
-/// a tenth of a second where that is large and the machine busy, and nobody need wait for it.
+/// Closes files on a thread of its own. The thread that is the last to close a file that has lost its name frees its space, which takes
+/// a tenth of a second where that is large and the machine busy, and no client need wait for it.
 package final class FileCloser: Sendable {
   /// How many wait at most: until they are closed, their space is not free.
   private static let filesMax = 4

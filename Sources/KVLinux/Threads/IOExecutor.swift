@@ -12,7 +12,7 @@ import Synchronization
 /// the one that goes on with its task.
 ///
 /// Tasks that were woken for something prompt, such as a request's head, go ahead of those in bulk: transfers, and
-/// whoever pauses because its turn is over. So a small request waits for the turns that run, not for those that queue.
+/// a task that pauses because its turn is over. So a small request waits for the turns that run, not for those that queue.
 ///
 /// Executors live as long as the process.
 package final class IOExecutor: TaskExecutor {
@@ -32,7 +32,7 @@ package final class IOExecutor: TaskExecutor {
 
   /// Whether a task that has been woken goes ahead of others.
   package enum Urgency: Sendable {
-    /// What it does next is little, and somebody waits for it.
+    /// What it does next is little, and a client waits for it.
     case prompt
     /// It moves much, and may take its turn.
     case bulk
@@ -59,13 +59,13 @@ package final class IOExecutor: TaskExecutor {
     }
   }
 
-  private struct Waiter {
+  struct Waiter {
     let continuation: UnsafeContinuation<Wakeup, Never>
     let urgency: Urgency
     let isInterruptible: Bool
   }
 
-  private struct State {
+  struct State {
     /// Jobs to be run at once, in order of arrival.
     var jobs = Deque<UnownedJob>()
     /// Tasks in bulk that could go on.
@@ -74,11 +74,11 @@ package final class IOExecutor: TaskExecutor {
     var yielding: [UnsafeContinuation<Wakeup, Never>] = []
     var waiters: [UInt64: Waiter] = [:]
     var deadlines = Deadlines()
-    /// When the timer goes off, or nil where it does not.
+    /// When the timer goes off, or nil if it does not.
     var timerSetFor: Instant?
     /// Threads inside epoll_wait, which need the wake descriptor to learn of a job.
     var sleepingCount = 0
-    /// Whether a sleeping thread has been sent for and nobody has come yet. Whoever comes sends for the next one.
+    /// Whether a sleeping thread has been sent for and none has come yet. The one that comes sends for the next one.
     var isWakeUnderway = false
     var isInterrupted = false
 
@@ -117,16 +117,19 @@ package final class IOExecutor: TaskExecutor {
 
   /// Whether it has one thread alone: a call that blocks holds up all its tasks then.
   package let isSingle: Bool
+  /// Whether it has none: then `DrivenExecutor.swift` has what runs its tasks.
+  private let isDriven: Bool
 
-  private let state = Mutex(State())
+  let state = Mutex(State())
   private let lastToken = Atomic<UInt64>(Token.firstWaiter)
-  private let epoll: FileDescriptor
+  let epoll: FileDescriptor
   private let wake: FileDescriptor
   private let timer: FileDescriptor
 
-  /// Starts the threads.
+  /// Starts the threads. Without any, a simulation runs the tasks.
   package init(name: String, threadCount: Int) throws(SystemError) {
     isSingle = threadCount == 1
+    isDriven = threadCount == 0
     epoll = FileDescriptor(owning: try systemCall("epoll_create1") { clinux_epoll_create() })
     wake = FileDescriptor(owning: try systemCall("eventfd") { clinux_event_descriptor() })
     timer = FileDescriptor(owning: try systemCall("timerfd_create") { clinux_timer_descriptor() })
@@ -255,7 +258,7 @@ package final class IOExecutor: TaskExecutor {
       guard let deadline else { return true }
       state.deadlines.insert(deadline, token: token)
       state.deadlines.compact(liveCount: state.waiters.count) { state.waiters[$0] != nil }
-      if state.timerSetFor.map({ deadline < $0 }) ?? true { setTimer(for: deadline, &state) }
+      if !isDriven, state.timerSetFor.map({ deadline < $0 }) ?? true { setTimer(for: deadline, &state) }
       return true
     }
   }
@@ -268,7 +271,7 @@ package final class IOExecutor: TaskExecutor {
 
   private func wakeThread() {
     var one: UInt64 = 1
-    // Nobody reads the counter: the descriptor is watched for edges, and 2^64 wakes are out of reach.
+    // Nothing reads the counter: the descriptor is watched for edges, and 2^64 wakes are out of reach.
     _ = write(wake.number, &one, MemoryLayout<UInt64>.size)
   }
 
@@ -312,7 +315,7 @@ package final class IOExecutor: TaskExecutor {
   private func nextStep(jobsSinceLook: Int, isBulkDue: Bool) -> Step {
     let (step, needsThread) = state.withLock { state -> (Step, Bool) in
       let step = Self.choose(&state, jobsSinceLook: jobsSinceLook, isBulkDue: isBulkDue)
-      // Whoever just looks goes on with one of them himself. A transfer would change its thread at the end of each turn.
+      // A thread that only polls runs one of them itself. Otherwise a transfer would change its thread after each turn.
       if case .look = step, state.jobs.count + state.bulk.count <= 1 { return (step, false) }
       return (step, state.sendsForThread())
     }
@@ -324,7 +327,7 @@ package final class IOExecutor: TaskExecutor {
   private static func choose(_ state: inout State, jobsSinceLook: Int, isBulkDue: Bool) -> Step {
     if isBulkDue, let continuation = state.bulk.popFirst() { return .resume(continuation) }
     if jobsSinceLook < jobsPerLookMax, let job = state.jobs.popFirst() { return .run(job) }
-    // Whoever has been woken meanwhile goes ahead of tasks in bulk: a thread that the kernel would wake for it may have to
+    // A task that has been woken meanwhile goes ahead of tasks in bulk: a thread that the kernel would wake for it may have to
     // wait for a processor.
     if jobsSinceLook > 0 && !(state.jobs.isEmpty && state.bulk.isEmpty) || !state.yielding.isEmpty { return .look }
     if let continuation = state.bulk.popFirst() { return .resume(continuation) }
@@ -385,10 +388,7 @@ package final class IOExecutor: TaskExecutor {
   private func endOverdueWaits() {
     let now = Instant.now
     let overdue = state.withLock { state in
-      var overdue: [UnsafeContinuation<Wakeup, Never>] = []
-      while let token = state.deadlines.popOverdue(at: now, isLive: { state.waiters[$0] != nil }) {
-        if let waiter = state.waiters.removeValue(forKey: token) { overdue.append(waiter.continuation) }
-      }
+      let overdue = state.takeOverdue(at: now)
       state.timerSetFor = nil
       if let next = state.deadlines.earliest(isLive: { state.waiters[$0] != nil }) { setTimer(for: next, &state) }
       return overdue

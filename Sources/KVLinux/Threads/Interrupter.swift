@@ -22,7 +22,7 @@ package final class Interrupter: Sendable {
     executor?.finish(token, .interrupted)
   }
 
-  /// Takes note of a wait; false where it is to end at once.
+  /// Takes note of a wait; false if it is to end at once.
   func attach(_ executor: IOExecutor, token: UInt64) -> Bool {
     state.withLock { state in
       (state.executor, state.token) = (executor, token)

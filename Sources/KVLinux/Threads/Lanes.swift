@@ -27,6 +27,9 @@ package struct Lanes: Sendable {
     self.lanes = lanes
   }
 
+  /// Lanes on executors that are there already.
+  package init(_ executors: [IOExecutor]) { lanes = executors.map { Lane($0) } }
+
   /// All of the executors.
   package var executors: [IOExecutor] { lanes.map(\.executor) }
 

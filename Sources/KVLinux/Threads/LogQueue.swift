@@ -3,7 +3,7 @@ import Glibc
 import KVCore
 import Synchronization
 
-/// Log entries on their way to somewhere that may block: a pipe or a journal that nobody reads must hold up nothing.
+/// Log entries on their way to somewhere that may block: a pipe or a journal that no process reads must hold up nothing.
 ///
 /// They wait in a queue for a thread of their own. Where it is full, an entry is dropped and counted, and once there is
 /// room again the log tells how many those were.
@@ -19,7 +19,7 @@ package final class LogQueue<Entry: Sendable>: Sendable {
 
   private static var entriesMax: Int { 1024 }
   private static var flushNapMicroseconds: UInt32 { 1000 }
-  /// How long the thread lets entries gather: waking it for each would cost whoever logs more than the rest.
+  /// How long the thread lets entries gather: waking it for each would cost the task that logs more than the rest.
   private static var gatherNapMicroseconds: UInt32 { 5000 }
 
   private let write: @Sendable (Entry) -> Void
@@ -68,7 +68,7 @@ package final class LogQueue<Entry: Sendable>: Sendable {
     }
   }
 
-  /// The next entry to be written; nil where there is none, and the thread is to be woken for the next.
+  /// The next entry to be written; nil if there is none, and the thread is to be woken for the next.
   private func next() -> Entry? {
     let (entry, untoldCount) = state.withLock { state -> (Entry?, Int) in
       // What was dropped comes after what was ahead of it in the queue, and before what is to come.

@@ -55,6 +55,14 @@ enum ThreadLocals {
     }
   }
 
+  /// Runs work as a part of what the context says, on a thread that belongs to no executor.
+  static func withContext(_ context: ThreadContext, _ work: () -> Void) {
+    pthread_setspecific(contextKey, Unmanaged.passUnretained(context).toOpaque())
+    work()
+    pthread_setspecific(contextKey, nil)
+    withExtendedLifetime(context) {}
+  }
+
   /// The thread's transfer buffer, made at its first use and kept until the thread ends.
   static var buffer: UnsafeMutableRawBufferPointer {
     let byteCount = ThreadBuffer.byteCount + ThreadBuffer.pageByteCount

@@ -71,6 +71,12 @@ function listText(words) {
   return words.length < 2 ? words.join("") : `${words.slice(0, -1).join(", ")} and ${words.at(-1)}`;
 }
 
+/** The first few of many texts, and how many there are besides. */
+function fewText(texts, separator, countMax = 5) {
+  const others = texts.length - countMax;
+  return texts.slice(0, countMax).join(separator) + (others > 0 ? `${separator}and ${countText(others)} more` : "");
+}
+
 /** Text from elsewhere, with what would be invisible, or turn the line around, written out. */
 function printable(text) {
   return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Co}\p{Cn}]/gu, (character) => {
@@ -79,7 +85,7 @@ function printable(text) {
   });
 }
 
-/** Says something to whoever cannot see it appear, and for a moment to everybody else. */
+/** Shows a message for a moment, and has screen readers read it. */
 function announce(text) {
   const notice = byID("notice");
   notice.textContent = text;

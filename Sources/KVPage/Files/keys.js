@@ -4,7 +4,7 @@ const encoder = new TextEncoder();
 /** Less than file systems take, for there may come a number before it. */
 const fileNameBytesMax = 240;
 
-/** The key, or a part of one, that somebody has typed. */
+/** Encodes a key, or a part of one, that the user typed. */
 function encodeKey(text) {
   const segments = text.split("/").map((segment) => {
     if (segment === "." || segment === "..") return segment.replaceAll(".", "%2E");
@@ -31,7 +31,7 @@ function keyBytes(key) {
   return Uint8Array.from(bytes);
 }
 
-/** The key's text, or nothing where its bytes are none. */
+/** The key's text; undefined if its bytes are not UTF-8. */
 function keyTextExactly(key) {
   try {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(keyBytes(key));
@@ -42,6 +42,8 @@ function keyTextExactly(key) {
 
 /** The key for people, with what cannot be seen, and what is no text, written out. */
 function keyText(key) {
+  // Most keys are plain, and there may be very many.
+  if (!key.includes("%")) return key;
   const text = keyTextExactly(key);
   if (text !== undefined) return printable(text);
   return Array.from(keyBytes(key), (byte) =>
@@ -109,7 +111,7 @@ function shellKey(key) {
   return `$'${escaped.join("")}'`;
 }
 
-/** The commands that fetch a value into a file, by tool; nothing where a tool cannot. */
+/** The commands that fetch a value into a file, by tool; undefined if a tool cannot. */
 function fetchCommands(key, name = fileName(key)) {
   const { hostname, host, port, protocol, origin } = location;
   const node = hostname.replace(/^\[|\]$/g, "");

@@ -11,7 +11,7 @@ class RequestError extends Error {
 /** The token that requests show. It stays in this tab, and is gone with it. */
 const token = {
   key: "kvnode-token",
-  /** Somebody was asked for one and did not want to give it. */
+  /** Whether the user was asked for one and cancelled. */
   isRefused: false,
   get value() {
     return sessionStorage.getItem(this.key) ?? "";
@@ -26,7 +26,7 @@ const token = {
   },
 };
 
-/** Asks for a token, once for all who need one at the same time. False where none was given. */
+/** Asks for a token, once for all requests that need one at the same time. False if the user gives none. */
 function askForToken(reason) {
   askForToken.asked ??= new Promise((resolve) => {
     const dialog = byID("token-dialog");
@@ -75,8 +75,23 @@ async function ask(path, { method = "GET", fields = {}, body, expected = [], sig
   throw new RequestError(response.status, reason);
 }
 
-/** A JSON answer. Whoever asks again and again does not disturb somebody who gave no token. */
+/** A JSON answer. Periodic requests do not ask for a token again after the user cancelled. */
 async function askForJSON(path, options = {}) {
   const response = await ask(path, { mayAsk: !token.isRefused, ...options });
   return response.json();
+}
+
+/** Stores bytes under a key, with an XMLHttpRequest, since fetch reports no upload progress. */
+function sendBody(path, body, fields, signal, progress) {
+  return new Promise((resolve) => {
+    const request = new XMLHttpRequest();
+    signal.addEventListener("abort", () => request.abort());
+    request.open("PUT", location.origin + path);
+    for (const [name, text] of Object.entries({ ...fields, ...token.fields })) request.setRequestHeader(name, text);
+    request.upload.addEventListener("progress", ({ loaded }) => progress(loaded));
+    request.addEventListener("loadend", () => resolve({
+      status: request.status, tag: request.getResponseHeader("ETag"), reason: printable(request.responseText.trim().slice(0, 1000)),
+    }));
+    request.send(body);
+  });
 }

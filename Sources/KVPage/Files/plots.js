@@ -1,4 +1,4 @@
-// What this node has had to do in the last hour, as plots.
+// What the hosts have had to do in the last hour, as plots: all of them together, or the one that was chosen.
 
 const historyPauseMilliseconds = 10_000;
 
@@ -10,17 +10,54 @@ const plots = [
   { title: "Throughput", unit: (perSecond) => `${bytesText(perSecond)}/s`, isPerSecond: true,
     series: [["received_bytes", "received"], ["sent_bytes", "sent"]] },
   { title: "Requests", unit: (perSecond) => `${perSecond >= 10 ? Math.round(perSecond) : +perSecond.toFixed(1)}/s`, isPerSecond: true,
-    series: [["ok", "done"], ["client_error", "refused"], ["server_error", "failed"], ["reset", "broken off"]] },
-  { title: "Time per request", unit: durationText, series: [["median_us", "half within"], ["p99_us", "99 % within"]] },
-  { title: "Lag inside the node", unit: durationText, series: [["network_lag_us", "network"], ["disk_lag_us", "disk"]] },
+    series: [["ok", "done"], ["client_error", "refused"], ["server_error", "failed"], ["reset", "interrupted"]] },
+  { title: "Time per request", unit: durationText, series: [["median_us", "median"], ["p99_us", "99th percentile"]] },
+  { title: "Delay inside the node", unit: durationText, series: [["network_lag_us", "network"], ["disk_lag_us", "disk"]] },
 ];
 
 async function refreshHistory() {
-  try {
-    showHistory(await askForJSON("/?history", { signal: AbortSignal.timeout(30_000) }));
-  } catch {
-    // Whether the node answers is told beside what it says of the cluster.
+  const chosen = byID("history-host").value;
+  const names = chosen ? [chosen] : cluster.nodes.filter((node) => !node.error).map((node) => node.node);
+  const signal = AbortSignal.timeout(30_000);
+  const answers = await Promise.allSettled(names.map((name) => askForJSON(`/?history&node=${encodeURIComponent(name)}`, { signal })));
+  const histories = answers.filter((answer) => answer.status === "fulfilled").map((answer) => answer.value);
+  // The cluster view reports a host that does not answer. Another one may have been chosen meanwhile.
+  if (histories.length > 0 && byID("history-host").value === chosen) showHistory(sumOf(histories));
+}
+
+/** Has the plots show one host, or all with an empty name. */
+function showHistoryOf(name) {
+  byID("history-host").value = name;
+  byID("history-title").scrollIntoView();
+  refreshHistory();
+}
+
+/** Offers each host in the list above the plots. */
+function showHistoryHosts(nodes) {
+  const list = byID("history-host");
+  const names = nodes.map((node) => node.node);
+  if (list.dataset.shown === JSON.stringify(names)) return;
+  const chosen = list.value;
+  list.dataset.shown = JSON.stringify(names);
+  fill(list, element("option", { value: "" }, names.length > 1 ? "All hosts" : "This host"),
+    names.length > 1 && names.map((name) => element("option", { value: name }, printable(name))));
+  list.value = names.includes(chosen) ? chosen : "";
+  refreshHistory();
+}
+
+/** The figures of several hosts as one: counts are added, and of times the longest one is shown. */
+function sumOf(histories) {
+  const stepCount = Math.max(...histories.map((history) => history.ok.length));
+  const sum = { step_seconds: histories[0].step_seconds };
+  for (const member of plots.flatMap((plot) => plot.series.map(([name]) => name))) {
+    const isTime = member.endsWith("_us");
+    sum[member] = Array.from({ length: stepCount }, (_, index) => {
+      const figures = histories.map((history) => history[member].at(index - stepCount)).filter((figure) => (figure ?? null) !== null);
+      if (figures.length === 0) return isTime ? null : 0;
+      return isTime ? Math.max(...figures) : figures.reduce((total, figure) => total + figure);
+    });
   }
+  return sum;
 }
 
 function showHistory(history) {
@@ -40,7 +77,7 @@ function plotFigure(plot, history) {
     `${name}: now ${plot.unit(figures.at(-1) ?? 0)}, at most ${plot.unit(Math.max(0, ...figures))}`).join("; ");
   const legend = element("p", { class: "legend" });
   const show = (index) => fill(legend, lines.map(({ name, figures }, number) =>
-    element("span", { class: `key series-${number}` }, `${name} `, element("b", {}, plot.unit(figures.at(index) ?? null)))),
+    element("span", { class: `key series-${number}` }, `${name} `, element("b", {}, plot.unit(figures.at(index) ?? (plot.isPerSecond ? 0 : null))))),
     index !== -1 && element("span", { class: "when" }, `${spanText((history.ok.length - 1 - index) * history.step_seconds)} ago`));
   show(-1);
   const width = shownSteps(history);
@@ -85,7 +122,7 @@ function drawnLines(lines, stepCount, highest, label) {
     ...lines.map((line, number) => shape("path", { class: `line series-${number}`, d: path(line) })).reverse());
 }
 
-/** The same in figures, five minutes a row, for whoever reads rather than looks. */
+/** The same figures as a table, five minutes a row. */
 function historyTable(history) {
   const perRow = 300 / history.step_seconds;
   const columns = plots.flatMap((plot) => plot.series.map(([member, name]) =>

@@ -1,39 +1,48 @@
-// Files that are stored: queued, a few at a time, each whole.
+// Files that are uploaded: queued, a few at a time, each whole.
 
-const uploads = { all: [], rows: new Map(), runningCount: 0, isPainted: true };
+const uploads = {
+  all: [],
+  /** Those that wait, in the order in which they are sent. */
+  waiting: new Set(),
+  rows: new Map(),
+  runningCount: 0,
+  isPainted: true,
+};
 const uploadsAtOnce = 3;
 const uploadRowsMax = 200;
 const uploadPauseMilliseconds = 200;
 
 /** Stores files under a prefix; each is `{ file, path }`, the path with its folders. */
 async function addUploads(files, prefix = values.prefix) {
-  if (files.length === 0) return announce("There is no file in it");
+  if (files.length === 0) return announce("There are no files in it");
   byID("uploads").hidden = false;
   try {
     await checkWritable(prefix);
   } catch (error) {
-    return tell("Nothing can be stored here", [error.message]);
+    return tell("Nothing can be uploaded here", [error.message]);
   }
   for (const { file, path } of files) {
-    uploads.all.push({
-      file, key: prefix + encodeKey(path), state: "waiting", loaded: 0, speed: 0, reason: "",
+    const upload = {
+      number: uploads.all.length, file, key: prefix + encodeKey(path), state: "waiting", loaded: 0, speed: 0, reason: "",
       replaces: byID("replaces").checked,
       // The node recognises by it what it has stored already, if the answer got lost.
       identity: Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join(""),
-    });
+    };
+    uploads.all.push(upload);
+    uploads.waiting.add(upload);
   }
   startUploads();
 }
 
-/** Asks for a value to be stored under a condition that never holds: it tells whether it might be, before a file is sent. */
+/** Checks the permission to upload, before a file is sent, by a request whose condition never holds. */
 const checkWritable = (prefix) => ask(requestPath(`${prefix}upload`), {
   method: "PUT", body: new Blob([]), fields: { "If-Match": '"never"' }, expected: [412],
 });
 
 function startUploads() {
-  while (uploads.runningCount < uploadsAtOnce) {
-    const upload = uploads.all.find((each) => each.state === "waiting");
-    if (!upload) break;
+  for (const upload of uploads.waiting) {
+    if (uploads.runningCount >= uploadsAtOnce) break;
+    uploads.waiting.delete(upload);
     uploads.runningCount += 1;
     const attempt = new AbortController();
     Object.assign(upload, { state: "running", attempt });
@@ -41,7 +50,7 @@ function startUploads() {
       if (!attempt.signal.aborted) Object.assign(upload, result);
       uploads.runningCount -= 1;
       startUploads();
-      if (uploads.runningCount === 0) loadValues();
+      if (uploads.runningCount === 0) refreshValues();
     });
   }
   showUploads();
@@ -52,36 +61,28 @@ async function send(upload, signal) {
   const path = requestPath(upload.key);
   if (!upload.replaces && !upload.wasSent) {
     const there = await ask(path, { method: "HEAD", expected: [403, 404, 503], signal });
-    if (there.ok) return { state: "exists", reason: "there is a value under this key" };
+    if (there.ok) return { state: "exists", reason: "already exists" };
   }
   upload.wasSent = true;
   const { status, reason } = await put(upload, path, signal);
-  if (status === 412) return { state: "exists", reason: "there is a value under this key" };
+  if (status === 412) return { state: "exists", reason: "already exists" };
   if (status < 200 || status > 299) return { state: "failed", reason: reason || "the connection was lost" };
   return { state: "done", loaded: upload.file.size };
 }
 
-/** Sends the file. This is the one request that tells how far it is. */
+/** Sends the file, and shows how far it is. */
 function put(upload, path, signal) {
-  return new Promise((resolve) => {
-    const request = new XMLHttpRequest();
-    const startedAt = performance.now();
-    signal.addEventListener("abort", () => request.abort());
-    request.open("PUT", location.origin + path);
-    for (const [name, text] of Object.entries(token.fields)) request.setRequestHeader(name, text);
-    if (!upload.replaces) request.setRequestHeader("If-None-Match", "*");
-    request.setRequestHeader("Idempotency-Key", `"${upload.identity}"`);
-    request.upload.addEventListener("progress", ({ loaded }) => {
-      upload.loaded = loaded;
-      upload.speed = loaded / ((performance.now() - startedAt) / 1000);
-      showUploads();
-    });
-    request.addEventListener("loadend", () => resolve({ status: request.status, reason: printable(request.responseText.trim().slice(0, 1000)) }));
-    request.send(upload.file);
+  const startedAt = performance.now();
+  const fields = { "Idempotency-Key": `"${upload.identity}"` };
+  if (!upload.replaces) fields["If-None-Match"] = "*";
+  return sendBody(path, upload.file, fields, signal, (loaded) => {
+    Object.assign(upload, { loaded, speed: loaded / ((performance.now() - startedAt) / 1000) });
+    showUploads();
   });
 }
 
 function cancelUpload(upload) {
+  uploads.waiting.delete(upload);
   upload.state = "cancelled";
   upload.attempt?.abort();
   showUploads();
@@ -91,12 +92,29 @@ function cancelUpload(upload) {
 function retryUpload(upload, replaces = upload.replaces) {
   Object.assign(upload, { state: "waiting", loaded: 0, speed: 0, reason: "", replaces });
   uploads.rows.delete(upload);
+  uploads.waiting.add(upload);
   startUploads();
 }
 
 function retryUploads() {
   for (const upload of uploads.all) if (["failed", "cancelled"].includes(upload.state)) retryUpload(upload);
 }
+
+/** Answers for all files whose names are taken: they replace what is there, or are left out. */
+function settleUploads(replaces) {
+  for (const upload of uploads.all.filter((each) => each.state === "exists")) {
+    if (replaces) retryUpload(upload, true);
+    else skipUpload(upload);
+  }
+}
+
+function skipUpload(upload) {
+  Object.assign(upload, { state: "skipped" });
+  showUploads();
+}
+
+/** Whether files are still to be stored, or wait for an answer. */
+const isUploading = () => uploads.all.some((each) => ["running", "waiting", "exists"].includes(each.state));
 
 /** Paints how far all are, a few times a second: more often, that would take longer than to send small files. */
 function showUploads() {
@@ -110,15 +128,16 @@ function showUploads() {
 
 function paintUploads() {
   const inState = (...states) => uploads.all.filter((each) => states.includes(each.state));
-  const [running, waiting, done, stuck] = [inState("running"), inState("waiting"), inState("done"), inState("failed", "exists", "cancelled")];
+  const [running, waiting, done, stuck] = [inState("running"), inState("waiting"), inState("done"), inState("exists", "failed", "cancelled", "skipped")];
   byID("uploads").hidden = uploads.all.length === 0;
   const size = uploads.all.reduce((sum, each) => sum + each.file.size, 0);
   const loaded = uploads.all.reduce((sum, each) => sum + Math.min(each.loaded, each.file.size), 0);
   const speed = running.reduce((sum, each) => sum + each.speed, 0);
-  byID("uploads-sum").textContent = [`${countText(done.length)} of ${counted(uploads.all.length, "file")} stored`,
+  byID("uploads-sum").textContent = [`${countText(done.length)} of ${counted(uploads.all.length, "file")} uploaded`,
     running.length + waiting.length > 0 && `${bytesText(loaded)} of ${bytesText(size)}, ${bytesText(speed)}/s`,
-    stuck.length > 0 && `${countText(stuck.length)} not stored`].filter(Boolean).join(" · ");
+    stuck.length > 0 && `${countText(stuck.length)} not uploaded`].filter(Boolean).join(" · ");
   byID("retry-uploads").hidden = inState("failed", "cancelled").length < 2;
+  byID("replace-uploads").hidden = byID("skip-uploads").hidden = inState("exists").length < 2;
   byID("cancel-uploads").hidden = running.length + waiting.length === 0;
   byID("clear-uploads").hidden = running.length + waiting.length > 0;
   const rows = [...running, ...stuck, ...waiting, ...done.reverse()];
@@ -145,16 +164,15 @@ const progressText = ({ file, loaded, speed }) => `${bytesText(loaded)} of ${byt
 function uploadRow(upload) {
   const { file, key, state, loaded, reason } = upload;
   const name = keyText(key);
-  const number = uploads.all.indexOf(upload);
-  const button = (text, action) => element("button", { type: "button", id: `upload-${number}-${text}`, onclick: action }, text, element("span", { class: "unseen" }, ` ${name}`));
-  const words = { waiting: "waiting", done: `stored, ${bytesText(file.size)}`, cancelled: "cancelled",
-    running: progressText(upload), failed: `not stored: ${reason}`, exists: reason };
+  const button = (text, action) => element("button", { type: "button", id: `upload-${upload.number}-${text}`, onclick: action }, text, element("span", { class: "unseen" }, ` ${name}`));
+  const words = { waiting: "waiting", done: `uploaded, ${bytesText(file.size)}`, cancelled: "cancelled", skipped: "skipped",
+    running: progressText(upload), failed: `not uploaded: ${reason}`, exists: reason };
   return element("li", { class: state, "data-upload": state }, element("bdi", { class: "upload-name" }, name),
     state === "running" && element("progress", { max: file.size || 1, value: loaded, "aria-label": `How much of ${name} is sent` }),
     element("span", { class: "upload-state" }, words[state]),
     ["running", "waiting"].includes(state) && button("Cancel", () => cancelUpload(upload)),
     ["failed", "cancelled"].includes(state) && button("Retry", () => retryUpload(upload)),
-    state === "exists" && button("Replace", () => retryUpload(upload, true)));
+    state === "exists" && [button("Replace", () => retryUpload(upload, true)), button("Skip", () => skipUpload(upload))]);
 }
 
 function cancelUploads() {
@@ -165,27 +183,4 @@ function clearUploads() {
   uploads.all = [];
   uploads.rows.clear();
   paintUploads();
-}
-
-/** The files of a drop, those in folders too, each with its path. */
-async function droppedFiles(items) {
-  const files = [];
-  const visit = async (entry, folder) => {
-    if (entry.isFile) {
-      const file = await new Promise((resolve, reject) => entry.file(resolve, reject));
-      files.push({ file, path: folder + file.name });
-      return;
-    }
-    const reader = entry.createReader();
-    // It gives a hundred at a time, and none once there are no more.
-    for (;;) {
-      const entries = await new Promise((resolve, reject) => reader.readEntries(resolve, reject));
-      if (entries.length === 0) return;
-      for (const each of entries) await visit(each, `${folder}${entry.name}/`);
-    }
-  };
-  // All of them at once: they are gone after the event.
-  const roots = Array.from(items, (item) => item.webkitGetAsEntry?.()).filter(Boolean);
-  for (const root of roots) await visit(root, "");
-  return files;
 }

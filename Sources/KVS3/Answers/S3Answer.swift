@@ -28,6 +28,10 @@ package struct S3Answer {
     case .notModified(let value):
       var fields: HTTPFields = [:]
       appendWhatTellsVersions(value, S3Object(value), now: now, to: &fields)
+      // Caches go by these from now on (RFC 9110 section 15.4.5).
+      var kept: HTTPFields = [:]
+      appendKept(value.fields, to: &kept)
+      for name in ["Cache-Control", "Expires"] { if let text = kept[name] { fields.append(name, text) } }
       return (HTTPResponseHead(status: 304, fields: fields), [])
     case .stored(_, let checksum, _, let digests):
       var fields: HTTPFields = [:]
@@ -49,6 +53,7 @@ package struct S3Answer {
   private func parts(_ error: S3Error) -> (HTTPResponseHead, [UInt8]) {
     var fields: HTTPFields = ["Content-Type": "application/xml"]
     if error.status == 503 { fields.append("Retry-After", "1") }
+    if error.status == 405 { fields.append("Allow", "GET, HEAD, PUT, POST, DELETE, OPTIONS") }
     return (
       HTTPResponseHead(status: error.status, fields: fields), error.document(resource: resource, requestID: requestID)
     )

@@ -51,13 +51,16 @@ package struct S3Error: Error, Equatable, Sendable, CustomStringConvertible {
     case invalidLocationConstraint = "InvalidLocationConstraint"
     case invalidPart = "InvalidPart"
     case invalidPartOrder = "InvalidPartOrder"
+    case invalidPolicyDocument = "InvalidPolicyDocument"
     case invalidRange = "InvalidRange"
     case invalidRequest = "InvalidRequest"
     case invalidStorageClass = "InvalidStorageClass"
     case invalidTag = "InvalidTag"
     case invalidURI = "InvalidURI"
     case keyTooLong = "KeyTooLongError"
+    case malformedPOSTRequest = "MalformedPOSTRequest"
     case malformedXML = "MalformedXML"
+    case maxPostPreDataLengthExceeded = "MaxPostPreDataLengthExceededError"
     case metadataTooLarge = "MetadataTooLarge"
     case methodNotAllowed = "MethodNotAllowed"
     case missingContentLength = "MissingContentLength"
@@ -110,8 +113,9 @@ extension S3Error.Code {
     case .insufficientStorage: 507
     case .authorizationHeaderMalformed, .authorizationQueryParametersError, .badDigest, .contentSHA256Mismatch,
       .entityTooLarge, .entityTooSmall, .incompleteBody, .invalidArgument, .invalidBucketName, .invalidDigest,
-      .invalidLocationConstraint, .invalidPart, .invalidPartOrder, .invalidRequest, .invalidStorageClass, .invalidTag,
-      .invalidURI, .keyTooLong, .malformedXML, .metadataTooLarge, .requestTimeout:
+      .invalidLocationConstraint, .invalidPart, .invalidPartOrder, .invalidPolicyDocument, .invalidRequest,
+      .invalidStorageClass, .invalidTag, .invalidURI, .keyTooLong, .malformedPOSTRequest, .malformedXML,
+      .maxPostPreDataLengthExceeded, .metadataTooLarge, .requestTimeout:
       400
     }
   }
@@ -157,8 +161,8 @@ extension S3Error.Code {
       .ownershipControlsNotFound, .replicationConfigurationNotFound, .serverSideEncryptionConfigurationNotFound:
       "There is no such configuration."
     case .authorizationHeaderMalformed, .authorizationQueryParametersError, .invalidArgument, .invalidDigest,
-      .invalidLocationConstraint, .invalidRequest, .invalidStorageClass, .invalidTag, .metadataTooLarge,
-      .operationAborted:
+      .invalidLocationConstraint, .invalidPolicyDocument, .invalidRequest, .invalidStorageClass, .invalidTag,
+      .malformedPOSTRequest, .maxPostPreDataLengthExceeded, .metadataTooLarge, .operationAborted:
       "The request is not valid."
     }
   }

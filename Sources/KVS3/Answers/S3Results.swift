@@ -49,7 +49,7 @@ package struct S3CopyResult: Equatable, Sendable {
 /// What became of each key of a request that deletes many.
 package struct S3DeleteResult: Sendable {
   package let key: [UInt8]
-  /// Nil where the object is gone, or was not there.
+  /// Nil if the object is gone, or was not there.
   package let error: S3Error?
 
   package init(key: [UInt8], error: S3Error? = nil) { (self.key, self.error) = (key, error) }

@@ -76,7 +76,7 @@ package struct XMLWriter: Sendable {
   private mutating func close(_ name: StaticString) { bytes += "</\(name)>".utf8 }
 
   /// A control character becomes a reference. XML 1.0 has none for most of them, so that a client's parser refuses the
-  /// document: better than to be given the name of another object. Whoever has such names asks for `encoding-type=url`.
+  /// document: better than to be given the name of another object. A client that has such names asks for `encoding-type=url`.
   private mutating func append(_ text: String) {
     for byte in text.utf8 {
       switch byte {
@@ -98,6 +98,6 @@ package struct S3Owner: Equatable, Sendable {
 
   package init(id: String, displayName: String) { (self.id, self.displayName) = (id, displayName) }
 
-  /// Somebody who has one name for everything.
+  /// An owner that has one name for everything.
   package init(_ name: String) { self.init(id: name, displayName: name) }
 }

@@ -5,7 +5,7 @@ package struct S3AccessList: Equatable, Sendable {
   package enum Grantee: Equatable, Sendable {
     case user(S3Owner)
     case everyone
-    /// Whoever has an access key here.
+    /// Every client that has an access key here.
     case authenticated
 
     fileprivate static let groups = "http://acs.amazonaws.com/groups/global/"

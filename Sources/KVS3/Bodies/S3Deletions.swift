@@ -9,7 +9,10 @@ package struct S3Deletions: Sendable {
   /// In the order they came. What cannot be done has its error already.
   package let objects: [S3DeleteResult]
 
-  package init(_ document: XMLElement, bucket: String) throws(S3Error) {
+  /// Reads what became of a document whose control characters had been replaced.
+  package init(
+    _ document: XMLElement, bucket: String, _ controls: ControlCharacters = ControlCharacters([])
+  ) throws(S3Error) {
     let elements = document.all("Object")
     guard document.name == "Delete", (1...Self.keysMax).contains(elements.count) else {
       throw S3Error(.malformedXML, "the document is no Delete of 1 to \(Self.keysMax) objects")
@@ -17,7 +20,7 @@ package struct S3Deletions: Sendable {
     isQuiet = document["Quiet"]?.word == "true"
     var objects: [S3DeleteResult] = []
     for element in elements {
-      guard let text = element["Key"]?.text, !text.isEmpty else {
+      guard let text = (element["Key"]?.text).map(controls.restored), !text.isEmpty else {
         throw S3Error(.malformedXML, "an object without Key")
       }
       let key = Array(text.utf8)

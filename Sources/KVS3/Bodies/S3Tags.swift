@@ -1,7 +1,7 @@
 import KVCore
 import KVHTTP
 
-/// What somebody has written on an object or a bucket: values under names, by the names' order.
+/// What a client has written on an object or a bucket: values under names, by the names' order.
 package struct S3Tags: Equatable, Sendable {
   package struct Tag: Equatable, Sendable {
     package let key: String

@@ -17,6 +17,8 @@ package enum S3Action: Equatable, Sendable {
   case getObject(S3Reading)
   case headObject(S3Reading)
   case putObject
+  /// The key is in the body, which is a form: `S3FormDecoder`.
+  case postObject
   case copyObject(S3Copy)
   case deleteObject
   case objectAttributes(S3AttributesQuestion)
@@ -57,7 +59,7 @@ package struct S3BucketListing: Equatable, Sendable {
   package let prefix: String
   /// The name that the page before ended with.
   package let after: String?
-  /// How many buckets a page has at most; nil where all are wanted at once.
+  /// How many buckets a page has at most; nil if all are wanted at once.
   package let max: Int?
 
   init(_ query: S3Query) throws(S3Error) {
@@ -83,7 +85,7 @@ package struct S3ObjectListing: Equatable, Sendable {
 
   package let form: Form
   package let prefix: [UInt8]
-  /// Nil where nothing is rolled up.
+  /// Nil if nothing is rolled up.
   package let delimiter: [UInt8]?
   /// The `marker` of version 1, the `start-after` of version 2, or the `key-marker` of versions, as it was said.
   package let marker: [UInt8]?
@@ -136,7 +138,9 @@ package struct S3Reading: Equatable, Sendable {
 /// Where the bytes of a new object or part come from.
 package struct S3Copy: Equatable, Sendable {
   package let bucket: String
-  package let key: [UInt8]
+  package var key: [UInt8]
+  /// The key, if the pluses in it are no blanks: clients write them for both. It is meant only where there is no other.
+  package let keyWithPluses: [UInt8]?
   /// The offsets of the first and last byte, or nil for all; only parts have them.
   package let range: ClosedRange<Int>?
   /// Whether the request says what is known of the object, and not the source.

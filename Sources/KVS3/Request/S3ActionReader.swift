@@ -2,7 +2,7 @@ import KVHTTP
 
 /// Finds out what a request is to do, by its method, the names in its query and its fields.
 ///
-/// What S3 has and we have not is an action of its own, so that nobody takes an option for obeyed that was not. Parameters
+/// What S3 has and we have not is an action of its own, so that no client takes an option for obeyed that was not. Parameters
 /// that mean nothing to S3 either are passed over, as S3 does: clients add some for their own logs.
 struct S3ActionReader {
   let head: HTTPRequestHead
@@ -25,7 +25,12 @@ struct S3ActionReader {
     case "DELETE":
       if query.contains("tagging") { return .deleteBucketTagging }
       return setting.map { .notImplemented("deleting ?\($0.rawValue) of a bucket") } ?? .deleteBucket
-    case "POST": return query.contains("delete") ? .deleteObjects : .notImplemented("uploads from forms")
+    case "POST":
+      if query.contains("delete") { return .deleteObjects }
+      guard head.bringsForm else {
+        throw S3Error(.preconditionFailed, "Bucket POST must be of the enclosure-type multipart/form-data")
+      }
+      return .postObject
     default: throw S3Error(.methodNotAllowed)
     }
   }
@@ -103,6 +108,7 @@ struct S3ActionReader {
       return copy.map { .copyPart($0, number: number, uploadID: uploadID) }
         ?? .uploadPart(number: number, uploadID: uploadID)
     }
+    guard !query.contains("partNumber") else { throw S3Error(.invalidArgument, "a part without an uploadId") }
     try checkStorageClass()
     guard copy?.range == nil else { throw S3Error(.invalidArgument, "x-amz-copy-source-range is for parts only") }
     return copy.map { .copyObject($0) } ?? .putObject
@@ -173,10 +179,12 @@ struct S3ActionReader {
 }
 
 extension S3Copy {
-  /// Reads where the bytes come from; nil where they come with the request.
+  /// Reads where the bytes come from; nil if they come with the request.
   fileprivate init?(_ head: HTTPRequestHead) throws(S3Error) {
     guard let source = head.fields["x-amz-copy-source"] else { return nil }
-    (bucket, key) = try Self.source(source)
+    let hasPluses = source.utf8.contains(UInt8(ascii: "+"))
+    (bucket, key) = try Self.source(source.replacing("+", with: "%20"))
+    keyWithPluses = hasPluses ? try Self.source(source).key : nil
     range = try head.fields["x-amz-copy-source-range"].map { text throws(S3Error) in
       guard case .from(let first, let last?) = ByteRange(parsing: text) else {
         throw S3Error(.invalidArgument, "x-amz-copy-source-range is not bytes=first-last")

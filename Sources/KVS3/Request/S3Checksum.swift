@@ -21,7 +21,7 @@ package struct S3Checksum: Equatable, Sendable {
       }
     }
 
-    /// What an upload in parts has if nobody says. Only sums of the first kind can be put together from those of parts.
+    /// What an upload in parts has if no field says. Only sums of the first kind can be put together from those of parts.
     package var usualKind: Kind { self == .crc64nvme ? .fullObject : .composite }
 
     var element: StaticString {
@@ -69,6 +69,9 @@ package struct S3Checksum: Equatable, Sendable {
     self.init(algorithm, .composite, text: "\(Base64.encode(compositeDigest))-\(partCount)")
   }
 
+  /// The digest alone.
+  fileprivate var digestText: String { String(text.prefix { $0 != "-" }) }
+
   /// Adds it to an answer.
   package func append(to fields: inout HTTPFields) {
     fields.append(algorithm.field, text)
@@ -82,10 +85,10 @@ package struct S3ChecksumRequest: Equatable, Sendable {
   /// The checksum, as the client states it in the head. Where it is nil, it is in the trailer, or only wanted.
   package let text: String?
   package let isInTrailer: Bool
-  /// Nil where the client leaves it to us.
+  /// Nil if the client leaves it to us.
   package let kind: S3Checksum.Kind?
 
-  /// Nil where a head says nothing of any.
+  /// Nil if a head says nothing of any.
   package init?(_ head: HTTPRequestHead) throws(S3Error) {
     let stated = S3Checksum.Algorithm.allCases.filter { head.fields.contains($0.field) }
     guard stated.count <= 1 else { throw S3Error(.invalidRequest, "there is more than one x-amz-checksum- field") }
@@ -122,7 +125,10 @@ package struct S3ChecksumRequest: Equatable, Sendable {
   /// Fails if another checksum was stated, in the head or in the trailer, than that of what came.
   package func check(_ checksum: S3Checksum, trailers: HTTPFields = [:]) throws(S3Error) {
     let stated = isInTrailer ? trailers[algorithm.field] : text
-    guard let stated, stated != checksum.text else { return }
+    // Behind a composite checksum some clients write the number of parts, and some do not.
+    guard let stated, stated != checksum.text, checksum.kind == .fullObject || stated != checksum.digestText else {
+      return
+    }
     let quoted = HTTPSyntaxError.quote(stated.utf8.span)
     throw S3Error(.badDigest, "the \(algorithm.rawValue) of what came is '\(checksum.text)', not \(quoted)")
   }

@@ -20,12 +20,10 @@ struct S3Query {
   /// The value as text; bytes that are none become replacement characters.
   subscript(_ name: String) -> String? { bytes(name).map { String(decoding: $0, as: UTF8.self) } }
 
-  /// What else would be a field. Those of the signature are written with capitals.
-  fileprivate var fields: [(name: String, value: [UInt8])] {
-    query.parameters.filter { $0.name.hasPrefix("x-amz-") && !$0.name.contains("checksum") }.map { ($0.name, $0.value) }
-  }
+  /// All of them, in the order in which they came.
+  var parameters: [HTTPQuery.Parameter] { query.parameters }
 
-  /// A number, or nil where nothing is said.
+  /// A number, or nil if nothing is said.
   func number(_ name: String, in range: ClosedRange<Int>) throws(S3Error) -> Int? {
     guard let text = self[name], !text.isEmpty else { return nil }
     return try Self.number(text, name, in: range)
@@ -52,13 +50,23 @@ extension HTTPRequestHead {
   ///
   /// But for checksums: libraries that sign a URL know no bytes yet, and put that of none there.
   package func withFieldsOfURL() throws(S3Error) -> HTTPRequestHead {
-    guard target.isSigned else { return self }
+    target.isSigned ? try withFieldsOfURL { !$0.contains("checksum") } : self
+  }
+
+  /// The head with the checksums too, as signature version 2 covers it.
+  func withAllFieldsOfURL() throws(S3Error) -> HTTPRequestHead { try withFieldsOfURL { _ in true } }
+
+  private func withFieldsOfURL(where isWanted: (String) -> Bool) throws(S3Error) -> HTTPRequestHead {
+    // Version 4 leaves these two among the fields, and its own parameters are written with capitals.
+    let others = target.isSignedByVersion2 ? ["content-md5", "content-type"] : []
     var head = self
-    for (name, value) in try S3Query(target).fields where !fields.contains(name) {
-      guard value.allSatisfy(HTTPByte.isFieldValue) else {
-        throw S3Error(.invalidArgument, "\(name) has control characters")
+    for parameter in try S3Query(target).parameters {
+      let (name, value) = (parameter.name, parameter.value)
+      guard name.hasPrefix("x-amz-") || others.contains(name), isWanted(name), !fields.contains(name) else { continue }
+      guard name.utf8.allSatisfy(HTTPByte.isToken), value.allSatisfy(HTTPByte.isFieldValue) else {
+        throw S3Error(.invalidArgument, "\(name) could be no field, or has control characters")
       }
-      head.fields.append(name, HTTPFields.text(value[...]))
+      head.fields.append(name, HTTPFields.text(value[HTTPByte.trim(value.span, 0..<value.count)]))
     }
     return head
   }

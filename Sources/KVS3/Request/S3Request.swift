@@ -3,8 +3,10 @@ import KVHTTP
 
 /// A request in the dialect of S3: a bucket, perhaps an object in it, and what is to be done.
 package struct S3Request: Equatable, Sendable {
-  /// Nil where all buckets are asked for.
+  /// Nil if all buckets are asked for.
   package let bucket: String?
+  /// The bucket too, where it is the host that names it and not the path.
+  package let hostBucket: String?
   /// The object's key in the bucket.
   package let key: [UInt8]?
   package let action: S3Action
@@ -12,9 +14,18 @@ package struct S3Request: Equatable, Sendable {
   package let expectedOwner: String?
 
   /// Reads a head; nil for one that is none of S3's. `domain` is what comes after the bucket in names of hosts.
+  ///
+  /// Browsers ask beforehand whether they may send one: that is answered as to any script.
   package init?(_ head: HTTPRequestHead, domain: String?) throws(S3Error) {
+    if head.method == "OPTIONS" { return nil }
     let host = domain.flatMap { Self.bucket(inHost: head.fields["Host"] ?? "", domain: $0) }
     guard host != nil || Self.isMarked(head) else { return nil }
+    try self.init(head, host: host)
+  }
+
+  /// Reads one that is known to be S3's. `host` is the bucket that its host names.
+  package init(_ head: HTTPRequestHead, host: String? = nil) throws(S3Error) {
+    hostBucket = host
     (bucket, key) = try Self.resource(head.target, host)
     expectedOwner = head.fields["x-amz-expected-bucket-owner"]
     let reader = S3ActionReader(head: head, query: try S3Query(head.target))
@@ -25,9 +36,9 @@ package struct S3Request: Equatable, Sendable {
   /// Whether a head has something that only clients of S3 send.
   private static func isMarked(_ head: HTTPRequestHead) -> Bool {
     // The second is what AWS's libraries send also where they sign nothing.
-    if head.fields.contains(prefix: "x-amz-") || head.fields.contains(prefix: "amz-sdk-") { return true }
+    if head.fields.hasFieldOfS3 || head.bringsForm || head.fields.contains(prefix: "amz-sdk-") { return true }
     if let authorization = head.fields["Authorization"], S3Authorization.isScheme(authorization) { return true }
-    return head.target.isSigned
+    return head.target.isSigned || head.target.asksForS3 || head.method == "GET" && head.target.isFirstListing
   }
 
   /// The bucket in `bucket.domain`, or in `bucket.domain:port`.
@@ -53,13 +64,57 @@ package struct S3Request: Equatable, Sendable {
   }
 }
 
+extension HTTPRequestHead {
+  /// Whether a form follows, as browsers send it. Nothing else here takes one.
+  var bringsForm: Bool {
+    method == "POST" && fields["Content-Type"]?.lowercased().hasPrefix("multipart/form-data") ?? false
+  }
+}
+
+extension HTTPFields {
+  /// Whether a name is one of S3's. CloudFront adds another of the kind to whatever it passes on.
+  static func isOfS3(_ name: String) -> Bool { name.hasPrefix("x-amz-") && name != "x-amz-cf-id" }
+
+  fileprivate var hasFieldOfS3: Bool {
+    contains(prefix: "x-amz-") && contains { Self.isOfS3($0.name.lowercased()) }
+  }
+}
+
 extension HTTPTarget {
-  /// Whether it has a signature of AWS's. Of the query of another nothing is read, as it need not be one that S3 would take.
-  var isSigned: Bool {
+  /// What clients without keys ask a bucket or object for. These names stand alone; pages of the web have some of them with a
+  /// value.
+  private static let questionsOfS3: Set<[UInt8]> = Set(
+    ["acl", "attributes", "location", "policy", "tagging", "uploads", "versioning", "versions"].map { Array($0.utf8) })
+  private static let parametersOfS3 = ["list-type=", "partNumber=", "uploadId=", "versionId="]
+
+  /// Whether the query has something that only S3 has.
+  fileprivate var asksForS3: Bool {
     guard let query else { return false }
     return query.split(separator: UInt8(ascii: "&")).contains { parameter in
-      parameter.starts(with: "X-Amz-Signature=".utf8) || parameter.starts(with: "X-Amz-Algorithm=".utf8)
+      Self.questionsOfS3.contains(Array(parameter.last == UInt8(ascii: "=") ? parameter.dropLast() : parameter))
+        || Self.parametersOfS3.contains { parameter.starts(with: $0.utf8) }
     }
+  }
+
+  /// Whether it is the first version of ListObjects, which has no name of its own: a bucket, and only that request's parameters.
+  fileprivate var isFirstListing: Bool {
+    guard let parameters = query?.split(separator: UInt8(ascii: "&")), !parameters.isEmpty,
+      path.split(separator: HTTPByte.slash).count == 1
+    else { return false }
+    let names = ["delimiter=", "encoding-type=", "marker=", "max-keys=", "prefix="]
+    return parameters.allSatisfy { parameter in names.contains { parameter.starts(with: $0.utf8) } }
+  }
+
+  /// Whether it has a signature of AWS's. Of the query of another nothing is read, as it need not be one that S3 would take.
+  var isSigned: Bool {
+    hasParameter("X-Amz-Signature") || hasParameter("X-Amz-Algorithm") || isSignedByVersion2
+  }
+
+  /// Whether it has a signature of version 2. Pages of the web may have one of these, such as `Expires=`, and not all.
+  var isSignedByVersion2: Bool { ["AWSAccessKeyId", "Signature", "Expires"].allSatisfy(hasParameter) }
+
+  private func hasParameter(_ name: String) -> Bool {
+    query?.split(separator: UInt8(ascii: "&")).contains { $0.starts(with: "\(name)=".utf8) } ?? false
   }
 }
 

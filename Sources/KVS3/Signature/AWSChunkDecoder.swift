@@ -41,7 +41,7 @@ package struct AWSChunkDecoder: Sendable {
   private let signsTrailers: Bool
   /// The names of the trailers that will come.
   private let announced: Set<String>
-  /// Nil where the chunks are not signed.
+  /// Nil if the chunks are not signed.
   private var seed: S3SigningSeed?
 
   private var state = State.sizeLine
@@ -54,7 +54,7 @@ package struct AWSChunkDecoder: Sendable {
   private var trailerBytes = 0
   private var isTrailerSigned = false
 
-  /// A decoder for the body that follows a head, or nil where it does not come in such chunks. Without a seed signatures are not
+  /// A decoder for the body that follows a head, or nil if it does not come in such chunks. Without a seed signatures are not
   /// looked at.
   package init?(_ head: HTTPRequestHead, _ payload: S3Payload, _ seed: S3SigningSeed?) throws(S3Error) {
     guard case .chunks(let isSigned, let hasTrailer) = payload else { return nil }

@@ -2,7 +2,7 @@ import KVHTTP
 
 /// A request in the one form that client and server sign.
 struct CanonicalRequest {
-  /// A field that had to be signed and is not: with it, somebody else could change what a signed URL does.
+  /// A field that had to be signed and is not: with it, the holder of a signed URL could change what the URL does.
   let unsignedField: String?
   /// The texts that may have been signed. Path and query should be encoded in just one way; some clients sign them as they
   /// send them, and both say what is done.
@@ -30,7 +30,7 @@ struct CanonicalRequest {
     let signed = Set(authorization.signedFields)
     if !signed.contains("host") { return "host" }
     return head.fields.lazy.map { ($0.name.lowercased(), $0.value) }.first { name, value in
-      name.hasPrefix("x-amz-") && !signed.contains(name[...])
+      HTTPFields.isOfS3(name) && !signed.contains(name[...])
         && !(name == S3Payload.field && value == authorization.payloadText)
     }?.0
   }

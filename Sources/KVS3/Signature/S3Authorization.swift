@@ -1,7 +1,7 @@
 import KVCore
 import KVHTTP
 
-/// How a request says who sends it: AWS's signature version 4, in a field or in the query of an URL that somebody else may
+/// How a request names its sender: AWS's signature version 4, in a field or in the query of a URL that other clients may
 /// use.
 package struct S3Authorization: Equatable, Sendable {
   /// Who it claims to be.
@@ -21,7 +21,7 @@ package struct S3Authorization: Equatable, Sendable {
   let payloadText: String
   private let signature: [UInt8]
 
-  private static let algorithm = "AWS4-HMAC-SHA256"
+  static let algorithm = "AWS4-HMAC-SHA256"
   private static let olderScheme = "AWS "
   /// The longest time that a signed URL can be good: 7 days.
   package static let expirySecondsMax = 604_800
@@ -42,7 +42,7 @@ package struct S3Authorization: Equatable, Sendable {
     }
     guard !isPresigned else { throw S3Error(.invalidRequest, "both the URL and a field have a signature") }
     guard !text.hasPrefix(Self.olderScheme) else {
-      throw S3Error(.invalidRequest, "signature version 2 is not supported: sign with version 4 (\(Self.algorithm))")
+      throw S3Error(.invalidRequest, "signature version 2 is for URLs only: sign with version 4 (\(Self.algorithm))")
     }
     try self.init(field: text, head)
   }
@@ -63,7 +63,7 @@ package struct S3Authorization: Equatable, Sendable {
       throw S3Error(.accessDenied, "a signed request needs a valid x-amz-date or Date")
     }
     let payload = head.fields[S3Payload.field]
-    // Without it, nobody can say what was signed of the body but that there is none.
+    // Without it, nothing can say what was signed of the body but that there is none.
     guard payload != nil || Self.hasNoBody(head) else {
       throw S3Error(.invalidRequest, "\(S3Payload.field) is missing")
     }
@@ -116,7 +116,7 @@ package struct S3Authorization: Equatable, Sendable {
     self.payload = try S3Payload(payload)
   }
 
-  /// Fails unless whoever has the secret signed this head, and not too long ago. What comes back checks the chunks of the
+  /// Fails unless a client that has the secret signed this head, and not too long ago. What comes back checks the chunks of the
   /// body.
   package func verify(
     secret: String, _ head: HTTPRequestHead, now: HTTPDate, _ hashes: S3Hashes
@@ -130,7 +130,13 @@ package struct S3Authorization: Equatable, Sendable {
       let signed = "\(Self.algorithm)\n\(date.timestamp)\n\(scope)\n\(digest)"
       return areEqualInConstantTime(hashes.hmac(Array(signed.utf8), key), signature)
     }
-    guard isSigned else { throw S3Error(.signatureDoesNotMatch) }
+    guard isSigned else {
+      let host = PrintableText.escape(Array((head.fields["Host"] ?? "").utf8))
+      throw S3Error(
+        .signatureDoesNotMatch,
+        "The signature does not match for the host '\(host)': check the secret key, and that proxies keep the Host field."
+      )
+    }
     return S3SigningSeed(
       key: key, context: "\(date.timestamp)\n\(scope)", signature: Hexadecimal.digits(signature), hashes: hashes)
   }
@@ -142,25 +148,12 @@ package struct S3Authorization: Equatable, Sendable {
       return
     }
     guard age >= -Self.skewSecondsMax else { throw S3Error(.accessDenied, "the URL is not valid yet") }
-    guard age <= expirySeconds else { throw S3Error(.accessDenied, "Request has expired") }
-  }
-}
-
-/// The functions that signatures are made with.
-package struct S3Hashes: Sendable {
-  package let sha256: @Sendable (_ bytes: [UInt8]) -> [UInt8]
-  /// HMAC-SHA-256.
-  package let hmac: @Sendable (_ bytes: [UInt8], _ key: [UInt8]) -> [UInt8]
-
-  package init(
-    sha256: @escaping @Sendable ([UInt8]) -> [UInt8], hmac: @escaping @Sendable ([UInt8], [UInt8]) -> [UInt8]
-  ) {
-    (self.sha256, self.hmac) = (sha256, hmac)
+    guard age <= expirySeconds else { throw S3Signature.expired }
   }
 }
 
 /// When a request was signed.
-private struct S3Date: Equatable {
+struct S3Date: Equatable {
   let date: HTTPDate
   /// As it is signed: `20130524T000000Z`.
   let timestamp: String
@@ -188,7 +181,7 @@ private struct S3Date: Equatable {
 }
 
 /// What a signing key is good for: a day, a region and S3.
-private struct S3Scope: Equatable, CustomStringConvertible {
+struct S3Scope: Equatable, CustomStringConvertible {
   let day: Substring
   let region: Substring
 

@@ -2,6 +2,7 @@ import KVCore
 import KVDialect
 import KVHTTP
 import KVLinux
+import KVReplica
 import KVWire
 
 /// Serves the admin port, for monitoring and people on this host: HTTP, GET and HEAD, and POST for orders.
@@ -66,7 +67,7 @@ struct AdminConnection: Sendable {
     }
   }
 
-  /// Whether it lives is told to everybody. An order can cost values, and so takes what their removal takes.
+  /// Whether it lives is told to every client. An order can cost values, and so takes what their removal takes.
   private static func need(of head: HTTPRequestHead) -> Need? {
     if head.method == "POST" { return Need(.delete) }
     // The page has nothing in it that a token protects, and asks for one itself.
@@ -80,9 +81,8 @@ struct AdminConnection: Sendable {
     }
     switch String(decoding: head.target.path, as: UTF8.self) {
     case "/healthz":
-      // What it can live with is told, and is no reason to be taken out of service.
       let reason = health.verdict.reason
-      let lines = [reason ?? "ok"] + notices.lines
+      let lines = [reason ?? "ok"] + (Self.isVerbose(head.target) ? notices.lines : [])
       return AdminPage(status: reason == nil ? 200 : 503, text: lines.map { "\($0)\n" }.joined())
     case "/metrics":
       return AdminPage(
@@ -98,10 +98,16 @@ struct AdminConnection: Sendable {
     return AdminPage(status: 404, text: "no such page; there are /, /healthz, /metrics, /status and /layout\n")
   }
 
-  /// What people look at with a browser. A site that has given its own name this host's address is told nothing.
+  /// Whether what the node can live with is to be told too. Monitors compare the answer with `ok`.
+  private static func isVerbose(_ target: HTTPTarget) -> Bool {
+    (try? HTTPQuery(target.query))?.parameters.contains { $0.name == "verbose" } ?? false
+  }
+
+  /// What people look at with a browser. A site that has given its own name this host's address is told nothing. Scripts can
+  /// change what a browser says of itself, but not keep it from naming languages.
   private func answer(_ request: NodeRequest, to head: HTTPRequestHead) async -> AdminPage {
     let cluster = current.value
-    if let host = head.fields["Host"] {
+    if let host = head.fields["Host"], head.fields.contains("Accept-Language") || head.fields.contains("Origin") {
       do throws(Failure) { try cluster.crossOrigin.checkHost(host) } catch { return AdminPage(error) }
     }
     switch await answers.answer(request, cluster) {

@@ -1,5 +1,6 @@
 import KVCore
 import KVLinux
+import KVReplica
 import KVStore
 import KVWire
 
@@ -20,7 +21,7 @@ struct MetricsPage: Sendable {
   let lastCheck: LastCheck
   let repair: RepairRecord
   let stranded: StrandedValues
-  /// How many log lines nobody took in time.
+  /// How many log lines no reader took in time.
   let notices: Notices
   let droppedLogLines: @Sendable () -> Int
   let certificateEnd: @Sendable () -> Int?
@@ -35,6 +36,7 @@ struct MetricsPage: Sendable {
     writeConfiguration(cluster, to: &text)
     writeConnections(to: &text)
     writeStore(to: &text)
+    writeCache(to: &text)
     writeLastCheck(to: &text)
     repair.write(to: &text)
     writeProcess(to: &text)
@@ -98,6 +100,16 @@ struct MetricsPage: Sendable {
       Double(droppedLogLines()))
   }
 
+  private func writeCache(to text: inout PrometheusText) {
+    let cache = store.cache.counts
+    text.single("kvnode_cache_bytes", .gauge, "Bytes of the values in the cache.", Double(cache.bytes))
+    text.single("kvnode_cache_hits_total", .counter, "GETs that the cache has spared a transfer.", Double(cache.hits))
+    text.single("kvnode_cache_saved_bytes_total", .counter, "Bytes of these GETs.", Double(cache.savedBytes))
+    text.single(
+      "kvnode_cache_damaged_values_total", .counter, "Values that the cache has thrown away for a wrong checksum.",
+      Double(cache.damaged))
+  }
+
   private func writeStore(to text: inout PrometheusText) {
     let usage = store.usage.total.count
     let space = health.space
@@ -105,6 +117,8 @@ struct MetricsPage: Sendable {
     if store.usage.isCounted {
       text.single("kvnode_store_values", .gauge, "Values stored on this node.", Double(usage.values))
       text.single("kvnode_store_bytes", .gauge, "Bytes of the values stored on this node.", Double(usage.bytes))
+      text.single(
+        "kvnode_store_saved_bytes", .gauge, "Bytes of the disk that packing values saves.", Double(usage.savedBytes))
     }
     text.single(
       "kvnode_store_free_bytes", .gauge, "Bytes free on the file system with the values.", Double(space.freeBytes))
@@ -125,6 +139,15 @@ struct MetricsPage: Sendable {
       for (owner, count) in stranded.countsByOwner.sorted(by: { $0.key < $1.key }) {
         text.sample("kvnode_stranded_values", [("owner", owner)], Double(count))
       }
+    }
+    text.single(
+      "kvnode_joining_values", .gauge,
+      "Values that the host stored before it joined, and that are still being taken into the cluster.",
+      Double(notices.joining.waitingCount))
+    text.begin(
+      "kvnode_refused_values", .gauge, "Values in refused/: stored before the host joined, and not in the cluster.")
+    for (reason, count) in notices.joining.refusedCounts.sorted(by: { $0.key < $1.key }) {
+      text.sample("kvnode_refused_values", [("reason", reason)], Double(count))
     }
     text.single(
       "kvnode_healthy", .gauge, "1 if the last self-check found nothing wrong.",

@@ -2,11 +2,12 @@ import KVCore
 import KVDialect
 import KVLinux
 import KVPage
+import KVReplica
 import KVStore
 import KVWire
 import Logging
 
-/// One kvnode: makes its parts, gives each what it uses, starts and stops them. Nobody holds it.
+/// One kvnode: makes its parts, gives each what it uses, starts and stops them. No part holds it.
 package final class Node: Sendable {
   private let logger: Logger
   private let rooms: Rooms
@@ -30,6 +31,9 @@ package final class Node: Sendable {
   private let certificate: ServerCertificate
   private let stranded = StrandedValues()
   private let history: History
+  private let growth = GrowthRecord()
+  private let joining = JoiningRecord()
+  private let joiningWorker: JoiningWorker
 
   /// Monitors keep few connections; a stuck one must not take descriptors from clients.
   private static let adminLimits = Admission.Limits(clientsMax: 32, peersMax: 0)
@@ -45,9 +49,11 @@ package final class Node: Sendable {
   ///   - stateDirectory: Where the node remembers its store, so that it serves no other in its place; nil to remember
   ///     nothing.
   ///   - rooms: The threads; its own where none are given.
+  ///   - dial: What makes connections to other nodes.
   package init(
     _ configuration: Configuration, version: String, openFilesMax: Int, logger: Logger,
-    droppedLogLines: @escaping @Sendable () -> Int = { 0 }, stateDirectory: String? = nil, rooms: Rooms? = nil
+    droppedLogLines: @escaping @Sendable () -> Int = { 0 }, stateDirectory: String? = nil, rooms: Rooms? = nil,
+    dial: @escaping Peers.Dialer = Stream.connect
   ) throws {
     let interval = SelfCheck.interval
     let startedAt = Instant.now
@@ -58,31 +64,48 @@ package final class Node: Sendable {
     let metrics = Metrics()
     let health = Health(ageMax: interval * 3)
     certificate = try ServerCertificate(configuration.tls, logger)
-    let peers = Self.peers(current, certificate, metrics, rooms, logger)
+    let peers = Self.peers(current, certificate, metrics, rooms, logger, dial)
     let record = ConfigurationRecord()
-    keeper = try LayoutKeeper(store, current, stranded, peers, metrics, rooms, logger)
+    keeper = try LayoutKeeper(store, current, stranded, joining, peers, metrics, rooms, logger)
     let notices = Notices(
-      configuration: record, store: store, stranded: stranded, certificate: { [certificate] in certificate.notice },
+      configuration: record, store: store, stranded: stranded, joining: joining,
+      certificate: { [certificate] in certificate.notice },
+      refusals: {
+        current.value.topology.otherPeers.compactMap { peer in
+          peers.watch.refusal(by: peer).map { (host: peer.name, reason: $0) }
+        }
+      },
       progress: { [keeper] in keeper.layouts.progress })
     let lastCheck = LastCheck(stateDirectory: stateDirectory)
     let status = OwnStatus(
       version: version, startedAt: startedAt, store: store, health: health, admission: admission, notices: notices,
-      layout: { [keeper] in keeper.layouts.report }, repair: keeper.repair.record)
+      layout: { [keeper] in keeper.layouts.report }, repair: keeper.repair.record,
+      growth: growth)
     let access = AccessControl()
     history = History(metrics)
     let relay = Relay(peers: peers, pipes: pipes, lanes: rooms.relays)
-    let answers = Answers(
-      current: current, values: Self.values(current, store, keeper, relay, rooms),
-      listing: Listing(
-        store: store, peers: peers, disk: rooms.disk, network: rooms.network, decisions: keeper.runner),
+    let listing = Listing(
+      store: store, peers: peers, network: rooms.network, decisions: keeper.runner)
+    let cached = CachedValues(runner: keeper.runner, relay: relay, health: health, logger: logger)
+    let values = Self.values(current, store, keeper, relay, cached, listing, rooms)
+    let sender = AnswerSender(own: values.own, relay: relay)
+    let handler = RequestHandler(
+      current: current, values: values,
       node: NodeAnswers(
         own: status, all: ClusterStatus(own: status, peers: peers, network: rooms.network), history: history,
         page: Page(digest: SHA256.digest)),
       desk: keeper.desk)
+    joiningWorker = JoiningWorker(
+      store: store, current: current,
+      // What it brings counts as moved only where it arrives.
+      intake: Intake(
+        current: current, values: values, pace: MovePace(current, metrics) { _ in },
+        isAwaited: { [joining] in joining.isAwaited($0) }),
+      record: joining, logger: logger, pace: .milliseconds(500))
     let requests = Record(metrics: metrics, current: current, logger: logger)
-    s3 = S3Gateway(
-      inner: InnerRequests(answers: answers), access: access, pipes: pipes, lanes: rooms.relays, record: requests)
-    serve = Serve(answers: answers, record: requests, access: access, certificate: certificate, s3: s3)
+    s3 = S3Gateway(values: values, sender: sender, access: access, lanes: rooms.relays, record: requests)
+    serve = Serve(
+      requests: handler, sender: sender, record: requests, access: access, certificate: certificate, s3: s3)
     admin = AdminConnection(
       health: health, notices: notices,
       metrics: MetricsPage(
@@ -90,7 +113,7 @@ package final class Node: Sendable {
         metrics: metrics, admission: admission, pipes: pipes, store: store, health: health, lastCheck: lastCheck,
         repair: keeper.repair.record, stranded: stranded, notices: notices, droppedLogLines: droppedLogLines,
         certificateEnd: { [certificate] in certificate.expiresAtSeconds }),
-      answers: answers.node, orders: keeper.orders,
+      answers: handler.node, orders: keeper.orders,
       current: current, access: access, certificate: certificate)
     let statusLine = StatusLine(
       current: current, store: store, health: health, admission: admission, notices: notices)
@@ -101,25 +124,30 @@ package final class Node: Sendable {
     (self.metrics, self.health, self.statusLine) = (metrics, health, statusLine)
     (configurationRecord, self.lastCheck) = (record, lastCheck)
     warnOfFewConnections(configuration.limits, openFilesMax)
+    if let notice = store.mountNotice { logger.warning("\(notice)") }
   }
 
   private static func values(
-    _ current: CurrentCluster, _ store: Store, _ keeper: LayoutKeeper, _ relay: Relay, _ rooms: Rooms
-  ) -> Values {
-    let own = OwnValues(store: store, disk: rooms.disk, transfers: rooms.transfers, arrivals: rooms.arrivals)
-    return Values(
+    _ current: CurrentCluster, _ store: Store, _ keeper: LayoutKeeper, _ relay: Relay, _ cached: CachedValues,
+    _ listing: Listing, _ rooms: Rooms
+  ) -> ValueService {
+    let own = LocalValues(
+      store: store, transfers: rooms.transfers, arrivals: rooms.arrivals,
+      awaitSay: { [layouts = keeper.layouts] in await layouts.awaitFounding() })
+    return ValueService(
       current: current, own: own,
-      shared: SharedValues(
+      shared: ReplicatedValues(
         own: own, runner: keeper.runner, writes: keeper.writes, layouts: keeper.layouts, relay: relay),
-      relay: relay, desk: keeper.desk)
+      relay: relay, cached: cached, listing: listing, desk: keeper.desk)
   }
 
   private static func peers(
-    _ current: CurrentCluster, _ certificate: ServerCertificate, _ metrics: Metrics, _ rooms: Rooms, _ logger: Logger
+    _ current: CurrentCluster, _ certificate: ServerCertificate, _ metrics: Metrics, _ rooms: Rooms, _ logger: Logger,
+    _ dial: @escaping Peers.Dialer
   ) -> Peers {
     Peers(
       watch: PeerWatch(logger: logger), names: PeerNames(threads: rooms.outside), metrics: metrics,
-      secret: { current.value.configuration.cluster.secret }, tls: { certificate.peerContext })
+      secret: { current.value.configuration.cluster.secret }, tls: { certificate.peerContext }, dial: dial)
   }
 
   private static func store(
@@ -128,7 +156,8 @@ package final class Node: Sendable {
     do throws(StoreOpenError) {
       return try Store(
         path: configuration.dataDirectory, durability: configuration.durability,
-        minimumFree: configuration.minimumFree, stateDirectory: stateDirectory, syncThreads: rooms.sync,
+        minimumFree: configuration.minimumFree, stateDirectory: stateDirectory, threads: rooms.disk,
+        syncThreads: rooms.sync,
         closer: rooms.closer, keptOpenMax: keptOpenMax)
     } catch {
       throw error.needsAdministrator ? StoreRefusal(description: "\(error)") : error
@@ -171,7 +200,10 @@ package final class Node: Sendable {
         await self.listen(sockets)
         return .served
       }
-      addUpkeep(to: &events)
+      events.addTask(executorPreference: rooms.network) {
+        await self.work()
+        return .upkeepEnded
+      }
       ServiceManager.notify("READY=1")
       events.addTask(executorPreference: rooms.network) { .signal(await signals.next()) }
       var isStopping = false
@@ -187,8 +219,8 @@ package final class Node: Sendable {
             addReload(to: &events, reload)
             continue
           }
-          events.addTask(executorPreference: rooms.disk) { [keeper] in
-            keeper.layouts.reloaded()
+          events.addTask(executorPreference: rooms.network) { [keeper] in
+            await keeper.reloaded()
             return .upkeepEnded
           }
           ServiceManager.notify("READY=1", "STATUS=\(statusLine.text(health.verdict))")
@@ -208,7 +240,9 @@ package final class Node: Sendable {
         }
       }
     }
-    leaveStore()
+    // It has the record, and that has it.
+    joining.setTaker(nil)
+    close()
     logger.info("stopped")
   }
 
@@ -216,7 +250,9 @@ package final class Node: Sendable {
     events.addTask(executorPreference: rooms.outside) { [certificate] in .reloaded(certificate.take(reload())) }
   }
 
-  private func leaveStore() {
+  /// Leaves the data directory in order. Nothing is served after this.
+  private func close() {
+    keeper.layouts.saveHistories()
     do throws(SystemError) { try store.close() } catch {
       // The next start goes on from what was written before.
       logger.warning("the data directory's file 'node' cannot be written: \(error)")
@@ -248,78 +284,65 @@ package final class Node: Sendable {
     }
   }
 
-  private func addUpkeep(to events: inout TaskGroup<Event>) {
-    let pace = SelfCheck.interval
-    addUpkeepOfStore(to: &events, pace)
-    events.addTask(executorPreference: rooms.network) { [selfCheck] in
-      await selfCheck.run(pace, .system)
-      return .upkeepEnded
-    }
-    events.addTask(executorPreference: rooms.outside) { [certificate] in
-      var worker = certificate
-      await worker.run(.system)
-      return .upkeepEnded
-    }
-    events.addTask(executorPreference: rooms.network) { [peers] in
-      var worker = IdleConnections(pool: peers.pool, pace: pace)
-      await worker.run(.system)
-      return .upkeepEnded
-    }
-    events.addTask(executorPreference: rooms.network) { [peers, current, network = rooms.network] in
-      var worker = PeerLook(peers: peers, current: current, network: network)
-      await worker.run(.system)
-      return .upkeepEnded
-    }
-    events.addTask(executorPreference: rooms.network) { [history, metrics] in
-      var worker = HistoryKeeper(history: history, metrics: metrics)
-      await worker.run(.system)
-      return .upkeepEnded
-    }
-    events.addTask(executorPreference: rooms.network) { [s3, current, metrics, logger] in
-      var worker = ExpiredUploads(s3: s3, current: current, metrics: metrics, logger: logger)
-      await worker.run(.system)
-      return .upkeepEnded
-    }
-    events.addTask(executorPreference: rooms.network) { [keeper] in
-      await keeper.run()
-      return .upkeepEnded
+  /// Does what the node does for itself, until the task is cancelled.
+  package func work() async {
+    joining.setTaker { [joiningWorker] in await joiningWorker.takeFirst($0) }
+    await withDiscardingTaskGroup { group in
+      group.addTask(executorPreference: rooms.network) { [selfCheck] in
+        await selfCheck.run(SelfCheck.interval, .system)
+      }
+      group.addTask(executorPreference: rooms.network) { [keeper] in await keeper.run() }
+      for (threads, worker) in workers {
+        group.addTask(executorPreference: threads) {
+          var worker = worker
+          await worker.run(.system)
+        }
+      }
     }
   }
 
-  private func addUpkeepOfStore(to events: inout TaskGroup<Event>, _ pace: Duration) {
-    events.addTask(executorPreference: rooms.disk) { [store, lastCheck, logger, keeper] in
-      var worker = QuarantineWatch(
-        store: store, lastCheck: lastCheck, logger: logger, pace: pace, damaged: { keeper.runner.missed.note($0) })
-      await worker.begin()
-      await worker.run(.system)
-      return .upkeepEnded
-    }
-    events.addTask(executorPreference: rooms.disk) { [store, current, stranded, logger, keeper] in
-      var worker = StrandedWatch(
+  /// Serves a connection that was accepted elsewhere, to its end.
+  package func serve(_ socket: consuming Socket) async {
+    let cluster = current.value
+    guard let place = admission.enter(budget.limits(connectionsMax: cluster.limits.connectionsMax)) else { return }
+    await serve.connection(Stream(socket, idleTimeout: cluster.limits.idleTimeout), place)
+  }
+
+  /// Takes up another configuration, as after a reload.
+  package func take(_ configuration: Configuration) async {
+    adopt(configuration)
+    await keeper.reloaded()
+  }
+
+  /// What the node does for itself besides, and on which threads.
+  private var workers: [(threads: IOExecutor, worker: any Worker)] {
+    let (disk, network, pace) = (rooms.disk, rooms.network, SelfCheck.interval)
+    let missed = keeper.runner.missed
+    return [
+      (
+        disk,
+        QuarantineWatch(store: store, lastCheck: lastCheck, logger: logger, pace: pace, damaged: { missed.note($0) })
+      ),
+      (
+        disk,
         // The first layout waits for the count.
-        store: store, current: current, stranded: stranded, logger: logger, pace: .seconds(1),
-        isSettled: { keeper.layouts.isSwept })
-      await worker.step(lateBy: .zero)
-      await worker.run(.system)
-      return .upkeepEnded
-    }
-    events.addTask(executorPreference: rooms.disk) { [store, logger] in
-      var worker = HorizonKeeper(votes: store.votes, logger: logger, pace: pace)
-      await worker.run(.system)
-      return .upkeepEnded
-    }
-    events.addTask(executorPreference: rooms.disk) { [store] in
-      var worker = StaleUploads(store: store)
-      await worker.run(.system)
-      return .upkeepEnded
-    }
-    events.addTask(executorPreference: rooms.disk) { [store, logger] in
+        StrandedWatch(
+          store: store, current: current, stranded: stranded, logger: logger, pace: .seconds(1),
+          isSettled: { [layouts = keeper.layouts] in layouts.isSwept })
+      ),
+      (disk, joiningWorker),
+      (disk, HorizonKeeper(votes: store.votes, logger: logger)),
+      (disk, GrowthKeeper(store: store, record: growth)),
+      (disk, StaleUploads(store: store)),
+      (disk, CacheKeeper(store: store, current: current, pace: pace)),
       // Listings wait for it.
-      var worker = IndexKeeper(store: store, logger: logger, pace: .seconds(1))
-      await worker.step(lateBy: .zero)
-      await worker.run(.system)
-      return .upkeepEnded
-    }
+      (disk, IndexKeeper(store: store, logger: logger, pace: .seconds(1))),
+      (rooms.outside, certificate),
+      (network, IdleConnections(pool: peers.pool, pace: pace)),
+      (network, PeerLook(peers: peers, current: current, network: network)),
+      (network, HistoryKeeper(history: history, metrics: metrics)),
+      (network, ExpiredUploads(s3: s3, current: current, metrics: metrics, logger: logger)),
+    ]
   }
 
   private func beginDrain() {
@@ -364,24 +387,11 @@ package final class Node: Sendable {
       ("Durability", old.durability != configuration.durability),
       ("MinFree", old.minimumFree != configuration.minimumFree),
     ] where isChanged {
-      logger.warning("\(key)= takes effect at the next start")
+      let exception = key.hasSuffix("Listen") ? ", unless systemd opens the port (kvnode.socket)" : ""
+      logger.warning("\(key)= takes effect at the next start\(exception)")
     }
     logger.info(
       "configuration reloaded",
       metadata: ["peers": "\(configuration.peers.count)", "fingerprint": "\(cluster.topology.fingerprint)"])
   }
-}
-
-/// Why a store is not served until an administrator has said what is right, in one line.
-package struct StoreRefusal: Error, CustomStringConvertible {
-  /// The line.
-  package let description: String
-}
-
-/// Closes connections to other nodes that have been idle too long.
-private struct IdleConnections: Worker {
-  let pool: PeerPool
-  let pace: Duration
-
-  mutating func step(lateBy _: Duration) async { pool.closeExpired() }
 }

@@ -1,4 +1,5 @@
 import KVCore
+import KVReplica
 import KVStore
 
 /// What `systemctl status` shows in a line.

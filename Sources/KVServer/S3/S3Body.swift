@@ -2,6 +2,7 @@ import KVCore
 import KVDialect
 import KVHTTP
 import KVLinux
+import KVReplica
 import KVS3
 import KVWire
 
@@ -33,6 +34,15 @@ struct S3StatedBody {
   /// The one that an object must have which is made of parts, where the head states a checksum over all bytes.
   static func digest(ofObject head: HTTPRequestHead) throws(S3Error) -> StatedDigest? {
     try S3ChecksumRequest(head).flatMap { checksum throws(S3Error) in try digest(checksum) }
+  }
+
+  /// An error of the store as the client is told it, whose body may not have a digest that it stated.
+  func explained(_ error: ExchangeError, _ payload: S3Payload) -> ExchangeError {
+    guard case .refused(let failure) = error, failure.kind == .badRequest, failure.s3Code == nil, !digests.isEmpty
+    else {
+      return error
+    }
+    return ExchangeError(Self.error(failure, payload))
   }
 
   /// What the client is told whose body has not a digest that it stated.
@@ -72,15 +82,15 @@ extension S3Checksum.Algorithm {
   }
 }
 
-extension Client {
+extension RequestBody {
   /// The longest document that a request may bring that names many objects or parts.
   private static let listBytesMax = 4 << 20
   /// The longest of another kind.
   private static let documentBytesMax = 64 << 10
 
-  /// Reads the document that belongs to a request; empty where none came.
+  /// Reads the document that belongs to a request; empty if none came.
   mutating func receiveDocument(_ exchange: S3Exchange) async throws(ExchangeError) -> [UInt8] {
-    if body.isComplete { return [] }
+    if reader.isComplete { return [] }
     if case .chunks = exchange.payload {
       throw ExchangeError(S3Error(.notImplemented, "a document in chunks of AWS's own is not taken"))
     }
@@ -103,37 +113,19 @@ extension S3Gateway {
   /// Takes the chunks apart and gives the node the value that is in them; nothing is stored unless all of it was signed as it
   /// should be, and has the checksum that came behind it.
   func putChunks(
-    _ request: ValueRequest, _ checksum: S3ChecksumRequest?, _ exchange: S3Exchange, from client: inout Client
-  ) async throws(ExchangeError) -> Traffic {
+    _ request: ValueRequest, _ checksum: S3ChecksumRequest?, _ exchange: S3Exchange, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer {
     let decoder = try refusing { () throws(S3Error) in
       try AWSChunkDecoder(exchange.head, exchange.payload, exchange.seed)
     }
     guard let decoder else { preconditionFailure("the payload is in chunks") }
-    let response = try await inner.withConnection(about: exchange.subject) { connection throws(ExchangeError) in
-      var fields = InnerConnection.fields(of: request)
-      // The end is said by itself, so that nothing is whole before it has been checked.
-      fields.append("Transfer-Encoding", "chunked")
-      fields.append(PeerProtocol.valueBytesField, "\(decoder.byteCount)")
-      fields.append("Expect", "100-continue")
-      try await connection.send("PUT", request.key.bytes, fields)
-      var answer = try await connection.receiveHead()
-      if answer.status == 100 {
-        try await client.invite()
-        var body = S3ChunkedBody(decoder, checksum, request)
-        try await lanes.move(decoder.byteCount) { () async throws(ExchangeError) in
-          try await body.pass(from: &client, to: &connection, exchange)
-        }
-        answer = try await connection.receiveHead()
-      }
-      return try connection.response(try await connection.receiveRest(of: answer, to: "PUT"), to: request)
-    }
-    try await client.answer(response)
-    return Traffic(receivedBytes: decoder.byteCount)
+    var chunks = S3ChunkedBody(decoder, checksum, request)
+    return Answer(try await store(request, in: &chunks, &body), receivedBytes: decoder.byteCount)
   }
 }
 
 /// A body in chunks on its way into the store.
-private struct S3ChunkedBody: ~Copyable {
+private struct S3ChunkedBody: S3WrappedBody, ~Copyable {
   private var decoder: AWSChunkDecoder
   private let checksum: S3ChecksumRequest?
   /// Computes the checksum of all bytes, where one comes behind them.
@@ -153,32 +145,9 @@ private struct S3ChunkedBody: ~Copyable {
     chunkDigest = BodyDigests(chunk)
   }
 
-  /// Gives the node all that is in the chunks, and its end only if all of it was right.
-  mutating func pass(
-    from client: inout Client, to connection: inout InnerConnection, _ exchange: S3Exchange
-  ) async throws(ExchangeError) {
-    var turn = Turn()
-    while !client.body.isComplete {
-      var value: [UInt8] = []
-      var problem: S3Error?
-      let moved: Int?
-      do throws(BodyError) {
-        moved = try client.body.pass(from: &client.stream) { bytes in
-          do throws(S3Error) { try take([UInt8](copying: bytes), &value) } catch { problem = error }
-        }
-      } catch {
-        throw ExchangeError(error, receiving: exchange.subject)
-      }
-      if let problem { throw ExchangeError(problem) }
-      if !value.isEmpty { try await connection.sendChunk(value) }
-      if let moved { await turn.moved(moved) } else { try await client.stream.waitForBody(about: whole) }
-    }
-    try refusing { () throws(S3Error) in try check() }
-    try await connection.sendLastChunk()
-  }
+  var valueBytes: Int? { decoder.byteCount }
 
-  /// Adds what belongs to the value.
-  private mutating func take(_ bytes: [UInt8], _ value: inout [UInt8]) throws(S3Error) {
+  mutating func take(_ bytes: [UInt8], _ value: inout [UInt8]) throws(S3Error) {
     var rest = bytes[...]
     while true {
       switch try decoder.next(rest.span) {
@@ -199,8 +168,7 @@ private struct S3ChunkedBody: ~Copyable {
     }
   }
 
-  /// Fails unless all of it has come, with the checksum that stands behind it.
-  private func check() throws(S3Error) {
+  func check() throws(S3Error) {
     let trailers = try decoder.finish()
     guard let checksum, checksum.isInTrailer else { return }
     let computed = (try? wholeDigest.finish(whole))?.first?.bytes ?? []

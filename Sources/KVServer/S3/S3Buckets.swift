@@ -1,15 +1,15 @@
 import KVCore
 import KVHTTP
 import KVLinux
+import KVReplica
 import KVS3
 
 /// Buckets. Each is an empty value under a name of its own; who made it and its tags are kept beside it.
 extension S3Gateway {
   /// What is kept of a bucket that must be there, and its owner's, if the client names one.
-  func bucket(
-    _ name: String, _ exchange: S3Exchange, over connection: inout InnerConnection
-  ) async throws(ExchangeError) -> S3Properties {
-    guard let bucket = try await connection.head(S3Name.bucket(name)) else {
+  @discardableResult
+  func bucket(_ exchange: S3Exchange) async throws(ExchangeError) -> S3Properties {
+    guard let bucket = try await head(S3Name.bucket(exchange.bucket)) else {
       throw ExchangeError(S3Error(.noSuchBucket))
     }
     let properties = S3Properties(bucket.fields)
@@ -17,13 +17,6 @@ extension S3Gateway {
       throw ExchangeError(S3Error(.accessDenied, "the bucket belongs to somebody else"))
     }
     return properties
-  }
-
-  /// The same over a connection of its own.
-  private func bucket(_ exchange: S3Exchange) async throws(ExchangeError) -> S3Properties {
-    try await inner.withConnection(about: exchange.subject) { connection throws(ExchangeError) in
-      try await bucket(exchange.bucket, exchange, over: &connection)
-    }
   }
 
   func listBuckets(
@@ -49,7 +42,7 @@ extension S3Gateway {
     return .xml(listing.document(shown, owner: exchange.owner, next: next))
   }
 
-  /// Whoever makes a bucket that he has made before finds it as it was.
+  /// A client that creates its own bucket again finds it as it was.
   func createBucket(_ exchange: S3Exchange, _ document: [UInt8]) async throws(ExchangeError) -> Response {
     let region = exchange.cluster.configuration.s3.region
     if !document.isEmpty {
@@ -60,40 +53,35 @@ extension S3Gateway {
     }
     var properties = S3Properties()
     properties.owner = exchange.owner.id
-    let made = properties
-    try await inner.withConnection(about: exchange.subject) { connection throws(ExchangeError) in
-      let name = S3Name.bucket(exchange.bucket)
-      let answer = try await connection.put(name, [:], made, ["If-None-Match": "*"])
-      guard answer.head.status == 412 else { return try answer.check() }
-      let present = try await connection.head(name).map { S3Properties($0.fields) }
+    let name = S3Name.bucket(exchange.bucket)
+    if try await !put(name, properties, if: ["If-None-Match": "*"]) {
+      let present = try await head(name).map { S3Properties($0.fields) }
       guard present?.owner == exchange.owner.id else { throw ExchangeError(S3Error(.bucketAlreadyExists)) }
     }
     return .written(HTTPResponseHead(status: 200, fields: ["Location": "/\(exchange.bucket)"]), [])
   }
 
   func headBucket(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    _ = try await bucket(exchange)
+    try await bucket(exchange)
     let region = exchange.cluster.configuration.s3.region
     return .written(HTTPResponseHead(status: 200, fields: ["x-amz-bucket-region": region]), [])
   }
 
   func deleteBucket(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    _ = try await bucket(exchange)
+    try await bucket(exchange)
     var request = ListRequest(prefix: Array("\(exchange.bucket)/".utf8))
     request.limit = 1
     guard try await page(request, exchange.cluster).entries.isEmpty else {
       throw ExchangeError(S3Error(.bucketNotEmpty))
     }
-    try await inner.withConnection(about: exchange.subject) { connection throws(ExchangeError) in
-      let answer = try await connection.ask("DELETE", S3Name.bucket(exchange.bucket))
-      guard answer.head.status != 404 else { throw ExchangeError(S3Error(.noSuchBucket)) }
-      try answer.check()
+    guard try await values.delete(try Self.key(S3Name.bucket(exchange.bucket))) else {
+      throw ExchangeError(S3Error(.noSuchBucket))
     }
     return .written(HTTPResponseHead(status: 204), [])
   }
 
   func answer(_ setting: S3BucketSetting, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    _ = try await bucket(exchange)
+    try await bucket(exchange)
     let region = exchange.cluster.configuration.s3.region
     return .xml(try refusing { () throws(S3Error) in try setting.document(region: region) })
   }
@@ -110,21 +98,17 @@ extension S3Gateway {
       }
     default: properties.tags = []
     }
-    let changed = properties
-    try await inner.withConnection(about: exchange.subject) { connection throws(ExchangeError) in
-      // It is the same bucket, though its time changes.
-      try await connection.put(S3Name.bucket(exchange.bucket), [:], changed, ["If-Match": "*"]).check()
+    // It is the same bucket, though its time changes.
+    guard try await put(S3Name.bucket(exchange.bucket), properties, if: ["If-Match": "*"]) else {
+      throw ExchangeError(S3Error(.noSuchBucket))
     }
     return .written(HTTPResponseHead(status: 204), [])
   }
 
   /// Who may do what is said by the grants of tokens. The list says what S3 has for that: the owner may do all.
   func accessList(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    let owner = try await inner.withConnection(about: exchange.subject) { connection throws(ExchangeError) in
-      let properties = try await bucket(exchange.bucket, exchange, over: &connection)
-      if exchange.request.key != nil { _ = try await object(exchange, over: &connection) }
-      return exchange.owner(properties)
-    }
+    let owner = exchange.owner(try await bucket(exchange))
+    if exchange.request.key != nil { _ = try await object(exchange) }
     return .xml(try refusing { () throws(S3Error) in try S3AccessList(owner: owner).document })
   }
 

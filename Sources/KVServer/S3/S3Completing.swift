@@ -2,47 +2,66 @@ import KVCore
 import KVDialect
 import KVHTTP
 import KVLinux
+import KVReplica
 import KVS3
 
 /// The end of an upload in parts: the owners of the object make it out of the parts, which lie beside each other on them.
 extension S3Gateway {
+  /// How often a completion begins anew because the object's key is being written by others.
+  private static let completionAttemptsMax = 16
+
   func completeUpload(
-    _ id: String, _ exchange: S3Exchange, _ document: [UInt8], for client: inout Client
+    _ id: String, _ exchange: S3Exchange, _ document: [UInt8], _ location: String
   ) async throws(ExchangeError) -> Response {
     let wanted = try refusing { () throws(S3Error) in try S3Completion(try XMLDocument.s3(document)) }
-    let made: ValueHead
-    do throws(ExchangeError) {
-      let begun = try await inner.withConnection(about: exchange.subject) { connection throws(ExchangeError) in
-        try await upload(id, exchange, over: &connection)
-      }
-      let present = try await allParts(of: exchange.upload(id), exchange.cluster)
-      let parts = try refusing { () throws(S3Error) in
-        let parts = try Self.chosen(wanted, of: present)
-        let byteCount = parts.reduce(0) { $0 + $1.byteCount }
-        if let stated = exchange.head.fields["x-amz-mp-object-size"], Int(stated) != byteCount {
-          throw S3Error(.invalidRequest, "x-amz-mp-object-size: the parts have \(byteCount) bytes together")
-        }
-        return parts
-      }
-      made = try await compose(parts, wanted, begun, id, exchange, for: &client)
-      await forgetCompleted(exchange.upload(id), exchange.cluster)
-    } catch {
-      // An earlier request may have removed the parts while this one was about to use them.
-      guard case .refused = error, let object = try await completedBefore(id, exchange) else { throw error }
-      made = object
-    }
-    let object = S3Object(made)
-    let scheme = client.stream.isEncrypted ? "https" : "http"
-    let path = String(decoding: exchange.head.target.path, as: UTF8.self)
+    let object = try await completed(wanted, id, exchange)
+    await forgetCompleted(exchange.upload(id), exchange.cluster)
     let result = S3CompleteResult(
-      location: "\(scheme)://\(exchange.head.fields["Host"] ?? "")\(path)",
-      bucket: exchange.bucket, key: exchange.objectKey, tag: object.tag, checksum: object.checksum)
+      location: location, bucket: exchange.bucket,
+      key: exchange.objectKey, tag: object.tag, checksum: object.checksum)
     return .xml(result.document)
   }
 
-  /// The object is made, whatever becomes of this: what stays is given up as any upload that nobody has ended.
+  /// The object is made, whatever becomes of this: what stays is given up as any upload that no client has ended.
   private func forgetCompleted(_ upload: S3UploadName, _ cluster: Cluster) async {
     do throws(ExchangeError) { try await forget(upload, cluster) } catch {}
+  }
+
+  /// The object that the upload has become, by this request or an earlier one.
+  private func completed(
+    _ wanted: S3Completion, _ id: String, _ exchange: S3Exchange
+  ) async throws(ExchangeError) -> S3Object {
+    for _ in 0..<Self.completionAttemptsMax {
+      let begun = try await completionBegun(id, exchange)
+      if let object = try begun.object(exchange) { return object }
+      do throws(ExchangeError) {
+        if let object = try await complete(wanted, begun, exchange) { return object }
+      } catch {
+        // Another request may have removed the parts while this one was about to use them.
+        guard case .refused = error, let object = try await completionBegun(id, exchange).object(exchange) else {
+          throw error
+        }
+        return object
+      }
+    }
+    throw ExchangeError(S3Error(.slowDown, "the object is being written by others"))
+  }
+
+  /// Makes the object if its key still holds what it did; nil if it has been written meanwhile.
+  private func complete(
+    _ wanted: S3Completion, _ begun: S3CompletionBegun, _ exchange: S3Exchange
+  ) async throws(ExchangeError) -> S3Object? {
+    let upload = try await self.upload(begun.id, exchange)
+    let present = try await allParts(of: exchange.upload(begun.id), exchange.cluster)
+    let parts = try refusing { () throws(S3Error) in
+      let parts = try Self.chosen(wanted, of: present)
+      let byteCount = parts.reduce(0) { $0 + $1.byteCount }
+      if let stated = exchange.head.fields["x-amz-mp-object-size"], Int(stated) != byteCount {
+        throw S3Error(.invalidRequest, "x-amz-mp-object-size: the parts have \(byteCount) bytes together")
+      }
+      return parts
+    }
+    return try await compose(parts, wanted, upload, begun, exchange)
   }
 
   private func allParts(
@@ -53,14 +72,6 @@ extension S3Gateway {
       let page = try await parts(of: upload, after: all.last?.number ?? 0, max: S3Completion.partsMax, cluster)
       all += page.parts
       if !page.isTruncated || page.parts.isEmpty { return all }
-    }
-  }
-
-  /// What came of the same request before, whose answer was lost; nil where nothing did.
-  private func completedBefore(_ id: String, _ exchange: S3Exchange) async throws(ExchangeError) -> ValueHead? {
-    try await inner.withConnection(about: exchange.subject) { connection throws(ExchangeError) in
-      guard let object = try await connection.head(exchange.key.bytes) else { return nil }
-      return S3Properties(object.fields).uploadID == id ? object : nil
     }
   }
 
@@ -83,50 +94,46 @@ extension S3Gateway {
   /// All parts but the last have so many bytes, as S3 demands.
   private static let partBytesMin = 5 << 20
 
-  /// Has the object made, and returns what it has become.
+  /// Has the object made, and returns what it has become; nil if its key has been written meanwhile.
   private func compose(
-    _ parts: [ListedValue], _ wanted: S3Completion, _ begun: ValueHead, _ id: String, _ exchange: S3Exchange,
-    for client: inout Client
-  ) async throws(ExchangeError) -> ValueHead {
-    try await inner.withConnection(about: exchange.subject) { connection throws(ExchangeError) in
-      let conditions = try await S3Condition(exchange.head).fields(for: exchange.key.bytes, over: &connection)
-      let known = S3Properties(begun.fields)
-      var properties = known
-      properties.uploadID = id
-      properties.tag = Self.tag(of: parts)
-      (properties.partCount, properties.partSizes) = (parts.count, parts.map(\.byteCount))
-      var digests: [StatedDigest.Algorithm] = []
-      var stated: StatedDigest?
-      if let checksum = known.checksum {
-        properties.partChecksums = try await checksums(of: parts, checksum.algorithm, wanted, over: &connection)
-        if checksum.kind == .fullObject {
-          // It is computed over the bytes, and kept with them.
-          (properties.checksum, digests) = (nil, [checksum.algorithm.digest])
-          stated = try refusing { () throws(S3Error) in try S3StatedBody.digest(ofObject: exchange.head) }
-        } else {
-          let made = Self.composite(checksum.algorithm, of: properties.partChecksums)
-          try refusing { () throws(S3Error) in try S3ChecksumRequest(exchange.head)?.check(made) }
-          properties.checksum = made
-        }
+    _ parts: [ListedValue], _ wanted: S3Completion, _ upload: ValueHead, _ begun: S3CompletionBegun,
+    _ exchange: S3Exchange
+  ) async throws(ExchangeError) -> S3Object? {
+    let conditions = try S3Condition(exchange.head).fields(given: begun.present)
+    let known = S3Properties(upload.fields)
+    var properties = known
+    properties.uploadID = begun.id
+    properties.tag = Self.tag(of: parts)
+    (properties.partCount, properties.partSizes) = (parts.count, parts.map(\.byteCount))
+    var digests: [StatedDigest.Algorithm] = []
+    var stated: StatedDigest?
+    if let checksum = known.checksum {
+      properties.partChecksums = try await checksums(of: parts, checksum.algorithm, wanted)
+      if checksum.kind == .fullObject {
+        // It is computed over the bytes, and kept with them.
+        (properties.checksum, digests) = (nil, [checksum.algorithm.digest])
+        stated = try refusing { () throws(S3Error) in try S3StatedBody.digest(ofObject: exchange.head) }
+      } else {
+        let made = Self.composite(checksum.algorithm, of: properties.partChecksums)
+        try refusing { () throws(S3Error) in try S3ChecksumRequest(exchange.head)?.check(made) }
+        properties.checksum = made
       }
-      var kept: HTTPFields = [:]
-      begun.fields.append(to: &kept)
-      let finished = properties
-      var fields = try refusing { () throws(S3Error) in
-        try InnerConnection.fields(kept, finished, conditions, wanted: digests)
-      }
-      fields.append(PeerProtocol.composeField, "yes")
-      if let stated { StatedDigest.append([stated], to: &fields) }
-      let answer = try await connection.ask("PUT", exchange.key.bytes, fields, body: Self.sources(parts)) {
-        () async throws(ExchangeError) in try await client.tellProgress()
-      }
-      if stated != nil, answer.head.status == 400 {
-        throw ExchangeError(S3Error(.badDigest, answer.failure.message))
-      }
-      try answer.check()
-      guard let made = try await connection.head(exchange.key.bytes) else { throw ExchangeError(S3Error(.noSuchKey)) }
-      return made
     }
+    var kept: HTTPFields = [:]
+    upload.fields.append(to: &kept)
+    var request = try ValueRequest(storing: exchange.key, kept, properties, if: conditions, wanted: digests)
+    request.options.isComposed = true
+    if let stated { request.options.digests = [stated] }
+    if !begun.isRecorded, try await !record(properties, begun, exchange) { return nil }
+    do throws(ExchangeError) { _ = try await values.answer(request, bytes: Self.sources(parts)) } catch {
+      guard case .refused(let failure) = error else { throw error }
+      if try await isOvertaken(failure, begun, exchange) { return nil }
+      if stated != nil, failure.kind == .badRequest { throw ExchangeError(S3Error(.badDigest, failure.message)) }
+      throw error
+    }
+    // It may have been replaced already.
+    let made = try await values.head(exchange.key).map { S3Object($0) }
+    return made?.properties.uploadID == begun.id ? made : S3Object(properties, digests: nil, nil)
   }
 
   /// The values that another is to be made of, as the store wants them. Empty ones add nothing.
@@ -147,13 +154,15 @@ extension S3Gateway {
 
   /// The checksums of the parts, which are kept with them. What the client repeats must be the same.
   private func checksums(
-    of parts: [ListedValue], _ algorithm: S3Checksum.Algorithm, _ wanted: S3Completion,
-    over connection: inout InnerConnection
+    of parts: [ListedValue], _ algorithm: S3Checksum.Algorithm, _ wanted: S3Completion
   ) async throws(ExchangeError) -> [String] {
+    let known = await forEach(parts) { part throws(ExchangeError) in
+      try await head(part.key).flatMap { S3Object($0).checksum }
+    }
     var texts: [String] = []
-    for (part, named) in zip(parts, wanted.parts) {
-      let checksum = try await connection.head(part.key).flatMap { S3Object($0).checksum }
-      guard let checksum, checksum.algorithm == algorithm, named.checksum.map({ $0.text == checksum.text }) ?? true
+    for (checksum, named) in zip(known, wanted.parts) {
+      guard let checksum = try checksum.get(), checksum.algorithm == algorithm,
+        named.checksum.map({ $0.text == checksum.text }) ?? true
       else {
         throw ExchangeError(S3Error(.invalidPart, "part \(named.number) has another checksum"))
       }
@@ -165,5 +174,13 @@ extension S3Gateway {
   private static func composite(_ algorithm: S3Checksum.Algorithm, of parts: [String]) -> S3Checksum {
     let digest = BodyDigests.digest(algorithm.digest, of: parts.flatMap { Base64.decode($0) ?? [] })
     return S3Checksum(algorithm, compositeDigest: digest, partCount: parts.count)
+  }
+}
+
+extension Client {
+  /// Where something can be fetched, as an URL that begins like the one that was asked for.
+  func location(_ path: [UInt8], _ exchange: S3Exchange) -> String {
+    let scheme = body.stream.isEncrypted ? "https" : "http"
+    return "\(scheme)://\(exchange.head.fields["Host"] ?? "")\(String(decoding: path, as: UTF8.self))"
   }
 }

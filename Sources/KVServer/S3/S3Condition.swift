@@ -1,5 +1,6 @@
 import KVCore
 import KVHTTP
+import KVReplica
 import KVS3
 
 /// The conditions of a write, in the terms of the store. Clients of S3 know an object by S3's tag, and the owners of a key
@@ -13,22 +14,30 @@ struct S3Condition {
     (ifMatch, ifNoneMatch) = (conditions["If-Match"], conditions["If-None-Match"])
   }
 
+  /// Whether the client states none.
+  var isEmpty: Bool { ifMatch == nil && ifNoneMatch == nil }
+
   /// The fields of the request that writes, or why it must not be made.
-  func fields(
-    for key: [UInt8], over connection: inout InnerConnection
-  ) async throws(ExchangeError) -> HTTPFields {
+  func fields(for key: Key, _ values: ValueService) async throws(ExchangeError) -> HTTPFields {
     if ifMatch == nil, ifNoneMatch.map({ $0 == "*" }) ?? true {
       return ifNoneMatch == nil ? [:] : ["If-None-Match": "*"]
     }
-    guard let present = try await connection.head(key) else {
+    return try fields(given: S3KeyState(value: try await values.head(key), damage: nil))
+  }
+
+  /// The fields of a request that writes only what is still in that state, or why it must not be made.
+  func fields(given present: S3KeyState) throws(ExchangeError) -> HTTPFields {
+    if isEmpty { return present.condition }
+    if let damage = present.damage { throw .refused(damage) }
+    guard let value = present.value else {
       // S3 says so where it would otherwise be a condition that does not hold.
       if ifMatch != nil { throw ExchangeError(S3Error(.noSuchKey)) }
-      return ["If-None-Match": "*"]
+      return present.condition
     }
-    let tag = S3Object(present).tag
+    let tag = S3Object(value).tag
     if let ifMatch, !Self.names(ifMatch, tag) { throw ExchangeError(S3Error(.preconditionFailed)) }
     if let ifNoneMatch, Self.names(ifNoneMatch, tag) { throw ExchangeError(S3Error(.preconditionFailed)) }
-    return ["If-Match": present.checksum.map { "\"\($0.entityTag)\"" } ?? "*"]
+    return present.condition
   }
 
   private static func names(_ condition: String, _ tag: String) -> Bool {

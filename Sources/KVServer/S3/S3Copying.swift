@@ -1,17 +1,16 @@
 import KVCore
 import KVDialect
 import KVHTTP
+import KVReplica
 import KVS3
 import KVWire
 
 /// Objects and parts made out of other objects: the bytes go from owner to owner, through this node.
 extension S3Gateway {
-  /// How much is moved before the client may be told that it goes on.
-  private static let pieceBytes = 64 << 20
-
   func copyObject(
-    _ copy: S3Copy, _ exchange: S3Exchange, for client: inout Client
+    _ copy: S3Copy, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> Response {
+    let copy = try await chosen(copy, exchange)
     let isOntoItself = copy.bucket == exchange.bucket && copy.key == exchange.objectKey
     guard !isOntoItself || copy.replacesMetadata || copy.replacesTags else {
       throw ExchangeError(S3Error(.invalidRequest, "a copy of an object to itself has to change its metadata or tags"))
@@ -19,82 +18,62 @@ extension S3Gateway {
     let (stated, wanted) = try refusing { () throws(S3Error) in
       (try S3Tags(exchange.head).tags, try S3ChecksumRequest(exchange.head)?.algorithm)
     }
-    var notes = ProgressNotes()
-    let made = try await inner.withConnection(about: exchange.subject) { target throws(ExchangeError) in
-      _ = try await bucket(exchange.bucket, exchange, over: &target)
-      let source = try await source(of: copy, exchange, over: &target)
-      var new = S3Transfer(to: exchange.key.bytes)
-      new.conditions = try await S3Condition(exchange.head).fields(for: exchange.key.bytes, over: &target)
-      if copy.replacesMetadata {
-        new.kept = S3Answer.kept(of: exchange.head)
-      } else {
-        source.fields.append(to: &new.kept)
-      }
-      if isOntoItself, new.conditions.isEmpty, let checksum = source.checksum {
-        // What somebody else has stored meanwhile stays.
-        new.conditions = ["If-Match": "\"\(checksum.entityTag)\""]
-      }
-      let known = S3Object(source)
-      new.properties.tags = copy.replacesTags ? stated : known.properties.tags
-      new.checksum = wanted ?? known.checksum?.algorithm
-      return try await transfer(
-        S3Name.object(copy.key, in: copy.bucket).bytes, source, new, exchange, over: &target
-      ) { () async throws(ExchangeError) in try await notes.tell(&client) }
+    try await bucket(exchange)
+    let source = try await source(of: copy, exchange)
+    let conditions = try await S3Condition(exchange.head).fields(for: exchange.key, values)
+    var kept: HTTPFields = [:]
+    if copy.replacesMetadata { kept = S3Answer.kept(of: exchange.head) } else { source.fields.append(to: &kept) }
+    let known = S3Object(source)
+    let tags = copy.replacesTags ? stated : known.properties.tags
+    if isOntoItself, wanted == nil || wanted == known.checksum?.algorithm {
+      var change = S3FieldsChange(kept: kept, properties: known.properties, conditions: conditions)
+      change.properties.tags = tags
+      return .xml(S3CopyResult(try await rewrite(source, change, exchange)).document(isPart: false))
     }
+    var new = S3Transfer(to: exchange.key)
+    (new.kept, new.properties.tags, new.conditions) = (kept, tags, conditions)
+    if isOntoItself { new.conditions.demand(source) }
+    new.checksum = wanted ?? known.checksum?.algorithm
+    let made = try await transfer(S3Name.object(copy.key, in: copy.bucket), source, new, exchange)
     return .xml(S3CopyResult(made).document(isPart: false))
   }
 
   func copyPart(
-    _ copy: S3Copy, _ number: Int, of upload: String, _ exchange: S3Exchange, for client: inout Client
+    _ copy: S3Copy, _ number: Int, of upload: String, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> Response {
-    var notes = ProgressNotes()
-    let made = try await inner.withConnection(about: exchange.subject) { target throws(ExchangeError) in
-      let begun = try await self.upload(upload, exchange, over: &target)
-      let source = try await source(of: copy, exchange, over: &target)
-      if let range = copy.range, range.upperBound >= source.byteCount {
-        throw ExchangeError(S3Error(.invalidRange, "the source has \(Counted(source.byteCount, "byte"))"))
-      }
-      var new = S3Transfer(to: exchange.upload(upload).part(number))
-      new.range = copy.range
-      new.checksum = S3Properties(begun.fields).checksum?.algorithm
-      return try await transfer(
-        S3Name.object(copy.key, in: copy.bucket).bytes, source, new, exchange, over: &target
-      ) { () async throws(ExchangeError) in try await notes.tell(&client) }
+    let copy = try await chosen(copy, exchange)
+    let begun = try await self.upload(upload, exchange)
+    let source = try await source(of: copy, exchange)
+    if let range = copy.range, range.upperBound >= source.byteCount {
+      throw ExchangeError(S3Error(.invalidRange, "the source has \(Counted(source.byteCount, "byte"))"))
     }
+    var new = S3Transfer(to: try Self.key(exchange.upload(upload).part(number)))
+    new.range = copy.range
+    new.checksum = S3Properties(begun.fields).checksum?.algorithm
+    let made = try await transfer(S3Name.object(copy.key, in: copy.bucket), source, new, exchange)
     return .xml(S3CopyResult(made).document(isPart: true))
   }
 
-  /// Keeps other properties with an object, if it is still the same.
-  func rewrite(
-    _ object: ValueHead, _ properties: S3Properties, _ exchange: S3Exchange, over connection: inout InnerConnection
-  ) async throws(ExchangeError) -> ValueHead {
-    var new = S3Transfer(to: exchange.key.bytes)
-    object.fields.append(to: &new.kept)
-    new.properties = properties
-    new.checksum = properties.checksum == nil ? S3Object(object).checksum?.algorithm : nil
-    if let checksum = object.checksum { new.conditions = ["If-Match": "\"\(checksum.entityTag)\""] }
-    return try await transfer(exchange.key.bytes, object, new, exchange, over: &connection)
+  /// The copy with the key that is there, where a plus in it may be one or a blank.
+  private func chosen(_ copy: S3Copy, _ exchange: S3Exchange) async throws(ExchangeError) -> S3Copy {
+    guard let keyWithPluses = copy.keyWithPluses else { return copy }
+    var copy = copy
+    if try await values.head(S3Name.object(copy.key, in: copy.bucket)) == nil { copy.key = keyWithPluses }
+    return copy
   }
 
   /// What is to be copied, if it is as the client expects.
-  private func source(
-    of copy: S3Copy, _ exchange: S3Exchange, over connection: inout InnerConnection
-  ) async throws(ExchangeError) -> ValueHead {
-    guard let bucket = try await connection.head(S3Name.bucket(copy.bucket)) else {
+  private func source(of copy: S3Copy, _ exchange: S3Exchange) async throws(ExchangeError) -> ValueHead {
+    guard let bucket = try await head(S3Name.bucket(copy.bucket)) else {
       throw ExchangeError(S3Error(.noSuchBucket))
     }
     if let expected = copy.expectedOwner, expected != S3Properties(bucket.fields).owner {
       throw ExchangeError(S3Error(.accessDenied, "the source's bucket belongs to somebody else"))
     }
-    guard let source = try await connection.head(S3Name.object(copy.key, in: copy.bucket).bytes) else {
+    guard let source = try await values.head(S3Name.object(copy.key, in: copy.bucket)) else {
       throw ExchangeError(S3Error(.noSuchKey))
     }
-    let preconditions: Preconditions
-    do throws(HTTPSyntaxError) {
-      preconditions = try Preconditions(S3Conditions.ofSource(exchange.head), now: .now)
-    } catch {
-      throw ExchangeError(S3Error(.invalidArgument, error.reason))
-    }
+    let preconditions = try Preconditions(s3: S3Conditions.ofSource(exchange.head))
     guard preconditions.evaluate(source.stateWithTags, for: .get) == .proceed else {
       throw ExchangeError(S3Error(.preconditionFailed))
     }
@@ -102,74 +81,49 @@ extension S3Gateway {
   }
 
   /// Has the bytes go from one value to another; the new one is made only if the source was not replaced meanwhile.
-  private func transfer(
-    _ name: [UInt8], _ source: ValueHead, _ new: S3Transfer, _ exchange: S3Exchange,
-    over target: inout InnerConnection, telling progress: () async throws(ExchangeError) -> Void = {}
+  func transfer(
+    _ key: Key, _ source: ValueHead, _ new: S3Transfer, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> ValueHead {
     let byteCount = new.range?.count ?? source.byteCount
-    var fields = try refusing { () throws(S3Error) in
-      try InnerConnection.fields(
-        new.kept, new.properties, new.conditions,
-        wanted: exchange.kept(new.checksum, hasMD5: source.fields.md5 != nil))
+    var request = try ValueRequest(
+      storing: new.key, new.kept, new.properties, if: new.conditions,
+      wanted: exchange.kept(new.checksum, hasMD5: source.fields.md5 != nil))
+    (request.body, request.valueBytes) = (.length(byteCount), byteCount)
+    _ = try await values.put(request) { sink throws(ExchangeError) in
+      try await send(key, source, new.range, to: sink, exchange)
     }
-    fields.append("Content-Length", "\(byteCount)")
-    fields.append("Expect", "100-continue")
-    try await target.send("PUT", new.name, fields)
-    var answer = try await target.receiveHead()
-    if answer.status == 100 {
-      try await inner.withConnection(about: exchange.subject) { from throws(ExchangeError) in
-        try await from.begin(name, source, new.range)
-        try await pass(byteCount, from: &from, to: target.stream, exchange, telling: progress)
-      }
-      answer = try await target.receiveHead(telling: progress)
-    }
-    try await target.receiveRest(of: answer, to: "PUT").check()
-    guard let made = try await target.head(new.name) else { throw ExchangeError(S3Error(.noSuchKey)) }
+    guard let made = try await values.head(new.key) else { throw ExchangeError(S3Error(.noSuchKey)) }
     return made
   }
 
-  private func pass(
-    _ byteCount: Int, from source: inout InnerConnection, to sink: borrowing Stream, _ exchange: S3Exchange,
-    telling progress: () async throws(ExchangeError) -> Void
+  /// Sends the bytes of a value, if it is still the same.
+  private func send(
+    _ key: Key, _ value: ValueHead, _ range: ClosedRange<Int>?, to sink: borrowing Stream, _ exchange: S3Exchange
   ) async throws(ExchangeError) {
-    let pump = Pump(pipes: pipes, framesChunks: false, heedsSink: true, size: nil)
-    for start in stride(from: 0, to: byteCount, by: Self.pieceBytes) {
-      var body = BodyReader(.length(min(Self.pieceBytes, byteCount - start)))
-      do throws(PumpError) {
-        if case .sinkSpoke = try await pump.run(&body, from: &source.stream, to: sink) { return }
-      } catch {
-        throw .refused(Failure(.unavailable, "\(exchange.subject): the source cannot be read to its end"))
-      }
-      try await progress()
+    var request = ValueRequest(.get, key)
+    var conditions: HTTPFields = [:]
+    conditions.demand(value)
+    request.preconditions = try Preconditions(s3: conditions)
+    request.options.range = range.map { "bytes=\($0.lowerBound)-\($0.upperBound)" }
+    guard let answer = try? await values.answer(request), case .value = answer.response else {
+      throw ExchangeError(S3Error(.preconditionFailed, "the source was replaced meanwhile"))
+    }
+    do throws(ExchangeError) { _ = try await sender.send(answer.value, to: sink) } catch {
+      throw .refused(Failure(.unavailable, "\(exchange.subject): the source cannot be read to its end"))
     }
   }
 }
 
 /// A value that is made of the bytes of another.
-private struct S3Transfer {
-  let name: [UInt8]
+struct S3Transfer {
+  let key: Key
   var range: ClosedRange<Int>?
   var kept: HTTPFields = [:]
   var properties = S3Properties()
   var conditions: HTTPFields = [:]
   var checksum: S3Checksum.Algorithm?
 
-  init(to name: [UInt8]) { self.name = name }
-}
-
-extension InnerConnection {
-  /// Has the bytes of a value follow, if it is still the same.
-  fileprivate mutating func begin(
-    _ name: [UInt8], _ value: ValueHead, _ range: ClosedRange<Int>?
-  ) async throws(ExchangeError) {
-    var fields: HTTPFields = [:]
-    if let checksum = value.checksum { fields.append("If-Match", "\"\(checksum.entityTag)\"") }
-    if let range { fields.append("Range", "bytes=\(range.lowerBound)-\(range.upperBound)") }
-    try await send("GET", name, fields)
-    guard [200, 206].contains(try await receiveHead().status) else {
-      throw ExchangeError(S3Error(.preconditionFailed, "the source was replaced meanwhile"))
-    }
-  }
+  init(to key: Key) { self.key = key }
 }
 
 extension S3CopyResult {

@@ -2,22 +2,24 @@ import KVCore
 import KVDialect
 import KVHTTP
 import KVLinux
+import KVReplica
 import KVS3
 import KVWire
 
 /// Answers clients of S3. An object is the value of `bucket/key`; all that is done to one is a request that any client could
 /// make, so that placement, copies, conditions and repair know nothing of S3.
 struct S3Gateway: Sendable {
-  static let hashes = S3Hashes(sha256: SHA256.digest, hmac: { HMACSHA256.code($0, key: $1) })
+  static let hashes = S3Hashes(
+    sha256: SHA256.digest, hmac: { HMACSHA256.code($0, key: $1) }, hmacSHA1: { HMACSHA1.code($0, key: $1) })
 
-  let inner: InnerRequests
+  let values: ValueService
+  let sender: AnswerSender
   let access: AccessControl
-  let pipes: PipePool
   /// The threads for large values, on which no small request waits.
   let lanes: Lanes
   let record: Record
 
-  /// Whoever is admitted and has access is answered, and all is recorded.
+  /// A client that is admitted and has access is answered, and all is recorded.
   ///
   /// Not made part of its caller: connections keep the memory of their largest frames, whether they speak S3 or not.
   @inline(never)
@@ -26,39 +28,65 @@ struct S3Gateway: Sendable {
     await record.exchange(RequestAbout(arrival, exchange), of: &client) { client throws(ExchangeError) in
       try record.admit(&client, asPeer: false, cluster)
       switch exchange {
-      case .success(let exchange): return try await serve(exchange, of: &client)
+      case .success(let exchange):
+        let answer = try await answer(to: exchange, of: &client)
+        return try await sender.send(answer, to: &client)
       case .failure(let error):
-        // Whoever guesses at secrets is told no faster than whoever guesses at tokens.
-        if [.invalidAccessKeyID, .signatureDoesNotMatch].contains(error.code) {
-          await access.holdBack(client.ipAddress)
-        }
+        await holdBack(client, after: error)
         throw ExchangeError(error)
       }
     }
   }
 
-  private func serve(_ exchange: S3Exchange, of client: inout Client) async throws(ExchangeError) -> Traffic {
+  /// A client that guesses at secrets is told no faster than one that guesses at tokens.
+  func holdBack(_ client: borrowing Client, after error: S3Error) async {
+    if [.invalidAccessKeyID, .signatureDoesNotMatch].contains(error.code) { await access.holdBack(client.ipAddress) }
+  }
+
+  static func notImplemented(_ what: String) -> ExchangeError {
+    ExchangeError(S3Error(.notImplemented, "\(what) is not implemented"))
+  }
+
+  /// What the caller may do, under the condition that his permissions set; or why it is refused.
+  func allowed(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError) -> S3Exchange {
     try await access.check(
       exchange.needs, exchange.subject, from: exchange.caller, at: client, exchange.cluster)
+    var exchange = exchange
+    for need in exchange.needs
+    where access.allowsOnlyCreating(need, to: exchange.caller, at: client, exchange.cluster) {
+      exchange.demandAbsence()
+      try await checkUploadIsOwn(exchange)
+    }
+    return exchange
+  }
+
+  private func answer(to exchange: S3Exchange, of client: inout Client) async throws(ExchangeError) -> Answer {
+    if let reason = exchange.head.fields.unsupportedUpload { throw ExchangeError(S3Error(.notImplemented, reason)) }
+    if exchange.request.action == .postObject { return try await postObject(exchange, from: &client) }
+    let exchange = try await allowed(exchange, at: client)
     try checkAccessList(exchange)
     switch exchange.request.action {
-    case .getObject(let reading): return try await read(.get, reading, exchange, for: &client)
-    case .headObject(let reading): return try await read(.head, reading, exchange, for: &client)
-    case .putObject: return try await putObject(exchange, from: &client)
-    case .uploadPart(let number, let id): return try await putPart(number, of: id, exchange, from: &client)
-    case .notImplemented(let what): throw ExchangeError(S3Error(.notImplemented, "\(what) is not implemented"))
+    case .getObject(let reading): return try await read(.get, reading, exchange)
+    case .headObject(let reading): return try await read(.head, reading, exchange)
+    case .putObject: return try await putObject(exchange, &client.body)
+    case .uploadPart(let number, let id): return try await putPart(number, of: id, exchange, &client.body)
+    case .notImplemented(let what): throw Self.notImplemented(what)
     default: break
     }
-    let document = try await client.receiveDocument(exchange)
-    let response =
-      switch exchange.request.action {
-      case .completeUpload(let id): try await completeUpload(id, exchange, document, for: &client)
-      case .copyObject(let copy): try await copyObject(copy, exchange, for: &client)
-      case .copyPart(let copy, let number, let id): try await copyPart(copy, number, of: id, exchange, for: &client)
-      default: try await answer(to: exchange, document, at: client)
-      }
-    try await client.answer(response)
-    return Traffic()
+    let document = try await client.body.receiveDocument(exchange)
+    guard exchange.request.action.mayTakeLong else {
+      return Answer(try await answer(to: exchange, document, at: client))
+    }
+    let location = client.location(exchange.head.target.path, exchange)
+    return Answer(
+      try await client.keepInformed { () async throws(ExchangeError) in
+        switch exchange.request.action {
+        case .copyObject(let copy): try await copyObject(copy, exchange)
+        case .copyPart(let copy, let number, let id): try await copyPart(copy, number, of: id, exchange)
+        case .completeUpload(let id): try await completeUpload(id, exchange, document, location)
+        default: preconditionFailure("nothing else takes long")
+        }
+      })
   }
 
   /// What needs no bytes of an object to come or go.
@@ -83,7 +111,8 @@ struct S3Gateway: Sendable {
     case .abortUpload(let id): try await abortUpload(id, exchange)
     case .getACL: try await accessList(exchange)
     case .putACL(let canned): try await changeAccess(to: canned, exchange)
-    case .getObject, .headObject, .putObject, .copyObject, .uploadPart, .copyPart, .completeUpload, .notImplemented:
+    case .getObject, .headObject, .putObject, .postObject, .copyObject, .uploadPart, .copyPart, .completeUpload,
+      .notImplemented:
       preconditionFailure("these are served elsewhere")
     }
   }
@@ -95,24 +124,31 @@ struct S3Gateway: Sendable {
     let access = cluster.configuration.access
     do throws(S3Error) {
       let request = try arrival.request.get()
-      guard let authorization = try S3Authorization(arrival.signedHead) else {
+      guard let signature = try S3Signature(arrival.signedHead) else {
         let payload = try S3Payload(unsigned: arrival.signedHead)
         return .success(
           S3Exchange(arrival, request, self.access.caller(client, cluster), payload, seed: nil, cluster))
       }
-      // Where nobody has a token, there is nothing to check a signature with, and nothing that it would be needed for.
+      // Where no client has a token, there is nothing to check a signature with, and nothing that it would be needed for.
       guard access.tokensFile != nil else {
-        return .success(S3Exchange(arrival, request, .nobody, authorization.payload, seed: nil, cluster))
+        return .success(S3Exchange(arrival, request, .nobody, signature.payload, seed: nil, cluster))
       }
-      guard let token = access.tokens.token(named: authorization.accessKey), let secret = token.signingSecret else {
-        throw S3Error(.invalidAccessKeyID)
-      }
-      let seed = try authorization.verify(secret: secret, arrival.signedHead, now: .now, Self.hashes)
+      let (token, secret) = try Self.signer(signature.accessKey, cluster)
+      let seed = try signature.verify(secret: secret, arrival.signedHead, of: request, now: .now, Self.hashes)
       let caller = AccessControl.holder(of: token)
-      return .success(S3Exchange(arrival, request, caller, authorization.payload, seed: seed, cluster))
+      return .success(S3Exchange(arrival, request, caller, signature.payload, seed: seed, cluster))
     } catch {
       return .failure(error)
     }
+  }
+
+  /// The token that is an access key, and the secret that it signs with.
+  static func signer(_ accessKey: String, _ cluster: Cluster) throws(S3Error) -> (Token, secret: String) {
+    guard let token = cluster.configuration.access.tokens.token(named: accessKey), let secret = token.signingSecret
+    else {
+      throw S3Error(.invalidAccessKeyID)
+    }
+    return (token, secret)
   }
 }
 
@@ -142,9 +178,14 @@ struct S3Exchange: Sendable {
   ) {
     (self.arrival, self.request, self.caller) = (arrival, request, caller)
     (self.payload, self.seed, self.cluster) = (payload, seed, cluster)
+    head = arrival.head
   }
 
-  var head: HTTPRequestHead { arrival.head }
+  /// The head, with the conditions under which the request may be carried out.
+  private(set) var head: HTTPRequestHead
+
+  /// Has the object made only if there is none.
+  mutating func demandAbsence() { head.fields.replace("If-None-Match", by: "*") }
 
   /// The bucket's name, where the request is about one.
   var bucket: String { request.bucket ?? "" }
@@ -161,19 +202,19 @@ struct S3Exchange: Sendable {
   /// The request in words, for errors.
   var subject: String { "\(head.method) \(PrintableText.escape(head.target.path))" }
 
-  /// Who sends it, as S3 names people. What somebody makes without a name belongs to the cluster.
+  /// Who sends it, as S3 names people. What a client makes without a name belongs to the cluster.
   var owner: S3Owner {
     let name = caller.name ?? "kvnode"
     return S3Owner(id: name, displayName: name)
   }
 
-  /// Whose something is that has these properties; what nobody is named for belongs to whoever looks.
+  /// Whose something is that has these properties; what no owner is named for belongs to the client that looks.
   func owner(_ properties: S3Properties) -> S3Owner {
     properties.owner.map { S3Owner(id: $0, displayName: $0) } ?? owner
   }
 
   /// The digests that are to be computed and kept of what is stored: this checksum, and the MD5 if the configuration says so or
-  /// somebody knows it already.
+  /// the client knows it already.
   func kept(_ checksum: S3Checksum.Algorithm?, hasMD5: Bool) -> [StatedDigest.Algorithm] {
     (hasMD5 || cluster.configuration.s3.entityTag == .md5 ? [.md5] : []) + [checksum].compactMap { $0?.digest }
   }
@@ -182,21 +223,23 @@ struct S3Exchange: Sendable {
   var needs: [Need] {
     let object = Array("\(bucket)/".utf8) + objectKey
     return switch request.action {
-    // Each bucket is shown to whoever may list it.
+    // Each bucket is shown to a client that may list it.
     case .listBuckets, .notImplemented: []
-    case .createBucket, .putBucketTagging, .deleteBucketTagging, .putACL: [Need(.write, keys: object)]
+    case .createBucket: [Need(.create, keys: object)]
+    case .putBucketTagging, .deleteBucketTagging, .putACL: [Need(.write, keys: object)]
     case .deleteBucket, .deleteObject: [Need(.delete, keys: object)]
     case .headBucket, .bucketSetting, .getBucketTagging, .listUploads: [Need(.list, keys: object)]
     case .listObjects(let listing): [Need(.list, keys: object + listing.prefix)]
-    // Each key is looked at by itself.
-    case .deleteObjects: []
+    // Each key is looked at by itself, once it is known.
+    case .deleteObjects, .postObject: []
     case .getACL: [Need(request.key == nil ? .list : .read, keys: object)]
     case .getObject, .headObject, .objectAttributes, .getObjectTagging: [Need(.read, keys: object)]
     case .copyObject(let copy), .copyPart(let copy, _, _):
-      [Need(.write, keys: object), Need(.read, keys: Array("\(copy.bucket)/".utf8) + copy.key)]
-    case .putObject, .putObjectTagging, .deleteObjectTagging, .createUpload, .uploadPart, .listParts, .completeUpload,
-      .abortUpload:
-      [Need(.write, keys: object)]
+      [Need(.create, keys: object)]
+        + [copy.key, copy.keyWithPluses].compactMap { $0 }.map { Need(.read, keys: Array("\(copy.bucket)/".utf8) + $0) }
+    case .putObject, .createUpload, .uploadPart, .listParts, .completeUpload, .abortUpload:
+      [Need(.create, keys: object)]
+    case .putObjectTagging, .deleteObjectTagging: [Need(.write, keys: object)]
     }
   }
 }

@@ -1,18 +1,24 @@
 import KVCore
 import KVHTTP
+import KVReplica
 import KVS3
 
 /// Which objects there are.
 extension S3Gateway {
-  /// What is listed from there on.
+  /// What is listed from there on. S3 has no way to say that something is missing, and clients delete what they do not see.
   func page(_ request: ListRequest, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
-    try await request.page { request throws(ExchangeError) in try await inner.answers.page(request, cluster) }
+    let page = try await request.page { request throws(ExchangeError) in
+      try await values.list(request, cluster)
+    }
+    guard page.missing.isEmpty else {
+      let names = page.missing.joined(separator: ", ")
+      throw .refused(Failure(.unavailable, "LIST: \(names) cannot read all values (kvctl status)"))
+    }
+    return page
   }
 
   func listObjects(_ listing: S3ObjectListing, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    let owner = try await inner.withConnection(about: exchange.subject) { connection throws(ExchangeError) in
-      exchange.owner(try await self.bucket(exchange.bucket, exchange, over: &connection))
-    }
+    let owner = exchange.owner(try await self.bucket(exchange))
     let bucket = Array("\(exchange.bucket)/".utf8)
     var request = ListRequest(prefix: bucket + listing.prefix)
     request.delimiter = listing.delimiter ?? []

@@ -69,6 +69,15 @@ struct S3UploadName: Sendable {
     return parts + String(repeating: "0", count: max(0, Self.partDigits - digits.count)).utf8 + digits.utf8
   }
 
+  /// The record of a completion that has begun: no part has the number 0. What lies here when the upload is gone expires with
+  /// the parts.
+  var completion: [UInt8] { part(0) }
+
+  /// Whether there can be an upload of that identifier, which a client says.
+  var isPossible: Bool {
+    !id.isEmpty && id.utf8.allSatisfy { HTTPByte.hexadecimalValue($0) != nil } && name.count <= Key.bytesMax
+  }
+
   /// The number in the name of a part.
   static func number(ofPart name: [UInt8]) -> Int? {
     Int(decimalDigits: String(decoding: name.suffix(partDigits), as: UTF8.self))

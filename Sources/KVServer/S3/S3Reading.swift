@@ -1,35 +1,24 @@
 import KVCore
 import KVHTTP
+import KVReplica
 import KVS3
 
 /// GET and HEAD of objects.
 extension S3Gateway {
   func read(
-    _ operation: Operation, _ reading: S3Reading, _ exchange: S3Exchange, for client: inout Client
-  ) async throws(ExchangeError) -> Traffic {
+    _ operation: Operation, _ reading: S3Reading, _ exchange: S3Exchange
+  ) async throws(ExchangeError) -> Answer {
     var request = ValueRequest(operation, exchange.key)
     request.options.range = exchange.head.fields["Range"]
-    do throws(HTTPSyntaxError) {
-      request.preconditions = try Preconditions(S3Conditions.ofObject(exchange.head), now: .now)
-    } catch {
-      throw ExchangeError(S3Error(.invalidArgument, error.reason))
-    }
+    request.preconditions = try Preconditions(s3: S3Conditions.ofObject(exchange.head), ignoresUnreadable: true)
     do throws(ExchangeError) {
       if let part = reading.part {
         request.options.range = try await range(ofPart: part, exchange, request.options.range)
       }
-      return try await answer(request, exchange.cluster, to: &client)
+      return try await values.answer(request)
     } catch {
-      throw await explained(error, exchange.bucket, exchange)
+      throw await explained(error, exchange)
     }
-  }
-
-  /// Has the node answer as it would any client.
-  func answer(
-    _ request: ValueRequest, _ cluster: Cluster, to client: inout Client
-  ) async throws(ExchangeError) -> Traffic {
-    let request = Request.value(request)
-    return try await inner.answers.answer(request, Answers.route(request, cluster.topology), cluster, to: &client)
   }
 
   /// Where a part of an object lies. Any object that was not uploaded in parts has one, the whole.
@@ -37,13 +26,11 @@ extension S3Gateway {
     ofPart number: Int, _ exchange: S3Exchange, _ range: String?
   ) async throws(ExchangeError) -> String? {
     guard range == nil else { throw ExchangeError(S3Error(.invalidRequest, "both a part and a range are asked for")) }
-    let object = try await inner.withConnection(about: exchange.subject) { connection throws(ExchangeError) in
-      try await connection.head(exchange.key.bytes)
-    }
-    guard let object else { throw ExchangeError(S3Error(.noSuchKey)) }
+    guard let object = try await values.head(exchange.key) else { throw ExchangeError(S3Error(.noSuchKey)) }
     let properties = S3Properties(object.fields)
     let sizes = properties.partSizes
     if properties.partCount == nil, number == 1 { return nil }
+    if object.byteCount == 0, number <= sizes.count { return nil }
     guard number <= sizes.count, sizes[number - 1] > 0 else {
       throw ExchangeError(S3Error(.invalidPart, "the object has no part \(number)"))
     }
@@ -52,12 +39,10 @@ extension S3Gateway {
   }
 
   /// An error of the store, less exact than what S3 would say: where there is no object, there may be no bucket.
-  func explained(_ error: ExchangeError, _ bucket: String, _ exchange: S3Exchange) async -> ExchangeError {
+  private func explained(_ error: ExchangeError, _ exchange: S3Exchange) async -> ExchangeError {
     guard case .refused(let failure) = error, failure.kind == .notFound, failure.s3Code == nil else { return error }
     do throws(ExchangeError) {
-      _ = try await inner.withConnection(about: exchange.subject) { connection throws(ExchangeError) in
-        try await self.bucket(bucket, exchange, over: &connection)
-      }
+      try await bucket(exchange)
       return ExchangeError(S3Error(.noSuchKey))
     } catch {
       return error
@@ -68,9 +53,7 @@ extension S3Gateway {
   func objectAttributes(
     _ question: S3AttributesQuestion, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> Response {
-    let object = try await inner.withConnection(about: exchange.subject) { connection throws(ExchangeError) in
-      try await self.object(exchange, over: &connection)
-    }
+    let object = try await self.object(exchange)
     let known = S3Object(object)
     let document = question.document(
       tag: known.tag, byteCount: object.byteCount, checksum: known.checksum, partCount: known.properties.partCount,
@@ -82,11 +65,9 @@ extension S3Gateway {
   }
 
   /// The head of the object that is asked about, or why there is none.
-  func object(
-    _ exchange: S3Exchange, over connection: inout InnerConnection
-  ) async throws(ExchangeError) -> ValueHead {
-    if let object = try await connection.head(exchange.key.bytes) { return object }
-    _ = try await bucket(exchange.bucket, exchange, over: &connection)
+  func object(_ exchange: S3Exchange) async throws(ExchangeError) -> ValueHead {
+    if let object = try await values.head(exchange.key) { return object }
+    try await bucket(exchange)
     throw ExchangeError(S3Error(.noSuchKey))
   }
 }

@@ -1,6 +1,7 @@
 import KVCore
 import KVHTTP
 import KVLinux
+import KVReplica
 import KVS3
 
 /// Uploads of objects in parts, from their beginning to their end. An upload that has begun is an empty value, with which
@@ -21,10 +22,8 @@ extension S3Gateway {
       }
       return properties
     }
-    try await inner.withConnection(about: exchange.subject) { connection throws(ExchangeError) in
-      _ = try await bucket(exchange.bucket, exchange, over: &connection)
-      try await connection.put(name, S3Answer.kept(of: exchange.head), properties, [:]).check()
-    }
+    try await bucket(exchange)
+    _ = try await put(name, properties, keeping: S3Answer.kept(of: exchange.head))
     var fields: HTTPFields = ["Content-Type": "application/xml"]
     if let checksum = properties.checksum {
       fields.append("x-amz-checksum-algorithm", checksum.algorithm.rawValue)
@@ -38,23 +37,27 @@ extension S3Gateway {
   private static let checksumToCome = "-"
 
   /// What is kept of an upload that has begun and not ended.
-  func upload(
-    _ id: String, _ exchange: S3Exchange, over connection: inout InnerConnection
-  ) async throws(ExchangeError) -> ValueHead {
-    let name = exchange.upload(id).name
-    if !id.isEmpty, id.utf8.allSatisfy({ HTTPByte.hexadecimalValue($0) != nil }), name.count <= Key.bytesMax,
-      let upload = try await connection.head(name)
-    {
-      return upload
-    }
-    _ = try await bucket(exchange.bucket, exchange, over: &connection)
+  func upload(_ id: String, _ exchange: S3Exchange) async throws(ExchangeError) -> ValueHead {
+    let name = exchange.upload(id)
+    if name.isPossible, let upload = try await head(name.name) { return upload }
+    try await bucket(exchange)
     throw ExchangeError(S3Error(.noSuchUpload))
   }
 
-  func listUploads(_ listing: S3UploadListing, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    let owner = try await inner.withConnection(about: exchange.subject) { connection throws(ExchangeError) in
-      exchange.owner(try await bucket(exchange.bucket, exchange, over: &connection))
+  /// A token that can only add must not change or end an upload that another token has begun.
+  func checkUploadIsOwn(_ exchange: S3Exchange) async throws(ExchangeError) {
+    switch exchange.request.action {
+    case .uploadPart(_, let id), .copyPart(_, _, let id), .completeUpload(let id), .abortUpload(let id):
+      let name = exchange.upload(id)
+      guard name.isPossible, let upload = try await head(name.name) else { return }
+      guard exchange.owner(S3Properties(upload.fields)).id != exchange.owner.id else { return }
+      throw ExchangeError(S3Error(.accessDenied, "another token has begun this upload: changing it needs write"))
+    default: return
     }
+  }
+
+  func listUploads(_ listing: S3UploadListing, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
+    let owner = exchange.owner(try await bucket(exchange))
     let all = S3UploadName.all(in: exchange.bucket)
     var request = ListRequest(prefix: all + listing.prefix)
     request.delimiter = listing.delimiter ?? []
@@ -87,28 +90,24 @@ extension S3Gateway {
   }
 
   func listParts(_ listing: S3PartListing, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    let begun = try await inner.withConnection(about: exchange.subject) { connection throws(ExchangeError) in
-      try await upload(listing.uploadID, exchange, over: &connection)
-    }
+    let begun = try await upload(listing.uploadID, exchange)
     let page = try await parts(
       of: exchange.upload(listing.uploadID), after: listing.afterPart, max: listing.max, exchange.cluster)
     let properties = S3Properties(begun.fields)
     let details = S3Upload(
       key: exchange.objectKey, id: listing.uploadID, begun: begun.modifiedAt, owner: exchange.owner(properties),
       checksum: properties.checksum.map { ($0.algorithm, $0.kind) })
-    let shown = try await inner.withConnection(about: exchange.subject) { connection throws(ExchangeError) in
-      var shown: [S3Part] = []
-      for part in page.parts {
-        // Listings know nothing of it.
-        let known = properties.checksum == nil ? nil : try await connection.head(part.value.key)
-        shown.append(
-          S3Part(
-            number: part.number, byteCount: part.value.byteCount, checksum: known.flatMap { S3Object($0).checksum },
-            arrival: S3Part.Arrival(date: part.value.modifiedAt, tag: part.value.s3Tag)))
-      }
-      return shown
+    let shown = await forEach(page.parts) { part throws(ExchangeError) in
+      // Listings know nothing of it.
+      let known = properties.checksum == nil ? nil : try await head(part.value.key)
+      return S3Part(
+        number: part.number, byteCount: part.value.byteCount, checksum: known.flatMap { S3Object($0).checksum },
+        arrival: S3Part.Arrival(date: part.value.modifiedAt, tag: part.value.s3Tag))
     }
-    return .xml(listing.document(bucket: exchange.bucket, details, shown, isTruncated: page.isTruncated))
+    return .xml(
+      listing.document(
+        bucket: exchange.bucket, details, try shown.map { part throws(ExchangeError) in try part.get() },
+        isTruncated: page.isTruncated))
   }
 
   /// The parts that have come, behind the one with that number; at most so many.
@@ -127,38 +126,25 @@ extension S3Gateway {
   }
 
   func abortUpload(_ id: String, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    _ = try await inner.withConnection(about: exchange.subject) { connection throws(ExchangeError) in
-      try await upload(id, exchange, over: &connection)
-    }
+    _ = try await upload(id, exchange)
     try await forget(exchange.upload(id), exchange.cluster)
     return .written(HTTPResponseHead(status: 204), [])
   }
 
-  /// Removes a part that came when its upload had ended already.
-  func forgetPart(_ name: [UInt8]) async throws(ExchangeError) {
-    _ = try await inner.withConnection(about: "DELETE of a part") { connection throws(ExchangeError) in
-      try await connection.ask("DELETE", name)
-    }
-  }
-
-  /// Removes what there is of an upload: the parts first, since nobody would find them without the rest. False where somebody
-  /// else was faster.
+  /// Removes an upload: its parts, then its own record, by which the parts are found, and last the record of its completion, by
+  /// which a repeated completion is recognised. False if another request has removed it.
   @discardableResult
   func forget(_ upload: S3UploadName, _ cluster: Cluster) async throws(ExchangeError) -> Bool {
     while true {
       let page = try await parts(of: upload, max: S3PartListing.partsMax, cluster)
-      let names = page.parts.map(\.value.key) + (page.isTruncated ? [] : [upload.name])
-      let wasThere = try await inner.withConnection(about: "DELETE \(upload.object)") {
-        connection throws(ExchangeError) in
-        var wasThere = false
-        for name in names {
-          let answer = try await connection.ask("DELETE", name)
-          wasThere = answer.head.status != 404
-          if wasThere { try answer.check() }
-        }
-        return wasThere
+      let removals = await forEach(page.parts) { part throws(ExchangeError) in
+        try await values.delete(try Self.key(part.value.key))
       }
-      if !page.isTruncated { return wasThere }
+      for removal in removals { _ = try removal.get() }
+      if page.isTruncated { continue }
+      let wasThere = try await values.delete(try Self.key(upload.name))
+      try await values.delete(try Self.key(upload.completion))
+      return wasThere
     }
   }
 }

@@ -1,9 +1,10 @@
 import KVCore
 import KVHTTP
 import KVLinux
+import KVReplica
 import Logging
 
-/// Gives up uploads in parts that nobody has completed or aborted within `UploadExpiry=`. Each node looks at those that lie on
+/// Gives up uploads in parts that no client has completed or aborted within `UploadExpiry=`. Each node looks at those that lie on
 /// its own disk; where there are copies, one of them counts it.
 struct ExpiredUploads: Worker {
   let s3: S3Gateway
@@ -12,7 +13,7 @@ struct ExpiredUploads: Worker {
   let logger: Logger
   let pace = Duration.seconds(60)
 
-  mutating func step(lateBy _: Duration) async {
+  mutating func step() async {
     let cluster = current.value
     await forEachExpired(S3UploadName.all, cluster) { name in
       guard let upload = S3UploadName(parsing: name), (try? await s3.forget(upload, cluster)) == true else { return }
@@ -20,7 +21,9 @@ struct ExpiredUploads: Worker {
       logger.info("an upload that nobody has ended is given up (UploadExpiry=)", metadata: ["key": "\(upload.object)"])
     }
     // An upload is older than its parts, so that these have none any more: they came when it had ended.
-    await forEachExpired(S3UploadName.allParts, cluster) { name in try? await s3.forgetPart(name) }
+    await forEachExpired(S3UploadName.allParts, cluster) { name in
+      if let part = try? Key(name) { _ = try? await s3.values.delete(part) }
+    }
   }
 
   /// Gives up what has such a name and lies here for longer than allowed. What cannot be done now is tried again.
@@ -28,7 +31,7 @@ struct ExpiredUploads: Worker {
     let limit = cluster.configuration.s3.uploadExpiry
     var request = ListRequest(prefix: prefix)
     request.isOwnOnly = true
-    while let page = try? await s3.inner.answers.page(request, cluster) {
+    while let page = try? await s3.values.list(request, cluster) {
       for case .value(let value) in page.entries {
         let age = Duration.seconds(HTTPDate.now.secondsSince1970 - value.modifiedAt.secondsSince1970)
         if age > limit { await giveUp(value.key) }

@@ -1,5 +1,6 @@
 import KVCore
 import KVLinux
+import KVReplica
 import KVStore
 import Logging
 
@@ -16,6 +17,9 @@ struct IndexKeeper: Worker {
   let pace: Duration
   private var due = Instant.after(Self.ageMax)
   private var notBefore = Instant.now
+  /// When what could not be read is tried again.
+  private var nextTry = Instant.after(Self.retryPause)
+  private var unreadable = RepeatedError()
 
   init(store: Store, logger: Logger, pace: Duration) {
     self.store = store
@@ -23,8 +27,14 @@ struct IndexKeeper: Worker {
     self.pace = pace
   }
 
-  mutating func step(lateBy _: Duration) async {
+  mutating func begin() async { await step() }
+
+  mutating func step() async {
     let now = Instant.now
+    if now >= nextTry {
+      if store.hasReadable(store.index.unreadable) { store.index.markStale() }
+      nextTry = .after(Self.retryPause)
+    }
     guard now >= due || store.index.needsBuilding, now >= notBefore else { return }
     let failure = store.index.failure
     do throws(SystemError) {
@@ -32,6 +42,8 @@ struct IndexKeeper: Worker {
       try await store.buildIndex()
       due = .after(Self.ageMax)
       if failure != nil { notBefore = .after(Self.retryPause) }
+      let text = store.index.unreadable.text
+      if unreadable.note(text, at: .now), let text { logger.error("\(text)") }
     } catch {
       notBefore = .after(Self.retryPause)
       logger.warning("the index cannot be made, so listings fail; the next try is in \(Self.retryPause): \(error)")

@@ -3,9 +3,10 @@ import KVCore
 import KVDialect
 import KVHTTP
 import KVLinux
+import KVReplica
 import KVWire
 
-/// Looks at the other nodes to which nothing has gone for a while, so that it is known which are down before somebody needs
+/// Looks at the other nodes to which nothing has gone for a while, so that it is known which are down before a request needs
 /// them. What a look finds counts as what a request would.
 struct PeerLook: Worker {
   /// How many are looked at together.
@@ -23,7 +24,7 @@ struct PeerLook: Worker {
     (self.peers, self.current, self.network) = (peers, current, network)
   }
 
-  mutating func step(lateBy _: Duration) async {
+  mutating func step() async {
     let cluster = current.value
     let due = lookout.due(
       among: cluster.topology.otherPeers, at: .now, heardAt: { peers.watch.heardAt($0) },
@@ -50,7 +51,7 @@ struct PeerLook: Worker {
 
 extension PeerLink {
   /// Asks for what any node answers from memory, over a connection of its own that is closed after: a look leaves nothing
-  /// open at a node that nobody needs. Whatever the answer is, the node lives.
+  /// open at a node that no request needs. Whatever the answer is, the node lives.
   func look(_ mark: RelayMark) async {
     do throws(ExchangeError) {
       var connection = try await connect(isRepeatable: false)

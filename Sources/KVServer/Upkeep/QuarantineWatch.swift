@@ -1,15 +1,18 @@
 import KVCore
 import KVHTTP
 import KVLinux
+import KVReplica
 import KVStore
 import Logging
 
-/// Counts the store's values after the start, and again whenever a check has moved damaged ones to quarantine.
+/// Counts the store's values after the start, and again whenever a check has moved damaged ones to quarantine or values
+/// were packed.
 ///
-/// That check is another process, so the directory is all that tells of it.
+/// Other processes do that, so their directories are all that tells of it.
 struct QuarantineWatch: Worker {
   /// How many damaged values are named in the log at a time.
   private static let namedMax = 20
+  private static let recountPause = Duration.seconds(60)
 
   let store: Store
   let lastCheck: LastCheck
@@ -18,6 +21,13 @@ struct QuarantineWatch: Worker {
   /// Who is told of damaged values: others may have them undamaged.
   let damaged: @Sendable (Key) -> Void
   private var known: Set<String>?
+  private var trouble = RepeatedError()
+  /// When the values are counted again, because some could not be.
+  private var recount: Instant?
+  private var countTrouble = RepeatedError()
+  private var packedAtNanoseconds: Int64?
+  /// A packer changes something all the time; counting takes a tenth of the time at most.
+  private var earliestRecount = Instant.now
 
   init(
     store: Store, lastCheck: LastCheck, logger: Logger, pace: Duration, damaged: @escaping @Sendable (Key) -> Void
@@ -38,9 +48,13 @@ struct QuarantineWatch: Worker {
     await countValues()
   }
 
-  mutating func step(lateBy _: Duration) async {
+  mutating func step() async {
     lastCheck.look()
-    guard let names = look(knowing: known ?? []), names != known else { return }
+    guard let names = look(knowing: known ?? []), names != known else {
+      if store.packedAtNanoseconds != packedAtNanoseconds { recount = earliestRecount }
+      if let recount, .now >= recount { await countValues() }
+      return
+    }
     if let known { tell(names.subtracting(known).sorted()) }
     known = names
     store.index.markStale()
@@ -48,15 +62,18 @@ struct QuarantineWatch: Worker {
   }
 
   /// The names of the values in quarantine/, of which some are known already.
-  private func look(knowing known: Set<String>) -> Set<String>? {
+  private mutating func look(knowing known: Set<String>) -> Set<String>? {
     do throws(SystemError) {
       let names = Set(try store.layout.quarantine.names())
       // A mark lies there for a moment, before it changes places with its value.
-      let found = names.filter { name in known.contains(name) || !isUnusedMark(name) }
+      let found = names.filter { name in
+        known.contains(name) || !MovedKey.isOwnFile(name) && !isUnusedMark(name)
+      }
       store.quarantinedCount = found.count
       return found
     } catch {
-      logger.warning("quarantine/ cannot be read: \(error)")
+      let text = "quarantine/ cannot be read: \(error)"
+      if trouble.note(text, at: .now) { logger.warning("\(text)") }
       return nil
     }
   }
@@ -68,7 +85,7 @@ struct QuarantineWatch: Worker {
 
   /// Has what is there of a damaged value looked at anew.
   private func note(_ name: String) {
-    guard let key = (try? key(of: name)) ?? nil else { return }
+    guard let key = key(of: name) else { return }
     store.usage.noteChange(shard: key.slot.group)
     damaged(key)
   }
@@ -76,7 +93,7 @@ struct QuarantineWatch: Worker {
   private func tell(_ names: [String]) {
     for name in names { note(name) }
     for name in names.prefix(Self.namedMax) {
-      let key = (try? key(of: name))??.description ?? "unknown"
+      let key = key(of: name)?.description ?? "unknown"
       logger.error(
         "a damaged value was moved away",
         metadata: ["key": "\(key)", "file": "quarantine/\(PrintableText.escape(Array(name.utf8)))"])
@@ -88,20 +105,21 @@ struct QuarantineWatch: Worker {
     }
   }
 
-  private func key(of name: String) throws -> Key? {
-    try store.layout.quarantine.openFile(name)?
-      .attribute(StoreName.quarantinedKeyAttribute, bytesMax: Key.bytesMax).map { try Key($0) }
-  }
+  private func key(of name: String) -> Key? { (try? MovedKey.read(of: name, in: store.layout.quarantine)) ?? nil }
 
-  private func countValues() async {
+  private mutating func countValues() async {
+    let start = Instant.now
+    defer { earliestRecount = .after(Instant.now.since(start) * 9) }
+    packedAtNanoseconds = store.packedAtNanoseconds
+    var failure: SystemError?
     for number in ValuePath.shards.indices where !Task.isCancelled {
-      do throws(SystemError) {
-        try store.count(shard: number)
-      } catch {
-        logger.warning("the values cannot be counted, so metrics and status do not show how many there are: \(error)")
-        return
-      }
+      do throws(SystemError) { try store.count(shard: number) } catch { failure = failure ?? error }
       await IOExecutor.pause()
     }
+    recount = failure == nil ? nil : .after(Self.recountPause)
+    let text = failure.map {
+      "the values cannot be counted, so metrics and status do not show how many there are: \($0)"
+    }
+    if countTrouble.note(text, at: .now), let text { logger.warning("\(text)") }
   }
 }

@@ -1,21 +1,12 @@
 import KVCore
 import KVLinux
+import KVReplica
 import KVStore
 import Logging
 import Synchronization
 
-/// What was found of values that belong to other nodes.
-final class StrandedValues: Sendable {
-  private let found = Mutex<Stranded?>(nil)
-
-  /// The last count; nil before the first, and for a node on its own.
-  var last: Stranded? {
-    get { found.withLock { $0 } }
-    set { found.withLock { $0 = newValue } }
-  }
-}
-
-/// Counts the values that the peer list gives to other nodes: after the start and whenever the list has changed.
+/// Counts the values that no GET finds, because the layout or the peer list gives them to other nodes: after the start and
+/// whenever one of these has changed.
 struct StrandedWatch: Worker {
   let store: Store
   let current: CurrentCluster
@@ -25,6 +16,7 @@ struct StrandedWatch: Worker {
   /// Whether what became others' has been looked through.
   let isSettled: @Sendable () -> Bool
   private var countedFor: String?
+  private var trouble = RepeatedError()
 
   init(
     store: Store, current: CurrentCluster, stranded: StrandedValues, logger: Logger, pace: Duration,
@@ -38,15 +30,20 @@ struct StrandedWatch: Worker {
     self.pace = pace
   }
 
-  mutating func step(lateBy _: Duration) async {
+  mutating func begin() async { await step() }
+
+  mutating func step() async {
     let topology = current.value.topology
-    // While values move, what lies where it does not belong is on its way.
-    guard topology.layout?.next == nil, isSettled() else { return }
-    let version = topology.layout.map { "layout \($0.version)" } ?? topology.fingerprint
+    // While values move, what lies where it does not belong is on its way, and every GET finds it.
+    guard topology.layout?.next == nil, isSettled() else {
+      (countedFor, stranded.last) = (nil, nil)
+      return
+    }
+    let version = topology.layout.map { "layout \($0.version)" } ?? (topology.isAlone ? "alone" : topology.fingerprint)
     let list = "\(topology.nodeName) \(version)"
     guard list != countedFor else { return }
     // A node on its own owns all there is.
-    if current.value.configuration.peers.isEmpty {
+    if current.value.configuration.peers.isEmpty || topology.isAlone {
       (countedFor, stranded.last) = (list, nil)
       return
     }
@@ -56,7 +53,8 @@ struct StrandedWatch: Worker {
       do throws(SystemError) {
         try count.add(shard: shard, of: store.layout.values, otherOwner: topology.otherOwner(of:))
       } catch {
-        logger.warning("the stranded values cannot be counted: \(error)")
+        let text = "the stranded values cannot be counted: \(error)"
+        if trouble.note(text, at: .now) { logger.warning("\(text)") }
         return
       }
       await IOExecutor.pause()

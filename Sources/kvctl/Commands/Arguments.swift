@@ -3,6 +3,26 @@ import KVCore
 import KVHTTP
 import KVLinux
 
+/// Where the values of this host lie.
+struct DataDirectoryOption: ParsableArguments {
+  @Option(
+    help: ArgumentHelp("The data directory (default: DataDirectory= of the configuration).", valueName: "directory"),
+    completion: .directory)
+  var dataDirectory: String?
+}
+
+/// The option of commands that read this host's disk.
+struct RateOption: ParsableArguments {
+  @Option(
+    help: ArgumentHelp("Read at most this many bytes per second, such as 100M.", valueName: "size"),
+    transform: { try ByteSize(parsing: $0) })
+  var rate: ByteSize?
+
+  func validate() throws {
+    guard rate?.bytes != 0 else { throw ValidationError("--rate must be more than 0") }
+  }
+}
+
 /// The option that names the configuration. It may stand before the subcommand or after it, as the others below.
 struct ConfigurationOption: ParsableArguments {
   static let variable = "KVNODE_CONFIG"
@@ -61,7 +81,7 @@ struct TokenOption: ParsableArguments {
     completion: .file())
   var file: String?
 
-  /// The token, or nil where nothing is said of one.
+  /// The token, or nil if nothing is said of one.
   func load() throws(CommandError) -> String? {
     if let file = file ?? Process.environment(Self.fileVariable) { return try Self.checked(Self.read(file), file) }
     guard let text = Process.environment(Self.variable) else { return nil }
@@ -139,7 +159,7 @@ struct MannerOptions: ParsableArguments {
   func load(_ configuration: Configuration, _ nodes: [NodeAddress] = []) throws(CommandError) -> Endpoint.Manner {
     let file = authorities ?? Process.environment(Self.authoritiesVariable)
     var manner = Endpoint.Manner(token: try tokenOption.load())
-    // Whoever names one so does not want the others to be asked, and shown a token, in clear text.
+    // A user who names one so does not want the others to be asked, and shown a token, in clear text.
     let isAsked = nodes.contains { $0.isEncrypted == true }
     let shown = try shownCertificate()
     guard file != nil || shown != nil || configuration.tls.required != .no || isAsked else { return manner }
@@ -207,7 +227,7 @@ struct ContentTypeOption: ParsableArguments {
     help: ArgumentHelp("The Content-Type of what is stored, for HTTP clients.", valueName: "type"))
   var text: String?
 
-  /// The type, or nil where none is named.
+  /// The type, or nil if none is named.
   func parse() throws(CommandError) -> String? {
     guard let text else { return nil }
     let isPrintable = text.utf8.allSatisfy { (0x20...0x7E).contains($0) }

@@ -103,7 +103,7 @@ final class BenchControl: Sendable {
     }
   }
 
-  /// The number of the next operation, counted from 0 over all workers; nil where there is to be no other.
+  /// The number of the next operation, counted from 0 over all workers; nil if there is to be no other.
   func takeOperation() -> Int? {
     let now = Instant.now
     return state.withLock { state in

@@ -27,7 +27,7 @@ struct Cat: ParsableCommand {
       for text in keys { parsed.append(try KeyText.key(text, isEncoded: isEncoded)) }
       let (nodes, retries) = (try nodeOptions.load(), retryOptions.forOne)
       try Runtime.run { [parsed] () async throws(CommandError) in
-        for key in parsed { try await Get.get(key, "-", nodes, retries, showsProgress: false) }
+        for key in parsed { try await Get.get(key, nil, nodes, retries, showsProgress: false) }
       }
     }
   }

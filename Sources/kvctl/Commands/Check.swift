@@ -16,16 +16,8 @@ struct Check: ParsableCommand {
   @Flag(help: "Move damaged values to quarantine/ in the data directory; then a GET of their keys is an error.")
   var repair = false
 
-  @Option(
-    help: ArgumentHelp("Read at most this many bytes per second, such as 100M.", valueName: "size"),
-    transform: { try ByteSize(parsing: $0) })
-  var rate: ByteSize?
-
-  @Option(
-    help: ArgumentHelp("The data directory (default: DataDirectory= of the configuration).", valueName: "directory"),
-    completion: .directory)
-  var dataDirectory: String?
-
+  @OptionGroup var rateOption: RateOption
+  @OptionGroup var dataDirectoryOption: DataDirectoryOption
   @OptionGroup var configurationOption: ConfigurationOption
   @OptionGroup(visibility: .private) var nodeOption: NodeOption
   @OptionGroup(visibility: .private) var progress: ProgressOption
@@ -35,14 +27,14 @@ struct Check: ParsableCommand {
     guard nodeOption.nodes.isEmpty else {
       throw ValidationError("check reads this host's disk: it does not take --node")
     }
-    guard rate?.bytes != 0 else { throw ValidationError("--rate must be more than 0") }
   }
 
   func run() throws {
     try ending { () throws(CommandError) in
-      let configuration = dataDirectory == nil ? try configurationOption.load() : nil
-      let path = dataDirectory ?? configuration?.dataDirectory ?? ""
-      let (repairs, bytesPerSecondMax, isJSON) = (repair, rate?.bytes, json.isOn)
+      let named = dataDirectoryOption.dataDirectory
+      let configuration = named == nil ? try configurationOption.load() : nil
+      let path = named ?? configuration?.dataDirectory ?? ""
+      let (repairs, bytesPerSecondMax, isJSON) = (repair, rateOption.rate?.bytes, json.isOn)
       try Runtime.run { () async throws(CommandError) in
         try await Check.check(
           path, configuration, repairs: repairs, bytesPerSecondMax: bytesPerSecondMax, isJSON: isJSON)
@@ -71,19 +63,22 @@ struct Check: ParsableCommand {
     let text =
       isJSON ? CheckText.json(summary, events, stranded) : CheckText.summary(summary) + CheckText.line(stranded)
     let written = Result { () throws(CommandError) in try output.write(text) }
-    // Where nobody takes the text, the status tells all the same.
+    // Where no reader takes the text, the status tells all the same.
     if let (status, message) = CheckText.verdict(summary) { throw CommandError(status, "CHECK: \(message)") }
     try written.get()
   }
 
   /// The values that others answer for: by the layout that the disk goes by, or by the peer list as long as it has none;
-  /// nil where nobody can tell.
+  /// nil if nothing can tell.
   private static func stranded(_ path: String, _ configuration: Configuration?) -> Stranded? {
     let found = (try? LayoutFile.found(inDataDirectory: path)) ?? nil
     let layout = found?.contents.record.known
     let name = configuration?.nodeName ?? ""
     let peers = configuration?.peers ?? []
-    guard layout != nil || peers.contains(where: { $0.name == name }) else { return nil }
+    guard layout != nil || peers.contains(where: { $0.name == name }) && !Store.isMarkedAlone(dataDirectory: path),
+      // Values on their way lie where they do not belong yet.
+      layout?.next == nil
+    else { return nil }
     let topology = Topology(
       nodeName: name, peers: peers, digest: MD5.digest, layout: layout, ownDisk: found?.disk,
       known: found?.contents.addresses ?? [])

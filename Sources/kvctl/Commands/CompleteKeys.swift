@@ -27,7 +27,7 @@ struct CompleteKeys: ParsableCommand {
         group.addTask(executorPreference: executor) {
           var query = ListRequest(prefix: Array(word.utf8))
           query.delimiter = [KeyCompletion.delimiter]
-          let listing = KeyListing(query, nodes, valuesMax: KeyCompletion.keysMax)
+          let listing = KeyListing(query, nodes, valuesMax: KeyCompletion.keysMax, mayLack: true)
           guard let page = try? await listing.next() else { return }
           offered.set(KeyCompletion.candidates(word: word, page))
         }

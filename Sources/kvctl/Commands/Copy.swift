@@ -32,13 +32,15 @@ struct CopyArguments: ParsableArguments {
   @Argument(help: "The key to copy from.", completion: .keys)
   var source: String
 
-  @Argument(help: "The key to copy to.", completion: .keys)
+  @Argument(help: "The key to copy to, or a prefix that ends in a slash.", completion: .keys)
   var target: String
 
   @Flag(name: [.customShort("e"), .customLong("encoded")], help: "The keys are percent-encoded, as in a URL.")
   var isEncoded = false
 
-  @Flag(help: "Copy only if the target key has no value.")
+  @Flag(
+    name: [.customShort("n"), .customLong("no-clobber"), .customLong("if-absent")],
+    help: "Copy only if the target key has no value.")
   var ifAbsent = false
 
   @OptionGroup var retryOptions: RetryOptions
@@ -47,7 +49,7 @@ struct CopyArguments: ParsableArguments {
 
   func run(deletesSource: Bool) throws(CommandError) {
     let source = try KeyText.key(source, isEncoded: isEncoded)
-    let target = try KeyText.key(target, isEncoded: isEncoded)
+    let target = try target(for: source)
     guard source != target else { throw CommandError(.usage, "the two keys are the same: \(source)") }
     let (nodes, showsProgress, ifAbsent) = (try nodeOptions.load(), !progress.isOff, ifAbsent)
     let retries = retryOptions.forOne
@@ -68,13 +70,19 @@ struct CopyArguments: ParsableArguments {
     }
   }
 
+  /// A key that ends in a slash is a prefix, below which the value keeps its name.
+  private func target(for source: Key) throws(CommandError) -> Key {
+    var bytes = try KeyText.bytes(target, isEncoded: isEncoded, what: "the key")
+    let slash = UInt8(ascii: "/")
+    if bytes.last == slash { bytes += source.bytes.split(separator: slash).last ?? [] }
+    do throws(KeyError) { return try Key(bytes) } catch { throw CommandError(.usage, "\(error)") }
+  }
+
   /// Deletes what was copied. It may be done twice: one that is gone has been deleted by an attempt that went well unseen, or
-  /// by somebody else meanwhile, which is what was to be done.
+  /// by another client meanwhile, which is what was to be done.
   private static func delete(_ source: Key, _ tag: EntityTag, _ nodes: Nodes) async throws(CommandError) {
-    let connection = try await NodeConnection.open(
-      nodes.candidates(for: source), nodes.configuration.limits, subject: "DEL \(source)")
     do throws(CommandError) {
-      _ = try await Deletion(key: source, entityTag: tag).run(over: connection)
+      _ = try await Deletion(key: source, entityTag: tag).run(nodes, ConnectionCache(nodes))
     } catch {
       guard error.status == .preconditionFailed else { throw error }
       throw CommandError(

@@ -11,11 +11,14 @@ struct Delete: ParsableCommand {
       kvctl del [<options>] <key> ...
       kvctl del [<options>] --from <file>|-
       kvctl del -r [<options>] <prefix>
+      kvctl del -r [<options>] --all
       """,
     discussion: """
-      With -r, all values below a prefix are deleted: those whose keys begin with the prefix and a slash. It asks \
-      first. If standard input is not a terminal, it needs --yes.
-      """)
+      With -r, all values below a prefix are deleted: those whose keys begin with the prefix and a slash. It says how \
+      many they are, and asks first. If standard input is not a terminal, it needs --yes. Every value of the cluster is \
+      deleted with --all only, never because a prefix is empty.
+      """,
+    aliases: ["rm", "delete"])
 
   @Argument(help: "The keys; with -r, the prefix.", completion: .keys)
   var keys: [String] = []
@@ -34,6 +37,9 @@ struct Delete: ParsableCommand {
   @Flag(name: [.customShort("r"), .customLong("recursive")], help: "Delete all values below a prefix.")
   var isRecursive = false
 
+  @Flag(help: "With -r and without a prefix, delete every value of the cluster.")
+  var all = false
+
   @Flag(help: "Do not ask before -r deletes.")
   var yes = false
 
@@ -49,8 +55,12 @@ struct Delete: ParsableCommand {
 
   func validate() throws {
     guard from == nil || keys.isEmpty else { throw ValidationError("--from cannot be combined with keys") }
-    guard from != nil || !keys.isEmpty else { throw ValidationError("no key is given") }
-    guard !isRecursive || (from == nil && keys.count == 1) else { throw ValidationError("-r takes one prefix") }
+    guard isRecursive || !all else { throw ValidationError("--all needs -r") }
+    guard !all || (from == nil && keys.allSatisfy(\.isEmpty)) else {
+      throw ValidationError("--all means every value of the cluster: it takes no prefix")
+    }
+    guard from != nil || !keys.isEmpty || all else { throw ValidationError("no key is given") }
+    guard !isRecursive || all || (from == nil && keys.count == 1) else { throw ValidationError("-r takes one prefix") }
     guard ifMatch == nil || (keys.count == 1 && !isRecursive) else {
       throw ValidationError("--if-match needs exactly one key")
     }
@@ -61,28 +71,53 @@ struct Delete: ParsableCommand {
     try ending { () throws(CommandError) in
       let nodes = try nodeOptions.load()
       if !isRecursive, from == nil, keys.count == 1, !dryRun { return try deleteOne(nodes) }
-      let source: DeleteMany.Source
-      if isRecursive {
-        source = .prefix(TreePrefix.bytes(try KeyText.bytes(keys[0], isEncoded: isEncoded, what: "the prefix")))
-        try confirm()
-      } else if let from {
-        source = .file(from, end: endsInNull ? 0 : UInt8(ascii: "\n"), isEncoded: isEncoded)
-      } else {
-        var named: [Key] = []
-        for text in keys { named.append(try KeyText.key(text, isEncoded: isEncoded)) }
-        source = .keys(named)
-      }
       let deletion = DeleteMany(
-        source: source, nodes: nodes, retries: manyOptions.forMany, report: ManyReport(isDryRun: dryRun),
-        isDryRun: dryRun)
+        source: try source(), nodes: nodes, retries: manyOptions.forMany, report: ManyReport(isDryRun: dryRun),
+        isDryRun: dryRun, permission: PermissionCheck(nodes))
+      let question = try question()
+      let interruption = dryRun ? nil : Interruption("DEL")
       let (taskCount, showsProgress) = (manyOptions.jobs, !progress.isOff)
       try Runtime.run { () async throws(CommandError) in
+        if let question {
+          let watch = interruption?.watch(deletion.report, endsAtOnce: true)
+          try await question.ask(nodes, showsProgress: showsProgress)
+          watch?.cancel()
+        }
+        _ = interruption?.watch(deletion.report, endsAtOnce: false)
         await Crew(nodes: nodes, taskCount: taskCount, report: deletion.report, showsProgress: showsProgress).run(
           "DEL", plan: { (queue) async throws(CommandError) in try await deletion.plan(queue) },
           work: { (job, connections) async throws(CommandError) in try await deletion.run(job, connections) })
-        try deletion.report.finish(isJSON: false)
+        if deletion.report.isStopped { interruption?.end(deletion.report) }
+        try deletion.report.finish(isJSON: false, emptiness: deletion.emptiness)
       }
     }
+  }
+
+  private func source() throws(CommandError) -> DeleteMany.Source {
+    if isRecursive { return .prefix(try prefix()) }
+    if let from { return .file(from, end: endsInNull ? 0 : UInt8(ascii: "\n"), isEncoded: isEncoded) }
+    var named: [Key] = []
+    for text in keys { named.append(try KeyText.key(text, isEncoded: isEncoded)) }
+    return .keys(named)
+  }
+
+  /// What all keys begin with that are to go. An empty one is most likely a variable that is not set.
+  private func prefix() throws(CommandError) -> [UInt8] {
+    let prefix = TreePrefix.bytes(try KeyText.bytes(keys.first ?? "", isEncoded: isEncoded, what: "the prefix"))
+    guard !prefix.isEmpty || all || dryRun else {
+      throw CommandError(
+        .usage, "DEL: the prefix is empty, which means every value of the cluster: if you mean that, add --all")
+    }
+    return prefix
+  }
+
+  /// What is asked first, unless nothing is to be asked.
+  private func question() throws(CommandError) -> DeletionQuestion? {
+    guard isRecursive, !yes, !dryRun else { return nil }
+    guard Terminal.isStandardInput else {
+      throw CommandError(.usage, "standard input is not a terminal: -r needs --yes")
+    }
+    return DeletionQuestion(prefix: try prefix())
   }
 
   private func deleteOne(_ nodes: Nodes) throws(CommandError) {
@@ -97,20 +132,6 @@ struct Delete: ParsableCommand {
         return try await deletion.run(over: connection)
       }
       guard isGone else { throw .absent(subject) }
-    }
-  }
-
-  /// Asks whether to go on, where somebody is there to ask.
-  private func confirm() throws(CommandError) {
-    guard !yes, !dryRun else { return }
-    guard Terminal.isStandardInput else {
-      throw CommandError(.usage, "standard input is not a terminal: -r needs --yes")
-    }
-    let prefix = PrintableText.escape(Array(keys[0].utf8))
-    Process.writeError(
-      keys[0].isEmpty ? "delete all values of the cluster? [y/N] " : "delete all values below \(prefix)? [y/N] ")
-    guard let answer = readLine(), ["y", "yes"].contains(answer.lowercased()) else {
-      throw CommandError(.failure, "nothing was deleted")
     }
   }
 }

@@ -21,24 +21,30 @@ struct DiskUsage: ParsableCommand {
 
   @OptionGroup var nodeOptions: NodeOptions
   @OptionGroup(visibility: .private) var progress: ProgressOption
+  @OptionGroup var json: JSONOption
 
   func run() throws {
     try ending { () throws(CommandError) in
       let query = ListRequest(prefix: try prefix.parse())
       let nodes = try nodeOptions.load()
       let usage = PrefixUsage(prefix: query.prefix, isForPeople: humanReadable)
-      let showsGroups = !summarize
+      let (showsGroups, isJSON) = (!summarize, json.isOn)
       try Runtime.run { () async throws(CommandError) in
         let output = try StandardOutput()
         let listing = KeyListing(query, nodes)
-        var usage = usage
-        while let page = try await listing.next() {
-          for value in page.values {
-            if let line = usage.add(value), showsGroups { try output.write(line) }
-          }
+        var (usage, groups) = (usage, [JSONObject]())
+        func show(_ group: PrefixUsage.Sum?) throws(CommandError) {
+          guard let group, showsGroups else { return }
+          if isJSON { groups.append(group.json) } else { try output.write(usage.line(group)) }
         }
-        if let line = usage.endGroup(), showsGroups { try output.write(line) }
-        try output.write(usage.total)
+        while let page = try await listing.next() {
+          for value in page.values { try show(usage.add(value)) }
+        }
+        try show(usage.endGroup())
+        guard isJSON else { return try output.write(usage.line(usage.total)) }
+        var object = usage.total.json
+        if showsGroups { object.add("groups", groups) }
+        try output.write("\(object)\n")
       }
     }
   }
@@ -46,51 +52,60 @@ struct DiskUsage: ParsableCommand {
 
 /// Adds values up that come in the order of their keys.
 struct PrefixUsage: Sendable {
-  private struct Sum {
+  /// What the values come to whose keys begin with the prefix.
+  struct Sum: Equatable, Sendable {
+    let prefix: [UInt8]
     var values = 0
     var bytes = 0
+
+    mutating func add(_ value: ListedValue) {
+      values += 1
+      bytes += value.byteCount ?? 0
+    }
+
+    var json: JSONObject {
+      var object = JSONObject()
+      object.add("prefix", String(decoding: PercentCoding.encode(prefix), as: UTF8.self))
+      object.add("values", values)
+      object.add("bytes", bytes)
+      return object
+    }
   }
 
   private static let sizeCharacters = 14
 
-  let prefix: [UInt8]
   let isForPeople: Bool
-  private var group: [UInt8]?
-  private var groupSum = Sum()
-  private var sum = Sum()
+  /// Of all values.
+  private(set) var total: Sum
+  private var group: Sum?
 
   init(prefix: [UInt8], isForPeople: Bool) {
-    self.prefix = prefix
+    total = Sum(prefix: prefix)
     self.isForPeople = isForPeople
   }
 
-  /// Takes a value in, and gives the line of the group before it where that has ended.
-  mutating func add(_ value: ListedValue) -> String? {
-    sum.values += 1
-    sum.bytes += value.byteCount ?? 0
-    let slash = value.key[prefix.count...].firstIndex(of: UInt8(ascii: "/"))
+  /// Takes a value in, and gives the sum of the group before it if that has ended.
+  mutating func add(_ value: ListedValue) -> Sum? {
+    total.add(value)
+    let slash = value.key[total.prefix.count...].firstIndex(of: UInt8(ascii: "/"))
     let next = slash.map { Array(value.key[...$0]) }
-    let line = next == group ? nil : endGroup()
-    group = next
-    if next != nil {
-      groupSum.values += 1
-      groupSum.bytes += value.byteCount ?? 0
-    }
-    return line
+    let ended = next == group?.prefix ? nil : endGroup()
+    if let next { group = group ?? Sum(prefix: next) }
+    group?.add(value)
+    return ended
   }
 
-  /// The line of the last group, if there is one.
-  mutating func endGroup() -> String? {
-    defer { (group, groupSum) = (nil, Sum()) }
-    return group.map { line(groupSum, PrintableText.escape($0)) }
+  /// The sum of the last group, if there is one.
+  mutating func endGroup() -> Sum? {
+    defer { group = nil }
+    return group
   }
 
-  /// The line of all values.
-  var total: String { line(sum, prefix.isEmpty ? "all" : PrintableText.escape(prefix)) }
-
-  private func line(_ sum: Sum, _ name: String) -> String {
+  /// A sum as a line.
+  func line(_ sum: Sum) -> String {
     let size = isForPeople ? Quantity.bytes(sum.bytes) : "\(sum.bytes)"
     let before = String(repeating: " ", count: max(Self.sizeCharacters - size.count, 0))
+    let name = sum.prefix.isEmpty ? "all" : PrintableText.escape(sum.prefix)
     return "\(before)\(size)  \(Quantity.values(sum.values))  \(name)\n"
   }
 }

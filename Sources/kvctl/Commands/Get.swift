@@ -14,8 +14,9 @@ struct Get: ParsableCommand {
       With --output, the value is written to FILE.part, which is renamed to FILE when it is complete and its checksum \
       is right. An interrupted download continues where it stopped, if the value is still the same. \
       With -r, the key prefix/a/b becomes the file a/b below the directory; a file that already has the value is not \
-      fetched again.
-      """)
+      fetched again. Values that are no text are not written to a terminal, unless it is named by -o -.
+      """,
+    aliases: ["download"])
 
   @OptionGroup var keyArgument: KeyArgument
 
@@ -28,7 +29,7 @@ struct Get: ParsableCommand {
   @Option(
     name: .shortAndLong, help: ArgumentHelp("Where to write the value; - is standard output.", valueName: "file"),
     completion: .file())
-  var output = "-"
+  var output: String?
 
   @OptionGroup var manyOptions: ManyOptions
   @OptionGroup var nodeOptions: NodeOptions
@@ -48,24 +49,27 @@ struct Get: ParsableCommand {
   }
 
   private func getAll() throws(CommandError) {
-    guard let directory, output == "-" else {
+    guard let directory, output == nil || output == "-" else {
       throw CommandError(.usage, "get -r takes a prefix and a directory, and no -o")
     }
-    try TreeCommand(
+    var trees = try TreeCommand(
       directory: directory,
       prefix: KeyText.bytes(keyArgument.key, isEncoded: keyArgument.isEncoded, what: "the prefix"), direction: .down,
-      manyOptions, nodeOptions, progress
-    ).run("GET", isJSON: false)
+      manyOptions, nodeOptions, progress)
+    // A backup that is restored from a misspelt prefix must not seem to have succeeded.
+    trees.needsValues = true
+    try trees.run("GET", isJSON: false)
   }
 
+  /// `path` is - for standard output, and nil if that may also be a terminal that takes text only.
   static func get(
-    _ key: Key, _ path: String, _ nodes: Nodes, _ retries: Retries, showsProgress: Bool
+    _ key: Key, _ path: String?, _ nodes: Nodes, _ retries: Retries, showsProgress: Bool
   ) async throws(CommandError) {
-    let destination = try Destination(path)
+    let destination = try Destination(path ?? "-")
     let write: (Download) async throws(CommandError) -> Download.Verdict
     switch destination {
     case .stream(let name):
-      let stream = try StreamedValue(to: name)
+      let stream = try StreamedValue(to: name, isForText: path == nil && Terminal.isStandardOutput)
       write = { (download) async throws(CommandError) in try await download.run(into: stream) }
     case .file(let finalPath):
       write = { (download) async throws(CommandError) in try await fetch(download, toFile: finalPath) }
@@ -74,7 +78,7 @@ struct Get: ParsableCommand {
       let connection = try await NodeConnection.open(
         nodes.candidates(for: key), nodes.configuration.limits, subject: "GET \(key)")
       // A bar amid a value that goes to the same terminal would be of no use.
-      let mingles = path == "-" && Terminal.isStandardOutput
+      let mingles = path ?? "-" == "-" && Terminal.isStandardOutput
       let progress = ProgressBar("GET \(key)", isWanted: showsProgress && !mingles)
       defer { progress.end() }
       return try await write(Download(key: key, connection: connection, progress: progress))

@@ -63,10 +63,6 @@ struct LayoutCommand: ParsableCommand {
               forecast.add(try Key(listed: value.key).slot, byteCount: value.byteCount ?? 0)
             }
           }
-          guard listing.missing.isEmpty else {
-            throw CommandError(
-              .unreachable, "LAYOUT: no answer from \(listing.missing.sorted().joined(separator: ", "))")
-          }
           let free = await Self.freeBytes(Nodes(planned, named: [], manner: nodes.manner))
           let text = ForecastText(forecast, wish, free: free, bytesPerSecond: planned.moveBytesPerSecondMax)
           try StandardOutput().write(isJSON ? "\(text.json)\n" : text.table)
@@ -77,7 +73,7 @@ struct LayoutCommand: ParsableCommand {
     /// How much room the wished hosts have, as far as they say.
     private static func freeBytes(_ nodes: Nodes) async -> [String: Int] {
       let limits = nodes.configuration.limits
-      let answers = await nodes.each { ($0.name ?? "", await Status.answer(of: $0, limits)) }
+      let answers = await nodes.each { ($0.name ?? "", await ClusterQuestion.answer(of: $0, limits)) }
       return Dictionary(
         answers.compactMap { name, answer in if case .up(let status) = answer { (name, status.freeBytes) } else { nil }
         },

@@ -11,11 +11,15 @@ struct List: ParsableCommand {
     abstract: "List keys in byte order, over the whole cluster.",
     discussion: """
       Control characters, backslashes and bytes that are not UTF-8 are written \\xNN; use --null or --encoded for keys \
-      that a program reads.
+      that a program reads. A terminal gets one level, with a slash behind what several keys begin with; -r, and a pipe, \
+      get all keys.
       """,
-    helpNames: .long)
+    helpNames: .long, aliases: ["list"])
 
   @OptionGroup var prefix: PrefixArgument
+
+  @Flag(name: [.customShort("r"), .customLong("recursive")], help: "List all keys on a terminal too, not one level.")
+  var isRecursive = false
 
   @Option(help: ArgumentHelp("Begin with this key, whether or not it exists.", valueName: "key"))
   var start: String?
@@ -54,6 +58,7 @@ struct List: ParsableCommand {
       var query = ListRequest(prefix: try prefix.parse())
       query.isPartial = partial
       if let start { query.from = try prefix.bytes(of: start, what: "the key") }
+      if showsOneLevel { query.delimiter = [KeyCompletion.delimiter] }
       let nodes = try nodeOptions.load()
       let valuesMax = keysMax ?? .max
       var text = ListingText(
@@ -61,26 +66,42 @@ struct List: ParsableCommand {
       text.isForPeople = humanReadable
       text.hasTotal = total
       try Runtime.run { [query, text] () async throws(CommandError) in
-        try await List.list(KeyListing(query, nodes, valuesMax: valuesMax), text)
+        try await List.list(query, nodes, valuesMax: valuesMax, text)
       }
     }
   }
 
+  /// Programs get what they have always got.
+  private var showsOneLevel: Bool {
+    Terminal.isStandardOutput && !isRecursive && !json.isOn && !endsInNull && !total
+  }
+
   /// Prints the keys as they come. A node that is down makes it fail, at the end where a part was asked for: a listing is
   /// never silently short.
-  private static func list(_ listing: KeyListing, _ text: ListingText) async throws(CommandError) {
+  private static func list(
+    _ query: ListRequest, _ nodes: Nodes, valuesMax: Int, _ text: ListingText
+  ) async throws(CommandError) {
     let output = try StandardOutput()
-    var text = text
+    let listing = KeyListing(query, nodes, valuesMax: valuesMax, mayLack: true)
+    var (text, isEmpty) = (text, true)
     try output.write(text.opening)
     while let page = try await listing.next() {
-      var lines: [UInt8] = []
-      for value in page.values { lines += text.entry(value) }
-      try output.write(lines)
+      // `photos` means what is below `photos/`, unless other keys begin so too.
+      let level = query.prefix + query.delimiter
+      if isEmpty, page.values.isEmpty, page.prefixes == [level], level != query.prefix {
+        var below = query
+        below.prefix = level
+        return try await list(below, nodes, valuesMax: valuesMax, text)
+      }
+      isEmpty = isEmpty && page.values.isEmpty && page.prefixes.isEmpty
+      try output.write(text.entries(page))
+    }
+    if isEmpty, !query.prefix.isEmpty, valuesMax > 0, Terminal.isStandardOutput, text.style != .json {
+      throw .noKeys("LIST", below: query.prefix)
     }
     try output.write(text.closing)
-    guard !listing.missing.isEmpty else { return }
-    let names = listing.missing.sorted().joined(separator: ", ")
-    throw CommandError(.unreachable, "LIST: the listing is incomplete, these nodes did not answer: \(names)")
+    if let warning = text.warning { Process.writeError("kvctl: \(warning)\n") }
+    try listing.checkWhole()
   }
 }
 

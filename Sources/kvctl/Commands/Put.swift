@@ -9,18 +9,23 @@ struct Put: ParsableCommand {
     abstract: "Store a value, or with -r all files below a directory.",
     usage: """
       kvctl put [<options>] <key> [<file>|-]
+      kvctl put [<options>] <file> ... <prefix>/
       kvctl put -r [<options>] <directory> <prefix>
       """,
     discussion: """
       The stored value is compared with what was sent, by checksum. With -r, the file a/b below the directory becomes \
-      the key prefix/a/b; a value that is already stored is not sent again. Without --content-type a value has none, and \
-      HTTP clients are told application/octet-stream.
-      """)
+      the key prefix/a/b; a value that is already stored is not sent again. Without --content-type the name says the type, such as \
+      image/jpeg for .jpg, so that browsers show the value.
+      """,
+    aliases: ["upload"])
 
   @OptionGroup var keyArgument: KeyArgument
 
   @Argument(help: "The file with the value, or - for standard input; with -r, the prefix.", completion: .file())
   var file: String?
+
+  @Argument(help: "With several files, the others, and the prefix for their keys.", completion: .file())
+  var more: [String] = []
 
   @Flag(name: [.customShort("r"), .customLong("recursive")], help: "Store all files below a directory.")
   var isRecursive = false
@@ -30,7 +35,9 @@ struct Put: ParsableCommand {
   @Option(help: ArgumentHelp("Store only if the key has the value with this entity tag.", valueName: "etag"))
   var ifMatch: EntityTag?
 
-  @Flag(help: "Store only if the key has no value.")
+  @Flag(
+    name: [.customShort("n"), .customLong("no-clobber"), .customLong("if-absent")],
+    help: "Store only if the key has no value; with -r, keep all values that are there.")
   var ifAbsent = false
 
   @OptionGroup var manyOptions: ManyOptions
@@ -41,46 +48,69 @@ struct Put: ParsableCommand {
   func run() throws {
     try ending { () throws(CommandError) in
       if isRecursive { return try putAll() }
-      let key = try keyArgument.parse()
+      let words = [keyArgument.key] + [file].compactMap(\.self) + more
+      let values = try PutArguments(words: words, isEncoded: keyArgument.isEncoded).values()
+      guard ifMatch == nil || values.count == 1 else { throw CommandError(.usage, "--if-match needs exactly one key") }
       let terms = try terms()
       let nodes = try nodeOptions.load()
-      let (path, showsProgress, isJSON) = (file ?? "-", !progress.isOff, json.isOn)
-      let retries = manyOptions.forOne
+      let (showsProgress, isJSON, retries) = (!progress.isOff, json.isOn, manyOptions.forOne)
+      let firstBytes = file == nil ? try UnnamedInput(argument: keyArgument.key, key: values[0].key).firstBytes() : []
+      if file == "-", Terminal.isStandardInput {
+        Process.writeError("kvctl: type the value; Ctrl-D on a line of its own ends it\n")
+      }
       try Runtime.run { () async throws(CommandError) in
-        // Only a file can be read again. After an attempt that went well unseen the nodes recognise the next one.
-        let isRepeatable = path != "-" && Put.isFile(path)
-        try await retries.run(isRepeatable: isRepeatable) { () async throws(CommandError) in
-          try await Put.put(key, path, terms, nodes, showsProgress: showsProgress, isJSON: isJSON)
+        if values.count > 1, let refusal = await PermissionCheck(nodes).refusal(of: .store, values[0].key) {
+          throw refusal
         }
+        var isKept = false
+        for value in values {
+          var terms = terms
+          terms.contentType = terms.contentType ?? ContentTypeGuess.type(of: value.key, from: value.path)
+          terms.idempotencyKey = .random()
+          // Only a file can be read again. After an attempt that went well unseen the nodes recognise the next one.
+          let isRepeatable = value.path != "-" && PutArguments.isFile(value.path)
+          do throws(CommandError) {
+            try await retries.run(isRepeatable: isRepeatable) { () async throws(CommandError) in
+              try await Put.put(
+                value.key, value.path, firstBytes, terms, nodes, showsProgress: showsProgress, isJSON: isJSON)
+            }
+          } catch {
+            guard terms.isNew, values.count > 1, error.status == .preconditionFailed else { throw error }
+            // The other files are stored all the same.
+            Process.writeError("kvctl: PUT \(value.key): it has a value, which was kept\n")
+            isKept = true
+          }
+        }
+        if isKept { throw CommandError(.preconditionFailed, "PUT: not all files were stored") }
       }
     }
   }
 
   private func putAll() throws(CommandError) {
-    guard let prefix = file else { throw CommandError(.usage, "put -r takes a directory and a prefix") }
-    guard ifMatch == nil, !ifAbsent else {
-      throw CommandError(.usage, "-r cannot be combined with --if-match or --if-absent")
+    guard let prefix = file, more.isEmpty else {
+      throw CommandError(.usage, "put -r takes a directory and a prefix")
     }
+    guard ifMatch == nil else { throw CommandError(.usage, "-r cannot be combined with --if-match") }
     var trees = try TreeCommand(
       directory: keyArgument.key,
       prefix: KeyText.bytes(prefix, isEncoded: keyArgument.isEncoded, what: "the prefix"), direction: .up, manyOptions,
       nodeOptions, progress)
     trees.contentType = try contentType.parse()
+    trees.keepsValues = ifAbsent
     try trees.run("PUT", isJSON: json.isOn)
   }
-
-  private static func isFile(_ path: String) -> Bool { (try? File.status(ofPath: path))??.isRegular == true }
 
   private func terms() throws(CommandError) -> Upload.Terms {
     guard ifMatch == nil || !ifAbsent else {
       throw CommandError(.usage, "--if-match and --if-absent cannot be combined")
     }
-    return Upload.Terms(
-      contentType: try contentType.parse(), entityTag: ifMatch, isNew: ifAbsent, idempotencyKey: .random())
+    return Upload.Terms(contentType: try contentType.parse(), entityTag: ifMatch, isNew: ifAbsent)
   }
 
+  /// `firstBytes` have been read from the file already.
   private static func put(
-    _ key: Key, _ path: String, _ terms: Upload.Terms, _ nodes: Nodes, showsProgress: Bool, isJSON: Bool
+    _ key: Key, _ path: String, _ firstBytes: [UInt8], _ terms: Upload.Terms, _ nodes: Nodes, showsProgress: Bool,
+    isJSON: Bool
   ) async throws(CommandError) {
     let name = path == "-" ? "standard input" : path
     let file = try CommandError.naming(name) { () throws(SystemError) in
@@ -95,15 +125,23 @@ struct Put: ParsableCommand {
     let progress = ProgressBar("PUT \(key)", isWanted: showsProgress)
     progress.begin("PUT \(key)", totalBytes: byteCount)
     defer { progress.end() }
+    var ahead = firstBytes[...]
     let checksum = try await Upload(key: key, terms: terms, connection: connection, progress: progress)
       .run(byteCount: byteCount) { bytes, bytesMax throws(CommandError) in
-        try CommandError.naming(name) { () throws(SystemError) in try file.readNext(into: &bytes, bytesMax: bytesMax) }
+        guard ahead.isEmpty else {
+          let count = ahead.withBytes { bytes.copy($0) }
+          ahead = ahead.dropFirst(count)
+          return count
+        }
+        return try CommandError.naming(name) { () throws(SystemError) in
+          try file.readNext(into: &bytes, bytesMax: bytesMax)
+        }
       }
     guard isJSON else { return }
     var object = JSONObject()
     object.add("key", key.encodedText)
     object.add("bytes", progress.doneBytes)
-    object.add("etag", "\(checksum)")
+    EntityTag(checksum).add(to: &object)
     try StandardOutput().write("\(object)\n")
   }
 }

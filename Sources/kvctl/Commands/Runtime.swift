@@ -1,5 +1,6 @@
 import ArgumentParser
 import KVCore
+import KVHTTP
 import KVLinux
 import Synchronization
 
@@ -83,6 +84,11 @@ struct CommandError: Error, Equatable, Sendable {
 extension CommandError {
   /// There is no value under the key. `subject` names what was asked.
   static func absent(_ subject: String) -> CommandError { CommandError(.noSuchKey, "\(subject): no such key") }
+
+  /// There is no value below a prefix, which is most likely misspelt.
+  static func noKeys(_ subject: String, below prefix: [UInt8]) -> CommandError {
+    CommandError(.noSuchKey, "\(subject): no key begins with \(PrintableText.escape(prefix))")
+  }
 }
 
 /// How kvctl ends when it does not end well. Scripts rely on the numbers; kvctl(1) documents them.
@@ -94,7 +100,7 @@ enum ExitStatus: Int32, Sendable {
   case checksumMismatch = 3
   /// A node could not be reached, cannot serve now, or its connection broke.
   case unreachable = 4
-  /// The key's value is not as `--if-match` or `--if-absent` demands.
+  /// The key's value is not as `--if-match` or `--no-clobber` demands.
   case preconditionFailed = 5
   /// A command line that means nothing (sysexits.h).
   case usage = 64

@@ -1,53 +1,96 @@
 import ArgumentParser
 import KVCore
-import KVDialect
 import KVLinux
 
 /// `kvctl status`.
 struct Status: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Show the state of all nodes, and problems such as different peer lists.",
-    discussion: "Ends with 4 if a node is unreachable, and with 1 if a node is not healthy or nodes disagree.")
+    abstract: "Show how all hosts of the cluster are, and what is wrong with it.",
+    discussion: """
+      A terminal gets what is wrong first, with its effect and what to do; a pipe gets a table with all figures. \
+      Ends with 4 if a host does not answer, and with 1 if one is not healthy or hosts disagree.
+      """)
+
+  private static let watchPeriod = Duration.seconds(2)
+  /// The cursor goes to the upper left corner, and what is below it is erased (ECMA-48 CUP, ED).
+  private static let screenStart = "\u{1B}[H\u{1B}[J"
+
+  @Flag(help: "Show it again every 2 seconds, until Ctrl-C.")
+  var watch = false
+
+  @Flag(help: "Wait until all hosts answer, all copies are where they belong and nothing moves; then end with 0.")
+  var wait = false
 
   @OptionGroup var nodeOptions: NodeOptions
   @OptionGroup(visibility: .private) var progress: ProgressOption
   @OptionGroup var json: JSONOption
 
+  func validate() throws {
+    guard !watch || !wait else { throw ValidationError("--watch and --wait cannot be combined") }
+  }
+
   func run() throws {
     try ending { () throws(CommandError) in
-      let nodes = try nodeOptions.load()
-      let isJSON = json.isOn
+      let question = ClusterQuestion(nodes: try nodeOptions.load())
+      let (watch, wait, isJSON) = (watch, wait, json.isOn)
       try Runtime.run { () async throws(CommandError) in
-        let report = ClusterReport(entries: await Status.entries(of: nodes), fingerprint: nodes.fingerprint)
-        try StandardOutput().write(isJSON ? StatusText.json(report) : StatusText.table(report))
-        let problemCount = report.problems.count
-        guard problemCount > 0 else { return }
+        if watch { try await Status.watch(question, isJSON: isJSON) }
+        if wait { return try await SettlingWait(question: question).run(isJSON: isJSON) }
+        let report = await question.report()
+        try StandardOutput().write(Status.text(report, isJSON: isJSON))
+        guard !report.problems.isEmpty else { return }
+        // People have read more of it by then.
+        let isSaid = Terminal.isStandardOutput && !isJSON
         throw CommandError(
           report.isReached ? .failure : .unreachable,
-          "STATUS: \(Counted(problemCount, "problem"))")
+          isSaid ? "" : "STATUS: \(Counted(report.problems.count, "problem"))")
       }
     }
   }
 
-  private static func entries(of nodes: Nodes) async -> [ClusterReport.Entry] {
-    let limits = nodes.configuration.limits
-    return await nodes.each { ClusterReport.Entry(endpoint: $0, answer: await answer(of: $0, limits)) }
+  private static func text(_ report: ClusterReport, isJSON: Bool) -> String {
+    if isJSON { return StatusText.json(report) }
+    return Terminal.isStandardOutput
+      ? StatusScreen(report, columns: Terminal.columns).text : StatusText.table(report)
   }
 
-  static func answer(of endpoint: Endpoint, _ limits: Limits) async -> ClusterReport.Entry.Answer {
-    do throws(CommandError) {
-      let connection = try await NodeConnection.open([endpoint], limits, subject: "STATUS")
-      let text = try await connection.text(StatusRequest.head(to: endpoint.address), bytesMax: NodeStatus.bytesMax)
-      do throws(NodeStatusError) {
-        return .up(try NodeStatus(parsing: text))
-      } catch {
-        return .down(reason: "\(endpoint) answered with something that is no status: \(error.reason)")
+  private static func watch(_ question: ClusterQuestion, isJSON: Bool) async throws(CommandError) {
+    let output = try StandardOutput()
+    repeat {
+      let report = await question.report()
+      if Terminal.isStandardOutput, !isJSON {
+        let screen = StatusScreen(report, columns: Terminal.columns)
+        try output.write(screenStart + screen.text(lines: Terminal.lines - 1))
+      } else {
+        try output.write(text(report, isJSON: isJSON) + (isJSON ? "" : "\n"))
       }
-    } catch {
-      let prefix = "STATUS: "
-      let message = error.message
-      return .down(
-        reason: message.hasPrefix(prefix) ? String(message.dropFirst(prefix.count)) : "\(endpoint): \(message)")
+    } while await IOExecutor.current.wait(until: .after(watchPeriod)) == .timedOut
+  }
+}
+
+/// `kvctl status --wait`: asks until nothing is left to do.
+struct SettlingWait: Sendable {
+  private static let period = Duration.seconds(1)
+  /// A host that has just come back needs a moment to find out what it has missed.
+  private static let quietCount = 3
+
+  let question: ClusterQuestion
+
+  func run(isJSON: Bool) async throws(CommandError) {
+    var (quiet, told) = (0, "")
+    while true {
+      let report = await question.report()
+      if let lack = report.lackOfPermission { throw CommandError(.failure, "STATUS: \(lack)") }
+      let reason = report.unsettled
+      quiet = reason == nil ? quiet + 1 : 0
+      guard quiet < Self.quietCount else {
+        return try StandardOutput().write(isJSON ? StatusText.json(report) : "all copies are where they belong\n")
+      }
+      // Figures change all the time; a log gets a line only for what is new.
+      let kind = (reason ?? told).filter { !$0.isNumber }
+      if let reason, kind != told { Process.writeError("kvctl: waiting: \(reason)\n") }
+      told = kind
+      _ = await IOExecutor.current.wait(until: .after(Self.period))
     }
   }
 }

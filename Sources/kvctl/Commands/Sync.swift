@@ -25,6 +25,12 @@ struct Sync: ParsableCommand {
   @Flag(help: "Delete from the target what the source does not have.")
   var delete = false
 
+  @Flag(
+    help: ArgumentHelp(
+      "Let --delete go on with an empty prefix, which means all keys, although directory and cluster have no file in common."
+    ))
+  var all = false
+
   @Flag(help: "Show what would be done, and do nothing.")
   var dryRun = false
 
@@ -54,6 +60,7 @@ struct Sync: ParsableCommand {
         throw CommandError(.usage, "--content-type is for storing: a file has no Content-Type")
       }
       trees.deletes = delete
+      trees.coversAll = all
       trees.isDryRun = dryRun
       try trees.run(isUp ? "PUT" : "GET", isJSON: json.isOn)
     }
@@ -63,7 +70,13 @@ struct Sync: ParsableCommand {
 /// What `sync`, `put -r` and `get -r` have in common.
 struct TreeCommand: Sendable {
   var deletes = false
+  /// Whether an empty prefix is meant, whatever there is.
+  var coversAll = false
   var isDryRun = false
+  /// Whether values that are there already stay as they are.
+  var keepsValues = false
+  /// Whether it is a failure if there is no value to fetch.
+  var needsValues = false
   /// What the values that are stored are said to be.
   var contentType: String?
   private let directory: String
@@ -88,19 +101,25 @@ struct TreeCommand: Sendable {
   }
 
   func run(_ label: String, isJSON: Bool) throws(CommandError) {
+    let interruption = isDryRun ? nil : Interruption(label)
     try Runtime.run(threadCount: max(Process.processorCount, 2)) { () async throws(CommandError) in
       let report = ManyReport(isDryRun: isDryRun)
+      _ = interruption?.watch(report, endsAtOnce: true)
       var sync = TreeSync(
         root: try TreeRoot(directory, making: direction == .down && !isDryRun), prefix: prefix, direction: direction,
-        nodes: nodes, retries: retries, report: report)
+        nodes: nodes, retries: retries, report: report, permission: PermissionCheck(nodes))
       sync.deletes = deletes
+      sync.coversAll = coversAll
       sync.isDryRun = isDryRun
+      sync.keepsValues = keepsValues
       sync.contentType = contentType
       let (plan, worker) = (sync, TreeWorker(sync: sync))
       await Crew(nodes: nodes, taskCount: taskCount, report: report, showsProgress: showsProgress).run(
         label, plan: { (queue) async throws(CommandError) in try await plan.plan(queue) },
         work: { (job, connections) async throws(CommandError) in try await worker.run(job, connections) })
-      try report.finish(isJSON: isJSON)
+      let isMisspelt = direction == .down && !deletes && !prefix.isEmpty
+      try report.finish(
+        isJSON: isJSON, emptiness: isMisspelt ? .noKeys(label, below: prefix) : nil, isHarmless: !needsValues)
     }
   }
 }

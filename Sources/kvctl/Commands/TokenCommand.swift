@@ -20,7 +20,7 @@ struct TokenCommand: ParsableCommand {
     @Argument(help: "Who is to have it: 1 to \(NodeName.bytesMax) letters, digits, '.', '_' or '-'.")
     var name: String
 
-    @Option(help: ArgumentHelp("What it allows: read, write, delete, list, status or all.", valueName: "list"))
+    @Option(help: ArgumentHelp("What it allows: read, create, write, delete, list, status or all.", valueName: "list"))
     var allow: String
 
     @Option(
@@ -50,7 +50,8 @@ struct TokenCommand: ParsableCommand {
         let text = Token.text(.random(count: Token.randomByteCount))
         try TokensFile(path: path).add(try token(text))
         try StandardOutput().write("\(text)\n")
-        Process.writeError("kvctl: \(path) has \(name) now; each node takes it in when it is reloaded\n")
+        Process.writeError(
+          "kvctl: \(path) has \(name) now; let every host have this line, then run there: systemctl reload kvnode\n")
       }
     }
 
@@ -112,8 +113,27 @@ struct TokensFile {
 
   let path: String
 
-  /// Adds a line, unless what comes out would be refused by a node. Nobody else adds one meanwhile.
+  /// Makes the file if it is missing and its directory is not for all users: then it belongs to the same user and group, who
+  /// alone may read it. In /etc/kvnode these are root and the nodes' group.
+  private func makeForGroup() throws(SystemError) {
+    let slash = path.lastIndex(of: "/")
+    let parent = slash.map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
+    guard try File.status(ofPath: path) == nil, let status = try File.status(ofPath: parent), status.isDirectory,
+      !status.isReadableByAll
+    else { return }
+    let file: File
+    do throws(SystemError) { file = try File(newPrivatePath: path) } catch {
+      // Another token may have been made at the same time.
+      if try File.status(ofPath: path) != nil { return }
+      throw error
+    }
+    try file.give(toOwnerOf: Directory(path: parent))
+    try file.shareWithGroup()
+  }
+
+  /// Adds a line, unless what comes out would be refused by a node. Nothing else adds one meanwhile.
   func add(_ token: Token) throws(CommandError) {
+    try CommandError.naming(path) { () throws(SystemError) in try makeForGroup() }
     let file = try CommandError.naming(path) { () throws(SystemError) in
       let file = try File(writingPath: path)
       try file.waitForLock()

@@ -60,7 +60,11 @@ struct Crew: Sendable {
       if showsProgress { watching.addTask(executorPreference: executor) { await watch(label) } }
       await withTaskGroup(of: Void.self) { group in
         group.addTask(executorPreference: executor) {
-          do throws(CommandError) { try await plan(queue) } catch { report.fail(error) }
+          do throws(CommandError) {
+            try await plan(queue)
+          } catch {
+            if queue.hasBegun { report.fail(error) } else { report.end(with: error) }
+          }
           queue.finish()
         }
         for _ in 0..<taskCount {

@@ -26,6 +26,12 @@ struct DeleteMany: Sendable {
   let retries: Retries
   let report: ManyReport
   let isDryRun: Bool
+  let permission: PermissionCheck
+
+  /// What is wrong if there is nothing to delete.
+  var emptiness: CommandError? {
+    if case .prefix(let prefix) = source, !prefix.isEmpty { .noKeys("DEL", below: prefix) } else { nil }
+  }
 
   func plan(_ queue: JobQueue<Job>) async throws(CommandError) {
     switch source {
@@ -34,7 +40,7 @@ struct DeleteMany: Sendable {
       for key in keys { await queue.add(Job(key: key, entityTag: nil)) }
     case .prefix(let prefix):
       let listing = KeyListing(ListRequest(prefix: prefix), nodes, retries: retries)
-      while let page = try await listing.next() {
+      while !isOver, let page = try await listing.next() {
         for value in page.values { await queue.add(Job(key: try Key(listed: value.key), entityTag: value.entityTag)) }
       }
     case .file(let path, let end, let isEncoded): try await plan(queue, path, end: end, isEncoded: isEncoded)
@@ -50,7 +56,7 @@ struct DeleteMany: Sendable {
     }
     var line: [UInt8] = []
     var buffer = [UInt8](repeating: 0, count: Self.readBytes)
-    while true {
+    while !isOver {
       let count = try CommandError.naming(name) { () throws(SystemError) in
         try buffer.withMutableBytes { bytes throws(SystemError) in try file.readNext(into: &bytes) }
       }
@@ -68,7 +74,7 @@ struct DeleteMany: Sendable {
       if count == 0 { break }
     }
     // A list that breaks off may end amid a key, which is another key then.
-    if !line.isEmpty {
+    if !line.isEmpty, !isOver {
       throw CommandError(.usage, "\(name): the last key, \(PrintableText.escape(line)), has no end: it is not deleted")
     }
   }
@@ -85,11 +91,16 @@ struct DeleteMany: Sendable {
     }
   }
 
+  /// Whether nothing more is to be deleted.
+  private var isOver: Bool { report.isStopped || report.hasEnded }
+
   func run(_ job: Job, _ connections: ConnectionCache) async throws(CommandError) {
+    guard !isOver else { return }
     if isDryRun {
       Process.writeOutput("del \(job.key)\n")
       return report.add(.deleted)
     }
+    if let refusal = await permission.refusal(of: .delete, job.key) { return report.end(with: refusal) }
     let isGone = try await retries.run { () async throws(CommandError) -> Bool in
       try await Deletion(key: job.key, entityTag: job.entityTag).run(nodes, connections)
     }

@@ -1,9 +1,10 @@
 import Synchronization
 
-/// Hands jobs from one task to several, in order. It holds a few; whoever adds to a full one waits.
+/// Hands jobs from one task to several, in order. It holds a few; a task that adds to a full one waits.
 final class JobQueue<Job: Sendable>: Sendable {
   private struct State {
     var jobs: [Job] = []
+    var hasBegun = false
     var isFinished = false
     var takers: [CheckedContinuation<Job?, Never>] = []
     var giver: CheckedContinuation<Void, Never>?
@@ -14,9 +15,13 @@ final class JobQueue<Job: Sendable>: Sendable {
 
   init(capacity: Int) { self.capacity = capacity }
 
+  /// Whether a job has ever been added.
+  var hasBegun: Bool { state.withLock { $0.hasBegun } }
+
   /// Adds a job. Only one task may add.
   func add(_ job: Job) async {
     let isFull = state.withLock { state in
+      state.hasBegun = true
       if let taker = state.takers.popLast() {
         taker.resume(returning: job)
         return false
@@ -32,7 +37,7 @@ final class JobQueue<Job: Sendable>: Sendable {
     }
   }
 
-  /// Takes the next job, or nil where there will be none.
+  /// Takes the next job, or nil if there will be none.
   func take() async -> Job? {
     await withCheckedContinuation { continuation in
       state.withLock { state in

@@ -6,7 +6,7 @@ import Synchronization
 final class ManyReport: Sendable {
   /// What became of a value.
   enum Outcome: String, CaseIterable, Sendable {
-    case stored, fetched, deleted, removed, unchanged, absent
+    case stored, fetched, deleted, removed, unchanged, kept, absent
   }
 
   struct Counts: Equatable, Sendable {
@@ -18,16 +18,25 @@ final class ManyReport: Sendable {
     /// How many values there are to be seen to, once that is known.
     var total: Int?
     var statuses: Set<ExitStatus> = []
+    /// Why the command as a whole cannot go on.
+    var obstacle: CommandError?
 
     var done: Int { outcomes.values.reduce(failed, +) }
   }
 
   private let state = Mutex(Counts())
+  private let stopped = Atomic(false)
   private let isDryRun: Bool
 
   init(isDryRun: Bool = false) { self.isDryRun = isDryRun }
 
   var counts: Counts { state.withLock { $0 } }
+
+  /// Whether nothing more is to begin.
+  var isStopped: Bool { stopped.load(ordering: .relaxed) }
+
+  /// Has nothing more begin. False if that was said before.
+  func stop() -> Bool { !stopped.exchange(true, ordering: .relaxed) }
 
   func add(_ outcome: Outcome) { state.withLock { $0.outcomes[outcome, default: 0] += 1 } }
 
@@ -49,10 +58,24 @@ final class ManyReport: Sendable {
     tell(error.message)
   }
 
+  /// The command as a whole cannot go on: that is one failure with one line, not one for each value.
+  func end(with error: CommandError) {
+    state.withLock { state in
+      guard state.obstacle == nil else { return }
+      state.obstacle = error
+      state.failed += 1
+      state.statuses.insert(error.status)
+    }
+  }
+
+  /// Whether the command as a whole cannot go on.
+  var hasEnded: Bool { state.withLock { $0.obstacle != nil } }
+
   /// Something that is worth knowing and no failure.
   func warn(_ what: String) { tell("warning: \(what)") }
 
-  private func tell(_ line: String) {
+  /// Writes a line to standard error, in the place of a progress bar if there is one.
+  func tell(_ line: String) {
     Process.writeError("\(Terminal.isStandardError ? "\r\u{1B}[K" : "")kvctl: \(line)\n")
   }
 
@@ -86,9 +109,20 @@ final class ManyReport: Sendable {
     return "\(object)\n"
   }
 
-  /// Prints the summary, and ends with an error where something failed.
-  func finish(isJSON: Bool) throws(CommandError) {
+  /// Prints the summary, and ends with an error where something failed. `emptiness` is what is wrong if there was nothing
+  /// to do. If it `isHarmless`, only people are given it as an error, and programs as a line beside what they rely on.
+  func finish(isJSON: Bool, emptiness: CommandError? = nil, isHarmless: Bool = true) throws(CommandError) {
     let counts = counts
+    if let obstacle = counts.obstacle {
+      if isJSON || counts.done > 1 {
+        try StandardOutput().write(isJSON ? Self.json(counts) : Self.summary(counts, isDryRun: isDryRun))
+      }
+      throw obstacle
+    }
+    if let emptiness, counts.done + counts.leftOut == 0 {
+      if Terminal.isStandardOutput || !isHarmless { throw emptiness }
+      tell(emptiness.message)
+    }
     try StandardOutput().write(isJSON ? Self.json(counts) : Self.summary(counts, isDryRun: isDryRun))
     guard let status = Self.status(counts) else { return }
     throw CommandError(status, "\(Counted(counts.failed, "failure"))")

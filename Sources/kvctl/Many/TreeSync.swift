@@ -23,20 +23,26 @@ struct TreeSync: Sendable {
   let nodes: Nodes
   let retries: Retries
   let report: ManyReport
+  let permission: PermissionCheck
   /// Whether what only the other side has is removed.
   var deletes = false
+  /// Whether an empty prefix is meant, whatever there is.
+  var coversAll = false
   var isDryRun = false
+  /// Whether values that are there already stay as they are, also those that are stored meanwhile.
+  var keepsValues = false
   /// What the values that are stored are said to be; nil to say nothing.
   var contentType: String?
 
   /// Goes through both sides in the order of the keys and adds what may have to be done.
   func plan(_ queue: JobQueue<Job>) async throws(CommandError) {
+    try await guardAgainstStrangers()
     var files = try FilesInOrder(self)
     var values = ValuesInOrder(self)
     var (file, value) = (files.next(), try await values.next())
     try guardAgainstNothing(hasFiles: file != nil || !files.leftOut.isEmpty, hasValues: value != nil)
     var planned = 0
-    while file != nil || value != nil {
+    while file != nil || value != nil, !report.hasEnded {
       let isFileFirst =
         value.map { value in file.map { !value.key.lexicographicallyPrecedes($0.key) } ?? false } ?? true
       let isBoth = isFileFirst && file?.key == value?.key
@@ -57,10 +63,30 @@ struct TreeSync: Sendable {
     throw CommandError(.failure, "SYNC: the source is empty, so nothing is deleted")
   }
 
+  /// An empty prefix is most likely a variable that is not set if the directory and the cluster have no file in common.
+  private func guardAgainstStrangers() async throws(CommandError) {
+    guard deletes, prefix.isEmpty, !coversAll, !isDryRun else { return }
+    var hasValues = false
+    let listing = KeyListing(ListRequest(prefix: []), nodes, retries: retries)
+    while let part = try await listing.next() {
+      if part.values.contains(where: { root.hasFile(at: $0.key) }) { return }
+      hasValues = hasValues || !part.values.isEmpty
+    }
+    var walk = try TreeWalk(root)
+    guard hasValues, walk.next() != nil else { return }
+    throw CommandError(
+      .failure,
+      "SYNC: the prefix is empty, and the cluster has none of the files below \(root.path): "
+        + "if --delete is to go on all the same, add --all")
+  }
+
   private func job(
     _ file: (path: TreePath, key: [UInt8])?, _ value: ListedValue?, _ files: FilesInOrder
   ) throws(CommandError) -> Job? {
     switch (direction, file, value) {
+    case (.up, .some, .some) where keepsValues:
+      report.add(.kept)
+      return nil
     case (.up, .some(let file), let value):
       do throws(KeyError) {
         return .upload(file.path, try Key(file.key), value)

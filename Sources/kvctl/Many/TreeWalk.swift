@@ -72,4 +72,10 @@ final class TreeRoot: Sendable {
 
   /// A path below it, for messages.
   func name(of path: TreePath) -> String { self.path.hasSuffix("/") ? "\(self.path)\(path)" : "\(self.path)/\(path)" }
+
+  /// Whether a file has the place of a key.
+  func hasFile(at key: [UInt8]) -> Bool {
+    guard case .success(let path) = TreePath.parse(key[...]), let name = path.names.last else { return false }
+    return (try? directory.descend(path.names.dropLast()).status(of: name))?.isRegular == true
+  }
 }

@@ -12,6 +12,7 @@ struct TreeWorker: Sendable {
   private var nodes: Nodes { sync.nodes }
 
   func run(_ job: TreeSync.Job, _ connections: ConnectionCache) async throws(CommandError) {
+    guard !report.hasEnded else { return }
     switch job {
     case .upload(let path, let key, let value): try await upload(path, key, value, connections)
     case .download(let path, let key, let value): try await download(path, key, value, connections)
@@ -23,9 +24,25 @@ struct TreeWorker: Sendable {
   private func upload(
     _ path: TreePath, _ key: Key, _ value: ListedValue?, _ connections: ConnectionCache
   ) async throws(CommandError) {
-    let name = root.name(of: path)
     if let value, try await isSame(path, value) { return report.add(.unchanged) }
     if sync.isDryRun { return tell("put \(key)", .stored) }
+    if let refusal = await sync.permission.refusal(of: .store, key) { return report.end(with: refusal) }
+    var terms = Upload.Terms(contentType: sync.contentType ?? ContentTypeGuess.type(ofName: key.bytes))
+    // An attempt whose answer was lost must not count as the value of another client.
+    if sync.keepsValues { (terms.isNew, terms.idempotencyKey) = (true, .random()) }
+    do throws(CommandError) {
+      try await send(path, key, terms, connections)
+      report.add(.stored)
+    } catch {
+      guard sync.keepsValues, error.status == .preconditionFailed else { throw error }
+      report.add(.kept)
+    }
+  }
+
+  private func send(
+    _ path: TreePath, _ key: Key, _ terms: Upload.Terms, _ connections: ConnectionCache
+  ) async throws(CommandError) {
+    let name = root.name(of: path)
     try await sync.retries.run { () async throws(CommandError) in
       // Anew for each attempt, from its beginning.
       let file = try CommandError.naming(name) { () throws(SystemError) in try open(path) }
@@ -34,7 +51,6 @@ struct TreeWorker: Sendable {
       try await connections.with(nodes.candidates(for: key), subject: "PUT \(key)") {
         (connection) async throws(CommandError) in
         var offset = 0
-        let terms = Upload.Terms(contentType: sync.contentType)
         let upload = Upload(key: key, terms: terms, connection: connection, progress: .none)
         _ = try await upload.run(byteCount: status.byteCount) { bytes, bytesMax throws(CommandError) in
           var part = bytes._mutatingExtracting(first: min(bytes.byteCount, bytesMax))
@@ -45,7 +61,6 @@ struct TreeWorker: Sendable {
         }
       }
     }
-    report.add(.stored)
   }
 
   private func download(
@@ -87,6 +102,7 @@ struct TreeWorker: Sendable {
     _ key: Key, _ value: ListedValue, _ connections: ConnectionCache
   ) async throws(CommandError) {
     if sync.isDryRun { return tell("del \(key)", .deleted) }
+    if let refusal = await sync.permission.refusal(of: .delete, key) { return report.end(with: refusal) }
     let isGone = try await sync.retries.run { () async throws(CommandError) -> Bool in
       try await Deletion(key: key, entityTag: value.entityTag).run(nodes, connections)
     }
@@ -124,7 +140,7 @@ struct TreeWorker: Sendable {
 
   /// Whether the file has the value's size and checksum.
   private func isSame(_ path: TreePath, _ value: ListedValue) async throws(CommandError) -> Bool {
-    guard let tag = value.entityTag, let byteCount = value.byteCount else { return false }
+    guard !value.isUndecided, let tag = value.entityTag, let byteCount = value.byteCount else { return false }
     let name = root.name(of: path)
     let file = try CommandError.naming(name) { () throws(SystemError) in try open(path) }
     let status = try CommandError.naming(name) { () throws(SystemError) in try file.status() }

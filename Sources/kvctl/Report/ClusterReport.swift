@@ -1,3 +1,4 @@
+import KVCluster
 import KVCore
 
 /// What the nodes of a cluster told of themselves, and what of it does not go together.
@@ -6,8 +7,8 @@ struct ClusterReport: Equatable, Sendable {
   struct Entry: Equatable, Sendable {
     enum Answer: Equatable, Sendable {
       case up(NodeStatus)
-      /// Why there is no answer, in a sentence that names the node.
-      case down(reason: String)
+      /// Why there is no answer, in a sentence that names the node; or why it says nothing, although it runs.
+      case down(reason: String, isRefusal: Bool = false)
     }
 
     let endpoint: Endpoint
@@ -23,18 +24,27 @@ struct ClusterReport: Equatable, Sendable {
   let entries: [Entry]
   /// The fingerprint of the configuration that names the nodes, where there is one.
   let fingerprint: String?
+  /// Which hosts store what, as one of them knows it.
+  var layout: LayoutReport?
 
-  /// What is wrong, a sentence each; empty where all is well.
+  /// What is wrong, a sentence each; empty if all is well.
   var problems: [String] {
-    downNodes + unhealthyNodes + attention + wrongNames
-      + differences("peer list", fingerprint, "this configuration", \.fingerprint)
-      + differences("version", nil, "", \.version)
+    downNodes + unhealthyNodes + attention(isOnlyNoted: false) + wrongNames + fingerprintDifferences
+      + accessDifferences
+  }
+
+  /// What is good to know, and nothing wrong: while hosts are upgraded one by one, their versions differ.
+  var notes: [String] { attention(isOnlyNoted: true) + nearlyFull + versionDifferences }
+
+  /// No problem for scripts, to which `kvctl status` has always ended with 0 while all hosts take values.
+  private var nearlyFull: [String] {
+    entries.filter { $0.state == .ok && $0.isNearlyFull }.map { "\($0.name) has less than 10 % of its disk free" }
   }
 
   /// Whether every node answered.
   var isReached: Bool { downNodes.isEmpty }
 
-  /// How a change of the layout gets on, in the words of the nodes, each line once; what waits for somebody is a problem.
+  /// How a change of the layout gets on, in the words of the nodes, each line once; what waits for the operator is a problem.
   var progress: [String] {
     let lines = entries.compactMap { entry in
       entry.status?.progress.flatMap { entry.status?.attention?.contains($0) == true ? nil : $0 }
@@ -48,7 +58,7 @@ struct ClusterReport: Equatable, Sendable {
   }
 
   private var downNodes: [String] {
-    entries.compactMap { if case .down(let reason) = $0.answer { reason } else { nil } }
+    entries.compactMap { if case .down(let reason, _) = $0.answer { reason } else { nil } }
   }
 
   private var unhealthyNodes: [String] {
@@ -58,11 +68,23 @@ struct ClusterReport: Equatable, Sendable {
     }
   }
 
-  private var attention: [String] {
-    entries.compactMap { entry in entry.status?.attention.map { "\(entry.name): \($0)" } }
+  private func attention(isOnlyNoted: Bool) -> [String] {
+    entries.compactMap { entry in
+      guard let status = entry.status, status.isOnlyNoted == isOnlyNoted else { return nil }
+      return status.attention.map { "\(entry.name): \($0)" }
+    }
   }
 
-  private var wrongNames: [String] {
+  var fingerprintDifferences: [String] {
+    differences("peer list", fingerprint, "this configuration") { $0.fingerprint }
+  }
+
+  var versionDifferences: [String] { differences("version") { $0.version } }
+
+  /// Most likely a host was left out when `[Access]` was copied: it serves every client, or refuses those who have a token.
+  var accessDifferences: [String] { differences("access setting") { $0.access?.description } }
+
+  var wrongNames: [String] {
     let misnamed: [String] = entries.compactMap { entry in
       guard let status = entry.status, let name = entry.endpoint.name, status.node != name else { return nil }
       return "the node at \(entry.endpoint.address) calls itself \(status.node), and [Peers] calls it \(name)"
@@ -76,11 +98,11 @@ struct ClusterReport: Equatable, Sendable {
 
   /// A sentence if the nodes, and our own configuration where it has a say, do not all have the same.
   private func differences(
-    _ what: String, _ own: String?, _ ownName: String, _ property: KeyPath<NodeStatus, String>
+    _ what: String, _ own: String? = nil, _ ownName: String = "", _ property: (NodeStatus) -> String?
   ) -> [String] {
     var holders: [(value: String, names: [String])] = own.map { [($0, [ownName])] } ?? []
     for entry in entries {
-      guard let value = entry.status?[keyPath: property] else { continue }
+      guard let value = entry.status.flatMap(property) else { continue }
       if let index = holders.firstIndex(where: { $0.value == value }) {
         holders[index].names.append(entry.name)
       } else {
@@ -92,8 +114,19 @@ struct ClusterReport: Equatable, Sendable {
     return ["the \(what)s differ: \(parts.joined(separator: "; "))"]
   }
 
-  private static func listed(_ names: [String]) -> String {
+  /// `node1, node2 and node3`.
+  static func listed(_ names: [String]) -> String {
     guard names.count > 1 else { return names.joined() }
     return names.dropLast().joined(separator: ", ") + " and " + names[names.count - 1]
+  }
+}
+
+extension AccessRule {
+  fileprivate var description: String {
+    switch self {
+    case .open: "no token needed"
+    case .tokens: "tokens needed"
+    case .anonymous: "Anonymous= and no tokens"
+    }
   }
 }

@@ -23,6 +23,7 @@ struct ListingText: Sendable {
   var hasTotal = false
   private var count = 0
   private var byteCount = 0
+  private var undecidedCount = 0
 
   init(style: Style, isLong: Bool) {
     self.style = style
@@ -43,11 +44,39 @@ struct ListingText: Sendable {
     }
   }
 
+  /// What is to be said beside the listing; nil if all is well.
+  var warning: String? {
+    guard undecidedCount > 0 else { return nil }
+    return "warning: \(Counted(undecidedCount, "key is", "keys are")) undecided (? after the size in ls -l):"
+      + " too few of the hosts with copies answer, and get fails until they do"
+  }
+
+  /// What came on a page, values and groups in the order of their keys.
+  mutating func entries(_ page: KeyListing.Part) -> [UInt8] {
+    var groups = page.prefixes[...]
+    var bytes: [UInt8] = []
+    for value in page.values {
+      while let group = groups.first, group.lexicographicallyPrecedes(value.key) { bytes += line(groups.removeFirst()) }
+      bytes += entry(value)
+    }
+    for group in groups { bytes += line(group) }
+    return bytes
+  }
+
+  /// What several keys begin with, which are not listed one by one.
+  private func line(_ group: [UInt8]) -> [UInt8] {
+    let figures = isLong ? String(repeating: " ", count: Self.sizeCharacters + Self.timeCharacters + 4) : ""
+    let name =
+      style == .encoded ? String(decoding: PercentCoding.encode(group), as: UTF8.self) : PrintableText.escape(group)
+    return Array("\(figures)\(name)\n".utf8)
+  }
+
   /// A value, with what is known of it in a long listing.
   mutating func entry(_ value: ListedValue) -> [UInt8] {
     let isFirst = count == 0
     count += 1
     byteCount += value.byteCount ?? 0
+    undecidedCount += value.isUndecided ? 1 : 0
     let encoded = String(decoding: PercentCoding.encode(value.key), as: UTF8.self)
     let figures = isLong ? figures(value) : ""
     switch style {
@@ -61,7 +90,8 @@ struct ListingText: Sendable {
   }
 
   private func figures(_ value: ListedValue) -> String {
-    let size = value.byteCount.map { isForPeople ? Quantity.bytes($0) : "\($0)" } ?? "?"
+    let known = value.byteCount.map { isForPeople ? Quantity.bytes($0) : "\($0)" }
+    let size = (known ?? "") + (known == nil || value.isUndecided ? "?" : "")
     let time = value.time ?? "?"
     let before = String(repeating: " ", count: max(Self.sizeCharacters - size.count, 0))
     return "\(before)\(size)  \(time)\(String(repeating: " ", count: max(Self.timeCharacters - time.count, 0)))  "
@@ -71,8 +101,9 @@ struct ListingText: Sendable {
     var object = JSONObject()
     object.add("key", encodedKey)
     if let byteCount = value.byteCount { object.add("bytes", byteCount) }
-    if let entityTag = value.entityTag { object.add("etag", "\(entityTag)") }
+    if let entityTag = value.entityTag { entityTag.add(to: &object) }
     if let time = value.time { object.add("modified", time) }
+    if value.isUndecided { object.add("undecided", true) }
     return object.description
   }
 }

@@ -6,21 +6,39 @@ enum StatusText {
     "NODE", "ADDRESS", "UP", "VERSION", "VALUES", "BYTES", "FREE", "UPTIME", "PEER LIST", "HEALTH",
   ]
 
-  /// A table of all nodes, then the problems.
+  /// A table of all nodes, then the problems and notes.
   static func table(_ report: ClusterReport) -> String {
     let rows = [header] + report.entries.map(row)
-    let problems = report.problems.map { "problem: \($0)" }
-    let progress = report.progress.map { "layout: \($0)" } + report.repairs.map { "copies: \($0)" }
+    let problems = report.problems.map { "problem: \($0)" } + report.notes.map { "note: \($0)" }
+    let progress = report.progress.map { "layout: \($0)" } + report.repairs.map { "copies: \($0)" } + savings(report)
     return TableText.text(rows)
       + ((progress.isEmpty ? [] : [""] + progress) + (problems.isEmpty ? [] : [""] + problems)).map {
         "\($0)\n"
       }.joined()
   }
 
+  /// A line for each means by which the hosts save something.
+  static func savings(_ report: ClusterReport) -> [String] {
+    let hosts = report.entries.compactMap(\.status)
+    let sum = { (measure: (NodeStatus) -> Int) in hosts.reduce(0.0) { $0 + Double(measure($1)) } }
+    var lines: [String] = []
+    if sum(\.savedBytes) > 0 {
+      lines.append("packing: saves \(Quantity.bytes(sum(\.savedBytes))) of \(Quantity.bytes(sum(\.bytes)))")
+    }
+    if sum(\.cacheBytes) + sum(\.cacheHits) > 0 {
+      let hits = Counted(hosts.reduce(0) { $0 &+ $1.cacheHits }, "hit")
+      lines.append(
+        "caches: \(Quantity.bytes(sum(\.cacheBytes))), \(hits), \(Quantity.bytes(sum(\.cacheSavedBytes))) of transfers saved"
+      )
+    }
+    return lines
+  }
+
   private static func row(_ entry: ClusterReport.Entry) -> [String] {
     let address = "\(entry.endpoint.address)"
     guard let status = entry.status else {
-      return [entry.endpoint.name ?? "?", address, "no"] + [String](repeating: "-", count: header.count - 3)
+      return [entry.endpoint.name ?? "?", address, entry.state == .unknown ? "?" : "no"]
+        + [String](repeating: "-", count: header.count - 3)
     }
     return [
       entry.name, address, "yes", status.version, status.isCounting ? "counting" : "\(status.values)",
@@ -36,6 +54,7 @@ enum StatusText {
     object.add("nodes", report.entries.map(json))
     if !report.progress.isEmpty { object.add("progress", report.progress) }
     object.add("problems", report.problems)
+    if !report.notes.isEmpty { object.add("notes", report.notes) }
     return "\(object)\n"
   }
 
@@ -45,26 +64,8 @@ enum StatusText {
     object.add("address", "\(entry.endpoint.address)")
     object.add("up", entry.status != nil)
     switch entry.answer {
-    case .down(let reason): object.add("error", reason)
-    case .up(let status):
-      object.add("version", status.version)
-      object.add("fingerprint", status.fingerprint)
-      object.add("peers", status.peers)
-      object.add("values", status.values)
-      object.add("bytes", status.bytes)
-      object.add("free", status.freeBytes)
-      object.add("total", status.totalBytes)
-      object.add("uptime", status.uptimeSeconds)
-      object.add("connections", status.connections)
-      object.add("health", status.health)
-      if status.isCounting { object.add("counting", status.uncountedParts) }
-      if status.quarantined > 0 { object.add("quarantined", status.quarantined) }
-      if status.stranded > 0 { object.add("stranded", status.stranded) }
-      if status.layout > 0 { object.add("layout", status.layout) }
-      if let progress = status.progress { object.add("progress", progress) }
-      if status.behind > 0 { object.add("behind", status.behind) }
-      if let repair = status.repair { object.add("repair", repair) }
-      if let attention = status.attention { object.add("attention", attention) }
+    case .down(let reason, _): object.add("error", reason)
+    case .up(let status): status.addDetails(to: &object)
     }
     return object
   }

@@ -4,7 +4,7 @@ import KVHTTP
 struct TimeText: CustomStringConvertible {
   let description: String
 
-  /// Writes a date of HTTP anew, or gives nil where it is none: `Sat, 28 Nov 2026 20:22:58 GMT`.
+  /// Writes a date of HTTP anew, or gives nil if it is none: `Sat, 28 Nov 2026 20:22:58 GMT`.
   init?(_ date: String) {
     // Of the forms that a date has had, one has six words.
     guard date.split(separator: " ").count == 6,

@@ -86,7 +86,7 @@ struct ProgressLine {
 
   let label: String
   let doneBytes: Int
-  /// nil where the end is not known.
+  /// nil if the end is not known.
   let totalBytes: Int?
   let bytesPerSecond: Double?
 

@@ -1,6 +1,6 @@
 import KVLinux
 
-/// What a command prints. It fails where the other end does not take it, unlike a plain `print`.
+/// What a command prints. It fails if the other end does not take it, unlike a plain `print`.
 struct StandardOutput: ~Copyable {
   private let file: File
 

@@ -14,16 +14,26 @@ struct Deletion {
     return head
   }
 
-  /// Deletes it over connections that are kept. False where there was nothing to delete: that may be its own doing, where
+  /// Deletes it over connections that are kept. False if there was nothing to delete: that may be its own doing, where
   /// a connection broke before the answer.
   func run(_ nodes: Nodes, _ connections: ConnectionCache) async throws(CommandError) -> Bool {
-    try await connections.with(nodes.candidates(for: key), subject: "DEL \(key)") {
-      (connection) async throws(CommandError) -> Bool in
-      try await run(over: connection)
+    let (candidates, subject) = (nodes.candidates(for: key), "DEL \(key)")
+    do throws(CommandError) {
+      return try await connections.with(candidates, subject: subject) { connection async throws(CommandError) in
+        try await run(over: connection)
+      }
+    } catch {
+      // A key without a value fails the condition too.
+      guard error.status == .preconditionFailed else { throw error }
+      let status = try await connections.with(candidates, subject: subject) { connection async throws(CommandError) in
+        try await connection.ask(HTTPRequestHead(method: "HEAD", target: head.target)).status
+      }
+      guard status == 404 else { throw error }
+      return false
     }
   }
 
-  /// Deletes it. False where there was nothing to delete.
+  /// Deletes it. False if there was nothing to delete.
   func run(over connection: NodeConnection) async throws(CommandError) -> Bool {
     let answer = try await connection.ask(head)
     guard answer.status == 204 || answer.status == 404 else {

@@ -90,9 +90,9 @@ struct Download {
 
 /// What a node's answer tells of a value ahead of its bytes.
 struct ValueDescription: Equatable, Sendable {
-  /// The size of the whole value; nil where the answer does not say.
+  /// The size of the whole value; nil if the answer does not say.
   let byteCount: Int?
-  /// The tag with the checksum; nil where the node has none recorded.
+  /// The tag with the checksum; nil if the node has none recorded.
   let entityTag: EntityTag?
   /// When it was stored, as `2026-11-28T20:22:58Z`.
   let modified: String?

@@ -16,6 +16,15 @@ struct EntityTag: ExpressibleByArgument, Equatable, Sendable, CustomStringConver
     description = text
   }
 
+  /// The tag of bytes with that checksum.
+  init(_ checksum: ValueChecksum) { (self.checksum, description) = (checksum, checksum.entityTag) }
+
+  /// Adds it to what a program reads, and beside it the form that it has in answers over HTTP.
+  func add(to object: inout JSONObject) {
+    object.add("etag", digits)
+    object.add("entityTag", checksum.entityTag)
+  }
+
   /// The checksum's digits.
   var digits: String { checksum.description }
 

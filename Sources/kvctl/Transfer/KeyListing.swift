@@ -9,13 +9,16 @@ struct ListedValue: Equatable, Sendable {
   var entityTag: EntityTag?
   /// When it was stored, as `2026-11-28T20:22:58Z`.
   var time: String?
+  /// Whether too few of the key's hosts answer to decide what its value is. A GET fails until they do.
+  var isUndecided = false
 }
 
 extension ListedValue {
   init(_ value: KVCore.ListedValue) {
     self.init(
       key: value.key, byteCount: value.byteCount,
-      entityTag: value.checksum.flatMap { EntityTag(argument: $0.entityTag) }, time: value.modifiedAt.timestamp)
+      entityTag: value.checksum.flatMap { EntityTag(argument: $0.entityTag) }, time: value.modifiedAt.timestamp,
+      isUndecided: value.isUndecided)
   }
 }
 
@@ -32,17 +35,22 @@ final class KeyListing {
   /// How many values a page has at most.
   static let pageValuesMax = 10_000
 
-  /// The nodes that did not answer.
-  private(set) var missing: Set<String> = []
+  /// The nodes whose values are not all listed.
+  private var missing: Set<String> = []
   private var request: ListRequest
   private let nodes: Nodes
   private let connections: ConnectionCache
   private let retries: Retries
+  private let mayLack: Bool
   private var valuesLeft: Int
   private var lastKey: [UInt8]?
   private var isOver = false
 
-  init(_ request: ListRequest, _ nodes: Nodes, retries: Retries = .none, valuesMax: Int = .max) {
+  /// A page that lacks values makes it fail, unless it `mayLack` some: then `checkWhole` is to be called in the end.
+  init(
+    _ request: ListRequest, _ nodes: Nodes, retries: Retries = .none, valuesMax: Int = .max, mayLack: Bool = false
+  ) {
+    self.mayLack = mayLack
     self.request = request
     self.request.format = .lines
     self.nodes = nodes
@@ -56,6 +64,8 @@ final class KeyListing {
     guard !isOver, valuesLeft > 0 else { return nil }
     request.limit = min(valuesLeft, Self.pageValuesMax)
     let page = try await ask(request)
+    missing.formUnion(page.missing)
+    if !mayLack { try checkWhole() }
     var part = Part()
     for entry in page.entries {
       switch entry {
@@ -65,10 +75,29 @@ final class KeyListing {
     }
     try check(part, page.next)
     valuesLeft -= part.values.count
-    missing.formUnion(page.missing)
     if let next = page.next { request.from = next }
     isOver = page.next == nil
     return part
+  }
+
+  /// How many values there are from here on, and their bytes.
+  func total(_ progress: ProgressBar) async throws(CommandError) -> (values: Int, bytes: Int) {
+    var sum = (values: 0, bytes: 0)
+    while let part = try await next() {
+      let bytes = part.values.reduce(0) { $0 + ($1.byteCount ?? 0) }
+      sum = (sum.values + part.values.count, sum.bytes + bytes)
+      progress.label = "LIST \(Quantity.values(sum.values))"
+      progress.moved(bytes)
+    }
+    return sum
+  }
+
+  /// Fails if values were missing so far.
+  func checkWhole() throws(CommandError) {
+    guard !missing.isEmpty else { return }
+    let names = missing.sorted().joined(separator: ", ")
+    throw CommandError(
+      .unreachable, "LIST: the listing is incomplete: \(names) did not answer or cannot read all values (kvctl status)")
   }
 
   private func ask(_ request: ListRequest) async throws(CommandError) -> ListPage {
@@ -80,7 +109,7 @@ final class KeyListing {
     }
   }
 
-  /// Whoever compares a listing with something relies on its order; and one that goes back would never end.
+  /// A command that compares a listing with something relies on its order; and one that goes back would never end.
   private func check(_ part: Part, _ next: [UInt8]?) throws(CommandError) {
     for value in part.values {
       if let lastKey, !lastKey.lexicographicallyPrecedes(value.key) {

@@ -12,11 +12,11 @@ struct KeyOwner: Sendable {
   }
 
   let name: String
-  /// Nil where nobody knows it.
+  /// Nil if no node knows it.
   let address: String?
   /// Those that answer for the key too, in their order; while values move, also those that are to.
   var others: [Other] = []
-  /// The version of the layout that says so; nil where the peer list does.
+  /// The version of the layout that says so; nil if the peer list does.
   var version: UInt64?
 
   /// `node2 (192.0.2.12:7776)`.

@@ -11,12 +11,12 @@ enum LayoutQuestion {
   /// What the first node that can be reached tells.
   static func report(_ nodes: Nodes) async throws(CommandError) -> LayoutReport {
     try await report(
-      NodeConnection.open(nodes.candidates, nodes.configuration.limits, subject: "LAYOUT"))
+      NodeConnection.open(nodes.candidates, nodes.configuration.limits.forState, subject: "LAYOUT"))
   }
 
   /// What one node tells.
   static func report(of endpoint: Endpoint, _ nodes: Nodes) async throws(CommandError) -> LayoutReport {
-    try await report(NodeConnection.open([endpoint], nodes.configuration.limits, subject: "LAYOUT"))
+    try await report(NodeConnection.open([endpoint], nodes.configuration.limits.forState, subject: "LAYOUT"))
   }
 
   private static func report(_ connection: NodeConnection) async throws(CommandError) -> LayoutReport {

@@ -12,6 +12,12 @@ final class NodeConnection {
   /// Whether another question may follow once the answer has been read to its end.
   private(set) var isReusable = true
   private var stream: Stream
+  /// Whether the node has sent anything.
+  private var hasAnswered = false
+  private var hasTimedOut = false
+
+  /// How long a node is waited for if there are others to ask.
+  private static let firstByteTimeout = Duration.seconds(3)
 
   private init(_ endpoint: Endpoint, _ stream: consuming Stream, subject: String) {
     self.endpoint = endpoint
@@ -19,19 +25,28 @@ final class NodeConnection {
     self.subject = subject
   }
 
-  /// Connects to the first of the nodes that can be reached.
+  /// Connects to the first of the nodes that answers. One that hangs still accepts connections, so each is asked for a first
+  /// byte as long as there are others; if none sends it in time, the first is given all the time that there is.
   static func open(
     _ candidates: [Endpoint], _ limits: Limits, subject: String
   ) async throws(CommandError) -> NodeConnection {
     var failure = CommandError(.failure, "\(subject): no node to ask")
-    for endpoint in candidates {
+    var slow: Endpoint?
+    for endpoint in SilentNodes.last(of: candidates) {
       do throws(CommandError) {
-        return try await open(endpoint, limits, subject: subject)
+        let connection = try await open(endpoint, limits, subject: subject)
+        if candidates.count == 1 { return connection }
+        if try await connection.isAwake() {
+          return connection.isReusable ? connection : try await open(endpoint, limits, subject: subject)
+        }
+        slow = slow ?? endpoint
       } catch {
         failure = error
       }
+      SilentNodes.add(endpoint)
     }
-    throw failure
+    guard let slow else { throw failure }
+    return try await open(slow, limits, subject: subject)
   }
 
   private static func open(
@@ -57,6 +72,20 @@ final class NodeConnection {
     switch endpoint.address.host {
     case .address(let address): [SocketAddress(address, port: endpoint.address.port)]
     case .name(let name): try SocketAddress.resolve(host: name, port: endpoint.address.port)
+    }
+  }
+
+  /// Whether the node answers a question that takes it no time.
+  private func isAwake() async throws(CommandError) -> Bool {
+    let idleTimeout = stream.idleTimeout
+    stream.idleTimeout = min(idleTimeout, Self.firstByteTimeout)
+    defer { stream.idleTimeout = idleTimeout }
+    do throws(CommandError) {
+      _ = try await ask(HTTPRequestHead(method: "HEAD", target: HTTPTarget(key: [])))
+      return true
+    } catch {
+      guard hasTimedOut else { throw error }
+      return false
     }
   }
 
@@ -88,6 +117,7 @@ final class NodeConnection {
     }
     switch answer {
     case .success(let head):
+      hasAnswered = true
       isReusable = isReusable && head.keepAlive
       return head
     case .failure(let error): throw failure(error)
@@ -177,9 +207,16 @@ final class NodeConnection {
   func failure(_ head: HTTPResponseHead, method: String) async throws(CommandError) -> CommandError {
     let text = try await receiveText(head, method: method, bytesMax: PeerProtocol.errorTextBytesMax)
     let line = PrintableText.escape(text.prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") })
-    guard line.isEmpty else { return CommandError(httpStatus: head.status, line) }
+    guard line.isEmpty else { return CommandError(httpStatus: head.status, Self.tellingOptions(line)) }
     let reason = HTTPStatus.reasonPhrase(head.status)
     return CommandError(httpStatus: head.status, "\(subject): \(endpoint) answered \(head.status) \(reason)")
+  }
+
+  /// A node says how programs show a token; people who type commands have an option for that.
+  private static func tellingOptions(_ line: String) -> String {
+    let advice = " (Authorization: Bearer, or a line AUTH and the token before the request)"
+    guard line.hasSuffix(advice) else { return line }
+    return "\(line.dropLast(advice.count)) (--token-file FILE, or KVNODE_TOKEN_FILE)"
   }
 
   private func failure(_ error: BodyError) -> CommandError {
@@ -195,8 +232,9 @@ final class NodeConnection {
   }
 
   private func failure(_ error: StreamError) -> CommandError {
-    let what = error == .timedOut ? "has not moved a byte for \(stream.idleTimeout)" : "failed: \(error)"
-    return CommandError(.unreachable, "\(subject): \(endpoint) \(what)")
+    hasTimedOut = error == .timedOut
+    let silence = hasAnswered ? "has stopped answering" : "accepts connections, but does not answer"
+    return CommandError(.unreachable, "\(subject): \(endpoint) \(hasTimedOut ? silence : "failed: \(error)")")
   }
 
   private var brokenOff: CommandError {
@@ -204,40 +242,13 @@ final class NodeConnection {
   }
 }
 
-/// Connections of one task, kept for its next question to the same nodes.
-final class ConnectionCache {
-  private let nodes: Nodes
-  private var idle: [PeerAddress: NodeConnection] = [:]
+extension Limits {
+  private static let stateTimeout = Duration.seconds(5)
 
-  init(_ nodes: Nodes) {
-    self.nodes = nodes
-  }
-
-  /// Asks the first of the nodes that can be reached. A kept connection that turns out to be closed is replaced, once:
-  /// so what is asked must be fit to be asked twice.
-  func with<Result>(
-    _ candidates: [Endpoint], subject: String, _ ask: (NodeConnection) async throws(CommandError) -> Result
-  ) async throws(CommandError) -> Result {
-    if let address = candidates.first?.address, let kept = idle.removeValue(forKey: address) {
-      kept.subject = subject
-      do throws(CommandError) {
-        let result = try await ask(kept)
-        keep(kept, address)
-        return result
-      } catch {
-        guard error.status == .unreachable else {
-          if error.status != .failure { keep(kept, address) }
-          throw error
-        }
-      }
-    }
-    let connection = try await NodeConnection.open(candidates, nodes.configuration.limits, subject: subject)
-    let result = try await ask(connection)
-    if let first = candidates.first, connection.endpoint == first { keep(connection, first.address) }
-    return result
-  }
-
-  private func keep(_ connection: NodeConnection, _ address: PeerAddress) {
-    if connection.isReusable { idle[address] = connection }
+  /// The same for questions that a node answers from its memory: only one that hangs takes long.
+  var forState: Limits {
+    var limits = self
+    limits.idleTimeout = min(idleTimeout, Self.stateTimeout)
+    return limits
   }
 }

@@ -23,7 +23,7 @@ struct Nodes: Sendable {
     self.init(configuration, named: [], manner: manner)
   }
 
-  /// Whether somebody named nodes, of which nothing else is known.
+  /// Whether the user named nodes, of which nothing else is known.
   var isNamed: Bool { !named.isEmpty }
 
   /// The cluster's nodes in order, where they are known; else the nodes that were named, or this host's own.
@@ -46,10 +46,12 @@ struct Nodes: Sendable {
     topology.owner(of: key.slot)
   }
 
-  /// The nodes to ask about a key, the next where one cannot be reached. All but the owner relay.
+  /// The nodes to ask about a key, the next if one does not answer: first its owner, which has the value itself. All others
+  /// relay, and know which hosts have the other copies. If this host has a cache, its own node comes first.
   func candidates(for key: Key) -> [Endpoint] {
-    guard let owner = owner(of: key) else { return all }
-    return [Endpoint(owner, manner)] + named
+    let caching = configuration.hasCache ? topology.peer(named: configuration.nodeName) : nil
+    guard let owner = (caching ?? owner(of: key)).map({ Endpoint($0, manner) }) else { return all }
+    return [owner] + named + all.filter { $0 != owner }
   }
 
   /// The nodes to ask about the cluster, the next where one cannot be reached.
@@ -82,10 +84,10 @@ struct Nodes: Sendable {
   }
 }
 
-/// A node as somebody names it: `host:port`, `https://host:port` or `http://host:port`.
+/// A node as a user names it: `host:port`, `https://host:port` or `http://host:port`.
 struct NodeAddress: Sendable, Equatable {
   let address: PeerAddress
-  /// Whether the connection to it is encrypted; nil where that was not said.
+  /// Whether the connection to it is encrypted; nil if that was not said.
   let isEncrypted: Bool?
 
   init(_ address: PeerAddress, isEncrypted: Bool? = nil) { (self.address, self.isEncrypted) = (address, isEncrypted) }
@@ -107,7 +109,7 @@ struct Endpoint: Equatable, Sendable, CustomStringConvertible {
   struct Manner: Sendable {
     /// What it is shown, so that it knows who asks.
     var token: String?
-    /// What connections are encrypted with; nil where they are not.
+    /// What connections are encrypted with; nil if they are not.
     var tls: TLSContext?
 
     /// The same for a node of which it may have been said whether to encrypt.
@@ -131,7 +133,7 @@ struct Endpoint: Equatable, Sendable, CustomStringConvertible {
   /// What it is shown, so that it knows who asks.
   var token: String? { manner.token }
 
-  /// What the connection to it is encrypted with; nil where it is not.
+  /// What the connection to it is encrypted with; nil if it is not.
   var tls: TLSContext? { manner.tls }
 
   /// Whether both are the same node.

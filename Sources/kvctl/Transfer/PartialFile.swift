@@ -43,7 +43,7 @@ struct PartialFile: ~Copyable {
     throw CommandError(.failure, "\(path): something renames it again and again")
   }
 
-  /// Opens the file and locks it; nil where another kvctl has completed and renamed it before the lock was ours.
+  /// Opens the file and locks it; nil if another kvctl has completed and renamed it before the lock was ours.
   private static func lock(
     _ name: FileName, in directory: borrowing Directory, path: String
   ) throws(CommandError) -> File? {
@@ -61,7 +61,7 @@ struct PartialFile: ~Copyable {
   }
 
   /// Takes the bytes that are there into the checksum and returns the tag of the value that they are a part of, or
-  /// nil where there is nothing to go on with.
+  /// nil if there is nothing to go on with.
   mutating func resume(
     updating checksum: borrowing Checksum, _ progress: ProgressBar
   ) throws(CommandError) -> EntityTag? {
@@ -130,7 +130,7 @@ struct PartialFile: ~Copyable {
     if byteCount == 0 { try? directory.remove(name) }
   }
 
-  /// Leaves it as it is, and lets nobody go on with it: its bytes are not the value's.
+  /// Leaves it as it is, and lets no later run go on with it: its bytes are not the value's.
   consuming func distrust() {
     try? file.removeAttribute(Self.attributeName)
   }

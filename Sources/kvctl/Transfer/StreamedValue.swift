@@ -11,16 +11,25 @@ final class StreamedValue {
   let checksum = Checksum()
   /// The tag of the value that they are of, once it is known and where it has one.
   var entityTag: EntityTag?
+  /// Whether only text may go out, since it goes to a terminal.
+  let isForText: Bool
   private let label: String
   private let file: File
 
   /// `-` is standard output.
-  init(to name: String) throws(CommandError) {
+  init(to name: String, isForText: Bool = false) throws(CommandError) {
+    self.isForText = isForText
     let label = name == "-" ? "standard output" : name
     self.label = label
     file = try CommandError.naming(label) { () throws(SystemError) in
       name == "-" ? try File.standardOutput() : try File(outputPath: name)
     }
+  }
+
+  /// Whether the first bytes of a value are text: they have none of the control characters that change a terminal.
+  static func isText(_ bytes: RawSpan) -> Bool {
+    let allowed = Set("\t\n\r\u{8}\u{C}".utf8)
+    return [UInt8](copying: bytes).allSatisfy { ($0 >= 0x20 && $0 != 0x7F) || allowed.contains($0) }
   }
 
   /// Writes the next bytes.
@@ -50,6 +59,12 @@ extension Download {
     }
     progress.totalBytes = value.byteCount
     try await connection.receiveBody(answer) { bytes throws(CommandError) in
+      guard !stream.isForText || stream.byteCount > 0 || StreamedValue.isText(bytes) else {
+        throw CommandError(
+          .failure,
+          "GET \(key): it is no text, and would garble the terminal: use get -o FILE, a pipe, or get -o - to see it all the same"
+        )
+      }
       try stream.write(bytes)
       progress.moved(bytes.byteCount)
     }

@@ -100,7 +100,7 @@ struct Upload {
     return HTTPRequestHead(method: "PUT", target: HTTPTarget(key: key.bytes), fields: fields)
   }
 
-  /// Sends the body. False where the node answered before its end.
+  /// Sends the body. False if the node answered before its end.
   private func send(
     byteCount: Int?, _ checksum: borrowing Checksum, from read: (inout MutableRawSpan, Int) throws(CommandError) -> Int
   ) async throws(CommandError) -> Bool {

@@ -1,6 +1,7 @@
 import KVCore
 import KVHTTP
 
+@testable import KVReplica
 @testable import KVServer
 
 /// Other nodes that answer from memory.

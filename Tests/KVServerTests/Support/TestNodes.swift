@@ -7,6 +7,7 @@ import Logging
 import Testing
 import TestSupport
 
+@testable import KVReplica
 @testable import KVServer
 
 /// Real nodes of one cluster on the loopback, each with its own directory.

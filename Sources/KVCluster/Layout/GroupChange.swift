@@ -1,0 +1,79 @@
+import KVCore
+
+/// What a change of the list means for one group: whether any of its slots gets other owners, and what these compare before
+/// the group is theirs. Nodes and the simulation both ask here.
+package struct GroupChange: Sendable {
+  private let group: Int
+  private let layout: Layout
+  /// Whether a slot of the group gets other owners. Their order does not matter.
+  package let isMove: Bool
+  private let comparesAll: Bool
+
+  /// `layout` is one with a next list.
+  package init(of group: Int, _ layout: Layout, rules: LayoutRules = .all) {
+    (self.group, self.layout) = (group, layout)
+    isMove = layout.next.map { Self.changesOwners(group, layout, to: $0) } ?? false
+    comparesAll = isMove && rules.contains(.comparesWholeGroups)
+  }
+
+  /// The present owners of a slot, whose copies a next owner compares with its own before it counts as one that has all of
+  /// the group; nil if there is nothing to compare.
+  package func sources(of slot: Slot, for member: Member) -> View? {
+    let view = layout.view(of: slot)
+    guard let next = view.nextOwners, next.contains(member), isCompared(view.owners, next) else { return nil }
+    // A sole owner has all that was decided. And the only copy may be gone.
+    if view.owners == [member] || Set(view.owners).isSubset(of: layout.lost) { return nil }
+    return View(epoch: view.epoch, owners: view.owners, lost: view.lost)
+  }
+
+  /// Whether enough of the next owners of each slot have all of the group: most of them, and of the rest all but those that
+  /// are absent. If most of them are given up, all that are left are enough, if as much was given up before.
+  package func isComplete(at synced: [Member], absent: [Member]) -> Bool {
+    Self.exampleSlots(of: group, layout.current, layout.next).allSatisfy { slot in
+      let view = layout.view(of: slot)
+      guard let next = view.nextOwners, isCompared(view.owners, next) else { return true }
+      return Self.isEnough(synced, of: next, layout) && next.allSatisfy { synced.contains($0) || absent.contains($0) }
+    }
+  }
+
+  /// Slots of a group that moves are compared even if their own owners stay: the switch counts for the whole group, and an
+  /// owner that misses two of them drops its copies, so the others must have what it has. Only a sole owner never does.
+  private func isCompared(_ owners: [Member], _ next: [Member]) -> Bool {
+    Set(owners) != Set(next) || comparesAll && next.count > 1
+  }
+
+  static func isEnough(_ synced: [Member], of next: [Member], _ layout: Layout) -> Bool {
+    layout.hasCopies && !layout.leadsIntoLoss
+      ? View(epoch: 0, owners: next, lost: layout.lost).isQuorum(synced) : View.isMajority(synced, of: next)
+  }
+
+  private static func changesOwners(_ group: Int, _ layout: Layout, to next: MemberList) -> Bool {
+    let list = layout.current
+    if list.copies == 1, next.copies == 1 {
+      return exampleSlots(of: group, list, next).contains {
+        list.firstOwner(of: $0).member != next.firstOwner(of: $0).member
+      }
+    }
+    return exampleSlots(of: group, list, next).contains { slot in
+      let owners = list.owners(of: slot, without: layout.lost)
+      let nextOwners = next.owners(of: slot, without: layout.lost)
+      return owners != nextOwners && Set(owners) != Set(nextOwners)
+    }
+  }
+
+  /// Slots of a group with all owners that it has by two lists: by ranges, those with the same first owners have the same
+  /// others too, and lie side by side, so that a few stand for all.
+  static func exampleSlots(of group: Int, _ list: MemberList, _ next: MemberList?) -> [Slot] {
+    var examples = [Slot(number: group << 8)]
+    while let last = examples.last, let following = following(last, list, next), following.number >> 8 == group {
+      examples.append(following)
+    }
+    return examples
+  }
+
+  /// The next slot that may have other owners by one of two lists.
+  private static func following(_ slot: Slot, _ list: MemberList, _ next: MemberList?) -> Slot? {
+    let following = [list.nextOwned(after: slot), next?.nextOwned(after: slot)].compactMap(\.?.number)
+    return following.min().map { Slot(number: $0) }
+  }
+}

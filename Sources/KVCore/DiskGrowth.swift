@@ -1,0 +1,68 @@
+/// How much of a disk was in use over the last month, from which follows when it will be full.
+package struct DiskGrowth: Equatable, Sendable {
+  private struct Sample: Equatable {
+    let seconds: Int
+    let usedBytes: Int
+  }
+
+  /// How long between two samples. A month of them is kept.
+  private static let intervalSeconds = 6 * 3600
+  private static let samplesMax = 120
+  private static let daySeconds = 24 * 3600
+  /// What less than two days tell is chance.
+  private static let spanSecondsMin = 2 * daySeconds
+  private static let title = "kvnode growth 1"
+
+  /// The most bytes that `text` has.
+  package static let bytesMax = 8 << 10
+
+  /// The earliest one is first.
+  private var samples: [Sample] = []
+
+  /// Nothing is known yet.
+  package init() {}
+
+  /// Takes a sample if the last one is old enough. Returns whether it did. Times are seconds since 1970.
+  package mutating func take(usedBytes: Int, at seconds: Int) -> Bool {
+    // The clock was put back.
+    samples.removeAll { $0.seconds > seconds }
+    if let last = samples.last, seconds - last.seconds < Self.intervalSeconds { return false }
+    samples.append(Sample(seconds: seconds, usedBytes: usedBytes))
+    samples.removeFirst(max(0, samples.count - Self.samplesMax))
+    return true
+  }
+
+  /// How many days it takes until so many more bytes are in use (least squares); nil if that is not known or not to be expected
+  /// within ten years.
+  package func days(untilUsed freeBytes: Int) -> Int? {
+    guard let first = samples.first, let last = samples.last, last.seconds - first.seconds >= Self.spanSecondsMin else {
+      return nil
+    }
+    let days = samples.map { Double($0.seconds - first.seconds) / Double(Self.daySeconds) }
+    let bytes = samples.map { Double($0.usedBytes - first.usedBytes) }
+    let count = Double(samples.count)
+    let (meanDay, meanBytes) = (days.reduce(0, +) / count, bytes.reduce(0, +) / count)
+    let covariance = zip(days, bytes).reduce(0) { $0 + ($1.0 - meanDay) * ($1.1 - meanBytes) }
+    let variance = days.reduce(0) { $0 + ($1 - meanDay) * ($1 - meanDay) }
+    let bytesPerDay = covariance / variance
+    guard bytesPerDay > 0, Double(max(freeBytes, 0)) / bytesPerDay < 3650 else { return nil }
+    return Int(Double(max(freeBytes, 0)) / bytesPerDay)
+  }
+
+  /// The samples as a file has them: docs/value-format.md specifies it.
+  package var text: String {
+    samples.reduce(into: "\(Self.title)\n") { $0 += "\($1.seconds) \($1.usedBytes)\n" }
+  }
+
+  /// Reads such a file; nil for anything else.
+  package init?(parsing text: String) {
+    var lines = text.split(separator: "\n", omittingEmptySubsequences: false)
+    guard lines.first == Self.title[...], lines.popLast() == "", lines.count <= Self.samplesMax + 1 else { return nil }
+    for line in lines.dropFirst() {
+      let words = line.split(separator: " ", omittingEmptySubsequences: false).map { Int(decimalDigits: String($0)) }
+      guard words.count == 2, let seconds = words[0], let usedBytes = words[1], seconds > samples.last?.seconds ?? -1
+      else { return nil }
+      samples.append(Sample(seconds: seconds, usedBytes: usedBytes))
+    }
+  }
+}

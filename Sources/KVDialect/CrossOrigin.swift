@@ -1,0 +1,105 @@
+import KVCore
+import KVHTTP
+
+/// What browsers are told about scripts of other sites (Fetch Standard, section 3.2), and which names of this node they may
+/// use. All of it is off unless `[HTTP]` says otherwise. Every request asks for it, so it is made once.
+package final class CrossOrigin: Sendable {
+  /// How long a browser may remember what it was told.
+  private static let maxAgeSeconds = 600
+  /// What keeps all but the page itself apart from it.
+  private static let apart: HTTPFields = [
+    "Content-Security-Policy": "sandbox; frame-ancestors 'none'", "X-Content-Type-Options": "nosniff",
+  ]
+  /// What scripts may read. The last stands for all fields, as those of a value may have any name; browsers heed it as long as no
+  /// cookies go along, and older ones only know the others.
+  private static let exposed =
+    "ETag, Content-Range, Accept-Ranges, Content-Encoding, Content-Disposition, Retry-After, Repr-Digest, *"
+
+  private let settings: HTTPSettings
+  /// Their names are known to be this cluster's.
+  private let peers: [Peer]
+  private let nodeName: String
+  /// Clients of S3 write a bucket before it.
+  private let domain: String?
+
+  /// What a configuration says of it.
+  package init(_ configuration: Configuration) {
+    (settings, peers, nodeName) = (configuration.http, configuration.peers, configuration.nodeName)
+    domain = configuration.s3.domain
+  }
+
+  /// Whether there is a page for browsers.
+  package var servesPage: Bool { settings.servesPage }
+
+  /// The fields that a response to the request gets besides. Where there is a page, all else that a browser shows is kept
+  /// apart from it: a value may be HTML, and must not act for the user of the page, nor see the user's token.
+  package func fields(for head: HTTPRequestHead) -> HTTPFields {
+    var fields = fieldsForScripts(head)
+    guard servesPage else { return fields }
+    if NodeRequest.isForPage(head) { fields.append("Vary", "Accept") }
+    if NodeRequest(page: head) == nil { fields.append(contentsOf: Self.apart) }
+    return fields
+  }
+
+  private func fieldsForScripts(_ head: HTTPRequestHead) -> HTTPFields {
+    guard !settings.allowedOrigins.isEmpty else { return [:] }
+    guard let origin = head.fields["Origin"] else { return ["Vary": "Origin"] }
+    let isAny = settings.allowedOrigins.contains("*")
+    guard isAny || settings.allowedOrigins.contains(origin.lowercased()) else { return ["Vary": "Origin"] }
+    var fields: HTTPFields = ["Access-Control-Allow-Origin": isAny ? "*" : origin, "Vary": "Origin"]
+    fields.append("Access-Control-Expose-Headers", Self.exposed)
+    guard head.method == "OPTIONS", head.fields.contains("Access-Control-Request-Method") else { return fields }
+    // S3 has a further one.
+    fields.append("Access-Control-Allow-Methods", "\(HTTPDialect.methods), POST")
+    let wanted = head.fields.all("Access-Control-Request-Headers").filter { !$0.isEmpty }.joined(separator: ", ")
+    if !wanted.isEmpty { fields.append("Access-Control-Allow-Headers", wanted) }
+    fields.append("Access-Control-Max-Age", "\(Self.maxAgeSeconds)")
+    return fields
+  }
+
+  /// Refuses a request that was sent to a name which is not this node's: a site may give its own name this node's address,
+  /// and its scripts then pass for ones of the node's. An address cannot be given away so.
+  package func checkHost(_ head: HTTPRequestHead) throws(Failure) {
+    guard !settings.allowedHosts.isEmpty || servesPage, let host = head.fields["Host"] else { return }
+    try checkHost(host)
+  }
+
+  /// Refuses what another site's page would change. Browsers ask beforehand whether it may, but for requests as forms make them;
+  /// and there are such in the dialect of S3.
+  package func checkOrigin(_ head: HTTPRequestHead) throws(Failure) {
+    guard !["GET", "HEAD", "OPTIONS"].contains(head.method), let origin = head.fields["Origin"]?.lowercased() else {
+      return
+    }
+    let isOwn = head.fields["Host"].map { origin.hasSuffix("://\($0.lowercased())") } ?? false
+    guard !isOwn, !settings.allowedOrigins.contains("*"), !settings.allowedOrigins.contains(origin) else { return }
+    let quoted = HTTPSyntaxError.quote(Array(origin.utf8).span)
+    throw Failure(.forbidden, "pages of \(quoted) may change nothing here (AllowedOrigins=)")
+  }
+
+  /// Refuses a name that is not known to be this node's.
+  package func checkHost(_ host: String) throws(Failure) {
+    let name = Self.name(of: host)
+    if Self.isNobodys(host) || name == nodeName.lowercased() { return }
+    let isPeer = peers.contains { peer in
+      if case .name(let peerName) = peer.address.host, peerName.lowercased() == name { return true }
+      return peer.name.lowercased() == name
+    }
+    let isOfDomain = domain.map { name == $0 || name.hasSuffix(".\($0)") } ?? false
+    guard !settings.allowedHosts.contains(name), !isPeer, !isOfDomain else { return }
+    let quoted = HTTPSyntaxError.quote(Array(host.utf8).span)
+    throw Failure(.forbidden, "the host \(quoted) is not one of this node's (AllowedHosts=)")
+  }
+
+  /// Whether it is an address, or localhost: no site can have that for its name.
+  package static func isNobodys(_ host: String) -> Bool {
+    let name = name(of: host)
+    return IPAddress(name[...]) != nil || name == "localhost"
+  }
+
+  /// The host without its port, in lower case, without the brackets of an IPv6 address or the dot at the end of a name.
+  private static func name(of host: String) -> String {
+    if host.hasPrefix("["), let end = host.firstIndex(of: "]") { return String(host[..<end].dropFirst()) }
+    let name = host.prefix { $0 != ":" }.lowercased()
+    return name.hasSuffix(".") ? String(name.dropLast()) : name
+  }
+}

@@ -1,0 +1,38 @@
+import Glibc
+
+/// What root makes among a node's files has to be the node's.
+extension Directory {
+  /// Gives the directory to the owner of another one, if this process is root's (fchown(2)).
+  package func give(toOwnerOf other: borrowing Directory) throws(SystemError) {
+    try descriptor.give(toOwnerOf: other.descriptor)
+  }
+}
+
+extension File {
+  /// Gives the file to the owner of a directory, if this process is root's (fchown(2)).
+  package func give(toOwnerOf directory: borrowing Directory) throws(SystemError) {
+    try descriptor.give(toOwnerOf: directory.descriptor)
+  }
+
+  /// Makes it readable for its owner and group alone, and writable for its owner (fchmod(2)).
+  package func shareWithGroup() throws(SystemError) {
+    _ = try systemCall("fchmod") { fchmod(descriptor.number, S_IRUSR | S_IWUSR | S_IRGRP) }
+  }
+
+  /// Says when its content last changed, in nanoseconds since 1970 (futimens(3)).
+  package func setModified(atNanoseconds nanoseconds: Int64) throws(SystemError) {
+    let unit: Int64 = 1_000_000_000
+    let seconds = nanoseconds >= 0 ? nanoseconds / unit : (nanoseconds - unit + 1) / unit
+    let time = timespec(tv_sec: Int(seconds), tv_nsec: Int(nanoseconds - seconds * unit))
+    _ = try systemCall("futimens") { futimens(descriptor.number, [time, time]) }
+  }
+}
+
+extension FileDescriptor {
+  fileprivate func give(toOwnerOf other: borrowing FileDescriptor) throws(SystemError) {
+    guard geteuid() == 0 else { return }
+    var status = stat()
+    _ = try systemCall("fstat") { fstat(other.number, &status) }
+    _ = try systemCall("fchown") { fchown(number, status.st_uid, status.st_gid) }
+  }
+}

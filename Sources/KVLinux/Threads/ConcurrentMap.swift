@@ -1,0 +1,17 @@
+extension Sequence where Element: Sendable {
+  /// What the work comes to for each of them, in their order. So many are at it at a time, on these threads.
+  package func concurrentMap<Outcome: Sendable>(
+    atOnce countMax: Int = .max, on threads: IOExecutor,
+    _ work: @escaping @Sendable (Element) async -> Outcome
+  ) async -> [Outcome] {
+    await withTaskGroup(of: (Int, Outcome).self) { group in
+      var outcomes: [Int: Outcome] = [:]
+      for (index, element) in enumerated() {
+        if index >= countMax, let (done, outcome) = await group.next() { outcomes[done] = outcome }
+        group.addTask(executorPreference: threads) { (index, await work(element)) }
+      }
+      for await (done, outcome) in group { outcomes[done] = outcome }
+      return outcomes.sorted { $0.key < $1.key }.map(\.value)
+    }
+  }
+}

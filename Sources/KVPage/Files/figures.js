@@ -1,0 +1,71 @@
+// The sums of the whole cluster: hosts, disk space and values.
+
+function figures(nodes, layout, availability) {
+  const told = nodes.filter((node) => !node.error);
+  const sum = (member) => told.reduce((total, node) => total + (node[member] ?? 0), 0);
+  const usedPart = sum("total") ? 1 - sum("free") / sum("total") : 0;
+  const part = (node) => (node.total ? (node.total - node.free) / node.total : 0);
+  const fullest = told.toSorted((one, other) => part(other) - part(one))[0];
+  const copies = layout?.current?.replicas ?? 1;
+  const { values, bytes, isEstimate } = storedOnce(nodes, layout);
+  const about = isEstimate ? "about " : "";
+  const saved = sum("saved") ? `; packing saves ${bytesText(sum("saved"))}` : "";
+  return [
+    figure("Hosts answering", `${told.length} of ${nodes.length}`, copies > 1 ? `${copies} copies of each value` : "one copy of each value"),
+    figure("Disk space free", bytesText(sum("free")),
+      `${Math.round(100 * usedPart)} % used${told.length > 1 ? `, most on ${printable(fullest.node)}: ${Math.round(100 * part(fullest))} %` : ""}`, usedPart),
+    figure("Values stored", told.some((node) => node.counting) ? "counting…" : about + countText(values),
+      `${about}${bytesText(bytes)}${copies > 1 ? `, on disk ${copies} times` : ""}${saved}`),
+    availabilityFigure(nodes, copies, availability),
+  ];
+}
+
+/** How much can be both read and written now, and which copies are missing. */
+function availabilityFigure(nodes, copies, availability) {
+  const sum = (member) => nodes.reduce((total, node) => total + (node[member] ?? 0), 0);
+  const away = nodes.filter((node) => node.error);
+  const awayCount = copies > 1 ? 0 : away.reduce((total, node) => total + (valuesOf(node) ?? 0), 0);
+  const [behind, lost] = [sum("behind"), sum("quarantined") + sum("stranded")];
+  const parts = [
+    availability?.unreadable > 0 && `${shareText(availability.unreadable, availability)} cannot be read`,
+    availability?.unwritable > 0 && `${shareText(availability.unwritable, availability)} cannot be written`,
+    awayCount > 0 && `${counted(awayCount, "value")} on hosts that do not answer`,
+    copies > 1 && away.length > 0 && `copies on ${counted(away.length, "host")} out of reach`,
+    behind > 0 && `${counted(behind, "key")} with too few copies`, lost > 0 && `${counted(lost, "value")} damaged or stranded`,
+  ].filter(Boolean);
+  if (!availability) return figure("Values available", "–", parts.join(", ") || "the hosts have not agreed yet on where values are");
+  const value = shareText(availability.slots - availability.unwritable, availability);
+  return figure("Values available", value, parts.join(", ") || (copies > 1 ? `all with ${copies} copies` : "for reading and writing"));
+}
+
+/** How many values a host has, or had when it was last heard of. */
+const valuesOf = (node) => (node.error ? cluster.known.get(node.node)?.values ?? node.values : node.values);
+
+/**
+ * The values and their bytes, each value counted once. Hosts that miss values, because their disk is full or being filled, are
+ * left out: what they hold is estimated from the others.
+ */
+function storedOnce(nodes, layout) {
+  const members = layout?.current?.members ?? [];
+  const weight = (node) => (layout?.current?.placement === "rendezvous" && members.find((member) => member.name === node.node)?.weight) || 1;
+  const isFilling = (node) => layout?.next && hostState(node, layout)[0] === "filling" && members.some((member) => member.name === node.node);
+  const complete = nodes.filter((node) => valuesOf(node) !== undefined && !isFull(node) && !isReadOnly(node) && !isFilling(node));
+  const sum = (hosts, measure) => hosts.reduce((total, node) => total + measure(node), 0);
+  const scale = sum(nodes, weight) / (sum(complete, weight) || 1) / (layout?.current?.replicas ?? 1);
+  const told = complete.filter((node) => !node.error);
+  const meanSize = sum(told, (node) => node.bytes) / (sum(told, (node) => node.values) || 1);
+  const values = Math.round(sum(complete, valuesOf) * scale);
+  return { values, bytes: values * meanSize, isEstimate: values > 0 && told.length < nodes.length };
+}
+
+function figure(label, value, detail, part) {
+  return element("div", { class: "figure" },
+    element("dt", {}, label), element("dd", {}, element("strong", {}, value), part !== undefined && meter(part), element("small", {}, detail)));
+}
+
+/** A bar that shows a part of a whole, which is also said in words beside it. */
+function meter(part) {
+  const bar = element("span", { class: part > 0.9 ? "meter full" : "meter", "aria-hidden": "true" }, element("span"));
+  bar.firstChild.style.width = `${Math.round(100 * Math.min(1, part))}%`;
+  return bar;
+}

@@ -1,0 +1,83 @@
+// The table of hosts, those in trouble first.
+
+/** Of so many hosts all are shown at once; of more, only those that are not simply up. */
+const hostsShownMax = 12;
+const hostLinksMax = 5;
+const kinds = ["bad", "busy", "good"];
+
+/** Shows the hosts, and a button for those that are left out. */
+function showHosts(nodes, layout) {
+  const kind = (node) => kinds.indexOf(hostState(node, layout)[1]);
+  const all = nodes.toSorted((one, other) => kind(one) - kind(other));
+  const isMeant = (node) => location.hash === `#host-${node.node}`;
+  const button = byID("hosts-all");
+  const isWhole = nodes.length <= hostsShownMax || button.getAttribute("aria-expanded") === "true";
+  const shown = isWhole ? all : all.filter((node, index) => kind(node) < 2 || index < hostsShownMax || isMeant(node));
+  fill(byID("hosts"), shown.map((node) => hostRow(node, layout, isMeant(node))));
+  button.hidden = nodes.length <= hostsShownMax;
+  button.textContent = isWhole ? "Show fewer hosts" : `Show all ${nodes.length} hosts`;
+}
+
+/** Links to the rows of these hosts. */
+function hostLinks(names) {
+  const links = names.slice(0, hostLinksMax).map((name, index) => [index > 0 && ", ", element("a", { href: `#host-${name}` }, printable(name))]);
+  return [links, names.length > hostLinksMax && ` and ${names.length - hostLinksMax} more hosts`];
+}
+
+/** The name of a host, as a link to its own page where there is one: the port for the administrator is often its own alone. */
+function hostLink(name) {
+  const address = cluster.layout?.current?.members.find((member) => member.name === name)?.address;
+  const isElsewhere = hasValues && address && address !== location.host;
+  return isElsewhere ? element("a", { href: `${location.protocol}//${address}/` }, printable(name)) : printable(name);
+}
+
+/** The state of a host in a word, and whether that is good. */
+function hostState(node, layout) {
+  if (node.error) return isSilent(node) ? ["not responding", "bad"] : ["down", "bad"];
+  if (node.health === "starting") return ["starting", "busy"];
+  if (isFull(node)) return ["disk full", "bad"];
+  if (node.health !== "ok") return [isReadOnly(node) ? "disk error" : "not healthy", "bad"];
+  if (layout?.next) {
+    const disk = (list) => list.members.find((member) => member.name === node.node)?.disk;
+    const [before, after] = [disk(layout.current), disk(layout.next)];
+    if (after && before !== after) return ["filling", "busy"];
+    return before && !after ? ["leaving", "busy"] : ["moving", "busy"];
+  }
+  if (node.behind > 0) return ["repairing", "busy"];
+  if (isNearlyFull(node)) return ["disk nearly full", "busy"];
+  return node.attention ? ["needs attention", "busy"] : ["up", "good"];
+}
+
+/** When the disk will be full if it goes on filling as in the last month; nothing if that is more than a year off. */
+function fullText(node) {
+  const days = node.full_in_days;
+  if (days === undefined || days > 365 || isFull(node)) return "";
+  const [count, unit] = days < 14 ? [days, "day"] : days < 90 ? [Math.round(days / 7), "week"] : [Math.round(days / 30), "month"];
+  return `, full in about ${counted(count, unit)}`;
+}
+
+/** What a host's cache holds, and what it has saved since the node started. */
+function cacheText({ cache_bytes: bytes = 0, cache_hits: hits = 0, cache_saved: saved = 0 }) {
+  return bytes || hits ? `; cache ${bytesText(bytes)}, ${counted(hits, "hit")}, ${bytesText(saved)} saved` : "";
+}
+
+function hostRow(node, layout, isMeant) {
+  const [state, kind] = hostState(node, layout);
+  const told = node.error ? cluster.known.get(node.node) : node;
+  const cell = (label, ...content) =>
+    element("td", { "data-label": label, class: content[0] === "–" ? "unknown" : undefined }, ...content);
+  const used = told ? told.total - told.free : 0;
+  return element("tr", { id: `host-${node.node}`, class: [node.error && "absent", isMeant && "open"].filter(Boolean).join(" ") || undefined },
+    element("th", { scope: "row" }, hostLink(node.node)),
+    cell("State", element("span", { class: `state ${kind}` }, state),
+      node.error && element("small", {}, told ? `last answer ${spanText((Date.now() - told.toldAt) / 1000)} ago` : "", " ",
+        element("span", { class: "reason" }, printable(node.error.replace(/^STATUS: (\S+ \((\S+)\))?/, "$2"))))),
+    cell("Space", told ? [meter(told.total ? used / told.total : 0),
+      element("small", {}, `${bytesText(told.free)} free of ${bytesText(told.total)}${fullText(told)}${cacheText(told)}`)] : "–"),
+    cell("Values", told ? [told.counting ? "counting…" : countText(told.values), element("small", {}, bytesText(told.bytes))] : "–"),
+    cell("Connections", told && !node.error ? [countText(told.connections), " ",
+      element("button", { type: "button", class: "quiet", onclick: () => showHistoryOf(node.node) }, "Plots")] : "–"),
+    cell("Up for", told && !node.error ? spanText(told.uptime) : "–"),
+    cell("Layout", told?.layout ? `${told.layout}` : "–"),
+    cell("Version", told ? printable(told.version) : "–"));
+}

@@ -1,0 +1,31 @@
+import KVCore
+import KVStore
+import KVWire
+
+extension StagedValue {
+  /// Writes what has arrived of a body; nil if nothing has arrived.
+  package mutating func append(
+    from body: inout BodyReader, _ stream: inout Stream, about request: ValueRequest
+  ) throws(ExchangeError) -> Int? {
+    var failure: StoreError?
+    let count: Int?
+    do throws(BodyError) {
+      count = try body.pass(from: &stream, at: byteCount) { bytes in
+        do throws(StoreError) { try append(bytes) } catch { failure = error }
+      }
+    } catch {
+      throw ExchangeError(error, receiving: request.subject)
+    }
+    if let failure { throw .refused(failure.failure(.put, request.key)) }
+    return count
+  }
+}
+
+extension Stream {
+  /// Waits until more of a body has arrived.
+  package func waitForBody(about request: ValueRequest) async throws(ExchangeError) {
+    do throws(StreamError) { try await wait(.readable, urgency: .bulk) } catch {
+      throw ExchangeError(.stream(error), receiving: request.subject)
+    }
+  }
+}

@@ -1,0 +1,72 @@
+import KVCluster
+import KVCore
+import KVDialect
+import KVLinux
+import Synchronization
+
+/// The configuration in force, and the cluster as it describes it. Each connection holds it, so it is shared.
+package final class Cluster: Sendable {
+  /// The configuration.
+  package let configuration: Configuration
+  /// Who is in the cluster, and who owns what.
+  package let topology: Topology
+  /// What browsers may do here.
+  package let crossOrigin: CrossOrigin
+
+  /// The view of a configuration that has been checked, and of the layout that the nodes have decided on.
+  package init(
+    _ configuration: Configuration, layout: Layout? = nil, disk: DiskID? = nil, known: [Peer] = [],
+    isAlone: Bool = false
+  ) {
+    self.configuration = configuration
+    crossOrigin = CrossOrigin(configuration)
+    topology = Topology(
+      nodeName: configuration.nodeName, peers: configuration.peers, digest: MD5.digest, layout: layout, ownDisk: disk,
+      known: known, isAlone: isAlone)
+  }
+
+  /// The limits in force.
+  package var limits: Limits { configuration.limits }
+
+  /// Whether a host of that name may be one of the nodes. Where certificates tell who they are, one that neither the list nor
+  /// the layout has is none, whatever it was before.
+  package func mayBeNode(_ name: String) -> Bool {
+    configuration.tls.betweenNodes != .required || configuration.peers.contains { $0.name == name }
+      || topology.layout?.members.contains { $0.name == name } ?? false
+  }
+}
+
+/// The cluster as it is now: a reload puts another in its place, and a task that serves a request keeps the one it began with.
+package final class CurrentCluster: Sendable {
+  private let stored: Mutex<Cluster>
+
+  package init(_ cluster: Cluster) { stored = Mutex(cluster) }
+
+  /// The cluster as it is configured now.
+  package var value: Cluster { stored.withLock { $0 } }
+
+  /// Takes up another configuration and returns the old one. The layout stays.
+  package func replace(by configuration: Configuration) -> Configuration {
+    stored.withLock { stored in
+      let old = stored
+      stored = Cluster(
+        configuration, layout: old.topology.layout, disk: old.topology.ownDisk,
+        known: old.topology.peers + old.topology.others, isAlone: old.topology.isAlone)
+      return old.configuration
+    }
+  }
+
+  /// Before there is a layout: whether the node answers for every key, whatever its peer list says.
+  func stand(alone isAlone: Bool) {
+    stored.withLock { stored in
+      let old = stored
+      guard old.topology.layout == nil, old.topology.isAlone != isAlone else { return }
+      stored = Cluster(old.configuration, known: old.topology.others, isAlone: isAlone)
+    }
+  }
+
+  /// Goes by another layout.
+  package func take(_ layout: Layout, disk: DiskID, known: [Peer]) {
+    stored.withLock { $0 = Cluster($0.configuration, layout: layout, disk: disk, known: known) }
+  }
+}

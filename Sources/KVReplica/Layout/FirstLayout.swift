@@ -1,0 +1,43 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVStore
+
+/// The first layout that a host learns of: what its disk has by then was stored while no other host knew of it.
+extension Layouts {
+  /// Moves the values to `joining/` that this host does not simply keep as the one owner of their slots. False if that
+  /// fails; then everything is as before.
+  func leaveForCluster(_ layout: Layout, since record: LayoutAcceptor.Record) -> Bool {
+    let agreed = record.layout.flatMap { $0.version == 1 && $0.cluster == layout.cluster ? $0 : nil }
+    let first = layout.version == 1 ? layout : agreed
+    let own = first?.member(of: ownDisk)
+    let isKept = { (slot: Slot) -> Bool in
+      guard let first, let own else { return false }
+      return first.view(of: slot).owners == [own]
+    }
+    // Nothing is committed alone any more that would be left behind.
+    store.hold(true)
+    do throws(SystemError) {
+      let countBefore = store.usage.total.count.values
+      if try store.leaveForCluster(keeping: isKept) {
+        joining.begin(count: max(countBefore - store.usage.total.count.values, 1))
+        logger.notice("values that this host stored before it belonged to a cluster are being taken into the cluster")
+      }
+      return true
+    } catch {
+      note("cannot switch to layout \(layout.version): moving values to joining/ failed: \(error)", as: \.obstacle)
+      stayAlone()
+      return false
+    }
+  }
+
+  /// The layout has not come into force after all.
+  func stayAlone() {
+    do throws(SystemError) { try store.returnFromJoining() } catch {
+      // The next attempt, or start, finds them there.
+      logger.error("values cannot be moved back from joining/: \(error)")
+    }
+    joining.end(since: joining.beginnings)
+    updateHold()
+  }
+}

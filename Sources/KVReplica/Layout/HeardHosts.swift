@@ -1,0 +1,198 @@
+import KVCluster
+import KVCore
+import KVLinux
+import Synchronization
+
+/// What the other hosts have told of themselves, and what that says of this host's own disk.
+package final class HeardHosts: Sendable {
+  /// For how long what a host has told of itself counts.
+  static let freshness = Duration.seconds(5)
+  private static let heardMax = 2 * Layout.membersMax
+  private static let doubtMemory = Duration.seconds(30)
+  /// For how long a host that is not there is waited for to get its copies.
+  private static let patience = Duration.seconds(600)
+
+  package struct Heard {
+    let hello: Hello
+    package let at: Instant
+    /// Whether this process has answered at the address at which the host is to be found.
+    var isFound: Bool
+  }
+
+  /// How a host's word came here.
+  package enum Way {
+    /// It answered at the address at which the host is to be found.
+    case answer
+    /// It came by itself, from wherever the process runs: perhaps on a copy of the host's data directory.
+    case call
+  }
+
+  /// Why this disk's word does not count now.
+  package enum Doubt {
+    /// Another host has a copy of the data directory: which of the two is right no node can tell.
+    case twin(String)
+    /// Others remember the disk as it was later, so it has forgotten votes.
+    case putBack(DiskHistory)
+  }
+
+  private struct State {
+    var heard: [DiskID: Heard] = [:]
+    var remembered: [DiskID: RememberedDisk]
+    /// Those whose disks are older than what is remembered of them.
+    var putBack: [DiskID: Heard] = [:]
+    /// The process that last said something by itself, for each disk.
+    var callers: [DiskID: UInt64] = [:]
+
+    /// Records how far a disk has come, if its process answers at the host's address. Returns the record of before if that
+    /// is further: then the disk was restored from a backup.
+    mutating func remember(_ heard: Heard) -> DiskHistory? {
+      let hello = heard.hello
+      var disk = remembered[hello.disk] ?? RememberedDisk(hello)
+      let isLater = disk.take(hello)
+      guard heard.isFound else { return isLater ? nil : disk.history }
+      guard isLater else {
+        putBack[hello.disk] = heard
+        return disk.history
+      }
+      remembered[hello.disk] = disk
+      putBack[hello.disk] = nil
+      return nil
+    }
+  }
+
+  private let ownDisk: Mutex<DiskID>
+  /// Tells this process from any other on the same disk.
+  let process = UInt64.random(in: 1...(.max))
+  private let state: Mutex<State>
+  private let began = Instant.now
+  private let foundFlag = Atomic(false)
+  /// Every request asks for it, so it has a lock of its own.
+  private let twin = Mutex<Heard?>(nil)
+  private let ownPutBack: Mutex<DiskHistory?>
+
+  /// `isWithheld` says that an earlier process has been told already that the disk was put back.
+  init(ownDisk: DiskID, remembered: [RememberedDisk], isWithheld: Bool) {
+    self.ownDisk = Mutex(ownDisk)
+    state = Mutex(State(remembered: Dictionary(remembered.map { ($0.disk, $0) }, uniquingKeysWith: { $1 })))
+    ownPutBack = Mutex(isWithheld ? DiskHistory.none : nil)
+  }
+
+  /// Takes note of what a host has told. What is remembered of its disk, where that has gone back since; `isMember` says
+  /// whether the layout knows the disk by that name.
+  ///
+  /// While a process answers where the host is to be found, no other one speaks for the disk.
+  package func take(_ hello: Hello, isMember: Bool, by way: Way = .answer) -> DiskHistory? {
+    let now = Instant.now
+    if hello.disk == ownDisk.withLock({ $0 }) {
+      // A list may lead a node to itself.
+      if hello.process != process { twin.withLock { $0 = Heard(hello: hello, at: now, isFound: way == .answer) } }
+      return nil
+    }
+    return state.withLock { state in
+      if state.heard.count >= Self.heardMax {
+        state.heard = state.heard.filter { now.since($0.value.at) < Self.freshness }
+        state.callers = state.callers.filter { state.heard[$0.key] != nil }
+      }
+      let last = state.heard[hello.disk]
+      guard state.heard.count < Self.heardMax || last != nil else { return nil }
+      let isSame = last?.hello.process == hello.process
+      let heard = Heard(hello: hello, at: now, isFound: way == .answer || isSame && last?.isFound == true)
+      if heard.isFound || last.map({ !$0.isFound || now.since($0.at) >= Self.freshness }) ?? true {
+        state.heard[hello.disk] = heard
+      }
+      return isMember && hello.history.isPossible ? state.remember(heard) : nil
+    }
+  }
+
+  /// Records that a host has sent a message. Returns whether this is the first one of its process.
+  func noteCall(_ hello: Hello) -> Bool {
+    state.withLock { state in
+      guard state.callers.count < Self.heardMax || state.callers[hello.disk] != nil else { return false }
+      return state.callers.updateValue(hello.process, forKey: hello.disk) != hello.process
+    }
+  }
+
+  /// Whether `isFound` has been so because of what another host said: it stays so. Every vote asks for it.
+  var hasBeenFound: Bool { foundFlag.load(ordering: .relaxed) }
+
+  /// Whether the other hosts reach this process at its host's address: one of them has sent it a message, or none has ever
+  /// answered. A copy of the data directory that runs elsewhere gets no messages.
+  func isFound(in layout: Layout) -> Bool {
+    let own = ownDisk.withLock { $0 }
+    // What has left the layout is not looked for.
+    guard layout.member(of: own) != nil else { return true }
+    let others = layout.members.map(\.disk).filter { $0 != own }
+    let (isFound, hasAnswer) = state.withLock { state in
+      (others.contains { state.callers[$0] != nil }, others.contains { state.heard[$0]?.isFound == true })
+    }
+    if isFound { foundFlag.store(true, ordering: .relaxed) }
+    return isFound || !hasAnswer
+  }
+
+  /// The disk has begun anew, and is another one for the cluster.
+  package func begin(as disk: DiskID) {
+    ownDisk.withLock { $0 = disk }
+    noteRenewed()
+  }
+
+  /// Forgets disks that no layout has any more.
+  func forgetAll(but disks: Set<DiskID>) {
+    state.withLock { state in
+      state.remembered = state.remembered.filter { disks.contains($0.key) }
+      state.putBack = state.putBack.filter { disks.contains($0.key) }
+    }
+  }
+
+  /// What outlasts this process.
+  var remembered: [RememberedDisk] { state.withLock { $0.remembered.values.sorted { $0.disk < $1.disk } } }
+
+  /// What hosts have told of themselves not longer ago.
+  func lately(within age: Duration = freshness) -> [Hello] {
+    let now = Instant.now
+    return state.withLock { $0.heard.values.filter { now.since($0.at) < age }.map(\.hello) }
+  }
+
+  /// Which of these disks no move waits for any more. Those that have said nothing yet are waited for from the start on.
+  package func gone(of disks: [DiskID]) -> Set<DiskID> {
+    let now = Instant.now
+    let own = ownDisk.withLock { $0 }
+    return state.withLock { state in
+      Set(disks.filter { $0 != own && now.since(state.heard[$0]?.at ?? began) >= Self.patience })
+    }
+  }
+
+  /// All that was ever heard, the latest word first.
+  package var all: [Heard] { state.withLock { $0.heard.values.sorted { $0.at > $1.at } } }
+
+  /// Hosts that were heard of lately and have forgotten votes.
+  var putBackNames: [String] {
+    let now = Instant.now
+    return state.withLock { $0.putBack.values.filter { now.since($0.at) < Self.freshness }.map(\.hello.name) }.sorted()
+  }
+
+  /// Whether a disk has told last of a time before what is remembered of it.
+  func hasForgotten(_ disk: DiskID) -> Bool { state.withLock { $0.putBack[disk] != nil } }
+
+  /// Why this host's word does not count; nil if it does.
+  package var doubt: Doubt? {
+    if let twinName { return .twin(twinName) }
+    return ownPutBack.withLock { $0.map(Doubt.putBack) }
+  }
+
+  /// The host that has a copy of the data directory.
+  package var twinName: String? {
+    guard let twin = twin.withLock({ $0 }), Instant.now.since(twin.at) < Self.doubtMemory else { return nil }
+    return twin.hello.name
+  }
+
+  /// Another host remembers this one's disk as it was later. True if that is news.
+  func notePutBack(_ remembered: DiskHistory) -> Bool {
+    ownPutBack.withLock { known in
+      defer { known = known?.joined(with: remembered) ?? remembered }
+      return known == nil
+    }
+  }
+
+  /// The disk has its votes again.
+  func noteRenewed() { ownPutBack.withLock { $0 = nil } }
+}

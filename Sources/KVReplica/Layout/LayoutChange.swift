@@ -1,0 +1,156 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVLinux
+import KVStore
+import Logging
+import Synchronization
+
+/// Going by what was decided. On the disk threads.
+extension Layouts {
+  /// Goes by a layout that was decided, if it is newer. What was missed under the present one is put aside before.
+  func learn(_ layout: Layout) {
+    // Before others wait for this change.
+    if layout.groups.indices.contains(where: layout.isShared) { store.prepareToVote() }
+    changing.withLock { _ in
+      var (acceptor, before) = state.withLock { ($0.acceptor, $0.file.record) }
+      guard before.known.map({ $0.cluster == layout.cluster }) ?? mayJoin(layout), acceptor.learn(layout) else {
+        return
+      }
+      let isFirst = before.known == nil
+      if isFirst, !leaveForCluster(layout, since: before) { return }
+      guard setAsideMissed(layout, since: before), let file = write(acceptor) else {
+        if isFirst { stayAlone() }
+        return
+      }
+      note(nil, as: \.obstacle)
+      go(by: layout, file, acceptor)
+      endStandingAlone()
+      log(layout, since: before.known)
+    }
+  }
+
+  /// Whether this host's own list names one of the layout's: a cluster that lists it by mistake must not get hold of it.
+  /// Values that it has stored on its own stay within reach until the layout has its disk too, unless it never will.
+  private func mayJoin(_ layout: Layout) -> Bool {
+    let configuration = current.value.configuration
+    let names = configuration.peers.map(\.name)
+    guard layout.members.contains(where: { names.contains($0.name) }) else { return false }
+    return layout.member(of: ownDisk) != nil || !servesAlone || configuration.onlyRelays(configuration.nodeName)
+  }
+
+  /// Takes note of them. Their list may be another at the next start.
+  func noteCompanions() {
+    changing.withLock { _ in
+      let new = newCompanions
+      guard !new.isEmpty else { return }
+      let (acceptor, before) = state.withLock { state in
+        defer { state.companions.remember(new) }
+        return (state.acceptor, state.companions)
+      }
+      let file = write(acceptor)
+      state.withLock { state in
+        // What is not written is tried again.
+        if let file { state.file = file } else { state.companions = before }
+      }
+    }
+  }
+
+  /// A new configuration may have new addresses.
+  package func reloaded() {
+    settleStanding()
+    changing.withLock { _ in
+      let acceptor = state.withLock { $0.acceptor }
+      guard let known, let file = write(acceptor) else { return }
+      go(by: known, file, acceptor)
+    }
+  }
+
+  /// Whether values have copies, and other disks have come further than the file says.
+  var hasUnsavedHistories: Bool {
+    guard known?.hasCopies == true else { return false }
+    return heard.remembered != state.withLock { $0.file.remembered }
+  }
+
+  /// Writes how far the other disks have come, so that the next process recognizes one that was restored from a backup.
+  package func saveHistories() {
+    changing.withLock { _ in
+      let (acceptor, isKnown) = state.withLock { ($0.acceptor, $0.file.record.known != nil) }
+      if isKnown, let file = write(acceptor) { state.withLock { $0.file.remembered = file.remembered } }
+    }
+  }
+
+  private func setAsideMissed(_ layout: Layout, since record: LayoutAcceptor.Record) -> Bool {
+    guard let member = layout.member(of: ownDisk) else { return true }
+    // A host that agreed to the first layout was there from the beginning.
+    let earlier = record.known ?? record.layout.flatMap { $0.version == 1 && $0.cluster == layout.cluster ? $0 : nil }
+    if layout.version == 1 { return true }
+    for group in 0..<Layout.groupCount {
+      if let earlier, earlier.groups[group] == layout.groups[group] { continue }
+      let missed = LayoutPlan.slots(of: group).filter { slot in
+        guard layout.view(of: slot).hasVoter(member) else { return false }
+        return earlier.map { !layout.keeps(slot, at: member, since: $0) } ?? true
+      }
+      if missed.isEmpty { continue }
+      do throws(SystemError) {
+        let count = try store.setAside(group: group, where: Set(missed).contains)
+        guard count > 0 else { continue }
+        logger.warning("values that others had the say about were put aside", metadata: ["values": "\(count)"])
+        store.index.markStale()
+      } catch {
+        note(
+          "cannot switch to layout \(layout.version): moving outdated values to aside/ failed: \(error)", as: \.obstacle
+        )
+        return false
+      }
+    }
+    return true
+  }
+
+  /// Takes note of what fails each time that another host asks or tells something, as long as its cause lasts; nil if it has
+  /// succeeded.
+  package func note(_ text: String?, as error: WritableKeyPath<State, RepeatedError>) {
+    guard state.withLock({ $0[keyPath: error].note(text, at: .now) }), let text else { return }
+    logger.error("\(text)")
+  }
+
+  /// Goes by a layout that is on the disk. First nothing new is done alone that others have a say about by it; then what
+  /// is asked under the one before is refused; and when nothing of that is under way any more, others are answered by it.
+  func go(by layout: Layout, _ file: LayoutFile.Contents, _ acceptor: LayoutAcceptor) {
+    store.votes.become(layout.member(of: ownDisk) ?? Member(0))
+    // A host that is given up stores nothing alone any more.
+    let isLost = layout.member(of: ownDisk).map(layout.lost.contains) ?? false
+    store.set(
+      layout.groups.indices.map { group in
+        Say(epoch: layout.groups[group].epoch, isShared: isLost || layout.isShared(group))
+      })
+    store.hold(false)
+    current.take(layout, disk: ownDisk, known: file.addresses)
+    state.withLock { state in
+      (state.acceptor, state.file) = (acceptor, file)
+      state.troubles = state.troubles.filter { layout.groups[$0.key].phase == .moving }
+      if state.estimate?.isAbout(layout) != true { state.estimate = MoveEstimate(layout, at: .now) }
+      state.estimate?.follow(layout, at: .now)
+      state.synced = state.synced.filter { layout.groups[Int($0.group)].epoch == $0.epoch }
+      state.unswept.formUnion(layout.groups.indices.filter { layout.groups[$0].phase == .new })
+      if layout.next == nil { state.unswept = Set(0..<Layout.groupCount) }
+    }
+    store.passCommits()
+    state.withLock { $0.answering = layout }
+  }
+
+  private func log(_ layout: Layout, since earlier: Layout?) {
+    let lost = layout.members.filter { layout.lost.contains($0.member) }.map(\.name)
+    if !lost.isEmpty, layout.lost != earlier?.lost {
+      logger.warning(
+        "hosts are given up, with what only they stored", metadata: ["hosts": "\(lost.joined(separator: " "))"])
+    }
+    guard earlier?.lists != layout.lists else { return }
+    logger.notice(
+      "a layout is in force",
+      metadata: [
+        "version": "\(layout.version)", "hosts": "\(layout.current.members.map(\.name).joined(separator: " "))",
+        "changing_to": "\(layout.next?.members.map(\.name).joined(separator: " ") ?? "-")",
+      ])
+  }
+}

@@ -1,0 +1,348 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVLinux
+import KVStore
+import Logging
+import Synchronization
+
+/// What this node knows of the cluster's layout: what is in force, how its disk has voted, and what the other hosts have
+/// told lately.
+package final class Layouts: Sendable {
+  package struct State {
+    package var file: LayoutFile.Contents
+    var acceptor: LayoutAcceptor
+    /// The layout by which others are answered. It is the last to change: nothing is under way any more by then that began
+    /// under the one before.
+    var answering: Layout?
+    var synced: Set<SyncedGroup> = []
+    /// Why this host cannot switch to the newest layout.
+    var obstacle = RepeatedError()
+    /// Why the file `layout` cannot be written.
+    var unwritable = RepeatedError()
+    /// Why others cannot be told what the disk holds of a group.
+    package var unreadable = RepeatedError()
+    /// Why a group cannot be moved here now.
+    var troubles: [Int: String] = [:]
+    /// The peer list whose nodes have all been asked, those of them that gave no answer, and those that know no layout.
+    package var asked: (peers: [Peer], silent: [String], older: Set<String>)?
+    /// What this host's list asked for when all other hosts were asked for theirs.
+    var compared: Wish?
+    /// Those that the list must name as long as there is no layout.
+    var companions: Companions
+    /// Whether the disk says that its values were stored by a host on its own.
+    var isMarkedAlone: Bool
+    /// Whether changes wait for the first layout, since when, and when they last went on without one.
+    var hold = FoundingHold()
+    var heldAt = Instant.now
+    var revokedAt: Instant?
+    /// How a change gets on, while there is one.
+    var estimate: MoveEstimate?
+    /// Groups whose files may have become others'.
+    var unswept: Set<Int> = []
+    /// Those of them that are being looked at.
+    var sweeping: Set<Int> = []
+  }
+
+  package let current: CurrentCluster
+  package let store: Store
+  /// What the cluster knows the disk here by.
+  var ownDisk: DiskID { store.disk }
+  private let stranded: StrandedValues
+  /// What of the values from before the first layout the cluster does not have yet.
+  package let joining: JoiningRecord
+  package let logger: Logger
+  /// Whether there was nothing on the disk at the start: then it has never served by its peer list alone.
+  let isFresh: Bool
+  package let state: Mutex<State>
+  /// Others that hang do not keep it from voting for longer.
+  private let introductionEnd = Instant.after(.seconds(10))
+  package let heard: HeardHosts
+  /// One changes the file at a time.
+  let changing = Mutex(())
+
+  /// Reads what the disk has of it, and has the node go by that.
+  init(_ store: Store, _ current: CurrentCluster, _ stranded: StrandedValues, _ joining: JoiningRecord, logger: Logger)
+    throws
+  {
+    let path = current.value.configuration.dataDirectory
+    let file: LayoutFile.Contents
+    do throws(LayoutFile.Unusable) { file = try LayoutFile.read(in: store.layout.root, path) } catch {
+      throw StoreRefusal(description: error.description)
+    }
+    self.store = store
+    self.current = current
+    (self.stranded, self.joining) = (stranded, joining)
+    self.logger = logger
+    // A first layout that did not come into force before the process ended.
+    if file.record.known == nil { try store.returnFromJoining() }
+    // How many there are is found out later.
+    if try !store.groups(in: StoreName.joining).isEmpty { joining.begin(count: 1) }
+    isFresh = try !store.hasValues()
+    heard = HeardHosts(ownDisk: store.disk, remembered: file.remembered, isWithheld: store.votes.record.isWithheld)
+    state = Mutex(
+      State(
+        file: file, acceptor: LayoutAcceptor(file.record, horizon: store.votes.begunAbove),
+        companions: Companions(file.companions), isMarkedAlone: try store.isMarkedAlone(),
+        unswept: Set(0..<Layout.groupCount)))
+    if let layout = file.record.known {
+      go(by: layout, file, state.withLock { $0.acceptor })
+    } else if state.withLock({ $0.isMarkedAlone && $0.companions.hosts.isEmpty }) {
+      current.stand(alone: true)
+    }
+    settleStanding()
+    if file.record.known == nil, let layout = file.record.layout { holdChanges(until: layout) }
+  }
+
+  /// The layout in force.
+  package var known: Layout? { state.withLock { $0.file.record.known } }
+
+  /// The epoch of a group; nil while that changes.
+  package func epoch(of group: Int) -> UInt64? {
+    state.withLock { state in
+      let epoch = state.file.record.known?.groups[group].epoch
+      return epoch == state.answering?.groups[group].epoch ? epoch : nil
+    }
+  }
+
+  /// What this node tells the others.
+  var hello: Hello {
+    let configuration = current.value.configuration
+    let (record, synced, book) = state.withLock { ($0.file.record, $0.synced, $0.file.addresses) }
+    let known = record.known
+    let valueCount = store.usage.isCounted ? UInt64(store.usage.total.count.values) : nil
+    let isAlone = current.value.topology.isAlone
+    return Hello(
+      name: configuration.nodeName, disk: ownDisk, process: heard.process,
+      history: store.votes.history(accepted: record.accepted),
+      cluster: known?.cluster, version: known?.version ?? 0, wish: Wish(configuration),
+      // By its list, a first layout must wait for the count of those that lie elsewhere.
+      valueCount: known != nil || isAlone || stranded.last != nil ? valueCount : nil,
+      // What a host has stored on its own may belong to any.
+      strandedCount: isAlone ? valueCount ?? 0 : UInt64(stranded.last?.total ?? 0), synced: Array(synced),
+      isSwept: isSwept,
+      addresses: book.map { HostAddress(name: $0.name, address: "\($0.address)") },
+      unlisted: Array(unlisted.prefix(Layout.membersMax)))
+  }
+
+  /// Hosts that a first layout must not leave out, although the list does.
+  var unlisted: [String] {
+    let peers = current.value.configuration.peers
+    return state.withLock { $0.file.record.known == nil ? $0.companions.unlisted(in: peers) : [] }
+  }
+
+  /// What should be decided next, from all that is known now.
+  var plan: LayoutPlan {
+    let known = known
+    return LayoutPlan(
+      known: known, own: hello, heard: heard.lately(), older: older,
+      gone: heard.gone(of: known?.members.map(\.disk) ?? []), digest: MD5.digest)
+  }
+
+  /// The hosts that gave no answer when all were asked last.
+  var silent: Set<String> { Set(state.withLock { $0.asked?.silent ?? [] }) }
+
+  /// The listed hosts that are of a version that knows no layout.
+  var older: Set<String> {
+    let peers = current.value.configuration.peers
+    return state.withLock { $0.asked }.flatMap { $0.peers == peers ? $0.older : nil } ?? []
+  }
+
+  /// A host that was heard of within this time is not given up.
+  static let signOfLife = Duration.seconds(15)
+
+  /// What is told of the layout.
+  package var report: LayoutReport {
+    let now = Instant.now
+    let (known, book) = state.withLock { ($0.file.record.known, $0.file.addresses) }
+    let others = heard.all.sorted { ($0.hello.name, $0.at) < ($1.hello.name, $1.at) }.map { heard in
+      LayoutReport.Host(heard.hello, ageSeconds: UInt32(clamping: now.since(heard.at).components.seconds))
+    }
+    return LayoutReport(
+      node: current.value.configuration.nodeName, layout: known,
+      addresses: book.map { HostAddress(name: $0.name, address: "\($0.address)") },
+      hosts: [LayoutReport.Host(hello, ageSeconds: 0)] + others, progress: progress?.text)
+  }
+
+  /// Whether others have told where a host of the layout is to be found that this one knows no address of.
+  var lacksAddress: Bool {
+    let topology = current.value.topology
+    let lacking = (topology.layout?.members ?? []).map(\.name).filter { topology.peer(named: $0) == nil }
+    return !lacking.isEmpty && toldAddresses.contains { lacking.contains($0.name) }
+  }
+
+  /// What goes on, or is waited for; nil if all is as wished.
+  package var progress: LayoutProgress? {
+    switch doubt {
+    case .twin(let name):
+      return LayoutProgress(text: "\(name) has a copy of this host's data directory: stop one of them", isWaiting: true)
+    case _ where !isFound && Instant.now < introductionEnd:
+      return LayoutProgress(text: "the other hosts have not reached this one yet", isWaiting: false)
+    case _ where !isFound:
+      return LayoutProgress(
+        text:
+          "the other hosts do not reach this one at the address that they have for it, so it has no vote: is this a copy "
+          + "of its data directory?", isWaiting: true)
+    case .putBack:
+      return LayoutProgress(
+        text:
+          "this host's data directory is older than the others remember it, so it has no vote: all of them are being "
+          + "asked for what it has forgotten", isWaiting: true)
+    case nil: break
+    }
+    if let name = heard.putBackNames.first {
+      return LayoutProgress(
+        text:
+          "\(name)'s data directory is older than this host remembers it: it has no vote before all others have told "
+          + "it what it has forgotten", isWaiting: true)
+    }
+    if let obstacle = state.withLock({ $0.obstacle.text }) { return LayoutProgress(text: obstacle, isWaiting: true) }
+    if known == nil, current.value.configuration.onlyRelays(current.value.configuration.nodeName) {
+      return LayoutProgress(text: "no layout yet: the hosts that store values have not told of one", isWaiting: true)
+    }
+    guard current.value.configuration.peers.count > 1 || known != nil || !unlisted.isEmpty,
+      var progress = plan.progress
+    else { return nil }
+    guard !progress.isWaiting || isCompared else {
+      return LayoutProgress(text: "the other hosts are being asked for their lists", isWaiting: false)
+    }
+    let (trouble, estimate) = state.withLock { ($0.troubles.min { $0.key < $1.key }, $0.estimate) }
+    if let known, trouble == nil, !progress.isWaiting, let seconds = estimate?.secondsLeft(known, at: .now) {
+      progress.secondsLeft = seconds
+      progress.text += ", \(MoveEstimate.words(secondsLeft: seconds))"
+    }
+    if let trouble {
+      progress.text += "; group \(ValuePath.shards[trouble.key]): \(trouble.value)"
+      progress.isWaiting = true
+    }
+    return progress
+  }
+
+  /// Takes note that all nodes of the list have been asked, which gave no answer, and which are of a version that knows no
+  /// layout.
+  package func asked(_ cluster: Cluster, silent: [String], older: Set<String>) {
+    let wish = Wish(cluster.configuration)
+    state.withLock { state in
+      state.asked = (cluster.configuration.peers, silent, older)
+      state.compared = wish
+    }
+  }
+
+  /// Whether the other hosts have been asked since this one started or its list changed. Until then their lists only seem to
+  /// differ.
+  private var isCompared: Bool {
+    let wish = Wish(current.value.configuration)
+    return state.withLock { $0.compared == wish }
+  }
+
+  /// Why this node does not know the owners of keys yet, although it has a peer list; nil if it does.
+  ///
+  /// The other hosts may already have a layout. A disk with values, or one among nodes of version 0.1.0, serves without one.
+  package var ignorance: String? {
+    if let twin = heard.twinName {
+      return "\(twin) has a copy of the data directory of \(current.value.configuration.nodeName)"
+    }
+    let peers = current.value.configuration.peers
+    guard peers.count > 1 else { return nil }
+    let (isKnown, asked) = state.withLock { ($0.file.record.known != nil, $0.asked) }
+    if isKnown || servesAlone { return nil }
+    let isBeingAsked = "the other nodes are being asked who answers for it"
+    guard let asked, asked.peers == peers else { return isBeingAsked }
+    guard isFresh, asked.older.isEmpty else { return current.value.topology.isAlone ? isBeingAsked : nil }
+    guard !asked.silent.isEmpty else { return progress?.text ?? "there is no layout yet" }
+    return "no node answers for keys yet: \(asked.silent.sorted().joined(separator: ", ")) gave no answer"
+  }
+
+  /// Hosts by whose side this one answers for keys without a layout, and of which it has taken no note yet.
+  var newCompanions: [Peer] {
+    guard known == nil, !current.value.topology.isAlone, ignorance == nil else { return [] }
+    let (configuration, older, lately) = (current.value.configuration, older, heard.lately())
+    return state.withLock {
+      $0.companions.missing(from: configuration.peers, own: configuration.nodeName, heard: lately, older: older)
+    }
+  }
+
+  /// Takes note of what a host has told. What is remembered of its disk, where that has gone back since.
+  package func take(_ hello: Hello, by way: HeardHosts.Way) -> DiskHistory? {
+    let record = record
+    let isMember = [record.known, record.layout].contains { layout in
+      layout?.members.contains { $0.disk == hello.disk && $0.name == hello.name } ?? false
+    }
+    return heard.take(hello, isMember: isMember, by: way)
+  }
+
+  /// Takes note that another host remembers this one's disk as it was later.
+  func notePutBack(_ remembered: DiskHistory) {
+    // An answer may be late: then the disk has come further since.
+    let history = store.votes.history(accepted: record.accepted)
+    guard remembered.isPossible, !history.follows(remembered), heard.notePutBack(remembered) else { return }
+    logger.warning(
+      "the data directory is older than other hosts remember it, so its votes do not count until all have been asked")
+    // Where it cannot be written, this process knows, and the next one is told again.
+    _ = try? store.votes.withhold()
+  }
+
+  /// Why this disk's word does not count. Before it knows of a layout it has helped to decide nothing that the others need
+  /// not all agree to once more.
+  package var doubt: HeardHosts.Doubt? {
+    let doubt = heard.doubt
+    if case .putBack? = doubt, known == nil { return nil }
+    return doubt
+  }
+
+  /// Whether the others have been asked, and not all were silent.
+  private var hasHeard: Bool {
+    guard let asked = state.withLock({ $0.asked }) else { return false }
+    return asked.silent.isEmpty || !heard.lately().isEmpty
+  }
+
+  /// Whether this disk's word counts when nodes vote: not before the others could say whether it has gone back, and not on a
+  /// copy of the data directory.
+  package var mayVote: Bool { doubt == nil && (hasHeard || Instant.now > introductionEnd) && isFound }
+
+  /// Whether this process is where the others look for this host.
+  var isFound: Bool { heard.hasBeenFound || known.map(heard.isFound) ?? true }
+
+  /// The addresses that the others have told, the latest word first.
+  var toldAddresses: [Peer] {
+    heard.all.flatMap(\.hello.addresses).compactMap { host in
+      (try? PeerAddress(parsing: host.address)).map { Peer(name: host.name, address: $0) }
+    }
+  }
+
+  /// Takes note that this node has all of a group.
+  func synced(_ group: SyncedGroup) { state.withLock { _ = $0.synced.insert(group) } }
+
+  func isSynced(_ group: SyncedGroup) -> Bool { state.withLock { $0.synced.contains(group) } }
+
+  /// Takes note of why a group cannot be moved here now, or that it can.
+  package func note(trouble: String?, group: Int) {
+    let isNew = state.withLock { state in
+      defer { state.troubles[group] = trouble }
+      return trouble != nil && state.troubles[group] != trouble
+    }
+    guard let trouble, isNew else { return }
+    logger.warning(
+      "a group of values cannot be moved yet, and is tried again: \(trouble)",
+      metadata: ["group": "\(ValuePath.shards[group])"])
+  }
+
+  /// The groups that may hold what has become others', once.
+  func beginSweep() -> Set<Int> {
+    state.withLock { state in
+      (state.sweeping, state.unswept) = (state.unswept, [])
+      return state.sweeping
+    }
+  }
+
+  /// Those that were begun with have been looked at.
+  func endSweep() { state.withLock { $0.sweeping = [] } }
+
+  /// Whether all of them have been looked at.
+  package var isSwept: Bool {
+    state.withLock { $0.unswept.isEmpty && $0.sweeping.isEmpty || $0.file.record.known == nil }
+  }
+
+  /// Has a group looked at again.
+  func sweepAgain(_ group: Int) { state.withLock { _ = $0.unswept.insert(group) } }
+}

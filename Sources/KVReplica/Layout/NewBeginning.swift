@@ -1,0 +1,42 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVStore
+import Logging
+
+/// Rejoining with a disk that was restored from a backup, if values have several copies.
+///
+/// The disk may hold values that were deleted since, and the other owners forget deletions after a while. So it rejoins as a
+/// new, empty disk, and gets the current values from them.
+extension Layouts {
+  /// Whether the other owners of all that this disk holds are enough without it.
+  var isDispensable: Bool {
+    guard let known, let member = known.member(of: ownDisk) else { return false }
+    return known.canSpare(member)
+  }
+
+  /// Moves all values to `aside/` and gives the disk a new id. If that fails midway, or the process ends, it is repeated;
+  /// the disk has no vote until then. On the disk threads.
+  func beginAnew() {
+    changing.withLock { _ in
+      guard let known else { return }
+      var acceptor = LayoutAcceptor(LayoutAcceptor.Record(), horizon: store.votes.begunAbove)
+      _ = acceptor.learn(known)
+      var count = 0
+      do throws(SystemError) {
+        for group in 0..<Layout.groupCount { count += try store.setAside(group: group) { _ in true } }
+        guard let file = write(acceptor) else { return }
+        try store.votes.beginAnew(as: .random())
+        heard.begin(as: ownDisk)
+        state.withLock { $0.synced = [] }
+        go(by: known, file, acceptor)
+      } catch {
+        return logger.error("what is on a disk that was put back cannot be put aside, and is tried again: \(error)")
+      }
+      store.index.markStale()
+      logger.warning(
+        "the data directory had gone back; the others have what counts, and bring this disk up to it as if it were new",
+        metadata: ["put_aside": "\(count)"])
+    }
+  }
+}

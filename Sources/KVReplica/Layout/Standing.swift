@@ -1,0 +1,55 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVStore
+
+/// How this host serves before there is a layout.
+///
+/// - A host that has stored values on its own goes on serving them until a layout has its disk.
+/// - Any other host with values goes by its list until then. It remembers the hosts with which it does so (`Companions`), and no first
+///   layout leaves one of them out.
+/// - A new disk answers for no key, unless a listed host is of version 0.1.0, which knows no layout.
+extension Layouts {
+  /// Whether this host has stored values on its own. It then goes on doing so until a layout has its disk, whether or not
+  /// the other listed hosts answer: no other host can know of its keys. A disk without values may be a new one of a host
+  /// that had many, so it proves nothing.
+  var servesAlone: Bool {
+    guard current.value.topology.isAlone else { return false }
+    return state.withLock { $0.isMarkedAlone } || !isFresh || store.usage.total.count.values > 0
+  }
+
+  /// Whether there is something to settle about it.
+  var isStandingOpen: Bool {
+    let topology = current.value.topology
+    guard topology.layout == nil else { return false }
+    guard topology.isAlone else { return isLone }
+    return servesAlone ? state.withLock { !$0.isMarkedAlone } : !older.isEmpty
+  }
+
+  /// Takes note of how this host serves. On the disk threads.
+  func settleStanding() {
+    changing.withLock { _ in
+      guard known == nil else { return }
+      if isLone { current.stand(alone: true) }
+      // An empty host among nodes that know no layout belongs to their cluster.
+      if !older.isEmpty, !servesAlone { current.stand(alone: false) }
+      guard servesAlone, state.withLock({ !$0.isMarkedAlone }) else { return }
+      // Tried again if it fails.
+      do throws(SystemError) { try store.markAlone() } catch { return }
+      state.withLock { $0.isMarkedAlone = true }
+    }
+  }
+
+  /// The host has a layout from now on. Called while the layout is changed.
+  func endStandingAlone() {
+    guard state.withLock({ $0.isMarkedAlone }) else { return }
+    // The file `layout` counts where both are there.
+    do throws(SystemError) { try store.unmarkAlone() } catch { return }
+    state.withLock { $0.isMarkedAlone = false }
+  }
+
+  /// Whether the list names no other host, and none has ever answered for keys beside this one.
+  private var isLone: Bool {
+    current.value.configuration.peers.count <= 1 && state.withLock { $0.companions.hosts.isEmpty }
+  }
+}

@@ -1,0 +1,49 @@
+import KVCluster
+import KVCore
+import KVLinux
+
+/// Tells the other hosts again and again how this one does, and hears how they do: so a layout reaches every host, and a wish
+/// every host that has to agree to it.
+struct LayoutExchange: Sendable {
+  /// How long between two rounds, while nothing changes and while something does.
+  private static let pace = Duration.seconds(1)
+  private static let quickPace = Duration.milliseconds(100)
+  /// A power cut takes what was heard of other disks within this time.
+  private static let savingInterval = Duration.seconds(30)
+
+  package let layouts: Layouts
+  package let desk: MessageDesk
+
+  /// Goes on until the task is cancelled.
+  package func run() async {
+    var nextSaving = Instant.after(Self.savingInterval)
+    repeat {
+      await tellAll()
+      if Instant.now >= nextSaving, layouts.hasUnsavedHistories {
+        await onDisk { layouts.saveHistories() }
+        nextSaving = .after(Self.savingInterval)
+      }
+      if layouts.isStandingOpen { await onDisk { layouts.settleStanding() } }
+      if !layouts.newCompanions.isEmpty { await onDisk { layouts.noteCompanions() } }
+      if layouts.lacksAddress { await onDisk { layouts.reloaded() } }
+    } while await IOExecutor.current.wait(until: .after(isQuick ? Self.quickPace : Self.pace)) == .timedOut
+  }
+
+  private var isQuick: Bool {
+    guard layouts.current.value.configuration.peers.count > 0 else { return false }
+    return layouts.known.map { $0.next != nil } ?? true
+  }
+
+  /// Tells all other hosts how this one does, and hears how they do.
+  func tellAll() async {
+    let cluster = layouts.current.value
+    let replies = await desk.exchangeWithAll(cluster)
+    layouts.asked(
+      cluster, silent: replies.filter { $0.1 == .silence }.map(\.0),
+      older: Set(replies.filter { $0.1 == .isOlder }.map(\.0)))
+  }
+
+  private func onDisk(_ call: @Sendable () -> Void) async {
+    await layouts.store.perform { () async in call() }
+  }
+}

@@ -1,0 +1,21 @@
+import KVCluster
+import KVCore
+import KVStore
+
+extension MessageDesk {
+  /// The requested values that are in memory here, if this node is their only owner and the asking node has the same layout.
+  func smallValues(_ questions: [ReadQuestion]) -> [ValueAnswer] {
+    let topology = layouts.current.value.topology
+    guard layouts.heard.twinName == nil else { return questions.map { _ in .alone } }
+    // Clients wait for them, though a node asks.
+    calls.peers.metrics.noteForeground()
+    return questions.map { question in
+      let slot = question.key.slot
+      guard layouts.epoch(of: slot.group) == question.epoch, topology.epoch(ofOneOwned: slot) == question.epoch,
+        topology.owns(slot),
+        let (head, bytes) = calls.store.readCached(question.key, bytesMax: FetchLine.smallBytesMax)
+      else { return .alone }
+      return .value(SmallValue(head, bytes))
+    }
+  }
+}

@@ -1,0 +1,43 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVStore
+import Synchronization
+
+/// An owner's side of the caches: it tells hosts whether to keep a version, and where to read it (`FanOut`).
+final class TransferTracker: Sendable {
+  private static let keysMax = 16 << 10
+
+  private let layouts: Layouts
+  /// Of each key the version that was wanted last.
+  private let versions = Mutex(RecentlyUsed<(upload: UploadID, fanOut: FanOut)>(countMax: keysMax))
+
+  init(_ layouts: Layouts) { self.layouts = layouts }
+
+  /// Nil if this host does not have the version: then the next owner is asked.
+  func take(_ note: TransferNote) async -> NodeAnswer? {
+    let (topology, store) = (layouts.current.value.topology, layouts.store)
+    if note.event == .damaged { store.cache.distrust(note.key) }
+    guard topology.peer(named: note.host) != nil, let layout = topology.layout else { return .noted }
+    guard note.event == .wanted else {
+      versions.withLock { versions in
+        guard var version = versions.find(note.key), version.upload == note.upload else { return }
+        version.fanOut.note(note.event, at: note.host, owner: topology.nodeName)
+        _ = versions.insert(version, note.key)
+      }
+      return .noted
+    }
+    guard let head = await store.perform({ (try? store.open(note.upload, of: note.key))?.head }) else { return nil }
+    guard head.fields.mayBeCached else { return .noted }
+    let others = layout.coordinators(of: note.key.slot).filter {
+      $0.name != topology.nodeName && !layouts.isSilent($0.member)
+    }
+    return versions.withLock { versions in
+      var fanOut = versions.find(note.key).flatMap { $0.upload == note.upload ? $0.fanOut : nil } ?? FanOut()
+      let source = fanOut.source(
+        for: note.host, owners: [topology.nodeName] + others.map(\.name), valueBytes: head.byteCount, at: .now)
+      _ = versions.insert((note.upload, fanOut), note.key)
+      return source.map { .source($0) } ?? .noted
+    }
+  }
+}

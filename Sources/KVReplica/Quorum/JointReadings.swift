@@ -1,0 +1,58 @@
+import KVCluster
+import KVCore
+import Synchronization
+
+/// Has those who read the same key at the same time find out together what is decided about it (`JointQuestion`).
+///
+/// Each who waits has a connection, of which there are only so many.
+final class JointReadings: Sendable {
+  /// Those who go by different layouts ask different owners.
+  struct Question: Hashable, Sendable {
+    package let key: Key
+    package let layoutVersion: UInt64
+  }
+
+  private enum Turn {
+    /// It is for the one who is told so to ask.
+    case asks
+    case told(Decision)
+  }
+
+  private typealias Joint = JointQuestion<CheckedContinuation<Turn, Never>>
+
+  /// What a reader asks.
+  private let questions = Mutex<[Question: Joint]>([:])
+
+  /// What `decide` finds out, whichever reader runs it.
+  package nonisolated(nonsending) func decision(
+    about question: Question, _ decide: nonisolated(nonsending) () async -> Decision
+  ) async -> Decision {
+    if case .told(let decision) = await turn(question) { return decision }
+    questions.withLock { $0[question]?.begin() }
+    let decision = await decide()
+    let ended = questions.withLock { questions in
+      let ended = questions[question]?.end()
+      if questions[question]?.isTaken == false { questions[question] = nil }
+      return ended
+    }
+    for each in ended?.told ?? [] { each.resume(returning: .told(decision)) }
+    ended?.next?.resume(returning: .asks)
+    return decision
+  }
+
+  /// How many wait for the next one who asks.
+  package func waitingCount(for question: Question) -> Int { questions.withLock { $0[question]?.waitingCount ?? 0 } }
+
+  nonisolated(nonsending) private func turn(_ question: Question) async -> Turn {
+    if questions.withLock({ $0[question, default: Joint()].take() }) { return .asks }
+    return await withCheckedContinuation { continuation in
+      // The reader that was at it may be through by now.
+      let isFree = questions.withLock { questions in
+        if questions[question, default: Joint()].take() { return true }
+        questions[question]?.wait(continuation)
+        return false
+      }
+      if isFree { continuation.resume(returning: .asks) }
+    }
+  }
+}

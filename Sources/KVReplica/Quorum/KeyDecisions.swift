@@ -1,0 +1,55 @@
+import KVCluster
+import KVCore
+
+/// What is decided about a key, as far as that can be found out.
+package enum Decision: Sendable {
+  /// This, or nothing, and who may have it.
+  case chosen(Held?, holders: [Member])
+  /// An owner goes by another layout.
+  case moved
+  /// Too few owners answer.
+  case unavailable
+  /// The owners that answer come to no decision.
+  case unsettled
+}
+
+/// Finds out what is decided about keys. A test can stand in for it.
+package protocol KeyDecisions: Sendable {
+  /// Whether what lies on this node's disk counts.
+  var mayVote: Bool { get }
+  /// What is decided about a key; a round settles it where its owners differ.
+  func decision(_ key: Key, _ layout: Layout) async -> Decision
+}
+
+extension RoundRunner: KeyDecisions {
+  package var mayVote: Bool { calls.layouts.mayVote }
+
+  package func decision(_ key: Key, _ layout: Layout) async -> Decision {
+    await readings.decision(about: JointReadings.Question(key: key, layoutVersion: layout.version)) {
+      for _ in 0..<Self.readingsMax {
+        switch await read(key, layout) {
+        case .chosen(let held, let holders, _)?: return .chosen(held, holders: holders)
+        case .unavailable?: return .unavailable
+        case nil: return .moved
+        case .unsettled?: continue
+        }
+      }
+      return await settle(key, layout)
+    }
+  }
+
+  /// How often the owners are asked before a round settles it. Mostly a write is under way, which is through in a moment, and
+  /// whose own round this one would outbid.
+  private static let readingsMax = 5
+
+  /// What a round makes certain.
+  package func settle(_ key: Key, _ layout: Layout) async -> Decision {
+    // No other disk may ever have run a round at the same ballot.
+    guard calls.layouts.current.value.topology.ownMember != nil else { return .unavailable }
+    switch await run(.certainty, key, layout).outcome {
+    case .chosen(let held): return .chosen(held, holders: layout.view(of: key.slot).voters)
+    case .moved: return .moved
+    case .refused, .notWritten, .unknown: return .unsettled
+    }
+  }
+}

@@ -1,0 +1,41 @@
+import KVCluster
+import KVCore
+
+/// What the owners of a key hold, all of them that could be asked.
+struct OwnersReading: Sendable {
+  package let outcome: Reading.Outcome
+  /// The deletion that all of them hold.
+  let deletionOfAll: Ballot?
+  /// What is held at the highest ballot, decided or not.
+  let highest: Held?
+  /// Those that gave no answer that says anything.
+  let silent: [Member]
+  private let held: [Member: Held]
+
+  /// Nil if one of them has another layout.
+  init?(_ view: View, _ replies: [Member: RegisterCalls.Reply]) {
+    var reading = Reading(view, waitsForAll: true)
+    var silent: [Member] = []
+    var held: [Member: Held] = [:]
+    for member in reading.asked {
+      switch replies[member] {
+      case .answer(.holds(let testimony), let disk):
+        _ = reading.take(.holds(testimony), asked: member, member: disk)
+        held[disk] = testimony.held
+        if disk != member { silent.append(member) }
+      case .otherLayout: return nil
+      default: silent.append(member)
+      }
+    }
+    outcome = reading.end()
+    (deletionOfAll, highest, self.silent, self.held) = (reading.deletionOfAll, reading.highest, silent, held)
+  }
+
+  /// What a member holds.
+  package func held(by member: Member) -> Held? { held[member] }
+
+  /// Those that hold the same, with its bytes.
+  package func holders(of ballot: Ballot) -> [Member] {
+    held.filter { $0.value.ballot == ballot && $0.value.hasBytes }.map(\.key).sorted()
+  }
+}

@@ -1,0 +1,90 @@
+import KVCluster
+import KVCore
+import KVLinux
+
+/// What the owners of a key are asked, and what they answer: at first as many are asked as may be enough, and the others once these take
+/// their time or do not help. Answers may come when no caller waits for them any more.
+struct QuorumCall<Answer: Sendable> {
+  /// What came of waiting.
+  enum News {
+    case answer(Answer)
+    /// Those who were asked have had their time.
+    case timedOut
+    /// The node stops.
+    case cancelled
+  }
+
+  typealias Listener = @Sendable (Answer) -> Void
+  /// Asks one of them, and hands over the answer once.
+  typealias Question = nonisolated(nonsending) (Member, @escaping Listener) async -> Void
+
+  /// How long those who are asked first may take before the others are asked as well.
+  private static var patience: Duration { .milliseconds(20) }
+
+  private let answers = Mailbox<Answer>()
+  private var deadline = Instant.after(.zero)
+  /// Who has not been asked yet.
+  private var others: (members: [Member], timeout: Duration, question: Question)?
+
+  /// Asks members, and others later if that turns out to be needed.
+  nonisolated(nonsending) mutating func ask(
+    _ members: [Member], then others: [Member] = [], within timeout: Duration, _ question: @escaping Question
+  ) async {
+    self.others = others.isEmpty ? nil : (others, timeout, question)
+    for member in members { await question(member) { [answers] in answers.put($0) } }
+    deadline = .after(others.isEmpty ? timeout : Self.patience)
+  }
+
+  /// Asks those who have not been asked yet.
+  nonisolated(nonsending) mutating func askOthers() async {
+    guard let (members, timeout, question) = others.take() else { return }
+    await ask(members, within: timeout, question)
+  }
+
+  /// No other owner needs to be asked.
+  mutating func spareOthers() { others = nil }
+
+  /// Adds an answer.
+  func tell(_ answer: Answer) { answers.put(answer) }
+
+  /// The next answer, as long as one may come.
+  nonisolated(nonsending) mutating func next() async -> News {
+    while true {
+      switch await answers.next(until: deadline) {
+      case .message(let answer): return .answer(answer)
+      case .timedOut where others != nil: await askOthers()
+      case .timedOut: return .timedOut
+      case .cancelled: return .cancelled
+      }
+    }
+  }
+}
+
+extension RoundRunner {
+  /// Asks an owner, which may take long.
+  func ask(
+    _ request: RegisterRequest, _ key: Key, of member: Member, _ layout: Layout, _ bytes: Bytes = .none,
+    _ tell: @escaping @Sendable (RegisterCalls.Reply) -> Void
+  ) {
+    let isTaken = errands.take(about: member) { [calls] in
+      tell(await calls.ask(request, key, of: member, layout, source: bytes.source, content: bytes.content))
+    }
+    if !isTaken { tell(.silence) }
+  }
+
+  /// What each of these owners answers; `.silence` for one that does not in time.
+  func answers(
+    to request: RegisterRequest, _ key: Key, of members: [Member], _ layout: Layout
+  ) async -> [Member: RegisterCalls.Reply] {
+    var call = QuorumCall<(Member, RegisterCalls.Reply)>()
+    await call.ask(members, within: calls.layouts.current.value.limits.connectTimeout) { member, tell in
+      ask(request, key, of: member, layout) { tell((member, $0)) }
+    }
+    var replies = Dictionary(uniqueKeysWithValues: members.map { ($0, RegisterCalls.Reply.silence) })
+    for _ in members {
+      guard case .answer(let (member, reply)) = await call.next() else { break }
+      replies[member] = reply
+    }
+    return replies
+  }
+}

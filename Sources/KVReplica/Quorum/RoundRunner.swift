@@ -1,0 +1,101 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVStore
+
+/// Runs rounds and readings about keys: asks who is to be asked, and tells the state machine what they answer.
+package struct RoundRunner: Sendable {
+  /// How long a round waits before it begins anew, doubled each time; a random part of it, so that two do not go on in step.
+  private static let pauseMicroseconds = 500
+
+  package let calls: RegisterCalls
+  package let store: Store
+  package let network: IOExecutor
+  package let errands: Errands
+  let batches: ReadBatches
+  let readings = JointReadings()
+  package var missed: RepairQueue { calls.missed }
+  /// Two rounds of one node about one key would only outbid each other.
+  let turns = KeyTurns()
+
+  /// What came of a round.
+  package struct Result: Sendable {
+    package let outcome: Round.Outcome
+    /// Whether the write may have been taken somewhere, where the outcome is not certain.
+    let mayBeWritten: Bool
+
+    init(outcome: Round.Outcome, mayBeWritten: Bool) {
+      self.outcome = outcome
+      self.mayBeWritten = mayBeWritten
+    }
+
+    /// What can be said of a round that cannot go on.
+    init(_ round: Round) {
+      self.init(outcome: round.mayBeWritten ? .unknown : .notWritten, mayBeWritten: round.mayBeWritten)
+    }
+  }
+
+  /// Where the bytes are that a round is about.
+  package struct Bytes: Sendable {
+    /// Who has them.
+    package let source: Member?
+    /// They themselves, where they are few.
+    package var content: SmallContent?
+
+    /// There are none, or the owner that holds what is found has them.
+    package static let none = Bytes(source: nil)
+  }
+
+  /// Runs a round in the layout, when no other of this node's is about the key. `bytes` are those of what is written.
+  package func run(
+    _ purpose: Round.Purpose, _ key: Key, _ layout: Layout, _ bytes: Bytes = .none, mayBeWritten: Bool = false
+  ) async -> Result {
+    await turns.withTurn(of: key) {
+      await runInTurn(purpose, key, layout, bytes, mayBeWritten: mayBeWritten)
+    } ?? Result(outcome: mayBeWritten ? .unknown : .notWritten, mayBeWritten: mayBeWritten)
+  }
+
+  private func runInTurn(
+    _ purpose: Round.Purpose, _ key: Key, _ layout: Layout, _ bytes: Bytes, mayBeWritten: Bool
+  ) async -> Result {
+    // A disk that may have gone back must not use a ballot twice. The request that asks looks again.
+    guard calls.layouts.mayVote else { return Result(outcome: .moved, mayBeWritten: mayBeWritten) }
+    var round = Round(purpose, layout.view(of: key.slot), mayBeWritten: mayBeWritten)
+    var talk = RoundTalk(self, key, layout)
+    var effects = round.start()
+    while true {
+      guard !effects.isEmpty else {
+        guard let event = await talk.next() else {
+          // What was proposed may have been accepted.
+          _ = round.step(.moved)
+          return Result(round)
+        }
+        effects = round.step(event)
+        continue
+      }
+      switch effects.removeFirst() {
+      case .wantBallot(let highest, let attempt):
+        guard let ballot = await ballot(above: highest, attempt) else { return Result(round) }
+        effects += round.step(.begin(ballot))
+      case .send(let request, let members):
+        let isWrite = request.descriptor?.upload == purpose.write?.upload
+        await talk.send(request, to: members, isWrite ? bytes : Bytes(source: round.holder), isWrite: isWrite)
+      // An owner that lacks bytes asks for them itself, and says that it cannot where that does not help.
+      case .supply: continue
+      case .finish(let outcome):
+        if case .chosen(let held?) = outcome, held.descriptor.kind == .deletion { missed.noteDeleted(key) }
+        // An owner that gives no vote yet may do so in a moment.
+        let isPassing = outcome == .notWritten && talk.hasAside
+        return Result(outcome: isPassing ? .moved : outcome, mayBeWritten: round.mayBeWritten)
+      }
+    }
+  }
+
+  private func ballot(above highest: Ballot, _ attempt: Int) async -> Ballot? {
+    if attempt > 1 {
+      let most = Self.pauseMicroseconds << min(attempt, 8)
+      _ = await IOExecutor.current.wait(until: .after(.microseconds(Int.random(in: most / 2...most))))
+    }
+    return await store.ballot(above: highest)
+  }
+}

@@ -1,0 +1,107 @@
+import KVCluster
+import KVCore
+import KVLinux
+
+/// What a round says to the owners of its key, and hears from them.
+///
+/// A promise is asked of as many as are enough, and of the others where one of these does not give it, or takes its time, or
+/// where that has led to nothing before. What is written goes to all at once, or in the order that `AcceptOrder` says.
+struct RoundTalk {
+  private let runner: RoundRunner
+  private let key: Key
+  private let layout: Layout
+  private var call = QuorumCall<News>()
+  private var hasAsked = false
+  /// What the owners are being asked to accept.
+  private var acceptance: (request: RegisterRequest, bytes: RoundRunner.Bytes, order: AcceptOrder)?
+  /// Whether an owner gives no vote now.
+  private(set) var hasAside = false
+
+  /// What came of asking an owner, and whether it gives no vote now.
+  private typealias News = (event: Round.Event, isAside: Bool)
+
+  init(_ runner: RoundRunner, _ key: Key, _ layout: Layout) {
+    (self.runner, self.key, self.layout) = (runner, key, layout)
+  }
+
+  /// Asks members, whose answers may come when the round is over. `isWrite` says whether that is about what is to be written,
+  /// and not about what was there.
+  nonisolated(nonsending) mutating func send(
+    _ request: RegisterRequest, to members: [Member], _ bytes: RoundRunner.Bytes, isWrite: Bool
+  ) async {
+    guard case .prepare = request, !hasAsked else {
+      call.spareOthers()
+      guard isWrite, case .accept = request else { return await ask(request, members, bytes) }
+      let order = AcceptOrder(members, by: layout.view(of: key.slot))
+      acceptance = (request, bytes, order)
+      return await ask(request, order.first, bytes)
+    }
+    hasAsked = true
+    let (first, others) = runner.firstAsked(layout.view(of: key.slot))
+    await ask(request, first, then: others, bytes)
+  }
+
+  /// What happened next; nil if the node stops.
+  nonisolated(nonsending) mutating func next() async -> Round.Event? {
+    switch await call.next() {
+    case .answer(let (event, isAside)):
+      hasAside = hasAside || isAside
+      if case .answer(.promised, _, _, _) = event { return event }
+      await call.askOthers()
+      // An answer to an earlier ACCEPT may be late.
+      if case .answer(let answer, to: let request, let asked, let member) = event, request == acceptance?.request {
+        await goOn(after: answer, asked: asked, member: member)
+      }
+      return event
+    case .timedOut: return .timedOut
+    case .cancelled: return nil
+    }
+  }
+
+  nonisolated(nonsending) private mutating func goOn(after answer: RegisterAnswer, asked: Member, member: Member) async
+  {
+    guard let (request, bytes, _) = acceptance else { return }
+    switch acceptance?.order.take(answer, asked: asked, member: member) {
+    case .wait?, nil: return
+    case .ask(let others)?: await ask(request, others, bytes)
+    case .spare(let others)?:
+      // A request that was not sent counts as refused.
+      for other in others {
+        call.tell(
+          (.answer(.outbid(highest: .none, accepted: .none), to: request, asked: other, member: other), isAside: false))
+      }
+    }
+  }
+
+  nonisolated(nonsending) private mutating func ask(
+    _ request: RegisterRequest, _ members: [Member], then others: [Member] = [], _ bytes: RoundRunner.Bytes
+  ) async {
+    await call.ask(members, then: others, within: timeout(of: request)) { [runner, key, layout] member, tell in
+      runner.ask(request, key, of: member, layout, bytes) { reply in
+        if case .accept = request, !reply.isDone { runner.missed.note(key, at: member) }
+        tell(Self.news(reply, request, member))
+      }
+    }
+  }
+
+  private static func news(_ reply: RegisterCalls.Reply, _ request: RegisterRequest, _ asked: Member) -> News {
+    switch reply {
+    case .answer(.lacksBytes, let member): (.answer(.unable, to: request, asked: asked, member: member), false)
+    case .answer(let answer, let member): (.answer(answer, to: request, asked: asked, member: member), false)
+    case .otherLayout: (.moved, false)
+    case .silence: (.answer(.unable, to: request, asked: asked, member: asked), false)
+    case .aside: (.answer(.unable, to: request, asked: asked, member: asked), true)
+    }
+  }
+
+  /// Those who have not answered by then are not waited for. An owner that accepts a value may have to fetch it.
+  private func timeout(of request: RegisterRequest) -> Duration {
+    let limits = runner.calls.layouts.current.value.limits
+    return request.descriptor == nil ? limits.connectTimeout : limits.idleTimeout
+  }
+}
+
+extension RegisterCalls.Reply {
+  /// An owner that has not taken what was proposed may lack it for good.
+  fileprivate var isDone: Bool { if case .answer(.done, _) = self { true } else { false } }
+}

@@ -1,0 +1,88 @@
+import KVCluster
+import KVCore
+import KVLinux
+import Synchronization
+
+/// The progress of repair, for status and metrics.
+package final class RepairRecord: Sendable {
+  private struct State {
+    var counts = Counts()
+    var progress: String?
+    var obstacle: String?
+  }
+
+  /// What was done since the start.
+  package struct Counts: Equatable, Sendable {
+    /// Values and deletions that were missed here, or whose bytes were damaged.
+    var mended = 0
+    var fetchedBytes = 0
+    var forgotten = 0
+    var passes = 0
+  }
+
+  let queue: RepairQueue
+  private let state = Mutex(State())
+
+  /// Nothing has happened yet.
+  package init(_ queue: RepairQueue) { self.queue = queue }
+
+  func countMended() { state.withLock { $0.counts.mended += 1 } }
+  func countFetched(byteCount: Int) { state.withLock { $0.counts.fetchedBytes += byteCount } }
+  func countForgotten() { state.withLock { $0.counts.forgotten += 1 } }
+  func countPass() { state.withLock { $0.counts.passes += 1 } }
+
+  package var counts: Counts { state.withLock { $0.counts } }
+
+  /// How comparing what this node has with what others have gets on, while it does.
+  package var progress: String? {
+    get { state.withLock { $0.progress } }
+    set { state.withLock { $0.progress = newValue } }
+  }
+
+  /// Why the key that was looked at last could not be repaired; nil if it was.
+  var obstacle: String? {
+    get { state.withLock { $0.obstacle } }
+    set { state.withLock { $0.obstacle = newValue } }
+  }
+
+  /// How many keys have an owner that may hold less than the others.
+  package var behindCount: Int { queue.withBacklog { $0.behindCount } }
+
+  /// The same in a sentence, since when and why; nil if there is none.
+  package var text: String? {
+    let (count, since, isIncomplete) = queue.withBacklog { ($0.behindCount, $0.behindSince, $0.isIncomplete) }
+    let (progress, obstacle) = state.withLock { ($0.progress, $0.obstacle) }
+    guard count > 0, let since else { return progress }
+    let seconds = Instant.now.since(since).components.seconds
+    let keys = Counted(count, "key")
+    let reason = obstacle.map { ": \($0)" } ?? ""
+    let text =
+      "\(isIncomplete ? "more than " : "")\(keys) may have fewer copies than they should, for \(seconds) s\(reason)"
+    return progress.map { "\(text); \($0)" } ?? text
+  }
+
+  package func write(to text: inout PrometheusText) {
+    let (counts, backlog) = (counts, queue.withBacklog { $0 })
+    text.single(
+      "kvnode_keys_behind", .gauge,
+      "Keys of which an owner is known to hold less than the others, as far as there is room.",
+      Double(backlog.behindCount))
+    let age = backlog.behindSince.map { Instant.now.seconds(since: $0) } ?? 0
+    text.single(
+      "kvnode_keys_behind_seconds", .gauge, "How long ago the first of these keys was found to be so; 0 without any.",
+      age)
+    text.single(
+      "kvnode_repaired_values_total", .counter,
+      "Values and deletions that this node had missed, or whose bytes were damaged.",
+      Double(counts.mended))
+    text.single(
+      "kvnode_repaired_bytes_total", .counter, "Bytes of values that were fetched to repair them.",
+      Double(counts.fetchedBytes))
+    text.single(
+      "kvnode_forgotten_deletions_total", .counter, "Deletions that all owners held and this node had them forget.",
+      Double(counts.forgotten))
+    text.single(
+      "kvnode_comparisons_total", .counter, "Times that what this node has was compared with what other owners have.",
+      Double(counts.passes))
+  }
+}

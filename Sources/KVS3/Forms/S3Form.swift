@@ -1,0 +1,80 @@
+import KVHTTP
+
+/// What the fields of a form say that uploads an object. It comes to a PUT of that object, whose fields come in the body.
+package struct S3Form: Equatable, Sendable {
+  /// What stands for the name of the file in any field.
+  private static let fileNameVariable = Array("${filename}".utf8)
+  /// What a form may say of an object, beside the fields that begin with one of the prefixes.
+  private static let objectFields: Set<String> = [
+    "cache-control", "content-disposition", "content-encoding", "content-language", "content-md5", "content-type",
+    "expires",
+    "x-amz-sdk-checksum-algorithm", "x-amz-storage-class", "x-amz-website-redirect-location",
+  ]
+  private static let objectPrefixes = [
+    "x-amz-checksum-", "x-amz-grant-", "x-amz-meta-", "x-amz-object-lock-", "x-amz-server-side-encryption",
+  ]
+  /// What needs neither a condition nor to come only once.
+  private static let ignoredPrefix = "x-ignore-"
+
+  private let bucket: String
+  private let fields: [String: [UInt8]]
+
+  /// The object's key in the bucket.
+  package let key: [UInt8]
+
+  /// Reads the fields before the file, once that has begun, of a form that was sent to a bucket.
+  package init(_ decoder: S3FormDecoder, bucket: String) throws(S3Error) {
+    // Browsers of old give a whole path.
+    let fileName =
+      (decoder.fileName ?? []).split(omittingEmptySubsequences: false) { "/\\".utf8.contains($0) }.last ?? []
+    var fields: [String: [UInt8]] = [:]
+    var byteCount = 0
+    for field in decoder.fields where !field.name.hasPrefix(Self.ignoredPrefix) {
+      let variables = field.value.ranges(of: Self.fileNameVariable).count
+      byteCount += field.value.count + variables * fileName.count
+      guard byteCount <= S3FormDecoder.bytesMax else {
+        throw S3Error(.maxPostPreDataLengthExceeded, "the fields are too long with the name of the file in them")
+      }
+      let value = variables == 0 ? field.value : field.value.replacing(Self.fileNameVariable, with: fileName)
+      guard fields.updateValue(value, forKey: field.name) == nil else {
+        throw S3Error(.invalidArgument, "the form has the field \(HTTPSyntaxError.quote(field.name.utf8.span)) twice")
+      }
+    }
+    // Policies name the bucket like a field, and mean the one that the form was sent to.
+    fields["bucket"] = Array(bucket.utf8)
+    guard let key = fields["key"] else {
+      throw S3Error(.invalidArgument, "Bucket POST must contain a field named 'key', before the file")
+    }
+    guard !key.isEmpty else { throw S3Error(.invalidArgument, "User key must have a length greater than 0.") }
+    self.key = try S3ObjectKey.checked(key, in: bucket)
+    (self.bucket, self.fields) = (bucket, fields)
+  }
+
+  /// The names of all fields that are not ignored, in lower case.
+  var names: some Collection<String> { fields.keys }
+
+  /// The bytes of a field, whose name is in lower case.
+  package subscript(_ name: String) -> [UInt8]? { fields[name] }
+
+  /// A field as text; bytes that are none become replacement characters.
+  func text(_ name: String) -> String? { self[name].map { String(decoding: $0, as: UTF8.self) } }
+
+  /// The head of the PUT that the form comes to.
+  package func head() throws(S3Error) -> HTTPRequestHead {
+    var head = HTTPRequestHead(
+      method: "PUT", target: HTTPTarget(key: Array("\(bucket)/".utf8) + key), fields: ["Transfer-Encoding": "chunked"])
+    for (name, value) in fields.sorted(by: { $0.key < $1.key }) where Self.isOfObject(name) {
+      let value = value[HTTPByte.trim(value.span, 0..<value.count)]
+      guard name.utf8.allSatisfy(HTTPByte.isToken), value.allSatisfy(HTTPByte.isFieldValue) else {
+        let quoted = HTTPSyntaxError.quote(name.utf8.span)
+        throw S3Error(.invalidArgument, "the field \(quoted) has characters that HTTP cannot send")
+      }
+      head.fields.append(name == "acl" ? "x-amz-acl" : name, HTTPFields.text(value))
+    }
+    return head
+  }
+
+  private static func isOfObject(_ name: String) -> Bool {
+    name == "acl" || objectFields.contains(name) || objectPrefixes.contains { name.hasPrefix($0) }
+  }
+}

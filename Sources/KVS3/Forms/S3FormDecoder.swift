@@ -1,0 +1,140 @@
+import KVHTTP
+
+/// Finds the fields and the file in a form as browsers send one (`multipart/form-data`, RFC 7578), however it is cut into
+/// pieces.
+///
+/// Show it all pieces in order with `take`. What stands before the file is kept, and the bytes of the file are handed over as
+/// they come. What stands behind the file counts for nothing, but the form must have an end.
+package struct S3FormDecoder: Sendable {
+  /// A field that stands before the file.
+  package struct Field: Equatable, Sendable {
+    /// In lower case.
+    package let name: String
+    package let value: [UInt8]
+  }
+
+  /// What lies between two boundaries.
+  private enum Content {
+    case preamble
+    case field(name: String)
+    case file
+    /// Anything behind the file.
+    case rest
+  }
+
+  private enum State {
+    case content(Content)
+    /// Behind a boundary: there is another part, or none.
+    case boundaryEnd
+    /// The fields of a part.
+    case heading
+    case ended
+  }
+
+  /// How many bytes a form may have besides those of the file. S3 has the same limit.
+  package static let bytesMax = 20 << 10
+  package static let fieldsMax = 100
+  private static let hyphen = UInt8(ascii: "-")
+  private static let lineEnd = [HTTPByte.carriageReturn, HTTPByte.lineFeed]
+
+  private var boundary: FormBoundary
+  private var state = State.content(.preamble)
+  /// The value, the heading or the end of a boundary so far.
+  private var text: [UInt8] = []
+  /// How many bytes have come that are not the file's.
+  private var byteCount = 0
+
+  /// The fields before the file, in order.
+  package private(set) var fields: [Field] = []
+  /// What the file is called where it comes from; nil until it begins. From then on there are no more fields.
+  package private(set) var fileName: [UInt8]?
+
+  /// A decoder for the body that follows a head.
+  package init(_ head: HTTPRequestHead) throws(S3Error) {
+    let type = head.fields["Content-Type"].flatMap { HeaderParameters(HTTPFields.bytes($0)) }
+    guard let boundary = type?["boundary"].flatMap({ FormBoundary($0) }) else {
+      throw Self.malformed("the Content-Type says no boundary of 1 to \(FormBoundary.bytesMax) bytes")
+    }
+    self.boundary = boundary
+  }
+
+  /// Takes the next piece of the body, and adds to `file` what belongs to the file.
+  package mutating func take(_ piece: [UInt8], to file: inout [UInt8]) throws(S3Error) {
+    var index = 0
+    while index < piece.count {
+      let start = index
+      if case .content(.file) = state {
+        index = boundary.pass(piece, from: start, to: &file)
+      } else {
+        index = isInContent ? boundary.pass(piece, from: start, to: &text) : start + 1
+        byteCount += index - start
+        guard byteCount <= Self.bytesMax else {
+          throw S3Error(
+            .maxPostPreDataLengthExceeded, "the form has more than \(Self.bytesMax) bytes besides those of the file")
+        }
+      }
+      switch state {
+      case .content(let content): if boundary.isReached { try end(content) }
+      case .boundaryEnd: try takeBoundaryEnd(piece[start])
+      case .heading: try takeHeading(piece[start])
+      case .ended: break
+      }
+    }
+  }
+
+  /// Fails unless all of the form has come, with a file in it.
+  package func finish() throws(S3Error) {
+    guard case .ended = state else { throw Self.malformed("it ends without its last boundary") }
+    guard fileName != nil else {
+      throw S3Error(.invalidArgument, "POST requires exactly one file upload per request: there is no field file")
+    }
+  }
+
+  private var isInContent: Bool { if case .content = state { true } else { false } }
+
+  private mutating func end(_ content: Content) throws(S3Error) {
+    if case .field(let name) = content {
+      guard fields.count < Self.fieldsMax else {
+        throw S3Error(.maxPostPreDataLengthExceeded, "the form has more than \(Self.fieldsMax) fields")
+      }
+      fields.append(Field(name: name, value: text))
+    }
+    boundary.begin()
+    (state, text) = (.boundaryEnd, [])
+  }
+
+  /// Behind the last boundary stand two hyphens; behind others a line ends, perhaps after blanks.
+  private mutating func takeBoundaryEnd(_ byte: UInt8) throws(S3Error) {
+    text.append(byte)
+    if text == [Self.hyphen, Self.hyphen] {
+      (state, text) = (.ended, [])
+    } else if Array(text.suffix(2)) == Self.lineEnd, text.dropLast(2).allSatisfy(HTTPByte.isBlank) {
+      (state, text) = (fileName == nil ? .heading : .content(.rest), [])
+    } else {
+      let isPossible = HTTPByte.isBlank(byte) || byte == HTTPByte.carriageReturn || text == [Self.hyphen]
+      guard isPossible else { throw Self.malformed("a boundary is followed by something else") }
+    }
+  }
+
+  private mutating func takeHeading(_ byte: UInt8) throws(S3Error) {
+    text.append(byte)
+    guard byte == HTTPByte.lineFeed, text == Self.lineEnd || Array(text.suffix(4)) == Self.lineEnd + Self.lineEnd else {
+      return
+    }
+    let heading: HTTPFields
+    do throws(HTTPSyntaxError) { heading = try HTTPFields.parse(section: text.dropLast(2)) } catch {
+      throw Self.malformed(error.reason)
+    }
+    let disposition = heading["Content-Disposition"].flatMap { HeaderParameters(HTTPFields.bytes($0)) }
+    guard let disposition, disposition.value == "form-data", let name = disposition["name"] else {
+      throw Self.malformed("a part has no Content-Disposition: form-data with a name")
+    }
+    let lowercased = String(decoding: name, as: UTF8.self).lowercased()
+    if lowercased == "file" { fileName = disposition["filename"] ?? [] }
+    (state, text) = (.content(lowercased == "file" ? .file : .field(name: lowercased)), [])
+  }
+
+  private static func malformed(_ reason: String) -> S3Error {
+    S3Error(.malformedPOSTRequest, "the body is no well-formed multipart/form-data: \(reason)")
+  }
+}

@@ -1,0 +1,161 @@
+import KVCore
+import KVHTTP
+
+/// What the client that signed a form lets its user fill in: a document in JSON that the form brings along.
+package struct S3PostPolicy: Equatable, Sendable {
+  /// What one of the fields has to be.
+  private struct Condition: Equatable {
+    let `operator`: String
+    /// In lower case.
+    let name: String
+    let value: String
+
+    func holds(for form: S3Form) -> Bool {
+      let field = form[name] ?? []
+      guard `operator` == S3PostPolicy.startsWith else { return field.elementsEqual(value.utf8) }
+      // S3 takes it for a list.
+      guard name == "content-type" else { return field.starts(with: value.utf8) }
+      return field.split(separator: HTTPByte.comma, omittingEmptySubsequences: false).allSatisfy { type in
+        type.drop(while: HTTPByte.isBlank).starts(with: value.utf8)
+      }
+    }
+
+    /// For the message of an error.
+    var description: String {
+      HTTPSyntaxError.quote("[\"\(`operator`)\", \"$\(name)\", \"\(value)\"]".utf8.span)
+    }
+  }
+
+  private static let equals = "eq"
+  private static let startsWith = "starts-with"
+  private static let lengthRange = "content-length-range"
+  /// What needs no condition.
+  private static let uncovered: Set<String> = ["awsaccesskeyid", "policy", "signature", "x-amz-signature"]
+
+  private var expiration: HTTPDate?
+  private var conditions: [Condition] = []
+  /// How many bytes the file may have.
+  package private(set) var byteCounts = 0...HTTPHeadLimits.bodyBytesMax
+
+  /// Reads the document, in base64.
+  package init(_ text: [UInt8]) throws(S3Error) {
+    // Some tools break the lines of base64.
+    let digits = String(decoding: text.filter { !HTTPByte.isBlank($0) && $0 > HTTPByte.carriageReturn }, as: UTF8.self)
+    guard let document = Base64.decode(digits) else { throw Self.invalid("it is not in base64") }
+    do throws(JSONError) { try read(document) } catch { throw Self.invalid("\(error)") }
+  }
+
+  private static func invalid(_ reason: String) -> S3Error {
+    S3Error(.invalidPolicyDocument, "Invalid Policy: \(reason)")
+  }
+
+  /// Fails unless the form is as the policy wants it, all fields that it has are spoken of, and it is not too late.
+  package func check(_ form: S3Form, now: HTTPDate) throws(S3Error) {
+    guard let expiration, now <= expiration else { throw Self.denied("Policy expired.") }
+    for condition in conditions where !condition.holds(for: form) {
+      throw Self.denied("Policy Condition failed: \(condition.description)")
+    }
+    let covered = Self.uncovered.union(conditions.map(\.name))
+    if let name = form.names.filter({ !covered.contains($0) }).min() {
+      throw Self.denied("Extra input fields: \(HTTPSyntaxError.quote(name.utf8.span))")
+    }
+  }
+
+  private static func denied(_ reason: String) -> S3Error {
+    S3Error(.accessDenied, "Invalid according to Policy: \(reason)")
+  }
+}
+
+/// The document: `{"expiration": "2030-01-01T00:00:00Z", "conditions": […]}`.
+extension S3PostPolicy {
+  private static let (opening, closing) = (UInt8(ascii: "{"), UInt8(ascii: "}"))
+  private static let (listOpening, listClosing) = (UInt8(ascii: "["), UInt8(ascii: "]"))
+
+  private mutating func read(_ document: [UInt8]) throws(JSONError) {
+    var reader = JSONReader(document)
+    var hasConditions = false
+    try reader.take(Self.opening)
+    repeat {
+      let name = try reader.takeString()
+      try reader.take(HTTPByte.colon)
+      switch name {
+      case "expiration" where expiration == nil: expiration = try Self.takeDate(&reader)
+      case "conditions" where !hasConditions:
+        hasConditions = true
+        try takeConditions(&reader)
+      default: throw reader.expected("expiration and conditions, each once, and nothing else")
+      }
+    } while reader.takeIfNext(HTTPByte.comma)
+    try reader.take(Self.closing)
+    try reader.finish()
+    guard hasConditions, expiration != nil else { throw reader.expected("both expiration and conditions") }
+  }
+
+  /// Reads `2030-01-01T00:00:00Z`, with or without a fraction.
+  private static func takeDate(_ reader: inout JSONReader) throws(JSONError) -> HTTPDate {
+    let text = try reader.takeString()
+    let parts = text.split(separator: ".", maxSplits: 1)
+    let hasFraction = parts.count == 2 && parts[1].hasSuffix("Z") && Int(decimalDigits: parts[1].dropLast()) != nil
+    guard let date = HTTPDate(timestamp: Array((hasFraction ? "\(parts[0])Z" : text).utf8)) else {
+      throw reader.expected("a date such as 2030-01-01T00:00:00Z before this")
+    }
+    return date
+  }
+
+  private mutating func takeConditions(_ reader: inout JSONReader) throws(JSONError) {
+    try reader.take(Self.listOpening)
+    if reader.takeIfNext(Self.listClosing) { return }
+    repeat {
+      if reader.takeIfNext(Self.opening) {
+        let name = try reader.takeString()
+        try reader.take(HTTPByte.colon)
+        conditions.append(
+          Condition(operator: Self.equals, name: name.lowercased(), value: try Self.takeText(&reader)))
+        try reader.take(Self.closing)
+      } else {
+        try takeList(&reader)
+      }
+    } while reader.takeIfNext(HTTPByte.comma)
+    try reader.take(Self.listClosing)
+  }
+
+  /// `["eq", "$key", "a"]`, `["starts-with", "$key", "a"]` or `["content-length-range", 0, 1000]`.
+  private mutating func takeList(_ reader: inout JSONReader) throws(JSONError) {
+    try reader.take(Self.listOpening)
+    let name = try reader.takeString().lowercased()
+    try reader.take(HTTPByte.comma)
+    switch name {
+    case Self.lengthRange:
+      let first = try Self.takeNumber(&reader)
+      try reader.take(HTTPByte.comma)
+      let last = try Self.takeNumber(&reader)
+      // Where there are two, both hold.
+      let (lower, upper) = (max(first, byteCounts.lowerBound), min(last, byteCounts.upperBound))
+      guard lower <= upper else { throw reader.expected("a length that is possible before this") }
+      byteCounts = lower...upper
+    case Self.equals, Self.startsWith:
+      let field = try reader.takeString()
+      guard field.hasPrefix("$") else { throw reader.expected("a $ and the name of a field before this") }
+      try reader.take(HTTPByte.comma)
+      conditions.append(
+        Condition(operator: name, name: field.dropFirst().lowercased(), value: try Self.takeText(&reader)))
+    default: throw reader.expected("eq, starts-with or content-length-range before this")
+    }
+    try reader.take(Self.listClosing)
+  }
+
+  /// A number counts like its digits.
+  private static func takeText(_ reader: inout JSONReader) throws(JSONError) -> String {
+    switch try reader.takeValue() {
+    case .string(let text): text
+    case .integer(let number): "\(number)"
+    }
+  }
+
+  private static func takeNumber(_ reader: inout JSONReader) throws(JSONError) -> Int {
+    guard let number = Int(decimalDigits: try takeText(&reader)) else {
+      throw reader.expected("a number of bytes before this")
+    }
+    return number
+  }
+}

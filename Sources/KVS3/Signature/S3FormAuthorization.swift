@@ -1,0 +1,56 @@
+import KVCore
+import KVHTTP
+
+/// Who has signed the policy of a form, in fields of the form: by AWS's signature version 4, or by version 2 as boto3 does unless
+/// it is told otherwise.
+package struct S3FormAuthorization: Sendable {
+  /// Who it claims to be.
+  package let accessKey: String
+  /// What is signed, as the form has it.
+  package let policy: [UInt8]
+
+  /// Nil for version 2.
+  private let scope: S3Scope?
+  private let signature: [UInt8]
+
+  /// Reads what a form says; nil for one that says nothing.
+  package init?(_ form: S3Form) throws(S3Error) {
+    guard let policy = form["policy"] else {
+      guard form["x-amz-signature"] == nil, form["signature"] == nil else { throw Self.missing("policy") }
+      return nil
+    }
+    if let signature = form.text("signature"), form["x-amz-signature"] == nil {
+      (accessKey, scope, self.policy) = (form.text("awsaccesskeyid") ?? "", nil, policy)
+      self.signature = Base64.decode(signature) ?? []
+      return
+    }
+    guard let signature = form["x-amz-signature"] else { throw Self.missing("x-amz-signature") }
+    guard form.text("x-amz-algorithm") == S3Authorization.algorithm else {
+      throw S3Error(.invalidArgument, "x-amz-algorithm is not \(S3Authorization.algorithm)")
+    }
+    guard let date = form.text("x-amz-date").flatMap({ S3Date($0) }) else {
+      throw S3Error(.invalidArgument, "x-amz-date is no date such as 20300101T000000Z")
+    }
+    let credential = form.text("x-amz-credential") ?? ""
+    guard let (accessKey, scope) = S3Scope.parse(credential[...]), scope.day == date.timestamp.prefix(8) else {
+      throw S3Error(
+        .invalidArgument, "x-amz-credential is not access-key/\(date.timestamp.prefix(8))/region/s3/aws4_request")
+    }
+    guard let digest = Hexadecimal.bytes(signature[...]), digest.count == 32 else {
+      throw S3Error(.invalidArgument, "x-amz-signature is not 64 hexadecimal digits")
+    }
+    (self.accessKey, self.scope, self.policy, self.signature) = (accessKey, scope, policy, digest)
+  }
+
+  private static func missing(_ name: String) -> S3Error {
+    S3Error(.invalidArgument, "Bucket POST must contain a field named '\(name)', before the file")
+  }
+
+  /// Fails unless a client that has the secret signed the policy, which itself says how long it is good.
+  package func verify(secret: String, _ hashes: S3Hashes) throws(S3Error) {
+    let code =
+      scope.map { hashes.hmac(policy, $0.signingKey(secret: secret, hashes)) }
+      ?? hashes.hmacSHA1(policy, Array(secret.utf8))
+    guard areEqualInConstantTime(code, signature) else { throw S3Error(.signatureDoesNotMatch) }
+  }
+}

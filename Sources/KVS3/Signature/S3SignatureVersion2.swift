@@ -1,0 +1,77 @@
+import KVCore
+import KVHTTP
+
+/// AWS's signature version 2 in a presigned URL: boto3 and version 1 of the AWS CLI make it unless they are
+/// told otherwise, and s3cmd always.
+///
+/// Of the query it covers only some parameters: who may list a bucket by it may list it by any prefix.
+package struct S3SignatureVersion2: Sendable {
+  /// Who it claims to be.
+  package let accessKey: String
+  /// What follows the head.
+  package let payload: S3Payload
+
+  /// The head with what the URL says in the place of fields, which is signed as if it were some.
+  private let head: HTTPRequestHead
+  private let query: S3Query
+  /// When the URL ceases to be good, in seconds since 1970, and as it is signed.
+  private let expirySeconds: Int
+  private let expiryText: String
+  private let signature: [UInt8]
+
+  /// Those that botocore signs. Other clients know fewer, but send no others.
+  private static let signedParameters: Set<String> = [
+    "accelerate", "acl", "analytics", "cors", "defaultObjectAcl", "delete", "inventory", "lifecycle", "location",
+    "logging", "metrics", "notification", "object-lock", "partNumber", "policy", "replication", "requestPayment",
+    "response-cache-control", "response-content-disposition", "response-content-encoding",
+    "response-content-language", "response-content-type", "response-expires", "restore", "select", "select-type",
+    "storageClass", "tagging", "torrent", "uploadId", "uploads", "versionId", "versioning", "versions", "website",
+  ]
+
+  /// Reads what an URL says; nil for one that is not signed so.
+  package init?(_ head: HTTPRequestHead) throws(S3Error) {
+    guard head.target.isSignedByVersion2 else { return nil }
+    query = try S3Query(head.target)
+    guard let text = query["Expires"], let seconds = Int(decimalDigits: text) else {
+      throw S3Error(.accessDenied, "Expires is no number of seconds since 1970")
+    }
+    (expiryText, expirySeconds) = (text, seconds)
+    accessKey = query["AWSAccessKeyId"] ?? ""
+    signature = query["Signature"].flatMap { Base64.decode($0) } ?? []
+    self.head = try head.withAllFieldsOfURL()
+    payload = try S3Payload(unsigned: self.head)
+  }
+
+  /// Fails unless a client that has the secret signed this URL, and it is still good. `hostBucket` is the bucket where the host
+  /// names it.
+  package func verify(
+    secret: String, hostBucket: String?, now: HTTPDate, _ hashes: S3Hashes
+  ) throws(S3Error) {
+    guard now.secondsSince1970 <= expirySeconds else { throw S3Signature.expired }
+    let isSigned = resources(hostBucket).contains { resource in
+      areEqualInConstantTime(hashes.hmacSHA1(text(resource), Array(secret.utf8)), signature)
+    }
+    guard isSigned else { throw S3Error(.signatureDoesNotMatch) }
+  }
+
+  /// What is signed of a request for this resource.
+  private func text(_ resource: [UInt8]) -> [UInt8] {
+    let opening = [head.method, head.fields["Content-MD5"] ?? "", head.fields["Content-Type"] ?? "", expiryText]
+    let names = Set(head.fields.map { $0.name.lowercased() }.filter(HTTPFields.isOfS3)).sorted()
+    let fields = names.map { "\($0):\(head.fields.all($0).joined(separator: ","))" }
+    return Array(((opening + fields).map(HTTPFields.bytes) + [resource]).joined(separator: [HTTPByte.lineFeed]))
+  }
+
+  /// The path as it was sent, behind the bucket, with the parameters that count. A bucket is signed with a slash at its end,
+  /// and often sent without.
+  private func resources(_ hostBucket: String?) -> [[UInt8]] {
+    let path = Array((hostBucket.map { "/\($0)" } ?? "").utf8) + head.target.path
+    let paths = path.dropFirst().contains(HTTPByte.slash) ? [path] : [path, path + [HTTPByte.slash]]
+    let signed = query.parameters.filter { Self.signedParameters.contains($0.name) }.sorted { $0.name < $1.name }
+    guard !signed.isEmpty else { return paths }
+    let parameters = signed.map { parameter in
+      Array(parameter.name.utf8) + (parameter.value.isEmpty ? [] : [UInt8(ascii: "=")] + parameter.value)
+    }
+    return paths.map { $0 + [HTTPByte.questionMark] + parameters.joined(separator: [UInt8(ascii: "&")]) }
+  }
+}

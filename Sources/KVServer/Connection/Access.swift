@@ -1,0 +1,277 @@
+import KVCluster
+import KVCore
+import KVDialect
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVWire
+import Synchronization
+
+/// Who asks, as far as the request says it. It waits with each request, so it is small.
+indirect enum Caller: Sendable {
+  /// An anonymous client.
+  case nobody
+  case holder(of: Token)
+  /// A client whose credential is unknown, and the reason.
+  case unknown(reason: String)
+
+  /// The name for log lines, where there is one.
+  var name: String? { if case .holder(let token) = self { token.name } else { nil } }
+}
+
+/// Decides who may ask what: by address, and where it depends on who asks, by token.
+final class AccessControl: Sendable {
+  private let failedCallers = Mutex(FailedCallers())
+  /// Signs passes where the cluster has no secret: then no other node knows them, nor this one once it is started anew.
+  private let ownKey = [UInt8].random(count: 32)
+
+  /// Who asks. Where tokens are not spoken of, nothing looks at them.
+  func caller(_ client: borrowing Client, _ cluster: Cluster) -> Caller {
+    guard cluster.configuration.access.tokensFile != nil else { return .nobody }
+    let configuration = cluster.configuration
+    let access = configuration.access
+    let credential = client.shown?.credential ?? .none
+    if case .pass(let pass) = credential { return caller(pass, configuration) }
+    return Self.caller(credential, certifiedAs: client.body.stream.clientName, access)
+  }
+
+  /// The holder of the token in whose name a pass is, as long as he may read the value himself; and he may do nothing else.
+  private func caller(_ pass: ReadPass, _ configuration: Configuration) -> Caller {
+    let recognises = { [ownKey] (code: [UInt8], text: [UInt8]) in
+      configuration.cluster.secret.map { $0.recognises(code, of: text) }
+        ?? areEqualInConstantTime(HMACSHA256.code(text, key: ownKey), code)
+    }
+    if let flaw = pass.flaw(at: .now, recognises: recognises) { return .unknown(reason: flaw) }
+    guard let token = configuration.access.tokens.token(named: pass.holder) else {
+      return .unknown(reason: "the pass is in the name of \(pass.holder), whose token is not known here")
+    }
+    let grants = token.grants.permit(Need(.read, keys: pass.key)) ? Grants([Grant([.read], prefix: pass.key)]) : .none
+    return Self.holder(of: Token(name: token.name, digest: token.digest, grants: grants, until: token.until))
+  }
+
+  /// A pass to the value for a client that may read it. An anonymous client needs none, and gets none.
+  func pass(to key: Key, for caller: Caller, _ cluster: Cluster) -> Response {
+    let secret = cluster.configuration.cluster.secret
+    var object = JSONObject()
+    if let name = caller.name {
+      let pass = ReadPass(to: key, for: name, now: .now) { [ownKey] text in
+        secret?.code(of: text) ?? HMACSHA256.code(text, key: ownKey)
+      }
+      object.add(ReadPass.parameter, pass.text)
+      object.add("until", pass.until.timestamp)
+    }
+    return .json(object.bytes)
+  }
+
+  /// Who shows that. What a request says itself counts for more than the connection's certificate.
+  private static func caller(_ credential: Credential, certifiedAs name: String?, _ access: Access) -> Caller {
+    switch credential {
+    case .none:
+      guard let token = name.flatMap(access.tokens.token(named:)) else { return .nobody }
+      return holder(of: token)
+    case .unusable(let reason): return .unknown(reason: reason)
+    case .pass: return .unknown(reason: "a pass is for the port for clients")
+    case .token(let text, let name):
+      guard let token = access.tokens.token(digest: SHA256.digest(Array(text.utf8))) else {
+        return .unknown(reason: "the token is not known here")
+      }
+      if let name, name != token.name { return .unknown(reason: "the token has another name") }
+      return holder(of: token)
+    }
+  }
+
+  static func holder(of token: Token) -> Caller {
+    guard let day = token.until, day.isOver(at: .now) else {
+      return .holder(of: token)
+    }
+    return .unknown(reason: "the token \(token.name) was good until \(day)")
+  }
+
+  /// Why a request that says it is a node's is refused; nil if it is believed. Nodes need no token, so it must be known who
+  /// is one, by a certificate, by the cluster's secret or at least by address.
+  func doubt(
+    about mark: RelayMark, _ request: Request, at client: borrowing Client, _ cluster: Cluster
+  ) -> Failure? {
+    let configuration = cluster.configuration
+    if let failure = refusalOfAddress(request.subject, isPeer: true, client, cluster) { return failure }
+    if configuration.tls.required == .all, !client.body.stream.isEncrypted { return .notEncrypted(request.subject) }
+    let reason =
+      Self.lackOfCertificate(mark, request, client.body.stream, cluster)
+      ?? Self.lackOfSecret(mark, request, client.shown?.signature, configuration)
+    return reason.map { Failure(.forbidden, "\(request.subject): \($0)") }
+  }
+
+  /// Why the connection does not count as a node's; nil if it does, or need not.
+  private static func lackOfCertificate(
+    _ mark: RelayMark, _ request: Request, _ stream: borrowing Stream, _ cluster: Cluster
+  ) -> String? {
+    guard cluster.configuration.tls.betweenNodes == .required else { return nil }
+    var hosts = [PeerAddress.Host.name(mark.node.lowercased())]
+    let peer = cluster.topology.peer(named: mark.node)
+    if let host = peer?.address.host ?? stream.peer?.address.map(PeerAddress.Host.address) { hosts.append(host) }
+    guard stream.isFrom(hosts) else { return "\(mark.node) shows no certificate of its own (Peers= in [TLS])" }
+    if cluster.mayBeNode(mark.node) { return nil }
+    // One that was let go asks what has become of it, and `MessageDesk` tells it nothing else.
+    if case .message = request { return nil }
+    return "\(mark.node) is no node of this cluster (Peers= in [TLS])"
+  }
+
+  /// Why a request does not count as a node's; nil if it does.
+  private static func lackOfSecret(
+    _ mark: RelayMark, _ request: Request, _ signature: PeerSignature?, _ configuration: Configuration
+  ) -> String? {
+    let access = configuration.access
+    let isKnownOtherwise =
+      !access.allowedPeers.isEmpty || !access.isGuarded || configuration.tls.betweenNodes == .required
+    guard let secret = configuration.cluster.secret else {
+      return isKnownOtherwise ? nil : "nothing says that \(mark.node) is a node (Secret=, AllowedPeers=)"
+    }
+    let isShown =
+      signature.map { secret.recognises($0.code, of: $0.text(for: configuration.nodeName)) }
+      ?? (secret.acceptsUnsigned && isKnownOtherwise)
+    guard isShown else {
+      return "\(mark.node) does not show that it knows the secret of \(configuration.nodeName) (Secret=)"
+    }
+    // A node that may come unsigned has nothing to sign.
+    guard let signature else { return nil }
+    if case .message = request, signature.bodyDigest == nil { return "\(mark.node) does not sign what it says" }
+    return nil
+  }
+
+  /// Refuses what a client may not ask. A client that shows wrong tokens again and again waits for each answer.
+  nonisolated(nonsending) func check(
+    _ request: Request, from caller: Caller, at client: borrowing Client, _ cluster: Cluster
+  ) async throws(ExchangeError) {
+    guard let need = request.need else {
+      if let failure = refusalOfAddress(request.subject, isPeer: false, client, cluster) {
+        throw .refused(failure)
+      }
+      return
+    }
+    do throws(ExchangeError) {
+      try await check([need], request.subject, from: caller, at: client, cluster)
+    } catch {
+      // The page has nothing in it that a token protects, and asks for one itself.
+      guard case .node(.page, _) = request, case .refused(let failure) = error, failure.kind == .unauthorized else {
+        throw error
+      }
+    }
+  }
+
+  /// Refuses a client what takes all that, unless it may do all of it. Where nothing is named it must at least be able to do
+  /// something.
+  nonisolated(nonsending) func check(
+    _ needs: [Need], _ subject: @autoclosure () -> String, from caller: Caller, at client: borrowing Client,
+    _ cluster: Cluster
+  ) async throws(ExchangeError) {
+    if let failure = refusalOfAddress(subject(), isPeer: false, client, cluster) { throw .refused(failure) }
+    let mustBeEncrypted = cluster.configuration.tls.required != .no
+    guard cluster.configuration.access.isGuarded || mustBeEncrypted else { return }
+    if mustBeEncrypted, !client.body.stream.isEncrypted { throw .refused(.notEncrypted(subject())) }
+    if case .unknown(let reason) = caller {
+      await holdBack(client.ipAddress)
+      throw .refused(Failure(.unauthorized, "\(subject()): \(reason)"))
+    }
+    let access = cluster.configuration.access
+    let anonymous = access.anonymousGrants(isOwnHost: client.isOnOwnHost)
+    for need in needs {
+      if let failure = Self.refusal(of: need, subject(), caller, anonymous, access) { throw .refused(failure) }
+    }
+    if needs.isEmpty, access.isGuarded, caller.name == nil, anonymous == .none {
+      throw .refused(Failure(.unauthorized, "\(subject()): a token is needed"))
+    }
+  }
+
+  /// Whether a client may do that. Without access settings every client may.
+  func permits(_ need: Need, to caller: Caller, at client: borrowing Client, _ access: Access) -> Bool {
+    !access.isGuarded
+      || Self.refusal(of: need, "", caller, access.anonymousGrants(isOwnHost: client.isOnOwnHost), access) == nil
+  }
+
+  /// Whether a client that may do that must not change what is there.
+  func allowsOnlyCreating(
+    _ need: Need, to caller: Caller, at client: borrowing Client, _ cluster: Cluster
+  ) -> Bool {
+    need.permission == .create
+      && !permits(Need(.write, keys: need.keys), to: caller, at: client, cluster.configuration.access)
+  }
+
+  /// Why the admin port does not answer what takes that; nil if it does.
+  func refusal(
+    ofAdmin need: Need?, _ subject: String, _ credential: Credential, over stream: borrowing Stream,
+    isOwnHost: Bool, _ configuration: Configuration
+  ) async -> Failure? {
+    let access = configuration.access
+    guard let need else { return nil }
+    // What does not leave the host need not be encrypted.
+    if configuration.tls.required == .all, !stream.isEncrypted, !isOwnHost { return .notEncrypted(subject) }
+    guard access.adminTakesTokens else { return nil }
+    let caller = Self.caller(credential, certifiedAs: stream.clientName, access)
+    if case .unknown(let reason) = caller {
+      await holdBack(stream.peer?.address)
+      return Failure(.unauthorized, "\(subject): \(reason)")
+    }
+    return Self.refusal(of: need, subject, caller, access.anonymous ?? .none, access)
+  }
+
+  /// Why the caller is not allowed what he asks, or nil if he is. It says nothing of what there is under a key.
+  private static func refusal(
+    of need: Need, _ subject: @autoclosure () -> String, _ caller: Caller, _ anonymous: Grants, _ access: Access
+  ) -> Failure? {
+    // No client misses the lesser of the two.
+    let permission = need.permission == .create ? .write : need.permission
+    if case .holder(let token) = caller {
+      // Whatever every client may do needs no permission of its own.
+      if token.grants.permit(need) || access.anonymous?.permit(need) == true { return nil }
+      return Failure(.forbidden, "\(subject()): the token \(token.name) lacks \(permission) permission")
+    }
+    if anonymous.permit(need) { return nil }
+    guard access.tokensFile != nil else {
+      return Failure(
+        .forbidden, "\(subject()): nobody has \(permission) permission (Anonymous=)")
+    }
+    return Failure(
+      .unauthorized,
+      "\(subject()): a token is needed (Authorization: Bearer, or a line AUTH and the token before the request)")
+  }
+
+  /// Has a client that shows wrong tokens or signatures again and again wait for each answer.
+  nonisolated(nonsending) func holdBack(_ address: IPAddress?) async {
+    let pause = failedCallers.withLock { $0.failed(address, at: .now) }
+    if pause > .zero { _ = await IOExecutor.current.wait(until: .after(pause), interruptible: true) }
+  }
+}
+
+/// Clients and nodes may be confined to addresses of their own, and a connection tells which it is by its request.
+private func refusalOfAddress(
+  _ subject: @autoclosure () -> String, isPeer: Bool, _ client: borrowing Client, _ cluster: Cluster
+) -> Failure? {
+  if cluster.configuration.servesThisHostOnly {
+    return client.isOnOwnHost
+      ? nil : .otherHost(client.ipAddress, subject(), node: cluster.configuration.nodeName)
+  }
+  guard !cluster.configuration.access.isUnrestricted, let address = client.ipAddress else { return nil }
+  let access = cluster.configuration.access
+  guard isPeer ? !access.permitsPeer(at: address) : !access.permitsClient(at: address) else { return nil }
+  let setting = isPeer ? "AllowedPeers" : "AllowedClients"
+  return Failure(.forbidden, "\(subject()): \(address) is not allowed (\(setting)=)")
+}
+
+extension Client {
+  /// Whether the other end is on this node's own host.
+  fileprivate var isOnOwnHost: Bool { ipAddress.map { $0.isLoopback || $0 == localAddress } ?? false }
+}
+
+extension Failure {
+  fileprivate static func notEncrypted(_ subject: String) -> Failure {
+    Failure(.forbidden, "\(subject): the connection must be encrypted (Required= in [TLS])")
+  }
+
+  /// What another host is told by a node that no operator has set up yet. It names the node, for the answer may come through
+  /// another one, whose reader would take "this host" for that.
+  fileprivate static func otherHost(_ address: IPAddress?, _ subject: String, node: String) -> Failure {
+    let who = address.map { "\($0) is not \(node)'s own host" } ?? "it is not known that \(node)'s own host asks"
+    let remedy = "on \(node) list [Peers], or set AllowedClients=, Tokens= or Open=yes in [Access]"
+    return Failure(.forbidden, "\(subject): \(who), and no other is allowed yet: \(remedy)")
+  }
+}

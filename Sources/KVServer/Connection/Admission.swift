@@ -1,0 +1,168 @@
+import KVCore
+import KVLinux
+import Synchronization
+
+/// The limits on connections. Clients and peers are counted apart, so that neither can shut the other out.
+///
+/// Only its first request shows whether a connection is a peer's. So past the limit of clients a few connections may wait
+/// undecided. One rule holds for all three roles: if there is no room, the connection that has been idle longest gives way.
+final class Admission: Sendable {
+  /// How many connections there may be.
+  struct Limits: Sendable, Equatable {
+    let clientsMax: Int
+    let peersMax: Int
+  }
+
+  fileprivate let table = Mutex(ConnectionTable())
+
+  /// How many connections are being served: of clients, and of peers.
+  var counts: (clients: Int, peers: Int) { table.withLock { ($0[.client].count, $0[.peer].count) } }
+
+  /// How many connections are being served.
+  var servedCount: Int { table.withLock { $0[.client].count + $0[.peer].count } }
+
+  /// A place for a new connection; nil if so many come at once that none can be given.
+  func enter(_ limits: Limits) -> Place? {
+    let interrupter = Interrupter()
+    return evicting { $0.enter(interrupter, limits) }.map { Place(self, limits, $0, interrupter) }
+  }
+
+  /// Changes the table, and then wakes the connection that had to give way.
+  fileprivate func evicting<Result: Sendable>(_ change: (inout ConnectionTable) -> Result) -> Result {
+    let (result, evicted) = table.withLock { (change(&$0), $0.evicted.take()) }
+    evicted?.interrupt()
+    return result
+  }
+}
+
+/// The open connections, by their numbers.
+private struct ConnectionTable {
+  enum Role: Int, CaseIterable { case client, peer, undecided }
+
+  struct Pool {
+    var count = 0
+    var idle = IdleQueue()
+    /// Evicted connections that are not closed yet, and so still have descriptors.
+    var leavingCount = 0
+  }
+
+  struct Entry {
+    let role: Role
+    /// The pool that counts it. A peer takes a client's place if it finds no other.
+    let pool: Role
+    let interrupter: Interrupter
+    var idleSince = Instant(nanoseconds: 0)
+    var isEvicted = false
+  }
+
+  private static let undecidedMax = 32
+  private static let leavingMax = 32
+  /// A client that asks more often than this keeps its place.
+  private static let clientIdleMin = Duration.seconds(1)
+
+  private(set) var entries: [Entry] = []
+  /// Wakes the connection that the last change has evicted.
+  var evicted: Interrupter?
+  private var freeNumbers: [Int] = []
+  private var pools = Role.allCases.map { _ in Pool() }
+
+  subscript(role: Role) -> Pool { pools[role.rawValue] }
+
+  mutating func enter(_ interrupter: Interrupter, _ limits: Admission.Limits) -> Int? {
+    let role: Role = self[.client].count < limits.clientsMax ? .client : .undecided
+    if role == .undecided, self[role].count >= Self.undecidedMax, !evict(role) { return nil }
+    let entry = Entry(role: role, pool: role, interrupter: interrupter)
+    let number = freeNumbers.popLast() ?? entries.count
+    if number == entries.count { entries.append(entry) } else { entries[number] = entry }
+    pools[role.rawValue].count += 1
+    if role == .undecided { pools[role.rawValue].idle.append(number) }
+    return number
+  }
+
+  /// Gives a connection the role that its request shows. Returns what wakes it from now on; nil if there is no room.
+  mutating func settle(_ number: Int, as role: Role, _ limits: Admission.Limits, _ now: () -> Instant) -> Interrupter? {
+    guard resume(number) else { return nil }
+    let entry = entries[number]
+    if entry.pool == .peer || entry.role == .client && role == .client { return entry.interrupter }
+    if role == .peer, self[.peer].count >= limits.peersMax { _ = evict(.peer) }
+    if role == .client, entry.pool != .client, self[.client].count >= limits.clientsMax,
+      let oldest = self[.client].idle.first, now().since(entries[oldest].idleSince) >= Self.clientIdleMin
+    {
+      _ = evict(.client)
+    }
+    let pool: Role = role == .peer && self[.peer].count < limits.peersMax ? .peer : .client
+    guard pool == .peer || entry.pool == .client || self[.client].count < limits.clientsMax else { return nil }
+    release(number)
+    // An undecided connection may have been evicted just as its request came.
+    entries[number] = Entry(role: role, pool: pool, interrupter: entry.isEvicted ? Interrupter() : entry.interrupter)
+    pools[pool.rawValue].count += 1
+    return entries[number].interrupter
+  }
+
+  mutating func rest(_ number: Int, at now: Instant) {
+    guard !entries[number].isEvicted else { return }
+    entries[number].idleSince = now
+    pools[entries[number].role.rawValue].idle.append(number)
+  }
+
+  mutating func resume(_ number: Int) -> Bool {
+    let role = entries[number].role
+    if role == .undecided { return true }
+    pools[role.rawValue].idle.remove(number)
+    return !entries[number].isEvicted
+  }
+
+  mutating func leave(_ number: Int) {
+    release(number)
+    freeNumbers.append(number)
+  }
+
+  private mutating func release(_ number: Int) {
+    let entry = entries[number]
+    pools[entry.role.rawValue].idle.remove(number)
+    if entry.isEvicted { pools[entry.role.rawValue].leavingCount -= 1 } else { pools[entry.pool.rawValue].count -= 1 }
+  }
+
+  private mutating func evict(_ role: Role) -> Bool {
+    guard self[role].leavingCount < Self.leavingMax, let number = self[role].idle.first else { return false }
+    release(number)
+    entries[number].isEvicted = true
+    pools[role.rawValue].leavingCount += 1
+    evicted = entries[number].interrupter
+    return true
+  }
+}
+
+/// A connection's place among the others, given back when it goes away.
+struct Place: ~Copyable, Sendable {
+  private let admission: Admission
+  private let limits: Admission.Limits
+  private let number: Int
+  /// Ends the connection's wait if it is evicted.
+  private(set) var interrupter: Interrupter
+
+  fileprivate init(_ admission: Admission, _ limits: Admission.Limits, _ number: Int, _ interrupter: Interrupter) {
+    self.admission = admission
+    self.limits = limits
+    self.number = number
+    self.interrupter = interrupter
+  }
+
+  /// Whether its first request has yet to show if there is room for it.
+  var isUndecided: Bool { admission.table.withLock { $0.entries[number].role == .undecided } }
+
+  /// Says whether a request came from a peer or from a client. False if there is no room for that.
+  mutating func settle(asPeer isPeer: Bool, at now: @autoclosure () -> Instant = .now) -> Bool {
+    let settled = admission.evicting { $0.settle(number, as: isPeer ? .peer : .client, limits, now) }
+    if let settled { interrupter = settled }
+    return settled != nil
+  }
+
+  /// Says that the connection is idle until its next request.
+  mutating func rest(at now: Instant = .now) { admission.table.withLock { $0.rest(number, at: now) } }
+
+  /// Says that the next request is there. False if the connection was evicted meanwhile.
+  func resume() -> Bool { admission.table.withLock { $0.resume(number) } }
+
+  deinit { admission.table.withLock { [number] in $0.leave(number) } }
+}

@@ -1,0 +1,328 @@
+import KVCore
+import KVDialect
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVWire
+
+/// The other end of an accepted connection: reads its requests and writes its responses, in its dialect.
+struct Client: ~Copyable {
+  /// What came instead of, or as, the next request.
+  ///
+  /// It lies apart, as a request is large, and connections keep the memory of their largest frames.
+  indirect enum Arrival {
+    case request(Request)
+    /// Something in the dialect of S3, whether it can be done or not.
+    case s3(S3Arrival)
+    /// Bytes that are no request, or one past all limits; the connection ends after the answer if it must.
+    case refused(Failure)
+    /// Nothing will come: the client left, or an idle connection has served its time.
+    case gone
+  }
+
+  /// What a request shows, so that it is known who sends it. Most show nothing, and many connections wait.
+  final class Shown: Sendable {
+    /// That of a client.
+    let credential: Credential
+    /// That of another node.
+    let signature: PeerSignature?
+
+    init(_ credential: Credential) { (self.credential, signature) = (credential, nil) }
+
+    init?(_ head: HTTPRequestHead) {
+      (credential, signature) = (Credential(head), PeerSignature(head))
+      if credential == .none, signature == nil { return nil }
+    }
+  }
+
+  /// What an answer follows from besides the request itself.
+  struct AnswerManner {
+    /// What it carries for scripts of other sites.
+    var fields = HTTPFields()
+    /// The folder that a browser is led to if there is no such value.
+    var folder: String?
+
+    func answer(to response: Response) -> Response {
+      guard let folder, case .failure(let failure) = response, failure.kind == .notFound else { return response }
+      return .written(HTTPResponseHead(status: 302, fields: ["Location": folder, "Cache-Control": "no-store"]), [])
+    }
+  }
+
+  /// The connection, and the current request's body on it.
+  var body: RequestBody
+  private var life = ClientLife()
+  private let peer: SocketAddress?
+  private var place: Place
+  private let cluster: Cluster
+  /// What the answer to the current request follows from besides; nothing until its head has been read.
+  private var manner = AnswerManner()
+  /// What the current request shows.
+  private(set) var shown: Shown?
+  /// The current request, where a client of S3 sent it: it is answered as S3 would.
+  private var s3: S3Arrival?
+
+  init(_ stream: consuming Stream, _ place: consuming Place, _ cluster: Cluster) {
+    peer = stream.peer
+    body = RequestBody(stream)
+    self.place = place
+    self.cluster = cluster
+  }
+
+  private var limits: Limits { cluster.limits }
+
+  /// The other side's address, for log lines.
+  var address: String { peer?.description ?? "a closed connection" }
+
+  /// The other side's address without the port, where it is known.
+  var ipAddress: IPAddress? { peer?.address }
+
+  /// This side's address, without the port. Where it is the other side's too, both are one host.
+  var localAddress: IPAddress? { body.stream.local?.address }
+
+  /// Whether another request may follow.
+  var isOpen: Bool { life.isOpen }
+
+  /// How the client speaks, once that is known.
+  var dialect: Dialect? { life.dialect }
+
+  /// Goes through the handshake, if the client begins one.
+  mutating func acceptTLS(_ context: TLSContext) async throws(StreamError) {
+    try await body.stream.acceptTLS(context, until: .after(limits.headerTimeout), by: place.interrupter)
+  }
+
+  /// Reads the next request's head.
+  nonisolated(nonsending) mutating func nextRequest() async -> Arrival {
+    let messages = Messages(interrupter: place.interrupter)
+    let isFirst = life.dialect == nil
+    if !isFirst { place.rest() }
+    (manner, shown, s3) = (AnswerManner(), nil, nil)
+    do throws(StreamError) {
+      var arrival: Arrival?
+      _ = try await messages.head(
+        from: &body.stream, within: isFirst ? .whole(limits.headerTimeout) : .fromFirstByte(limits.headerTimeout)
+      ) { stream in
+        arrival = parseHead(
+          &stream, &life, &body.reader, cluster.configuration.s3, cluster.crossOrigin, &manner, &shown)
+        return arrival != nil
+      }
+      if case .s3(let asked)? = arrival { s3 = asked }
+      body.awaitsContinue = life.awaitsContinue
+      // A client of S3 expects something else, and one of the classic dialect nothing.
+      body.hearsProgress = life.dialect == .http && s3 == nil
+      if let arrival { return place.resume() ? arrival : .gone }
+      guard body.stream.unread.isEmpty else {
+        return refuse(Failure(.badRequest, "the connection ended inside the request"))
+      }
+      return leave(inOrder: true)
+    } catch {
+      // A client that has said nothing is told nothing: its next request may be on its way, and would take that for an answer.
+      guard error == .timedOut, !body.stream.unread.isEmpty else { return leave(inOrder: isFirst) }
+      return refuse(Failure(.timedOut, "no complete request within \(limits.headerTimeout) (HeaderTimeout=)"))
+    }
+  }
+
+  /// Says that the request is another node's or a client's own. False if there are too many of them: then the next
+  /// answer is the last.
+  mutating func isAdmitted(asPeer isPeer: Bool) -> Bool {
+    if place.settle(asPeer: isPeer) { return true }
+    life.closeAfterAnswer()
+    return false
+  }
+
+  /// Has the connection end with the answer to the current request.
+  mutating func closeAfterAnswer() { life.closeAfterAnswer() }
+
+  /// Tells a client that its answer will take a while. One of S3 expects the answer's beginning, and then blanks.
+  nonisolated(nonsending) mutating func sendProgress() async throws(StreamError) {
+    guard let s3 else { return try await body.sendProgress() }
+    if life.isAnswering { return try await body.stream.send(S3Arrival.blank) }
+    guard let beginning = s3.beginning else { return }
+    let exchange = life.answers(isBodyRead: body.reader.isComplete, isFollowed: true)
+    try await body.stream.send(encode(beginning, exchange))
+    perform(life.sent())
+  }
+
+  /// Sends a response; where it is a value, its bytes go along or must follow, until `endValue`.
+  nonisolated(nonsending) mutating func send(_ response: Response, value: [UInt8]? = nil) async throws(StreamError) {
+    let isFollowed = if case .value(let head) = response { value == nil && !head.offsets.isEmpty } else { false }
+    if let s3, life.isAnswering { return try await sendRest(of: response, s3) }
+    let response = s3?.answer(to: response) ?? manner.answer(to: response)
+    let exchange = life.answers(isBodyRead: body.reader.isComplete, isFollowed: isFollowed)
+    let bytes =
+      switch exchange.dialect {
+      case .classic: ClassicDialect.encode(response) + (value ?? [])
+      case .http: encode(response, exchange, value ?? [])
+      }
+    // A head waits for the first bytes of its value. In a packet of its own it would wake the client for nothing; a value of
+    // 128 MiB from memory took a third longer then. A kernel that encrypts would hold it back for as long as none come.
+    try await body.stream.send(bytes, more: life.isAnswering && !body.stream.isEncrypted)
+    perform(life.sent())
+  }
+
+  /// Not made part of its caller: connections keep the memory of their largest frames.
+  @inline(never)
+  nonisolated(nonsending) private mutating func sendRest(of response: Response, _ s3: S3Arrival)
+    async throws(StreamError)
+  {
+    try await body.stream.send(s3.rest(of: response))
+    endValue()
+  }
+
+  private func encode(_ response: Response, _ exchange: ClientLife.Exchange, _ value: [UInt8] = []) -> [UInt8] {
+    HTTPDialect.encode(
+      response, keepAlive: exchange.keepsAlive, headOnly: exchange.wantsHeadOnly, now: .now, crossOrigin: manner.fields,
+      withBareTags: exchange.wantsBareTags, value: value)
+  }
+
+  /// The whole value is with the kernel, which delivers it. Until then the connection ends in a reset, whatever ends it: a
+  /// process that dies must not leave its client with a clean end of half a value.
+  mutating func endValue() { perform(life.sentValue()) }
+
+  /// Sees to it that the connection ends in a reset: what was sent is not whole.
+  mutating func abandon() { life.abandon() }
+
+  /// Ends the connection as what happened on it demands.
+  consuming func close() async {
+    switch life.ending {
+    case .byReset: body.stream.setResetOnClose(true)
+    case .atOnce: await body.stream.announceEndAtOnce()
+    case .inOrder:
+      let announcedBytes = body.reader.announcedBytes
+      await body.stream.closeInOrder(announcedBytes: announcedBytes, by: place.interrupter)
+    }
+  }
+
+  private mutating func leave(inOrder: Bool) -> Arrival {
+    perform(life.left(inOrder: inOrder))
+    return .gone
+  }
+
+  private mutating func refuse(_ failure: Failure) -> Arrival {
+    life.askedNonsense()
+    return .refused(failure)
+  }
+
+  private borrowing func perform(_ action: ClientLife.Action?) {
+    if case .setResetOnClose(let resets) = action { body.stream.setResetOnClose(resets) }
+  }
+}
+
+/// The request at the start of the unread bytes, or nil while it is not complete.
+private func parseHead(
+  _ stream: inout Stream, _ life: inout ClientLife, _ body: inout BodyReader, _ s3: S3Settings?,
+  _ crossOrigin: CrossOrigin, _ manner: inout Client.AnswerManner, _ shown: inout Client.Shown?
+) -> Client.Arrival? {
+  guard skipEmptyLines(&stream, &life) else { return nil }
+  guard let lineEnd = stream.unread.firstIndex(of: UInt8(ascii: "\n")) else {
+    return checkUnendedLine(stream, &life)
+  }
+  let line = stream.unread[..<lineEnd]
+  recognise(life.dialect ?? Dialect(firstLine: line), stream, &life)
+  guard life.dialect == .http else { return parseClassic(line, &stream, &life, &body, &shown) }
+  switch takeHead(&stream) {
+  case nil: return nil
+  case .failure(let error):
+    life.askedNonsense()
+    return .refused(Failure(error))
+  case .success(let head):
+    manner.fields = crossOrigin.fields(for: head)
+    if crossOrigin.servesPage { manner.folder = NodeRequest.folder(meantBy: head) }
+    shown = Client.Shown(head)
+    return arrival(head, &life, &body, s3, crossOrigin)
+  }
+}
+
+/// A few empty lines before a request are forgiven (RFC 9112 section 2.2), however they arrive. False while nothing else
+/// has come.
+private func skipEmptyLines(_ stream: inout Stream, _ life: inout ClientLife) -> Bool {
+  let emptyLine = [HTTPByte.carriageReturn, HTTPByte.lineFeed]
+  while stream.unread.starts(with: emptyLine), life.forgivesEmptyLine() { stream.dropUnread(emptyLine.count) }
+  return !stream.unread.isEmpty
+}
+
+/// A head that a client could send may be somewhat longer where another node has relayed it.
+private func takeHead(_ stream: inout Stream) -> Result<HTTPRequestHead, HTTPSyntaxError>? {
+  let parsed = stream.takeRequestHead()
+  guard case .failure(.tooLarge) = parsed, PeerProtocol.isMarked(stream.unread) else { return parsed }
+  return stream.takeRequestHead(limits: .ofRelays)
+}
+
+private func recognise(_ dialect: Dialect, _ stream: borrowing Stream, _ life: inout ClientLife) {
+  if case .setResetOnClose(let resets) = life.recognised(dialect) { stream.setResetOnClose(resets) }
+}
+
+/// Nil while the line may still become one; what the other dialect allows is no reason to refuse it.
+private func checkUnendedLine(_ stream: borrowing Stream, _ life: inout ClientLife) -> Client.Arrival? {
+  guard stream.unread.count >= ClassicLine.bytesMax else { return nil }
+  guard life.dialect == .http || Dialect.beginsAsHTTP(stream.unread) else {
+    life.askedNonsense()
+    return .refused(Failure(.headTooLarge, "the first line is longer than \(ClassicLine.bytesMax) bytes"))
+  }
+  guard stream.unread.count >= HTTPHeadLimits.headBytesMax else { return nil }
+  recognise(.http, stream, &life)
+  life.askedNonsense()
+  return .refused(Failure(.headTooLarge, "the head is longer than \(HTTPHeadLimits.headBytesMax) bytes"))
+}
+
+/// The request in the line, or in the one behind a line that says who asks; nil while that has not come.
+private func parseClassic(
+  _ line: ArraySlice<UInt8>, _ stream: inout Stream, _ life: inout ClientLife, _ body: inout BodyReader,
+  _ shown: inout Client.Shown?
+) -> Client.Arrival? {
+  do throws(Failure) {
+    var line = line
+    try checkLength(line)
+    if let said = try ClassicDialect.credential(line: line) {
+      // Both lines stay unread until there are both: a client that sends the first alone has asked for something.
+      let rest = stream.unread[(line.endIndex + 1)...]
+      let lineEnd = rest.firstIndex(of: UInt8(ascii: "\n"))
+      try checkLength(rest[..<(lineEnd ?? rest.endIndex)])
+      guard let lineEnd else { return nil }
+      (shown, line) = (Client.Shown(said), rest[..<lineEnd])
+    }
+    life.asked(ClientLife.Exchange(dialect: .classic))
+    let request = try ClassicDialect.request(line: line)
+    stream.dropUnread(line.endIndex + 1 - stream.unread.startIndex)
+    body = BodyReader(request.body)
+    return .request(.value(request))
+  } catch {
+    life.askedNonsense()
+    return .refused(error)
+  }
+}
+
+private func checkLength(_ line: ArraySlice<UInt8>) throws(Failure) {
+  guard line.count < ClassicLine.bytesMax else {
+    throw Failure(.headTooLarge, "the first line is longer than \(ClassicLine.bytesMax) bytes")
+  }
+}
+
+private func arrival(
+  _ head: HTTPRequestHead, _ life: inout ClientLife, _ body: inout BodyReader, _ s3: S3Settings?,
+  _ crossOrigin: CrossOrigin
+) -> Client.Arrival {
+  do throws(HTTPSyntaxError) {
+    body = BodyReader(try head.bodyFraming())
+    // An HTTP/1.0 client that wants to go on would have to be promised so; it gets a new connection instead.
+    life.asked(
+      ClientLife.Exchange(
+        dialect: .http, keepsAlive: head.keepAlive && head.version == .http11,
+        awaitsContinue: head.expectsContinue, wantsHeadOnly: head.method == "HEAD",
+        wantsBareTags: EarlierClient.isAsking(head.fields) || PeerProtocol.mayKnowBareTagsAlone(head.fields)))
+    do throws(Failure) {
+      try crossOrigin.checkHost(head)
+      // What a node passes on is none of S3's, though its host may look like a bucket's.
+      if let s3, !head.fields.contains(PeerProtocol.nodeField), let arrival = S3Arrival.read(head, s3) {
+        try crossOrigin.checkOrigin(head)
+        return .s3(arrival)
+      }
+      return .request(try HTTPDialect.request(head, now: .now, servesPage: crossOrigin.servesPage))
+    } catch {
+      // Well-formed HTTP that asks for nothing we have; the connection goes on if there is no body to skip.
+      return .refused(error)
+    }
+  } catch {
+    life.askedNonsense()
+    return .refused(Failure(error))
+  }
+}

@@ -1,0 +1,116 @@
+import KVCluster
+import KVCore
+import KVDialect
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVWire
+
+/// The body of a request, for the handler that carries the request out: it reads the bytes when it needs them, and has the client told that this
+/// takes a while. It cannot answer.
+struct RequestBody: ~Copyable {
+  /// What the bytes come on.
+  var stream: Stream
+  /// Follows them.
+  var reader: BodyReader
+  /// Whether the client waits to be told that its value is welcome.
+  var awaitsContinue = false
+  /// Whether the client knows what to make of being told that its answer takes a while.
+  var hearsProgress = false
+
+  /// The body that comes on a stream.
+  init(_ stream: consuming Stream, _ framing: BodyFraming = .none) {
+    self.stream = stream
+    reader = BodyReader(framing)
+  }
+
+  /// A body that is here.
+  init(of bytes: [UInt8]) { self.init(Stream(of: bytes), .length(bytes.count)) }
+
+  /// Tells a client that asked first that its value is welcome (RFC 9110 section 10.1.1).
+  nonisolated(nonsending) mutating func invite() async throws(ExchangeError) {
+    guard awaitsContinue else { return }
+    awaitsContinue = false
+    do throws(StreamError) { try await stream.send(HTTPDialect.continueHead) } catch {
+      throw .broken(reason: "\(error)")
+    }
+  }
+
+  /// Tells a client that its answer will take a while.
+  nonisolated(nonsending) func sendProgress() async throws(StreamError) {
+    if hearsProgress { try await stream.send(HTTPDialect.progressHead) }
+  }
+
+  /// `sendProgress` for exchanges.
+  nonisolated(nonsending) func tellProgress() async throws(ExchangeError) {
+    do throws(StreamError) { try await sendProgress() } catch { throw .broken(reason: "\(error)") }
+  }
+
+  /// Reads a body that must turn out to be empty: some proxies announce one with every request.
+  nonisolated(nonsending) mutating func receiveNothing(for request: Request) async throws(ExchangeError) {
+    if reader.isComplete { return }
+    try await invite()
+    var byteCount = 0
+    while !reader.isComplete {
+      let moved: Int?
+      do throws(BodyError) {
+        moved = try reader.pass(from: &stream) { byteCount += $0.byteCount }
+      } catch {
+        throw ExchangeError(error, receiving: request.subject)
+      }
+      guard byteCount == 0 else { throw .refused(.needlessBody(of: request)) }
+      if moved == nil { try await waitForText(about: request.subject) }
+    }
+  }
+
+  /// Reads a body that is kept in memory.
+  nonisolated(nonsending) mutating func receiveText(about subject: String, bytesMax: Int) async throws(ExchangeError)
+    -> [UInt8]
+  {
+    try await invite()
+    var text: [UInt8] = []
+    while !reader.isComplete {
+      let moved: Int?
+      do throws(BodyError) {
+        moved = try reader.pass(from: &stream) { text.append(copying: $0) }
+      } catch {
+        throw ExchangeError(error, receiving: subject)
+      }
+      guard text.count <= bytesMax else {
+        throw .refused(Failure(.tooLarge, "\(subject): it has more than \(Counted(bytesMax, "byte"))"))
+      }
+      if moved == nil { try await waitForText(about: subject) }
+    }
+    return text
+  }
+
+  nonisolated(nonsending) private func waitForText(about subject: String) async throws(ExchangeError) {
+    do throws(StreamError) { try await stream.wait(.readable) } catch {
+      throw ExchangeError(.stream(error), receiving: subject)
+    }
+  }
+
+  /// Reads another node's message, which must be what it has signed.
+  nonisolated(nonsending) mutating func receiveMessage(
+    _ request: Request, _ signature: PeerSignature?
+  ) async throws(ExchangeError) -> [UInt8] {
+    let message = try await receiveText(about: request.subject, bytesMax: NodeQuestion.writtenBytesMax)
+    if let digest = signature?.bodyDigest, digest != PeerSignature.bodyDigest(SHA256.digest(message)) {
+      throw .refused(Failure(.badRequest, "MESSAGE: it is not the one that was signed"))
+    }
+    return message
+  }
+
+  /// Waits for the next piece of a value; at its end that may be empty.
+  mutating func receivePiece(about request: ValueRequest) async throws(ExchangeError) -> [UInt8] {
+    while true {
+      var piece: [UInt8] = []
+      do throws(BodyError) {
+        if try reader.pass(from: &stream, to: { piece = [UInt8](copying: $0) }) != nil { return piece }
+      } catch {
+        throw ExchangeError(error, receiving: request.subject)
+      }
+      try await stream.waitForBody(about: request)
+    }
+  }
+}

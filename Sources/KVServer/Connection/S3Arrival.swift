@@ -1,0 +1,79 @@
+import KVCore
+import KVHTTP
+import KVLinux
+import KVS3
+
+/// A request in the dialect of S3 as it came. Its connection holds it, so it is shared.
+final class S3Arrival: Sendable {
+  let head: HTTPRequestHead
+  /// The head as it was signed, without what its URL says in the place of fields.
+  let signedHead: HTTPRequestHead
+  /// What is asked, or why that cannot be understood.
+  let request: Result<S3Request, S3Error>
+  /// By which people find the request in a log.
+  let id: String
+
+  private init(_ head: HTTPRequestHead, signed signedHead: HTTPRequestHead, _ request: Result<S3Request, S3Error>) {
+    (self.head, self.signedHead, self.request) = (head, signedHead, request)
+    id = Hexadecimal.digits([UInt8].random(count: 8)).uppercased()
+  }
+
+  /// Nil if a head is none of S3's, as most are not: then nothing is made.
+  static func read(_ head: HTTPRequestHead, _ settings: S3Settings) -> S3Arrival? {
+    do throws(S3Error) {
+      let told = try head.withFieldsOfURL()
+      return try S3Request(told, domain: settings.domain).map { S3Arrival(told, signed: head, .success($0)) }
+    } catch {
+      return S3Arrival(head, signed: head, .failure(error))
+    }
+  }
+
+  /// The request that this one comes to once its body is known.
+  func becoming(_ head: HTTPRequestHead) throws(S3Error) -> (S3Arrival, S3Request) {
+    let request = try S3Request(head)
+    return (S3Arrival(head, signed: head, .success(request)), request)
+  }
+
+  /// How the answer begins where it takes long and the client knows that it may: with status 200, whatever comes of it. Nil
+  /// where the client just has to wait.
+  var beginning: Response? {
+    guard case .success(let request) = request, request.action.mayTakeLong, head.version == .http11 else { return nil }
+    let fields: HTTPFields = [
+      "Content-Type": "application/xml", "x-amz-request-id": id, "Transfer-Encoding": "chunked",
+    ]
+    return .written(HTTPResponseHead(status: 200, fields: fields), Self.chunk(XMLWriter.declaration))
+  }
+
+  /// What keeps the client waiting then.
+  static let blank = chunk([HTTPByte.lineFeed])
+
+  /// The answer, whose beginning has gone.
+  func rest(of response: Response) -> [UInt8] {
+    guard case .written(_, let document) = answer(to: response) else { preconditionFailure("a document was begun") }
+    return Self.chunk(Array(document.dropFirst(XMLWriter.declaration.count))) + ChunkHead.lastChunk
+  }
+
+  private static func chunk(_ bytes: [UInt8]) -> [UInt8] {
+    ChunkHead.encoded(byteCount: bytes.count) + bytes + ChunkHead.chunkEnd
+  }
+
+  /// An answer of the store as S3 would give it.
+  func answer(to response: Response) -> Response {
+    var response = response
+    // Of an empty value, S3 refuses a range with a first byte (416). Plain HTTP and suffix ranges get the whole, empty value.
+    if case .value(let value) = response, value.byteCount == 0,
+      case .from? = head.fields["Range"].flatMap({ ByteRange(parsing: $0) })
+    {
+      response = .rangeNotSatisfiable(byteCount: 0)
+    }
+    var reading: S3Reading?
+    if case .success(let request) = request {
+      switch request.action {
+      case .getObject(let asked), .headObject(let asked): reading = asked
+      default: break
+      }
+    }
+    return S3Answer(reading: reading, resource: String(decoding: head.target.path, as: UTF8.self), requestID: id)
+      .written(response, now: .now)
+  }
+}

@@ -1,0 +1,74 @@
+import KVCore
+import KVLinux
+import KVReplica
+
+/// What a node has had to do in the last hour, in steps of ten seconds: it is told at the end of each what has been counted
+/// since the start.
+struct RecentHistory: Sendable {
+  static let step = Duration.seconds(10)
+  static let stepsMax = 360
+  /// The most bytes that the answer has: ten figures a step.
+  static let bytesMax = 128 << 10
+
+  /// What came of ten seconds.
+  struct Step: Equatable, Sendable {
+    var receivedBytes = 0
+    var sentBytes = 0
+    /// In the order of the outcomes.
+    var requests: [Int]
+    /// How long half of the requests took at most, and all but one in a hundred; nil without any.
+    var medianMicroseconds: Int?
+    var highMicroseconds: Int?
+    var networkLagMicroseconds: Int
+    var diskLagMicroseconds: Int
+  }
+
+  /// The latest one is last.
+  private(set) var steps: [Step] = []
+  private var last: (totals: RequestTotals, at: Instant)
+
+  /// Nothing is known of the time before.
+  init(_ totals: RequestTotals, at now: Instant) { last = (totals, now) }
+
+  /// Takes in what has been counted by now. Where that comes late, as on a host that stood still, it is spread over the steps
+  /// since.
+  mutating func take(_ totals: RequestTotals, at now: Instant) {
+    let elapsed = now.since(last.at)
+    let count = max(1, Int((elapsed / Self.step).rounded()))
+    let step = Self.step(from: last.totals, to: totals, dividedBy: max(elapsed / Self.step, 0.1))
+    steps += [Step](repeating: step, count: min(count, Self.stepsMax))
+    steps.removeFirst(max(0, steps.count - Self.stepsMax))
+    last = (totals, now)
+  }
+
+  private static func step(from old: RequestTotals, to new: RequestTotals, dividedBy steps: Double) -> Step {
+    let part = { (difference: Int) in Int((Double(difference) / steps).rounded()) }
+    let durations = new.durations.since(old.durations)
+    let microseconds = { (seconds: Double?) in seconds.map { Int(min($0, 1e9) * 1e6) } }
+    return Step(
+      receivedBytes: part(new.receivedBytes - old.receivedBytes), sentBytes: part(new.sentBytes - old.sentBytes),
+      requests: RequestRecord.Outcome.allCases.map { outcome in
+        part(new.requests[outcome.rawValue, default: 0] - old.requests[outcome.rawValue, default: 0])
+      },
+      medianMicroseconds: microseconds(durations.quantileSeconds(0.5)),
+      highMicroseconds: microseconds(durations.quantileSeconds(0.99)),
+      networkLagMicroseconds: microseconds(new.lagSeconds["network"]) ?? 0,
+      diskLagMicroseconds: microseconds(new.lagSeconds["disk"]) ?? 0)
+  }
+
+  /// The answer to `GET /?history`: a list for each figure, with a number for each step.
+  var json: JSONObject {
+    var object = JSONObject()
+    object.add("step_seconds", Int(Self.step.components.seconds))
+    object.add("received_bytes", steps.map(\.receivedBytes))
+    object.add("sent_bytes", steps.map(\.sentBytes))
+    for (index, outcome) in RequestRecord.Outcome.allCases.enumerated() {
+      object.add(outcome.rawValue, steps.map { $0.requests[index] })
+    }
+    object.add("median_us", steps.map(\.medianMicroseconds))
+    object.add("p99_us", steps.map(\.highMicroseconds))
+    object.add("network_lag_us", steps.map(\.networkLagMicroseconds))
+    object.add("disk_lag_us", steps.map(\.diskLagMicroseconds))
+    return object
+  }
+}

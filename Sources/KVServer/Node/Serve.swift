@@ -1,0 +1,108 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVWire
+
+/// The path of every request, from the socket to the response. Each connection holds it, so it is shared.
+final class Serve: Sendable {
+  let requests: RequestHandler
+  let sender: AnswerSender
+  let record: Record
+  private let access: AccessControl
+  private let certificate: ServerCertificate
+  private let s3: S3Gateway
+
+  init(
+    requests: RequestHandler, sender: AnswerSender, record: Record, access: AccessControl,
+    certificate: ServerCertificate, s3: S3Gateway
+  ) {
+    (self.requests, self.sender, self.record) = (requests, sender, record)
+    (self.access, self.certificate, self.s3) = (access, certificate, s3)
+  }
+
+  /// Serves one connection until it ends.
+  nonisolated(nonsending) func connection(_ stream: consuming Stream, _ place: consuming Place) async {
+    var client = Client(stream, place, requests.current.value)
+    guard await isEncryptedAsOffered(&client) else { return }
+    while client.isOpen {
+      let arrival = await client.nextRequest()
+      if case .gone = arrival { break }
+      if certificate.isOutdated(client.body.stream) { client.closeAfterAnswer() }
+      await serve(arrival, of: &client)
+      // The others go first. Mostly the next request comes meanwhile and need not be waited for, which takes two system calls.
+      if client.isOpen { await IOExecutor.yield() }
+    }
+    await client.close()
+  }
+
+  /// Goes through the handshake with those that begin one. False if that fails: then there is no client to answer.
+  nonisolated(nonsending) private func isEncryptedAsOffered(_ client: inout Client) async -> Bool {
+    guard let context = certificate.context else { return true }
+    do throws(StreamError) {
+      try await client.acceptTLS(context)
+      record.began(client.body.stream)
+      return true
+    } catch {
+      // What OpenSSL has said of the reason is to get there.
+      client.body.stream.setResetOnClose(false)
+      if case .tls(let reason) = error { record.failedHandshake(reason, of: client) }
+      return false
+    }
+  }
+
+  /// One request: a client that is admitted and has access is answered, and all is recorded.
+  ///
+  /// Not made part of its caller: connections that wait for a request have no need of its memory.
+  @inline(never)
+  nonisolated(nonsending) private func serve(_ arrival: Client.Arrival, of client: inout Client) async {
+    let cluster = requests.current.value
+    if case .s3(let asked) = arrival { return await s3.serve(asked, cluster, of: &client) }
+    let route = RequestHandler.route(arrival, cluster.topology)
+    let caller = access.caller(client, cluster)
+    await record.exchange(RequestAbout(arrival, route, caller), of: &client) { client throws(ExchangeError) in
+      switch arrival {
+      case .gone, .s3: return Traffic()
+      case .refused(let failure): throw .refused(failure)
+      case .request(var request):
+        if try await admit(request, from: caller, cluster, &client) == .onlyCreating { request.demandAbsence() }
+        if case .node(.pass(let key), _) = request {
+          // Only here it is known who asks.
+          return try await sender.send(Answer(access.pass(to: key, for: caller, cluster)), to: &client)
+        }
+        let signature = client.shown?.signature
+        let answer = try await requests.answer(request, route, cluster, signature, &client.body)
+        return try await sender.send(answer, to: &client)
+      }
+    }
+  }
+
+  /// How far a request may go that was let in.
+  private enum Admitted {
+    case fully
+    /// It must not change what is there.
+    case onlyCreating
+  }
+
+  /// Refuses what may not be asked, and a client that there is no place for. Who only claims to be a node, or was one, takes no
+  /// node's place.
+  nonisolated(nonsending) private func admit(
+    _ request: Request, from caller: Caller, _ cluster: Cluster, _ client: inout Client
+  ) async throws(ExchangeError) -> Admitted {
+    let mark = request.relayed
+    let doubt = mark.flatMap { access.doubt(about: $0, request, at: client, cluster) }
+    let isNode = doubt == nil && mark.map { cluster.mayBeNode($0.node) } ?? false
+    try record.admit(&client, asPeer: isNode, cluster)
+    if let doubt {
+      // A node that has connected before a reload asks once more, and then shows what counts now.
+      throw certificate.isOutdated(client.body.stream) ? .broken(reason: doubt.message) : .refused(doubt)
+    }
+    // A part of the cluster may have what no client may.
+    if mark != nil { return .fully }
+    if let failure = request.reservation { throw .refused(failure) }
+    try await access.check(request, from: caller, at: client, cluster)
+    guard let need = request.need else { return .fully }
+    return access.allowsOnlyCreating(need, to: caller, at: client, cluster) ? .onlyCreating : .fully
+  }
+}

@@ -1,0 +1,118 @@
+import KVCore
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVS3
+
+/// Forms that upload an object, as browsers send them. Who sends one, and what it may store, is only known once its fields have
+/// come.
+extension S3Gateway {
+  func postObject(_ exchange: S3Exchange, from client: inout Client) async throws(ExchangeError) -> Answer {
+    var file: [UInt8] = []
+    let decoder = try await receiveFields(exchange, &file, from: &client.body)
+    let form = try refusing { () throws(S3Error) in try S3Form(decoder, bucket: exchange.bucket) }
+    let (wanted, byteCounts) = try await upload(form, exchange, at: client)
+    let upload = try await allowed(wanted, at: client)
+    try checkAccessList(upload)
+    if case .notImplemented(let what) = upload.request.action { throw Self.notImplemented(what) }
+    try await bucket(exchange)
+    let conditions = try await S3Condition(upload.head).fields(for: upload.key, values)
+    var properties = S3Properties()
+    if let tagging = form["tagging"] {
+      properties.tags = try refusing { () throws(S3Error) in try S3Tags(try XMLDocument.s3(tagging)).tags }
+    }
+    var wrapped = S3FormBody(decoder, file, byteCounts)
+    return try await put(upload.key, S3Answer.kept(of: upload.head), properties, conditions, upload) {
+      request, _ throws(ExchangeError) in
+      let response = try await store(request, in: &wrapped, &client.body)
+      return Answer(answer(to: form, response, exchange, at: client), receivedBytes: wrapped.byteCount)
+    }
+  }
+
+  /// Reads what stands before the file. What has come of the file by then is added to `file`.
+  private func receiveFields(
+    _ exchange: S3Exchange, _ file: inout [UInt8], from body: inout RequestBody
+  ) async throws(ExchangeError) -> S3FormDecoder {
+    guard exchange.payload == .unsigned else {
+      throw Self.notImplemented("a form whose bytes are signed, or come in chunks of AWS's own,")
+    }
+    var decoder = try refusing { () throws(S3Error) in try S3FormDecoder(exchange.head) }
+    try await body.invite()
+    while decoder.fileName == nil {
+      // Then something is missing.
+      if body.reader.isComplete { try refusing { () throws(S3Error) in try decoder.finish() } }
+      let piece = try await body.receivePiece(about: ValueRequest(.put, exchange.key))
+      do throws(S3Error) { try decoder.take(piece, to: &file) } catch { throw ExchangeError(error) }
+    }
+    return decoder
+  }
+
+  /// The PUT that a form comes to, of the token that has signed its policy or else of who sends it, and how many bytes it may have.
+  private func upload(
+    _ form: S3Form, _ exchange: S3Exchange, at client: borrowing Client
+  ) async throws(ExchangeError) -> (S3Exchange, byteCounts: ClosedRange<Int>?) {
+    do throws(S3Error) {
+      var (caller, byteCounts) = (exchange.caller, ClosedRange<Int>?.none)
+      if let authorization = try S3FormAuthorization(form) {
+        if exchange.cluster.configuration.access.tokensFile != nil {
+          let (token, secret) = try Self.signer(authorization.accessKey, exchange.cluster)
+          try authorization.verify(secret: secret, Self.hashes)
+          caller = AccessControl.holder(of: token)
+        }
+        let policy = try S3PostPolicy(authorization.policy)
+        try policy.check(form, now: .now)
+        byteCounts = policy.byteCounts
+      }
+      let (arrival, request) = try exchange.arrival.becoming(try form.head())
+      return (S3Exchange(arrival, request, caller, .unsigned, seed: nil, exchange.cluster), byteCounts)
+    } catch {
+      await holdBack(client, after: error)
+      throw ExchangeError(error)
+    }
+  }
+
+  private func answer(
+    to form: S3Form, _ response: Response, _ exchange: S3Exchange, at client: borrowing Client
+  ) -> Response {
+    guard case .stored(_, let checksum, _, let digests) = response else { return response }
+    let path = exchange.head.target.path
+    let parent = path.last == HTTPByte.slash ? path : path + [HTTPByte.slash]
+    return S3FormResult(
+      location: client.location(parent + PercentCoding.encode(form.key), exchange), bucket: exchange.bucket,
+      key: form.key,
+      S3Object(S3Properties(), digests: digests, checksum)
+    ).response(to: form)
+  }
+}
+
+/// The file of a form, whose fields have come, on its way into the store.
+private struct S3FormBody: S3WrappedBody {
+  private var decoder: S3FormDecoder
+  /// What came with the fields.
+  private var first: [UInt8]
+  private let byteCounts: ClosedRange<Int>?
+  private(set) var byteCount = 0
+
+  init(_ decoder: S3FormDecoder, _ first: [UInt8], _ byteCounts: ClosedRange<Int>?) {
+    (self.decoder, self.first, self.byteCounts) = (decoder, first, byteCounts)
+  }
+
+  /// Where the form ends, and so the file, is not known before.
+  var valueBytes: Int? { nil }
+
+  mutating func take(_ bytes: [UInt8], _ value: inout [UInt8]) throws(S3Error) {
+    (value, first) = (first, [])
+    try decoder.take(bytes, to: &value)
+    byteCount += value.count
+    if let byteCounts, byteCount > byteCounts.upperBound {
+      throw S3Error(.entityTooLarge, "the policy allows at most \(Counted(byteCounts.upperBound, "byte"))")
+    }
+  }
+
+  func check() throws(S3Error) {
+    try decoder.finish()
+    if let byteCounts, byteCount < byteCounts.lowerBound {
+      throw S3Error(.entityTooSmall, "the policy wants at least \(Counted(byteCounts.lowerBound, "byte"))")
+    }
+  }
+}

@@ -1,0 +1,93 @@
+import KVCore
+import KVDialect
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVS3
+
+/// What is to be kept with an object whose bytes stay as they are.
+struct S3FieldsChange {
+  var kept: HTTPFields
+  var properties: S3Properties
+  /// What must hold for that, besides that the object is still the same.
+  var conditions: HTTPFields = [:]
+  /// Whether the object keeps its time too.
+  var keepsTime = false
+}
+
+/// Changes of what is kept with an object, and not of its bytes: tags, and a copy of the object onto itself.
+extension S3Gateway {
+  /// How often a change of tags begins anew because another client has written the object.
+  private static let tagAttemptsMax = 16
+
+  /// Reads or changes the tags of an object.
+  func changeTags(_ exchange: S3Exchange, _ document: [UInt8]) async throws(ExchangeError) -> Response {
+    let wanted: [S3Tags.Tag]
+    switch exchange.request.action {
+    case .getObjectTagging:
+      let present = try await object(exchange)
+      return .xml(
+        try refusing { () throws(S3Error) in try S3Tags(S3Properties(present.fields).tags).document })
+    case .putObjectTagging:
+      wanted = try refusing { () throws(S3Error) in try S3Tags(try XMLDocument.s3(document), of: .object).tags }
+    default: wanted = []
+    }
+    try await set(wanted, exchange)
+    let isDeletion = exchange.request.action == .deleteObjectTagging
+    return .written(HTTPResponseHead(status: isDeletion ? 204 : 200), [])
+  }
+
+  private func set(_ tags: [S3Tags.Tag], _ exchange: S3Exchange) async throws(ExchangeError) {
+    for attempt in 1... {
+      do throws(ExchangeError) {
+        let present = try await object(exchange)
+        var change = S3FieldsChange(kept: [:], properties: S3Properties(present.fields), keepsTime: true)
+        present.fields.append(to: &change.kept)
+        change.properties.tags = tags
+        _ = try await rewrite(present, change, exchange)
+        return
+      } catch {
+        guard case .refused(let failure) = error, [.preconditionFailed, .conflict].contains(failure.kind),
+          attempt < Self.tagAttemptsMax
+        else { throw error }
+      }
+    }
+  }
+
+  /// Keeps other fields with an object, if it is still the same.
+  ///
+  /// Its owners make it of all of itself, for which they only change what is kept beside the bytes. A node of version 0.1.0
+  /// would store the list of parts instead; it refuses because of If-Match, as its tags are others.
+  func rewrite(
+    _ object: ValueHead, _ change: S3FieldsChange, _ exchange: S3Exchange
+  ) async throws(ExchangeError) -> ValueHead {
+    var conditions = change.conditions
+    conditions.demand(object)
+    guard let checksum = object.checksum, object.byteCount > 0 else {
+      // There are no bytes, or no checksum says what they should be.
+      var new = S3Transfer(to: exchange.key)
+      (new.kept, new.properties, new.conditions) = (change.kept, change.properties, conditions)
+      new.checksum = change.properties.checksum == nil ? S3Object(object).checksum?.algorithm : nil
+      return try await transfer(exchange.key, object, new, exchange)
+    }
+    let digests = (try? StatedDigest.parse([ValueFields.digestName: object.fields.digests ?? ""])) ?? []
+    var request = try ValueRequest(
+      storing: exchange.key, change.kept, change.properties, if: conditions, wanted: digests.map(\.algorithm))
+    request.options.isComposed = true
+    if change.keepsTime {
+      request.options.storedAtNanoseconds = Int64(max(object.modifiedAt.secondsSince1970, 0)) * 1_000_000_000
+    }
+    let whole = Composition([Composition.Part(of: exchange.key, checksum, 0..<object.byteCount)])
+    _ = try await values.answer(request, bytes: whole.written)
+    guard let made = try await values.head(exchange.key) else { throw ExchangeError(S3Error(.noSuchKey)) }
+    return made
+  }
+}
+
+extension HTTPFields {
+  /// Has a change made only if a value is still the same: what another client has stored meanwhile stays.
+  mutating func demand(_ value: ValueHead) {
+    guard !contains("If-Match"), let checksum = value.checksum else { return }
+    append("If-Match", "\"\(checksum.entityTag)\"")
+  }
+}

@@ -1,0 +1,192 @@
+import KVCore
+import KVDialect
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVStore
+import KVWire
+
+/// Stores a value of a file as a client would, if its key has none yet. To be used on the disk threads.
+struct Intake: Sendable {
+  /// Why trying again is of no use. Status and metrics count them by these words.
+  enum Refusal: String, Sendable {
+    case isOccupied = "the cluster has another value"
+    case isDamaged = "damaged"
+    case isUnreadable = "the disk does not give it"
+    case isTooLarge = "larger than MaxValueSize="
+    case isLate = "the value that it was to replace is gone"
+    case isMalformed = "not to be stored like this"
+  }
+
+  /// The result of an attempt.
+  enum Outcome: Sendable {
+    /// The cluster has the value.
+    case taken
+    /// The file is there no more.
+    case gone
+    /// The value was a cluster's before, which may have replaced or deleted it since.
+    case outdated
+    case refused(Refusal)
+    /// It may do later.
+    case obstructed(String)
+  }
+
+  /// What is sent at a time.
+  private static let pieceBytes = 64 << 10
+
+  let current: CurrentCluster
+  let values: ValueService
+  let pace: MovePace
+  /// Whether a client waits for a key's value.
+  let isAwaited: @Sendable (Key) -> Bool
+
+  /// Stores the file's value under the key.
+  func take(_ key: Key, _ name: String, in place: Walk.Place, of store: Store) async -> Outcome {
+    do throws(StoreError) {
+      guard let value = try store.open(name, in: place) else { return .gone }
+      // A host that belongs to no cluster is member 0.
+      if let ballot = value.attribute?.ballot, ballot.member != Member(0) { return .outdated }
+      if await takeHere(key, value, in: store) { return .taken }
+      return await take(key, value)
+    } catch {
+      return switch error {
+      case .damaged: .refused(.isDamaged)
+      case .failed(let failure) where failure.isDiskFault: .refused(.isUnreadable)
+      default: .obstructed(error.reason)
+      }
+    }
+  }
+
+  private func take(_ key: Key, _ value: borrowing StoredValue) async -> Outcome {
+    do throws(ExchangeError) {
+      if let outcome = try await put(key, value) { return outcome }
+      return try await compare(key, value)
+    } catch {
+      return Self.outcome(error)
+    }
+  }
+
+  /// Has the cluster store the value. Nil if the key has one.
+  private func put(_ key: Key, _ value: borrowing StoredValue) async throws(ExchangeError) -> Outcome? {
+    let request = try await request(key, value)
+    var refusal: Refusal?
+    do throws(ExchangeError) {
+      _ = try await values.put(request) { sink throws(ExchangeError) in
+        refusal = try await send(value, of: key, to: sink)
+        if refusal != nil { throw .broken(reason: "the value cannot be read") }
+      }
+      return .taken
+    } catch {
+      if let refusal { return .refused(refusal) }
+      guard case .refused(let failure) = error, failure.kind == .preconditionFailed else { throw error }
+      return nil
+    }
+  }
+
+  /// What the key must have for the value to be stored: nothing, unless a person wants it replaced. Which value that is, is
+  /// noted before: after a crash nothing that came later is replaced.
+  private func condition(
+    _ key: Key, _ value: borrowing StoredValue
+  ) async throws(ExchangeError) -> HTTPFields {
+    let isFree: HTTPFields = ["If-None-Match": "*"]
+    do throws(SystemError) {
+      let name = StoreName.replacedAttribute
+      guard let noted = try value.file.attribute(name, bytesMax: Self.tagBytesMax) else { return isFree }
+      if !noted.isEmpty { return ["If-Match": String(decoding: noted, as: UTF8.self)] }
+    } catch {
+      throw .refused(Failure(.storeFailed, "\(error)"))
+    }
+    guard let checksum = try await values.head(key)?.checksum else { return isFree }
+    let tag = "\"\(checksum.entityTag)\""
+    do throws(SystemError) {
+      try value.file.setAttribute(StoreName.replacedAttribute, Array(tag.utf8))
+      try value.file.sync()
+    } catch {
+      throw .refused(Failure(.storeFailed, "\(error)"))
+    }
+    return ["If-Match": tag]
+  }
+
+  static let tagBytesMax = 64
+
+  /// What there is already may be the same, from an earlier attempt.
+  private func compare(_ key: Key, _ value: borrowing StoredValue) async throws(ExchangeError) -> Outcome {
+    guard let present = try await values.head(key) else {
+      // It may have been replaced, by an attempt of before, and then deleted.
+      let replaced = try? value.file.attribute(StoreName.replacedAttribute, bytesMax: Self.tagBytesMax)
+      return (replaced ?? nil) == nil ? .obstructed("'\(key)' was deleted just now") : .refused(.isLate)
+    }
+    guard present.byteCount == value.head.byteCount else { return .refused(.isOccupied) }
+    let reader = PlainReader(value.label)
+    let checksum = Checksum()
+    var offset = 0
+    while value.attribute == nil, offset < value.head.byteCount {
+      guard let piece = Self.piece(of: value, by: reader, at: offset) else { return .refused(.isUnreadable) }
+      piece.withBytes { checksum.update($0) }
+      offset += piece.count
+    }
+    let own = if let attribute = value.attribute { attribute.checksum } else { checksum.value }
+    return present.checksum == own ? .taken : .refused(.isOccupied)
+  }
+
+  private static func outcome(_ error: ExchangeError) -> Outcome {
+    switch error {
+    case .broken(let reason): .obstructed(reason)
+    case .refused(let failure):
+      switch failure.kind {
+      case .tooLarge: .refused(.isTooLarge)
+      case .badRequest, .lengthRequired, .headTooLarge, .notImplemented: .refused(.isMalformed)
+      default: .obstructed(failure.message)
+      }
+    }
+  }
+
+  /// The request for the value as it was stored: with its time, what is kept beside it, and the digests that were wanted.
+  private func request(_ key: Key, _ value: borrowing StoredValue) async throws(ExchangeError) -> ValueRequest {
+    let byteCount = value.head.byteCount
+    var request = ValueRequest(.put, key)
+    (request.body, request.valueBytes) = (.length(byteCount), byteCount)
+    request.options.storedAtNanoseconds = max(value.storedAtNanoseconds, 0)
+    var kept: HTTPFields = [:]
+    value.head.fields.append(to: &kept)
+    let conditions = try await condition(key, value)
+    do throws(HTTPSyntaxError) {
+      request.preconditions = try Preconditions(conditions, now: .now)
+      let digests = (try? StatedDigest.parse([ValueFields.digestName: value.head.fields.digests ?? ""])) ?? []
+      request.options.wantedDigests = digests.map(\.algorithm)
+      request.options.fields = try ValueFields(kept, digests: request.options.wantedDigests)
+    } catch {
+      throw .refused(Failure(error))
+    }
+    return request
+  }
+
+  /// Sends the bytes. The last of them go only once all were found to be those that were stored; else says what is wrong.
+  private func send(
+    _ value: borrowing StoredValue, of key: Key, to sink: borrowing Stream
+  ) async throws(ExchangeError) -> Refusal? {
+    let reader = PlainReader(value.label)
+    let checksum = Checksum()
+    var (offset, last): (Int, [UInt8]) = (0, [])
+    while offset < value.head.byteCount {
+      guard let piece = Self.piece(of: value, by: reader, at: offset) else { return .isUnreadable }
+      piece.withBytes { checksum.update($0) }
+      offset += piece.count
+      if !last.isEmpty { try await Self.send(last, to: sink) }
+      last = piece
+      if !isAwaited(key) { await pace.moved(piece.count) }
+    }
+    if let attribute = value.attribute, attribute.checksum != checksum.value { return .isDamaged }
+    if !last.isEmpty { try await Self.send(last, to: sink) }
+    return nil
+  }
+
+  private static func send(_ bytes: [UInt8], to sink: borrowing Stream) async throws(ExchangeError) {
+    do throws(StreamError) { try await sink.send(bytes) } catch { throw .broken(reason: "\(error)") }
+  }
+
+  /// The next bytes, or nil if the disk does not give them.
+  private static func piece(of value: borrowing StoredValue, by reader: PlainReader, at offset: Int) -> [UInt8]? {
+    try? reader.bytes(value.file, offset..<min(offset + pieceBytes, value.head.byteCount))
+  }
+}

@@ -1,0 +1,171 @@
+import KVCore
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVStore
+import Logging
+
+/// Has the cluster take what this host stored before it belonged to one, value by value. What is done is gone from the
+/// disk, so that a later process goes on with the rest.
+struct JoiningWorker: Worker {
+  /// How many values are taken at a time: small ones wait for disks most of the time.
+  private static let width = 8
+  /// So many in a row that cannot be stored now are enough to go on with the next group: their owner is missing.
+  private static let obstructedMax = 8
+  /// How long after such a pass the next one begins.
+  private static let retryPause = Duration.seconds(5)
+  /// How long a count is used before the files are counted again: an administrator may add or remove some.
+  private static let countAgeMax = Duration.seconds(60)
+  /// Two changes of a directory within that time may have one time of change.
+  private static let settledNanoseconds: Int64 = 1_000_000_000
+
+  let store: Store
+  let current: CurrentCluster
+  let intake: Intake
+  let record: JoiningRecord
+  let logger: Logger
+  let pace: Duration
+  private let turns = KeyTurns()
+  private var notBefore = Instant.now
+  private var countedAt: Instant?
+  private var refusedChangeSeen: Int64?
+
+  init(
+    store: Store, current: CurrentCluster, intake: Intake, record: JoiningRecord, logger: Logger,
+    pace: Duration
+  ) {
+    (self.store, self.current, self.intake, self.record) = (store, current, intake, record)
+    (self.logger, self.pace) = (logger, pace)
+  }
+
+  mutating func step() async {
+    do throws(SystemError) {
+      try countRefused()
+      let beginnings = record.beginnings
+      let groups = try store.groups(in: StoreName.joining)
+      guard !groups.isEmpty else {
+        countedAt = nil
+        return record.end(since: beginnings)
+      }
+      try await countWaiting(groups)
+      guard isReady, Instant.now >= notBefore else { return }
+      try await take(groups)
+    } catch {
+      notBefore = .after(Self.retryPause)
+      record.trouble = "\(error)"
+    }
+  }
+
+  /// Has the cluster take a key's value now, if one waits. False if it still waits afterwards.
+  func takeFirst(_ key: Key) async -> Bool {
+    await store.perform { () async in
+      guard isReady, let found = (try? store.joiningPlace(of: key)) ?? nil else { return true }
+      return await take(key, found.name, in: found.place)
+    }
+  }
+
+  /// Whether there is a cluster to take them, or this host is all there is.
+  private var isReady: Bool {
+    let cluster = current.value
+    if cluster.topology.layout != nil { return !cluster.topology.isGivenUp }
+    return cluster.configuration.peers.isEmpty
+  }
+
+  private mutating func take(_ groups: [Int]) async throws(SystemError) {
+    let before = record.refusedCount
+    record.trouble = nil
+    var isWhole = true
+    for group in groups where !Task.isCancelled {
+      let isDone = try await take(group)
+      isWhole = isWhole && isDone
+    }
+    try store.pruneJoining()
+    guard isWhole, !Task.isCancelled else { return notBefore = .after(Self.retryPause) }
+    countedAt = nil
+    try countRefused()
+    let refusedCount = record.refusedCount - before
+    logger.notice(
+      "the cluster has taken what this host stored before it joined, as far as it can",
+      metadata: ["refused": "\(max(refusedCount, 0))"])
+  }
+
+  /// False if some of the group's values are to be tried again.
+  private func take(_ group: Int) async throws(SystemError) -> Bool {
+    guard var walk = try store.walk(group, in: StoreName.joining) else { return true }
+    return await withTaskGroup(of: Bool.self) { tasks in
+      var (running, obstructed, isWhole) = (0, 0, true)
+      while !Task.isCancelled, obstructed < Self.obstructedMax, let entry = walk.next() {
+        guard let (key, place, name) = value(entry) else {
+          if case .unreadable = entry { isWhole = false }
+          continue
+        }
+        if running == Self.width, let isDone = await tasks.next() {
+          running -= 1
+          obstructed = isDone ? 0 : obstructed + 1
+          isWhole = isWhole && isDone
+        }
+        tasks.addTask(executorPreference: store.threads) { await take(key, name, in: place) }
+        running += 1
+      }
+      for await isDone in tasks { isWhole = isWhole && isDone }
+      return isWhole && obstructed < Self.obstructedMax
+    }
+  }
+
+  /// The value that an entry is. What is none, and came along with its directory, is put out of the way.
+  private func value(_ entry: Walk.Entry) -> (Key, Walk.Place, name: String)? {
+    switch entry {
+    case .value(let key, let place, let name): return (key, place, name)
+    case .stray(let place, let name):
+      do throws(SystemError) { try store.putAside(name, in: place) } catch { record.trouble = "\(error)" }
+    case .unreadable(let path, let error):
+      record.trouble = "\(PrintableText.escape(Array(path.joined(separator: "/").utf8))): \(error)"
+    }
+    return nil
+  }
+
+  /// Has the cluster take one value. False if it is to be tried again.
+  private func take(_ key: Key, _ name: String, in place: Walk.Place) async -> Bool {
+    let isDone = await turns.withTurn(of: key) { () async -> Bool in
+      let outcome = await JoiningRecord.$isTaking.withValue(true) {
+        await intake.take(key, name, in: place, of: store)
+      }
+      do throws(SystemError) {
+        switch outcome {
+        case .taken, .gone: try await store.removeTaken(name, in: place)
+        case .outdated: try store.putAside(name, of: key, in: place)
+        case .refused(let reason): try store.refuse(key, name, in: place, because: reason.rawValue)
+        case .obstructed(let reason):
+          record.trouble = reason
+          return false
+        }
+      } catch {
+        record.trouble = "\(error)"
+        return false
+      }
+      record.countDone()
+      return true
+    }
+    return isDone ?? false
+  }
+
+  private mutating func countWaiting(_ groups: [Int]) async throws(SystemError) {
+    if let countedAt, Instant.now.since(countedAt) < Self.countAgeMax { return }
+    var count = 0
+    for group in groups {
+      count += try store.joiningCount(of: group)
+      await IOExecutor.pause()
+    }
+    record.counted(count)
+    countedAt = .now
+  }
+
+  private mutating func countRefused() throws(SystemError) {
+    let changedAt = try store.lastChange(in: StoreName.refused)
+    guard changedAt != refusedChangeSeen else { return }
+    record.refusedCounts = try changedAt == nil ? [:] : store.refusals()
+    // A change of the same moment would not be seen.
+    let isSettled = changedAt.map { Instant.wallNanoseconds - $0 > Self.settledNanoseconds } ?? true
+    refusedChangeSeen = isSettled ? changedAt : nil
+  }
+}

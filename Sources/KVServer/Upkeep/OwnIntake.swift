@@ -1,0 +1,50 @@
+import KVCore
+import KVHTTP
+import KVLinux
+import KVStore
+
+/// A shortcut for values whose only owner is this host: the new file can share the blocks of the waiting one.
+extension Intake {
+  /// Stores such a value if its key has none. False if that is not possible: then the value goes the way of all others, where
+  /// it turns out why.
+  func takeHere(_ key: Key, _ value: borrowing StoredValue, in store: Store) async -> Bool {
+    let cluster = current.value
+    let byteCount = value.head.byteCount
+    guard case .own(let say) = cluster.topology.route(key.slot, relayedBy: nil, about: "PUT \(key)"), !say.isShared,
+      byteCount <= cluster.limits.valueBytesMax ?? .max,
+      let isFree = try? Preconditions(["If-None-Match": "*"], now: .now),
+      ((try? value.file.attribute(StoreName.replacedAttribute, bytesMax: Self.tagBytesMax)) ?? nil) == nil
+    else { return false }
+    let condition = WriteCondition(isFree, for: .put)
+    do throws(StoreError) {
+      try await store.check(condition, key)
+      var staged = try store.stage(key, byteCount: nil, epoch: say.epoch)
+      staged.storedAtNanoseconds = value.storedAtNanoseconds
+      guard try await copy(value, of: key, to: &staged) else { return false }
+      _ = try await staged.commit(fields: value.head.fields, if: condition)
+      return true
+    } catch {
+      return false
+    }
+  }
+
+  /// False if the bytes are not those that were stored.
+  private func copy(
+    _ value: borrowing StoredValue, of key: Key, to staged: inout StagedValue
+  ) async throws(StoreError) -> Bool {
+    let byteCount = value.head.byteCount
+    let sharedTo = try staged.share(value, 0..<byteCount, of: byteCount)
+    let reader = PlainReader(value.label)
+    let checksum = Checksum()
+    var turn = Turn()
+    while staged.byteCount < byteCount {
+      let offsets = staged.byteCount..<byteCount
+      let count = try staged.take(from: value.file, by: reader, offsets, sharedTo: sharedTo) { checksum.update($0) }
+      guard count > 0 else { return false }
+      await turn.moved(count)
+      if !isAwaited(key) { await pace.moved(count) }
+    }
+    guard let attribute = value.attribute else { return true }
+    return attribute.checksum == checksum.value
+  }
+}

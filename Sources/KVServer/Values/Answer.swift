@@ -1,0 +1,29 @@
+import KVCore
+import KVLinux
+import KVReplica
+import KVStore
+
+/// What a request comes to. Nothing of it has been sent: that is the connection's affair (`AnswerSender`).
+struct Answer: Sendable {
+  let response: Response
+  /// The bytes that follow it, where it is a value.
+  let value: ValueSource
+  /// How many bytes of a value came with the request.
+  let receivedBytes: Int
+
+  init(_ response: Response, _ value: ValueSource = .bytes([]), receivedBytes: Int = 0) {
+    (self.response, self.value, self.receivedBytes) = (response, value, receivedBytes)
+  }
+}
+
+/// Where the bytes of a value come from.
+enum ValueSource: Sendable {
+  /// Memory, as few as there are.
+  case bytes([UInt8])
+  /// Those of a file here.
+  case file(Handoff<StoredValue>, Range<Int>)
+  /// Another node, which has begun to send them.
+  case peer(RelayedValue)
+  /// The cache, which may still be getting them.
+  case cache(CacheReading)
+}

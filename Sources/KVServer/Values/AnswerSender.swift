@@ -1,0 +1,51 @@
+import KVCore
+import KVLinux
+import KVReplica
+import KVStore
+import KVWire
+
+/// Sends answers. Only failures go to clients in another way (`Record`).
+struct AnswerSender: Sendable {
+  let own: LocalValues
+  let relay: Relay
+
+  /// Sends an answer whole.
+  nonisolated(nonsending) func send(
+    _ answer: Answer, to client: inout Client
+  ) async throws(ExchangeError) -> Traffic {
+    guard case .bytes(let bytes) = answer.value else { return try await sendLarge(answer, to: &client) }
+    try await client.answer(answer.response, value: bytes)
+    return Traffic(receivedBytes: answer.receivedBytes, sentBytes: bytes.count)
+  }
+
+  /// Not made part of its caller: connections keep the memory of their largest frames.
+  @inline(never)
+  private func sendLarge(_ answer: Answer, to client: inout Client) async throws(ExchangeError) -> Traffic {
+    try await client.answer(answer.response)
+    let sentBytes = try await send(answer.value, to: client.body.stream)
+    client.endValue()
+    return Traffic(receivedBytes: answer.receivedBytes, sentBytes: sentBytes)
+  }
+
+  /// Sends the bytes of a value, and returns how many.
+  func send(_ value: ValueSource, to stream: borrowing Stream) async throws(ExchangeError) -> Int {
+    switch value {
+    case .bytes(let bytes):
+      do throws(StreamError) { try await stream.send(bytes) } catch { throw .broken(reason: "\(error)") }
+      return bytes.count
+    case .file(let file, let offsets):
+      // The file is closed there too: the last to close one that was deleted meanwhile frees its space.
+      try await own.store.perform { () async throws(ExchangeError) in
+        let value = file.take()
+        try await own.send(value, offsets, to: stream)
+      }
+      return offsets.count
+    case .peer(let value):
+      try await relay.pass(value, to: stream)
+      return value.offsets.count
+    case .cache(let reading):
+      try await reading.send(to: stream, own, relay)
+      return reading.offsets.count
+    }
+  }
+}

@@ -1,0 +1,156 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVReplica
+import KVStore
+import KVWire
+import Logging
+
+/// The one transfer that brings a version into the cache. It runs in the background, so no client ends it or slows it down.
+struct CacheFill: Sendable {
+  /// How much longer a source may stand still for each cache before it. So only the host next to a fault turns to an owner, and
+  /// those behind it stay in their chain.
+  private static let patiencePerHop = Duration.seconds(1)
+  /// How many caches are tried that turn out not to have the value any more.
+  private static let sourcesMax = 4
+
+  let value: CachedValue
+  let owners: [Peer]
+  let cluster: Cluster
+  let store: Store
+  let peers: Peers
+  let errands: Errands
+  let logger: Logger
+
+  enum Start {
+    case begun
+    /// The version is not to be kept.
+    case declined(TransferReport?)
+  }
+
+  /// Verifies a file that is here already.
+  func startVerifying() {
+    start {
+      let phase = await store.verify(value)
+      if phase == .damaged {
+        logger.warning("a value in the cache is damaged, and is thrown away", metadata: ["key": "\(value.key)"])
+      }
+      return phase
+    }
+  }
+
+  /// Asks the first owner that answers whether to keep the version, and from where to read it.
+  func startFetching() async -> Start {
+    for owner in owners {
+      let report = TransferReport(fill: self, host: owner)
+      switch await report.ask(.wanted) {
+      case .source(let source)?:
+        start { await fetch(from: source, report) }
+        return .begun
+      case .noted?:
+        store.cache.finish(value, as: .abandoned)
+        return .declined(report)
+      default: continue
+      }
+    }
+    store.cache.finish(value, as: .abandoned)
+    return .declined(nil)
+  }
+
+  private func start(_ work: @escaping @Sendable () async -> CachedValue.Phase) {
+    let isTaken = errands.take(about: nil) { store.cache.finish(value, as: await store.perform(work)) }
+    if !isTaken { store.cache.finish(value, as: .abandoned) }
+  }
+
+  private func fetch(from source: TransferSource, _ report: TransferReport) async -> CachedValue.Phase {
+    var (source, phase) = (source, CachedValue.Phase.abandoned)
+    do throws(SystemError) {
+      if try store.createCacheFile(of: value, within: cluster.configuration.cacheSize) {
+        phase = try await receive(from: &source, report)
+      }
+    } catch {
+      if !error.isDiskFull { logger.warning("cannot write to cache/: \(error)", metadata: ["key": "\(value.key)"]) }
+    }
+    store.closeCacheFile(of: value, isWhole: phase == .complete)
+    report.send(phase == .complete ? .kept : phase == .damaged ? .damaged : .abandoned)
+    guard phase == .damaged else { return phase }
+    logger.error(
+      "a value has arrived with a wrong checksum, and is not cached: run kvctl check on its owners",
+      metadata: ["key": "\(value.key)", "peer": "\(source.host)"])
+    if let peer = cluster.topology.peer(named: source.host) { TransferReport(fill: self, host: peer).send(.damaged) }
+    return phase
+  }
+
+  /// Reads at the source, and from the same offset at one owner after the other if that fails.
+  private func receive(from source: inout TransferSource, _ report: TransferReport) async throws(SystemError)
+    -> CachedValue.Phase
+  {
+    let checksum = Checksum()
+    var rest = 0..<value.descriptor.valueBytes
+    for attempt in 1...Self.sourcesMax {
+      guard let peer = cluster.topology.peer(named: source.host) else { break }
+      let patience = cluster.limits.connectTimeout + Self.patiencePerHop * Int(source.depth)
+      try await receive(&rest, from: peer, within: patience, checksum)
+      guard rest.lowerBound == 0, attempt < Self.sourcesMax, !owners.contains(peer),
+        await report.ask(.sourceFailed) != nil,
+        case .source(let next)? = await report.ask(.wanted)
+      else { break }
+      source = next
+    }
+    if !rest.isEmpty { report.send(.sourceFailed) }
+    // An owner that is only slow is waited for once all have been tried.
+    for patience in [cluster.limits.connectTimeout, cluster.limits.idleTimeout] {
+      for owner in owners where !rest.isEmpty { try await receive(&rest, from: owner, within: patience, checksum) }
+    }
+    guard rest.isEmpty else { return .abandoned }
+    return checksum.value == value.descriptor.checksum ? .complete : .damaged
+  }
+
+  /// Writes as much of the rest as that host sends without standing still for longer.
+  private func receive(
+    _ rest: inout Range<Int>, from peer: Peer, within patience: Duration, _ checksum: borrowing Checksum
+  ) async throws(SystemError) {
+    var sources = RestOfValue(peers, cluster, value.key, [])
+    sources.upload = value.descriptor.upload
+    let opened = try? await sources.connection(to: peer, rest, within: patience) { head in
+      // Files that were put in by hand at the same time have the same upload.
+      guard head.checksum == value.descriptor.checksum else { return false }
+      value.begin(head.fields)
+      return true
+    }
+    guard var connection = opened else { return }
+    var turn = Turn()
+    while !rest.isEmpty {
+      var failure: SystemError?
+      let offset = rest.lowerBound
+      let result = try? connection.stream.pass(bytesMax: rest.count, at: offset) { bytes in
+        checksum.update(bytes)
+        do throws(SystemError) { try value.write(bytes, at: offset) } catch { failure = error }
+      }
+      if let failure { throw failure }
+      switch result {
+      case .moved(let count)?:
+        rest = rest.dropFirst(count)
+        await turn.moved(count)
+      case .wouldBlock?:
+        do { try await connection.stream.wait(.readable, until: .after(patience), urgency: .bulk) } catch { return }
+      case .end?, nil: return
+      }
+    }
+    sources.link(to: peer).release(connection)
+  }
+}
+
+/// The way to tell a host about a transfer of a version.
+struct TransferReport: Sendable {
+  let fill: CacheFill
+  let host: Peer
+
+  fileprivate func ask(_ event: TransferNote.Event) async -> NodeAnswer? {
+    let note = TransferNote(event, fill.value.key, fill.value.descriptor.upload, host: fill.cluster.topology.nodeName)
+    return await fill.peers.ask(.transfer(note), of: host, fill.cluster)
+  }
+
+  /// Tells it in the background. If that fails, the owner takes the transfer for over after a while.
+  func send(_ event: TransferNote.Event) { _ = fill.errands.take(about: nil) { _ = await ask(event) } }
+}

@@ -1,0 +1,46 @@
+import KVCore
+import KVLinux
+import KVReplica
+import KVStore
+import KVWire
+
+/// One reader of a cached value. It follows a fill at its own pace, and goes on at an owner if the cache fails it.
+final class CacheReading: Sendable {
+  /// What is sent of the value.
+  let offsets: Range<Int>
+  private let value: CachedValue
+  private let file: Handoff<File>
+  private let rest: RestOfValue
+  /// Whether it spares a transfer to this host.
+  private let isHit: Bool
+
+  init(_ value: CachedValue, _ file: Handoff<File>, _ offsets: Range<Int>, _ rest: RestOfValue, isHit: Bool) {
+    (self.value, self.file, self.offsets, self.rest, self.isHit) = (value, file, offsets, rest, isHit)
+  }
+
+  func send(to stream: borrowing Stream, _ own: LocalValues, _ relay: Relay) async throws(ExchangeError) {
+    let end = try await own.store.perform { () async throws(ExchangeError) in try await follow(to: stream, own) }
+    if isHit { own.store.cache.countHit(savedBytes: end - offsets.lowerBound) }
+    if end == offsets.upperBound { return }
+    own.store.cache.distrust(value.key)
+    guard let relayed = await rest.relayed(end..<offsets.upperBound) else {
+      throw .broken(reason: "the cache has \(end) of \(offsets.upperBound) bytes, and no owner sends the rest")
+    }
+    try await relay.pass(relayed, to: stream)
+  }
+
+  /// Sends what the file has and gets, and returns up to which offset. On the disk threads.
+  private func follow(to stream: borrowing Stream, _ own: LocalValues) async throws(ExchangeError) -> Int {
+    let file = file.take()
+    var offset = offsets.lowerBound
+    while offset < offsets.upperBound {
+      let progress = await value.wait(for: stream.idleTimeout) { [offset] in $0.readableBytes > offset }
+      if progress.phase == .damaged { throw .broken(reason: "the value has arrived with a wrong checksum") }
+      let end = min(progress.readableBytes, offsets.upperBound)
+      guard end > offset else { break }
+      offset = try await own.send(file, offset..<end, to: stream)
+      if offset < end { break }
+    }
+    return offset
+  }
+}

@@ -1,0 +1,141 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVReplica
+import KVStore
+import Logging
+
+/// Reads of keys that other hosts own, on a host with `Cache=`.
+///
+/// Each begins with a quorum read of the key, as on an owner, so it is linearizable. The cache only has the bytes of the version
+/// that this names. If anything is amiss, the request is relayed as without a cache.
+final class CachedValues: Sendable {
+  /// A range that begins further ahead of a fill than this is relayed instead of kept waiting.
+  private static let aheadBytesMax = 128 << 20
+
+  private let runner: RoundRunner
+  private let relay: Relay
+  private let health: Health
+  private let logger: Logger
+  private var store: Store { runner.store }
+
+  init(runner: RoundRunner, relay: Relay, health: Health, logger: Logger) {
+    (self.runner, self.relay, self.health, self.logger) = (runner, relay, health, logger)
+  }
+
+  private enum Lookup {
+    case answer(Answer)
+    /// The request is to be relayed. The owner that knows of that is told when it is over.
+    case miss(TransferReport?)
+  }
+
+  /// Answers a client's GET or HEAD. `owners` has at least one.
+  func read(
+    _ request: ValueRequest, of owners: [Peer], _ cluster: Cluster, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer {
+    let report: TransferReport?
+    switch try await look(request, owners, cluster) {
+    case .answer(let answer): return answer
+    case .miss(let told): report = told
+    }
+    do throws(ExchangeError) {
+      let answer = try await relay.serve(request, at: owners[0], or: Array(owners.dropFirst()), cluster, &body)
+      if case .peer(let value) = answer.value {
+        value.whenOver { report?.send(.relayed) }
+      } else {
+        report?.send(.relayed)
+      }
+      return answer
+    } catch {
+      report?.send(.relayed)
+      guard request.consistency == .any, case .refused(let failure) = error, failure.kind == .unavailable,
+        let answer = try await answerWithPresent(request, .any, cluster)
+      else { throw error }
+      return answer
+    }
+  }
+
+  /// Answers with the version that is here: for a host that names it, or a client that takes any. Nil if there is none.
+  func answerWithPresent(
+    _ request: ValueRequest, _ consistency: ReadConsistency, _ cluster: Cluster
+  ) async throws(ExchangeError) -> Answer? {
+    guard health.verdict == .healthy, let descriptor = store.cache.descriptor(of: request.key),
+      consistency == .any || descriptor.upload == request.options.upload,
+      let (value, duty) = store.cache.claim(descriptor, of: request.key, mayFetch: false)
+    else { return nil }
+    if duty == .verify { fill(value, [], cluster).startVerifying() }
+    return try await answer(request, from: value, consistency, isHit: request.relayed == nil, [], cluster)
+  }
+
+  private func look(_ request: ValueRequest, _ owners: [Peer], _ cluster: Cluster) async throws(ExchangeError) -> Lookup
+  {
+    // A disk that hangs must not hold up what can be relayed.
+    guard health.verdict == .healthy, store.cache.isLoaded, let layout = cluster.topology.layout else {
+      return .miss(nil)
+    }
+    guard request.operation == .get || store.cache.descriptor(of: request.key) != nil,
+      case .chosen(let held, let holders, _)? = await runner.read(request.key, layout)
+    else { return .miss(nil) }
+    store.cache.keepOnly(held?.descriptor, of: request.key)
+    guard let descriptor = held?.descriptor, descriptor.valueBytes >= ValueCache.valueBytesMin, !holders.isEmpty else {
+      return .miss(nil)
+    }
+    let mayFetch =
+      request.needsBytes(of: descriptor)
+      && descriptor.valueBytes <= store.cacheCapacity(cluster.configuration.cacheSize)
+    // A request that has waited for the very first one, which is only relayed, is the second.
+    for _ in 0..<2 {
+      guard let (value, duty) = store.cache.claim(descriptor, of: request.key, mayFetch: mayFetch) else { break }
+      if duty == .verify { fill(value, owners, cluster).startVerifying() }
+      if duty == .fetch, case .declined(let report) = await fill(value, owners, cluster).startFetching() {
+        return .miss(report)
+      }
+      if let answer = try await answer(request, from: value, .majority, isHit: duty != .fetch, owners, cluster) {
+        return .answer(answer)
+      }
+      if duty == .fetch || value.progress.phase == .filling { break }
+    }
+    return .miss(nil)
+  }
+
+  private func fill(_ value: CachedValue, _ owners: [Peer], _ cluster: Cluster) -> CacheFill {
+    CacheFill(
+      value: value, owners: owners, cluster: cluster, store: store, peers: relay.peers, errands: runner.errands,
+      logger: logger)
+  }
+
+  private func answer(
+    _ request: ValueRequest, from value: CachedValue, _ consistency: ReadConsistency, isHit: Bool, _ owners: [Peer],
+    _ cluster: Cluster
+  ) async throws(ExchangeError) -> Answer? {
+    let progress = await value.wait(for: cluster.limits.connectTimeout * 4) { $0.head != nil }
+    if progress.phase == .damaged, progress.head != nil {
+      throw .refused(Failure(.storeFailed, "\(request.subject): the value has arrived with a wrong checksum"))
+    }
+    guard var head = progress.head, progress.phase == .filling || progress.phase == .complete else { return nil }
+    head.consistency = consistency
+    let (response, offsets) = try ReadOutcome.answer(to: request, head)
+    guard let offsets else { return Answer(response) }
+    guard offsets.lowerBound - progress.readableBytes <= Self.aheadBytesMax else { return nil }
+    let opened = await store.perform { () -> Handoff<File>? in
+      guard let file = store.openCacheFile(of: value) else { return nil }
+      return Handoff(file)
+    }
+    guard let opened else {
+      store.cache.distrust(request.key)
+      return nil
+    }
+    var rest = RestOfValue(relay.peers, cluster, request.key, owners)
+    rest.upload = value.descriptor.upload
+    return Answer(response, .cache(CacheReading(value, opened, offsets, rest, isHit: isHit)))
+  }
+}
+
+extension ValueRequest {
+  /// Whether bytes of that version may be sent. A client that only checks its own copy wants none.
+  fileprivate func needsBytes(of descriptor: KVCluster.Descriptor) -> Bool {
+    let state = ValueState(
+      checksum: descriptor.checksum, modifiedAt: .init(nanosecondsSince1970: descriptor.committedAtNanoseconds))
+    return operation == .get && preconditions.evaluate(state, for: operation) != .notModified
+  }
+}

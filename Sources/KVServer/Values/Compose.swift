@@ -1,0 +1,158 @@
+import KVCluster
+import KVCore
+import KVDialect
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVStore
+import KVWire
+
+/// How a value is made of others that lie beside it, without a byte over the network.
+extension LocalValues {
+  /// Finds a source that is not here.
+  typealias PartFinder = @Sendable (Composition.Part) async -> Handoff<StoredValue?>
+
+  /// Makes a value of what the client lists, and keeps it ready for what the owners decide. On the disk threads.
+  func composeToSeal(
+    _ request: ValueRequest, _ limits: Limits, as upload: UploadID, _ push: UploadPush?, _ find: PartFinder?,
+    _ body: inout RequestBody
+  ) async throws(ExchangeError) -> ReceivedValue {
+    let composition = try await receiveComposition(request, limits, &body)
+    // Few bytes go along with the question.
+    let isLarge = composition.byteCount > SmallContent.bytesMax
+    let copies = isLarge ? push.map { UploadCopies(composition, request, $0) } : nil
+    do throws(ExchangeError) {
+      let received = try await seal(composition, request, as: upload, find, body)
+      var progress = ProgressNotes()
+      try await copies?.wait { () async throws(ExchangeError) in try await progress.tell(body) }
+      return received
+    } catch {
+      copies?.giveUp()
+      store.dropUpload(upload, of: request.key)
+      throw error
+    }
+  }
+
+  private func seal(
+    _ composition: Composition, _ request: ValueRequest, as upload: UploadID, _ find: PartFinder?,
+    _ body: borrowing RequestBody
+  ) async throws(ExchangeError) -> ReceivedValue {
+    if composition.byteCount > SmallContent.bytesMax, let change = FieldsChange(composition, request),
+      let sealed = try stored(request, { () throws(StoreError) in try store.seal(change, of: request.key, as: upload) })
+    {
+      return ReceivedValue(descriptor: sealed.descriptor, digests: sealed.fields.digests)
+    }
+    var value = try stored(request) { () throws(StoreError) in try store.stage(request.key, byteCount: nil) }
+    value.request = request.token
+    value.storedAtNanoseconds = request.options.storedAtNanoseconds
+    let fields = try await compose(composition, request, into: &value, find, body)
+    return try await seal(&value, fields, request, as: upload)
+  }
+
+  /// Makes a value of what the client lists. On the disk threads.
+  func putComposed(
+    _ request: ValueRequest, _ limits: Limits, _ condition: WriteCondition, _ epoch: UInt64,
+    _ body: inout RequestBody
+  ) async throws(ExchangeError) -> OwnOutcome {
+    let composition = try await receiveComposition(request, limits, &body)
+    if let answer = try await changeFields(request, composition, condition, epoch) { return .done(answer) }
+    var value = try stage(request, epoch)
+    let fields = try await compose(composition, request, into: &value, nil, body)
+    return try await finishPut(&value, fields, condition, request, epoch)
+  }
+
+  /// Changes the fields alone of a value that is to be made of all of itself. Nil if its bytes have to be written for that.
+  private func changeFields(
+    _ request: ValueRequest, _ composition: Composition, _ condition: WriteCondition, _ epoch: UInt64
+  ) async throws(ExchangeError) -> Answer? {
+    guard let change = FieldsChange(composition, request) else { return nil }
+    let changed: Store.ChangedFields?
+    do throws(StoreError) {
+      changed = try await store.change(change, of: request.key, if: condition, epoch: epoch)
+    } catch {
+      // The others will decide about a value that is made the long way.
+      if case .shared = error { return nil }
+      throw .refused(error.failure(request.operation, request.key))
+    }
+    guard let changed else { return nil }
+    return Answer(
+      .stored(request.key, checksum: changed.attribute.checksum, created: false, digests: changed.fields.digests))
+  }
+
+  private func receiveComposition(
+    _ request: ValueRequest, _ limits: Limits, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Composition {
+    let text = try await body.receiveText(about: request.subject, bytesMax: Composition.writtenBytesMax)
+    let composition: Composition
+    do throws(HTTPSyntaxError) { composition = try Composition(parsing: text) } catch {
+      throw .refused(Failure(.badRequest, "\(request.subject): what it is made of: \(error.reason)"))
+    }
+    if let stray = composition.parts.first(where: { $0.key.slot != request.key.slot }) {
+      throw .refused(Failure(.badRequest, "\(request.subject): '\(stray.key)' lies at another slot"))
+    }
+    try refusing { () throws(Failure) in try ValueSize(of: request, limits: limits).check(composition.byteCount) }
+    return composition
+  }
+
+  /// Copies the parts, and tells the client that waits that this goes on.
+  private func compose(
+    _ composition: Composition, _ request: ValueRequest, into value: inout StagedValue, _ find: PartFinder?,
+    _ body: borrowing RequestBody
+  ) async throws(ExchangeError) -> ValueFields {
+    let digests = BodyDigests(request)
+    let byteCount = composition.byteCount
+    var turn = Turn()
+    var progress = ProgressNotes()
+    for part in composition.parts {
+      var source = try await source(of: part, request, find)
+      while !source.isComplete {
+        let count = try stored(request) { () throws(StoreError) in
+          try source.move(into: &value, of: byteCount) { digests.update($0) }
+        }
+        await turn.moved(count)
+        try await progress.tell(body)
+      }
+    }
+    return try refusing { () throws(Failure) in request.options.fields.with(try digests.finish(request)) }
+  }
+
+  private func source(
+    of part: Composition.Part, _ request: ValueRequest, _ find: PartFinder?
+  ) async throws(ExchangeError) -> ComposedPart {
+    let present = try await storedDurably(request) { () async throws(StoreError) in
+      try await store.openDurable(part.key)
+    }
+    if let value = present, let source = ComposedPart(part, of: value) { return source }
+    if let found = await find?(part).take(), let source = ComposedPart(part, of: found) { return source }
+    let wanted = "\(part.checksum.entityTag) with so many bytes"
+    throw .refused(Failure(.conflict, "\(request.subject): '\(part.key)' is not there, or is not \(wanted)"))
+  }
+}
+
+extension FieldsChange {
+  /// Nil unless the value is to be made of itself alone.
+  fileprivate init?(_ composition: Composition, _ request: ValueRequest) {
+    let options = request.options
+    guard let part = composition.parts.first, composition.parts.count == 1, part.key == request.key,
+      part.offsets.lowerBound == 0, options.digests.isEmpty, request.token == nil
+    else { return nil }
+    self.init(
+      ofValueWith: part.checksum, byteCount: part.offsets.count, to: options.fields, digests: options.wantedDigests,
+      storedAtNanoseconds: options.storedAtNanoseconds)
+  }
+}
+
+/// Tells a client that waits long for its answer every few seconds that something is being done.
+struct ProgressNotes {
+  private let interval: Duration
+  private var last = Instant.now
+
+  init(every interval: Duration = .seconds(5)) { self.interval = interval }
+
+  /// Tells it where it is time.
+  mutating func tell(_ body: borrowing RequestBody) async throws(ExchangeError) {
+    guard Instant.now.since(last) >= interval else { return }
+    last = .now
+    try await body.tellProgress()
+  }
+}

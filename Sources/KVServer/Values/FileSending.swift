@@ -1,0 +1,102 @@
+import KVCore
+import KVLinux
+import KVReplica
+import KVStore
+import KVWire
+
+extension LocalValues {
+  /// Sends those plain bytes of a value. On the disk threads.
+  func send(
+    _ value: borrowing StoredValue, _ offsets: Range<Int>, to stream: borrowing Stream
+  ) async throws(ExchangeError) {
+    guard let label = value.label else {
+      let end = try await send(value.file, offsets, to: stream)
+      if end == offsets.upperBound { return }
+      throw .broken(reason: "the stored file ends at \(end) of \(offsets.upperBound) bytes")
+    }
+    value.file.expectSequentialReading()
+    let unpacker = Unpacker(label)
+    var (rest, turn) = (offsets, Turn())
+    while !rest.isEmpty {
+      let piece: ArraySlice<UInt8>
+      do throws(StoreError) { piece = try unpacker.piece(of: value.file, rest) } catch {
+        throw .broken(reason: error.reason)
+      }
+      guard !piece.isEmpty else { throw .broken(reason: "the stored value ends at \(rest.lowerBound) bytes") }
+      do throws(StreamError) { try await stream.send(piece) } catch {
+        throw .broken(reason: "sending stopped at \(rest.lowerBound) of \(offsets.upperBound) bytes: \(error)")
+      }
+      rest = rest.dropFirst(piece.count)
+      await turn.moved(piece.count)
+    }
+  }
+
+  /// Sends those bytes of a file: on a lane as far as the page cache has them, and from there on, on the disk threads, which it
+  /// is called on. Returns up to which offset: the file may end early.
+  func send(
+    _ file: borrowing File, _ offsets: Range<Int>, to stream: borrowing Stream
+  ) async throws(ExchangeError) -> Int {
+    file.expectSequentialReading()
+    stream.setFillsPackets(true)
+    defer { stream.setFillsPackets(false) }
+    var sending = ValueSending(offsets, cachedTo: file.isInMemory ? offsets.upperBound : offsets.lowerBound)
+    if sending.findsNextCached(in: file) {
+      try await transfers.run { () async throws(ExchangeError) in
+        while sending.findsNextCached(in: file) { try await sending.sendNext(of: file, to: stream) }
+      }
+    }
+    // Each look for what is cached can begin a read of its own, so nothing looks again once something was not.
+    while !sending.isComplete { try await sending.sendNext(of: file, to: stream) }
+    return sending.offset
+  }
+}
+
+/// How far the bytes of a value have been sent.
+private struct ValueSending {
+  /// How much sendfile(2) is asked to move at a time: a call that reads cold pages holds its thread so long.
+  private static let bytesMax = 2 << 20
+
+  private var offsets: Range<Int>
+  private(set) var offset: Int
+  /// Up to where the page cache was found to have the value.
+  private var cachedTo: Int
+  private var readBehind: ReadBehind
+  private var turn = Turn()
+
+  init(_ offsets: Range<Int>, cachedTo: Int) {
+    (self.offsets, offset, self.cachedTo) = (offsets, offsets.lowerBound, cachedTo)
+    readBehind = ReadBehind(offsets: offsets, memoryBytes: Process.memoryBytes)
+  }
+
+  var isComplete: Bool { offset >= offsets.upperBound }
+
+  /// Whether the page cache has what comes next.
+  mutating func findsNextCached(in file: borrowing File) -> Bool {
+    if isComplete { return false }
+    if offset < cachedTo { return true }
+    let next = offset..<min(offset + Self.bytesMax, offsets.upperBound)
+    guard file.isMostlyCached(next) else { return false }
+    cachedTo = next.upperBound
+    return true
+  }
+
+  /// Sends as much as the kernel takes, or waits until it takes more: of what is cached, where anything is known to be.
+  mutating func sendNext(of file: borrowing File, to stream: borrowing Stream) async throws(ExchangeError) {
+    let end = cachedTo > offset ? cachedTo : offsets.upperBound
+    let byteCount = min(end - offset, Self.bytesMax)
+    let result: TransferResult
+    do throws(StreamError) {
+      result = try stream.sendNow(file, at: &offset, bytesMax: byteCount)
+      if stream.isFull(after: result, of: byteCount) { try await stream.wait(.writable, urgency: .bulk) }
+    } catch {
+      throw .broken(reason: "sending stopped at \(offset) of \(offsets.upperBound) bytes: \(error)")
+    }
+    switch result {
+    case .moved(let count):
+      if let passed = readBehind.advanced(to: offset) { file.dropCached(passed) }
+      await turn.moved(count)
+    case .wouldBlock: break
+    case .end: offsets = offsets.lowerBound..<offset
+    }
+  }
+}

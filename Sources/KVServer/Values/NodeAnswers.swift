@@ -1,0 +1,76 @@
+import KVCluster
+import KVCore
+import KVDialect
+import KVHTTP
+import KVLinux
+import KVPage
+import KVReplica
+
+/// Answers what is asked about this node, or about all of them, rather than about a value.
+struct NodeAnswers: Sendable {
+  let own: OwnStatus
+  let all: ClusterStatus
+  let history: History
+  let page: Page
+
+  /// What is told to the client that asks.
+  func answer(_ request: NodeRequest, _ cluster: Cluster) async -> Response {
+    switch request {
+    case .status: return .json(own.now(cluster).json.bytes)
+    case .cluster: return .json(await all.json(cluster).bytes)
+    case .history(let name): return await history(of: name, cluster)
+    case .layout(let isBinary):
+      guard let report = own.layout() else { return .failure(Failure(.unavailable, "LAYOUT: this node knows none")) }
+      return isBinary ? .message(report.bytes) : .json(report.json.bytes)
+    case .owners(let key): return .json(Self.owners(of: key, cluster.topology).bytes)
+    case .pass(let key): return .failure(Failure(.badRequest, "PASS \(key): the port for clients gives them"))
+    case .methods: return .methods
+    case .welcome: return .text(Self.welcome(own.version))
+    case .page: return .document(page.text(values: .here), page.fields)
+    case .health, .methodsOfNode:
+      if let reason = own.health.verdict.reason {
+        return .failure(Failure(.unavailable, "\(cluster.configuration.nodeName): \(reason)"))
+      }
+      return request == .health ? .text("ok\n") : .methods
+    }
+  }
+
+  /// The last hour of this node, or of the one with that name.
+  private func history(of name: String?, _ cluster: Cluster) async -> Response {
+    guard let name, name != cluster.configuration.nodeName else { return .json(history.json.bytes) }
+    guard let peer = cluster.topology.peer(named: name) else {
+      return .failure(
+        Failure(.notFound, "HISTORY: no host of this cluster is called \(PrintableText.escape(Array(name.utf8)))"))
+    }
+    let question = PeerQuestion(
+      subject: "HISTORY", head: StatusRequest.historyHead(to: peer, mark: cluster.topology.relayMark),
+      answerBytesMax: RecentHistory.bytesMax)
+    do throws(ExchangeError) { return .json(try await all.peers.ask(question, of: peer, cluster.limits)) } catch {
+      switch error {
+      case .refused(let failure): return .failure(failure)
+      case .broken(let reason): return .failure(Failure(.unavailable, "HISTORY: \(reason)"))
+      }
+    }
+  }
+
+  private static func owners(of key: Key, _ topology: Topology) -> JSONObject {
+    var object = JSONObject()
+    object.add("slot", key.slot.number)
+    object.add("owners", topology.ownerNames(of: key.slot))
+    return object
+  }
+
+  private static func welcome(_ version: String) -> String {
+    """
+    This is kvnode \(version), a key-value store. The path is the key:
+
+      curl -f -T FILE http://HOST:7776/KEY       store
+      curl -f -o FILE http://HOST:7776/KEY       fetch
+      curl -f -X DELETE http://HOST:7776/KEY     delete
+      curl -f 'http://HOST:7776/PREFIX?list'     list, as JSON
+
+    /?health says whether this node is healthy, /?status shows its state.
+
+    """
+  }
+}

@@ -1,0 +1,214 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVStore
+import KVWire
+
+extension LocalValues {
+  /// Receives a value and commits it. Where calls may block on the disk.
+  func put(
+    _ request: ValueRequest, _ limits: Limits, _ epoch: UInt64, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> OwnOutcome {
+    let size = ValueSize(of: request, limits: limits)
+    try refusing { () throws(Failure) in try size.checkStated() }
+    try checkFields(of: request)
+    let condition = WriteCondition(request.preconditions, for: .put, repeating: request.token)
+    do throws(StoreError) { try await store.check(condition, request.key) } catch {
+      // What is here may be out of date, and nothing has been received yet.
+      if case .preconditionFailed = error, !store.isAlone(request.key, since: epoch) { return .notDone }
+      throw .refused(error.failure(request.operation, request.key))
+    }
+    if request.options.isComposed { return try await putComposed(request, limits, condition, epoch, &body) }
+    var value = try stage(request, epoch)
+    let fields = try await receive(&value, request, size, &body)
+    return try await finishPut(&value, fields, condition, request, epoch)
+  }
+
+  /// Begins a value that this node may commit alone.
+  func stage(_ request: ValueRequest, _ epoch: UInt64) throws(ExchangeError) -> StagedValue {
+    var value = try stored(request) { () throws(StoreError) in
+      try store.stage(request.key, byteCount: request.storedBytes, epoch: epoch)
+    }
+    value.request = request.token
+    value.storedAtNanoseconds = request.options.storedAtNanoseconds
+    return value
+  }
+
+  /// Commits a value whose bytes are here; or leaves it to the key's owners.
+  func finishPut(
+    _ value: inout StagedValue, _ fields: ValueFields, _ condition: WriteCondition, _ request: ValueRequest,
+    _ epoch: UInt64
+  ) async throws(ExchangeError) -> OwnOutcome {
+    guard let commit = try await commit(&value, fields, condition, request, epoch) else {
+      return .shared(try await seal(&value, fields, request))
+    }
+    let response = Response.stored(
+      request.key, checksum: commit.attribute.checksum, created: commit.created, digests: fields.digests)
+    return .done(Answer(response, receivedBytes: value.byteCount))
+  }
+
+  /// Commits a value; nil if other nodes own the key too by now.
+  private func commit(
+    _ value: inout StagedValue, _ fields: ValueFields, _ condition: WriteCondition, _ request: ValueRequest,
+    _ epoch: UInt64
+  ) async throws(ExchangeError) -> StagedValue.Commit? {
+    while true {
+      do throws(StoreError) { return try await value.commit(fields: fields, if: condition) } catch {
+        guard case .shared = error else { throw .refused(error.failure(request.operation, request.key)) }
+      }
+      guard await awaitSay() else { throw .refused(.foundingLasts(request.subject)) }
+      if !store.isAlone(request.key, since: epoch) { return nil }
+    }
+  }
+
+  /// Receives a value that others have a say about too, and keeps it ready for them; `push` brings it to them meanwhile. On
+  /// the disk threads.
+  func receiveToSeal(
+    _ request: ValueRequest, _ limits: Limits, as upload: UploadID, _ push: UploadPush? = nil,
+    finding find: PartFinder? = nil, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> ReceivedValue {
+    if request.options.isComposed {
+      return try await composeToSeal(request, limits, as: upload, push, find, &body)
+    }
+    let size = ValueSize(of: request, limits: limits)
+    try refusing { () throws(Failure) in try size.checkStated() }
+    try checkFields(of: request)
+    var value = try stored(request) { () throws(StoreError) in
+      try store.stage(request.key, byteCount: request.valueBytes)
+    }
+    value.request = request.token
+    value.storedAtNanoseconds = request.options.storedAtNanoseconds
+    let receivers = try await push?.begin(request) ?? []
+    guard let push, !receivers.isEmpty else {
+      let fields = try await receive(&value, request, size, &body)
+      return try await seal(&value, fields, request, as: upload)
+    }
+    try await body.invite()
+    let digests = BodyDigests(request)
+    _ = try await push.run(&body.reader, from: &body.stream, to: receivers, request) { bytes in
+      digests.update(bytes)
+      do throws(StoreError) { try value.append(bytes) } catch { return error.failure(.put, request.key) }
+      do throws(Failure) { try size.check(value.byteCount) } catch { return error }
+      return nil
+    }
+    let received: Result<ReceivedValue, ExchangeError>
+    do throws(ExchangeError) {
+      let fields = try refusing { () throws(Failure) in
+        try size.checkComplete(value.byteCount)
+        return request.options.fields.with(try digests.finish(request))
+      }
+      received = .success(try await seal(&value, fields, request, as: upload))
+    } catch {
+      received = .failure(error)
+    }
+    // Also where no round wants the bytes: an owner that was told so before it has kept them would keep them for long.
+    await push.finish(receivers, request)
+    return try received.get()
+  }
+
+  /// Receives a value that is so small that it goes along with the question to all owners, this disk among them.
+  func receiveToSend(
+    _ request: ValueRequest, _ limits: Limits, as upload: UploadID, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> (ReceivedValue, SmallContent) {
+    let size = ValueSize(of: request, limits: limits)
+    try refusing { () throws(Failure) in try size.checkStated() }
+    try checkFields(of: request)
+    let checksum = Checksum()
+    var value: [UInt8] = []
+    let fields = try await receive(request, size, &body) { bytes in
+      checksum.update(bytes)
+      value.append(copying: bytes)
+      return nil
+    }
+    let descriptor = KVCluster.Descriptor(
+      upload: upload, kind: .value, valueBytes: value.count,
+      committedAtNanoseconds: request.options.storedAtNanoseconds ?? Instant.wallNanoseconds, checksum: checksum.value,
+      request: request.token)
+    return (
+      ReceivedValue(descriptor: descriptor, digests: fields.digests), SmallContent(bytes: value, fields: fields)
+    )
+  }
+
+  /// Fails before any byte of a value is received whose fields the disk cannot keep.
+  private func checkFields(of request: ValueRequest) throws(ExchangeError) {
+    let options = request.options
+    if options.fields.isEmpty, options.wantedDigests.isEmpty { return }
+    try stored(request) { () throws(StoreError) in
+      try store.checkFields(byteCount: options.fields.byteCount(with: options.wantedDigests))
+    }
+  }
+
+  /// Small values are made durable when they are accepted, which is soon.
+  func seal(
+    _ value: inout StagedValue, _ fields: ValueFields, _ request: ValueRequest, as upload: UploadID? = nil
+  ) async throws(ExchangeError) -> ReceivedValue {
+    let isDurable = value.byteCount > SmallContent.bytesMax
+    do throws(StoreError) {
+      let descriptor = try await value.seal(fields, as: upload, isDurable: isDurable)
+      return ReceivedValue(descriptor: descriptor, digests: fields.digests)
+    } catch {
+      throw .refused(error.failure(request.operation, request.key))
+    }
+  }
+
+  private func receive(
+    _ value: inout StagedValue, _ request: ValueRequest, _ size: ValueSize, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> ValueFields {
+    try await receive(request, size, &body) { bytes in
+      do throws(StoreError) { try value.append(bytes) } catch { return error.failure(.put, request.key) }
+      return nil
+    }
+  }
+
+  /// Receives a value to its end and checks it; `store` gets each piece, and says why it does not go on. Returns what is to
+  /// be kept beside it.
+  private func receive(
+    _ request: ValueRequest, _ size: ValueSize, _ body: inout RequestBody,
+    store: (RawSpan) -> Failure?
+  ) async throws(ExchangeError) -> ValueFields {
+    try await body.invite()
+    let digests = BodyDigests(request)
+    var turn = Turn()
+    var byteCount = 0
+    while !body.reader.isComplete {
+      var failure: Failure?
+      let moved: Int?
+      do throws(BodyError) {
+        moved = try body.reader.pass(from: &body.stream, at: byteCount) { bytes in
+          digests.update(bytes)
+          failure = store(bytes)
+        }
+      } catch {
+        throw ExchangeError(error, receiving: request.subject)
+      }
+      if let failure { throw .refused(failure) }
+      guard let count = moved else {
+        try await body.stream.waitForBody(about: request)
+        continue
+      }
+      byteCount += count
+      try refusing { () throws(Failure) in try size.check(byteCount) }
+      await turn.moved(count)
+    }
+    return try refusing { () throws(Failure) in
+      try size.checkComplete(byteCount)
+      return request.options.fields.with(try digests.finish(request))
+    }
+  }
+}
+
+extension Failure {
+  /// What is said of a request that has waited in vain for the first layout.
+  static func foundingLasts(_ subject: String) -> Failure {
+    Failure(
+      .unavailable, "\(subject): the hosts are agreeing on who answers for it, so nothing was done; try again",
+      outcome: WriteOutcome.none)
+  }
+}
+
+extension ValueRequest {
+  /// By what it is recognised when it comes once more.
+  var token: RequestToken? { options.idempotencyKey.map { RequestToken($0) } }
+}

@@ -1,0 +1,358 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVStore
+import KVWire
+
+/// Coordinates requests for keys that several hosts own. Hosts that do not own the key relay to the first owner that answers.
+///
+/// A GET asks as many owners as are needed for a majority, once for all clients that want the same (`JointReadings`), and sends the value
+/// from here or from the next owner that has it; if that breaks off, another owner sends the rest (`RestOfValue`).
+///
+/// A PUT:
+/// 1. The bytes go to all owners while they come, under an upload id (`UploadPush`): from the client's socket into a pipe, of which each
+///    other owner's connection gets a duplicate (tee(2)). They wait in `staging/`. Small values go along with the votes instead.
+/// 2. If the key has got other owners meanwhile, these are sent the bytes too (`UploadSupply`).
+/// 3. The first owner that answers has the owners vote (`Writes`). One that still lacks the bytes fetches them (`UploadFetches`) while the
+///    key is read and written.
+/// 4. A majority has accepted: the client gets its answer, and slower owners go on (`Errands`).
+struct ReplicatedValues: Sendable {
+  /// How often a GET begins anew because the value was replaced before it could be read.
+  private static let attemptsMax = 100
+  /// How often of these it does so at once: what was decided on is mostly gone because something else has been by then.
+  private static let promptAttemptsMax = 10
+  /// Up to which size a value is kept in memory while it comes: no more than a connection's buffer for heads.
+  private static let sentBytesMax = 16 << 10
+
+  let own: LocalValues
+  let runner: RoundRunner
+  let writes: Writes
+  let layouts: Layouts
+  /// What this node lacks is to be had from others.
+  let relay: Relay
+
+  /// Does what is asked; nil if the layout has changed, and nothing was done.
+  func serve(
+    _ request: ValueRequest, _ limits: Limits, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer? {
+    switch request.operation {
+    case .get, .head: return try await get(request, &body)
+    case .put: return try await put(request, limits, &body)
+    case .delete: return try await delete(request)
+    }
+  }
+
+  // MARK: GET
+
+  private func get(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError) -> Answer? {
+    do throws(ExchangeError) { return try await getChosen(request, &body) } catch {
+      guard request.consistency == .any, case .refused(let failure) = error, failure.kind == .unavailable,
+        let answer = try await getPresent(request, &body)
+      else { throw error }
+      return answer
+    }
+  }
+
+  /// Answers with the local copy although no other owner can be asked, or else with another owner's; nil if
+  /// that is nothing: too few know whether there is a value.
+  private func getPresent(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError) -> Answer? {
+    if let answer = try await own.answer(request, with: .copy(nil)) { return answer }
+    let cluster = layouts.current.value
+    // The node that relayed it goes to the next owner by itself.
+    guard request.relayed == nil else { return nil }
+    do throws(ExchangeError) {
+      return try await ask(otherOwners(of: request, cluster), request, cluster, &body)
+    } catch {
+      guard case .refused = error else { throw error }
+      return nil
+    }
+  }
+
+  private func getChosen(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError) -> Answer? {
+    var retry = LayoutRetry()
+    for attempt in 0..<Self.attemptsMax {
+      let cluster = layouts.current.value
+      guard cluster.topology.owns(request.key.slot) else { return nil }
+      guard let (held, holders) = try await chosen(request), held.descriptor.kind == .value else {
+        throw .refused(.absent(request.operation, request.key))
+      }
+      if let own = cluster.topology.ownMember, holders.contains(own) {
+        do throws(ExchangeError) {
+          if let answer = try await self.own.answer(request, with: .copy(held.descriptor.upload)) { return answer }
+        } catch {
+          // What this disk does not give may lie on another.
+          guard case .refused(let failure) = error, failure.kind == .storeFailed, holders != [own] else { throw error }
+        }
+      }
+      if let answer = try await relay(held, of: holders, request, cluster, &body) { return answer }
+      // A client has written since.
+      if attempt < Self.promptAttemptsMax { continue }
+      guard await retry.wait() else { break }
+    }
+    throw .refused(Failure(.unavailable, "\(request.subject): it is written all the time"))
+  }
+
+  /// Answers from another owner what was agreed on; nil if none has it any more.
+  private func relay(
+    _ held: Held, of holders: [Member], _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer? {
+    let others = holders.filter { $0 != cluster.topology.ownMember }.compactMap(cluster.topology.peer(of:))
+    var asked = request
+    asked.options.upload = held.descriptor.upload
+    do throws(ExchangeError) {
+      return try await ask(others, asked, cluster, &body)
+    } catch {
+      guard case .refused(let failure) = error, failure.kind == .notFound else { throw error }
+      return nil
+    }
+  }
+
+  /// Has one of these owners answer, the first that can; nil if there is none.
+  private func ask(
+    _ owners: [Peer], _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer? {
+    guard let first = owners.first else { return nil }
+    return try await relay.serve(request, at: first, or: Array(owners.dropFirst()), cluster, &body)
+  }
+
+  /// What the owners agree on, and who may have it; a round settles it where they do not. Nil if there is nothing.
+  private func chosen(_ request: ValueRequest) async throws(ExchangeError) -> (held: Held, holders: [Member])? {
+    var retry = LayoutRetry()
+    while let layout = layouts.known {
+      var decision = await runner.decision(request.key, layout)
+      // Those who were asked lack its bytes.
+      if case .chosen(.some, holders: []) = decision { decision = await runner.settle(request.key, layout) }
+      switch decision {
+      case .chosen(let held, let holders): return held.map { ($0, holders) }
+      case .moved: guard await retry.wait() else { throw .refused(unavailable(request)) }
+      case .unavailable: throw .refused(unavailable(request))
+      case .unsettled:
+        try await tellDamage(request)
+        throw .refused(unavailable(request))
+      }
+    }
+    throw .refused(unavailable(request))
+  }
+
+  /// Fails if what lies here is damaged: a reason that says more than that nothing can be decided.
+  private func tellDamage(_ request: ValueRequest) async throws(ExchangeError) {
+    try await own.store.perform { () async throws(ExchangeError) in
+      _ = try stored(request) { () throws(StoreError) in try own.store.open(request.key) }
+    }
+  }
+
+  private func unavailable(_ request: ValueRequest) -> Failure {
+    Failure(
+      .unavailable, "\(request.subject): too few of its owners can be asked; nothing was done",
+      outcome: WriteOutcome.none)
+  }
+
+  // MARK: PUT and DEL
+
+  private func put(
+    _ request: ValueRequest, _ limits: Limits, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer {
+    try await checkEarly(request)
+    if let answer = try await putElsewhere(request, &body) { return answer }
+    let upload = try await newUpload(request)
+    if let byteCount = request.storedBytes, byteCount <= Self.sentBytesMax {
+      let (received, content) = try await own.receiveToSend(request, limits, as: upload, &body)
+      return try await decidePut(request, received, content, isStaged: false, telling: body).answer
+    }
+    let push = push(of: request, as: upload)
+    do throws(ExchangeError) {
+      let received = try await own.onDisk(for: request) { () async throws(ExchangeError) in
+        try await own.receiveToSeal(request, limits, as: upload, push, finding: { await find($0) }, &body)
+      }
+      let (answer, isNeeded) = try await finishPut(request, received, push, telling: body)
+      if !isNeeded, let push { _ = runner.errands.take(about: nil) { await push.takeBack(request) } }
+      return answer
+    } catch {
+      // No round needs the bytes any more. Where it is not known whether the value was stored, they may be all there is of it.
+      if let push, case .refused(let failure) = error, failure.outcome != .unknown {
+        _ = runner.errands.take(about: nil) { await push.takeBack(request) }
+      }
+      throw error
+    }
+  }
+
+  /// Brings the source of a part here that this disk lacks, from an owner that has it.
+  private func find(_ part: Composition.Part) async -> Handoff<StoredValue?> {
+    // Others may wait for the answer, who must not wait for this node's disk.
+    let found = await withTaskExecutorPreference(runner.network) { try? await chosen(ValueRequest(.get, part.key)) }
+    guard let chosen = found, chosen.held.descriptor.checksum == part.checksum
+    else { return Handoff(nil) }
+    defer { runner.calls.missed.note(part.key) }
+    let (cluster, descriptor) = (layouts.current.value, chosen.held.descriptor)
+    for holder in chosen.holders where holder != cluster.topology.ownMember {
+      guard let peer = cluster.topology.peer(of: holder) else { continue }
+      let fetch = UploadFetch(store: own.store, peers: relay.peers, cluster: cluster, peer: peer, pace: nil)
+      guard await fetch.fetch(descriptor, of: part.key) else { continue }
+      // What is open stays readable.
+      defer { own.store.dropUpload(descriptor.upload, of: part.key) }
+      if let value = try? own.store.open(descriptor.upload, of: part.key) { return Handoff(value) }
+    }
+    return Handoff(nil)
+  }
+
+  /// Fails if the disk takes no value of so many bytes, nor will once what was replaced before is gone from it.
+  private func checkRoom(for byteCount: Int) async throws(StoreError) {
+    do throws(StoreError) { return try own.store.checkRoom(for: byteCount) } catch {
+      guard case .full = error else { throw error }
+    }
+    try await own.store.perform { () async throws(StoreError) in
+      try own.store.awaitRoom(for: byteCount)
+    }
+  }
+
+  /// Has another owner take the value where this node's disk takes none: its copy is made when it does. Nil if it does.
+  private func putElsewhere(
+    _ request: ValueRequest, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer? {
+    do throws(StoreError) {
+      try await checkRoom(for: request.storedBytes ?? 0)
+      return nil
+    } catch {
+      let cluster = layouts.current.value
+      // The node that relayed it goes to the next owner by itself.
+      guard request.relayed == nil, cluster.topology.layout?.hasCopies == true,
+        let answer = try await ask(otherOwners(of: request, cluster), request, cluster, &body)
+      else { throw .refused(error.failure(request.operation, request.key)) }
+      return answer
+    }
+  }
+
+  private func otherOwners(of request: ValueRequest, _ cluster: Cluster) -> [Peer] {
+    guard let layout = cluster.topology.layout else { return [] }
+    return layout.view(of: request.key.slot).voters.filter { $0 != cluster.topology.ownMember }
+      .compactMap(cluster.topology.peer(of:))
+  }
+
+  private func newUpload(_ request: ValueRequest) async throws(ExchangeError) -> UploadID {
+    do throws(SystemError) {
+      let stamp = try await own.store.stamp()
+      return UploadID(member: stamp.member, counter: stamp.counter)
+    } catch {
+      throw .refused(StoreError.failed(error).failure(request.operation, request.key))
+    }
+  }
+
+  /// How the bytes get to the other owners; nil if they are so few that they go along with the question.
+  private func push(of request: ValueRequest, as upload: UploadID) -> UploadPush? {
+    if let byteCount = request.storedBytes, byteCount <= SmallContent.bytesMax { return nil }
+    let cluster = layouts.current.value
+    guard let layout = cluster.topology.layout else { return nil }
+    return push(
+      as: upload, to: otherOwners(of: request, cluster),
+      countMin: layout.view(of: request.key.slot).owners.count / 2, cluster)
+  }
+
+  func push(as upload: UploadID, to owners: [Peer], countMin: Int, _ cluster: Cluster) -> UploadPush {
+    UploadPush(
+      peers: relay.peers, pipes: relay.pipes, errands: runner.errands, cluster: cluster, upload: upload, owners: owners,
+      countMin: countMin)
+  }
+
+  /// Refuses a PUT whose condition fails already, before its bytes are sent.
+  private func checkEarly(_ request: ValueRequest) async throws(ExchangeError) {
+    guard !request.preconditions.isEmpty else { return }
+    let held = try await chosen(request)?.held
+    let present = held?.descriptor.kind == .value ? held?.descriptor : nil
+    // Its own earlier attempt holds nothing against it.
+    if let token = request.token, present?.request == token { return }
+    if !WriteCondition(request.preconditions, for: .put).holds(present) {
+      throw .refused(StoreError.preconditionFailed.failure(request.operation, request.key))
+    }
+  }
+
+  /// Has the owners decide about a value whose bytes are here, and which `push` has offered to other owners. `isNeeded` is
+  /// false if an earlier attempt has stored the same value.
+  func finishPut(
+    _ request: ValueRequest, _ received: ReceivedValue, _ push: UploadPush? = nil,
+    telling body: borrowing RequestBody
+  ) async throws(ExchangeError) -> (answer: Answer, isNeeded: Bool) {
+    let content = try await own.store.perform { () async throws(ExchangeError) in
+      try stored(request) { () throws(StoreError) in try own.store.smallContent(of: received.descriptor, request.key) }
+    }
+    return try await decidePut(request, received, content, isStaged: true, push, telling: body)
+  }
+
+  private func decidePut(
+    _ request: ValueRequest, _ received: ReceivedValue, _ content: SmallContent?, isStaged: Bool,
+    _ push: UploadPush? = nil,
+    telling body: borrowing RequestBody
+  ) async throws(ExchangeError) -> (answer: Answer, isNeeded: Bool) {
+    let descriptor = received.descriptor
+    var supply = content == nil ? UploadSupply(self, request, descriptor, after: push) : nil
+    let written: Written
+    do throws(ExchangeError) {
+      written = try await write(descriptor, content, request) { layout in
+        await supply?.run(layout, telling: body)
+      }
+    } catch {
+      // Where it is decided, or may be, this disk may still be at it.
+      if isStaged, case .refused(let failure) = error, failure.outcome != .unknown {
+        await drop(descriptor, of: request.key)
+        supply?.takeBack()
+      }
+      throw error
+    }
+    if isStaged, !written.isNew {
+      await drop(descriptor, of: request.key)
+      supply?.takeBack()
+    }
+    let created = written.existed.map { !$0 }
+    let response = Response.stored(
+      request.key, checksum: descriptor.checksum, created: created, digests: received.digests)
+    return (Answer(response, receivedBytes: descriptor.valueBytes), isNeeded: written.isNew)
+  }
+
+  private func drop(_ descriptor: KVCluster.Descriptor, of key: Key) async {
+    await own.store.perform { own.store.dropUpload(descriptor.upload, of: key) }
+  }
+
+  private func delete(_ request: ValueRequest) async throws(ExchangeError) -> Answer {
+    let deletion = KVCluster.Descriptor(
+      upload: try await newUpload(request), kind: .deletion, valueBytes: 0,
+      committedAtNanoseconds: Instant.wallNanoseconds, checksum: ValueChecksum(high: 0, low: 0))
+    let written = try await write(deletion, nil, request)
+    return Answer(.deleted(request.key, existed: written.existed ?? true))
+  }
+
+  /// What came of a write that was made.
+  private struct Written {
+    /// Whether there was a value before, where that can be told.
+    let existed: Bool?
+    /// Whether it was made now, and not by an earlier attempt.
+    var isNew = true
+  }
+
+  /// Writes if the condition holds. A DELETE without a value changes nothing. `prepare` is called before each round.
+  private func write(
+    _ descriptor: KVCluster.Descriptor, _ content: SmallContent?, _ request: ValueRequest,
+    preparing prepare: (Layout) async -> Void = { _ in }
+  ) async throws(ExchangeError) -> Written {
+    let order = Writes.Order(
+      key: request.key, descriptor: descriptor, content: content, preconditions: request.preconditions)
+    switch await writes.decide(order, preparing: prepare) {
+    case .done(let existed): return Written(existed: existed)
+    case .doneBefore: return Written(existed: nil, isNew: false)
+    case .refused(exists: false)
+    where descriptor.kind == .deletion && WriteCondition(request.preconditions, for: .delete).holds(nil):
+      return Written(existed: false)
+    case .repeatedOtherwise:
+      throw .refused(StoreError.repeatedOtherwise.failure(request.operation, request.key))
+    case .refused: throw .refused(StoreError.preconditionFailed.failure(request.operation, request.key))
+    case .notWritten, .moved: throw .refused(unavailable(request))
+    case .unknown: throw .refused(unknown(request))
+    }
+  }
+
+  private func unknown(_ request: ValueRequest) -> Failure {
+    Failure(
+      .unavailable, "\(request.subject): an owner does not answer, so it is not known whether it was done",
+      outcome: .unknown)
+  }
+}

@@ -1,0 +1,42 @@
+import KVCluster
+import KVCore
+import KVDialect
+import KVLinux
+import KVReplica
+import KVWire
+
+/// Has each kind of request carried out by the part of the node that can. Shared, as `ValueService` is.
+final class RequestHandler: Sendable {
+  let current: CurrentCluster
+  let values: ValueService
+  let node: NodeAnswers
+  let desk: MessageDesk
+
+  init(current: CurrentCluster, values: ValueService, node: NodeAnswers, desk: MessageDesk) {
+    (self.current, self.values, self.node, self.desk) = (current, values, node, desk)
+  }
+
+  /// Where a request about a value goes; all else is this node's own affair.
+  static func route(_ arrival: Client.Arrival, _ topology: Topology) -> Topology.Route {
+    guard case .request(.value(let request)) = arrival, request.options.upload == nil else { return .own(.alone) }
+    return topology.route(request.key.slot, relayedBy: request.relayed, about: request.subject)
+  }
+
+  /// Carries a request out. `signature` is what another node has shown with it.
+  nonisolated(nonsending) func answer(
+    _ request: Request, _ route: Topology.Route, _ cluster: Cluster, _ signature: PeerSignature?,
+    _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer {
+    if !request.hasBody { try await body.receiveNothing(for: request) }
+    switch request {
+    case .value(let request): return try await values.answer(request, route, cluster, &body)
+    case .list(let request):
+      let page = try await values.list(request, cluster).written(as: request.format)
+      return Answer(request.format == .lines ? .text(String(decoding: page, as: UTF8.self)) : .json(page))
+    case .node(let request, _): return Answer(await node.answer(request, cluster))
+    case .message(let mark):
+      let message = try await body.receiveMessage(request, signature)
+      return Answer(.message(try await desk.answer(message, to: mark, cluster)))
+    }
+  }
+}

@@ -1,0 +1,124 @@
+import KVCluster
+import KVCore
+import KVDialect
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVStore
+
+/// What this node knows of itself: `GET /?status`.
+struct OwnStatus: Sendable {
+  let version: String
+  let startedAt: Instant
+  let store: Store
+  let health: Health
+  let admission: Admission
+  let notices: Notices
+  /// What there is to tell of the layout.
+  var layout: @Sendable () -> LayoutReport? = { nil }
+  var repair = RepairRecord(RepairQueue { false })
+  var growth = GrowthRecord()
+
+  /// The status now.
+  func now(_ cluster: Cluster) -> NodeStatus {
+    let space = health.space
+    let usage = store.usage.total.count
+    var status = NodeStatus(
+      node: cluster.configuration.nodeName, version: version, fingerprint: cluster.topology.fingerprint,
+      peers: cluster.configuration.peers.count, values: usage.values, bytes: usage.bytes, freeBytes: space.freeBytes,
+      totalBytes: space.totalBytes, uptimeSeconds: Int(Instant.now.since(startedAt).components.seconds),
+      connections: admission.servedCount, health: health.verdict.reason ?? "ok")
+    status.uncountedParts = store.usage.uncountedCount
+    status.savedBytes = usage.savedBytes
+    let cache = store.cache.counts
+    (status.cacheBytes, status.cacheHits, status.cacheSavedBytes) = (cache.bytes, cache.hits, cache.savedBytes)
+    status.quarantined = store.quarantinedCount
+    status.stranded = notices.stranded.last?.total ?? 0
+    status.joining = notices.joining.waitingCount
+    status.refused = notices.joining.refusedCount
+    status.layout = Int(cluster.topology.layoutVersion ?? 0)
+    status.progress = notices.progress()?.text
+    status.behind = repair.behindCount
+    status.repair = repair.text
+    status.fullInDays = growth.value.days(untilUsed: store.room(in: space))
+    (status.attention, status.isOnlyNoted) = (notices.text, notices.areOnlyNotes)
+    status.access = cluster.configuration.access.rule
+    return status
+  }
+}
+
+/// The whole cluster as this node sees it: `GET /?cluster`, and `/status` on the admin port. A node that does not answer is in
+/// it with the reason.
+struct ClusterStatus: Sendable {
+  /// How long a node may take to tell what it has in memory.
+  private static let answerTimeout = Duration.seconds(10)
+
+  let own: OwnStatus
+  let peers: any PeerQuestions
+  let network: IOExecutor
+
+  /// What a host has told of itself, or why it has not.
+  private struct Entry: Sendable {
+    let json: JSONObject
+    let status: NodeStatus?
+
+    init(_ status: NodeStatus) { (json, self.status) = (status.json, status) }
+
+    init(failed json: JSONObject) { (self.json, status) = (json, nil) }
+  }
+
+  /// `{"nodes":[…]}`, an entry for each node in the order of the peer list; then, with a layout, how much of the keys can be used.
+  func json(_ cluster: Cluster) async -> JSONObject {
+    let peers = cluster.configuration.peers
+    let ownEntry = Entry(own.now(cluster))
+    var entries = await peers.concurrentMap(on: network) { peer in
+      peer.name == cluster.configuration.nodeName ? ownEntry : await entry(of: peer, cluster)
+    }
+    if entries.isEmpty { entries = [ownEntry] }
+    var object = JSONObject()
+    object.add("nodes", entries.map(\.json))
+    if let layout = cluster.topology.layout {
+      object.add("availability", await Self.availability(layout, entries.compactMap(\.status)).json)
+    }
+    return object
+  }
+
+  private static func availability(_ layout: Layout, _ hosts: [NodeStatus]) async -> Availability {
+    let members = { (hosts: [NodeStatus]) in
+      let names = Set(hosts.map(\.node))
+      return Set(layout.members.filter { names.contains($0.name) }.map(\.member))
+    }
+    return await Availability(of: layout, answering: members(hosts), writable: members(hosts.filter(\.takesValues)))
+  }
+
+  private func entry(of peer: Peer, _ cluster: Cluster) async -> Entry {
+    let question = PeerQuestion(
+      subject: "STATUS", head: StatusRequest.head(to: peer, mark: cluster.topology.relayMark),
+      answerBytesMax: NodeStatus.bytesMax)
+    var limits = cluster.limits
+    limits.idleTimeout = min(limits.idleTimeout, Self.answerTimeout)
+    do throws(ExchangeError) {
+      let text = try await peers.ask(question, of: peer, limits)
+      do throws(NodeStatusError) {
+        return Entry(try NodeStatus(parsing: text))
+      } catch {
+        throw peers.malformed(.bad("a status with \(error.reason)"), question, of: peer)
+      }
+    } catch {
+      switch error {
+      case .refused(let failure): return Entry(failed: failed(peer, failure.message))
+      case .broken(let reason): return Entry(failed: failed(peer, reason))
+      }
+    }
+  }
+
+  /// Why a host gives no status, and how many values it had when it was last heard of.
+  private func failed(_ peer: Peer, _ reason: String) -> JSONObject {
+    var object = JSONObject()
+    object.add("node", peer.name)
+    object.add("error", reason)
+    let heard = own.layout()?.hosts.filter { $0.name == peer.name }.min { $0.ageSeconds < $1.ageSeconds }
+    if let count = heard?.valueCount { object.add("values", Int(clamping: count)) }
+    return object
+  }
+}

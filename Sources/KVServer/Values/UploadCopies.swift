@@ -1,0 +1,120 @@
+import KVCluster
+import KVCore
+import KVDialect
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVWire
+import Synchronization
+
+/// Copies of an upload that other owners of its key get at the same time, other than by a share in the client's bytes. An
+/// owner that gets none fetches the upload when it is asked to accept it.
+final class UploadCopies: Sendable {
+  /// Makes the copy of one owner. False if that cannot be done.
+  typealias Maker = @Sendable (Peer) async -> Bool
+
+  /// How long those are waited for at least that are slower than the others: they would fetch the whole value.
+  private static let patienceMin = Duration.seconds(2)
+  /// The same, as a part of the time that the others took.
+  private static let patienceShare = 4
+  private static let pauseMax = Duration.milliseconds(20)
+
+  private struct State {
+    var answeredCount = 0
+    var made: Set<Peer> = []
+    var isGivenUp = false
+  }
+
+  private let push: UploadPush
+  private let request: ValueRequest
+  private let isEnough: @Sendable (Set<Peer>) -> Bool
+  private let began = Instant.now
+  private let state = Mutex(State())
+
+  /// Begins all copies. `isEnough` tells whether a round can decide once these owners have theirs.
+  init(
+    _ push: UploadPush, _ request: ValueRequest, isEnough: @escaping @Sendable (Set<Peer>) -> Bool,
+    make: @escaping Maker
+  ) {
+    (self.push, self.request, self.isEnough) = (push, request, isEnough)
+    for peer in push.owners {
+      let isTaken = push.errands.take(about: nil) { [self] in
+        let isMade = await make(peer)
+        note(peer, isMade: isMade)
+        // An owner that is at it cannot be stopped, and keeps what it has made.
+        if isMade, isGivenUp { await push.takeBack(request, from: peer) }
+      }
+      if !isTaken { note(peer, isMade: false) }
+    }
+  }
+
+  /// Has the owners throw away what they make: the value is not to be.
+  func giveUp() { state.withLock { $0.isGivenUp = true } }
+
+  private var isGivenUp: Bool { state.withLock { $0.isGivenUp } }
+
+  private func note(_ peer: Peer, isMade: Bool) {
+    state.withLock { state in
+      state.answeredCount += 1
+      if isMade { state.made.insert(peer) }
+    }
+  }
+
+  /// Waits until so many have it that a round need not wait for a fetch, or all have answered. `tell` is called all the time.
+  func wait(_ tell: () async throws(ExchangeError) -> Void) async throws(ExchangeError) {
+    var pause = Duration.milliseconds(1)
+    var end: Instant?
+    while true {
+      let (answeredCount, made) = state.withLock { ($0.answeredCount, $0.made) }
+      if answeredCount == push.owners.count { return }
+      if isEnough(made) {
+        let patience = max(Self.patienceMin, Instant.now.since(began) / Self.patienceShare)
+        let deadline = end ?? .after(patience)
+        end = deadline
+        if Instant.now >= deadline { return }
+      }
+      guard await IOExecutor.current.wait(until: .after(pause), interruptible: true) == .timedOut else { return }
+      pause = min(pause * 2, Self.pauseMax)
+      try await tell()
+    }
+  }
+}
+
+extension UploadCopies {
+  /// Has the other owners make a value of their own files, which spares the way of the bytes.
+  convenience init(_ composition: Composition, _ request: ValueRequest, _ push: UploadPush) {
+    let list = composition.written
+    self.init(push, request, isEnough: { $0.count >= push.countMin }) { peer in
+      var asked = request
+      (asked.body, asked.valueBytes) = (.length(list.count), list.count)
+      return await push.store(asked, at: peer) { connection throws(ExchangeError) in
+        do throws(StreamError) { try await connection.stream.send(list) } catch {
+          throw push.link(to: peer, request).failed(.stream(error))
+        }
+      }
+    }
+  }
+}
+
+extension UploadPush {
+  /// Has one owner store the upload, whose bytes, or what it is to be made of, `send` sends. Waits for as long as anything
+  /// moves. False if the owner cannot.
+  func store(
+    _ request: ValueRequest, at peer: Peer, _ send: (inout PeerConnection) async throws(ExchangeError) -> Void
+  ) async -> Bool {
+    let link = link(to: peer, request)
+    do throws(ExchangeError) {
+      var connection = try await ask(peer, request)
+      connection.bePatient()
+      connection.answerTimeout = nil
+      try await send(&connection)
+      let answer = try await link.receiveAnswer(&connection) {}
+      let response = try await link.response(answer, to: request, isAllSent: true, &connection)
+      link.release(connection)
+      if case .stored = response { return true }
+      return false
+    } catch {
+      return false
+    }
+  }
+}

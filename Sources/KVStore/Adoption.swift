@@ -1,0 +1,181 @@
+import KVCore
+import KVHTTP
+import KVLinux
+
+/// What a person decides about values that the cluster has not taken, and about files that it is to take. It may be used
+/// beside the node that serves the data directory, which does the storing: it finds what is put into `joining/`, and moves
+/// to `refused/` what it cannot store.
+package struct Adoption: ~Copyable, Sendable {
+  /// A value in `refused/`.
+  package struct Refused: Sendable {
+    package let key: Key
+    package let byteCount: Int
+    /// When it was stored, in nanoseconds since 1970.
+    package let storedAtNanoseconds: Int64
+    package let reason: String
+  }
+
+  /// What has become of a value that was put into `joining/`.
+  package enum Fate: Equatable, Sendable {
+    case waiting
+    case refused(reason: String)
+    case taken
+  }
+
+  /// How often a value is put into a directory that the node takes away meanwhile, as it was empty.
+  private static let attemptsMax = 16
+
+  private let root: Directory
+  private let staging: Directory
+
+  /// Opens a data directory, as `DataDirectory=` names it.
+  package init(dataDirectory path: String) throws(StoreOpenError) {
+    let root = try translatingError({ StoreOpenError.unusable(path: path, $0) }) { () throws(SystemError) in
+      try Directory(path: path)
+    }
+    try DataDirectory.checkFormat(of: root, path)
+    staging = try translatingError({ StoreOpenError.unusable(path: path, $0) }) { () throws(SystemError) in
+      try root.makeAndOpen(StoreName.staging)
+    }
+    self.root = root
+  }
+
+  /// How many values wait in `joining/`.
+  package borrowing func waitingCount() throws(SystemError) -> Int {
+    var count = 0
+    for group in try root.groups(in: StoreName.joining) {
+      count += try root.valueCount(of: group, in: StoreName.joining)
+    }
+    return count
+  }
+
+  /// The groups of which something lies in `refused/`.
+  package borrowing func refusedGroups() throws(SystemError) -> [Int] { try root.groups(in: StoreName.refused) }
+
+  /// What lies there of a group.
+  package borrowing func refused(of group: Int) throws(SystemError) -> [Refused] {
+    var found: [Refused] = []
+    var walk = try root.walk(group, in: StoreName.refused)
+    while let entry = walk?.next() {
+      guard case .value(let key, let place, let name) = entry, let file = try place.directory.openFile(name) else {
+        continue
+      }
+      let status = try file.status()
+      let attribute = try ValueAttribute.read(file)
+      found.append(
+        Refused(
+          key: key, byteCount: attribute?.valueBytes ?? status.byteCount,
+          storedAtNanoseconds: attribute?.committedAtNanoseconds ?? status.modifiedAtNanoseconds,
+          reason: try Self.reason(file)))
+    }
+    return found
+  }
+
+  private static func reason(_ file: borrowing File) throws(SystemError) -> String {
+    let reason = try file.attribute(StoreName.refusalAttribute, bytesMax: Store.refusalBytesMax)
+    return reason.map { PrintableText.escape($0) } ?? "unknown reason"
+  }
+
+  /// Removes a value from `refused/`; false if there is none.
+  package borrowing func remove(_ key: Key) throws(SystemError) -> Bool {
+    guard let (place, name) = try root.place(of: key, in: StoreName.refused) else { return false }
+    let isRemoved = try place.directory.removeFile(name)
+    try place.directory.sync()
+    return isRemoved
+  }
+
+  /// Has the node store a value of `refused/` under that key or another; false if there is none. Where it is to replace the
+  /// value that the key has, that is the one of the moment at which the node looks first.
+  package borrowing func retry(_ key: Key, as newKey: Key, replacing: Bool) throws(SystemError) -> Bool {
+    guard let (place, name) = try root.place(of: key, in: StoreName.refused),
+      let file = try place.directory.openFile(name)
+    else { return false }
+    if newKey != key { try checkFree(newKey) }
+    if replacing {
+      try file.setAttribute(StoreName.replacedAttribute, [])
+    } else {
+      try file.removeAttribute(StoreName.replacedAttribute)
+    }
+    try file.sync()
+    try put(name, in: place.directory, as: newKey)
+    return true
+  }
+
+  /// Has the node store a file's bytes, with its time. It shares the file's blocks if the file system can, and otherwise
+  /// leaves so much space free.
+  package borrowing func take(
+    _ source: borrowing File, as key: Key, leaving reserve: DiskAmount
+  ) throws(StoreError) {
+    // A node empties `staging/` when it starts.
+    let name = "\(Self.stagedPrefix)\(UInt64.random(in: .min ... .max))"
+    defer { _ = try? staging.removeFile(name) }
+    let space = try StoreError.reading { () throws(SystemError) in try root.space() }
+    do throws(SystemError) {
+      let status = try source.status()
+      guard status.isRegular else { throw .isNoFile(call: "open") }
+      try checkFree(key)
+      let file = try staging.createFile(name)
+      let sharedTo = file.shareBlocks(of: source, 0..<status.byteCount, at: 0)
+      guard space.freeBytes - (status.byteCount - sharedTo) >= reserve.bytes(filesystemBytes: space.totalBytes) else {
+        throw .full(call: "write")
+      }
+      try Self.copy(source, from: sharedTo, to: file)
+      try file.setModified(atNanoseconds: status.modifiedAtNanoseconds)
+      try file.give(toOwnerOf: root)
+      try file.sync()
+      try put(name, in: staging, as: key)
+    } catch {
+      throw StoreError(writing: error)
+    }
+  }
+
+  private static let stagedPrefix = "adopted-"
+
+  /// Fails if a value of the key waits already, or for a decision: one of them would be lost sight of.
+  private borrowing func checkFree(_ key: Key) throws(SystemError) {
+    for name in [StoreName.joining, StoreName.refused] where try root.place(of: key, in: name) != nil {
+      throw .nameTaken(call: name)
+    }
+  }
+
+  private static func copy(
+    _ source: borrowing File, from start: Int, to target: borrowing File
+  ) throws(SystemError) {
+    var offset = start
+    while true {
+      let count = try ThreadBuffer.withBytes { bytes throws(SystemError) in
+        let count = try source.read(into: &bytes, at: offset)
+        try target.write(bytes.bytes.extracting(first: count), at: offset)
+        return count
+      }
+      if count == 0 { return }
+      offset += count
+    }
+  }
+
+  /// Renames a file into `joining/`.
+  private borrowing func put(
+    _ name: String, in directory: borrowing Directory, as key: Key
+  ) throws(SystemError) {
+    for _ in 0..<Self.attemptsMax {
+      do throws(SystemError) {
+        let (place, newName) = try root.makePlace(of: key, in: StoreName.joining, forOwner: true)
+        try directory.rename(name, to: newName, in: place.directory)
+        try place.directory.sync()
+        return try directory.sync()
+      } catch {
+        guard error.isAbsent else { throw error }
+      }
+    }
+    throw .absent(call: "rename")
+  }
+
+  /// What has become of a value that was put into `joining/`.
+  package borrowing func fate(of key: Key) throws(SystemError) -> Fate {
+    if try root.place(of: key, in: StoreName.joining) != nil { return .waiting }
+    guard let (place, name) = try root.place(of: key, in: StoreName.refused),
+      let file = try place.directory.openFile(name)
+    else { return .taken }
+    return .refused(reason: try Self.reason(file))
+  }
+}

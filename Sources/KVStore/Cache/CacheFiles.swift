@@ -1,0 +1,104 @@
+import KVCluster
+import KVCore
+import KVLinux
+import Synchronization
+
+/// The files of the cache. None is synced: what an earlier process has left is verified before it is used. On the disk threads.
+extension Store {
+  /// How many bytes the cache may take now: what is configured, as far as `MinFree=` allows. On any thread.
+  package func cacheCapacity(_ size: DiskAmount) -> Int {
+    guard let space = try? space() else { return 0 }
+    return min(size.bytes(filesystemBytes: space.totalBytes), room(in: space))
+  }
+
+  /// Takes in what an earlier process has left, once, and removes what is incomplete.
+  package func loadCache() {
+    if cache.isLoaded { return }
+    cache.changing.withLock { _ in
+      if cache.isLoaded { return }
+      // A cache that cannot be read is an empty one; the first fill tells why.
+      guard let directory = try? layout.root.directory(StoreName.cache) else { return cache.load([]) }
+      var found: [(value: CachedValue, writtenAtNanoseconds: Int64)] = []
+      for name in (try? directory.names()) ?? [] {
+        if let trailer = CacheTrailer.read(name, in: directory), let status = try? directory.status(of: name) {
+          found.append((CachedValue(trailer.key, trailer.descriptor, name: name), status.modifiedAtNanoseconds))
+        } else {
+          _ = try? directory.removeFile(name)
+        }
+      }
+      cache.load(found.sorted { $0.writtenAtNanoseconds < $1.writtenAtNanoseconds }.map(\.value))
+    }
+  }
+
+  /// Removes outdated files, and others until the cache has that size. Readers under way go on.
+  package func trimCache(to size: DiskAmount) {
+    cache.changing.withLock { _ in trimCache(toBytes: cacheCapacity(size)) }
+  }
+
+  private func trimCache(toBytes bytesMax: Int) {
+    // What cannot be removed now is found again at the next start.
+    while let value = cache.evict(toBytes: bytesMax, sparingFills: true) {
+      _ = try? layout.root.directory(StoreName.cache)?.removeFile(value.name)
+    }
+  }
+
+  /// Frees the space of one cached value at once, for a value that is to be stored; false if none is left. Its readers go on at an
+  /// owner.
+  func shrinkCache() -> Bool {
+    loadCache()
+    return cache.changing.withLock { _ in
+      guard let value = cache.evict(toBytes: 0, sparingFills: false) else { return false }
+      // A write after the file is emptied would leave zeros for readers to find.
+      value.output.withLock { $0 = nil }
+      guard let directory = try? layout.root.directory(StoreName.cache) else { return true }
+      try? directory.emptyFile(value.name)
+      _ = try? directory.removeFile(value.name)
+      return true
+    }
+  }
+
+  /// Makes room for a value, and its file. False if there is none, or the value is outdated.
+  package func createCacheFile(of value: CachedValue, within size: DiskAmount) throws(SystemError) -> Bool {
+    try cache.changing.withLock { _ throws(SystemError) in
+      let othersBytesMax = cacheCapacity(size) - value.descriptor.valueBytes
+      guard othersBytesMax >= cache.fillingBytes else { return false }
+      trimCache(toBytes: othersBytesMax)
+      // Removed files keep their space while they are read.
+      guard cache.counts.bytes <= othersBytesMax, (try? checkSpace(for: value.descriptor.valueBytes)) != nil,
+        cache.addFile(of: value)
+      else { return false }
+      try value.output.withLock { file throws(SystemError) in
+        file = try layout.root.makeAndOpen(StoreName.cache).createFile(value.name)
+        _ = try file?.preallocate(byteCount: value.descriptor.valueBytes)
+      }
+      return true
+    }
+  }
+
+  /// Closes a file that was being written. A whole one gets its trailer, without which it only does not outlast the process.
+  package func closeCacheFile(of value: CachedValue, isWhole: Bool) {
+    if isWhole, let fields = value.progress.head?.fields {
+      let trailer = CacheTrailer(key: value.key, descriptor: value.descriptor, fields: fields).encoded
+      try? trailer.withBytes { try value.write($0, at: value.descriptor.valueBytes) }
+    }
+    value.output.withLock { $0 = nil }
+  }
+
+  /// A value's file for a reader; nil if it is gone or cannot be read.
+  package func openCacheFile(of value: CachedValue) -> File? {
+    guard let directory = try? layout.root.directory(StoreName.cache) else { return nil }
+    return try? directory.openFile(value.name)
+  }
+
+  /// Reads a value's file and compares it with its checksum. Readers may begin if it is whole.
+  package func verify(_ value: CachedValue) async -> CachedValue.Phase {
+    guard let directory = try? layout.root.directory(StoreName.cache),
+      let trailer = CacheTrailer.read(value.name, in: directory), let file = openCacheFile(of: value)
+    else { return .abandoned }
+    file.expectSequentialReading()
+    let found = try? await PlainReader(nil).checksum(of: file, upTo: value.descriptor.valueBytes)
+    guard found == value.descriptor.checksum else { return .damaged }
+    value.begin(trailer.fields)
+    return .complete
+  }
+}

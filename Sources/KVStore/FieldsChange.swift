@@ -1,0 +1,159 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVLinux
+
+/// A change of what is kept beside a value. The value's bytes stay as they are.
+package struct FieldsChange: Sendable {
+  /// The checksum and the length that the value must have.
+  let checksum: ValueChecksum
+  let byteCount: Int
+  /// What is kept from now on, without digests.
+  let fields: ValueFields
+  /// The digests that are kept besides. They are not computed: the value must have them already.
+  let digests: [StatedDigest.Algorithm]
+  /// When the value was stored; nil if it counts as stored now.
+  let storedAtNanoseconds: Int64?
+
+  /// Keeps these fields, and digests by these algorithms, beside the value with that checksum and length.
+  package init(
+    ofValueWith checksum: ValueChecksum, byteCount: Int, to fields: ValueFields, digests: [StatedDigest.Algorithm] = [],
+    storedAtNanoseconds: Int64? = nil
+  ) {
+    (self.checksum, self.byteCount, self.storedAtNanoseconds) = (checksum, byteCount, storedAtNanoseconds)
+    (self.fields, self.digests) = (fields, digests)
+  }
+
+  /// The fields with those digests that the value has; nil if it lacks one.
+  func fields(replacing present: ValueFields) -> ValueFields? {
+    let known = (try? StatedDigest.parse([ValueFields.digestName: present.digests ?? ""])) ?? []
+    let kept = digests.compactMap { algorithm in known.first { $0.algorithm == algorithm } }
+    return kept.count == digests.count ? fields.with(kept) : nil
+  }
+
+  /// What is recorded of a value after the change; nil if it is another one or lacks a digest.
+  fileprivate func applied(to present: ValueAttribute, _ kept: ValueFields, at ballot: Ballot) -> Store.ChangedFields? {
+    guard present.checksum == checksum, present.valueBytes == byteCount, let fields = fields(replacing: kept) else {
+      return nil
+    }
+    var attribute = present
+    (attribute.ballot, attribute.request) = (ballot, nil)
+    attribute.upload = UploadID(member: ballot.member, counter: ballot.counter)
+    attribute.committedAtNanoseconds = storedAt(replacing: present)
+    return Store.ChangedFields(attribute: attribute, fields: fields)
+  }
+
+  /// When the value counts as stored. Clients know times by the second: if they mean that of the value, it keeps its own.
+  func storedAt(replacing present: ValueAttribute) -> Int64 {
+    guard let wanted = storedAtNanoseconds else { return Instant.wallNanoseconds }
+    let before = present.committedAtNanoseconds
+    return HTTPDate(nanosecondsSince1970: before) == HTTPDate(nanosecondsSince1970: wanted) ? before : wanted
+  }
+}
+
+/// How the fields of a value change without a byte of it being written.
+///
+/// The attributes of the value's own file are set. First the one with the new version: if the process dies before the second one,
+/// the value has its old fields, whole, under a new version, and no client was told that they have changed. The other way round, one
+/// version could have two sets of fields, and owners that compare versions would take them for the same.
+extension Store {
+  /// What a change has come to.
+  package struct ChangedFields: Equatable, Sendable {
+    /// What is recorded of the value now.
+    package let attribute: ValueAttribute
+    /// What is kept beside it now.
+    package let fields: ValueFields
+  }
+
+  /// Changes what is kept beside a key's value, if the condition holds, durably. Nil if the value must be written anew for that: it is
+  /// another one or lacks a digest, or its file has further names, such as a backup's.
+  package func change(
+    _ change: FieldsChange, of key: Key, if condition: WriteCondition = .none, epoch: UInt64 = 0
+  ) async throws(StoreError) -> ChangedFields? {
+    try checkWritable()
+    guard let place = try openPlace(of: key) else { return nil }
+    let opened = try StoreError.writing { () throws(SystemError) in
+      try place.directory.openFile(place.path.fileName)
+    }
+    guard let file = opened else { return nil }
+    var outbidCount = 0
+    while true {
+      let ballot = try StoreError.writing { () throws(SystemError) in try votes.stamp() }
+      do throws(StoreError) {
+        let changed = try locks.withLock(for: key) { () throws(StoreError) in
+          guard gates.isAlone(place.path.shardNumber, since: epoch) else { throw .shared }
+          guard !votes.outbids(ballot, key, group: UInt8(place.path.shardNumber)) else { throw .outbid }
+          try check(condition, in: place)
+          return try setFields(of: key, file, in: place) { change.applied(to: $0, $1, at: ballot) }
+        }
+        guard let (made, pending) = changed else { return nil }
+        try await sync(file, in: place, after: pending)
+        return made
+      } catch {
+        try await awaitReason(of: error, key)
+        guard case .outbid = error, outbidCount < Self.outbidMax else { throw error }
+        outbidCount += 1
+      }
+    }
+  }
+
+  /// Sets the attributes to what `change` makes of them, if the file is the key's alone. Under the key's lock.
+  func setFields(
+    of key: Key, _ file: borrowing File, in place: borrowing Place,
+    _ change: (ValueAttribute, ValueFields) -> ChangedFields?
+  ) throws(StoreError) -> (ChangedFields, PendingSyncs.Change)? {
+    let shard = place.path.shardNumber
+    usage.beginChange(shard: shard)
+    defer { usage.endChange(shard: shard, from: nil, to: nil) }
+    return try withoutCheck(place, StoreError.init(writing:)) { () throws(SystemError) in
+      let status = try file.status()
+      guard status.isRegular, status.linkCount == 1,
+        try place.directory.status(of: place.path.fileName)?.inode == status.inode,
+        try Quarantine.markedName(file, status) == nil, let present = try ValueAttribute.read(file),
+        !present.isDeletion, try present.fits(file, status),
+        let changed = change(present, try ValueFields.read(file) ?? ValueFields())
+      else { return nil }
+      let pending = pendingSyncs.begin(key)
+      do throws(SystemError) {
+        try changing(key) { () throws(SystemError) in try set(changed, of: file, insteadOf: present) }
+      } catch {
+        pendingSyncs.cancel(pending)
+        throw error
+      }
+      index.note(key.bytes, ListedValue(key, changed.attribute, changed.fields))
+      return (changed, pending)
+    }
+  }
+
+  /// Records a version and its fields, or leaves all as it was. If neither can be done, the store takes no more changes.
+  private func set(_ changed: ChangedFields, of file: borrowing File, insteadOf present: ValueAttribute)
+    throws(SystemError)
+  {
+    try file.setAttribute(ValueAttribute.name, changed.attribute.encoded)
+    do throws(SystemError) { try file.set(changed.fields) } catch {
+      do throws(SystemError) { try file.setAttribute(ValueAttribute.name, present.encoded) } catch {
+        throw syncs.failed(error)
+      }
+      throw error
+    }
+  }
+
+  /// Makes the attributes durable, and then the name: an earlier change of the key may still wait for that.
+  func sync(
+    _ file: borrowing File, in place: borrowing Place, after change: PendingSyncs.Change
+  ) async throws(StoreError) {
+    do throws(SystemError) { try await syncs.sync(file) } catch {
+      let failure = StoreError(writing: error)
+      pendingSyncs.fail(change, reason: failure.reason)
+      throw failure
+    }
+    try await syncName(in: place, after: change, StoreError.init(writing:))
+  }
+}
+
+extension File {
+  func set(_ fields: ValueFields) throws(SystemError) {
+    guard !fields.isEmpty else { return try removeAttribute(ValueFields.attributeName) }
+    try setAttribute(ValueFields.attributeName, fields.encoded)
+  }
+}

@@ -1,0 +1,209 @@
+import KVCore
+import KVHTTP
+import KVLinux
+
+/// What this disk stored before its host belonged to a cluster, and the host does not simply keep. It lies in `joining/`
+/// until the cluster has it, under the names that it had in `values/`. What the cluster does not take lies in `refused/`.
+extension Store {
+  private static let slotsPerGroup = Slot.count / ValuePath.shards.count
+  private static let asideNameMax = 200
+
+  /// Moves the values whose slots are not kept to `joining/`, durably. Returns whether there were any. No value may be
+  /// committed alone any more in their groups.
+  package func leaveForCluster(keeping isKept: (Slot) -> Bool) throws(SystemError) -> Bool {
+    var groups: [Int] = []
+    for group in ValuePath.shards.indices {
+      let slots = (0..<Self.slotsPerGroup).map { Slot(number: group * Self.slotsPerGroup + $0) }
+      let keptCount = slots.count(where: isKept)
+      guard keptCount < slots.count, try hasFiles(layout.values, group) else { continue }
+      let joining = try layout.root.makeAndOpen(StoreName.joining)
+      // One rename moves them all, however many there are.
+      if try keptCount > 0 ? true : !exchange(group, with: joining) {
+        try moveValues(of: group, from: layout.values, to: joining) { !isKept($0) }
+      }
+      groups.append(group)
+    }
+    guard !groups.isEmpty else { return false }
+    try settle(groups)
+    return true
+  }
+
+  /// Undoes that, as long as the host has not come to belong to a cluster.
+  package func returnFromJoining() throws(SystemError) {
+    guard let joining = try layout.root.directory(StoreName.joining) else { return }
+    var groups: [Int] = []
+    for group in ValuePath.shards.indices where try hasFiles(joining, group) {
+      if try !exchange(group, with: joining) {
+        try moveValues(of: group, from: joining, to: layout.values) { _ in true }
+      }
+      groups.append(group)
+    }
+    guard !groups.isEmpty else { return }
+    try settle(groups)
+    try pruneJoining()
+  }
+
+  private func hasFiles(_ base: borrowing Directory, _ group: Int) throws(SystemError) -> Bool {
+    guard let directory = try base.directory(ValuePath.shards[group]) else { return false }
+    return try !directory.isEmpty()
+  }
+
+  /// Has a group's directory change places with an empty one. False if the file system cannot, or it is not empty.
+  private func exchange(_ group: Int, with joining: borrowing Directory) throws(SystemError) -> Bool {
+    let name = ValuePath.shards[group]
+    _ = try joining.makeDirectory(name)
+    if try hasFiles(joining, group), try hasFiles(layout.values, group) { return false }
+    return (try? layout.values.exchange(name, with: name, in: joining)) ?? false
+  }
+
+  private func moveValues(
+    of group: Int, from source: borrowing Directory, to target: borrowing Directory, where isMoved: (Slot) -> Bool
+  ) throws(SystemError) {
+    var walk = try Walk(values: source, shard: ValuePath.shards[group])
+    while let entry = walk.next() {
+      guard case .value(let key, let place, let name) = entry, isMoved(key.slot) else { continue }
+      try move(key, name, from: place, to: target)
+    }
+    try target.makeAndOpen(ValuePath.shards[group]).sync()
+    if let directory = try source.directory(ValuePath.shards[group]) { try directory.sync() }
+  }
+
+  /// Moves a value to where its key belongs below another directory. Where one lies there already, it goes to `aside/`.
+  private func move(
+    _ key: Key, _ name: String, from place: Walk.Place, to target: borrowing Directory
+  ) throws(SystemError) {
+    let path = ValuePath(key: key, slot: key.slot)
+    var directory = try target.makeAndOpen(path.directories[0])
+    for name in path.directories.dropFirst() {
+      let next = try directory.makeAndOpen(name)
+      try directory.sync()
+      directory = next
+    }
+    if try directory.status(of: path.fileName) == nil {
+      try place.directory.rename(name, to: path.fileName, in: directory)
+    } else {
+      try putAside(name, of: key, in: place)
+    }
+    // The group's own directory is synced once for all.
+    guard path.directories.count > 1 else { return }
+    try directory.sync()
+    try place.directory.sync()
+  }
+
+  /// Moves a file to `aside/`: one that is no value, or for whose name there is no place.
+  package func putAside(_ name: String, of key: Key? = nil, in place: Walk.Place) throws(SystemError) {
+    guard let status = try place.directory.status(of: name) else { return }
+    let aside = try layout.root.makeAndOpen(StoreName.aside)
+    let newName = "\(name.prefix(Self.asideNameMax)).\(status.inode)"
+    if let key { try MovedKey.write(key, of: name, in: place.directory, as: newName, in: aside) }
+    try place.directory.rename(name, to: newName, in: aside)
+    try aside.sync()
+  }
+
+  /// Makes durable what was moved, and has it forgotten what was known of the groups.
+  private func settle(_ groups: [Int]) throws(SystemError) {
+    if let joining = try layout.root.directory(StoreName.joining) { try joining.sync() }
+    try layout.values.sync()
+    try layout.root.sync()
+    openValues.removeAll()
+    index.markStale()
+    for group in groups {
+      usage.noteChange(shard: group)
+      try count(shard: group)
+    }
+  }
+}
+
+/// For the worker that has the cluster take them.
+extension Store {
+  /// The groups of which something lies in `joining/` or `refused/`.
+  package func groups(in name: String) throws(SystemError) -> [Int] { try layout.root.groups(in: name) }
+
+  /// Goes through the values of such a group.
+  package func walk(_ group: Int, in name: String) throws(SystemError) -> Walk? {
+    try layout.root.walk(group, in: name)
+  }
+
+  /// How many values of a group wait to be taken.
+  package func joiningCount(of group: Int) throws(SystemError) -> Int {
+    try layout.root.valueCount(of: group, in: StoreName.joining)
+  }
+
+  /// Where a key's value lies that waits to be taken, or nil if none does.
+  package func joiningPlace(of key: Key) throws(SystemError) -> (place: Walk.Place, name: String)? {
+    try layout.root.place(of: key, in: StoreName.joining)
+  }
+
+  /// Opens a value that waits; nil if it is there no more, or only says that its key was deleted.
+  package func open(_ name: String, in place: Walk.Place) throws(StoreError) -> StoredValue? {
+    let opened = try StoreError.reading { () throws(SystemError) in try place.directory.openFile(name)
+    }
+    guard let file = opened else { return nil }
+    let status = try StoreError.reading { () throws(SystemError) in try file.status() }
+    return try StoredValue.read(file, status)
+  }
+
+  /// Removes a value that the cluster has, durably: else it might be taken for one that is still to be stored.
+  package func removeTaken(_ name: String, in place: Walk.Place) async throws(SystemError) {
+    _ = try place.directory.removeFile(name)
+    try await syncs.sync(place.directory)
+  }
+
+  /// Moves a value that the cluster does not take to `refused/`, with the reason beside it.
+  package func refuse(
+    _ key: Key, _ name: String, in place: Walk.Place, because reason: String
+  ) throws(SystemError) {
+    guard let file = try place.directory.openFile(name) else { return }
+    try file.removeAttribute(StoreName.replacedAttribute)
+    // Where there is no room for an attribute, the value counts.
+    _ = try? file.setAttribute(StoreName.refusalAttribute, Array(reason.utf8.prefix(Self.refusalBytesMax)))
+    let refused = try layout.root.makeAndOpen(StoreName.refused)
+    try move(key, name, from: place, to: refused)
+    try refused.makeAndOpen(ValuePath.shards[key.slot.group]).sync()
+    try refused.sync()
+    try layout.root.sync()
+    try place.directory.sync()
+  }
+
+  /// When something last came into `refused/`, or went, in nanoseconds since 1970; nil if there is no such directory.
+  package func lastChange(in name: String) throws(SystemError) -> Int64? {
+    guard let directory = try layout.root.directory(name),
+      var latest = try layout.root.status(of: name)?.modifiedAtNanoseconds
+    else { return nil }
+    for shard in ValuePath.shards {
+      if let status = try directory.status(of: shard) { latest = max(latest, status.modifiedAtNanoseconds) }
+    }
+    return latest
+  }
+
+  /// How many values lie in `refused/`, by the reason.
+  package func refusals() throws(SystemError) -> [String: Int] {
+    var counts: [String: Int] = [:]
+    for group in try groups(in: StoreName.refused) {
+      guard var walk = try walk(group, in: StoreName.refused) else { continue }
+      while let entry = walk.next() {
+        guard case .value(_, let place, let name) = entry, let file = try place.directory.openFile(name) else {
+          continue
+        }
+        let reason = try file.attribute(StoreName.refusalAttribute, bytesMax: Self.refusalBytesMax)
+        counts[reason.map { PrintableText.escape($0) } ?? "unknown reason", default: 0] += 1
+      }
+    }
+    return counts
+  }
+
+  static let refusalBytesMax = 256
+
+  /// Removes the directories in `joining/` that are empty by now, and then itself.
+  package func pruneJoining() throws(SystemError) {
+    try Self.prune(StoreName.joining, in: layout.root)
+  }
+
+  private static func prune(_ name: String, in parent: borrowing Directory) throws(SystemError) {
+    guard let directory = try parent.directory(name) else { return }
+    for inner in try directory.names() where try directory.status(of: inner)?.isDirectory == true {
+      try prune(inner, in: directory)
+    }
+    _ = try parent.removeDirectory(name)
+  }
+}

@@ -1,0 +1,144 @@
+import KVCore
+import KVLinux
+
+/// A run that packs or unpacks values in place, while a node may be serving them. It blocks on the disk.
+///
+/// Each value is written to a new file, which is verified and then changes places with the old one (`PackingDirectory`).
+package struct Packer: ~Copyable {
+  /// How many of the values for which there is no room are tried again; the larger ones are left to the next run.
+  private static let deferredMax = 10_000
+  /// How much is written before the kernel is told to start on it, so that the sync at the end finds little to do.
+  private static let writeBackBytes = 8 << 20
+
+  private let selection: PackingSelection
+  private let directory: PackingDirectory
+  private let progress: PackingProgress
+  private let sampler = PackingSampler()
+  private var summary = PackingSummary()
+
+  /// A run that leaves so much of the disk free at all times.
+  package init(
+    _ selection: PackingSelection, leaving reserve: DiskAmount, _ progress: PackingProgress
+  ) throws(StoreOpenError) {
+    directory = try PackingDirectory(path: selection.path, reserve: reserve)
+    self.selection = selection
+    self.progress = progress
+  }
+
+  /// Goes through the values once. Those for which there is no room follow, smallest first: each makes room for the next.
+  package mutating func run() async -> PackingSummary {
+    var deferred: [PackingSelection.Candidate] = []
+    for shard in ValuePath.shards.indices {
+      for candidate in selection.candidates(in: shard, progress.report) {
+        if await !findsRoom(rewriting: candidate.key) { deferred.append(candidate) }
+        progress.finishValue(of: candidate.valueBytes)
+      }
+      summary.withoutRoom += max(deferred.count - Self.deferredMax, 0)
+      deferred = Array(deferred.sorted { $0.valueBytes < $1.valueBytes }.prefix(Self.deferredMax))
+    }
+    for candidate in deferred {
+      if await !findsRoom(rewriting: candidate.key) { summary.withoutRoom += 1 }
+    }
+    if selection.goal == .unpack, selection.prefix.isEmpty { restoreFormat() }
+    return summary
+  }
+
+  /// Lets earlier releases open the directory again, if no packed value is left.
+  private func restoreFormat() {
+    guard progress.damagedCount + progress.failedCount == 0, selection.countBytes() == 0 else { return }
+    do throws(SystemError) { try directory.setFormat(allowsPacked: false) } catch {
+      progress.report(PackingSelection.Problem(path: StoreName.format, error: .failed(error)))
+    }
+  }
+
+  private mutating func findsRoom(rewriting key: Key) async -> Bool {
+    do throws(StoreError) { try await rewrite(key) } catch {
+      if case .full = error { return false }
+      progress.report(PackingSelection.Problem(key, error))
+    }
+    return true
+  }
+
+  private mutating func rewrite(_ key: Key) async throws(StoreError) {
+    guard let (place, name) = try selection.place(of: key), let value = try selection.open(name, in: place) else {
+      return summary.changed += 1
+    }
+    let file = try directory.createFile()
+    var newLabel: PackedLabel?
+    if value.label == nil {
+      newLabel = try await pack(value, into: file)
+      guard newLabel != nil else { return summary.incompressible += 1 }
+    } else {
+      try await unpack(value, into: file)
+    }
+    file.startWriteBack(offset: 0, byteCount: 0)
+    guard try await PlainReader(newLabel).checksum(of: file) == value.head.checksum else {
+      throw .damaged(detail: "its bytes do not have the recorded checksum")
+    }
+    do throws(SystemError) {
+      if newLabel != nil { try directory.setFormat(allowsPacked: true) }
+      guard try directory.replace(value, at: place, name, by: file) else { return summary.changed += 1 }
+    } catch {
+      throw StoreError(writing: error)
+    }
+    // Values at rest leave the memory to others.
+    file.dropCached()
+    summary.values += 1
+    summary.bytes += value.head.byteCount
+    summary.packedBytes += newLabel?.fileBytes ?? value.status.byteCount
+  }
+
+  /// Writes the packed file and returns its label; nil if packing does not pay.
+  private func pack(_ value: borrowing StoredValue, into file: borrowing File) async throws(StoreError) -> PackedLabel?
+  {
+    let (expectedBytes, readBytes) = try sampler.estimate(value)
+    await progress.read(readBytes)
+    guard let expectedBytes, let checksum = value.head.checksum else { return nil }
+    try directory.checkRoom(for: expectedBytes)
+    value.file.expectSequentialReading()
+    let valueBytes = value.head.byteCount
+    let table = SeekTable(valueBytes: valueBytes)
+    // The table grows with the value, so it waits in a file.
+    let entries = try directory.createFile()
+    var (end, entriesEnd) = (PackedLabel.byteCount, 0)
+    try append(table.header[...], to: entries, at: &entriesEnd)
+    for number in 0..<table.frameCount {
+      var frame: ArraySlice<UInt8> = []
+      let count = try PlainReader(nil).read(value.file, table.content(ofFrame: number)) {
+        frame = sampler.encoder.frame(of: $0)
+      }
+      try append(frame, to: file, at: &end)
+      try append(table.entry(ofFrame: number, frameBytes: frame.count)[...], to: entries, at: &entriesEnd)
+      guard PackingSampler.pays(fileBytes: end + table.byteCount, valueBytes: valueBytes) else { return nil }
+      await progress.rewrote(count)
+    }
+    try append(table.footer[...], to: entries, at: &entriesEnd)
+    let label = PackedLabel(valueBytes: valueBytes, framesEnd: end, checksum: checksum)
+    for start in stride(from: 0, to: entriesEnd, by: ThreadBuffer.byteCount) {
+      let piece = try PlainReader(nil).bytes(entries, start..<min(start + ThreadBuffer.byteCount, entriesEnd))
+      try append(piece[...], to: file, at: &end)
+    }
+    try label.encoded.withBytes { bytes throws(StoreError) in try directory.write(bytes, to: file, at: 0) }
+    return label
+  }
+
+  private func unpack(_ value: borrowing StoredValue, into file: borrowing File) async throws(StoreError) {
+    guard let label = value.label else { return }
+    try directory.checkRoom(for: label.valueBytes)
+    let unpacker = Unpacker(label)
+    var end = 0
+    while end < label.valueBytes {
+      let piece = try unpacker.piece(of: value.file, end..<label.valueBytes)
+      try append(piece, to: file, at: &end)
+      await progress.rewrote(piece.count)
+    }
+  }
+
+  private func append(_ bytes: ArraySlice<UInt8>, to file: borrowing File, at end: inout Int) throws(StoreError) {
+    let start = end
+    try bytes.withBytes { bytes throws(StoreError) in try directory.write(bytes, to: file, at: start) }
+    end += bytes.count
+    guard start / Self.writeBackBytes != end / Self.writeBackBytes else { return }
+    file.startWriteBack(offset: start / Self.writeBackBytes * Self.writeBackBytes, byteCount: Self.writeBackBytes)
+  }
+}

@@ -1,0 +1,84 @@
+import KVCore
+import KVLinux
+
+/// A reader of a packed file. It holds one frame, and belongs to one task. Its calls may block on the disk.
+package final class Unpacker {
+  /// How many entries of the table are read at a time.
+  private static let entriesMax = 8192
+
+  private let label: PackedLabel
+  private let decoder = ZstdDecoder()
+  /// The frame that the decoder holds, and where it ends in the file.
+  private var current: (number: Int, end: Int)?
+
+  /// A reader of the file with that label.
+  package init(_ label: PackedLabel) { self.label = label }
+
+  /// The first of those bytes of the value, up to the end of their frame; none at the end of the value.
+  package func piece(of file: borrowing File, _ offsets: Range<Int>) throws(StoreError) -> ArraySlice<UInt8> {
+    guard !offsets.isEmpty, offsets.lowerBound < label.valueBytes else { return [] }
+    let number = offsets.lowerBound / PackedLabel.frameContentBytes
+    if current?.number != number {
+      let isWhole = try StoreError.reading { () throws(SystemError) in try decode(number, of: file) }
+      guard isWhole else { throw .damaged(detail: "it cannot be unpacked at byte \(offsets.lowerBound)") }
+    }
+    return decoder.content.dropFirst(offsets.lowerBound % PackedLabel.frameContentBytes).prefix(offsets.count)
+  }
+
+  private func decode(_ number: Int, of file: borrowing File) throws(SystemError) -> Bool {
+    let before = current.take().flatMap { $0.number < number ? $0 : nil }
+    if before == nil, try !hasTable(file) { return false }
+    guard let frame = try locate(number, after: before ?? (-1, PackedLabel.byteCount), in: file),
+      try decoder.decode(file, frame, contentBytes: label.table.content(ofFrame: number).count)
+    else { return false }
+    current = (number, frame.upperBound)
+    return true
+  }
+
+  private func hasTable(_ file: borrowing File) throws(SystemError) -> Bool {
+    let (header, footer) = (label.table.header, label.table.footer)
+    guard try file.bytes(label.framesEnd..<label.framesEnd + header.count) == header else { return false }
+    return try file.bytes(label.fileBytes - footer.count..<label.fileBytes) == footer
+  }
+
+  /// Where a frame lies: the table has lengths only, which are added up from a known frame on. Nil if the table is damaged.
+  private func locate(
+    _ wanted: Int, after known: (number: Int, end: Int), in file: borrowing File
+  ) throws(SystemError) -> Range<Int>? {
+    let (table, entryBytes) = (label.table, SeekTable.entryBytes)
+    var frame = known.end..<known.end
+    var entries: ArraySlice<UInt8> = []
+    for number in known.number + 1...wanted {
+      if entries.isEmpty {
+        let start = label.framesEnd + table.header.count + number * entryBytes
+        entries = try file.bytes(start..<start + min(wanted + 1 - number, Self.entriesMax) * entryBytes)[...]
+      }
+      guard let frameBytes = table.frameBytes(ofFrame: number, entry: entries.prefix(entryBytes)) else { return nil }
+      entries = entries.dropFirst(entryBytes)
+      frame = frame.upperBound..<frame.upperBound + frameBytes
+    }
+    return frame.upperBound <= label.framesEnd ? frame : nil
+  }
+}
+
+extension PackedLabel {
+  /// The label of a packed file; nil if the file is plain, or its label contradicts what is recorded of it. A file of the recorded
+  /// length is plain whatever it begins with, and is not read.
+  static func read(
+    _ file: borrowing File, _ status: File.Status, _ attribute: ValueAttribute?
+  ) throws(SystemError) -> PackedLabel? {
+    guard attribute?.valueBytes != status.byteCount, status.isRegular, status.byteCount >= byteCount,
+      let label = PackedLabel(decoding: try file.bytes(0..<byteCount))
+    else { return nil }
+    guard let attribute else { return label }
+    return label.valueBytes == attribute.valueBytes && label.checksum == attribute.checksum ? label : nil
+  }
+}
+
+extension ValueAttribute {
+  /// Whether a file has the length that this value takes, plain or packed.
+  func fits(_ file: borrowing File, _ status: File.Status) throws(SystemError) -> Bool {
+    let label = try PackedLabel.read(file, status, self)
+    return status.byteCount == label?.fileBytes ?? valueBytes
+  }
+}

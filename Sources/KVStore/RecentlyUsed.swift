@@ -1,0 +1,61 @@
+import KVCore
+
+/// A cache with a limited number of entries, which evicts by the algorithm CLOCK.
+package struct RecentlyUsed<Value> {
+  private struct Slot {
+    let key: Key
+    let value: Value
+    var isWanted = false
+  }
+
+  private let countMax: Int
+  private var slots: [Slot?] = []
+  private var places: [Key: Int] = [:]
+  private var hand = 0
+
+  package init(countMax: Int) { self.countMax = countMax }
+
+  func contains(_ key: Key) -> Bool { places[key] != nil }
+
+  /// The entry of a key, which counts as a use.
+  package mutating func find(_ key: Key) -> Value? {
+    guard let place = places[key] else { return nil }
+    slots[place]?.isWanted = true
+    return slots[place]?.value
+  }
+
+  /// Returns what has to go.
+  package mutating func insert(_ value: Value, _ key: Key) -> Value? {
+    let place = places[key] ?? freePlace()
+    let old = slots[place]
+    if let old, old.key != key { places[old.key] = nil }
+    slots[place] = Slot(key: key, value: value)
+    places[key] = place
+    return old?.value
+  }
+
+  mutating func remove(_ key: Key) -> Value? {
+    guard let place = places.removeValue(forKey: key) else { return nil }
+    defer { slots[place] = nil }
+    return slots[place]?.value
+  }
+
+  /// Returns all that has to go.
+  mutating func removeAll() -> [Value] {
+    defer { (slots, places, hand) = ([], [:], 0) }
+    return slots.compactMap { $0?.value }
+  }
+
+  private mutating func freePlace() -> Int {
+    if slots.count < countMax {
+      slots.append(nil)
+      return slots.count - 1
+    }
+    while slots[hand]?.isWanted == true {
+      slots[hand]?.isWanted = false
+      hand = (hand + 1) % countMax
+    }
+    defer { hand = (hand + 1) % countMax }
+    return hand
+  }
+}

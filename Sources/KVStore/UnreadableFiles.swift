@@ -1,0 +1,67 @@
+import KVCore
+import KVHTTP
+import KVLinux
+
+/// The files and directories below `values/` that could not be read when the index was made: a few by name, and their number.
+package struct UnreadableFiles: Equatable, Sendable {
+  /// One of them.
+  package struct Entry: Equatable, Sendable {
+    /// The names that lead to it from the data directory.
+    package let path: [String]
+    package let error: SystemError
+
+    /// The path and the reason.
+    var description: String { "\(PrintableText.escape(Array(path.joined(separator: "/").utf8))) (\(error))" }
+  }
+
+  private static let namedMax = 5
+
+  /// The first of them.
+  package private(set) var named: [Entry] = []
+  package private(set) var count = 0
+  /// Whether a directory is among them, so that nothing is known of the keys in it. A file's key is known by its name.
+  package private(set) var hidesKeys = false
+
+  /// None.
+  package init() {}
+
+  mutating func add(_ path: [String], _ error: SystemError, hidesKeys: Bool) {
+    count += 1
+    self.hidesKeys = self.hidesKeys || hidesKeys
+    if named.count < Self.namedMax { named.append(Entry(path: path, error: error)) }
+  }
+
+  /// What an administrator is told; nil if there is none.
+  package var text: String? {
+    guard count > 0 else { return nil }
+    let names = named.map(\.description).joined(separator: ", ")
+    let rest = count > named.count ? " and \(count - named.count) more" : ""
+    let effect = hidesKeys ? "; listings lack the keys in the directories" : ""
+    return
+      "\(Counted(count, "file or directory", "files or directories")) of values cannot be read: \(names)\(rest)\(effect)"
+  }
+}
+
+extension Store {
+  /// Whether one of the files and directories that could not be read can be read by now, or is gone.
+  package func hasReadable(_ files: UnreadableFiles) -> Bool {
+    files.named.contains { entry in
+      do throws(SystemError) {
+        try checkReadable(entry.path.dropFirst())
+        return true
+      } catch {
+        return false
+      }
+    }
+  }
+
+  private func checkReadable(_ names: ArraySlice<String>) throws(SystemError) {
+    guard names.count > 1, let name = names.last, !name.hasSuffix("+") else {
+      _ = try layout.directory(at: names)?.names()
+      return
+    }
+    guard let place = try layout.directory(at: names.dropLast()), let file = try place.openFile(name) else { return }
+    _ = try ValueAttribute.read(file)
+    _ = try ValueFields.read(file)
+  }
+}

@@ -1,0 +1,115 @@
+import ArgumentParser
+import KVCore
+import KVLinux
+import KVStore
+
+/// `kvctl adopt`.
+struct Adopt: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    abstract:
+      "Decide about values that a cluster has not taken from this host, or have it take the files of a directory.",
+    usage: """
+      kvctl adopt [<options>]
+      kvctl adopt [<options>] --replace <key> ... | --all
+      kvctl adopt [<options>] --prefix <prefix> <key> ... | --all
+      kvctl adopt [<options>] --remove <key> ... | --all [--yes]
+      kvctl adopt [<options>] <directory> <prefix>
+      """,
+    discussion: """
+      To be run on the node's host, as root or as the node's user, while the node runs. When a host that ran alone joins a \
+      cluster, its values are taken into the cluster. Those that the cluster does not take, such as for another value \
+      under the same key, stay on the host. Without arguments, they are listed. With a directory and a prefix, the node \
+      stores each file below the directory: the file a/b as the key prefix/a/b, with its time, and without overwriting \
+      anything. What is there already is listed afterwards, with the others.
+      """)
+
+  @Argument(help: "The keys; or a directory and a prefix.", completion: .directory)
+  var arguments: [String] = []
+
+  @Flag(help: "Store the values in place of those that the cluster has.")
+  var replace = false
+
+  @Option(help: ArgumentHelp("Store the values under PREFIX/KEY.", valueName: "prefix"))
+  var prefix: String?
+
+  @Flag(help: "Remove the values from this host.")
+  var remove = false
+
+  @Flag(help: "Do it with all values that the cluster has not taken.")
+  var all = false
+
+  @Flag(help: "Do not ask before --remove --all.")
+  var yes = false
+
+  @Flag(name: [.customShort("e"), .customLong("encoded")], help: "Keys and prefixes are percent-encoded, as in a URL.")
+  var isEncoded = false
+
+  @OptionGroup var dataDirectoryOption: DataDirectoryOption
+  @OptionGroup var configurationOption: ConfigurationOption
+  @OptionGroup(visibility: .private) var nodeOption: NodeOption
+  @OptionGroup(visibility: .private) var progress: ProgressOption
+  @OptionGroup var json: JSONOption
+
+  private var actionCount: Int { [replace, prefix != nil, remove].count { $0 } }
+
+  func validate() throws {
+    guard nodeOption.nodes.isEmpty else {
+      throw ValidationError("adopt is about this host's disk: it does not take --node")
+    }
+    guard actionCount <= 1 else { throw ValidationError("only one of --replace, --prefix and --remove can be given") }
+    if actionCount == 0 {
+      guard !all else { throw ValidationError("--all needs --replace, --prefix or --remove") }
+      guard arguments.isEmpty || arguments.count == 2 else {
+        throw ValidationError("expected a directory and a prefix, or --replace, --prefix or --remove with keys")
+      }
+    } else {
+      guard all == arguments.isEmpty else { throw ValidationError("expected either keys or --all") }
+    }
+  }
+
+  func run() throws {
+    try ending { () throws(CommandError) in
+      let configuration = try configurationOption.load()
+      let path = dataDirectoryOption.dataDirectory ?? configuration.dataDirectory
+      let work = try work(configuration)
+      let isJSON = json.isOn
+      try Runtime.run { () async throws(CommandError) in
+        let adoption = try translatingError({ (error: StoreOpenError) in CommandError(.failure, "\(error)") }) {
+          () throws(StoreOpenError) in try Adoption(dataDirectory: path)
+        }
+        try await work.run(adoption, isJSON: isJSON)
+      }
+    }
+  }
+
+  private func work(_ configuration: Configuration) throws(CommandError) -> AdoptionWork {
+    if actionCount == 0 {
+      guard let directory = arguments.first else { return .list }
+      let prefix = TreePrefix.bytes(try KeyText.bytes(arguments[1], isEncoded: isEncoded, what: "the prefix"))
+      return .take(directory: directory, prefix: prefix, configuration.minimumFree)
+    }
+    var keys: [Key]?
+    if !all {
+      var named: [Key] = []
+      for text in arguments { named.append(try KeyText.key(text, isEncoded: isEncoded)) }
+      keys = named
+    }
+    if remove {
+      if all { try confirm() }
+      return .remove(keys)
+    }
+    let below = try prefix.map { text throws(CommandError) in
+      TreePrefix.bytes(try KeyText.bytes(text, isEncoded: isEncoded, what: "the prefix"))
+    }
+    return .retry(keys, below: below ?? [], replacing: replace)
+  }
+
+  private func confirm() throws(CommandError) {
+    guard !yes else { return }
+    guard Terminal.isStandardInput else {
+      throw CommandError(.usage, "standard input is not a terminal: --remove --all needs --yes")
+    }
+    try Confirmation.ask(
+      "remove all values that the cluster has not taken from this host?", orElse: "nothing was removed")
+  }
+}

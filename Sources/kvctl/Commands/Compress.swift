@@ -1,0 +1,120 @@
+import ArgumentParser
+import KVCore
+import KVLinux
+import KVStore
+
+/// `kvctl compress`.
+struct Compress: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    abstract: "Pack the values on this host's disk that have come to rest, with zstd.",
+    discussion: """
+      To be run on the node's host, as root or as the node's user; the node may be running. A value is packed if that saves \
+      at least an eighth. Clients and other hosts get the plain bytes as before. It can be interrupted at any time. Ends with 3 \
+      if a value is damaged, and with 1 if one is left for want of room or because of an error.
+      """)
+
+  private static let ageDefault = Duration.seconds(86_400)
+
+  @Flag(help: "Say what would be saved, by prefix, from samples; change nothing.")
+  var dryRun = false
+
+  @Flag(help: "Unpack the values again.")
+  var undo = false
+
+  @Option(
+    help: ArgumentHelp(
+      "Pack values that were stored longer ago than this, such as 30d (default: 1d).", valueName: "time"),
+    transform: { try TimeSpan(parsing: $0) })
+  var olderThan: TimeSpan?
+
+  @Option(help: "Only values whose keys begin with this.")
+  var prefix = ""
+
+  @Flag(name: [.customShort("e"), .customLong("encoded")], help: "The prefix is percent-encoded, as in a URL.")
+  var isEncoded = false
+
+  @Flag(help: "Do nothing unless the configuration has Compression=zstd, as the weekly timer does.")
+  var ifConfigured = false
+
+  @OptionGroup var rateOption: RateOption
+  @OptionGroup var dataDirectoryOption: DataDirectoryOption
+  @OptionGroup var configurationOption: ConfigurationOption
+  @OptionGroup(visibility: .private) var nodeOption: NodeOption
+  @OptionGroup var progress: ProgressOption
+  @OptionGroup var json: JSONOption
+
+  func validate() throws {
+    guard nodeOption.nodes.isEmpty else {
+      throw ValidationError("compress works on this host's disk: it does not take --node")
+    }
+    if undo, dryRun || olderThan != nil || ifConfigured {
+      throw ValidationError("--undo does not go with --dry-run, --older-than or --if-configured")
+    }
+  }
+
+  func run() throws {
+    try ending { () throws(CommandError) in
+      let configuration = try configurationOption.load()
+      if ifConfigured, configuration.compression == .no { return }
+      let work = CompressWork(
+        path: dataDirectoryOption.dataDirectory ?? configuration.dataDirectory, goal: goal,
+        prefix: try KeyText.bytes(prefix, isEncoded: isEncoded, what: "the prefix"), reserve: configuration.minimumFree,
+        bytesPerSecondMax: rateOption.rate?.bytes, isDryRun: dryRun, isJSON: json.isOn, showsProgress: !progress.isOff)
+      try Runtime.run(threadCount: 1) { () async throws(CommandError) in try await work.run() }
+    }
+  }
+
+  private var goal: PackingSelection.Goal {
+    if undo { return .unpack }
+    let age = olderThan?.duration ?? Self.ageDefault
+    // Another host's clock may be ahead.
+    if age == .zero { return .pack(storedBeforeNanoseconds: .max) }
+    return .pack(storedBeforeNanoseconds: Instant.wallNanoseconds - Int64(clamping: age.attoseconds / 1_000_000_000))
+  }
+}
+
+/// A run of `kvctl compress`.
+private struct CompressWork: Sendable {
+  /// How many problems JSON names; all are counted.
+  private static let findingsMax = 1000
+
+  let path: String
+  let goal: PackingSelection.Goal
+  let prefix: [UInt8]
+  let reserve: DiskAmount
+  let bytesPerSecondMax: Int?
+  let isDryRun: Bool
+  let isJSON: Bool
+  let showsProgress: Bool
+
+  func run() async throws(CommandError) {
+    let bar = ProgressBar(isDryRun ? "sampling" : goal == .unpack ? "unpacking" : "packing", isWanted: showsProgress)
+    var findings: [PackingSelection.Problem] = []
+    let progress = PackingProgress(bytesPerSecondMax: bytesPerSecondMax) { event in
+      switch event {
+      case .advanced(let byteCount): bar.moved(byteCount)
+      case .problem(let problem) where isJSON: if findings.count < Self.findingsMax { findings.append(problem) }
+      case .problem(let problem):
+        bar.end()
+        Process.writeOutput(CompressReport.line(problem))
+      }
+    }
+    let report: CompressReport
+    do throws(StoreOpenError) { report = try await self.report(progress, bar) } catch {
+      throw CommandError(.failure, "\(error)")
+    }
+    bar.end()
+    try StandardOutput().write(isJSON ? report.json(progress, findings) : report.text)
+    if let failure = report.failure(progress) { throw failure }
+  }
+
+  private func report(_ progress: PackingProgress, _ bar: ProgressBar) async throws(StoreOpenError) -> CompressReport {
+    let selection = try PackingSelection(dataDirectory: path, goal, prefix: prefix)
+    // It takes a walk over all files.
+    if isDryRun || showsProgress && Terminal.isStandardError { bar.totalBytes = selection.countBytes() }
+    if isDryRun { return .forecast(await PackingForecast(selection, totalBytes: bar.totalBytes ?? 0, progress)) }
+    var packer = try Packer(selection, leaving: reserve, progress)
+    let summary = await packer.run()
+    return goal == .unpack ? .unpacked(summary) : .packed(summary)
+  }
+}

@@ -1,0 +1,69 @@
+import KVCore
+import KVLinux
+
+/// What `kvctl put` is to store under which keys, by the order of its arguments: `KEY FILE`, or `FILE… PREFIX` as in cp(1).
+/// A second argument that names something to read is the file, as it has always been; one that ends in a slash is a prefix.
+struct PutArguments {
+  struct Value: Sendable {
+    let key: Key
+    /// - is standard input.
+    let path: String
+  }
+
+  let words: [String]
+  let isEncoded: Bool
+
+  /// The values in order. All files are there.
+  func values() throws(CommandError) -> [Value] {
+    guard let last = words.last, words.count > 1 else { return [Value(key: try key(words[0]), path: "-")] }
+    guard words.count == 2 else { return try several(words.dropLast(), last) }
+    let isNewOrder = last != "-" && Self.isFile(words[0]) && !Self.isReadable(last)
+    guard isNewOrder else { return [Value(key: try key(words[0]), path: last)] }
+    if last.hasSuffix("/") { return [Value(key: try key(last + Self.name(words[0])), path: words[0])] }
+    try confirm(words[0], last)
+    return [Value(key: try key(last), path: words[0])]
+  }
+
+  /// A script whose file is missing must not store another one that has the name of the key; a person is asked.
+  private func confirm(_ path: String, _ key: String) throws(CommandError) {
+    guard Terminal.isStandardInput else {
+      throw CommandError(
+        .failure,
+        "\(key): No such file or directory; did you mean: kvctl put \(ShellWord(key)) \(ShellWord(path))")
+    }
+    try Confirmation.ask("store the file \(path) under the key \(key)?", orElse: "nothing was stored")
+  }
+
+  private func several(_ paths: ArraySlice<String>, _ prefix: String) throws(CommandError) -> [Value] {
+    guard !prefix.isEmpty, !Self.isFile(prefix) else {
+      let what = prefix.isEmpty ? "the last argument is empty" : "\(prefix) is a file"
+      throw CommandError(.usage, "PUT: \(what): several files need a prefix behind them, such as photos/")
+    }
+    var values: [Value] = []
+    var pathsByName: [String: String] = [:]
+    for path in paths {
+      if let other = pathsByName.updateValue(path, forKey: Self.name(path)) {
+        throw CommandError(.usage, "PUT: \(other) and \(path) would get the same key: use put -r, or two prefixes")
+      }
+      guard let status = try CommandError.naming(path, { () throws(SystemError) in try File.status(ofPath: path) })
+      else {
+        throw CommandError(.failure, "\(path): No such file or directory")
+      }
+      guard !status.isDirectory else { throw CommandError(.failure, "\(path): Is a directory: use put -r for it") }
+      values.append(Value(key: try key((prefix.hasSuffix("/") ? prefix : "\(prefix)/") + Self.name(path)), path: path))
+    }
+    return values
+  }
+
+  private func key(_ text: String) throws(CommandError) -> Key { try KeyText.key(text, isEncoded: isEncoded) }
+
+  static func isFile(_ path: String) -> Bool { (try? File.status(ofPath: path))??.isRegular == true }
+
+  /// Whether there is a file, a pipe or a device.
+  private static func isReadable(_ path: String) -> Bool {
+    (try? File.status(ofPath: path))?.map { !$0.isDirectory } ?? false
+  }
+
+  /// A file's name without its directories.
+  static func name(_ path: String) -> String { path.split(separator: "/").last.map(String.init) ?? path }
+}

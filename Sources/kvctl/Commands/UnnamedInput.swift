@@ -1,0 +1,52 @@
+import KVCore
+import KVLinux
+
+/// Standard input as the value of `kvctl put KEY`, which names no file. An empty one is refused: under cron it is
+/// /dev/null, and a forgotten file name would replace the value by nothing.
+struct UnnamedInput {
+  /// As much as a pipe holds.
+  private static let firstBytesMax = 64 << 10
+
+  /// The key as it was typed.
+  let argument: String
+  let key: Key
+
+  /// The bytes that had to be read to see that there are some. Of a file none are read, since its size tells.
+  func firstBytes() throws(CommandError) -> [UInt8] {
+    guard !Terminal.isStandardInput else { throw refusal("is a terminal", dash: "to type the value") }
+    let bytes = try CommandError.naming("standard input") { () throws(SystemError) -> [UInt8]? in
+      let file = try File.standardInput()
+      let status = try file.status()
+      if status.isRegular { return status.byteCount > file.place() ?? 0 ? [] : nil }
+      var bytes = [UInt8](repeating: 0, count: Self.firstBytesMax)
+      let count = try bytes.withMutableBytes { bytes throws(SystemError) in try file.readNext(into: &bytes) }
+      return count > 0 ? Array(bytes.prefix(count)) : nil
+    }
+    guard let bytes else { throw refusal("is empty", dash: "to store an empty value") }
+    return bytes
+  }
+
+  private func refusal(_ state: String, dash purpose: String) -> CommandError {
+    CommandError(
+      .usage, "PUT \(key): standard input \(state): name a file, or write - \(purpose)\(guess.map { "; \($0)" } ?? "")")
+  }
+
+  /// What was meant most likely, if the one argument names a file.
+  private var guess: String? {
+    guard let status = try? File.status(ofPath: argument), status.isRegular else { return nil }
+    return "did you mean: kvctl put \(ShellWord(PutArguments.name(argument))) \(ShellWord(argument))"
+  }
+}
+
+/// A word as it is typed in a shell.
+struct ShellWord: CustomStringConvertible {
+  private static let plainCharacters = Set("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789@%_+=:,./-")
+
+  let description: String
+
+  init(_ text: String) {
+    let isPlain = !text.isEmpty && text.allSatisfy(Self.plainCharacters.contains)
+    let parts = text.split(separator: "'", omittingEmptySubsequences: false)
+    description = isPlain ? text : "'\(parts.joined(separator: "'\\''"))'"
+  }
+}

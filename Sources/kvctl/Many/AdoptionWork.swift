@@ -1,0 +1,194 @@
+import KVCore
+import KVHTTP
+import KVLinux
+import KVStore
+
+/// What `kvctl adopt` is to do. Keys are nil for all that there are.
+enum AdoptionWork: Sendable {
+  case list
+  case remove([Key]?)
+  case retry([Key]?, below: [UInt8], replacing: Bool)
+  case take(directory: String, prefix: [UInt8], DiskAmount)
+
+  func run(_ adoption: borrowing Adoption, isJSON: Bool) async throws(CommandError) {
+    if case .list = self { return try Self.list(adoption, isJSON: isJSON) }
+    let report = ManyReport()
+    var awaited = AwaitedValues(report: report)
+    switch self {
+    case .list: return
+    case .remove(let keys):
+      try Self.forEach(keys, of: adoption, report) { key throws(SystemError) in
+        guard try adoption.remove(key) else { return false }
+        report.add(.removed)
+        return true
+      }
+    case .retry(let keys, let prefix, let replacing):
+      var moved: [Key] = []
+      try Self.forEach(keys, of: adoption, report) { key throws(SystemError) in
+        guard let newKey = try? Key(prefix + key.bytes) else {
+          report.fail(CommandError(.failure, "'\(key)': the key would be too long"))
+          return true
+        }
+        guard try adoption.retry(key, as: newKey, replacing: replacing) else { return false }
+        moved.append(newKey)
+        return true
+      }
+      for key in moved { try await awaited.add(key, adoption) }
+    case .take(let directory, let prefix, let reserve):
+      try await Self.take(directory, prefix, reserve, adoption, &awaited)
+    }
+    try await awaited.wait(adoption, downTo: 0)
+    try report.finish(isJSON: isJSON)
+  }
+
+  /// Does something with each key. What fails is told, and the rest goes on.
+  private static func forEach(
+    _ keys: [Key]?, of adoption: borrowing Adoption, _ report: ManyReport, _ act: (Key) throws(SystemError) -> Bool
+  ) throws(CommandError) {
+    func take(_ key: Key) {
+      do throws(SystemError) {
+        if try !act(key) { report.fail(CommandError(.noSuchKey, "'\(key)': no such value in refused/")) }
+      } catch {
+        report.fail(CommandError(.failure, "'\(key)': \(error.reason)"))
+      }
+    }
+    if let keys {
+      for key in keys { take(key) }
+      return
+    }
+    for group in try CommandError.naming(StoreName.refused, { () throws(SystemError) in try adoption.refusedGroups() })
+    {
+      for value in try refused(group, adoption) { take(value.key) }
+    }
+  }
+
+  private static func refused(
+    _ group: Int, _ adoption: borrowing Adoption
+  ) throws(CommandError) -> [Adoption.Refused] {
+    try CommandError.naming(StoreName.refused) { () throws(SystemError) in try adoption.refused(of: group) }
+  }
+
+  private static func list(_ adoption: borrowing Adoption, isJSON: Bool) throws(CommandError) {
+    let output = try StandardOutput()
+    let waitingCount = try CommandError.naming(StoreName.joining) { () throws(SystemError) in
+      try adoption.waitingCount()
+    }
+    var isFirst = true
+    if isJSON { try output.write("{\"joining\":\(waitingCount),\"refused\":[") }
+    for group in try CommandError.naming(StoreName.refused, { () throws(SystemError) in try adoption.refusedGroups() })
+    {
+      for value in try refused(group, adoption) {
+        let time = HTTPDate(nanosecondsSince1970: value.storedAtNanoseconds).timestamp
+        if isJSON {
+          var object = JSONObject()
+          object.add("key", value.key.encodedText)
+          object.add("bytes", value.byteCount)
+          object.add("stored", time)
+          object.add("reason", value.reason)
+          try output.write("\(isFirst ? "" : ",")\(object)")
+        } else {
+          try output.write("\(value.key)  \(value.byteCount)  \(time)  \(value.reason)\n")
+        }
+        isFirst = false
+      }
+    }
+    if isJSON { return try output.write("]}\n") }
+    if waitingCount > 0 { try output.write("\(Quantity.values(waitingCount)) still being taken into the cluster\n") }
+    if isFirst, waitingCount == 0 { try output.write("there is no value that the cluster has not taken\n") }
+  }
+
+  /// Hands the node each file below a directory.
+  private static func take(
+    _ directory: String, _ prefix: [UInt8], _ reserve: DiskAmount, _ adoption: borrowing Adoption,
+    _ awaited: inout AwaitedValues
+  ) async throws(CommandError) {
+    let root = try TreeRoot(directory, making: false)
+    var walk = try TreeWalk(root)
+    while let item = walk.next() {
+      switch item {
+      case .leftOut(let path, let reason, let isFailure):
+        let name = root.name(of: path)
+        if isFailure {
+          awaited.report.fail(CommandError(.failure, "\(name): \(reason)"))
+        } else {
+          awaited.report.leaveOut(name, reason)
+        }
+      case .file(let path):
+        do throws(CommandError) {
+          let key = try key(of: path, prefix, root)
+          try hand(path, root, as: key, reserve, adoption, awaited.report)
+          try await awaited.add(key, adoption)
+        } catch {
+          if error.status == .unreachable { throw error }
+          awaited.report.fail(error)
+        }
+      }
+    }
+  }
+
+  private static func key(of path: TreePath, _ prefix: [UInt8], _ root: TreeRoot) throws(CommandError) -> Key {
+    do throws(KeyError) { return try Key(prefix + path.key) } catch {
+      throw CommandError(.failure, "\(root.name(of: path)): \(error)")
+    }
+  }
+
+  private static func hand(
+    _ path: TreePath, _ root: TreeRoot, as key: Key, _ reserve: DiskAmount, _ adoption: borrowing Adoption,
+    _ report: ManyReport
+  ) throws(CommandError) {
+    guard let fileName = path.names.last else { return }
+    let name = root.name(of: path)
+    let file = try CommandError.naming(name) { () throws(SystemError) in
+      try root.directory.descend(path.names.dropLast()).file(fileName)
+    }
+    do throws(StoreError) { try adoption.take(file, as: key, leaving: reserve) } catch {
+      throw CommandError(.failure, "\(name): \(error.reason)")
+    }
+    report.moved((try? file.status().byteCount) ?? 0)
+  }
+}
+
+/// Values that the node is storing, and what becomes of them.
+struct AwaitedValues {
+  /// So many wait at most before further ones are handed to the node.
+  private static let countMax = 256
+  private static let pause = Duration.milliseconds(50)
+  /// How long the node may take for the next one.
+  private static let patience = Duration.seconds(300)
+
+  let report: ManyReport
+  private var keys: [Key] = []
+
+  init(report: ManyReport) { self.report = report }
+
+  /// A further one.
+  mutating func add(_ key: Key, _ adoption: borrowing Adoption) async throws(CommandError) {
+    keys.append(key)
+    try await wait(adoption, downTo: Self.countMax)
+  }
+
+  /// Waits until so many are left at most.
+  mutating func wait(_ adoption: borrowing Adoption, downTo count: Int) async throws(CommandError) {
+    var deadline = Instant.after(Self.patience)
+    while keys.count > count {
+      let before = keys.count
+      var left: [Key] = []
+      for key in keys {
+        switch try CommandError.naming("'\(key)'", { () throws(SystemError) in try adoption.fate(of: key) }) {
+        case .waiting: left.append(key)
+        case .taken: report.add(.stored)
+        case .refused(let reason): report.fail(CommandError(.preconditionFailed, "'\(key)': \(reason)"))
+        }
+      }
+      keys = left
+      if keys.count < before { deadline = .after(Self.patience) }
+      guard keys.count > count else { return }
+      guard Instant.now < deadline, await IOExecutor.current.wait(until: .after(Self.pause)) == .timedOut else {
+        throw CommandError(
+          .unreachable,
+          "\(Quantity.values(keys.count)) still wait on this host for the node to store them: does it run? It goes on by itself"
+        )
+      }
+    }
+  }
+}

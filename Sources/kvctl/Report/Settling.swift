@@ -1,0 +1,48 @@
+import KVCluster
+import KVCore
+
+extension ClusterReport {
+  /// What a host's reason has in it if another token would help, or if no client may ask.
+  private static let lacksOfPermission = ["a token is needed", "the token ", " permission"]
+
+  /// Which host does not tell this client how it is, and why, if waiting does not change that.
+  var lackOfPermission: String? {
+    for entry in entries {
+      guard case .down(let reason, isRefusal: true) = entry.answer,
+        Self.lacksOfPermission.contains(where: reason.contains)
+      else { continue }
+      return "\(entry.name) does not say how it is: \(reason)"
+    }
+    return nil
+  }
+
+  /// Why not all copies are where they belong, or nil if they are and nothing moves. A script that replaces disks one by one
+  /// must not go on before.
+  var unsettled: String? {
+    if let entry = entries.first(where: { $0.state != .ok }) {
+      let reason = entry.status?.health ?? entry.refusal
+      return reason.map { "\(entry.name): \($0)" }
+        ?? "\(entry.name) \(entry.state == .silent ? "does not answer" : "is down")"
+    }
+    if let text = progress.first { return text }
+    for entry in entries {
+      guard let status = entry.status else { continue }
+      if let text = status.progress ?? status.repair { return "\(entry.name): \(text)" }
+      if status.joining > 0 { return "\(entry.name): \(Quantity.values(status.joining)) to be taken into the cluster" }
+    }
+    let versions = Set(entries.compactMap { $0.status?.layout })
+    if versions.count > 1 { return "not all hosts have heard where values belong now" }
+    guard let layout = layout?.layout else { return versions == [0] && entries.count == 1 ? nil : "no layout yet" }
+    if layout.next != nil { return "values are moving" }
+    return unknownDisk(layout).map { "\($0) has another disk than the cluster knows" }
+  }
+
+  /// A host that was given an empty disk, which the others are still to hear of.
+  private func unknownDisk(_ known: Layout) -> String? {
+    let hosts = layout?.hosts ?? []
+    return known.current.members.first { member in
+      let latest = hosts.filter { $0.name == member.name }.min { $0.ageSeconds < $1.ageSeconds }
+      return latest?.disk != member.disk
+    }?.name
+  }
+}

@@ -1,0 +1,93 @@
+import KVCore
+
+/// A report on the cluster as people read it on a terminal: trouble first, then a line for each host.
+struct StatusScreen {
+  /// The columns by importance: those that do not fit are left out.
+  private static let header = ["HOST", "STATE", "VALUES", "SIZE", "FREE", "UPTIME", "ADDRESS", "VERSION"]
+  private static let columnsMax = 80
+
+  let report: ClusterReport
+  let width: Int
+
+  init(_ report: ClusterReport, columns: Int) {
+    self.report = report
+    width = min(columns, Self.columnsMax)
+  }
+
+  var text: String { lines.map { "\($0)\n" }.joined() }
+
+  /// The same in so many lines at most: what is left out are hosts at the end, which do well.
+  func text(lines lineCount: Int) -> String {
+    let all = lines
+    guard all.count > lineCount else { return text }
+    return (all.prefix(max(lineCount - 1, 1)) + ["…"]).map { "\($0)\n" }.joined()
+  }
+
+  private var lines: [String] {
+    let alarms = report.alarms
+    // What several hosts have done together is said ahead of them.
+    let effects = alarms.compactMap(\.effect)
+    let jointEffect = effects.count > 1 ? effects[0] : nil
+    let trouble = alarms.flatMap { alarm in
+      let effect = jointEffect == nil ? alarm.effect.map { " \($0)" } : nil
+      return Self.wrapped(alarm.sentence + (effect ?? ""), width)
+        + Self.wrapped(alarm.remedy, width - 2).map { "  \($0)" }
+    }
+    let isWell = alarms.allSatisfy { $0.severity == .note }
+    let moves = (report.progress + StatusText.savings(report)).flatMap { Self.wrapped($0, width) }
+    return (isWell ? Self.wrapped(praise, width) : []) + Self.wrapped(jointEffect ?? "", width) + trouble + moves + [""]
+      + table
+  }
+
+  /// The one line if nothing is wrong. It promises all copies only if `--wait` would end now.
+  private var praise: String {
+    let count = report.entries.count
+    let answers = count == 1 ? "the host answers" : "all \(count) hosts answer"
+    let sentence = answers.prefix(1).uppercased() + answers.dropFirst()
+    guard let layout = report.layout?.layout else { return sentence }
+    if layout.current.copies > 1, report.progress.isEmpty, let reason = report.unsettled {
+      return "\(sentence). Not all copies are there yet, or compared: \(reason)"
+    }
+    return "\(Counted(layout.current.copies, "copy", "copies")) of every value, \(answers)"
+  }
+
+  private var table: [String] {
+    let well = report.entries.filter { $0.state == .ok }
+    let entries =
+      report.entries.filter { $0.state != .ok } + well.filter(\.isNearlyFull) + well.filter { !$0.isNearlyFull }
+    let rows = [Self.header] + entries.map(Self.row)
+    var (room, shown) = (width, 0)
+    for column in Self.header.indices {
+      room -= (rows.map { $0[column].count }.max() ?? 0) + (column > 0 ? 2 : 0)
+      guard room >= 0 || column < 2 else { break }
+      shown = column + 1
+    }
+    return TableText.text(rows.map { Array($0.prefix(shown)) }).split(separator: "\n").map { String($0.prefix(width)) }
+  }
+
+  private static func row(_ entry: ClusterReport.Entry) -> [String] {
+    let address = "\(entry.endpoint.address)"
+    guard let status = entry.status else {
+      return [entry.name, entry.state.rawValue, "-", "-", "-", "-", address, "-"]
+    }
+    let share = status.totalBytes > 0 ? " (\(status.freeBytes * 100 / status.totalBytes) %)" : ""
+    return [
+      entry.name, entry.state.rawValue, status.isCounting ? "counting" : "\(status.values)",
+      status.isCounting ? "counting" : Quantity.bytes(status.bytes), Quantity.bytes(status.freeBytes) + share,
+      Quantity.age(seconds: status.uptimeSeconds), address, status.version,
+    ]
+  }
+
+  /// Breaks a text between words so that no line is longer, unless a word is.
+  static func wrapped(_ text: String, _ width: Int) -> [String] {
+    var lines: [String] = []
+    for word in text.split(separator: " ") {
+      if let last = lines.last, last.count + 1 + word.count <= width {
+        lines[lines.count - 1] = "\(last) \(word)"
+      } else {
+        lines.append(String(word))
+      }
+    }
+    return lines
+  }
+}

@@ -1,0 +1,145 @@
+import KVCluster
+import KVCore
+import KVDialect
+import KVHTTP
+import KVLinux
+
+/// Asks how all hosts of the cluster do: those that are known, all at once, and one of them for the others.
+struct ClusterQuestion: Sendable {
+  /// A node gives the others ten seconds.
+  private static let answerTimeout = Duration.seconds(15)
+  private static let answerBytesMax = 16 << 20
+
+  let nodes: Nodes
+
+  /// What they say. The hosts that were asked come first, in their order.
+  func report() async -> ClusterReport {
+    let limits = nodes.configuration.limits
+    let asked = await nodes.each { ClusterReport.Entry(endpoint: $0, answer: await Self.answer(of: $0, limits)) }
+    guard let spokesman = asked.first(where: { $0.status != nil })?.endpoint else {
+      return ClusterReport(entries: asked, fingerprint: nodes.fingerprint)
+    }
+    let layout = try? await LayoutQuestion.report(of: spokesman, nodes)
+    // A list names all hosts; those that a user has named need not be all.
+    let others = nodes.configuration.peers.isEmpty ? await hosts(as: spokesman) : []
+    return ClusterReport(
+      entries: Self.merged(asked, others, layout), fingerprint: nodes.fingerprint, layout: layout)
+  }
+
+  /// What one node says of itself.
+  static func answer(of endpoint: Endpoint, _ limits: Limits) async -> ClusterReport.Entry.Answer {
+    do throws(CommandError) {
+      let connection = try await NodeConnection.open([endpoint], limits.forState, subject: "STATUS")
+      let text = try await connection.text(StatusRequest.head(to: endpoint.address), bytesMax: NodeStatus.bytesMax)
+      do throws(NodeStatusError) {
+        return .up(try NodeStatus(parsing: text))
+      } catch {
+        return .down(reason: "\(endpoint) answered with something that is no status: \(error.reason)")
+      }
+    } catch {
+      let message = reason(error.message)
+      let hasReason = message != error.message
+      return .down(reason: hasReason ? message : "\(endpoint): \(message)", isRefusal: error.status != .unreachable)
+    }
+  }
+
+  private static func reason(_ message: String) -> String {
+    let prefix = "STATUS: "
+    return message.hasPrefix(prefix) ? String(message.dropFirst(prefix.count)) : message
+  }
+
+  /// All hosts as one of them sees them; none if it does not tell.
+  private func hosts(as spokesman: Endpoint) async -> [ClusterAnswer.Host] {
+    var limits = nodes.configuration.limits
+    limits.idleTimeout = min(limits.idleTimeout, Self.answerTimeout)
+    do {
+      let connection = try await NodeConnection.open([spokesman], limits, subject: "STATUS")
+      let head = HTTPRequestHead(method: "GET", target: HTTPTarget(key: [], query: Array("cluster".utf8)))
+      return try ClusterAnswer(parsing: try await connection.text(head, bytesMax: Self.answerBytesMax)).hosts
+    } catch {
+      // It is of an earlier release.
+      return []
+    }
+  }
+
+  /// Adds the hosts that were not asked, and names those that were and did not answer.
+  private static func merged(
+    _ asked: [ClusterReport.Entry], _ others: [ClusterAnswer.Host], _ layout: LayoutReport?
+  ) -> [ClusterReport.Entry] {
+    let peers = others.map { host in
+      let known = layout?.address(of: host.name).flatMap { try? PeerAddress(parsing: $0) }
+      return Peer(name: host.name, address: known ?? PeerAddress(host: .name(host.name)))
+    }
+    let named = asked.map { entry in
+      let address = entry.endpoint.address
+      let peer = peers.first { $0.address == address } ?? peers.first { address.host == .name($0.name) }
+      guard entry.status == nil, let peer else { return entry }
+      return ClusterReport.Entry(endpoint: Endpoint(Peer(name: peer.name, address: address)), answer: entry.answer)
+    }
+    let askedNames = Set(named.map(\.name))
+    let askedAddresses = Set(asked.map(\.endpoint.address))
+    return named
+      + zip(others, peers).compactMap { host, peer in
+        guard !askedNames.contains(peer.name), !askedAddresses.contains(peer.address) else { return nil }
+        let answer: ClusterReport.Entry.Answer =
+          switch host.state {
+          case .success(let status): .up(status)
+          case .failure(let silence): .down(reason: reason(silence.reason))
+          }
+        return ClusterReport.Entry(endpoint: Endpoint(peer), answer: answer)
+      }
+  }
+}
+
+/// The answer to `GET /?cluster`: `{"nodes":[…]}`, with the status of each host, or why it gave none. Other members may follow.
+struct ClusterAnswer {
+  struct Host: Sendable {
+    let name: String
+    let state: Result<NodeStatus, Silence>
+  }
+
+  struct Silence: Error { let reason: String }
+
+  private(set) var hosts: [Host] = []
+
+  init(parsing text: [UInt8]) throws(JSONError) {
+    var reader = JSONReader(text)
+    try reader.take(UInt8(ascii: "{"))
+    guard try reader.takeString() == "nodes" else { throw reader.expected("\"nodes\"") }
+    try reader.take(UInt8(ascii: ":"))
+    try reader.take(UInt8(ascii: "["))
+    repeat { hosts.append(try Self.host(&reader)) } while reader.takeIfNext(UInt8(ascii: ","))
+    try reader.take(UInt8(ascii: "]"))
+    while reader.takeIfNext(UInt8(ascii: ",")) {
+      _ = try reader.takeString()
+      try reader.take(UInt8(ascii: ":"))
+      try reader.skipValue()
+    }
+    try reader.take(UInt8(ascii: "}"))
+    try reader.finish()
+  }
+
+  private static func host(_ reader: inout JSONReader) throws(JSONError) -> Host {
+    var (object, name, reason) = (JSONObject(), "?", String?.none)
+    try reader.take(UInt8(ascii: "{"))
+    repeat {
+      let member = try reader.takeString()
+      try reader.take(UInt8(ascii: ":"))
+      switch try reader.takeValue() {
+      case .integer(let number): object.add(member, number)
+      case .string(let text):
+        object.add(member, text)
+        // They go to a terminal.
+        if member == "node" { name = PrintableText.escape(Array(text.utf8)) }
+        if member == "error" { reason = PrintableText.escape(Array(text.utf8)) }
+      }
+    } while reader.takeIfNext(UInt8(ascii: ","))
+    try reader.take(UInt8(ascii: "}"))
+    if let reason { return Host(name: name, state: .failure(Silence(reason: reason))) }
+    do throws(NodeStatusError) {
+      return Host(name: name, state: .success(try NodeStatus(parsing: object.bytes)))
+    } catch {
+      return Host(name: name, state: .failure(Silence(reason: "\(name) has a status that is none: \(error.reason)")))
+    }
+  }
+}

@@ -1,0 +1,112 @@
+import KVCore
+import Testing
+
+@testable import kvctl
+
+@Suite struct StatusScreenTests {
+  private func status(_ name: String, health: String = "ok", free: Int = 50, attention: String? = nil) throws
+    -> NodeStatus
+  {
+    var status = NodeStatus(
+      node: name, version: "0.2.0", fingerprint: "aaaa", peers: 3, values: 7, bytes: 2048, freeBytes: free << 30,
+      totalBytes: 100 << 30, uptimeSeconds: 5, connections: 1, health: health)
+    status.attention = attention
+    return status
+  }
+
+  private func entry(_ number: Int, _ answer: ClusterReport.Entry.Answer) throws -> ClusterReport.Entry {
+    let peer = Peer(name: "node\(number)", address: try PeerAddress(parsing: "192.0.2.\(number)"))
+    return ClusterReport.Entry(endpoint: Endpoint(peer), answer: answer)
+  }
+
+  private func report(_ answers: [ClusterReport.Entry.Answer]) throws -> ClusterReport {
+    ClusterReport(entries: try answers.enumerated().map { try entry($0.offset + 1, $0.element) }, fingerprint: nil)
+  }
+
+  @Test func saysInOneLineThatAllIsWell() throws {
+    let report = try report([.up(try status("node1")), .up(try status("node2"))])
+    #expect(
+      StatusScreen(report, columns: 200).text == """
+        All 2 hosts answer
+
+        HOST   STATE  VALUES  SIZE     FREE           UPTIME  ADDRESS         VERSION
+        node1  ok     7       2.0 KiB  50 GiB (50 %)  5 s     192.0.2.1:7776  0.2.0
+        node2  ok     7       2.0 KiB  50 GiB (50 %)  5 s     192.0.2.2:7776  0.2.0
+
+        """)
+  }
+
+  @Test func showsTroubleFirstAndEqualThingsTogether() throws {
+    let report = try report([
+      .up(try status("node1", free: 5)), .down(reason: "node2 cannot be reached"), .up(try status("node3", free: 5)),
+      .down(reason: "node4 accepts connections, but does not answer"),
+    ])
+    #expect(
+      report.alarms.map(\.sentence) == [
+        "node2 is down.", "node4 does not answer.", "node1 and node3 have only 5.0 GiB free, 5 % of the disk.",
+      ])
+    let hosts = StatusScreen(report, columns: 80).text.split(separator: "\n").suffix(4).map { $0.prefix(5) }
+    #expect(hosts == ["node2", "node4", "node1", "node3"])
+  }
+
+  @Test(
+    arguments: [
+      ("no layout yet: no answer from node3", "Start that host"),
+      ("no layout yet: node2 lists other hosts", "Make [Peers] the same"),
+      ("[Peers] differs from the layout in force: most of a, b must list the same hosts", "Make [Peers] the same"),
+      ("node2 has a copy of this host's data directory: stop one of them", "Look at the log"),
+    ])
+  func advisesWhatHelps(attention: String, advice: String) throws {
+    let alarms = try report([.up(try status("node1", attention: attention))]).alarms
+    #expect(alarms.count == 1)
+    #expect(alarms[0].remedy.hasPrefix(advice))
+  }
+
+  @Test(arguments: [1, 20, 40, 79, 80, 300])
+  func isNeverWiderThanTheTerminal(columns: Int) throws {
+    let text = "configuration refused at noon: /etc/kvnode.conf:7: this is not understood and so left out"
+    let report = try report([.up(try status("node1", attention: text)), .down(reason: "gone")])
+    let lines = StatusScreen(report, columns: columns).text.split(separator: "\n")
+    let longestWord = text.split(separator: " ").map(\.count).max() ?? 0
+    #expect(lines.allSatisfy { $0.count <= max(min(columns, 80), longestWord + 2) })
+  }
+
+  @Test func leavesOutWhatAScreenHasNoRoomFor() throws {
+    let report = try report((1...30).map { .up(try status("node\($0)")) })
+    let lines = StatusScreen(report, columns: 80).text(lines: 10).split(
+      separator: "\n", omittingEmptySubsequences: false)
+    #expect(lines.count == 11)
+    #expect(lines[9] == "…")
+  }
+
+  @Test func readsWhatOneHostSaysOfAll() throws {
+    let silence = #"{"node":"node2","error":"node2 \"is\" away"}"#
+    let text = #"{"nodes":[\#(try status("node1").json),\#(silence)],"later":[true,{"a":[null]}],"b":{}}"#
+    let hosts = try ClusterAnswer(parsing: Array(text.utf8)).hosts
+    #expect(hosts.map(\.name) == ["node1", "node2"])
+    #expect(try hosts[0].state.get() == status("node1"))
+    #expect(throws: ClusterAnswer.Silence.self) { try hosts[1].state.get() }
+    #expect(throws: JSONError.self) { try ClusterAnswer(parsing: Array(#"{"nodes":[{}]}"#.utf8)) }
+  }
+
+  @Test func doesNotWaitForAHostThatWantsAnotherToken() throws {
+    let needed = "a token is needed (--token-file FILE, or KVNODE_TOKEN_FILE)"
+    for reason in [needed, "the token is not known here", "nobody has status permission (Anonymous=)"] {
+      let report = try report([.up(try status("node1")), .down(reason: reason, isRefusal: true)])
+      #expect(report.lackOfPermission == "node2 does not say how it is: \(reason)")
+    }
+    // Its administrator may be about to set it up.
+    let strange = "192.0.2.1 is not node2's own host, and no other is allowed yet: set Tokens= in [Access]"
+    #expect(try report([.down(reason: strange, isRefusal: true)]).lackOfPermission == nil)
+    #expect(try report([.down(reason: "192.0.2.1:7776 cannot be reached")]).lackOfPermission == nil)
+  }
+
+  @Test func waitsWhileAnythingIsToBeDone() throws {
+    var moving = try status("node1")
+    moving.repair = "3 keys may have fewer copies than they should, for 7 s"
+    #expect(try report([.down(reason: "gone")]).unsettled == "node1 is down")
+    #expect(try report([.up(moving)]).unsettled == "node1: 3 keys may have fewer copies than they should, for 7 s")
+    #expect(try report([.up(try status("node1"))]).unsettled == nil)
+    #expect(try report([.up(try status("node1")), .up(try status("node2"))]).unsettled == "no layout yet")
+  }
+}

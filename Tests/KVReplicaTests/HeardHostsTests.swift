@@ -1,0 +1,75 @@
+import KVCluster
+import KVCore
+import Testing
+
+@testable import KVReplica
+
+@Suite struct HeardHostsTests {
+  private static let other = DiskID(high: 0, low: 2)
+
+  private func hosts() -> HeardHosts {
+    HeardHosts(ownDisk: DiskID(high: 0, low: 1), remembered: [], isWithheld: false)
+  }
+
+  private func hello(process: UInt64, boots: UInt64, used: UInt64 = 0) -> Hello {
+    Hello(
+      name: "b", disk: Self.other, process: process,
+      history: DiskHistory(bootCount: boots, begunAbove: 0, used: used),
+      wish: Wish(hosts: [], copies: 1, rule: .ranges))
+  }
+
+  @Test func remembersHowFarADiskHadCome() {
+    let hosts = hosts()
+    #expect(hosts.take(hello(process: 1, boots: 5), isMember: true) == nil)
+    #expect(hosts.take(hello(process: 2, boots: 5), isMember: true)?.bootCount == 5)
+    #expect(hosts.hasForgotten(Self.other))
+    #expect(hosts.putBackNames == ["b"])
+    #expect(hosts.take(hello(process: 2, boots: 6), isMember: true) == nil)
+    #expect(!hosts.hasForgotten(Self.other))
+  }
+
+  @Test func remembersNothingOfStrangersOrOfWhatCannotBe() {
+    let hosts = hosts()
+    _ = hosts.take(hello(process: 1, boots: 5), isMember: false)
+    _ = hosts.take(hello(process: 1, boots: 1, used: 1 << 61 + 1), isMember: true)
+    _ = hosts.take(hello(process: 1, boots: 1 << 32 + 1), isMember: true)
+    #expect(hosts.remembered.isEmpty)
+  }
+
+  /// As a copy of its data directory does that was started elsewhere.
+  @Test func noOtherProcessSpeaksForADiskWhoseHostAnswers() {
+    let hosts = hosts()
+    _ = hosts.take(hello(process: 1, boots: 5), isMember: true)
+    #expect(hosts.take(hello(process: 2, boots: 6), isMember: true, by: .call) == nil)
+    #expect(hosts.take(hello(process: 3, boots: 5), isMember: true, by: .call)?.bootCount == 5)
+    #expect(hosts.lately().map(\.process) == [1])
+    #expect(!hosts.hasForgotten(Self.other))
+    #expect(hosts.take(hello(process: 1, boots: 5), isMember: true, by: .call) == nil)
+    // The host has started anew.
+    #expect(hosts.take(hello(process: 2, boots: 6), isMember: true) == nil)
+    #expect(hosts.lately().map(\.process) == [2])
+    #expect(hosts.take(hello(process: 1, boots: 5), isMember: true, by: .call)?.bootCount == 6)
+  }
+
+  @Test func isFoundOnceAnotherHostHasCalled() {
+    let members = [DiskID(high: 0, low: 1), Self.other].enumerated().map { index, disk in
+      LayoutMember(member: Member(UInt16(index + 1)), name: "\(index)", disk: disk)
+    }
+    let layout = Layout(first: MemberList(members, copies: 2), proposal: .none)
+    let hosts = hosts()
+    // There is nobody who could.
+    #expect(hosts.isFound(in: layout))
+    _ = hosts.take(hello(process: 1, boots: 5), isMember: true)
+    #expect(!hosts.isFound(in: layout))
+    #expect(hosts.noteCall(hello(process: 1, boots: 5)))
+    #expect(!hosts.noteCall(hello(process: 1, boots: 5)))
+    #expect(hosts.isFound(in: layout))
+  }
+
+  @Test func forgetsDisksThatNoLayoutHasAnyMore() {
+    let hosts = hosts()
+    _ = hosts.take(hello(process: 1, boots: 5), isMember: true)
+    hosts.forgetAll(but: [])
+    #expect(hosts.take(hello(process: 2, boots: 1), isMember: true) == nil)
+  }
+}

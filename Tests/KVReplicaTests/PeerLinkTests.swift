@@ -1,0 +1,65 @@
+import KVCore
+import KVLinux
+import KVWire
+import Logging
+import Testing
+import TestSupport
+
+@testable import KVReplica
+
+@Suite(.hangLimit) struct PeerLinkTests {
+  private static let loopback = PeerAddress.Host.address(.v4(0x7F00_0001))
+
+  private let certificates: Certificates
+  private let connecting: TLSContext
+
+  init() throws {
+    certificates = try Certificates()
+    try certificates.make("hosts", [("server", [Self.loopback])])
+    connecting = try TLSContext(connectingTo: certificates.path("hosts.pem"))
+  }
+
+  /// A transfer may give its connection back after a reload that has changed how nodes speak to each other.
+  @Test(arguments: [true, false]) func onlyConnectionsLikeNewOnesAreTakenFromThePool(isEncrypted: Bool) async throws {
+    let peer = Peer(name: "node2", address: PeerAddress(host: Self.loopback, port: ListeningPort.closed))
+    let context = isEncrypted ? connecting : nil
+    try await Wire.test {
+      let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+      let peers = Peers(
+        watch: PeerWatch(logger: logger), names: PeerNames(threads: Wire.executor), metrics: Metrics(),
+        tls: { context })
+      let plain = try await Loopback.streams()
+      let encrypted = try await Loopback.encryptedStreams(connecting, try accepting(), to: Self.loopback)
+      let link = PeerLink(peers: peers, peer: peer, limits: Limits(), subject: "GET a")
+      peers.pool.put((isEncrypted ? encrypted : plain).near.take(), peer.address)
+      peers.pool.put((isEncrypted ? plain : encrypted).near.take(), peer.address)
+      let taken = try await link.connect(isRepeatable: true)
+      let found = (taken.isReused, taken.stream.isEncrypted)
+      #expect(found == (true, isEncrypted))
+      // Nobody listens there for a new one.
+      await #expect(throws: ExchangeError.self) { _ = try await link.connect(isRepeatable: true) }
+    }
+  }
+
+  private func accepting() throws -> TLSContext {
+    try TLSContext(
+      accepting: certificates.certificate("server"), minimumVersion: .tls12, peerAuthoritiesFile: nil,
+      clientAuthoritiesFile: nil)
+  }
+
+  /// A node that was killed announces nothing, and a request that it has not answered goes to it once more.
+  @Test func anEncryptedConnectionThatEndsBeforeAnAnswerMayBeStale() async throws {
+    try await Wire.test {
+      let pair = try await Loopback.encryptedStreams(connecting, try accepting(), to: Self.loopback)
+      var connection = PeerConnection(
+        pair.near.take(), isReused: true, acknowledgementTimeout: .seconds(60), signing: nil)
+      try pair.far.take().shutdownSending()
+      do throws(PeerError) {
+        _ = try await connection.receiveHead()
+        Issue.record("an answer")
+      } catch {
+        #expect(error.mayBeStale, "\(error)")
+      }
+    }
+  }
+}

@@ -1,0 +1,46 @@
+import KVCluster
+import KVCore
+import KVReplica
+import Logging
+import Testing
+import TestSupport
+
+@testable import KVServer
+
+/// What a host says of the other hosts' lists before and after it has asked for them.
+@Suite(.hangLimit) struct ListComparisonTests {
+  private let directory: TemporaryDirectory
+  private let node: Node
+
+  init() throws {
+    directory = try TemporaryDirectory()
+    node = try Node(
+      Self.configuration(directory, hosts: [1, 2]), version: "test", openFilesMax: 4096,
+      logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+  }
+
+  private static func configuration(_ directory: TemporaryDirectory, hosts: [UInt16]) -> Configuration {
+    var configuration = Configuration(nodeName: "node1")
+    configuration.dataDirectory = directory.path + "/data"
+    configuration.minimumFree = .bytes(0)
+    configuration.peers = TestNodes.peers(hosts)
+    return configuration
+  }
+
+  private var progress: LayoutProgress? { node.keeper.layouts.progress }
+
+  @Test func aDifferenceIsToldOnceTheOtherHostsHaveBeenAsked() {
+    let asking = LayoutProgress(text: "the other hosts are being asked for their lists", isWaiting: false)
+    #expect(progress == asking)
+    node.keeper.layouts.asked(node.current.value, silent: ["node2"], older: [])
+    #expect(progress == LayoutProgress(text: "no layout yet: no answer from node2", isWaiting: true))
+    // What was heard before a change of the list says nothing about the new one.
+    let before = node.current.value
+    _ = node.current.replace(by: Self.configuration(directory, hosts: [1, 2, 3]))
+    #expect(progress == asking)
+    node.keeper.layouts.asked(before, silent: ["node2"], older: [])
+    #expect(progress == asking)
+    node.keeper.layouts.asked(node.current.value, silent: ["node2", "node3"], older: [])
+    #expect(progress == LayoutProgress(text: "no layout yet: no answer from node2, node3", isWaiting: true))
+  }
+}

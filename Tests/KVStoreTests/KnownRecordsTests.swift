@@ -1,0 +1,89 @@
+import Glibc
+import KVCluster
+import KVCore
+import KVLinux
+import TestSupport
+import Testing
+
+@testable import KVStore
+
+/// What is told of a file without a look at what is recorded beside its bytes.
+@Suite struct KnownRecordsTests {
+  private let key: Key
+  private let fixture: StoreFixture
+  private let path: String
+
+  init() throws {
+    key = try Key(text: "hashme")
+    fixture = try StoreFixture(durability: .relaxed)
+    path = fixture.directory.path + "/data/values/12/hashme"
+  }
+
+  private var store: Store { fixture.store }
+  /// How many bytes the value has that is found without the disk.
+  private var cachedBytes: Int? { store.openCached(key)?.head.byteCount }
+
+  @Test func whatWasReadOnceIsKnown() async throws {
+    try await fixture.put(key, [1, 2])
+    #expect(cachedBytes == nil)
+    #expect(try fixture.get(key) == [1, 2])
+    #expect(cachedBytes == 2)
+    #expect(store.openCached(key)?.attribute?.valueBytes == 2)
+  }
+
+  enum Change: CaseIterable { case put, delete, vote, writtenByHand, replacedByHand }
+
+  @Test(arguments: Change.allCases) func whatWasChangedIsNotKnown(change: Change) async throws {
+    try await fixture.put(key, [1, 2])
+    #expect(try fixture.get(key) == [1, 2])
+    switch change {
+    case .put: try await fixture.put(key, [3, 4])
+    case .delete: _ = try await store.delete(key)
+    case .vote:
+      let held = try #require(try await store.held(key))
+      let ballot = try store.votes.ballot(above: held.ballot)
+      let answer = await Registers(store).answer(.accept(ballot, held.descriptor), key, isCurrent: { true }, from: nil)
+      { _ in
+        false
+      }
+      #expect(answer == .done)
+    case .writtenByHand:
+      try Array("CCC".utf8).withBytes { bytes throws(SystemError) in try File(writingPath: path).write(bytes, at: 0) }
+    case .replacedByHand:
+      _ = try File(writingPath: path + ".new")
+      #expect(rename(path + ".new", path) == 0)
+    }
+    #expect(cachedBytes == nil)
+  }
+
+  @Test func whatWasReadBesideAChangeIsNotKept() async throws {
+    try await fixture.put(key, [1])
+    let records = KnownRecords()
+    guard let value = try store.open(key) else {
+      Issue.record("it is not there")
+      return
+    }
+    let (status, record) = (value.status, value.record)
+    let before = records.glimpse(of: key)
+    records.changing(key) {
+      records.keep(record, of: key, since: before)
+      let amid = records.glimpse(of: key)
+      records.keep(record, of: key, since: amid)
+      #expect(!records.contains(key))
+    }
+    records.keep(record, of: key, since: before)
+    #expect(!records.contains(key))
+    records.keep(record, of: key, since: records.glimpse(of: key))
+    #expect(records.record(of: key, status)?.attribute == record.attribute)
+  }
+
+  @Test func aVoteKnowsNotEnoughForAReader() async throws {
+    try await fixture.put(key, [1])
+    #expect(try await store.held(key)?.hasBytes == true)
+    #expect(store.recordedAtOnce(key) != nil)
+    #expect(cachedBytes == nil)
+    #expect(try fixture.get(key) == [1])
+    #expect(try await store.held(key)?.hasBytes == true)
+    #expect(cachedBytes == 1)
+  }
+}

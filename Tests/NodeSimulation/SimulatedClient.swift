@@ -1,0 +1,96 @@
+import KVCore
+import KVHTTP
+import KVLinux
+import KVWire
+import SimulationSupport
+
+/// Sends one request to a node over HTTP, and says what it was told.
+struct SimulatedClient: Sendable {
+  /// How long it waits for an answer.
+  private static let patience = Duration.seconds(40)
+  /// Every other value is so large that its bytes go to its owners by themselves.
+  private static let largeBytes = 70_000
+
+  let network: SimulatedNetwork
+
+  /// Carries out an operation at a host.
+  func result(of operation: ClientOperation, at host: Int) async -> ClientOperation.Result {
+    do {
+      return try await ask(operation, host)
+    } catch is Torn {
+      // No order of operations explains a value that was never written.
+      return .found(-1)
+    } catch {
+      return .unknown
+    }
+  }
+
+  private func ask(_ operation: ClientOperation, _ host: Int) async throws -> ClientOperation.Result {
+    let (line, body) = request(operation)
+    var stream: Stream
+    do throws(StreamError) {
+      stream = try await network.connect(.client, to: host, within: Self.patience, idleTimeout: Self.patience)
+    } catch {
+      return .nothing
+    }
+    try await stream.send(
+      Array("\(line)Host: simulated\r\nConnection: close\r\nContent-Length: \(body.count)\r\n\r\n".utf8) + body)
+    guard case .success(let head)? = try await Messages().response(from: &stream, within: .whole(Self.patience)) else {
+      return .unknown
+    }
+    let isRead = if case .get = operation.kind { true } else { false }
+    switch head.status {
+    case 200 where isRead:
+      return .found(try Self.value(of: try await receive(head, &stream)))
+    case 404 where isRead: return .found(nil)
+    case 200, 201, 204: return .done
+    case 412: return .refused
+    default: return isRead || head.fields["Kvnode-Outcome"] == "none" ? .nothing : .unknown
+    }
+  }
+
+  private func receive(_ head: HTTPResponseHead, _ stream: inout Stream) async throws -> [UInt8] {
+    var body = BodyReader(try head.bodyFraming(requestMethod: "GET"))
+    var bytes: [UInt8] = []
+    while !body.isComplete {
+      if try body.pass(from: &stream, to: { bytes.append(copying: $0) }) == nil { try await stream.wait(.readable) }
+    }
+    return bytes
+  }
+
+  /// The request's line with its conditions, and its body.
+  private func request(_ operation: ClientOperation) -> (String, [UInt8]) {
+    let target = "/\(Self.name(ofKey: operation.key)) HTTP/1.1\r\n"
+    let bytes = Self.bytes(of: operation.value)
+    switch operation.kind {
+    case .get: return ("GET \(target)", [])
+    case .delete: return ("DELETE \(target)", [])
+    case .put, .loss: return ("PUT \(target)", bytes)
+    case .create, .exchange(expected: nil): return ("PUT \(target)If-None-Match: *\r\n", bytes)
+    case .exchange(let expected?): return ("PUT \(target)If-Match: \"\(Self.tag(of: expected))\"\r\n", bytes)
+    }
+  }
+
+  static func name(ofKey key: Int) -> String { "key\(key)" }
+
+  private static func tag(of value: Int) -> String {
+    let checksum = Checksum()
+    bytes(of: value).withBytes { checksum.update($0) }
+    return checksum.value.entityTag
+  }
+
+  private static func bytes(of value: Int) -> [UInt8] {
+    let text = Array("\(value) ".utf8)
+    return value % 2 == 0 ? text + [UInt8](repeating: UInt8(truncatingIfNeeded: value), count: largeBytes) : text
+  }
+
+  /// What was stored, which must be one of the values, whole.
+  private static func value(of bytes: [UInt8]) throws -> Int {
+    let text = String(decoding: bytes.prefix { $0 != UInt8(ascii: " ") }, as: UTF8.self)
+    guard let value = Int(text), Self.bytes(of: value) == bytes else { throw Torn() }
+    return value
+  }
+
+  /// Bytes that no client has stored so.
+  struct Torn: Error {}
+}

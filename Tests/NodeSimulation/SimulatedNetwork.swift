@@ -1,0 +1,136 @@
+import KVCore
+import KVLinux
+import KVWire
+import SimulationSupport
+import Synchronization
+
+/// Carries the bytes of all connections, with delays. Hosts can be cut off from each other.
+final class SimulatedNetwork: Sendable {
+  /// Who can be connected.
+  enum End: Hashable, Sendable {
+    case host(Int)
+    case client
+  }
+
+  private struct State {
+    var hosts: [Int: SimulatedHost] = [:]
+    /// Hosts that no byte of other hosts reaches, nor theirs the others.
+    var isolated: Set<Int> = []
+    var wires: [Int: (ends: Set<End>, task: Task<Void, Never>)] = [:]
+    var lastNumber = 0
+  }
+
+  private static let refused: CInt = 111
+  private static let patience = Duration.seconds(1_000_000)
+
+  private let driver: Driver
+  private let threads: IOExecutor
+  private let state = Mutex(State())
+
+  init(_ driver: Driver, on threads: IOExecutor) { (self.driver, self.threads) = (driver, threads) }
+
+  func add(_ host: SimulatedHost) { state.withLock { $0.hosts[host.index] = host } }
+
+  /// Cuts a host off from the others, or connects it again. Clients reach it all the same.
+  func isolate(_ host: Int, _ isIsolated: Bool) {
+    state.withLock { state in
+      if isIsolated { state.isolated.insert(host) } else { state.isolated.remove(host) }
+    }
+  }
+
+  /// Ends all connections of a host whose process has died.
+  func cutConnections(of host: Int) {
+    let tasks = state.withLock { state in state.wires.values.filter { $0.ends.contains(.host(host)) }.map(\.task) }
+    for task in tasks { task.cancel() }
+  }
+
+  /// Connects to the host with that number, as connect(2) does.
+  func connect(_ source: End, to target: Int, within timeout: Duration, idleTimeout: Duration)
+    async throws(StreamError) -> Stream
+  {
+    let deadline = Instant.after(timeout)
+    await travel()
+    while isCut(source, .host(target)) {
+      guard Instant.now < deadline else { throw .timedOut }
+      guard await pause(0.05) else { throw .stopped }
+    }
+    guard let host = state.withLock({ $0.hosts[target] }), host.isUp else {
+      throw .failed(SystemError(call: "connect", code: Self.refused))
+    }
+    let (near, far) = try translatingError(StreamError.failed) { () throws(SystemError) in
+      let (near, nearWire) = try Self.pair()
+      let (farWire, far) = try Self.pair()
+      carry(nearWire, farWire, source, .host(target))
+      return (near, far)
+    }
+    host.accept(far)
+    return Stream(near.take(), idleTimeout: idleTimeout)
+  }
+
+  private static func pair() throws(SystemError) -> (Handoff<Socket>, Handoff<Socket>) {
+    try Socket.pair { (Handoff($0), Handoff($1)) }
+  }
+
+  private func isCut(_ first: End, _ second: End) -> Bool {
+    guard case .host(let first) = first, case .host(let second) = second, first != second else { return false }
+    return state.withLock { $0.isolated.contains(first) || $0.isolated.contains(second) }
+  }
+
+  private func travel() async {
+    let seconds = driver.draw { random in
+      random.chance(0.01) ? random.ticks(0.05...0.8) : random.ticks(0.0001...0.002)
+    }
+    await pause(seconds)
+  }
+
+  private func carry(_ first: Handoff<Socket>, _ second: Handoff<Socket>, _ source: End, _ target: End) {
+    let number = state.withLock { state in
+      state.lastNumber += 1
+      return state.lastNumber
+    }
+    let task = Task(executorPreference: threads) {
+      do throws(StreamError) {
+        try await self.carry(
+          Stream(first.take(), idleTimeout: Self.patience), Stream(second.take(), idleTimeout: Self.patience)
+        ) { self.isCut(source, target) }
+      } catch {
+        // What is left unread resets the connection.
+      }
+      _ = self.state.withLock { $0.wires.removeValue(forKey: number) }
+    }
+    state.withLock { $0.wires[number] = ([source, target], task) }
+  }
+
+  /// Carries bytes both ways until both sides have ended.
+  private func carry(
+    _ first: consuming Stream, _ second: consuming Stream, unless isCut: () -> Bool
+  ) async throws(StreamError) {
+    var (isFirstOpen, isSecondOpen) = (true, true)
+    while isFirstOpen || isSecondOpen {
+      if isFirstOpen, isSecondOpen {
+        try await first.waitReadable(or: second)
+      } else if isFirstOpen {
+        try await first.wait(.readable)
+      } else {
+        try await second.wait(.readable)
+      }
+      await travel()
+      while isCut() { guard await pause(0.1) else { throw .stopped } }
+      if isFirstOpen { isFirstOpen = try await Self.move(&first, to: second) }
+      if isSecondOpen { isSecondOpen = try await Self.move(&second, to: first) }
+    }
+  }
+
+  /// Moves what has arrived; false at the end of the stream.
+  private static func move(_ source: inout Stream, to target: borrowing Stream) async throws(StreamError) -> Bool {
+    switch try source.fetch(bytesMax: 1 << 20) {
+    case .wouldBlock: return true
+    case .moved:
+      try await target.send(source.takeUnread(source.unread.count))
+      return true
+    case .end:
+      try target.shutdownSending()
+      return false
+    }
+  }
+}
