@@ -152,10 +152,6 @@ explain() {
   fi
 }
 
-as_root() {
-  if ((EUID == 0)); then "$@"; else sudo "$@"; fi
-}
-
 demonstrate() {
   install_build_dependencies
   require_packages netcat-openbsd
