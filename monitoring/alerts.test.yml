@@ -56,7 +56,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: kvnode}
             exp_annotations:
-              summary: "The nodes have 2 different peer lists, and may not agree on who stores what."
+              summary: "The nodes have 2 different peer lists: a changed list takes effect once most nodes have it."
       - alertname: KvnodeCopiesMissing
         eval_time: 5m
         exp_alerts: []

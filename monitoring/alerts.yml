@@ -8,7 +8,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not answer: its keys cannot be read or written."
+          summary: "{{ $labels.instance }} does not answer: keys that have their only copy there cannot be read or written."
       - alert: KvnodeUnhealthy
         expr: kvnode_healthy == 0
         for: 1m
@@ -41,7 +41,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "The nodes have {{ $value }} different peer lists, and may not agree on who stores what."
+          summary: "The nodes have {{ $value }} different peer lists: a changed list takes effect once most nodes have it."
       - alert: KvnodeLayoutWaits
         expr: kvnode_layout_waiting == 1
         for: 15m
