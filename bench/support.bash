@@ -1,4 +1,5 @@
 # shellcheck shell=bash
+# shellcheck disable=SC2154 # The benches set concurrency, speeds and costs.
 # What the benches share. To be sourced; sources scripts/cluster.bash.
 #
 # A bench calls parse_options and begin_bench, then starts what it measures below $CLUSTER, its own directory. At its

@@ -3,7 +3,9 @@
 
 # What building kvnode needs beside a Swift toolchain.
 # shellcheck disable=SC2034 # Used by whoever sources this file.
-readonly BUILD_PACKAGES=(libexpat1-dev liblmdb-dev libmd-dev libssl-dev libxxhash-dev libsystemd-dev pkg-config zlib1g-dev)
+readonly BUILD_PACKAGES=(
+  libexpat1-dev liblmdb-dev libmd-dev libssl-dev libsystemd-dev libxxhash-dev libzstd-dev pkg-config zlib1g-dev
+)
 
 # What building the Debian package needs besides.
 # shellcheck disable=SC2034 # Used by whoever sources this file.
@@ -21,30 +23,36 @@ require_packages() {
   apt_get install --yes --no-install-recommends "${missing[@]}"
 }
 
-# Like require_packages, for packages whose daemons must not run.
+# Like require_packages, for packages whose daemons must not run: neither under systemd, nor by their init scripts.
 require_packages_unstarted() {
   local package
   for package in "$@"; do
     if is_installed "$package"; then continue; fi
-    ln -sf /dev/null "/etc/systemd/system/$package.service"
+    as_root ln -sf /dev/null "/etc/systemd/system/$package.service"
     require_packages "$package"
-    pkill -x "$package" || true
+    if [[ ! -d /run/systemd/system && -x /etc/init.d/$package ]]; then
+      as_root invoke-rc.d --quiet "$package" stop || true
+    fi
   done
+}
+
+as_root() {
+  if ((EUID == 0)); then
+    "$@"
+  elif command -v sudo >/dev/null; then
+    sudo "$@"
+  else
+    echo "installing packages needs root: run this as root, or install sudo" >&2
+    return 1
+  fi
 }
 
 is_installed() { [[ $(dpkg-query --show --showformat='${db:Status-Status}' "$1" 2>/dev/null) == installed ]]; }
 
 # Runs apt-get as root; what it says is shown only when it fails.
 apt_get() {
-  local output sudo=()
-  if ((EUID != 0)); then
-    if ! command -v sudo >/dev/null; then
-      echo "installing packages needs root: run this as root, or install sudo" >&2
-      return 1
-    fi
-    sudo=(sudo)
-  fi
-  if ! output=$("${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -qq "$@" 2>&1); then
+  local output
+  if ! output=$(as_root env DEBIAN_FRONTEND=noninteractive apt-get -qq "$@" 2>&1); then
     echo "$output" >&2
     return 1
   fi
