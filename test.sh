@@ -2,7 +2,10 @@
 # Builds kvnode and runs all its tests. The last line says how they went; before it stand a line a step and suite, and
 # what failed. All that was written is kept, in a directory that is named, if something failed.
 #
-# usage: test.sh
+# usage: [KVNODE_LONG=1] test.sh
+#
+# The long form runs loads and faults for longer, also on five booted machines, upgrades from earlier releases, and
+# repeats more suites with encryption.
 #
 # Needs Debian with a Swift toolchain on PATH, and port 7776 of 127.0.0.1…4 free. What else is missing is installed
 # with apt, as root or through sudo.
@@ -12,17 +15,30 @@ cd "$(dirname "${BASH_SOURCE[0]}")"
 source scripts/packages.bash
 
 readonly TEST_PACKAGES=(
-  attr awscli bats chromium chromium-driver curl dnsutils duplicity e2fsprogs golang-go iproute2 jq mount ncat
-  netcat-openbsd netcat-traditional nftables procps python3 python3-boto3 python3-pip python3-requests python3-selenium
-  rclone restic s3cmd s3fs shellcheck skopeo socat strace testssl.sh util-linux wget xxhash
+  attr awscli bats chromium chromium-driver curl dnsutils duplicity e2fsprogs golang-github-minio-minio-go-v7-dev
+  golang-go iproute2 jq mount ncat netcat-openbsd netcat-traditional nftables procps python3 python3-boto3 python3-pip
+  python3-requests python3-selenium rclone restic s3cmd s3fs shellcheck skopeo socat strace testssl.sh util-linux wget
+  rsync xxhash zstd
 )
 # Prometheus brings promtool, which judges the metrics; it, the proxies and Docker's registry bring daemons that nobody asked for.
 readonly UNSTARTED_PACKAGES=(docker-registry haproxy nginx prometheus varnish)
 # What building the package and booting machines needs.
 readonly MACHINE_PACKAGES=(lintian man-db mmdebstrap systemd-container)
 
-# Only root may give each suite a network of its own; without that they would take each other's ports.
-readonly SUITES_AT_ONCE=$((EUID == 0 ? 2 : 1))
+# Only root may give each suite a network of its own; without that they would take each other's ports. More at once end no
+# sooner, as the processors are busy already.
+readonly SUITES_AT_ONCE=$((EUID == 0 ? 2 * $(nproc) : 1))
+# What takes long begins early, so that none is left alone at the end.
+readonly LONG_SUITES=(
+  36-layout 37-copies-moves 42-disk-faults 37-copies-repair 30-kvctl 45-hostile 49-page 17-limits 16-configuration
+  47-simulation 46-fuzzing 54-packing 55-cache 55-cache-crowd
+)
+# These set short timeouts: when they do want a processor, they come first.
+readonly PROMPT_SUITES=(13-errors 15-failures 31-kvctl-hung 43-network-faults 44-leaks)
+# What is done again with encrypted connections, where that is another way for bytes or errors.
+readonly ENCRYPTED_SUITES=(13-errors 34-both-dialects ${KVNODE_LONG:+11-values 12-keys 14-concurrency 15-failures 37-copies})
+
+readonly PACKAGE_SCRATCH=${KVNODE_SCRATCH_PATH:-$PWD/.build-package}
 
 passed=0 failed=0 skipped=0 all_passed=0
 
@@ -37,9 +53,12 @@ main() {
   trap 'trap "" TERM; kill 0; exit 130' INT TERM
 
   step "format" check_format
-  step "build" swift build --build-tests
+  # An optimized build keeps only one processor busy for most of its time.
+  build_package >"$results/package-build.log" 2>&1 &
+  packager=$!
+  step "build" swift build --build-tests -debug-info-format none
   run_unit_tests
-  step "package" build_package
+  step "package" unpack_package
   run_suites
   all_passed=$((failed == 0 && passed > 0))
   if ((!all_passed)); then tell_where; fi
@@ -52,6 +71,8 @@ step() {
   if ! "${@:2}" >"$results/$1.log" 2>&1; then
     cat "$results/$1.log" >&2
     echo "test.sh: $1 failed: $results/$1.log" >&2
+    # Nothing is left running.
+    wait
     exit 1
   fi
 }
@@ -63,8 +84,18 @@ tell_where() { echo "all that was written: $results"; }
 check_format() { swift format lint --strict --recursive --parallel Sources Tests Fuzzing Package.swift; }
 
 # Everything but the units is tested as people install it, which is also several times as fast as a build for debugging.
+# The simulations are linked from the very same objects.
 build_package() {
-  packaging/build-deb.sh --output "$results/packages" || return
+  KVNODE_SCRATCH_PATH=$PACKAGE_SCRATCH KVNODE_MORE_PRODUCTS='simulate simulate-nodes' \
+    packaging/build-deb.sh --output "$results/packages"
+}
+
+unpack_package() {
+  if ! wait "$packager"; then
+    cat "$results/package-build.log"
+    return 1
+  fi
+  export KVNODE_SIMULATIONS=$PACKAGE_SCRATCH/release
   KVNODE_DEB=$(echo "$results"/packages/kvnode_*.deb)
   KVNODE=$results/programs/kvnode
   export KVNODE_DEB KVNODE
@@ -79,7 +110,9 @@ run_unit_tests() {
   echo "== unit tests"
   # No report is left by a test process that crashes; the status tells.
   # A test that blocks a thread for good is beyond the limit that it has inside.
-  timeout 1200 swift test --skip-build --xunit-output "$results/unit.xml" >"$log" 2>&1 || status=$?
+  # If all began at once, those that compute would keep the others from their threads until their sockets time out.
+  SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=$((2 * $(nproc))) \
+    timeout 1800 swift test --skip-build --xunit-output "$results/unit.xml" >"$log" 2>&1 || status=$?
   for report in "$results"/unit*.xml; do
     if [[ -e $report ]]; then count_report "$report"; fi
   done
@@ -121,21 +154,29 @@ PYTHON
   skipped=$((skipped + skips))
 }
 
-# All suites, two at a time: most of them wait more than they compute. What takes longest comes first.
+# All suites, several at a time.
 run_suites() {
-  local suite
+  local suite client bats=(bats --formatter cat --timing)
   echo "== suites"
-  # Without it the test that needs it is skipped.
+  # Without it the test that needs it is skipped; so with clients that Debian does not have.
   Tests/EndToEnd/helpers/fetch-axe >"$results/axe.log" 2>&1 || true
-  start_suite machines env BATS_FORMATTER=cat Tests/EndToEnd/machines/run
-  for suite in 11-values 12-keys 13-errors 14-concurrency 15-failures 17-limits 32-list 34-both-dialects 37-copies; do
-    start_suite "encrypted-$suite" apart env KVNODE_TLS=1 bats --formatter cat --timing "Tests/EndToEnd/$suite.bats"
+  for client in mc s5cmd polars; do
+    Tests/EndToEnd/helpers/fetch-client "$client" >"$results/$client.log" 2>&1 || true
+  done
+  start_suite machines in_session env BATS_FORMATTER=cat Tests/EndToEnd/machines/run
+  for suite in "${LONG_SUITES[@]}"; do start_suite "$suite" apart "${bats[@]}" "Tests/EndToEnd/$suite.bats"; done
+  for suite in "${ENCRYPTED_SUITES[@]}"; do
+    start_suite "encrypted-$suite" apart env KVNODE_TLS=1 "${bats[@]}" "Tests/EndToEnd/$suite.bats"
   done
   for suite in Tests/EndToEnd/*.bats; do
-    start_suite "$(basename "$suite" .bats)" apart bats --formatter cat --timing "$suite"
+    suite=$(basename "$suite" .bats)
+    if [[ " ${LONG_SUITES[*]} " != *" $suite "* ]]; then
+      start_suite "$suite" apart "${bats[@]}" "Tests/EndToEnd/$suite.bats"
+    fi
   done
   wait
   for suite in "$results"/*.suite; do count_suite "$suite"; done
+  echo "the slowest: $(sort -rn "$results"/*.seconds | head -n 10 | paste -sd , | sed 's/,/, /g')"
 }
 
 # start_suite NAME COMMAND...: runs bats suites once there are not too many running. bats must say which suite it is at.
@@ -145,18 +186,27 @@ start_suite() {
 }
 
 run_suite() {
-  local status=0 report=$results/$1.suite told
+  local status=0 report=$results/$1.suite start=$SECONDS told niceness=0
+  if [[ " ${PROMPT_SUITES[*]} " == *" ${1#encrypted-} "* ]]; then niceness=-5; fi
   told=$("${@:2}" 2>&1 | Tests/EndToEnd/helpers/brief.py "$report") || status=$?
   # A suite that cannot even be read, or a test that did not run, fails without a line of its own.
   if ((status != 0)) && ! grep -q '^not ok ' "$report"; then
     echo "not ok $1: the command ended with status $status" | tee --append "$report"
   fi
+  echo "$((SECONDS - start)) s $1" >"$results/$1.seconds"
   echo "$told"
 }
 
 # apart COMMAND...: runs it in a network of its own, since all suites take the same port of the same addresses.
 apart() {
-  if ((SUITES_AT_ONCE == 1)); then "$@"; else unshare --net sh -c 'ip link set lo up && exec "$@"' sh "$@"; fi
+  if ((SUITES_AT_ONCE == 1)); then "$@"; else in_session unshare --net sh -c 'ip link set lo up && exec "$@"' sh "$@"; fi
+}
+
+# in_session COMMAND...: Linux shares the processors evenly among sessions (autogroup in sched(7)), so that a suite with many busy
+# clients starves no other. timeout passes the end of this shell on to all of the suite.
+in_session() {
+  # shellcheck disable=SC2016 # For the shell in the session.
+  setsid --wait setpriv --pdeathsig TERM timeout 1d sh -c 'echo "$0" 2>/dev/null >/proc/self/autogroup; exec "$@"' "$niceness" "$@"
 }
 
 # count_suite FILE: adds what the report of a suite counts.

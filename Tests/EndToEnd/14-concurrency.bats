@@ -4,7 +4,12 @@
 
 load support
 
-setup_file() { start_suite_cluster; }
+setup_file() {
+  prepare_suite_cluster
+  be_patient
+  start_cluster
+}
+
 teardown_file() { kill_cluster; }
 
 setup() { cd "$BATS_TEST_TMPDIR" || return; }

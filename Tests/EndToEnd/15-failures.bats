@@ -234,6 +234,22 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   done
 }
 
+# As a file that grows while it is sent.
+@test "a PUT to which more comes after the stated bytes stores nothing, and no value cut short" {
+  local node
+  start_cluster
+  for node in 1 2; do
+    # The rest comes a moment later. It may be too late only if this machine is too busy to run the client.
+    for _ in {1..20}; do
+      (printf 'PUT %s 5\n12345' "$key" && sleep 0.02 && printf 6789) | nc -N "127.0.0.$node" 7776 >answer
+      if [[ $(cat answer) == ERROR:* ]]; then break; fi
+      del 3 "$key"
+    done
+    assert_equal "ERROR: PUT $key: more than the stated 5 bytes arrived" "$(cat answer)"
+    absent
+  done
+}
+
 @test "netcat-traditional, which cannot half-close, stores a value of stated length" {
   local netcat
   netcat=$(command -v nc.traditional) || skip 'no nc.traditional'

@@ -203,8 +203,8 @@ kvnode: $configuration.d/50-bad.conf:3: MinFree=some: expected a percentage such
 
 @test "a data directory of another layout" {
   mkdir "$CLUSTER/node1"
-  echo 'kvnode 2' >"$CLUSTER/node1/format"
-  refuses_to_start 78 "kvnode: data directory $CLUSTER/node1: its file 'format' says 'kvnode 2\\x0a', expected 'kvnode 1'"
+  echo 'kvnode 3' >"$CLUSTER/node1/format"
+  refuses_to_start 78 "kvnode: data directory $CLUSTER/node1: its file 'format' says 'kvnode 3\\x0a', expected 'kvnode 1' or 'kvnode 2'"
 }
 
 @test "a data directory whose id is none" {
@@ -320,7 +320,7 @@ has_open() { [[ $(readlink /proc/"$(node_pid "$1")"/fd/*) == *"$2"* ]]; }
   assert_equal "ERROR: PUT $key: the value has more than 4 bytes (MaxValueSize=)" "$(raw 1 "PUT $key\nvalue")"
   assert_equal "$key" "$(raw 1 "PUT $key\nval")"
   # The admin port tells, and the node is in service all the same.
-  curl --silent --fail http://127.0.0.1:7777/healthz >health
+  curl --silent --fail http://127.0.0.1:7777/healthz?verbose >health
   assert_equal ok "$(head -n 1 health)"
   assert_matches "^configuration refused at 20.*: $configuration.d/limits.conf:2: MaxValueSize=many: " "$(tail -n 1 health)"
   curl --silent --fail http://127.0.0.1:7777/status |

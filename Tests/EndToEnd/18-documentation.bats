@@ -1,5 +1,7 @@
-# What the documents say of the repository: where their links lead, which tests the faults name, and which target may
-# import what.
+# What the documents say of the repository: where their links lead, which tests run their examples, which tests the faults name,
+# and which target may import what.
+
+# shellcheck disable=SC2013,SC2016 # One word an option, and backticks of Markdown.
 
 load support
 
@@ -11,19 +13,35 @@ report_none() {
   fi
 }
 
-documents() { find "$REPOSITORY" -name '*.md' -not -path '*/.build*' -printf '%P\n'; }
+@test "every link in the documents leads to a file, and to a heading in it" {
+  report_none "$(/usr/bin/python3 "$HELPERS/links.py" "$REPOSITORY")"
+}
 
-@test "every link in the documents leads to a file" {
-  local document links target broken=
-  links=0
-  while read -r document; do
-    while read -r target; do
-      links=$((links + 1))
-      if [[ ! -e $REPOSITORY/$(dirname "$document")/$target ]]; then broken+="$document: $target"$'\n'; fi
-    done < <(grep -oP '\]\(\K(?!https?:)[^)#]+' "$REPOSITORY/$document")
-  done < <(documents)
-  ((links > 30))
-  report_none "$broken"
+@test "every example in README.md and docs/ is used by a test, or excepted with a reason" {
+  report_none "$(/usr/bin/python3 "$HELPERS/examples.py" untested "$REPOSITORY")"
+}
+
+@test "an example that no test uses is found" {
+  mkdir -p "$BATS_TEST_TMPDIR/docs" "$BATS_TEST_TMPDIR/Tests/EndToEnd"
+  printf 'Run `systemctl new kvnode`, or:\n\n    kvctl new\n' >"$BATS_TEST_TMPDIR/docs/new.md"
+  touch "$BATS_TEST_TMPDIR/README.md"
+  run /usr/bin/python3 "$HELPERS/examples.py" untested "$BATS_TEST_TMPDIR"
+  ((status == 1))
+  assert_matches 'docs/new.md:3: no test uses this: kvctl new' "$output"
+  assert_matches 'docs/new.md: no example that a test uses has this: systemctl new kvnode' "$output"
+}
+
+# Commands in the midst of a text, such as `kvctl layout force --yes`.
+@test "kvctl has every subcommand and option that the documents name" {
+  local mentioned subcommand option help wrong=
+  while read -r mentioned; do
+    read -ra subcommand <<<"$(grep -oP '^kvctl\K( [a-z]+)+(?= |$)' <<<"$mentioned")"
+    help=$("${KVNODE%/*}/kvctl" help "${subcommand[@]}") || wrong+="$mentioned"$'\n'
+    for option in $(grep -oP ' \K--?[a-z-]+' <<<"$mentioned"); do
+      if ! grep -qP -- "^ .*$option\b" <<<"$help"; then wrong+="$mentioned: no $option"$'\n'; fi
+    done
+  done < <(grep -rhoP '`\Kkvctl [a-z][^`]*(?=`)' "$REPOSITORY/README.md" "$REPOSITORY"/docs/*.md | sort -u)
+  report_none "$wrong"
 }
 
 # A row names a suite, and the words that its tests begin with or hold: `42-disk-faults`: a DEL that fails …
@@ -45,9 +63,15 @@ may_import() {
 
 @test "the targets import what ARCHITECTURE.md allows them, and nothing else" {
   local target modules wrong=
-  for target in kvnode kvctl KVServer KVPage KVStore KVWire KVCluster KVDialect KVS3 KVLinux KVCore KVHTTP; do
+  for target in kvnode kvctl KVServer KVReplica KVPage KVStore KVWire KVCluster KVDialect KVS3 KVLinux KVCore KVHTTP; do
     modules=$(grep -rhoP '^[@\w ]*import (\w+ )?\K\w+' "$REPOSITORY/Sources/$target" | sort -u)
     wrong+=$(comm -23 <(echo "$modules") <(may_import "$target") | sed "/./s/^/$target imports /")
   done
   report_none "$wrong"
+}
+
+@test "no folder of the replica or the server leads back to itself by way of others" {
+  run /usr/bin/python3 "$HELPERS/rooms.py" "$REPOSITORY/Sources/KVReplica" "$REPOSITORY/Sources/KVServer"
+  echo "$output"
+  ((status == 0))
 }

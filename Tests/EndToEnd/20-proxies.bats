@@ -3,11 +3,14 @@
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load support
+load s3
 
 setup() {
   proxy=
   cd "$BATS_TEST_TMPDIR" || return
   prepare_test_cluster
+  configure_s3
+  configure all page '[HTTP]' Page=yes
   start_cluster
 }
 
@@ -17,6 +20,10 @@ teardown() {
 }
 
 answers_on() { curl --silent --output /dev/null --max-time 5 "http://127.0.0.1:$1/absent"; }
+
+signed() {
+  curl --silent --fail --aws-sigv4 aws:amz:us-east-1:s3 --user "main:$SECRET" --header "x-amz-content-sha256: UNSIGNED-PAYLOAD" "$@"
+}
 
 # passes_values PORT
 passes_values() {
@@ -36,6 +43,10 @@ passes_values() {
   cmp part <(tail -c +1001 value | head -c 1000)
   assert_equal 204 "$(curl --silent --output answer --write-out '%{http_code}' -X DELETE "$url/third")"
   curl --silent --fail "$url/?list" | jq -e '[.values[].key] == ["chunked", "first/value", "second%20value"]'
+  # The signature holds for the host that the client has asked.
+  signed "$url/signed" -X PUT
+  signed "$url/signed/object" -T value
+  signed "$url/signed/object" | cmp - value
 }
 
 @test "nginx" {
@@ -43,7 +54,7 @@ passes_values() {
   {
     echo 'daemon off; pid nginx.pid; error_log stderr; events {}'
     echo 'http { access_log off;'
-    snippet 'nginx:'
+    snippet docs/network.md 'nginx:'
     echo '}'
   } >nginx.conf
   nginx -p "$PWD" -c "$PWD/nginx.conf" >nginx.log 2>&1 3>&- &
@@ -53,7 +64,7 @@ passes_values() {
 
 @test "HAProxy" {
   command -v haproxy >/dev/null || skip 'HAProxy is not installed'
-  snippet 'HAProxy:' >haproxy.cfg
+  snippet docs/network.md 'HAProxy:' >haproxy.cfg
   haproxy -c -f haproxy.cfg
   haproxy -db -f haproxy.cfg >haproxy.log 2>&1 3>&- &
   proxy=$!
@@ -62,7 +73,7 @@ passes_values() {
 
 @test "Varnish" {
   command -v varnishd >/dev/null || skip 'Varnish is not installed'
-  snippet 'Varnish,' >values.vcl
+  snippet docs/network.md 'Varnish,' >values.vcl
   varnishd -F -j none -n "$PWD/varnish" -a 127.0.0.1:8082 -T none -f "$PWD/values.vcl" -s malloc,128m >varnish.log 2>&1 3>&- &
   proxy=$!
   eventually 20 answers_on 8082

@@ -40,3 +40,31 @@ repack_as() {
     assert_equal 2 "$(dpkg-deb --field "$user/kvnode_2_all.deb" Version)"
   done
 }
+
+# upgraded_from VERSION [LINE]...: prints the settings that the upgrade of a host with these lines adds.
+upgraded_from() {
+  rm -rf etc
+  mkdir -p etc/kvnode.conf.d
+  cp "$REPOSITORY/etc/kvnode.conf" etc
+  printf '%s\n' "${@:2}" >etc/kvnode.conf.d/own.conf
+  DPKG_ROOT=$PWD sh "$REPOSITORY/packaging/debian/kvnode.postinst" configure "$1"
+  grep --no-filename -v '^#' etc/kvnode.conf.d/00-* 2>/dev/null | xargs
+}
+
+@test "a host of 0.1.0 goes on serving others and logging requests, unless its settings say otherwise" {
+  command -v dpkg >/dev/null || skip "no dpkg"
+  assert_equal '[Node] AccessLog=yes [Access] Open=yes' "$(upgraded_from 0.1.0)"
+  assert_equal '[Node] AccessLog=yes' "$(upgraded_from 0.1.0 '[Peers]' node1=192.0.2.1)"
+  assert_equal '[Node] AccessLog=yes' "$(upgraded_from 0.1.0 '[Access]' 'AllowedClients=192.0.2.0/24')"
+  assert_equal '[Access] Open=yes' "$(upgraded_from 0.1.0 '[Node]' AccessLog=no)"
+  assert_equal '' "$(upgraded_from 0.1.0+2)"
+  assert_equal '' "$(upgraded_from '')"
+}
+
+@test "shellcheck has no warning about any script or suite" {
+  cd "$REPOSITORY" || return
+  {
+    grep -rlIE '^#!.*[/ ](ba)?sh$' ./*.sh .ci Fuzzing/run Tests bench packaging scripts --exclude-dir='.build*'
+    find Tests bench scripts -name '*.bats' -o -name '*.bash'
+  } | sort -u | xargs shellcheck --external-sources --severity warning
+}

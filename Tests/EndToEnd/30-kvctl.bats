@@ -5,8 +5,7 @@
 # shellcheck disable=SC2002 # Where a pipe is written, a pipe is meant.
 
 load support
-
-KVCTL=${KVCTL:-${KVNODE%/*}/kvctl}
+load kvctl
 
 setup_file() { start_suite_cluster; }
 
@@ -16,26 +15,6 @@ setup() {
   cd "$BATS_TEST_TMPDIR" || return
   random_file value 3000000
 }
-
-# kvctl ARGUMENT...: as on node 1's host.
-kvctl() { "$KVCTL" "$@" --config "$CLUSTER/node1.conf"; }
-
-# kvctl_via ADDRESS ARGUMENT...: without a configuration, so that this node is asked for everything.
-kvctl_via() { "$KVCTL" "${@:2}" --node "$1"; }
-
-# ends_with STATUS COMMAND...: runs it, with bats' output and stderr, and checks its exit status.
-ends_with() {
-  local expected=$1
-  shift
-  run --separate-stderr "$@"
-  if [[ $status != "$expected" ]]; then
-    printf 'expected status %s, got %s\nstdout: %s\nstderr: %s\n' "$expected" "$status" "$output" "$stderr" >&2
-    return 1
-  fi
-}
-
-# json EXPRESSION: what Python makes of standard input as `d`.
-json() { /usr/bin/python3 -c 'import json, sys; d = json.load(sys.stdin); print(eval(sys.argv[1]))' "$1"; }
 
 # flip_byte FILE OFFSET: as a disk would, without another attribute.
 flip_byte() {
@@ -98,7 +77,7 @@ stop_faucet() {
 @test "put: nothing, from a file and from a pipe" {
   : >empty
   kvctl put empty empty
-  : | kvctl put empty-too
+  : | kvctl put empty-too -
   assert_equal 0 "$(kvctl get empty | wc -c)"
   assert_equal 0 "$(kvctl get empty-too | wc -c)"
   kvctl get empty -o out
@@ -358,7 +337,7 @@ print("".join("%%%02X" % n for n in urllib.parse.unquote_to_bytes(sys.stdin.read
 @test "get: a download that breaks off is gone on with" {
   local etag
   kvctl put resumed value
-  etag=$(kvctl stat resumed --json | json 'd["etag"]')
+  etag=$(kvctl stat resumed --json | json 'd["entityTag"]')
   start_faucet 1000000 cut
   ends_with 4 kvctl_via 127.0.0.9 get resumed -o out
   stop_faucet
@@ -639,7 +618,8 @@ locked_twice() { [[ $(grep -cs 'LOCK_EX.* = 0' trace) == 2 ]]; }
 @test "status: all is well" {
   # What earlier tests have damaged is a problem until somebody has looked at it.
   rm -f "$CLUSTER"/node*/quarantine/*
-  eventually 30 kvctl status >/dev/null
+  tells_of_no_damage() { [[ $(kvctl status) != *quarantine* ]]; }
+  eventually 30 tells_of_no_damage
   ends_with 0 kvctl status
   assert_equal 5 "${#lines[@]}"
   assert_matches "^NODE +ADDRESS +UP" "${lines[0]}"
@@ -691,7 +671,7 @@ locked_twice() { [[ $(grep -cs 'LOCK_EX.* = 0' trace) == 2 ]]; }
   script -qec "'$KVCTL' get bar -o out --no-progress --node 127.0.0.9" screen
   [[ ! $(cat screen) =~ MiB ]]
   # A value that goes to the terminal itself is not mixed with a bar.
-  script -qec "'$KVCTL' get bar --node 127.0.0.9" screen
+  script -qec "'$KVCTL' get bar -o - --node 127.0.0.9" screen
   [[ $(tr -d '\0' <screen) != *'of 2.9 MiB'* ]]
   stop_faucet
 }
@@ -743,7 +723,7 @@ make_tree() {
   assert_equal "left-out/a" "$(kvctl ls left-out/)"
   ends_with 1 kvctl put -r nowhere left-out
   ends_with 64 kvctl put -r tree
-  ends_with 64 kvctl put -r tree left-out --if-absent
+  ends_with 64 kvctl put -r tree left-out --if-match 00000000000000000000000000000000
 }
 
 @test "put -r and sync give the values that they send the Content-Type that is named, and none otherwise" {
@@ -847,7 +827,7 @@ make_tree() {
   ends_with 0 kvctl del -r gone --dry-run
   assert_equal 2 "$(kvctl ls gone/ | wc -l)"
   script -qec "'$KVCTL' del -r gone --node 127.0.0.1" screen <<<n || true
-  assert_matches "delete all values below gone\?" "$(cat screen)"
+  assert_matches "delete 2 values .* below gone/\?" "$(cat screen)"
   assert_equal 2 "$(kvctl ls gone/ | wc -l)"
   kvctl del -r gone --yes
   assert_equal "" "$(kvctl ls gone/)"

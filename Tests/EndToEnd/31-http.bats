@@ -192,8 +192,7 @@ eof_is_early() { [[ $1 == 18 || $1 == 56 ]]; }
     for node in 1 4; do
       assert_equal 412 "$(http -T one -H 'If-Match: *' "$(url "$node" "$key")")"
       assert_equal 412 "$(http -T one -H "If-Match: $(etag_of one)" "$(url "$node" "$key")")"
-      # What fails without a condition fails so with one.
-      assert_equal 404 "$(http -X DELETE -H 'If-Match: *' "$(url "$node" "$key")")"
+      assert_equal 412 "$(http -X DELETE -H 'If-Match: *' "$(url "$node" "$key")")"
       assert_equal 404 "$(http -H 'If-Match: *' "$(url "$node" "$key")")"
       assert_equal 404 "$(http "$(url "$node" "$key")")"
       assert_equal 201 "$(http -T one -H 'If-None-Match: *' "$(url "$node" "$key")")"
@@ -223,7 +222,7 @@ eof_is_early() { [[ $1 == 18 || $1 == 56 ]]; }
   assert_equal 200 "$(http -H 'Range;' "$(url 1 "$other")")"
 }
 
-@test "a condition that cannot be read is refused, and nothing is done" {
+@test "a condition that cannot be read is refused, and nothing is done; one for reading is ignored" {
   local condition node
   echo one >one
   echo two >two
@@ -233,7 +232,7 @@ eof_is_early() { [[ $1 == 18 || $1 == 56 ]]; }
     for node in 1 4; do
       assert_equal "$condition 400" "$condition $(http -T two -H "$condition" "$(url "$node" "$other")")"
       assert_equal "$condition 400" "$condition $(http -X DELETE -H "$condition" "$(url "$node" "$other")")"
-      assert_equal "$condition 400" "$condition $(http -H "$condition" "$(url "$node" "$other")")"
+      assert_equal "$condition 200" "$condition $(http -H "$condition" "$(url "$node" "$other")")"
     done
   done
   assert_equal 400 "$(http -T two -H 'If-None-Match: *' -H 'If-None-Match: *' "$(url 1 "$other")")"
@@ -246,11 +245,16 @@ eof_is_early() { [[ $1 == 18 || $1 == 56 ]]; }
   echo one >one
   echo two >two
   store "$other" one
-  for query in acl tagging 'uploadId=x&partNumber=1' list v=1 versionId=7; do
+  for query in list v=1; do
     assert_equal "$query 400" "$query $(http -T two "$(url 1 "$other?$query")")"
     assert_equal "$query 400" "$query $(http -X DELETE "$(url 1 "$other?$query")")"
   done
-  assert_equal 400 "$(http "$(url 1 "$other?acl")")"
+  # These are questions of S3, which knows no such bucket.
+  for query in acl tagging 'uploadId=x&partNumber=1' versionId=7; do
+    assert_matches "$query 40[04]" "$query $(http -T two "$(url 1 "$other?$query")")"
+    assert_matches "$query 40[04]" "$query $(http -X DELETE "$(url 1 "$other?$query")")"
+    assert_matches "$query 40[04]" "$query $(http "$(url 1 "$other?$query")")"
+  done
   assert_equal 400 "$(http -T two -H 'x-amz-copy-source: /a/b' "$(url 1 "$other")")"
   # But for what gets past caches.
   assert_equal 200 "$(http "$(url 1 "$other?v=7&_=8")")"

@@ -5,8 +5,7 @@
 # shellcheck disable=SC2002 # Where a pipe is written, a pipe is meant.
 
 load support
-
-KVCTL=${KVCTL:-${KVNODE%/*}/kvctl}
+load kvctl
 
 setup() {
   prepare_test_cluster
@@ -15,8 +14,6 @@ setup() {
 }
 
 teardown() { kill_cluster; }
-
-kvctl() { "$KVCTL" "$@" --config "$CLUSTER/node1.conf"; }
 
 @test "status tells in words what is down" {
   start_cluster
@@ -55,7 +52,7 @@ kvctl() { "$KVCTL" "$@" --config "$CLUSTER/node1.conf"; }
   run --separate-stderr kvctl ls --partial k/
   assert_equal 4 "$status"
   (($(wc -l <<<"$output") < 20))
-  assert_equal "kvctl: LIST: the listing is incomplete, these nodes did not answer: node3" "$stderr"
+  assert_equal "kvctl: LIST: the listing is incomplete: node3 did not answer or cannot read all values (kvctl status)" "$stderr"
 }
 
 @test "where --find tells of a value that an earlier list left on another node" {

@@ -4,8 +4,7 @@
 
 load support
 
-# A million keys take two minutes where nothing else runs.
-setup_file() { export BATS_TEST_TIMEOUT=900; }
+KVCTL=${KVCTL:-${KVNODE%/*}/kvctl}
 
 setup() {
   # A million files are made in memory where that file system keeps the attributes that a node needs.
@@ -66,7 +65,7 @@ assert_list() { assert_equal "$3: $2" "$3: $(keys "$1" "$3")"; }
   local next
   start_cluster
   assert_equal 200 "$(list 1 '?list')"
-  assert_equal '{"values":[],"prefixes":[]}' "$(cat body)"
+  assert_equal '{"values":[],"keys":[],"prefixes":[]}' "$(cat body)"
   put_keys b a/2 a/10 a/1 c B a aa
   for node in "${NODES[@]}"; do
     assert_list "$node" 'B a a/1 a/10 a/2 aa b c []' '?list'
@@ -164,6 +163,61 @@ assert_list() { assert_equal "$3: $2" "$3: $(keys "$1" "$3")"; }
   assert_list 1 'a b []' '?list'
 }
 
+# start_bound_node N: starts a node that file permissions bind although it belongs to root.
+start_bound_node() { start_node "$1" setpriv --bounding-set=-dac_override,-dac_read_search; }
+
+# has_attention N TEXT: what the node tells its administrator has the text.
+has_attention() { curl --silent "http://127.0.0.$1:7776/?status" | jq -r .attention | grep -qF -- "$2"; }
+
+@test "a file that a node may not read is listed with the others, and named" {
+  local key file
+  start_cluster
+  put_keys {1..20}
+  key=7
+  file=$(value_file $key $key)
+  node=$(owner_of $key)
+  kill_node "$node"
+  chmod 000 "$file"
+  start_bound_node "$node"
+  for number in 1 2 3 4; do
+    assert_equal 200 "$(list "$number" '?list')" || { cat body >&2; return 1; }
+    assert_equal 20 "$(jq '.values | length' body)"
+    assert_equal '{"key":"7","size":6}' "$(jq -c '.values[] | select(.key == "7") | {key, size, etag: .etag} | del(..|nulls)' body)"
+    assert_equal null "$(jq .missing body)"
+  done
+  log_has "$node" "cannot be read: ${file#"$CLUSTER/node$node/"} (openat: Permission denied)"
+  has_attention "$node" "${file#"$CLUSTER/node$node/"}"
+  run setpriv --bounding-set=-dac_override,-dac_read_search "$KVCTL" --config "$CLUSTER/node$node.conf" check
+  assert_matches "unchecked: ${file#"$CLUSTER/node$node/"}: openat: Permission denied" "$output"
+}
+
+@test "a directory that a node may not read keeps the rest from nothing, and the page says what is missing" {
+  local long shard node number
+  long=$(printf 'k%.0s' {1..300})
+  start_cluster
+  put_keys {1..20} "$long"
+  node=$(owner_of "$long")
+  shard=$(printf '%s\n' "$long" | md5sum | cut -c 1-2)
+  kill_node "$node"
+  chmod 000 "$CLUSTER/node$node/values/$shard"/k*+
+  start_bound_node "$node"
+  for number in 1 2 3 4; do
+    assert_equal 200 "$(list "$number" '?list')" || { cat body >&2; return 1; }
+    assert_equal 20 "$(jq '.values | length' body)"
+    assert_equal "[\"node$node\"]" "$(jq -c .missing body)"
+  done
+  log_has "$node" "cannot be read: values/$shard/kkk"
+  # What compares a listing with something else must not take the rest for all.
+  run "$KVCTL" --config "$CLUSTER/node1.conf" ls
+  assert_equal 4 "$status"
+  assert_matches "the listing is incomplete: node$node " "$output"
+  mkdir synced
+  echo other >synced/other
+  run "$KVCTL" --config "$CLUSTER/node1.conf" sync --delete kv: synced
+  assert_equal 4 "$status"
+  assert_equal other "$(ls synced)"
+}
+
 @test "a node that is down makes the listing fail with its name, never shorter" {
   start_cluster
   put_keys {1..40}
@@ -211,7 +265,10 @@ listed_again() { [[ $(list 1 '?list') == 200 ]]; }
   # On a disk to make them takes minutes.
   if [[ ${KVNODE_LONG:-} == 1 ]]; then test=complete; elif [[ $CLUSTER != "$in_memory" ]]; then count=200000; fi
   /usr/bin/python3 "$HELPERS/keyspace.py" "$CLUSTER" "$count"
+  be_patient
   start_cluster
+  # Until all have made their indexes, a listing is refused.
+  eventually 150 curl --silent --fail --output /dev/null "$(url 1 '?list&limit=1')"
   listing "$test" "$count" 100000
   for node in "${NODES[@]}"; do
     peak=$(awk '$1 == "VmHWM:" { print $2 }' "/proc/$(node_pid "$node")/status")

@@ -206,8 +206,12 @@ asking_walks_no_disk() {
 }
 
 all_counted() {
-  local node sum=0
-  for node in "${NODES[@]}"; do sum=$((sum + $(metric "$node" kvnode_store_values))); done
+  local node count sum=0
+  for node in "${NODES[@]}"; do
+    count=$(metric "$node" kvnode_store_values)
+    # There is none before the node answers.
+    sum=$((sum + ${count:-0}))
+  done
   ((sum == 200))
 }
 

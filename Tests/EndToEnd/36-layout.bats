@@ -3,10 +3,9 @@
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
 load support
+load layout
 
 KVCTL=${KVCTL:-${KVNODE%/*}/kvctl}
-
-setup_file() { export BATS_TEST_TIMEOUT=900; }
 
 setup() {
   prepare_test_cluster
@@ -30,23 +29,7 @@ list() {
   mv "$CLUSTER/new" "$CLUSTER/node$node.conf"
 }
 
-reload() { kill -HUP "$(node_pid "$1")"; }
-
-# status N MEMBER: what node N says of itself.
-status() { curl --silent --fail "http://$(node_address "$1"):$PORT/?status" | jq -r ".$2"; }
-
 has_status() { [[ $(status "$1" "$2") == "$3" ]]; }
-
-# is_settled VERSION N...: the nodes go by one layout later than that version, and have nothing left to do.
-is_settled() {
-  local version=$1 node told=()
-  shift
-  for node in "$@"; do
-    has_status "$node" progress null || return 1
-    told+=("$(status "$node" layout)")
-  done
-  [[ $(printf '%s\n' "${told[@]}" | sort -u | wc -l) == 1 && ${told[0]} != null ]] && ((told[0] > version))
-}
 
 # start_listed N...: starts nodes that list each other, and waits until they have a layout.
 start_listed() {
@@ -240,6 +223,38 @@ has_all() {
   has_all 20 2
 }
 
+# What the disk still has then may have been deleted meanwhile. ext4 has one block for all attributes of a file, which has no
+# room for a long key beside many fields.
+# has_aside NODE COUNT: whether so many values lie aside.
+has_aside() { (($(find "$CLUSTER/node$1/aside" -type f ! -name '*.key' 2>/dev/null | wc -l) == $2)); }
+
+@test "a host that has lost its file layout puts its values aside, whatever is kept with them, and goes by the layout again" {
+  local number value key
+  start_listed 1 2
+  list 1 1 2 3
+  list 2 1 2 3
+  list 3 1 2 3
+  start_node 3
+  reload 1
+  reload 2
+  eventually 120 is_settled 1 1 2 3
+  key=$(printf 'k%.0s' {1..150})
+  value=$(printf 'x%.0s' {1..3900})
+  for number in {1..12}; do
+    echo "$number" | curl --silent --fail --header "Kvnode-Meta-A: $value" --upload-file - \
+      "http://$(node_address 1):$PORT/$key$number"
+  done
+  number=$(values_on 1)
+  ((number > 0)) || return 1
+  kill_node 1
+  rm "$CLUSTER/node1/layout"
+  start_node 1
+  eventually 120 is_settled 1 1 2 3
+  eventually 30 has_aside 1 "$number"
+  assert_equal 0 "$(values_on 1)"
+  if log_has 1 'cannot switch to layout'; then return 1; fi
+}
+
 @test "two hosts with copies of one data directory both say so, and neither answers" {
   start_listed 1 2 3
   store_many 5 1
@@ -372,6 +387,12 @@ is_noted() { grep -q node3 "$CLUSTER/node$1/layout"; }
   local changes=2
   if [[ -n ${KVNODE_LONG:-} ]]; then changes=20; fi
   run /usr/bin/python3 "$HELPERS/moving.py" "$KVNODE" "$BATS_TEST_TMPDIR" "$changes" 1
+  echo "$output"
+  ((status == 0))
+}
+
+@test "while hosts leave the list and none is down, every small PUT is done, and no answer leaves that open" {
+  run /usr/bin/python3 "$HELPERS/shrinking.py" "$KVNODE" "$BATS_TEST_TMPDIR" 1
   echo "$output"
   ((status == 0))
 }

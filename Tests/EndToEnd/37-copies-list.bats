@@ -137,6 +137,47 @@ changed_keys() {
   assert_lists 3 "$(old_keys)"
 }
 
+# has_all_owners KEY N...: whether these nodes answer for the key.
+has_all_owners() {
+  local owners
+  owners=$(curl --silent "http://$(node_address 1):$PORT/$1?owners" | jq -r '.owners[]' | sort | tr '\n' ' ')
+  [[ $owners == "$(printf 'node%s ' "${@:2}")" ]]
+}
+
+@test "keys that cannot be decided hide no others, and are marked" {
+  local number=0 unknown=() node token
+  put_text 1 folder/old old
+  put_text 1 folder/overwritten old
+  until ((${#unknown[@]} == 4)); do
+    number=$((number + 1))
+    if has_all_owners "folder/u$number" 1 2 3; then unknown+=("folder/u$number"); fi
+  done
+  put_text 1 "${unknown[0]}" old
+  configure 2 full '[Node]' MinFree=99%
+  kill_node 2
+  start_node 2
+  kill_node 3
+  for key in "${unknown[@]}"; do
+    if put_text 1 "$key" new; then return 1; fi
+  done
+  for node in 1 2 4; do
+    assert_equal 200 "$(ask "$node" 'folder/?list')" || { cat body >&2; return 1; }
+    assert_equal 'folder/old folder/overwritten' "$(jq -r '[.values[] | select(.undecided | not).key] | join(" ")' body)"
+    assert_equal "$(printf '%s\n' "${unknown[@]}" | sort | tr '\n' ' ')" \
+      "$(jq -r '.values[] | select(.undecided).key' body | tr '\n' ' ')"
+  done
+  run --separate-stderr "$KVCTL" --config "$CLUSTER/node1.conf" ls -l folder/
+  assert_equal 0 "$status"
+  assert_equal 4 "$(grep -cE '^ +3\?  .*  folder/u[0-9]+$' <<<"$output")"
+  assert_equal 2 "$(grep -cE '^ +3  .*  folder/o[a-z]+$' <<<"$output")"
+  assert_matches 'warning: 4 keys are undecided' "$stderr"
+  # Once the hosts are back all is decided.
+  start_node 3
+  eventually 60 nothing_undecided
+}
+
+nothing_undecided() { [[ $(ask 1 'folder/?list') == 200 && $(jq '[.values[] | select(.undecided)] | length' body) == 0 ]]; }
+
 @test "with two of four nodes stopped a listing fails and names them, unless it may be partial" {
   put_text 1 some old
   kill_node 2

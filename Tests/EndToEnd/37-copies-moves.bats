@@ -4,6 +4,7 @@
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
 load support
+load layout
 
 KVCTL=${KVCTL:-${KVNODE%/*}/kvctl}
 
@@ -26,34 +27,9 @@ steps() {
   assert_equal 0 "$status"
 }
 
-# list N COPIES HOST...: has node N list these nodes and ask for so many copies, from its next start or reload on.
-list() {
-  local node=$1 copies=$2 peer
-  shift 2
-  {
-    sed '/^\[Cluster\]/,$d; /^\[Peers\]/,$d' "$CLUSTER/node$node.conf"
-    printf '[Cluster]\nReplicas=%s\n[Peers]\n' "$copies"
-    for peer in "$@"; do printf 'node%s=%s:%s\n' "$peer" "$(node_address "$peer")" "$PORT"; done
-  } >"$CLUSTER/new"
-  mv "$CLUSTER/new" "$CLUSTER/node$node.conf"
-}
-
-reload() { kill -HUP "$(node_pid "$1")"; }
-
-status() { curl --silent --fail "http://$(node_address "$1"):$PORT/?status" | jq -r ".$2"; }
+list() { list_copies "$@"; }
 
 says() { [[ $(status "$1" progress) == *"$2"* ]]; }
-
-# is_settled VERSION N...: the nodes go by one layout later than that version, and have nothing left to do.
-is_settled() {
-  local version=$1 node told=()
-  shift
-  for node in "$@"; do
-    [[ $(status "$node" progress) == null ]] || return 1
-    told+=("$(status "$node" layout)")
-  done
-  [[ $(printf '%s\n' "${told[@]}" | sort -u | wc -l) == 1 && ${told[0]} != null ]] && ((told[0] > version))
-}
 
 # Three new nodes that keep three copies.
 start_three() {
@@ -135,6 +111,40 @@ has_all() {
   eventually 240 is_settled "$version" 1 2 3
   lie_on 21 123
   has_all 21 3
+}
+
+# change_order HOST...: nodes 1 and 3, which are there, list the hosts in this order, and it comes into force.
+change_order() {
+  local version node
+  version=$(status 1 layout)
+  for node in 1 3; do
+    list "$node" 3 "$@"
+    reload "$node"
+  done
+  eventually 60 is_settled "$version" 1 3
+}
+
+is_everywhere() {
+  local node
+  for node in 1 2 3; do [[ $(get "$node" "$1") == "$2" ]] || return 1; done
+}
+
+@test "a host that was down while the order of the list changed twice keeps its values, and no old ones come back" {
+  local key
+  start_three
+  for key in key{1..12}; do put 1 "$key" <(echo old); done
+  eventually 30 lie_on 12 123
+  kill_node 3
+  for key in key{1..12}; do put 1 "$key" <(echo new); done
+  # This one has no room, so it stays behind; and one of the two that have the new values goes.
+  configure 3 full '[Node]' MinFree=99%
+  start_node 3
+  kill_node 2
+  change_order 2 1 3
+  change_order 1 2 3
+  start_node 2
+  for key in key{1..12}; do eventually 30 is_everywhere "$key" new; done
+  assert_equal '' "$(find "$CLUSTER/node2" -path '*/aside/*' -type f)"
 }
 
 @test "where a value lies, and what a change would move, is told of all copies" {

@@ -4,10 +4,9 @@
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
 load support
+load layout
 
 KVCTL=${KVCTL:-${KVNODE%/*}/kvctl}
-
-setup_file() { export BATS_TEST_TIMEOUT=600; }
 
 # Three new hosts, each of which has all values.
 setup() {
@@ -30,9 +29,6 @@ is_founded() {
   local node
   for node in 1 2 3; do [[ $(status "$node" layout) == 1 ]] || return 1; done
 }
-
-# status N MEMBER: what node N says of itself.
-status() { curl --silent --fail "http://$(node_address "$1"):$PORT/?status" | jq -r ".$2"; }
 
 has_status() { [[ $(status "$1" "$2") == "$3" ]]; }
 
@@ -144,6 +140,31 @@ has_more_files() { (($(find "$CLUSTER/node$1/values" -type f | wc -l) != $2)); }
   curl --silent --fail "http://$(node_address 3):$PORT/key2" | cmp - "$(file_of 1 key2)"
   eventually 30 hold_the_same 3
   assert_equal "$before" "$(tree 3)"
+}
+
+# put_full KEY: a value with as many fields as are kept.
+put_full() {
+  head -c 200000 /dev/urandom | curl --silent --fail --output /dev/null --upload-file - \
+    --header "Kvnode-Meta-A: $(printf 'x%.0s' {1..3950})" "http://$(node_address 1):$PORT/$1"
+}
+
+# ext4 has one block for all attributes of a file, which then has no room for the key.
+@test "a damaged value is replaced however long its key is and whatever is kept with it" {
+  local before short long path
+  short=$(printf 's%.0s' {1..150})
+  long=$(printf 'l%.0s' {1..1000})
+  put_full "$short"
+  put_full "$long"
+  eventually 30 hold_the_same 2
+  before=$(tree 1)
+  while read -r path; do truncate -s 1000 "$path"; done < <(find "$CLUSTER/node2/values" -type f)
+  run "$KVCTL" --config "$CLUSTER/node2.conf" check --repair
+  ((status == 3)) || return 1
+  eventually 30 hold_the_same 2
+  assert_equal "$before" "$(tree 2)"
+  eventually 30 has_status 2 quarantined null
+  assert_equal '' "$(ls "$CLUSTER/node2/quarantine")"
+  if log_has 2 key=unknown; then return 1; fi
 }
 
 @test "damage is found by comparing after a start, and mended while another owner is down" {

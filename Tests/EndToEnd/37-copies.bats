@@ -22,7 +22,7 @@ setup() {
 }
 
 teardown() {
-  kill -CONT $(cat "$CLUSTER"/node?.pid) 2>/dev/null || true
+  cat "$CLUSTER"/node?.pid | xargs kill -CONT 2>/dev/null || true
   kill_cluster
   if [[ -e image1 ]]; then umount --lazy "$CLUSTER"/node? 2>/dev/null || true; fi
 }
@@ -56,9 +56,9 @@ holds() {
   cmp --silent "$(value_on "$1")" "$2" && [[ $(attribute_on "$1") == "$(attribute_on "${3-1}")" ]]
 }
 
-attribute_on() { getfattr --absolute-names --encoding=hex --name user.kvnode "$(value_on "$1")" | grep =; }
+attribute_on() { getfattr --absolute-names --encoding=hex --name user.kvnode "$(value_on "$1")" | grep '='; }
 
-has_field() { tr -d '\r' <head | grep -qix "$1"; }
+has_field() { tr -d '\r' <./head | grep -qix "$1"; }
 
 freeze() { kill -STOP "$(node_pid "$1")"; }
 
@@ -105,7 +105,7 @@ trusts() { ! grep -F "node$2 (" "$CLUSTER/node$1.log" | grep ' react' | tail -n 
   store 2 old "$key" --header 'Content-Type: text/plain' --header 'Kvnode-Meta-Colour: blue'
   kill_node 1
   for node in 2 3 4; do
-    curl --silent --head "$(url "$node")" | tr -d '\r' >head
+    curl --silent --head "$(url "$node")" | tr -d '\r' >./head
     has_field 'content-type: text/plain'
     has_field 'kvnode-meta-colour: blue'
   done
@@ -117,12 +117,13 @@ trusts() { ! grep -F "node$2 (" "$CLUSTER/node$1.log" | grep ' react' | tail -n 
     [[ $value != small ]] || echo little >small
     key=$(key_owned_by 1 "$value-")
     assert_equal 201 "$(store 1 $value "$key" "${again[@]}")"
-    local tag=$(tr -d '\r' <head | grep -i '^etag:')
+    local tag
+    tag=$(tr -d '\r' <./head | grep -i '^etag:')
     # Without its key the condition is against it, as always.
     assert_equal 412 "$(store 1 $value "$key" --header 'If-None-Match: *')"
     for node in 1 2 4; do
       assert_equal 200 "$(store $node $value "$key" "${again[@]}")"
-      assert_equal "$tag" "$(tr -d '\r' <head | grep -i '^etag:')"
+      assert_equal "$tag" "$(tr -d '\r' <./head | grep -i '^etag:')"
       assert_equal 422 "$(store $node new "$key" "${again[@]}")"
       assert_equal "PUT $key: another value was stored with the same Idempotency-Key" "$(cat answer)"
     done
@@ -323,12 +324,12 @@ has_space() { (($(df --block-size=1 --output=avail "$CLUSTER/node$1" | tail -n 1
 }
 
 @test "an owner that comes back with an empty disk keeps no request waiting while it is filled" {
-  local round node
+  local node
   store 4 old >/dev/null
   kill_node 1
   rm -rf "$CLUSTER/node1"
   start_node 1
-  for round in 1 2 3 4 5; do
+  for _ in 1 2 3 4 5; do
     for node in "${NODES[@]}"; do
       assert_matches '^20[014]$' "$(store "$node" new)"
       fetch "$node" new
@@ -340,7 +341,7 @@ has_space() { (($(df --block-size=1 --output=avail "$CLUSTER/node$1" | tail -n 1
 @test "a value goes on at the next owner when its source is killed amid it, and when it hangs" {
   random_file large 60000000
   store 2 large >/dev/null
-  local signal sender
+  local signal
   for signal in KILL STOP; do
     curl --silent --fail --limit-rate 20M "$(url "$stranger")" --output got &
     eventually 20 has_received got 5000000
@@ -389,7 +390,7 @@ count_up() {
   cd "$directory" || return
   while ((left > 0)); do
     present=$(curl --silent --dump-header head "$(url "$1")") || continue
-    tag=$(tr -d '\r' <head | awk 'tolower($1) == "etag:" { print $2 }')
+    tag=$(tr -d '\r' <./head | awk 'tolower($1) == "etag:" { print $2 }')
     printf %s $((present + 1)) >next
     case $(store "$1" next "$key" --header "If-Match: $tag") in
       20?) left=$((left - 1)) ;;

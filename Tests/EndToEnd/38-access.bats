@@ -311,7 +311,7 @@ sys.stdin.read()
   kvctl() { "$KVCTL" "$@" --config "$CLUSTER/node1.conf"; }
   run kvctl put key "$tokens"
   assert_equal 1 "$status"
-  assert_matches 'PUT key: a token is needed' "$output"
+  assert_matches 'PUT key: a token is needed \(--token-file FILE, or KVNODE_TOKEN_FILE\)' "$output"
   kvctl --token-file token put key "$tokens"
   KVNODE_TOKEN_FILE=token kvctl cat key | cmp - "$tokens"
   KVNODE_TOKEN=$(cat token) kvctl ls | grep -q key

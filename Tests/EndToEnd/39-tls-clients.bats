@@ -111,13 +111,12 @@ url() { echo "https://127.0.0.$1:7776/$2"; }
     for session in -sess_out -sess_in; do
       # The ticket of TLS 1.3 comes with the answer.
       (printf 'GET /key HTTP/1.1\r\nHost: x\r\n\r\n'; sleep 1; printf 'GET /key HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n') |
-        openssl s_client -$version -quiet -connect 127.0.0.1:7776 -cert "$CLUSTER/pem/backup.pem" \
+        openssl s_client -$version -ign_eof -connect 127.0.0.1:7776 -cert "$CLUSTER/pem/backup.pem" \
           -cert_chain "$CLUSTER/pem/between.pem" -key "$CLUSTER/pem/backup.key" $session "$version" >answer 2>/dev/null
       assert_equal 2 "$(grep -c '^HTTP/1.1 200' answer)"
+      if [[ $session == -sess_in ]]; then grep --quiet '^Reused, ' answer; else grep --quiet '^New, ' answer; fi
     done
   done
-  admin_metric='kvnode_tls_handshakes_total{resumed="yes"}'
-  assert_equal 2 "$(curl --silent -H 'Authorization: Bearer watch' http://127.0.0.1:7777/metrics | sed -n "s/^$admin_metric //p")"
 }
 
 @test "nodes go on with earlier sessions among themselves" {

@@ -114,7 +114,7 @@ passes_values() {
   {
     echo 'daemon off; pid nginx.pid; error_log stderr; events {}'
     echo 'http { access_log off;'
-    snippet 'nginx encrypted:' | here
+    snippet docs/network.md 'nginx encrypted:' | here
     echo '}'
   } >nginx.conf
   nginx -p "$PWD" -c "$PWD/nginx.conf" >nginx.log 2>&1 3>&- &
@@ -126,7 +126,7 @@ passes_values() {
   require haproxy
   start_cluster
   make_site
-  snippet 'HAProxy encrypted,' | here >haproxy.cfg
+  snippet docs/network.md 'HAProxy encrypted,' | here >haproxy.cfg
   haproxy -c -f haproxy.cfg
   haproxy -db -f haproxy.cfg >haproxy.log 2>&1 3>&- &
   proxy=$!

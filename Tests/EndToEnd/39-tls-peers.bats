@@ -106,7 +106,7 @@ claims() { printf '%s\n' -H "Kvnode-Relayed-By: node$1" -H "Kvnode-Peers: $(fing
   use_tls 1 Peers=required "PeerAuthorities=$CLUSTER/pem/absent.pem"
   kill -HUP "$(node_pid 1)"
   eventually 10 grep -q 'the new configuration is refused, the old one stays in force' "$CLUSTER/node1.log"
-  assert_matches 'absent.pem: No such file or directory' "$(curl --silent http://127.0.0.1:7777/healthz)"
+  assert_matches 'absent.pem: No such file or directory' "$(curl --silent http://127.0.0.1:7777/healthz?verbose)"
   assert_equal 0 "$(grep -c 'configuration reloaded' "$CLUSTER/node1.log" || true)"
 }
 

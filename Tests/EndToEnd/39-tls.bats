@@ -189,11 +189,11 @@ has_layout_everywhere() {
   kill -HUP "$(node_pid 1)"
   eventually 10 grep -q 'the certificate cannot be read anew, and the old one stays' "$CLUSTER/node1.log"
   assert_equal second "$(subject)"
-  assert_matches 'the certificate cannot be read anew, and the old one stays: ' "$(curl --silent http://127.0.0.1:7777/healthz)"
+  assert_matches 'the certificate cannot be read anew, and the old one stays: ' "$(curl --silent http://127.0.0.1:7777/healthz?verbose)"
   make_certificate third -days 3
   kill -HUP "$(node_pid 1)"
   eventually 10 has_subject third
-  assert_matches 'the certificate expires in [23] days' "$(curl --silent http://127.0.0.1:7777/healthz)"
+  assert_matches 'the certificate expires in [23] days' "$(curl --silent http://127.0.0.1:7777/healthz?verbose)"
   end=$(date -d "$(openssl x509 -in "$certificate" -noout -enddate | cut -d= -f2)" +%s)
   assert_metric 1 kvnode_certificate_expiry_seconds "$end"
   # Nobody need tell the node.

@@ -1,7 +1,8 @@
 # What a power cut leaves: the same promises as after a kill, now with everything gone that was not on the disk. And
 # that the test can fail: without the syncs of Durability=full it finds losses.
 #
-# KVNODE_POWER_CUTS says how often the power is cut (50).
+# KVNODE_POWER_CUTS says how often the power is cut (50), KVNODE_RECORDED_CUTS how many states are made of what a disk has
+# written down (100).
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
@@ -16,11 +17,14 @@ setup() {
   require_free_ports
 }
 
-# cut_power ROUNDS DURABILITY: mounts and loop devices end with the mount namespace, whatever ends the test.
-cut_power() {
+# alone HELPER ARGUMENT...: mounts and loop devices end with the mount namespace, whatever ends the test.
+alone() {
   timeout 280 unshare --mount --propagation private setpriv --pdeathsig KILL \
-    /usr/bin/python3 "$HELPERS/power_cut.py" "$KVNODE" "$PWD" "$@"
+    /usr/bin/python3 "$HELPERS/$1" "$KVNODE" "$PWD" "${@:2}"
 }
+
+# cut_power ROUNDS DURABILITY
+cut_power() { alone power_cut.py "$@"; }
 
 @test "power cut under load: every acknowledged value and deletion is there, nothing is there by half" {
   run cut_power "${KVNODE_POWER_CUTS:-50}" full
@@ -33,6 +37,34 @@ cut_power() {
 
 @test "control: with Durability=relaxed a power cut does lose something, and the test sees it" {
   run cut_power 10 relaxed
+  echo "$output"
+  assert_equal 3 "$status"
+}
+
+# FS_IOC_SHUTDOWN forgets what the file system has not written. A disk forgets besides what it has not flushed, in any order.
+# has_kept MOUNT-OPTIONS UNMOUNTABLE: no state that a power cut may leave lacks what was acknowledged, or has half a value.
+has_kept() {
+  local report
+  report=$(alone recorded_disk.py "${KVNODE_RECORDED_CUTS:-100}" full "$1") || true
+  assert_matches "acknowledged=[0-9]{2,} .* unmountable=$2 violations=0" "$report"
+}
+
+@test "whatever a disk's cache loses in a power cut: every acknowledged value is there, and whole" {
+  has_kept defaults 0
+}
+
+@test "the same while values are packed, unpacked, read and deleted, and the packer is killed" {
+  run alone recorded_disk.py "${KVNODE_RECORDED_CUTS:-100}" full defaults packing
+  assert_matches 'unmountable=0 violations=0.packed=[0-9]{2,}' "$output"
+}
+
+# The file system itself may need fsck then.
+@test "the same on an ext4 that commits its journal asynchronously" {
+  has_kept data=writeback,journal_async_commit '[0-9]+'
+}
+
+@test "control: with Durability=relaxed a disk's cache does lose something, and the test sees it" {
+  run alone recorded_disk.py 10 relaxed defaults
   echo "$output"
   assert_equal 3 "$status"
 }

@@ -32,7 +32,8 @@ setup() {
 
 teardown() {
   if [[ -z ${guardian-} ]]; then return; fi
-  # Frozen file systems first: what waits for one cannot be killed.
+  # Frozen file systems and disks that hang first: what waits for one cannot be killed.
+  rm -f hang
   if [[ -e freezer.pid ]]; then kill "$(cat freezer.pid)" || true; fi
   kill_cluster
   kill "$guardian"
@@ -67,14 +68,17 @@ nothing_staged() { [[ -z $(find "$DISK/data/staging" -type f ! -name probe) ]]; 
 fill_disk() {
   local number
   for number in 1 2 3; do
-    dd if=/dev/zero of="$DISK/filler$number" bs=512 status=none 2>/dev/null || true
+    dd if=/dev/zero of="$DISK/filler$number" bs=512 oflag=append conv=notrunc status=none 2>/dev/null || true
     sync -f "$DISK"
   done
 }
 
-# health N: the status and the reason. health_is N PATTERN
-health() { curl -sS -m 5 -w '%{http_code}' "http://127.0.0.$1:7777/healthz" | tr '\n' ' '; }
+# health N: the reason, what needs attention, and the status. health_is N PATTERN
+health() { curl -sS -m 5 -w '%{http_code}' "http://127.0.0.$1:7777/healthz?verbose" | tr '\n' ' '; }
 health_is() { [[ $(health "$1") =~ $2 ]]; }
+
+# The node frees a block now and then: that of its probe, and at a start what the last process left.
+fills_up() { fill_disk && health_is 2 '^no space: .* 503$'; }
 
 # http_status METHOD N KEY [CURL OPTION...]: what the node answers; the text goes to http.out.
 http_status() { curl -sS -m 60 -o http.out -w '%{http_code}' -X "$1" "http://127.0.0.$2:7776/$3" "${@:4}"; }
@@ -111,11 +115,11 @@ read_only_until_restart() {
   assert_equal 503 "$(http_status PUT 1 "$key" -T value)"
   assert_matches "^PUT $key: the store is read-only: [a-z_]+: " "$(cat http.out)"
   assert_matches "^ERROR: DEL $key: the store is read-only: [a-z_]+: " "$(del 1 "$key")"
-  eventually 15 health_is 2 '^the store is read-only: [a-z_]+: .* 503$'
+  eventually 60 health_is 2 '^the store is read-only: [a-z_]+: .* 503$'
   assert_matches 'kvnode_store_read_only 1' "$(curl -sS http://127.0.0.2:7777/metrics)"
   kill_node 2
   start_disk_node
-  eventually 15 health_is 2 '^ok 200$'
+  eventually 60 health_is 2 '^ok 200$'
   nothing_staged
   assert_equal "$key" "$(put 1 "$key" value)"
   get 1 "$key" | cmp - value
@@ -133,16 +137,16 @@ prepare_injection() {
   start_both
   random_file before 8000000
   assert_equal "$key" "$(put 1 "$key" before)"
-  fill_disk
+  eventually 60 fills_up
   put_fails 'no space: '
   for node in 1 2; do assert_equal 507 "$(http_status PUT $node "$key" -T value)"; done
   assert_equal 507 "$(http_status PUT 1 "$key" -T - -H 'Transfer-Encoding: chunked' <value)"
-  eventually 15 health_is 2 '^no space: .* 503$'
+  eventually 60 health_is 2 '^no space: .* 503$'
   # What is there is served, and nothing of what was refused lies about.
   for node in 1 2; do get $node "$key" | cmp - before; done
   nothing_staged
   assert_equal '' "$(del 1 "$key")"
-  eventually 15 health_is 2 '^ok 200$'
+  eventually 60 health_is 2 '^ok 200$'
   assert_equal "$key" "$(put 1 "$key" value)"
   assert_equal "ERROR: GET $other: no such key" "$(get 2 "$other")"
 }
@@ -156,13 +160,27 @@ prepare_injection() {
   kill_node 2
   fill_disk
   start_disk_node
-  eventually 15 health_is 2 '^no space: .* 503$'
+  eventually 60 fills_up
   for node in 1 2; do get $node "$key" | cmp - before; done
   put_fails 'no space: '
   assert_equal '' "$(del 1 "$key")"
-  eventually 15 health_is 2 '^ok 200$'
+  eventually 60 health_is 2 '^ok 200$'
   assert_equal "$key" "$(put 1 "$key" value)"
-  eventually 15 has_keys 2 "$key"
+  eventually 60 has_keys 2 "$key"
+}
+
+@test "fields that the blocks of a file system are too small for are refused before a byte of the value comes" {
+  local number
+  # ext4 has one block for all attributes of a file.
+  mount_disk 64M -b 1024
+  start_both
+  for number in 1 2; do
+    assert_equal 431 "$(http_status PUT "$number" "$key" -H "Kvnode-Meta-A: $(printf 'x%.0s' {1..1000})" -T value)"
+    assert_matches 'the fields to be kept have 1019 bytes, and the file system of this host takes [0-9]+' "$(cat http.out)"
+    assert_equal 201 "$(http_status PUT "$number" "$key" -H "Kvnode-Meta-A: $(printf 'x%.0s' {1..800})" -T value)"
+    assert_equal 204 "$(http_status DELETE "$number" "$key")"
+  done
+  nothing_staged
 }
 
 # goes_by N VERSION: whether node N has come to a layout that is at least so late.
@@ -230,7 +248,7 @@ goes_by() { (($(curl -sS -m 5 "http://127.0.0.$1:7776/?status" | jq .layout) >= 
   while : 2>/dev/null >"$DISK/filler$number"; do number=$((number + 1)); done
   assert_equal 507 "$(http_status PUT 1 "$key" -T value)"
   assert_matches "^ERROR: PUT $key: no space: " "$(put 2 "$key" value)"
-  eventually 15 health_is 2 '^no space: .* 503$'
+  eventually 60 health_is 2 '^no space: .* 503$'
   assert_equal '' "$(del 1 "$key")"
   assert_equal "$key" "$(put 1 "$key" value)"
 }
@@ -244,7 +262,7 @@ goes_by() { (($(curl -sS -m 5 "http://127.0.0.$1:7776/?status" | jq .layout) >= 
   put_fails 'openat: Read-only file system'
   assert_equal 500 "$(http_status PUT 1 "$key" -T value)"
   assert_equal "ERROR: DEL $key: unlinkat: Read-only file system" "$(del 1 "$key")"
-  eventually 15 health_is 2 '^openat: Read-only file system 503$'
+  eventually 60 health_is 2 '^openat: Read-only file system 503$'
   for node in 1 2; do get $node "$key" | cmp - value; done
   kill_node 2
   umount "$DISK"
@@ -253,7 +271,7 @@ goes_by() { (($(curl -sS -m 5 "http://127.0.0.$1:7776/?status" | jq .layout) >= 
   fsck.ext4 -p image || (($? == 1))
   mount -o loop image "$DISK"
   start_disk_node
-  eventually 15 health_is 2 '^ok 200$'
+  eventually 60 health_is 2 '^ok 200$'
   assert_equal "$key" "$(put 1 "$key" value)"
 }
 
@@ -265,12 +283,69 @@ goes_by() { (($(curl -sS -m 5 "http://127.0.0.$1:7776/?status" | jq .layout) >= 
   read_only_until_restart
 }
 
-@test "a failed fsync of the directory: the new value is there whole, unacknowledged, and the store changes nothing" {
+# has_name KEY FILE: whether the key's value on the disk is the file.
+has_name() { cmp -s "$(value_path "$1")" "$2"; }
+
+@test "a failed fsync of the directory: nobody is told the new value before a restart, and the store changes nothing" {
   prepare_injection
-  inject 2 fsync:error=EIO:when=1 "$(value_directory)"
-  assert_matches "^ERROR: PUT $key: fsync: Input/output error" "$(put 1 "$key" value)"
-  get 1 "$key" | cmp - value
+  # Long enough that a GET comes before the failure, though nothing depends on that.
+  inject 2 fsync:error=EIO:when=1:delay_enter=2000000 "$(value_directory)"
+  put 1 "$key" value >put.out &
+  putter=$!
+  eventually 30 has_name "$key" value
+  unsynced='it was changed, and it is not known whether the disk has that: fsync: Input/output error'
+  # GET, HEAD, a condition that fails and a part of a new value, while the sync is under way and after it.
+  for _ in 1 2; do
+    assert_equal "ERROR: GET $key: $unsynced" "$(get 1 "$key" | head -c 200)"
+    assert_equal 503 "$(curl -sS -I -o /dev/null -w '%{http_code}' "http://127.0.0.2:7776/$key")"
+    assert_equal 503 "$(http_status PUT 2 "$key" -T value -H 'If-None-Match: *')"
+    wait "$putter"
+  done
+  assert_matches "^ERROR: PUT $key: fsync: Input/output error" "$(cat put.out)"
+  get 1 "$other" | grep -q 'no such key'
   assert_equal 503 "$(http_status PUT 1 "$key" -T value)"
+  kill_node 2
+  start_disk_node
+  get 1 "$key" | cmp - value
+}
+
+@test "a power cut during the last fsync of a PUT or DEL: no GET was told what it takes back" {
+  mount_disk 64M
+  # Nothing else may have the file system write its journal: neither time nor the node's looks at its disk.
+  mount -o remount,commit=600 "$DISK"
+  start_node 1
+  start_node 2
+  random_file before 100000
+  assert_equal "$key" "$(put 1 "$key" before)"
+  for change in PUT DEL; do
+    echo "change: $change" >&2
+    inject 2 fsync:delay_enter=3000000 "$(value_directory)"
+    if [[ $change == PUT ]]; then
+      put 1 "$key" value >change.out &
+      changer=$!
+      eventually 30 has_name "$key" value
+    else
+      del 1 "$key" >change.out &
+      changer=$!
+      eventually 30 test ! -e "$(value_path "$key")"
+    fi
+    get 2 "$key" >told &
+    getter=$!
+    # Whoever does not wait for the sync has answered by then; a GET that is slower proves nothing and does no harm.
+    sleep 1
+    "$HELPERS/cut_disk.py" "$DISK"
+    wait "$changer" "$getter" || true
+    end_injection
+    kill_node 2
+    umount "$DISK"
+    eventually 20 is_detached
+    mount -o loop,commit=600 image "$DISK"
+    start_node 2
+    get 2 "$key" >left
+    # An error tells nothing; but that there is no such key is an answer.
+    if [[ $(head -c 6 told) != ERROR: ]] || grep -q 'no such key' told; then cmp told left; fi
+    assert_equal "$key" "$(put 1 "$key" before)"
+  done
 }
 
 @test "a failed fsync of a DEL: an error, and the store changes nothing any more" {
@@ -289,7 +364,7 @@ goes_by() { (($(curl -sS -m 5 "http://127.0.0.$1:7776/?status" | jq .layout) >= 
   assert_matches 'the store is read-only' "$(cat http.out)"
 }
 
-@test "other calls of a PUT that fail once: an error, the old value stays, and the next PUT works" {
+@test "other calls of a PUT that fail: an error, the old value stays, and the next PUT works; a full disk is tried twice" {
   mount_disk 64M
   start_node 1
   random_file before 100000
@@ -312,12 +387,14 @@ goes_by() { (($(curl -sS -m 5 "http://127.0.0.$1:7776/?status" | jq .layout) >= 
     kill_node 2
   done <<'EOF'
 pwrite64:error=EIO:when=1 content 500
-pwrite64:error=ENOSPC:when=1 content 507
-pwrite64:error=EDQUOT:when=1 content 507
+pwrite64:error=ENOSPC content 507
+pwrite64:error=EDQUOT content 507
+pwrite64:error=ENOSPC:when=1 content 204
 pwrite64:error=EINTR:when=1 content 204
 fsetxattr:error=ENOSPC:when=1 content 507
 fsetxattr:error=EIO:when=1 content 500
-fallocate:error=ENOSPC:when=1 content 507
+fallocate:error=ENOSPC content 507
+fallocate:error=ENOSPC:when=1 content 204
 fallocate:error=EIO:when=1 content 500
 fallocate:error=EOPNOTSUPP:when=1 content 204
 fallocate:error=EINTR:when=1 content 204
@@ -407,14 +484,14 @@ EOF
   put_fails 'openat: No such file or directory'
   assert_equal "ERROR: GET $key: openat: No such file or directory" "$(get 1 "$key")"
   assert_equal "ERROR: DEL $key: openat: No such file or directory" "$(del 1 "$key")"
-  eventually 15 health_is 2 '^openat: No such file or directory 503$'
+  eventually 60 health_is 2 '^openat: No such file or directory 503$'
   assert_equal "$other" "$(put 2 "$other" value)"
   get 2 "$other" | cmp - value
   kill_node 2
   # An empty directory would not be taken for the member's. One that is older has no vote, and serves what it has.
   cp -a "$FOUNDED/node2" "$DISK/data"
   start_disk_node
-  eventually 15 health_is 2 "^ok.this host's data directory is older than the others remember it, .* 200$"
+  eventually 60 health_is 2 "^ok.this host's data directory is older than the others remember it, .* 200$"
   assert_equal "$key" "$(put 1 "$key" value)"
 }
 
@@ -459,6 +536,63 @@ thaw() {
   done
   eventually 10 health_is 2 '^ok 200$'
   get 1 "$key" | cmp - value
+}
+
+# mount_fault_disk BYTES: like mount_disk, but reads of the disk hang while there is a file `hang`.
+mount_fault_disk() {
+  truncate -s "$1" image
+  mkfs.ext4 -q -F -m 0 -b 4096 image
+  touch device
+  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/fault_disk.py" "$PWD/device" "$PWD/image" "$PWD/hang" 3>&- </dev/null &
+  eventually 10 test -s device
+  mount -o loop device "$DISK"
+  cp -a "$FOUNDED/node2" "$DISK/data"
+}
+
+# Drops what is kept in memory of the disk's own blocks. Names, files and their bytes stay: these are no blocks.
+forget_blocks() { blockdev --flushbufs "$(losetup --associated device --noheadings --output NAME)"; }
+
+device_is_free() { [[ -z $(losetup --associated device) ]]; }
+
+# Freezing stops writes alone. ext4 keeps long fields in a block besides the file, which is not in memory for as long.
+@test "a disk whose reads hang: GETs wait for it, and all that needs no disk goes on, what was read before too" {
+  mount_fault_disk 64M
+  configure all limits '[Limits]' IdleTimeout=60s
+  start_both
+  head -c 1000 value >small
+  assert_equal "$other" "$(put 1 "$other" value)"
+  hung=()
+  # More than there are threads for the disk.
+  for number in {1..24}; do hung+=("$(key_owned_by 2 "hung$number-")"); done
+  for name in "$key" "${hung[@]}"; do
+    assert_equal 201 "$(http_status PUT 2 "$name" -T small -H "Content-Disposition: $(printf 'x%.0s' {1..300})")"
+  done
+  kill_node 2
+  umount "$DISK"
+  eventually 20 device_is_free
+  mount -o loop device "$DISK"
+  start_disk_node
+  # The node has looked at all names by then.
+  eventually 20 has_metric 2 kvnode_store_values 25
+  eventually 20 has_keys 2 "$(printf '%s\n' "$key" "${hung[@]}" | LC_ALL=C sort | xargs)"
+  get 2 "$key" | cmp - small
+  forget_blocks
+  touch hang
+  for name in "${hung[@]}"; do start_client "$name" 127.0.0.2 text="GET $name\\n" read; done
+  eventually 30 health_is 2 '^the self-check has not come back for [0-9]+ s 503$'
+  get 2 "$key" | timeout 30 cmp - small
+  get 2 "$other" | timeout 30 cmp - value
+  assert_equal "$other" "$(put 2 "$other" value)"
+  assert_matches 'kvnode_healthy 0' "$(curl -sS -m 30 http://127.0.0.2:7777/metrics)"
+  assert_matches '"node":"node1"' "$(curl -sS -m 30 http://127.0.0.2:7777/status)"
+  assert_equal '' "$(for name in "${hung[@]}"; do cat "$name.out"; done)"
+  rm hang
+  for name in "${hung[@]}"; do
+    finish_client "$name"
+    assert_equal 0 "$client_status"
+    cmp "$name.out" small
+  done
+  eventually 10 health_is 2 '^ok 200$'
 }
 
 @test "a disk that hangs does not keep the node from finding other nodes by name" {

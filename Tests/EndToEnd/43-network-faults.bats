@@ -109,6 +109,10 @@ works() {
   get "$key" | cmp - value
 }
 
+# The first request after a cut may still meet a connection that has not recovered, or a node that is suspect.
+is_absent() { [[ $(get "$key") == "ERROR: GET $key: no such key" ]]; }
+has_value() { get "$key" 120 | cmp - "$1"; }
+
 works_again() { eventually 10 works; }
 
 # fails_within SECONDS PATTERN: GET, PUT and DEL of the key end in time, and with that error.
@@ -151,14 +155,14 @@ fails_within() {
   # The owner has nobody to tell, and gives up by itself.
   eventually 10 staging_is_empty 2
   mend
-  assert_equal "ERROR: GET $key: no such key" "$(get "$key")"
+  eventually 10 is_absent
   works_again
 }
 
 @test "the owner's host is cut off in the midst of a GET: a reset in about IdleTimeout=" {
   start_both
   truncate -s 200M large
-  assert_equal "$key" "$(put "$key" large)"
+  assert_equal "$key" "$(put "$key" large 120)"
   start_client getter 10.77.0.1 text="GET $key\\n" read=1000 touch="$PWD/begun" await="$PWD/go-on" read
   eventually 10 test -e begun
   cut_off
@@ -168,7 +172,7 @@ fails_within() {
   ((SECONDS <= 6))
   assert_equal 104 "$client_status"
   mend
-  get "$key" | cmp - large
+  eventually 10 has_value large
 }
 
 @test "every seventh packet is lost: every answer is right or an error, and all works after" {
@@ -249,6 +253,49 @@ round_trip_in_loss() {
 has_layout() { [[ $(in_here curl --silent "http://10.77.0.1:7776/?status" | jq -r '.layout, .progress') == $'1\nnull' ]]; }
 
 lies_on() { cmp --silent "$(find "$CLUSTER/node$1/values" -name "$key")" large; }
+
+# list N PEER...: from its next start or reload on, node N lists these.
+list() {
+  local node=$1 peer
+  shift
+  sed -i '/^node[0-9]=/d' "$CLUSTER/node$node.conf"
+  for peer in "$@"; do echo "node$peer=10.77.0.$peer:7776" >>"$CLUSTER/node$node.conf"; done
+}
+
+has_moved() {
+  [[ $(in_here curl --silent "http://10.77.0.$1:7776/?status" | jq -r '.layout > 1 and .progress == null') == true ]]
+}
+
+@test "a value that comes while its key gets another owner, behind a slow link, is stored, and the key is read meanwhile" {
+  local length
+  # With two hosts on the list it is the second one's.
+  key=$(key_owned_by 4 big)
+  rm -rf "$CLUSTER"/node?
+  list 1
+  # The client pauses while the key moves.
+  configure 1 limits '[Limits]' ConnectTimeout=500ms IdleTimeout=600s
+  start 1
+  assert_equal "$key" "$(put "$key" value)"
+  start_client big 10.77.0.1 "text=PUT /$key HTTP/1.1\r\nHost: test\r\nContent-Length: 12000000\r\nConnection: close\r\n\r\n" \
+    bytes=6000000 touch=half await=moved bytes=6000000 read
+  eventually 30 test -e half
+  configure 1 limits '[Limits]' ConnectTimeout=500ms IdleTimeout=2s
+  for node in 1 2; do list "$node" 1 2; done
+  start 2
+  kill -HUP "$(node_pid 1)"
+  eventually 60 has_moved 1
+  eventually 60 has_moved 2
+  # The bytes take longer than IdleTimeout=, and never pause for as long.
+  in_here tc qdisc add dev near root tbf rate 16mbit burst 64k latency 100ms
+  touch moved
+  while kill -0 "$(cat big.pid)" 2>/dev/null; do
+    length=$(in_there curl --silent --fail --head "http://10.77.0.2:7776/$key" | sed -n 's/^Content-Length: \([0-9]*\).*/\1/p')
+    assert_matches '^(300000|12000000)$' "$length"
+  done
+  finish_client big
+  assert_matches '^HTTP/1.1 204 ' "$(cat big.out)"
+  assert_equal 12000000 "$(in_there curl --silent --fail "http://10.77.0.2:7776/$key" | wc -c)"
+}
 
 @test "connections that are reset underneath: an error or a reset, nothing by half, and the next request works" {
   start_both

@@ -7,7 +7,6 @@ load support
 
 if [[ -n ${KVNODE_LONG-} ]]; then
   TRAFFIC_SECONDS=600
-  export BATS_TEST_TIMEOUT=900
 else
   TRAFFIC_SECONDS=${KVNODE_TRAFFIC_SECONDS:-60}
 fi

@@ -1,5 +1,5 @@
-# The parsers under inputs that libFuzzer makes up, half a minute each: see Fuzzing/run. KVNODE_FUZZING_SECONDS says how
-# long instead.
+# The parsers under inputs that libFuzzer makes up, ten seconds each: see Fuzzing/run, which goes on for longer.
+# KVNODE_FUZZING_SECONDS says how long instead.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
@@ -8,7 +8,7 @@ load support
 # Two at a time, for all tests at once. What they came to is left to the tests.
 setup_file() {
   export REPORT=$BATS_FILE_TMPDIR/report
-  "$REPOSITORY/Fuzzing/run" --scratch "$BATS_FILE_TMPDIR" --jobs 2 --seconds "${KVNODE_FUZZING_SECONDS:-30}" \
+  "$REPOSITORY/Fuzzing/run" --scratch "$BATS_FILE_TMPDIR" --jobs 2 --seconds "${KVNODE_FUZZING_SECONDS:-10}" \
     >"$REPORT" 2>&1 3>&- || true
 }
 
@@ -40,6 +40,8 @@ holds() {
 
 @test "chunks and documents of S3 are the same however they come, and no text adds an element" { holds s3-body; }
 
+@test "a form is the same however it comes, and comes to a PUT of its key" { holds s3-form; }
+
 @test "a token is the same in every way to show it, and what is none is told in one line" { holds credential; }
 
 @test "the tokens' file holds what it promises, can be written anew, and no message repeats a token" { holds tokens-file; }
@@ -51,7 +53,8 @@ holds() {
 }
 
 @test "control: a fault that only coverage leads to is found, and the input that shows it is kept" {
-  run "$REPOSITORY/Fuzzing/run" --scratch "$BATS_FILE_TMPDIR" --control --seconds 60
+  # It ends at the find, which takes a number of inputs, however slowly they come.
+  run "$REPOSITORY/Fuzzing/run" --scratch "$BATS_FILE_TMPDIR" --control --seconds 800
   echo "$output"
   [ "$status" -eq 1 ]
   assert_matches 'control: .* FOUND' "$output"

@@ -1,5 +1,5 @@
 # The registers of keys and of the layout in simulated clusters: see scripts/simulate. The seeds are fixed, so that each run
-# is the same. KVNODE_SCHEDULES says how many schedules are run (15000).
+# is the same. KVNODE_SCHEDULES says how many schedules are run (15000), and KVNODE_NODE_SCHEDULES how many of whole nodes (12).
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
@@ -22,11 +22,18 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   done
 }
 
+@test "nodes that are killed, cut off and given other lists lose nothing, and say nothing that is not so" {
+  run simulate --nodes --first 1 --count "${KVNODE_NODE_SCHEDULES:-12}"
+  echo "$output"
+  assert_equal 0 "$status"
+  assert_matches "${KVNODE_NODE_SCHEDULES:-12} schedules, 0 violations" "$output"
+}
+
 @test "control: every rule that is left out is missed" {
   run simulate --mutants
   echo "$output"
   assert_equal 0 "$status"
-  assert_equal 43 "$(grep -c ': caught in schedule ' <<<"$output")"
+  assert_equal 48 "$(grep -c ': caught in schedule ' <<<"$output")"
 }
 
 @test "in no order of the requests of two rounds, with a restart, is anybody told what does not hold" {

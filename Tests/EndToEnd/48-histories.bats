@@ -4,16 +4,12 @@
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
 load support
+load audit
 
-setup_file() { export BATS_TEST_TIMEOUT=900; }
-
-setup() {
-  AUDIT=$BATS_TEST_TMPDIR/audit
-  mkdir "$AUDIT"
-}
+setup() { prepare_audit; }
 
 teardown() {
-  [ ! -e "$AUDIT/pid" ] || kill -KILL "$(cat "$AUDIT/pid")" 2>/dev/null || true
+  kill_clients
   [ -z "${CLUSTER:-}" ] || kill_cluster
 }
 
@@ -23,24 +19,7 @@ judge() { "$HELPERS/linearizable.py" "$@"; }
 start_audit() {
   prepare_test_cluster
   start_cluster
-  setpriv --pdeathsig KILL "$HELPERS/audited.py" "$AUDIT" 1 127.0.0.{1..4} >"$AUDIT/log" 2>&1 3>&- </dev/null &
-  echo $! >"$AUDIT/pid"
-  eventually 200 has_acknowledged "$1" || {
-    cat "$AUDIT/progress" "$AUDIT/log" "$CLUSTER"/node?.log
-    return 1
-  }
-}
-
-# Every client has so many requests done.
-has_acknowledged() {
-  [ -s "$AUDIT/progress" ] &&
-    awk -v least="$1" '$2 < least && !/large/ { late++ } END { exit late > 0 }' "$AUDIT/progress"
-}
-
-end_audit() {
-  touch "$AUDIT/stop"
-  eventually 200 test -e "$AUDIT/done"
-  cat "$AUDIT/log" "$AUDIT/summary"
+  start_clients "$1"
 }
 
 @test "histories of which the verdict is known get it" {
@@ -104,6 +83,7 @@ PYTHON
   end_audit
   run cat "$AUDIT/faults"
   assert_matches 'still8.0 has wrong bytes' "$output"
+  assert_matches "a listing through 127.0.0.4 lacks \[\], and has \['still7.0'\]" "$output"
   run judge "$AUDIT/history"
   echo "$output"
   assert_equal 1 "$status"

@@ -33,6 +33,20 @@ has_layout() { curl --silent --fail --output has_layout "http://127.0.0.1:$PORT/
   look cluster admin
 }
 
+@test "a new cluster says first that it does not serve yet, and which host is missing" {
+  rm -rf "$CLUSTER"/node?
+  for node in 1 2 4; do launch_node "$node"; done
+  for node in 1 2 4; do await_node "$node"; done
+  look cluster beginning node3
+  start_node 3
+  look cluster admin
+}
+
+@test "of 50 hosts those in trouble come first, and equal problems are one" {
+  start_cluster
+  look cluster crowd
+}
+
 @test "a host that is killed is an alarm with a remedy, and a node that is killed leads to the others" {
   start_with_copies
   look cluster glance "$(node_pid 3)" "$(node_pid 1)"
@@ -62,6 +76,12 @@ EOF
   look cluster disks
 }
 
+@test "with one host down and another full, the page says that uploads fail, and counts each value once" {
+  configure 2 full '[Node]' MinFree=99%
+  start_with_copies
+  look cluster shortage "$(node_pid 3)"
+}
+
 @test "a host that is added fills, and how long that takes is told" {
   rm -rf "$CLUSTER"/node?
   configure all slow '[Limits]' MoveRate=1M
@@ -80,6 +100,34 @@ EOF
 @test "all is reached and done by keys alone" {
   start_cluster
   look cluster keyboard
+}
+
+@test "a key that cannot be decided is marked beside the others" {
+  local number=0
+  start_with_copies
+  curl --silent --fail --upload-file "$HELPERS/page.py" "http://127.0.0.1:$PORT/old"
+  until [[ $(curl --silent "http://127.0.0.1:$PORT/u$number?owners" | jq -c '.owners | sort') == '["node1","node2","node3"]' ]]; do
+    number=$((number + 1))
+  done
+  configure 2 full '[Node]' MinFree=99%
+  kill_node 2
+  start_node 2
+  kill_node 3
+  assert_equal 503 "$(curl --silent --output answer --write-out '%{http_code}' --upload-file "$HELPERS/page.py" "http://127.0.0.1:$PORT/u$number")"
+  look values marked "u$number" ''
+}
+
+@test "a host that cannot read a directory of its values is named beside the others" {
+  local long
+  long=$(printf 'k%.0s' {1..300})
+  start_cluster
+  for key in old "$long"; do
+    curl --silent --fail --upload-file "$HELPERS/page.py" "http://127.0.0.1:$PORT/$key"
+  done
+  kill_node "$(owner_of "$long")"
+  chmod 000 "$CLUSTER/node$(owner_of "$long")"/values/*/kkk*+
+  start_node "$(owner_of "$long")" setpriv --bounding-set=-dac_override,-dac_read_search
+  look values marked '' "node$(owner_of "$long")"
 }
 
 @test "what nodes keep for themselves is not shown" {
@@ -125,6 +173,7 @@ EOF
 @test "100,000 values side by side are listed, sorted and searched" {
   /usr/bin/python3 "$HELPERS/keyspace.py" "$CLUSTER" 100000
   start_cluster
+  eventually 100 curl --silent --fail --output /dev/null "$(url 1 '?list&limit=1')"
   look values many
 }
 

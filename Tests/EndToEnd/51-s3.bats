@@ -58,6 +58,7 @@ field() { awk -v name="$1:" 'tolower($1) == name { sub(/^[^ ]* /, ""); sub(/\r$/
 @test "a wrong secret, an unknown key, a missing permission and a signature that somebody has changed are told apart" {
   s3 1 access -X PUT
   secret=somebody-elses-secret refuses SignatureDoesNotMatch 403 1 access
+  assert_matches "for the host .*127.0.0.1:$PORT" "$(cat body)"
   as=nobody refuses InvalidAccessKeyId 403 1 access
   as=reader secret=$READER_SECRET refuses AccessDenied 403 1 access/x --upload-file "$BATS_TEST_FILENAME"
   as=reader secret=$READER_SECRET refuses NoSuchKey 404 1 access/x
@@ -213,6 +214,57 @@ by_host() {
   refuses NoSuchKey 404 1 sites/x
 }
 
+# post NODE BUCKET CURL-ARGUMENT...: sends a form as browsers do, and prints the status; the answer is in `body` and `fields`.
+post() {
+  curl --silent --max-time 30 --output body --dump-header fields --write-out '%{http_code}' "${@:3}" \
+    "http://$(node_address "$1"):$PORT/$2"
+}
+
+@test "a form stores its file, through every node" {
+  s3 1 forms -X PUT
+  random_file value 3000000
+  for node in "${NODES[@]}"; do
+    # shellcheck disable=SC2016 # The node puts the name there.
+    assert_equal 204 "$(post "$node" forms -F 'key=by/${filename}' -F Content-Type=text/odd -F x-amz-meta-colour=red \
+      -F "file=@value;filename=$node" -F submit=send)"
+    assert_equal 200 "$(s3 1 "forms/by/$node")"
+    cmp body value
+    assert_equal "text/odd red" "$(field content-type) $(field x-amz-meta-colour)"
+  done
+  assert_equal 201 "$(post 1 forms -F key=x -F success_action_status=201 -F file=value)"
+  assert_matches '<Bucket>forms</Bucket><Key>x</Key>' "$(cat body)"
+  assert_equal 303 "$(post 1 forms -F key=x -F success_action_redirect=http://h/done -F file=value)"
+  assert_matches '^http://h/done\?bucket=forms&key=x&etag=' "$(field location)"
+}
+
+@test "a form that is not whole or not right stores nothing" {
+  s3 1 half-forms -X PUT
+  random_file value 3000000
+  assert_equal 400 "$(post 2 half-forms -F key=x -F x-amz-checksum-crc32=AAAAAA== -F file=@value)"
+  assert_equal BadDigest "$(code)"
+  {
+    printf -- '--b\r\nContent-Disposition: form-data; name="key"\r\n\r\nx\r\n'
+    printf -- '--b\r\nContent-Disposition: form-data; name="file"\r\n\r\n'
+    cat value
+  } >form
+  for node in "${NODES[@]}"; do
+    assert_equal 400 "$(post "$node" half-forms --data-binary @form -H 'Content-Type: multipart/form-data; boundary=b')"
+    assert_equal MalformedPOSTRequest "$(code)"
+  done
+  refuses NoSuchKey 404 1 half-forms/x
+}
+
+posts_from() { [[ $(post 2 sites-forms -F key=x -F file=value -H "Origin: $1") == 204 ]]; }
+
+@test "pages of another site may send forms where AllowedOrigins= has it" {
+  s3 1 sites-forms -X PUT
+  assert_equal 403 "$(post 2 sites-forms -F key=x -F file=value -H 'Origin: https://elsewhere.example')"
+  configure 2 sites '[HTTP]' AllowedOrigins=https://elsewhere.example
+  kill -HUP "$(node_pid 2)"
+  eventually 10 posts_from https://elsewhere.example
+  assert_equal https://elsewhere.example "$(field access-control-allow-origin)"
+}
+
 # upload NODE PATH FILE: stores an object as an upload of one part, whose tag is then in `tag`.
 upload() {
   local id
@@ -230,6 +282,76 @@ upload() {
   upload 2 empty/x nothing
   assert_equal 200 "$(s3 4 empty/x)"
   cmp body nothing
+  assert_equal 200 "$(s3 1 'empty/x?partNumber=1')"
+  assert_equal 200 "$(s3 1 empty/x -H 'Range: bytes=-5')"
+}
+
+@test "conditions, trailers and resumable uploads mean what they mean without S3" {
+  s3 1 alike -X PUT
+  echo value >value
+  assert_equal 200 "$(s3 1 alike/x -T value -H 'Cache-Control: max-age=9' -H 'Expires: Fri, 01 Jan 2038 00:00:00 GMT')"
+  assert_equal 304 "$(s3 2 alike/x -H "If-None-Match: $(field etag)")"
+  assert_equal "max-age=9 Fri, 01 Jan 2038 00:00:00 GMT" "$(field cache-control) $(field expires)"
+  assert_equal 200 "$(s3 2 alike/x -H 'If-Modified-Since: 0')"
+  refuses NotImplemented 501 1 alike/y -T value -H 'Upload-Complete: ?0'
+  refuses NotImplemented 501 1 alike/y -T value -H 'Trailer: Content-Digest'
+  refuses NoSuchKey 404 1 alike/y
+  refuses MethodNotAllowed 405 1 alike/x -X PATCH
+  assert_matches GET "$(field allow)"
+  assert_matches '<Key>x</Key>' "$(curl --silent "$(url 1 'alike/?delimiter=%2F&prefix=')")"
+}
+
+@test "a token that can only add changes no object, and no upload of another token" {
+  local id
+  s3 1 restic -X PUT
+  echo first >first
+  echo second >second
+  as=adder upload 1 restic/x first
+  as=adder refuses PreconditionFailed 412 1 restic/x -T second
+  assert_equal 200 "$(as=adder s3 1 restic/y -T second)"
+  as=adder refuses PreconditionFailed 412 1 restic/x -X PUT -H 'x-amz-copy-source: restic/y'
+  get 2 restic/x | cmp - first
+  s3 1 'restic/z?uploads' -X POST
+  id=$(sed -n 's:.*<UploadId>\(.*\)</UploadId>.*:\1:p' body)
+  as=adder refuses AccessDenied 403 2 "restic/z?partNumber=1&uploadId=$id" -T second
+  as=adder refuses AccessDenied 403 2 "restic/z?uploadId=$id" -X DELETE
+  assert_equal 204 "$(s3 2 "restic/z?uploadId=$id" -X DELETE)"
+}
+
+@test "HEAD heeds a range, through every node" {
+  local node
+  s3 1 heads -X PUT
+  printf 0123456789 >digits
+  assert_equal 200 "$(s3 1 heads/x --upload-file digits)"
+  for node in "${NODES[@]}"; do
+    assert_equal 206 "$(s3 "$node" heads/x --head --header 'Range: bytes=2-4')"
+    assert_equal 'bytes 2-4/10' "$(field content-range)"
+    assert_equal 416 "$(s3 "$node" heads/x --head --header 'Range: bytes=10-')"
+  done
+}
+
+@test "a plus in the name of what is copied is a blank, unless only the key with the plus is there" {
+  s3 1 pluses -X PUT
+  echo plus >plus
+  echo blank >blank
+  s3 1 pluses/a%2Bb --upload-file plus
+  assert_equal 200 "$(s3 2 pluses/copy -X PUT --header 'x-amz-copy-source: pluses/a+b')"
+  get 3 pluses/copy | cmp - plus
+  s3 1 pluses/a%20b --upload-file blank
+  assert_equal 200 "$(s3 2 pluses/copy -X PUT --header 'x-amz-copy-source: pluses/a+b')"
+  get 3 pluses/copy | cmp - blank
+  assert_equal 200 "$(s3 2 pluses/copy -X PUT --header 'x-amz-copy-source: pluses/a%2Bb')"
+  get 3 pluses/copy | cmp - plus
+}
+
+@test "a control character in one key keeps no other from being deleted" {
+  local key
+  s3 1 controls -X PUT
+  echo value >value
+  for key in a%01b c; do assert_equal 200 "$(s3 1 "controls/$key" --upload-file value)"; done
+  assert_equal 200 "$(s3 2 'controls?delete' --data-binary \
+    '<Delete><Quiet>true</Quiet><Object><Key>a&#1;b</Key></Object><Object><Key>c</Key></Object></Delete>')"
+  for key in a%01b c; do assert_equal 404 "$(s3 3 "controls/$key")"; done
 }
 
 @test "who wants speed has no MD5 computed, but for clients that state it" {

@@ -6,62 +6,19 @@ load support
 load s3
 
 setup_file() {
-  export CLUSTER=$BATS_FILE_TMPDIR/cluster
-  mkdir "$CLUSTER"
-  require_free_ports
-  write_configurations
-  configure_s3
-  configure all copies '[Cluster]' Replicas=3
-  start_cluster
-  eventually 60 all_have_layout
+  start_copies_for_s3
   # Whoever makes a tree for the tests makes it once.
   export TREE=$BATS_FILE_TMPDIR/tree
-  mkdir -p "$TREE/photos/2026" "$TREE/empty"
-  random_file "$TREE/big" 20000000
-  random_file "$TREE/photos/2026/a picture" 300000
-  echo text >"$TREE/photos/text.txt"
-  : >"$TREE/nothing"
-}
-
-all_have_layout() {
-  local node
-  for node in "${NODES[@]}"; do
-    curl --silent "http://$(node_address "$node"):$PORT/?status" | jq -e '.layout and (.progress | not)' || return 1
-  done
+  make_tree
 }
 
 teardown_file() { kill_cluster; }
 
 setup() {
-  local node
   cd "$BATS_TEST_TMPDIR" || return
   use_s3
-  # Whoever runs this may have settings for other stores.
-  unset AWS_CA_BUNDLE AWS_PROFILE AWS_SESSION_TOKEN
-  # A node that was started in a test has ended with it.
-  for node in "${NODES[@]}"; do
-    if node_is_gone "$node"; then start_node "$node"; fi
-  done
+  start_killed
 }
-
-# killing N COMMAND...: kills node N once the command has brought it something, and starts it again after the command.
-killing() {
-  local node=$1 command
-  touch begun
-  "${@:2}" &
-  command=$!
-  eventually 60 has_begun "$node" "$command"
-  kill_node "$node"
-  wait "$command"
-  start_node "$node"
-}
-
-# has_begun N COMMAND: node N has got something since, or all of it went to the others.
-has_begun() {
-  find "$CLUSTER/node$1"/{values,staging} -type f -newer begun ! -name probe | grep -q . || process_is_gone "$2"
-}
-
-s3_curl() { curl --silent --fail --aws-sigv4 aws:amz:us-east-1:s3 --user "main:$SECRET" "$@"; }
 
 @test "aws: buckets, large files in parts, sync both ways, presigned URLs" {
   aws() { command /usr/bin/aws --endpoint-url "$ENDPOINT" --no-cli-pager "$@"; }
@@ -81,6 +38,30 @@ s3_curl() { curl --silent --fail --aws-sigv4 aws:amz:us-east-1:s3 --user "main:$
 
 @test "boto3: parts at once, conditions, many deletions" {
   killing 3 /usr/bin/python3 "$HELPERS/s3_client.py" "$ENDPOINT" "$TREE/big"
+}
+
+# presigned OPERATION KEY: an URL with which anybody may do that to an object of the bucket presigned, signed as boto3 does it by
+# default.
+presigned() {
+  /usr/bin/python3 -c '
+import sys
+import boto3
+client = boto3.client("s3", endpoint_url=sys.argv[1])
+print(client.generate_presigned_url(sys.argv[2], Params={"Bucket": "presigned", "Key": sys.argv[3]}, ExpiresIn=60))' \
+    "$ENDPOINT" "$@"
+}
+
+@test "boto3: presigned URLs of signature version 2" {
+  s3_curl -X PUT "$ENDPOINT/presigned"
+  url=$(presigned put_object 'a (picture)')
+  assert_matches '[?]AWSAccessKeyId=main&Signature=' "$url"
+  curl --silent --fail --upload-file "$TREE/photos/text.txt" "$url"
+  url=$(presigned get_object 'a (picture)')
+  curl --silent --fail "$url" | cmp - "$TREE/photos/text.txt"
+  curl --silent --fail --head "$(presigned head_object 'a (picture)')" | grep -i 'content-length: 5'
+  curl --silent "${url/Expires=/Expires=1}" | grep '<Code>SignatureDoesNotMatch</Code>'
+  curl --silent "${url/Expires=*/Expires=1}" | grep '<Code>AccessDenied</Code><Message>Request has expired</Message>'
+  run ! curl --silent --fail --upload-file "$TREE/big" "$url"
 }
 
 @test "rclone: sync, check with hashes, and back" {
@@ -108,6 +89,31 @@ s3_curl() { curl --silent --fail --aws-sigv4 aws:amz:us-east-1:s3 --user "main:$
   restic check --quiet
 }
 
+# as_adder KEY CURL-ARGUMENT...: prints the status.
+as_adder() {
+  curl --silent --output /dev/null --write-out '%{http_code}' --aws-sigv4 aws:amz:us-east-1:s3 --user "adder:$SECRET" \
+    --header 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "${@:2}" "$ENDPOINT/$1"
+}
+
+@test "restic with a token that can only add: whoever steals it destroys no snapshot" {
+  export RESTIC_REPOSITORY=s3:$ENDPOINT/restic RESTIC_PASSWORD=secret AWS_ACCESS_KEY_ID=adder
+  restic snapshots --quiet >/dev/null 2>&1 || restic init --quiet
+  restic backup --quiet "$TREE/photos"
+  run restic forget --quiet --keep-last 1 --group-by '' --prune latest
+  ((status != 0))
+  curl --silent --fail "http://127.0.0.1:$PORT/restic?list&limit=10000" | jq -r '.values[].key' >keys
+  (($(wc -l <keys) > 4))
+  # restic/locks/ is for those who work on the repository.
+  grep -v '^restic/locks/' keys | while read -r key; do
+    assert_equal "412 403" "$(as_adder "$key" --request PUT --data-binary x) $(as_adder "$key" --request DELETE)"
+  done
+  restic check --quiet --read-data
+  for snapshot in latest $(restic list --quiet snapshots); do
+    restic restore --quiet "$snapshot" --target "$snapshot"
+    diff --recursive "$TREE/photos" "$snapshot$TREE/photos"
+  done
+}
+
 @test "s3cmd: put in parts, list, get, delete" {
   printf '[default]\naccess_key = main\nsecret_key = %s\nhost_base = 127.0.0.2:%s\nhost_bucket = 127.0.0.2:%s\nuse_https = False\n' \
     "$SECRET" "$PORT" "$PORT" >s3cfg
@@ -117,6 +123,7 @@ s3_curl() { curl --silent --fail --aws-sigv4 aws:amz:us-east-1:s3 --user "main:$
   s3cmd ls s3://s3cmd | grep -q '20000000 *s3://s3cmd/big'
   s3cmd get s3://s3cmd/big back
   cmp back "$TREE/big"
+  curl --silent --fail "$(s3cmd signurl s3://s3cmd/big +60)" | cmp - "$TREE/big"
   s3cmd del --recursive --force s3://s3cmd
   s3cmd rb s3://s3cmd
 }

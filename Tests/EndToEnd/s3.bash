@@ -12,6 +12,8 @@ configure_s3() {
     for name in main "$@"; do
       echo "$name=sha256:$(printf %s "$name" | sha256sum | cut -d ' ' -f 1) s3:$SECRET all"
     done
+    # It can add to a repository of restic, and destroy nothing in it.
+    echo "adder=sha256:$(printf adder | sha256sum | cut -d ' ' -f 1) s3:$SECRET read,list,create:restic/ delete:restic/locks/"
     echo "reader=sha256:$(printf reader | sha256sum | cut -d ' ' -f 1) s3:$READER_SECRET read,list"
   } >"$tokens"
   head -c 32 /dev/urandom | base64 >"$secret"
@@ -19,9 +21,74 @@ configure_s3() {
   configure all s3 '[Access]' "Tokens=$tokens" '[Cluster]' "Secret=$secret"
 }
 
+# start_copies_for_s3 [NAME...]: a cluster with three copies of each value on four nodes, for all tests of a file.
+start_copies_for_s3() {
+  export CLUSTER=$BATS_FILE_TMPDIR/cluster
+  mkdir "$CLUSTER"
+  require_free_ports
+  write_configurations
+  configure_s3 "$@"
+  configure all copies '[Cluster]' Replicas=3
+  start_cluster
+  eventually 60 all_have_layout
+}
+
+all_have_layout() {
+  local node
+  for node in "${NODES[@]}"; do
+    curl --silent "http://$(node_address "$node"):$PORT/?status" | jq -e '.layout and (.progress | not)' || return 1
+  done
+}
+
+# make_tree: makes the directory TREE, which clients are to store.
+make_tree() {
+  mkdir -p "$TREE/photos/2026" "$TREE/empty"
+  random_file "$TREE/big" 20000000
+  random_file "$TREE/photos/2026/a picture" 300000
+  echo text >"$TREE/photos/text.txt"
+  : >"$TREE/nothing"
+}
+
 # use_s3: has the clients of others find the cluster, through its second node.
 use_s3() {
+  USERS_HOME=$HOME
   export AWS_ACCESS_KEY_ID=main AWS_SECRET_ACCESS_KEY=$SECRET AWS_DEFAULT_REGION=us-east-1
   export AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=/dev/null AWS_EC2_METADATA_DISABLED=true
   export HOME=$BATS_TEST_TMPDIR ENDPOINT=http://127.0.0.2:$PORT
+  # Whoever runs this may have settings for other stores.
+  unset AWS_CA_BUNDLE AWS_PROFILE AWS_SESSION_TOKEN
 }
+
+# start_killed: starts the nodes that are gone. One that was started in a test has ended with it.
+start_killed() {
+  local node
+  for node in "${NODES[@]}"; do
+    if node_is_gone "$node"; then start_node "$node"; fi
+  done
+}
+
+# killing N COMMAND...: kills node N once the command has brought it something, and starts it again after the command.
+killing() {
+  local node=$1 command
+  touch begun
+  "${@:2}" &
+  command=$!
+  eventually 60 has_begun "$node" "$command"
+  kill_node "$node"
+  wait "$command"
+  start_node "$node"
+}
+
+# has_begun N COMMAND: node N has got something since, or all of it went to the others.
+has_begun() {
+  find "$CLUSTER/node$1"/{values,staging} -type f -newer begun ! -name probe | grep -q . || process_is_gone "$2"
+}
+
+# fetched_client NAME: sets `client` to where a client is that Debian does not have (helpers/fetch-client). Without it the test is
+# skipped.
+fetched_client() {
+  client=$(HOME=$USERS_HOME "$HELPERS/fetch-client" "$1" 2>fetched) || skip "$(tail -n 1 fetched)"
+}
+
+# s3_curl CURL-ARGUMENT...: signs what curl asks.
+s3_curl() { curl --silent --fail --aws-sigv4 aws:amz:us-east-1:s3 --user "main:$SECRET" "$@"; }

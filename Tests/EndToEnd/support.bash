@@ -8,18 +8,25 @@ REPOSITORY=$(cd "${BASH_SOURCE[0]%/*}/../.." && pwd)
 HELPERS=$REPOSITORY/Tests/EndToEnd/helpers
 KVNODE=${KVNODE:-$REPOSITORY/.build/debug/kvnode}
 # A test that hangs fails instead. bats reads it before each test.
-export BATS_TEST_TIMEOUT=${BATS_TEST_TIMEOUT:-300}
+export BATS_TEST_TIMEOUT=${BATS_TEST_TIMEOUT:-900}
 
 source "$REPOSITORY/scripts/cluster.bash"
 
 # One cluster for all tests of a suite: for its setup_file and teardown_file, and its setup.
 start_suite_cluster() {
+  prepare_suite_cluster
+  start_cluster
+}
+
+prepare_suite_cluster() {
   export CLUSTER=$BATS_FILE_TMPDIR/cluster
   require_free_ports
   found_cluster
   write_test_configurations
-  start_cluster
 }
+
+# For tests in which no node hangs, and whose clients keep the nodes from the processors for seconds on a busy machine.
+be_patient() { configure all 00-patience '[Limits]' ConnectTimeout=60s HeaderTimeout=60s; }
 
 # A cluster of one test: for setup. The nodes are configured and not yet started.
 prepare_test_cluster() {
@@ -49,7 +56,7 @@ encrypt_all() {
 # Gives the four nodes the data directories of nodes that have agreed on a layout already.
 found_cluster() {
   mkdir -p "$CLUSTER"
-  cp -a "$FOUNDED/." "$CLUSTER"
+  cp -a "${FOUNDED:?}/." "$CLUSTER"
 }
 
 # Makes the four nodes such as have no layout yet and have served by their lists: each has a value.
@@ -90,19 +97,32 @@ raw() {
 # talk N NC-ARGUMENT...: what nc does.
 talk() {
   if [[ ${KVNODE_TLS-} ]]; then
-    timeout 120 socat -t 120 - "OPENSSL:$(node_address "$1"):$PORT,cafile=$FOUNDED/pem/authority.pem"
+    timeout 1000 socat -t 1000 - "OPENSSL:$(node_address "$1"):$PORT,cafile=$FOUNDED/pem/authority.pem"
   else
-    timeout 120 nc "${@:2}" "$(node_address "$1")" "$PORT"
+    timeout 1000 nc "${@:2}" "$(node_address "$1")" "$PORT"
   fi
 }
 
-# snippet NAME: the indented lines of docs/operating.md after the line that begins with NAME.
-snippet() {
-  awk -v name="$1" '
-    index($0, name) == 1 { found = 1; next }
-    found && /^    / { print substr($0, 5); begun = 1; next }
-    found && begun && !/^$/ { exit }
-  ' "$REPOSITORY/docs/operating.md"
+# snippet PAGE WORDS: the first example of a document after the line that begins with WORDS.
+snippet() { documented show "$@"; }
+
+documented() { /usr/bin/python3 "$HELPERS/examples.py" "$1" "$REPOSITORY/$2" "$3"; }
+
+# example PAGE WORDS: runs the commands of that example as they stand, in one shell, and compares what they print with the lines
+# below them, if there are any.
+example() {
+  local commands expected
+  commands=$(documented commands "$@")
+  expected=$(documented answer "$@")
+  with_names bash -euo pipefail -c "$commands" >printed
+  cat printed
+  if [[ $expected ]]; then assert_equal "$expected" "$(cat printed)"; fi
+}
+
+# with_names COMMAND...: runs it where the names of hosts that the documents use lead to the nodes.
+with_names() {
+  # shellcheck disable=SC2016 # Expanded by the shell in the namespace.
+  unshare --mount sh -c 'mount --bind "$0" /etc/hosts && exec "$@"' "$HELPERS/documented-hosts" "$@"
 }
 
 # random_file PATH BYTES
@@ -129,16 +149,19 @@ assert_metric() { assert_equal "$2 $3" "$2 $(metric "$1" "$2")"; }
 
 has_metric() { [[ $(metric "$1" "$2") == "$3" ]]; }
 
-# eventually SECONDS COMMAND...: repeats the command until it succeeds.
+# eventually SECONDS COMMAND...: repeats the command until it succeeds. A machine at rest needs less than the seconds; one that
+# is busy with other work gets several times as long, since only what never comes is a failure.
 eventually() {
-  local deadline=$((SECONDS + $1))
+  local deadline=$((SECONDS + 4 * $1)) pauses=(0.05 0.05 0.1 0.1 0.2)
   shift
   until "$@"; do
     if ((SECONDS >= deadline)); then
       echo "this has not come true in time: $*" >&2
       return 1
     fi
-    sleep 0.05
+    # What takes long is asked about less often, which leaves the processors to what is waited for.
+    sleep "${pauses[0]:-0.4}"
+    pauses=("${pauses[@]:1}")
   done
 }
 

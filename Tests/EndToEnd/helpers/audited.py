@@ -4,13 +4,16 @@
 usage: audited.py DIRECTORY SEED HOST...
 
 In DIRECTORY: "progress" has a line for each client, its name and how much it had acknowledged; create "stop" to end the
-load. Then every key is read through every host, and there are "history", "faults" (what no history can say) and
-"summary". A file "done" comes last. AUDIT_BYTES_MAX in the environment leaves out longer values, and AUDIT_PAUSE_MS is
-how long each client rests between its requests.
+load. Then every key is read through every host, and there are "history", "faults" (what no history can say), "errors"
+and "summary". A file "done" comes last. AUDIT_BYTES_MAX in the environment leaves out longer values, and AUDIT_PAUSE_MS
+is how long each client rests between its requests. With AUDIT_LISTS=yes another client of each host lists all keys.
+
+A line of "errors" is a request that failed: CALL END HOST KEY REASON, with the times of "history"; a listing's key is ?list.
 
 A value says what it is: its first line has its key, its name and its length, and the rest follows from these.
 """
 import itertools
+import json
 import os
 import random
 import re
@@ -33,16 +36,20 @@ LARGE_PAUSE_SECONDS = 3
 OPEN_MAX = 4
 VERIFY_SECONDS = 120
 CHUNK_BYTES = 1 << 18
+# A listing takes several pages.
+LIST_KEYS = 100
 ANSWER_BYTES_MAX = 4096
 
 PATTERN_BYTES = 1 << 20
-_PATTERN = os.urandom(PATTERN_BYTES) * 2
+# Digits, so that values can be packed.
+_PATTERN = os.urandom(PATTERN_BYTES // 2).hex().encode() * 2
 
 # What a node says only where it has done nothing.
 NOT_DONE = re.compile(
     "nothing was done|no node answers for keys|are being asked|cannot be reached|the layout is changing|no space"
     "|does not know its address|takes .* for the owner|different peer lists|different layouts|different clusters"
-    "|does not react|too many connections|no layout yet|takes no request|no other is allowed yet")
+    "|does not react|too many connections|no layout yet|takes no request|no other is allowed yet"
+    "|has another disk than before")
 
 
 class Unanswered(Exception):
@@ -129,6 +136,15 @@ class Connection:
         end = found.index(mark) + len(mark) if mark in found else len(found)
         self.rest = found[end:] + self.rest
         return found[:end]
+
+    def receive_exactly(self, length: int) -> bytes:
+        found = b""
+        while len(found) < length:
+            part = self.receive(length - len(found))
+            if not part:
+                raise Unanswered("it was cut off")
+            found += part
+        return found
 
     def receive_all(self):
         """The rest of a short answer."""
@@ -236,7 +252,7 @@ class HTTP:
             if status != 200:
                 refuse(connection.receive_all())
             length = int(fields["content-length"])
-            return receive_value(connection, key, length, connection.receive_until(b"\n")), fields["etag"]
+            return receive_value(connection, key, length, connection.receive_until(b"\n")), fields.get("etag")
 
     @classmethod
     def delete(cls, host, key):
@@ -245,6 +261,21 @@ class HTTP:
             if status in (204, 404):
                 return "existed" if status == 204 else "absent"
             refuse(connection.receive_all())
+
+    @classmethod
+    def list(cls, host: str) -> list[str]:
+        """All keys, in the order in which they are told."""
+        keys, start = [], ""
+        while start is not None:
+            connection, status, fields = cls.begin(host, "GET", "?list&limit=%d%s" % (LIST_KEYS, start))
+            with connection:
+                if status != 200:
+                    refuse(connection.receive_all())
+                page = json.loads(connection.receive_exactly(int(fields["content-length"])))
+            # Releases differ in which of the two they tell.
+            keys += page["keys"] if "keys" in page else [value["key"] for value in page["values"]]
+            start = "&start=" + page["next"] if "next" in page else None
+        return keys
 
 
 class History:
@@ -255,6 +286,7 @@ class History:
         self.faults = []
         self.unknown = {}
         self.refusals = {}
+        self.errors = []
 
     def fault(self, text):
         with self.lock:
@@ -266,25 +298,27 @@ class History:
             if end == "-":
                 self.open[key] = self.open.get(key, 0) + 1
 
-    def count(self, counts, error):
+    def count(self, counts, error, call, host, key):
         """By kind, for a person to look at."""
-        kind = re.sub("[0-9]+", "N", re.sub(r"^(GET|PUT|DEL) \S+ ?", "", re.sub("^ERROR: ", "", str(error))))[:90]
+        reason = " ".join(str(error).split())
+        kind = re.sub("[0-9]+", "N", re.sub(r"^(GET|PUT|DEL) \S+ ?", "", re.sub("^ERROR: ", "", reason)))[:90]
         with self.lock:
             counts[kind] = counts.get(kind, 0) + 1
+            self.errors.append("%d %d %s %s %s" % (call, time.monotonic_ns(), host, key, reason))
 
-    def perform(self, key, text, operation, is_read=False):
+    def perform(self, host, key, text, operation, is_read=False):
         """Does what can be done, and writes down when and what came of it. `text` is made of the answer."""
         call = time.monotonic_ns()
         try:
             answer = operation()
         except Refused as error:
-            self.count(self.refusals, error)
+            self.count(self.refusals, error, call, host, key)
             raise
         except Damaged as error:
             self.fault(str(error))
             raise
         except Unanswered as error:
-            self.count(self.refusals if is_read else self.unknown, error)
+            self.count(self.refusals if is_read else self.unknown, error, call, host, key)
             if not is_read:
                 self.note(call, "-", key, text(None))
             raise
@@ -292,24 +326,36 @@ class History:
         return answer
 
     def get(self, dialect, host, key):
-        return self.perform(key, lambda answer: "get " + answer[0], lambda: dialect.get(host, key), is_read=True)
+        return self.perform(host, key, lambda answer: "get " + answer[0], lambda: dialect.get(host, key), is_read=True)
 
     def put(self, dialect, host, key, name, size):
         return self.perform(
-            key, lambda answer: ("put %s %s" % (name, answer or "")).strip(),
+            host, key, lambda answer: ("put %s %s" % (name, answer or "")).strip(),
             lambda: dialect.put(host, key, name, size))
 
     def delete(self, dialect, host, key):
         return self.perform(
-            key, lambda answer: ("delete " + (answer or "")).strip(), lambda: dialect.delete(host, key))
+            host, key, lambda answer: ("delete " + (answer or "")).strip(), lambda: dialect.delete(host, key))
 
     def swap(self, host, key, expected, tag, name, size):
         """True where it was done."""
         condition = "If-None-Match: *\r\n" if expected == "-" else "If-Match: %s\r\n" % tag
         outcomes = {None: "", "refused": " refused"}
         return self.perform(
-            key, lambda answer: "swap %s %s%s" % (expected, name, outcomes.get(answer, " done")),
+            host, key, lambda answer: "swap %s %s%s" % (expected, name, outcomes.get(answer, " done")),
             lambda: HTTP.put(host, key, name, size, condition)) != "refused"
+
+    def list(self, host: str) -> set[str]:
+        """All keys that there are, each once, or what is wrong with that."""
+        call = time.monotonic_ns()
+        try:
+            keys = HTTP.list(host)
+        except (Refused, Unanswered) as error:
+            self.count(self.refusals, error, call, host, "?list")
+            raise
+        if keys != sorted(set(keys)):
+            self.fault("a listing through %s has keys twice or in no order: %s" % (host, keys))
+        return set(keys)
 
 
 class Load:
@@ -320,6 +366,8 @@ class Load:
         self.names = itertools.count(1)
         self.generations = {}
         self.acknowledged = {}
+        # What the last reader of each key got in the end.
+        self.found = {}
         self.counted = {}
         self.perhaps_counted = {}
         self.lock = threading.Lock()
@@ -328,6 +376,8 @@ class Load:
         clients = [(self.mix, host, dialect) for host in hosts for dialect in (Classic, HTTP)]
         clients += [(self.count, None, index) for index in range(2 * COUNTERS)]
         clients += [(self.large, None, None)] * (LARGE_BYTES <= BYTES_MAX)
+        self.lists = os.environ.get("AUDIT_LISTS") == "yes"
+        clients += [(self.list, host, None) for host in hosts if self.lists]
         self.threads = [
             threading.Thread(target=self.run, args=(number, *client)) for number, client in enumerate(clients)]
 
@@ -356,8 +406,11 @@ class Load:
         client = "%s-%s" % (host or "any", argument.__name__ if isinstance(argument, type) else "%s%s" % (
             step.__name__, "" if argument is None else argument))
         self.acknowledged[client] = 0
+        began = time.monotonic()
         while not self.stopping.is_set():
-            self.stopping.wait(PAUSE_SECONDS)
+            # Slow answers mean a busy machine, whose processors are needed for what the test waits for.
+            self.stopping.wait(min(PAUSE_SECONDS + 4 * (time.monotonic() - began), 25 * PAUSE_SECONDS))
+            began = time.monotonic()
             try:
                 step(chooser, host or chooser.choice(self.hosts), argument)
                 self.acknowledged[client] += 1
@@ -384,6 +437,9 @@ class Load:
     def count(self, chooser, host, index):
         key = self.key("counter%d" % (index % COUNTERS))
         value, tag = self.history.get(HTTP, host, key)
+        if value != "-" and tag is None:
+            # Hosts of 0.1.0 do not pass on the tags of later ones.
+            return
         number = 0 if value == "-" else int(value.split("-")[0])
         # Each that counts gives its value a name of its own, so that it is told whose it was.
         name = "%d-%s" % (number + 1, self.name())
@@ -404,6 +460,11 @@ class Load:
         else:
             self.history.get(dialect, host, key)
         self.stopping.wait(LARGE_PAUSE_SECONDS)
+
+    def list(self, _, host: str, __) -> None:
+        missing = {"still%d.0" % number for number in range(STILL_KEYS)} - self.history.list(host)
+        if missing:
+            self.history.fault("a listing through %s lacks %s" % (host, sorted(missing)))
 
     def go_on(self):
         self.store_still_values()
@@ -427,6 +488,8 @@ class Load:
         for key in keys:
             if key.startswith("counter"):
                 self.check_counter(key)
+        if self.lists:
+            self.check_lists(set(keys) - set(self.found))
 
     def read_all(self, host, keys):
         deadline = time.monotonic() + VERIFY_SECONDS
@@ -434,7 +497,8 @@ class Load:
         for key in keys:
             while True:
                 try:
-                    self.history.get(chooser.choice((Classic, HTTP)), host, key)
+                    value, _ = self.history.get(chooser.choice((Classic, HTTP)), host, key)
+                    self.found[key] = value
                     break
                 except Damaged:
                     break
@@ -443,6 +507,19 @@ class Load:
                         self.history.fault("%s cannot be read through %s: %s" % (key, host, error))
                         break
                     time.sleep(0.2)
+
+    def check_lists(self, unread: set[str]) -> None:
+        """Every host lists what there is to read, now that nothing changes. Of what could not be read nothing is known."""
+        there = {key for key, value in self.found.items() if value != "-"}
+        for host in self.hosts:
+            try:
+                listed = self.history.list(host) - unread
+            except (Refused, Unanswered) as error:
+                self.history.fault("nothing can be listed through %s: %s" % (host, error))
+                continue
+            if listed != there:
+                self.history.fault("a listing through %s lacks %s, and has %s, which cannot be read" % (
+                    host, sorted(there - listed), sorted(listed - there)))
 
     def check_counter(self, key):
         value, _ = self.history.get(HTTP, self.hosts[0], key)
@@ -461,6 +538,7 @@ class Load:
         history = self.history
         self.write("history", history.lines)
         self.write("faults", history.faults)
+        self.write("errors", history.errors)
         summary = ["%d operations; counted %s, perhaps %s" % (len(history.lines), self.counted, self.perhaps_counted)]
         for title, counts in (("unknown", history.unknown), ("refused", history.refusals)):
             summary += ["%s %d times: %s" % (title, count, kind) for kind, count in sorted(

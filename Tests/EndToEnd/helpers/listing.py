@@ -49,7 +49,8 @@ def page(connection, prefix=b"", start=b"", limit=None, token=None):
     check(response.status == 200, response.status, text)
     check(response.getheader("Content-Type") == "application/json")
     answer = json.loads(text)
-    check(set(answer) <= {"values", "prefixes", "next"}, list(answer))
+    check(set(answer) <= {"values", "keys", "prefixes", "next"}, list(answer))
+    check(answer["keys"] == [value["key"] for value in answer["values"]])
     keys = [urllib.parse.unquote_to_bytes(value["key"]) for value in answer["values"]]
     return keys, answer.get("next"), answer
 

@@ -4,17 +4,19 @@
 #
 # usage: nemesis.bash KVNODE DIRECTORY SECONDS SEED [rollback]
 #
-# Each node is a host in a network namespace of its own, with a disk and a clock of its own. By chance, one or two at a
+# Each node is a host in a network namespace of its own, with a disk, a cache and a clock of its own. By chance, one or two at a
 # time: a host hears nobody, or not one other, the cluster is cut in two, each host cannot hear the next (a ring), a node is
 # killed, loses power, is stopped, its clock jumps, its disk is full, or is lost, and the list loses a host or gets it
-# back. The status is 1 if no order explains what the clients were told of a key, if a value is missing, or if it was not
+# back. Whenever a trouble ends, a host packs its values; all do before the first and after the last.
+#
+# The status is 1 if no order explains what the clients were told of a key, if a value is missing, or if it was not
 # whole. NEMESIS_KINDS names some of these, where not all are wanted (KINDS). Needs root and a C compiler.
 #
 # With rollback nothing of that happens, but at last three disks are put back to what they were before, which is more
 # than three copies bear: a control, which has to be found.
 set -euo pipefail
 
-readonly HOSTS=(1 2 3 4 5) NETWORK=10.77.0 DISK_MIB=3072
+readonly HOSTS=(1 2 3 4 5) DISK_MIB=3072
 # shellcheck disable=SC2206 # A word each.
 readonly KINDS=(${NEMESIS_KINDS:-deaf oneway halves ring kill power stop clock full wipe list})
 # How long it may take until nothing is left to be done.
@@ -22,6 +24,8 @@ readonly PATIENCE=300
 
 kvnode=$1 directory=$2 seconds=$3 seed=$4 control=${5-}
 helpers=$(cd "${BASH_SOURCE[0]%/*}" && pwd)
+# shellcheck source=scripts/network.bash
+source "$helpers/../../../scripts/network.bash"
 declare -A pids counts
 
 main() {
@@ -35,7 +39,7 @@ main() {
   mount --bind "$directory" "$directory"
   mount --make-shared "$directory"
   trap end EXIT
-  make_network
+  make_network "${HOSTS[@]}"
   cc -O2 -shared -fPIC -o "$directory/clock.so" "$helpers/clock.c"
   for host in "${HOSTS[@]}"; do make_disk "$host"; done
   for host in "${HOSTS[@]}"; do
@@ -51,24 +55,6 @@ main() {
   report
 }
 
-make_network() {
-  local host
-  mount -t tmpfs tmpfs /run
-  mkdir /run/netns
-  ip link set lo up
-  ip link add bridge type bridge
-  ip address add "$NETWORK.100/24" dev bridge
-  ip link set bridge up
-  for host in "${HOSTS[@]}"; do
-    ip netns add "host$host"
-    ip link add "port$host" type veth peer name eth0 netns "host$host"
-    ip link set "port$host" master bridge up
-    ip -n "host$host" address add "$NETWORK.$host/24" dev eth0
-    ip -n "host$host" link set eth0 up
-    ip -n "host$host" link set lo up
-  done
-}
-
 make_disk() {
   truncate --size "${DISK_MIB}M" "$directory/disk$1.img"
   mkfs.ext4 -q -F -m 0 "$directory/disk$1.img"
@@ -81,7 +67,7 @@ list() {
   local node=$1 host
   shift
   {
-    printf '[Node]\nName=node%s\nListen=%s.%s:7776\nDataDirectory=%s/disk%s/data\nMinFree=0\n' \
+    printf '[Node]\nName=node%s\nListen=%s.%s:7776\nDataDirectory=%s/disk%s/data\nMinFree=0\nCache=200M\n' \
       "$node" "$NETWORK" "$node" "$directory" "$node"
     printf '[Access]\nOpen=yes\n[Limits]\nConnectTimeout=1s\nIdleTimeout=5s\n[Cluster]\nReplicas=3\n[Peers]\n'
     for host in "$@"; do printf 'node%s=%s.%s:7776\n' "$host" "$NETWORK" "$host"; done
@@ -123,6 +109,7 @@ has_begun() {
 # One or two at a time, on two hosts.
 trouble() {
   local end=$((SECONDS + seconds)) first second host other
+  pack "${HOSTS[@]}"
   while ((SECONDS < end)); do
     host=$((RANDOM % 5 + 1))
     other=$(((host + RANDOM % 4) % 5 + 1))
@@ -142,11 +129,25 @@ trouble() {
     end_trouble "$first" "$host"
     end_trouble "$second" "$other"
     heal
+    pack "$host"
     if [[ $first == wipe || $second == wipe ]]; then wait_until "$PATIENCE" stays_quiet "$((version + 1))" whole; fi
     sleep $((RANDOM % 3 + 1))
   done
   relist "${HOSTS[@]}"
   wait_until "$PATIENCE" stays_quiet 0
+  pack "${HOSTS[@]}"
+  ((${counts[packed]-0} > 0))
+}
+
+# pack HOST...: the large values would take the time of the troubles. A disk that was just wiped may have no store yet.
+pack() {
+  local host prefix report
+  for host in "$@"; do
+    for prefix in hot still1; do
+      report=$("${kvnode%/*}/kvctl" compress --older-than 0 --prefix "$prefix" --config "$directory/node$host.conf") || (($? == 1))
+      if [[ $report =~ packed\ ([0-9]+) ]]; then counts[packed]=$((${counts[packed]-0} + BASH_REMATCH[1])); fi
+    done
+  done
 }
 
 # begin_trouble KIND HOST
@@ -184,8 +185,8 @@ end_trouble() {
   esac
 }
 
-# told N FILTER: of what node N says of itself.
-told() { curl --silent --max-time 10 "http://$NETWORK.$1:7776/?status" | jq --compact-output "$2"; }
+# told N FILTER [cluster]: of what node N says of itself, or of all.
+told() { curl --silent --max-time 10 "http://$NETWORK.$1:7776/?${3:-status}" | jq --compact-output "$2"; }
 
 # is_quiet VERSION [whole]: all hosts have one list and go by one layout, at least this version, nothing is left to be done,
 # and nobody knows of a key that has fewer copies than it should; or, with whole, looks for some either.
@@ -278,6 +279,7 @@ report() {
     if [[ $kind != none ]]; then text+="${text:+, }$kind ${counts[$kind]}"; fi
   done
   echo "troubles: $text"
+  echo "cache hits since the last starts: $(told 1 '[.nodes[].cache_hits] | add' cluster)"
   cat "$directory/audit/summary"
   # What no history can say, such as a value that is not whole.
   [[ ! -s $directory/audit/faults ]] || {

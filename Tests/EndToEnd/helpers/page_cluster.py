@@ -10,7 +10,7 @@ import subprocess
 import sys
 
 from browser import Browser
-from page import NODE, fetch, store
+from page import NODE, exchange, fetch, store
 from selenium.webdriver.common.action_chains import ActionChains
 from selenium.webdriver.common.keys import Keys
 
@@ -21,6 +21,9 @@ def admin():
         page.until_text("#alarm-summary", "All is well: all 4 hosts answer")
         assert len(page.all("#hosts tr")) == 4
         page.until("the plots", lambda: len(page.all("#plots svg")) == 4)
+        page.click("#host-node3 button", "Plots")
+        page.until("one host's", lambda: page.run("return document.getElementById('history-host').value") == "node3")
+        page.until("its plots", lambda: len(page.all("#plots svg")) == 4)
         page.click("nav a", "Values")
         page.click("#values-link a")
         page.until_text("#empty-text", "There is nothing here yet")
@@ -35,10 +38,11 @@ def glance(victim, own):
         page.until_text("#alarms", "node3 is down")
         page.until_text("#hosts", "cannot be reached")
         page.until_text("#hosts", "last answer")
+        assert page.driver.title == "⚠ node3 is down – kvnode", page.driver.title
         for number in range(8):
             store(b"missed %d" % number)
         page.until_text("#figures", "with too few copies")
-        page.until_text("#alarms", "may have fewer copies than they should")
+        page.until_text("#alarms", "found values with too few copies")
         page.click("#alarms a", "A host does not answer")
         page.until_text("#guide-down", "systemctl status kvnode")
         page.click("nav a", "Cluster")
@@ -58,10 +62,10 @@ def troubles(silent, dead, lists):
     with Browser(NODE + "/") as page:
         page.until_text("#alarm-summary", "All is well")
         page.until_text("#figures", " used")
-        assert "nothing" in page.text("#figures") and " free of " in page.text("#hosts")
+        assert "100 %" in page.text("#figures") and " free of " in page.text("#hosts")
         os.kill(int(silent), signal.SIGSTOP)
-        page.until_text("#hosts", "suspect")
-        page.until_text("#alarms", "node3 does not answer in time. The values on it cannot be read or written")
+        page.until_text("#hosts", "not responding")
+        page.until_text("#alarms", "node3 is not responding. 25 % of all values cannot be read or written")
         page.until_text("#figures", "on hosts that do not answer")
         os.kill(int(silent), signal.SIGCONT)
         page.until_text("#alarm-summary", "All is well")
@@ -71,6 +75,7 @@ def troubles(silent, dead, lists):
         os.kill(int(dead), signal.SIGKILL)
         for node in "13":
             subprocess.run([lists, node], check=True)
+        page.until_text("#alarms", "wait for another host")
         page.until_text("#alarms", "waiting for node4")
         words = page.run("""
             const node = { node: "one", health: "ok", version: "1", fingerprint: "a", total: 100, free: 50 };
@@ -79,8 +84,9 @@ def troubles(silent, dead, lists):
               ...["1 damaged value lies in quarantine/", "configuration refused", "1 stranded value", "the certificate ends"]
                 .map((attention) => ({ ...node, attention }))];
             return others.map((other) => alarmsOf([node, other])
-              .map(({ text, guide, remedy }) => [text, remedy, document.getElementById(`guide-${guide}`)?.innerHTML]));""")
-        assert "different versions: 1 on one; 2 on two" in words[0][0][0], words
+              .map(({ one, details, guide, remedy }) =>
+                [`${one} ${details}`, remedy, document.getElementById(`guide-${guide}`)?.innerHTML]));""")
+        assert "different versions. 1 on one; 2 on two" in words[0][0][0], words
         assert all(len(alarms) == 1 and all(alarms[0]) for alarms in words), words
 
 
@@ -88,10 +94,70 @@ def disks():
     """What the disks of nodes 2 to 4 have: no room, an error, and a damaged value."""
     with Browser(NODE + "/") as page:
         for text in (
-                "node2 takes no more values: no space", "Delete values, or grow the file system",
-                "node3 takes no more values: the store is read-only", "Look at the disk (dmesg), then restart the service",
-                "node4: 1 damaged value lies in quarantine/", "Fetch the value from its source or a backup"):
+                "node2 has a full disk and accepts no uploads", "Delete values, grow the file system, or add a host",
+                "node3 has a disk error and accepts no uploads", "Check the disk (dmesg), then restart the service",
+                "node4 has damaged values", "1 damaged value lies in quarantine/", "Upload the value again, from its source or a backup"):
             page.until_text("#alarms", text)
+
+
+def shortage(victim):
+    """The disk of node 2 is full, which three copies bear, until another host is down too: then some uploads fail."""
+    for number in range(60):
+        store(b"value %d" % number)
+    with Browser(NODE + "/") as page:
+        page.until_text("#alarms", "node2 has a full disk and accepts no uploads. All values can still be read and written")
+        page.until_text("#alarms", " must stay free (MinFree=)")
+        before = stored_count(page)
+        os.kill(int(victim), signal.SIGKILL)
+        page.until_text("#alarms", "node3 is down. All values can still be read, but 50 % of uploads fail")
+        assert "All values can still be read and written" not in page.text("#alarms")
+        page.until_text("#figures", "50 % cannot be written")
+        statuses = [exchange("PUT", b"new %d" % number, b"value")[0] for number in range(12)]
+        assert 503 in statuses and 201 in statuses, statuses
+        # Each is there three times, and some are not on the full disk: the share of a host varies.
+        assert 45 <= before <= 75 and 45 <= stored_count(page) <= 75, (before, stored_count(page))
+
+
+def stored_count(page):
+    return int(page.run("""
+        const figure = Array.from(document.querySelectorAll(".figure")).find((each) => each.innerText.includes("Values stored"));
+        return figure.querySelector("strong").innerText.replace(/\\D/g, "");"""))
+
+
+def beginning(missing):
+    """A new cluster that does not serve yet says so first, and because of whom."""
+    with Browser("http://127.0.0.1:7777/") as page:
+        page.until_text("#alarm-summary", "The cluster does not serve yet: no answer from " + missing)
+        page.until_text("#alarms", "Start kvnode on every host in [Peers]")
+        assert "is down" not in page.text("#alarms") and "wait for another host" not in page.text("#alarms")
+        assert "does not serve yet" in page.driver.title
+
+
+def crowd():
+    """Of 50 hosts those in trouble come first, the others on demand, and equal problems are one that leads to their rows."""
+    with Browser(NODE + "/") as page:
+        page.until("the hosts", lambda: len(page.all("#hosts tr")) == 4)
+        pretend_crowd(page)
+        page.until_text("#alarm-summary", "2 % of uploads fail: 1 problem")
+        page.until_text("#alarms", "host10, host20, host30, host40, host45 and 2 more hosts are down")
+        rows = page.run("return Array.from(document.querySelectorAll('#hosts th'), (cell) => cell.innerText)")
+        assert rows[:8] == ["host10", "host20", "host30", "host40", "host45", "host48", "host50", "host1"] and len(rows) == 12, rows
+        page.click("#alarms a", "host45")
+        page.until("its row", lambda: page.run("return document.querySelector('#hosts .open')?.id") == "host-host45")
+        page.click("#hosts-all")
+        page.until("all", lambda: len(page.all("#hosts tr")) == 50)
+
+
+def pretend_crowd(page):
+    """Has the page believe that there are 50 hosts, of which seven are down."""
+    page.run("""
+        const own = { ...cluster.nodes[0], total: 100, free: 50 };
+        const nodes = Array.from({ length: 50 }, (_, index) => ({ ...own, node: `host${index + 1}` }));
+        for (const index of [9, 19, 29, 39, 44, 47, 49]) nodes[index] = { node: nodes[index].node, error: "STATUS: cannot be reached" };
+        const answer = { nodes, availability: { slots: 65536, unreadable: 0, unwritable: 1311 } };
+        const ask = askForJSON;
+        window.askForJSON = (path, options) => (path === "/?cluster" ? Promise.resolve(answer) : ask(path, options));
+        return refreshCluster();""")
 
 
 def moving():
@@ -99,6 +165,7 @@ def moving():
     with Browser(NODE + "/") as page:
         page.until_text("#hosts", "filling")
         page.until_text("#hosts", "moving")
+        page.until_text("#move-progress", "Spreading values over 4 hosts: ")
         page.until_text("#move-progress", " left")
         progress = page.run("const bar = document.querySelector('#move-progress progress'); return [bar.value, bar.max]")
         assert 0 < progress[0] < progress[1], progress
@@ -153,6 +220,8 @@ def accessible(axe):
     """axe-core has nothing to object to, in any view, light and dark, wide and narrow."""
     store(b"folder/value.txt", b"text", "text/plain")
     store(b"value.txt", b"text", "text/plain")
+    with open("value.txt", "w", encoding="utf-8") as file:
+        file.write("other")
     with open(axe, encoding="utf-8") as file:
         source = file.read()
     for width, dark in ((1280, False), (390, True)):
@@ -169,6 +238,13 @@ def accessible(axe):
             page.click("nav a", "Values")
             page.until("the names", lambda: len(page.names()) == 2)
             check(page, "values")
+            page.all("#files")[0].send_keys(os.path.abspath("value.txt"))
+            page.until_text("#upload-rows", "already exists")
+            page.run("endJob(startJob('Deleting'), '1 of 2 values deleted', ['value: reason'])")
+            check(page, "uploads and what has failed")
+            page.type("#search", "value")
+            page.until_text("#search-progress", "were searched")
+            check(page, "a search")
             page.click(".name", "value.txt")
             page.until_text("#preview", "text")
             page.until("its owner", lambda: "node" in page.text("#details-facts dd:last-child"))
@@ -179,6 +255,10 @@ def accessible(axe):
             page.click("#details-close")
             page.click("nav a", "Guide")
             check(page, "guide")
+            page.click("nav a", "Cluster")
+            pretend_crowd(page)
+            page.until_text("#alarms", "are down")
+            check(page, "problems")
 
 
 def check(page, view):

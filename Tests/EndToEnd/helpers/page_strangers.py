@@ -103,7 +103,7 @@ def hostile(victim):
             page.run("openDetails(arguments[0])", row)
             page.until("its owners", lambda: "node" in page.text("#details-facts dd:last-child"))
             page.until("a look into it", lambda: page.text("#preview") or page.all("#preview img"))
-        assert not page.run("return window.owned") and page.driver.title == "kvnode"
+        assert not page.run("return window.owned") and page.driver.title.endswith("kvnode")
         page.run("token.value = 'secret'")
         # Opened by itself, in the very tab that has the token.
         page.driver.get(NODE + "/evil.html")
@@ -200,6 +200,10 @@ def token(text):
         page.click("nav a", "Values")
         page.click(".name", "kept.txt")
         page.until_text("#preview", "of the tab")
+        page.command("Browser.grantPermissions", permissions=["clipboardReadWrite", "clipboardSanitizedWrite"])
+        page.click("#details-pass")
+        page.until_text("#notice", "it opens the value without a token")
+        assert status_of(page.run("return navigator.clipboard.readText()")) == 200
         shown_by_address(page)
         page.run("window.open(location.href, '_blank', 'noopener')")
         page.until("another tab", lambda: len(page.driver.window_handles) == 2)

@@ -34,26 +34,26 @@ def browse(folder):
         film_and_sound(page)
         page.click(".folder a", "2026/")
         page.until("the folder", lambda: page.names() == ["c"])
-        assert page.driver.current_url == NODE + "/photos/2026/#values"
+        assert page.driver.current_url == NODE + "/photos/2026/#values?sort=-size"
         page.driver.back()
         page.until("the way back", lambda: len(page.names()) == 3)
-        page.all(".name")[0].click()
+        page.click(".name", "b.txt")
         page.until_text("#details-name", "photos/b.txt")
         page.type("#search", "b")
-        page.until("what begins so", lambda: page.names() == ["b.txt"])
-        # Who types goes on, whatever has been closed meanwhile.
+        page.until("what has it in its name", lambda: page.names() == ["b.txt"])
+        # Typing goes on, whatever was shown meanwhile.
         ActionChains(page.driver).send_keys(".").perform()
         page.until("what is typed", lambda: page.run("return values.search") == "b.")
         page.click(".name", "b.txt")
-        page.click("#details-actions button", "Delete")
+        page.click("#details-delete")
         page.until_text("#question", "photos/b.txt")
         # Somebody who asks again at once is not taken for having answered already.
-        page.run("byID('question-no').click(); document.querySelector('#details-actions .dangerous').click()")
+        page.run("byID('question-no').click(); byID('details-delete').click()")
         assert fetch(b"photos/b.txt")
         page.click("#question-yes")
-        page.until_text("#empty-text", "No key begins with photos/b.")
+        page.until_text("#empty-text", "Nothing here has “b.” in its name")
         assert fetch(b"photos/b.txt") is None
-        page.click("#place a", "All keys")
+        page.click("#place a", "All values")
         page.until("all", lambda: page.names() == ["photos/", "notes"])
         page.click("#choose-all")
         page.click("#chosen-delete")
@@ -79,12 +79,12 @@ def other_folders(page):
     assert page.text("#place [aria-current]") == "user:"
     page.click("#choose-all")
     page.click("#chosen-nc")
-    page.until_text("#question", "nc cannot ask for all of them")
+    page.until_text("#question", "nc cannot fetch all of them")
     assert page.text("#question-lines") == "user:a b"
     page.click("#question-no")
     commands = page.run("return navigator.clipboard.readText()").splitlines()
     assert [command.rpartition(" ")[2] for command in commands] == ["./name", "./2-name"], commands
-    page.click("#place a", "All keys")
+    page.click("#place a", "All values")
     page.until("the way back", lambda: page.names() == ["user:"])
 
 
@@ -151,19 +151,19 @@ def upload(folder):
     with Browser(NODE + "/in/") as page:
         page.until("the names", lambda: page.names() == ["one"])
         page.all("#files")[0].send_keys(os.path.abspath(folder + "/one"))
-        page.until_text("#upload-rows", "there is a value under this key")
+        page.until_text("#upload-rows", "already exists")
         assert fetch(b"in/one") == b"old"
         page.click("#upload-rows button", "Replace")
-        page.until_text("#uploads-sum", "1 of 1 file stored")
+        page.until_text("#uploads-sum", "1 of 1 file uploaded")
         assert fetch(b"in/one") == b"1"
         page.all("#folder")[0].send_keys(os.path.abspath(folder + "/tree"))
-        page.until_text("#uploads-sum", "3 of 3 files stored")
+        page.until_text("#uploads-sum", "3 of 3 files uploaded")
         page.until("the folder", lambda: page.names() == ["tree/", "one"])
         for name, content in contents.items():
             assert fetch(b"in/" + name.encode()) == content, name
         page.click("#clear-uploads")
         drop(page, os.path.abspath(folder + "/tree"), os.path.abspath(folder + "/other"))
-        page.until_text("#uploads-sum", "1 of 3 files stored · 2 not stored")
+        page.until_text("#uploads-sum", "1 of 3 files uploaded · 2 not uploaded")
         assert fetch(b"in/other") == b"dropped"
         # Slow enough that it can be cancelled.
         page.connect(True, upload_bytes_per_second=100000)
@@ -180,7 +180,7 @@ def upload(folder):
         assert fetch(b"in/two") is None
         page.connect(True)
         page.click("#upload-rows button", "Retry")
-        page.until_text("#uploads-sum", "1 of 1 file stored")
+        page.until_text("#uploads-sum", "1 of 1 file uploaded")
         assert fetch(b"in/two") == contents["tree/two"]
         interrupted(page, os.path.abspath(folder + "/tree"))
 
@@ -189,7 +189,7 @@ def interrupted(page, tree):
     """The answer to one file is lost, and no other arrives: once more, all are stored, and the first is known again."""
     page.click("#clear-uploads")
     page.click("#replaces")
-    page.click("#place a", "All keys")
+    page.click("#place a", "All values")
     page.run("""
         const send = put;
         window.put = async (upload, ...others) => {
@@ -198,10 +198,10 @@ def interrupted(page, tree):
         };
         window.mend = () => { window.put = send; };""")
     page.all("#folder")[0].send_keys(tree)
-    page.until_text("#uploads-sum", "0 of 2 files stored · 2 not stored")
+    page.until_text("#uploads-sum", "0 of 2 files uploaded · 2 not uploaded")
     page.run("mend()")
     page.click("#retry-uploads")
-    page.until_text("#uploads-sum", "2 of 2 files stored")
+    page.until_text("#uploads-sum", "2 of 2 files uploaded")
 
 
 def drop(page, *paths):
@@ -213,18 +213,28 @@ def drop(page, *paths):
 
 
 def many():
-    """100,000 values side by side, as keyspace.py makes them."""
+    """100,000 values side by side, as keyspace.py makes them: more come as one scrolls, but the document stays small."""
     with Browser(NODE + "/#values") as page:
         page.until_text("#counts", "The first 1,000 entries; there are more")
-        assert len(page.all("#value-rows tr")) == 500
+        page.run("goToRow(Infinity)")
+        page.until_text("#counts", "The first 2,000 entries; there are more")
+        assert len(page.all("#value-rows tr")) < 200
         page.type("#search", "18")
+        # The index has them before all keys are read.
         page.until("what begins so", lambda: page.names()[:1] == ["18000"])
-        page.click("#all")
-        page.until_text("#counts", "1,680 entries, 500 shown")
-        page.click("[data-sort=name]")
-        page.until("the last first", lambda: page.names()[0] == "1869f")
-        page.click("#more")
-        page.until("more", lambda: len(page.names()) == 1000)
+        page.click("#search-stop")
+        page.until_text("#search-progress", "Not everything was searched")
+
+
+def marked(key, host):
+    """Keys that cannot be decided are marked, and a host that cannot list all of its values is named."""
+    with Browser(NODE + "/#values") as page:
+        if key:
+            page.until("the names", lambda: page.names() == ["old", key + " undecided"])
+            assert page.text("#value-rows [data-key='%s'] .state" % key) == "undecided"
+        if host:
+            page.until_text("#counts", "Not all is listed: %s cannot read all values." % host)
+            assert page.names() == ["old"]
 
 
 def reserved():

@@ -3,7 +3,8 @@
 # through all of them and everything happens to the machines that a fault can be: one by one, and two at a time. Then an
 # order must explain all that the clients were told, and every value be there.
 #
-# KVNODE_TROUBLE_SECONDS is how long troubles come by chance (15, or 600 with KVNODE_LONG), KVNODE_TROUBLE_SEED which. Where
+# It is part of the long form (KVNODE_LONG); 48-histories does the like to processes in every run.
+# KVNODE_TROUBLE_SECONDS is how long troubles come by chance (600), KVNODE_TROUBLE_SEED which. Where
 # KVNODE_EVIDENCE names a directory, what a failed run leaves is kept in it.
 
 # nodes and here come from machines.bash.
@@ -19,7 +20,8 @@ readonly TROUBLES=(kill stop power outage host oneway halves ring clock full wip
 readonly OF_MANY=' outage halves ring '
 
 setup_file() {
-  export BATS_TEST_TIMEOUT=1800
+  export BATS_TEST_TIMEOUT=3600
+  [ -n "${KVNODE_LONG:-}" ] || return 0
   export SEED=${KVNODE_TROUBLE_SEED:-$SRANDOM}
   export TROUBLE_LOG=$BATS_FILE_TMPDIR/troubles
   cc -O2 -shared -fPIC -o "$BATS_FILE_TMPDIR/clock.so" "$here/../helpers/clock.c"
@@ -30,6 +32,7 @@ setup_file() {
 }
 
 teardown_file() {
+  [ -n "${KVNODE_LONG:-}" ] || return 0
   if [ -e "$BATS_FILE_TMPDIR/failed" ] && [ -n "${KVNODE_EVIDENCE:-}" ]; then keep_evidence; fi
   end_audit
   end_cluster
@@ -37,12 +40,14 @@ teardown_file() {
 
 # In the midst of what went wrong there is no use in more of it; what has been until then is judged all the same.
 setup() {
+  [ -n "${KVNODE_LONG:-}" ] || skip "KVNODE_LONG is not set"
   [ ! -e "$BATS_FILE_TMPDIR/failed" ] || [[ $BATS_TEST_DESCRIPTION == *'every answer'* ]] ||
     skip "a test before this one failed"
 }
 
 teardown() {
   local node
+  [ -n "${KVNODE_LONG:-}" ] || return 0
   [ -n "${BATS_TEST_COMPLETED:-}" ] || touch "$BATS_FILE_TMPDIR/failed"
   for node in "${nodes[@]}"; do rig join "$node"; done
 }
@@ -304,17 +309,14 @@ copies_agree() {
 }
 
 @test "three copies: a disk is lost, and is filled again by itself, and then another" {
-  local node lost=(node2 node4)
-  [ -z "${KVNODE_LONG:-}" ] || lost=("${nodes[@]}")
-  for node in "${lost[@]}"; do trouble wipe "$node" 0; done
+  local node
+  for node in "${nodes[@]}"; do trouble wipe "$node" 0; done
   clients_go_on
 }
 
 # bats test_tags=chance
 @test "three copies: two troubles at a time, by chance" {
-  local seconds=15 end
-  [ -z "${KVNODE_LONG:-}" ] || seconds=600
-  end=$((SECONDS + ${KVNODE_TROUBLE_SECONDS:-$seconds}))
+  local end=$((SECONDS + ${KVNODE_TROUBLE_SECONDS:-600}))
   echo "# seed $SEED" >&3
   RANDOM=$SEED
   while ((SECONDS < end)); do two_troubles; done

@@ -35,6 +35,7 @@ teardown_file() {
 
 @test "the data belongs to the service's user alone" {
   [ "$(on node1 stat --format='%U:%G %a' /var/lib/kvnode)" = "kvnode:kvnode 750" ]
+  [ "$(on node1 stat --format='%U:%G %a' /etc/kvnode)" = "root:kvnode 750" ]
   [[ $(on node1 getent passwd kvnode) == *:/var/lib/kvnode:/usr/sbin/nologin ]]
 }
 

@@ -140,7 +140,7 @@ start_load() {
   for node in "${nodes[@]}"; do
     on "$node" rm -f /run/load-stop
     for number in 1 2; do
-      on "$node" systemd-run --quiet --collect --unit="load-$number" \
+      on "$node" systemd-run --quiet --collect --nice=10 --unit="load-$number" \
         steady-client run "$node-$number" "${nodes[@]}"
     done
   done
@@ -232,3 +232,8 @@ transfers_done() {
   [ "$(on node1 cat "/run/transfer/$get_key.get.result")" = "done" ] || return 1
   on node1 sh -c "echo GET $put_key | nc -N node4 7776 | cmp - /var/tmp/big"
 }
+
+# snippet PAGE WORDS: the first example of a document after the line that begins with WORDS.
+snippet() { documented show "$@"; }
+
+documented() { /usr/bin/python3 "$here/../helpers/examples.py" "$1" "$here/../../../$2" "$3"; }

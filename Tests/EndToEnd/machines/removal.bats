@@ -39,8 +39,9 @@ refuses() {
   on node1 sh -c "cat /var/lib/kvnode/values/*/$(key_of 1 kept)" | grep -qx value
 }
 
-@test "installed again, it serves the values it had" {
-  rig install node1 "$KVNODE_DEB" "$KVCTL_DEB"
+@test "installed again, even without kvctl, it serves the values it had" {
+  on node1 apt-get remove -y kvctl
+  rig install node1 "$KVNODE_DEB"
   on node1 systemctl is-active kvnode.socket kvnode-admin.socket kvnode.service
   [ "$(get node2 node2 "$(key_of 1 kept)")" = value ]
 }

@@ -87,7 +87,7 @@ lists() { on node1 kvctl ls | grep -qF "$1"; }
 
 admin_page() { on "$1" sh -c "printf 'GET /$2 HTTP/1.0\r\n\r\n' | nc -N 127.0.0.1 7777"; }
 
-health() { admin_page "$1" healthz; }
+health() { admin_page "$1" "healthz?verbose"; }
 
 @test "a faulty configuration ends the service in the state failed, its ports closed, until it is mended and started" {
   on node1 sh -c 'printf "[Node]\nDurability=perhaps\n" >/etc/kvnode.conf.d/faulty.conf'
@@ -123,11 +123,11 @@ health() { admin_page "$1" healthz; }
 
 @test "a store of another layout ends the service in the state failed, until it is mended and started" {
   on node1 systemctl stop kvnode.service
-  on node1 sh -c 'cp -p /var/lib/kvnode/format /root/format && echo "kvnode 2" >/var/lib/kvnode/format'
+  on node1 sh -c 'cp -p /var/lib/kvnode/format /root/format && echo "kvnode 3" >/var/lib/kvnode/format'
   fails on node1 systemctl start kvnode.service
   eventually has_property node1 ActiveState failed
   has_property node1 ExecMainStatus 78
-  [[ $(on node1 systemctl status --no-pager kvnode.service) == *"its file 'format' says 'kvnode 2"* ]]
+  [[ $(on node1 systemctl status --no-pager kvnode.service) == *"its file 'format' says 'kvnode 3"* ]]
   on node1 sh -c 'cat /root/format >/var/lib/kvnode/format'
   on node1 systemctl start kvnode.service
   answers node1
@@ -230,6 +230,19 @@ tells_of_damage() {
   delete node2 node1 "$key"
   [[ $(get node2 node1 "$key") == 'ERROR: '*'no such key' ]]
   on node1 systemctl start kvnode-scrub.service
+}
+
+@test "with Compression=zstd the weekly unit packs old values after the check, within its sandbox" {
+  local key
+  key=$(key_of 1 packed)
+  on node1 sh -c "mkdir /root/old && seq 300000 >/root/old/$key && touch -d '2 days ago' /root/old/$key && kvctl adopt /root/old ''"
+  on node1 systemctl start kvnode-scrub.service
+  on node1 sh -c "cmp /root/old/$key /var/lib/kvnode/values/*/$key"
+  on node1 sh -ec "$(snippet docs/operating.md 'To pack every week')"
+  on node1 systemctl start kvnode-scrub.service
+  fails on node1 sh -c "cmp /root/old/$key /var/lib/kvnode/values/*/$key"
+  get node2 node1 "$key" | cmp <(seq 300000)
+  on node1 rm /etc/kvnode.conf.d/packing.conf
 }
 
 @test "the scrub gives way to everything else" {

@@ -1,0 +1,92 @@
+# What the documents tell users to type, as it stands there. 18-documentation sees to it that no example is left out.
+
+# shellcheck disable=SC2016,SC2030,SC2031 # Backticks of Markdown, and every test is a subshell.
+
+load support
+
+setup_file() {
+  if ((EUID != 0)); then skip "only root can give names to the nodes"; fi
+  start_suite_cluster
+}
+
+teardown_file() { kill_cluster; }
+
+setup() {
+  cd "$BATS_TEST_TMPDIR" || return
+  export PATH=${KVNODE%/*}:$PATH
+  random_file monday.tar 3000000
+  cp monday.tar original
+}
+
+@test "README: the first value" {
+  random_file myfile 100000
+  example README.md 'Store a file'
+  cmp myfile copy
+  rm copy
+  example README.md 'The same over HTTP'
+  cmp myfile copy
+}
+
+@test "using.md: nc" {
+  example docs/using.md '**Store** a file'
+  example docs/using.md 'The number is the length'
+  get 1 processes | grep -w ps
+  rm monday.tar
+  example docs/using.md '**Fetch** a value'
+  cmp original monday.tar
+  example docs/using.md '**Delete** a value'
+  assert_equal 'ERROR: GET backup/monday.tar: no such key' "$(get 1 backup/monday.tar)"
+  example docs/using.md '**Errors** are'
+}
+
+@test "using.md: HTTP" {
+  example docs/using.md 'The path is the key'
+  cmp original monday.tar
+  grep -F '"key":"backup/monday.tar","size":3000000' printed
+  truncate -s 1000000 monday.tar
+  example docs/using.md 'Continue a download'
+  cmp original monday.tar
+}
+
+@test "using.md: S3" {
+  export HOME=$PWD
+  example docs/using.md 'The key is `bucket/object`'
+  cmp original monday.tar
+}
+
+@test "using.md: kvctl" {
+  mkdir photos
+  random_file photos/cat.jpg 100000
+  example docs/using.md '`KVNODE_NODES` says'
+  cmp original monday.tar
+  get 3 backup/old.tar | cmp - original
+  export KVNODE_NODES=node1
+  example docs/using.md 'Folders:'
+  cmp photos/cat.jpg copy/cat.jpg
+  assert_equal 'ERROR: GET backup/photos/cat.jpg: no such key' "$(get 1 backup/photos/cat.jpg)"
+  example docs/using.md 'Measure throughput'
+}
+
+@test "s3.md" {
+  export HOME=$PWD AWS_ACCESS_KEY_ID=any AWS_SECRET_ACCESS_KEY=any AWS_DEFAULT_REGION=us-east-1
+  random_file big 6000000
+  random_file cat.png 1000
+  example docs/s3.md '# S3'
+  example docs/s3.md '`curl` signs too'
+  # A file of tokens, to which a line is added.
+  printf '[Access]\nTokens=%s/tokens\n' "$PWD" >tokens.conf
+  install -m 600 /dev/null tokens
+  KVNODE_CONFIG=tokens.conf example docs/s3.md '## Who may do what'
+  grep ^backup=sha256 tokens
+  with_names /usr/bin/python3 -c "import boto3; $(snippet docs/s3.md '## Forms')"
+  with_names aws --endpoint-url http://node1:7776 s3 mb s3://photos
+  example docs/s3.md 'Signatures of version 4 and 2'
+  get 2 photos/new/cat.png | cmp - cat.png
+}
+
+@test "value-format.md" {
+  echo value >value
+  put 1 hashme value
+  ln -s "$CLUSTER/node1/values" values
+  example docs/value-format.md 'A file without the attribute'
+}

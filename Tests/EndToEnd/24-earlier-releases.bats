@@ -1,0 +1,67 @@
+# What earlier releases have stored opens whole. stores/README.md says how the archives came about.
+
+# shellcheck disable=SC2154 # support.bash and bats set variables.
+
+load support
+load layout
+
+setup() {
+  prepare_test_cluster
+  rm -rf "$CLUSTER"/node?
+  cd "$BATS_TEST_TMPDIR" || return
+}
+
+teardown() { kill_cluster; }
+
+# opens RELEASE COPIES: three nodes on what that release has written give all of it, through each.
+opens() {
+  local node key digest type count=0
+  tar --extract --xattrs --xattrs-include='user.*' --file "$REPOSITORY/Tests/EndToEnd/stores/$1.tar.xz" --directory "$CLUSTER"
+  for node in 1 2 3; do list_copies "$node" "$2" 1 2 3; done
+  for node in 1 2 3; do launch_node "$node"; done
+  for node in 1 2 3; do await_node "$node"; done
+  eventually 120 is_settled 0 1 2 3
+  while read -r key digest type; do
+    for node in 1 2 3; do is_as_stored "$node" "$key" "$digest" "$type"; done
+    count=$((count + 1))
+  done <"$CLUSTER/expected"
+  ((count > 20))
+  assert_equal "$((count - 1))" "$(curl --silent --fail "$(url 2 '?list')" | jq '.values | length')"
+}
+
+# is_as_stored N KEY SHA256|absent TYPE
+is_as_stored() {
+  local told
+  told=$(curl --silent --path-as-is --output body --write-out '%{http_code} %{content_type}' "$(url "$1" "$2")")
+  if [[ $3 == absent ]]; then
+    assert_equal "$2 404" "$2 ${told%% *}"
+  else
+    assert_equal "$2 200 $4 $3" "$2 $told $(sha256sum <body | cut -d ' ' -f 1)"
+  fi
+}
+
+@test "the values of three hosts of the first release, which knew no layout" {
+  opens 739ddd1 1
+}
+
+@test "the values of three hosts with three copies, and how their disks have voted" {
+  opens cef3bce 3
+  assert_equal 'max-age=60 me' "$(curl --silent --head "$(url 1 page.html)" | tr -d '\r' |
+    awk -F ': ' 'tolower($1) == "cache-control" { cache = $2 } tolower($1) == "kvnode-meta-author" { name = $2 }
+      END { print cache, name }')"
+}
+
+@test "the kvctl of the first release stores, fetches and lists" {
+  start_cluster
+  printf value >value
+  earlier() { curl --silent --fail --user-agent kvctl/0.1.0 --dump-header fields "$@"; }
+  earlier --upload-file value "$(url 1 'a%20b')"
+  # It compares the tag with the digits of what it has sent.
+  assert_matches "\"$(xxhsum -q -H2 value | cut -d ' ' -f 1)\"" "$(grep -i '^etag:' fields)"
+  earlier --output got "$(url 2 'a%20b')"
+  cmp value got
+  assert_matches "\"$(xxhsum -q -H2 value | cut -d ' ' -f 1)\"" "$(grep -i '^etag:' fields)"
+  earlier --upload-file value "$(url 1 c)"
+  assert_equal '{"keys":["a%20b"],"next":"at-63"}' "$(earlier "$(url 3 '?list&limit=1')")"
+  assert_equal '{"keys":["c"]}' "$(earlier "$(url 3 '?list&limit=1&start=at-63')")"
+}

@@ -1,0 +1,192 @@
+# Clusters of earlier builds are upgraded host by host, while clients write, read, delete and list through all hosts.
+#
+# KVNODE_739DDD1 and KVNODE_CEF3BCE name the earlier builds of kvnode, as scripts/build-commit makes them. With KVNODE_LONG set
+# those that are not named are built here, which takes minutes.
+
+# shellcheck disable=SC2154 # support.bash and bats set variables.
+
+load support
+load layout
+load audit
+
+LARGE_BYTES=$((64 << 20))
+
+setup_file() {
+  export BATS_TEST_TIMEOUT=1800
+  local commit
+  for commit in 739ddd1 cef3bce; do
+    if [[ ! -v $(setting_of "$commit") && -z $(lack_of "$commit") ]]; then
+      "$REPOSITORY/scripts/build-commit" "$commit" "$BATS_FILE_TMPDIR/$commit" 2>"$BATS_FILE_TMPDIR/log" || {
+        tail -n 30 "$BATS_FILE_TMPDIR/log" >&2
+        return 1
+      }
+      export "$(setting_of "$commit")=$BATS_FILE_TMPDIR/$commit/kvnode"
+    fi
+  done
+}
+
+setup() {
+  export CLUSTER=$BATS_TEST_TMPDIR/cluster
+  prepare_audit
+  cd "$BATS_TEST_TMPDIR" || return
+}
+
+teardown() {
+  kill_clients
+  kill_cluster
+}
+
+# setting_of COMMIT: the variable that names its build.
+setting_of() { echo "KVNODE_${1^^}"; }
+
+# lack_of COMMIT: why there is no build of it, if so.
+lack_of() {
+  local setting
+  setting=$(setting_of "$1")
+  if [[ -v $setting ]]; then
+    if [[ ! -x ${!setting} ]]; then echo "$setting names no program"; fi
+  elif [[ -z ${KVNODE_LONG-} ]]; then
+    echo "building the kvnode of $1 takes minutes: $setting does not name it, and KVNODE_LONG is not set"
+  elif ! git -C "$REPOSITORY" cat-file -e "$1^{commit}" 2>/dev/null; then
+    echo "the history does not have $1, as in a shallow clone or without git"
+  fi
+}
+
+# start_earlier COMMIT COPIES: four nodes of that build, and clients on all of them.
+start_earlier() {
+  local lack setting node
+  lack=$(lack_of "$1")
+  if [[ $lack ]]; then skip "$lack"; fi
+  setting=$(setting_of "$1")
+  require_free_ports
+  write_configurations
+  if (($2 > 1)); then
+    for node in "${NODES[@]}"; do list_copies "$node" "$2" "${NODES[@]}"; done
+  fi
+  KVNODE=${!setting} start_cluster
+  if [[ $1 != 739ddd1 ]]; then eventually 60 is_settled 0 "${NODES[@]}"; fi
+  start_clients 20
+}
+
+# now: by the clock of the clients.
+now() { /usr/bin/python3 -c 'import time; print(time.monotonic_ns())'; }
+
+# upgrade N: as systemctl restart does it, under the load. Writes down from when to when requests may fail.
+upgrade() {
+  local begin
+  clients_go_on
+  begin=$(now)
+  kill "$(node_pid "$1")"
+  eventually 120 node_is_gone "$1"
+  start_node "$1"
+  eventually 60 all_serve
+  echo "$begin $(now) $1" >>"$AUDIT/restarts"
+}
+
+# There are no listings as long as a host of 739ddd1 is left, nor before the others have agreed on a layout.
+except_listings() { echo "$(head -n 1 "$AUDIT/restarts" | cut -d ' ' -f 1) $(now) none" >>"$AUDIT/restarts"; }
+
+# Every host has the values of every host.
+all_serve() {
+  local node owner
+  for node in "${NODES[@]}"; do
+    for owner in "${NODES[@]}"; do
+      curl --silent --fail --max-time 10 --output /dev/null "$(url "$node" "$(still_value_of "$owner")")" || return 1
+    done
+  done
+}
+
+# still_value_of N: a key that node N owns, and that the clients only read.
+still_value_of() {
+  local number=0
+  until [[ $(owner_of "still$number.0") == "$1" ]]; do number=$((number + 1)); done
+  echo "still$number.0"
+}
+
+# Every client that can has some more requests done.
+clients_go_on() {
+  cp "$AUDIT/progress" "$AUDIT/before"
+  eventually 200 clients_have_progressed
+}
+
+clients_have_progressed() {
+  awk 'NR == FNR { before[$1] = $2; next } !/large|list/ { clients++; more += $2 >= before[$1] + 5 }
+    END { exit !(clients > 0 && more == clients) }' "$AUDIT/before" "$AUDIT/progress"
+}
+
+# passes FROM TO: what is written through one node is read through the other, whoever owns it.
+passes() {
+  local owner key
+  for owner in "${NODES[@]}"; do
+    key=$(key_owned_by "$owner" "from$1to$2-")
+    random_file large "$LARGE_BYTES"
+    curl --silent --fail --upload-file large "$(url "$1" "$key")"
+    get "$2" "$key" | cmp large
+    echo "small $key" >small
+    assert_equal "$key" "$(put "$1" "$key" small)"
+    curl --silent --fail --dump-header fields "$(url "$2" "$key")" | cmp small
+    replace_tagged "$2" "$key"
+    assert_equal '' "$(del "$1" "$key")"
+    assert_equal 404 "$(curl --silent --output /dev/null --write-out '%{http_code}' "$(url "$2" "$key")")"
+  done
+}
+
+# replace_tagged N KEY: replaces a value on the condition that it has the tag that was told in the file fields.
+replace_tagged() {
+  local tag
+  tag=$(tr -d '\r' <fields | awk 'tolower($1) == "etag:" { print $2 }')
+  assert_equal 204 "$(curl --silent --header "If-Match: $tag" --upload-file small --write-out '%{http_code}' "$(url "$1" "$2")")"
+}
+
+# nothing_was_wrong COPIES
+nothing_was_wrong() {
+  end_audit
+  sed 's/^/# /' "$AUDIT/summary" >&3
+  cat "$AUDIT/faults"
+  "$HELPERS/linearizable.py" "$AUDIT/history"
+  [[ ! -s $AUDIT/log && ! -s $AUDIT/faults ]]
+  unexplained_errors "$1" | tee unexplained
+  [[ ! -s unexplained ]]
+}
+
+# unexplained_errors COPIES: the requests that no upgrade of a host has made fail.
+unexplained_errors() {
+  local call end host key reason
+  while read -r call end host key reason; do
+    may_fail "$1" "$call" "$end" "${host##*.}" "$key" || echo "through $host, $key: $reason"
+  done <"$AUDIT/errors"
+}
+
+# may_fail COPIES CALL END N KEY: whether a request went through a host that was being upgraded, or needed its only copy.
+may_fail() {
+  local begin end node
+  while read -r begin end node; do
+    if (($2 > end || $3 < begin)); then continue; fi
+    if [[ $4 == "$node" ]]; then return 0; fi
+    if (($1 == 1)) && [[ $5 == '?list' || $(owner_of "$5") == "$node" ]]; then return 0; fi
+  done <"$AUDIT/restarts"
+  return 1
+}
+
+# upgrades COMMIT COPIES
+upgrades() {
+  start_earlier "$@"
+  upgrade 1
+  upgrade 2
+  clients_go_on
+  passes 1 3
+  passes 3 1
+  clients_go_on
+  upgrade 3
+  upgrade 4
+  eventually 120 is_settled 0 "${NODES[@]}"
+  if [[ $1 == 739ddd1 ]]; then except_listings; fi
+  clients_go_on
+  nothing_was_wrong "$2"
+}
+
+@test "from 739ddd1, which knows no layout" { upgrades 739ddd1 1; }
+
+@test "from cef3bce, with three copies" { upgrades cef3bce 3; }
+
+@test "from cef3bce, with one copy" { upgrades cef3bce 1; }

@@ -1,0 +1,125 @@
+# kvctl status, as people see it on a terminal and as scripts wait for it: on four hosts with three copies of each value.
+
+# shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
+
+load support
+load kvctl
+load layout
+
+setup() {
+  prepare_test_cluster
+  cd "$BATS_TEST_TMPDIR" || return
+  # These hosts are new.
+  rm -rf "$CLUSTER"/node?
+  configure all copies '[Cluster]' Replicas=3
+  start_cluster
+  eventually 30 is_settled 0 1 2 3 4
+  timeout 200 "$KVCTL" status --wait --node 127.0.0.1 >settled 2>&1
+  echo value >value
+}
+
+teardown() { kill_cluster; }
+
+# is_narrow: no line of the output has more than 80 characters.
+is_narrow() { ! LC_ALL=C.UTF-8 grep -E '.{81}' <<<"$output"; }
+
+@test "a terminal shows whether all is well in one line, and trouble first, with its effect and what to do" {
+  on_terminal "$KVCTL" status --node 127.0.0.2
+  assert_equal 0 "$status"
+  assert_equal "3 copies of every value, all 4 hosts answer" "${output%%$'\n'*}"
+  assert_equal 4 "$(grep -Ec '^node[1-4] +ok' <<<"$output")"
+  is_narrow
+  kill_node 3
+  on_terminal "$KVCTL" status --node 127.0.0.2
+  assert_equal 4 "$status"
+  assert_equal "node3 is down. All values can still be read and written." "${output%%$'\n'*}"
+  assert_matches "systemctl status kvnode" "$output"
+  # Hosts in trouble come before the others.
+  assert_matches $'\nHOST[^\n]*\nnode3 +down' "$output"
+  is_narrow
+  kill_node 4
+  on_terminal "$KVCTL" status --config "$CLUSTER/node1.conf"
+  # By ranges, both are among the three hosts of every other key.
+  assert_equal "node3 and node4 are down. 50 % of the keys cannot be read or written." "${output%%$'\n'*}"
+  is_narrow
+  # The same if the user has named them by their addresses.
+  on_terminal "$KVCTL" status --node 127.0.0.3 --node 127.0.0.4 --node 127.0.0.1
+  assert_equal "node3 and node4 are down. 50 % of the keys cannot be read or written." "${output%%$'\n'*}"
+  assert_equal 4 "$(grep -Ec '^[^ ]+ +(ok|down) ' <<<"$output")"
+}
+
+@test "a full host counts as missing for writes" {
+  configure 2 full '[Node]' MinFree=99%
+  kill_node 2
+  start_node 2
+  eventually 30 is_full 2
+  on_terminal "$KVCTL" status --node 127.0.0.1
+  assert_matches "^node2 takes no more values: no space.* All values can still be read and written." "${output//$'\n'/ }"
+  kill_node 3
+  on_terminal "$KVCTL" status --node 127.0.0.1
+  assert_equal "50 % of the keys cannot be written; all can be read." "${output%%$'\n'*}"
+  is_narrow
+}
+
+is_full() { [[ $(status "$1" health) == *"no space"* ]]; }
+
+@test "a host that wants a token is not taken for one that is down" {
+  kvctl token new admin --allow all --file tokens >token
+  chmod 600 token
+  configure 3 access '[Access]' "Tokens=$PWD/tokens" Anonymous=read AllowedPeers=127.0.0.0/8
+  reload 3
+  eventually 20 wants_token 3
+  on_terminal "$KVCTL" status --config "$CLUSTER/node1.conf"
+  assert_matches "node3 does not say how it is: a token is needed" "$output"
+  assert_matches "\\-\\-token-file" "$output"
+  assert_matches $'\nnode3 +\\?' "$output"
+  on_terminal "$KVCTL" status --config "$CLUSTER/node1.conf" --token-file token
+  assert_matches $'\nnode3 +ok' "$output"
+  assert_matches "access settings differ" "$output"
+}
+
+wants_token() { ! told "$1" >/dev/null; }
+
+@test "asked of one host, status tells of all, the one that was asked first" {
+  ends_with 0 kvctl_via 127.0.0.3 status
+  assert_equal 4 "$(grep -c ' yes ' <<<"$output")"
+  assert_matches "^node3 +127.0.0.3:7776 +yes" "${lines[1]}"
+  assert_matches "^node1 +127.0.0.1:7776 +yes" "${lines[2]}"
+  kill_node 2
+  ends_with 4 kvctl_via 127.0.0.3 status
+  assert_matches "node2 +127.0.0.2:7776 +no" "$output"
+  assert_matches "problem: .*node2.* cannot be reached: connection refused" "$output"
+  ends_with 4 kvctl_via 127.0.0.3 status --json
+  assert_equal "node3 node1 node2 node4" "$(jq -r '[.nodes[].node] | join(" ")' <<<"$output")"
+  assert_equal "true true false true" "$(jq -r '[.nodes[].up] | join(" ")' <<<"$output")"
+}
+
+@test "status --wait ends once a replaced disk has all its copies" {
+  local number
+  mkdir tree
+  for number in {1..200}; do echo "$number" >"tree/$number"; done
+  kvctl put -r tree tree
+  ends_with 0 kvctl status --wait
+  assert_equal "all copies are where they belong" "$output"
+  kill_node 3
+  rm -rf "$CLUSTER/node3"
+  "$KVCTL" status --wait --node 127.0.0.1 >out 2>err 3>&- &
+  local waiting=$!
+  eventually 20 grep -q 'waiting: node3 is down' err
+  start_node 3
+  wait "$waiting"
+  assert_equal "all copies are where they belong" "$(cat out)"
+  # 4 hosts with 3 copies each: by now no key has fewer.
+  assert_equal 600 "$(find "$CLUSTER"/node?/values -type f -name 'tree*' -size +0 | wc -l)"
+  assert_equal "1 true" "$(kvctl status --wait --json | jq -r '"\([.nodes[].layout] | unique | length) \(all(.nodes[]; .up))"')"
+}
+
+@test "status --watch shows what changes" {
+  script --quiet --flush --command "stty rows 24 cols 80; '$KVCTL' status --watch --node 127.0.0.1" screen >/dev/null 3>&- </dev/null &
+  local watching=$!
+  eventually 20 grep -q "all 4 hosts answer" screen
+  kill_node 4
+  eventually 20 grep -q "node4 is down" screen
+  kill "$watching"
+  wait "$watching" || true
+}
