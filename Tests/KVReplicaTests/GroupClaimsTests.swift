@@ -37,7 +37,7 @@ import Testing
     var now = 0
     for pause in [20, 40, 80, 160, 320, 640, 1000, 1000] {
       #expect(take(goals, after: now) == 3)
-      claims.finish(goals[0], .passing, at: at(now))
+      claims.finish(goals[0], .staleLayout, at: at(now))
       #expect(take(goals, after: now + pause - 1) == nil)
       now += pause
     }

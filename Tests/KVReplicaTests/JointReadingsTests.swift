@@ -21,7 +21,7 @@ import Testing
     let (started, starter) = AsyncStream.makeStream(of: Void.self)
     return await withTaskGroup(of: UInt64.self) { group in
       let find: @Sendable () async -> UInt64 = { [readings, question] in
-        let decision = await readings.decision(about: question) {
+        let decision = try? await readings.decision(about: question) {
           let number = asked.withLock { asked in
             asked += 1
             return asked
@@ -30,7 +30,7 @@ import Testing
           if number == 1 { for await _ in gate {} }
           return .chosen(nil, holders: [Member(UInt16(number))])
         }
-        guard case .chosen(nil, let holders) = decision, let holder = holders.first else { return 0 }
+        guard case .chosen(nil, let holders)? = decision, let holder = holders.first else { return 0 }
         return UInt64(holder.number)
       }
       group.addTask { await find() }

@@ -80,8 +80,12 @@ import TestSupport
   private struct Decided: KeyDecisions {
     var mayVote = true
     var keys: [String: Decision] = [:]
+    var isStale = false
 
-    func decision(_ key: Key, _ layout: Layout) async -> Decision { keys["\(key)"] ?? .unavailable }
+    func decision(_ key: Key, _ cluster: Cluster) async throws(StaleLayout) -> Decision {
+      if isStale { throw StaleLayout() }
+      return keys["\(key)"] ?? .unavailable
+    }
   }
 
   /// This node is one of four, and has nothing. Another, node1, was given another disk.
@@ -194,11 +198,14 @@ import TestSupport
   @Test func aLayoutThatChangesMeanwhileFailsTheListing() async throws {
     let key = try Self.key([1, 2, 3], 0)
     let listing = listing(
-      ["node1": Self.part(1, [(key, 5)]), "node2": Self.part(2, [(key, 7)])], Decided(keys: [key: .moved]))
+      ["node1": Self.part(1, [(key, 5)]), "node2": Self.part(2, [(key, 7)])], Decided(isStale: true))
     try await Wire.test {
       try await fixture.store.buildIndex()
       let told = await Self.failure { () async throws(ExchangeError) in
-        _ = try await listing.page(ListRequest(prefix: []), Self.copiedCluster())
+        let current = CurrentCluster(Self.copiedCluster())
+        _ = try await current.retryingIfStale(current.value, for: .zero) { cluster throws(ExchangeError) in
+          try await listing.page(ListRequest(prefix: []), cluster)
+        }
       }
       #expect(told?.kind == .misdirected)
     }

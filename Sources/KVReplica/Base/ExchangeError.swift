@@ -9,6 +9,9 @@ import KVWire
 package enum ExchangeError: Error {
   /// No byte of a response has gone out: the client is told.
   case refused(Failure)
+  /// The request met a `StaleLayout` before its body was read: `retryingIfStale` repeats it, and refuses it with this failure if
+  /// that does not help.
+  case staleLayout(Failure)
   /// A response has begun, or the client is not there any more: the connection is reset.
   case broken(reason: String)
 

@@ -1,26 +1,46 @@
 import KVCore
 import KVLinux
 
-/// Retries of a request that met nodes with different layouts. That passes once the newer layout has reached them, which takes
-/// milliseconds, or seconds if a disk is slow.
-package struct LayoutRetry {
-  /// How long the retries of a request go on.
-  private static let timeout = Duration.seconds(10)
-  private static let pause = Duration.milliseconds(20)
-
-  private var deadline: Instant?
-
-  /// Retries whose time begins with the first of them.
+/// The error of an attempt that met another layout than its own, and has changed nothing.
+///
+/// That passes once the newer layout has reached all hosts, which takes milliseconds, or seconds if a disk is slow.
+package struct StaleLayout: Error {
   package init() {}
+}
 
-  /// Waits before a retry; not before the first, since the newer layout is mostly here by then. False if the time is over or
-  /// the node is stopping.
-  nonisolated(nonsending) package mutating func wait() async -> Bool {
-    guard let deadline else {
-      deadline = .after(Self.timeout)
-      return true
+extension ExchangeError {
+  /// `StaleLayout` for a request about which nothing more is known.
+  package static func staleLayout(about subject: String) -> ExchangeError {
+    .staleLayout(Failure(.unavailable, "\(subject): the layout is changing; try again"))
+  }
+}
+
+extension CurrentCluster {
+  private static let retryPause = Duration.milliseconds(20)
+
+  /// Runs an attempt with a snapshot of the cluster, and again with the current one each time it throws `.staleLayout`.
+  ///
+  /// The time counts from the first failure, since the attempt may have waited long for something else. When it is over, or the
+  /// node stops, the last failure is thrown as `.refused`.
+  nonisolated(nonsending) package func retryingIfStale<Outcome>(
+    _ snapshot: Cluster, for timeout: Duration = .seconds(10),
+    _ attempt: nonisolated(nonsending) (Cluster) async throws(ExchangeError) -> Outcome
+  ) async throws(ExchangeError) -> Outcome {
+    var snapshot = snapshot
+    var deadline: Instant?
+    while true {
+      do throws(ExchangeError) { return try await attempt(snapshot) } catch {
+        guard case .staleLayout(let failure) = error else { throw error }
+        // The first retry does not wait: the newer layout is mostly here by then.
+        if let deadline, await !Self.pause(before: deadline) { throw .refused(failure) }
+      }
+      deadline = deadline ?? .after(timeout)
+      snapshot = value
     }
+  }
+
+  nonisolated(nonsending) private static func pause(before deadline: Instant) async -> Bool {
     guard Instant.now < deadline else { return false }
-    return await IOExecutor.current.wait(until: .after(Self.pause), interruptible: true) == .timedOut
+    return await IOExecutor.current.wait(until: .after(retryPause), interruptible: true) == .timedOut
   }
 }

@@ -8,8 +8,7 @@ final class GroupClaims: Sendable {
   /// What came of trying to bring a group.
   enum Attempt: Sendable {
     case arrived
-    /// Nodes went by different layouts, which passes by itself.
-    case passing
+    case staleLayout
     case obstructed
   }
 
@@ -51,7 +50,7 @@ final class GroupClaims: Sendable {
       let pause: Duration
       switch attempt {
       case .arrived: return
-      case .passing: pause = min(before.map { $0 * 2 } ?? Self.quickRetryPause, Self.retryPause)
+      case .staleLayout: pause = min(before.map { $0 * 2 } ?? Self.quickRetryPause, Self.retryPause)
       case .obstructed: pause = Self.retryPause
       }
       state.retries[goal.group] = Retry(goal: goal, due: now.advanced(by: pause), pause: pause)

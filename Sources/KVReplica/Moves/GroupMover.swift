@@ -65,7 +65,7 @@ struct GroupMover: Sendable {
       layouts.note(trouble: nil, group: group)
       return .arrived
     } catch {
-      guard let text = error.text else { return .passing }
+      guard case .blocked(let text) = error else { return .staleLayout }
       if layouts.known?.version == layout.version { layouts.note(trouble: text, group: group) }
       return .obstructed
     }
@@ -92,8 +92,8 @@ struct GroupMover: Sendable {
         }
       case .take(let findings): try await take(findings, layout)
       // Who goes by another layout soon goes by this one, or this node by that.
-      case .stuck where isOutdated: throw MoveObstacle(text: nil)
-      case .stuck(let silent): throw MoveObstacle(text: "no word of what they have from \(names(silent, layout))")
+      case .stuck where isOutdated: throw .staleLayout
+      case .stuck(let silent): throw .blocked("no word of what they have from \(names(silent, layout))")
       case .finished: return
       }
     }

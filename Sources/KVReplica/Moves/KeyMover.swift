@@ -4,9 +4,11 @@ import KVLinux
 import KVStore
 
 /// Why something that moves is not here yet.
-struct MoveObstacle: Error {
-  /// Nil if it passes by itself.
-  package let text: String?
+enum MoveObstacle: Error {
+  /// A `StaleLayout`, which passes by itself.
+  case staleLayout
+  /// Something that the administrator is told of.
+  case blocked(String)
 }
 
 /// Brings this node up to what the owners of a key have decided.
@@ -40,7 +42,7 @@ struct KeyMover: Sendable {
       try checkSpace(for: known.held)
       decision = try await settle(key, layout)
     }
-    throw MoveObstacle(text: "the bytes of '\(key)' are not to be had")
+    throw .blocked("the bytes of '\(key)' are not to be had")
   }
 
   /// Has the disk here learn what is decided; its bytes come before: a client that wants to write the key meanwhile does not wait
@@ -62,8 +64,8 @@ struct KeyMover: Sendable {
       return true
     // It was written meanwhile, or so much was forgotten here that only a round can tell.
     case .register(.outbid, _), .register(.lacksBytes, _): return false
-    case .register: throw MoveObstacle(text: "this node's store does not take '\(held.key)'")
-    default: throw MoveObstacle(text: nil)
+    case .register: throw .blocked("this node's store does not take '\(held.key)'")
+    default: throw .staleLayout
     }
   }
 
@@ -72,29 +74,29 @@ struct KeyMover: Sendable {
     for attempt in 1...Self.attemptsMax {
       switch await runner.run(.certainty, key, layout).outcome {
       case .chosen:
-        switch await runner.read(key, layout) {
+        switch try? await runner.read(key, layout, calls.layouts.current.value) {
         case .chosen(nil, _, _)?: return nil
         case .chosen(let held?, let holders, _)?:
           return Decision(
             held: HeldKey(key: key, ballot: held.ballot, descriptor: held.descriptor), holders: holders)
         // A client has written since.
         case .unsettled?, .unavailable?: break
-        case nil: throw MoveObstacle(text: nil)
+        case nil: throw .staleLayout
         }
-      case .moved: throw MoveObstacle(text: nil)
+      case .moved: throw .staleLayout
       case .refused, .notWritten, .unknown: break
       }
       let most = Self.pauseMilliseconds * attempt
       guard await IOExecutor.current.wait(until: .after(.milliseconds(Int.random(in: 1...most)))) == .timedOut else {
-        throw MoveObstacle(text: nil)
+        throw .staleLayout
       }
     }
-    throw MoveObstacle(text: "the owners of '\(key)' do not come to a decision")
+    throw .blocked("the owners of '\(key)' do not come to a decision")
   }
 
   private func checkSpace(for held: HeldKey) throws(MoveObstacle) {
     do throws(StoreError) { try calls.store.checkSpace(for: held.descriptor.valueBytes) } catch {
-      throw MoveObstacle(text: error.reason)
+      throw .blocked(error.reason)
     }
   }
 }

@@ -15,7 +15,7 @@ final class JointReadings: Sendable {
   private enum Turn {
     /// It is for the one who is told so to ask.
     case asks
-    case told(Decision)
+    case told(Result<Decision, StaleLayout>)
   }
 
   private typealias Joint = JointQuestion<CheckedContinuation<Turn, Never>>
@@ -25,11 +25,12 @@ final class JointReadings: Sendable {
 
   /// What `decide` finds out, whichever reader runs it.
   package nonisolated(nonsending) func decision(
-    about question: Question, _ decide: nonisolated(nonsending) () async -> Decision
-  ) async -> Decision {
-    if case .told(let decision) = await turn(question) { return decision }
+    about question: Question, _ decide: nonisolated(nonsending) () async throws(StaleLayout) -> Decision
+  ) async throws(StaleLayout) -> Decision {
+    if case .told(let decision) = await turn(question) { return try decision.get() }
     questions.withLock { $0[question]?.begin() }
-    let decision = await decide()
+    let decision: Result<Decision, StaleLayout>
+    do throws(StaleLayout) { decision = .success(try await decide()) } catch { decision = .failure(error) }
     let ended = questions.withLock { questions in
       let ended = questions[question]?.end()
       if questions[question]?.isTaken == false { questions[question] = nil }
@@ -37,7 +38,7 @@ final class JointReadings: Sendable {
     }
     for each in ended?.told ?? [] { each.resume(returning: .told(decision)) }
     ended?.next?.resume(returning: .asks)
-    return decision
+    return try decision.get()
   }
 
   /// How many wait for the next one who asks.

@@ -5,8 +5,6 @@ import KVCore
 package enum Decision: Sendable {
   /// This, or nothing, and who may have it.
   case chosen(Held?, holders: [Member])
-  /// An owner goes by another layout.
-  case moved
   /// Too few owners answer.
   case unavailable
   /// The owners that answer come to no decision.
@@ -18,23 +16,24 @@ package protocol KeyDecisions: Sendable {
   /// Whether what lies on this node's disk counts.
   var mayVote: Bool { get }
   /// What is decided about a key; a round settles it where its owners differ.
-  func decision(_ key: Key, _ layout: Layout) async -> Decision
+  func decision(_ key: Key, _ cluster: Cluster) async throws(StaleLayout) -> Decision
 }
 
 extension RoundRunner: KeyDecisions {
   package var mayVote: Bool { calls.layouts.mayVote }
 
-  package func decision(_ key: Key, _ layout: Layout) async -> Decision {
-    await readings.decision(about: JointReadings.Question(key: key, layoutVersion: layout.version)) {
+  package func decision(_ key: Key, _ cluster: Cluster) async throws(StaleLayout) -> Decision {
+    guard let layout = cluster.topology.layout else { throw StaleLayout() }
+    let question = JointReadings.Question(key: key, layoutVersion: layout.version)
+    return try await readings.decision(about: question) { () async throws(StaleLayout) in
       for _ in 0..<Self.readingsMax {
-        switch await read(key, layout) {
-        case .chosen(let held, let holders, _)?: return .chosen(held, holders: holders)
-        case .unavailable?: return .unavailable
-        case nil: return .moved
-        case .unsettled?: continue
+        switch try await read(key, layout, cluster) {
+        case .chosen(let held, let holders, _): return .chosen(held, holders: holders)
+        case .unavailable: return .unavailable
+        case .unsettled: continue
         }
       }
-      return await settle(key, layout)
+      return try await settle(key, cluster)
     }
   }
 
@@ -43,12 +42,13 @@ extension RoundRunner: KeyDecisions {
   private static let readingsMax = 5
 
   /// What a round makes certain.
-  package func settle(_ key: Key, _ layout: Layout) async -> Decision {
+  package func settle(_ key: Key, _ cluster: Cluster) async throws(StaleLayout) -> Decision {
+    guard let layout = cluster.topology.layout else { throw StaleLayout() }
     // No other disk may ever have run a round at the same ballot.
     guard calls.layouts.current.value.topology.ownMember != nil else { return .unavailable }
     switch await run(.certainty, key, layout).outcome {
     case .chosen(let held): return .chosen(held, holders: layout.view(of: key.slot).voters)
-    case .moved: return .moved
+    case .moved: throw StaleLayout()
     case .refused, .notWritten, .unknown: return .unsettled
     }
   }

@@ -12,8 +12,7 @@ struct OwnersReading: Sendable {
   let silent: [Member]
   private let held: [Member: Held]
 
-  /// Nil if one of them has another layout.
-  init?(_ view: View, _ replies: [Member: RegisterCalls.Reply]) {
+  init(_ view: View, _ replies: [Member: RegisterCalls.Reply]) throws(StaleLayout) {
     var reading = Reading(view, waitsForAll: true)
     var silent: [Member] = []
     var held: [Member: Held] = [:]
@@ -23,7 +22,7 @@ struct OwnersReading: Sendable {
         _ = reading.take(.holds(testimony), asked: member, member: disk)
         held[disk] = testimony.held
         if disk != member { silent.append(member) }
-      case .otherLayout: return nil
+      case .staleLayout: throw StaleLayout()
       default: silent.append(member)
       }
     }

@@ -4,29 +4,36 @@ import KVLinux
 
 extension RoundRunner {
   /// Asks the owners of a key what they hold: as many as may be enough, and all where these do not agree, or take their
-  /// time. Nil if another layout is in force, or may be in a moment.
-  package nonisolated(nonsending) func read(_ key: Key, _ layout: Layout) async -> Reading.Outcome? {
+  /// time.
+  package nonisolated(nonsending) func read(_ key: Key, _ layout: Layout, _ cluster: Cluster) async throws(StaleLayout)
+    -> Reading.Outcome
+  {
     let view = layout.view(of: key.slot)
     var reading = Reading(view)
-    let (asked, others) = firstAsked(view)
+    let own = cluster.topology.ownMember
+    let (asked, others) = view.firstAsked(by: own)
+    // This node's own disk mostly answers without a wait, while the questions to others are on their way.
+    let ownLast = asked.filter { $0 != own } + asked.filter { $0 == own }
     var call = QuorumCall<Reply>()
     await call.ask(
-      ownLast(asked), then: others, within: calls.layouts.current.value.limits.connectTimeout
-    ) { member, tell in await ask(key, member, layout) { tell(($0, member)) } }
+      ownLast, then: others, within: cluster.limits.connectTimeout
+    ) { member, tell in await ask(key, member, layout, cluster) { tell(($0, member)) } }
     var (replyCount, hasAside) = (0, false)
     while true {
       switch await call.next() {
-      case .answer((.otherLayout, _)): return nil
+      case .answer((.staleLayout, _)): throw StaleLayout()
       case .answer(let (reply, member)):
         replyCount += 1
         if case .aside = reply { hasAside = true }
         if let outcome = reading.take(reply, of: member) {
           if case .chosen(_, _, let behind) = outcome, let member = behind.first,
-            calls.layouts.current.value.topology.owns(key.slot)
+            cluster.topology.owns(key.slot)
           {
             missed.note(key, at: member)
           }
-          return outcome == .unavailable && hasAside ? nil : outcome
+          // An owner that has no vote yet may have one in a moment.
+          if outcome == .unavailable, hasAside { throw StaleLayout() }
+          return outcome
         }
         if case .answer = reply, replyCount < asked.count { continue }
         await call.askOthers()
@@ -38,28 +45,12 @@ extension RoundRunner {
   /// What came of asking a member.
   private typealias Reply = (reply: RegisterCalls.Reply, asked: Member)
 
-  /// Who is asked at first: this node's own disk and the owners after it, as many as are enough.
-  func firstAsked(_ view: View) -> (asked: [Member], others: [Member]) {
-    let voters = view.voters
-    guard !view.isMoving, let own = calls.layouts.current.value.topology.ownMember,
-      let index = voters.firstIndex(of: own)
-    else { return (voters, []) }
-    let inTurn = Array(voters[index...] + voters[..<index])
-    let count = view.quorumCount
-    return (Array(inTurn.prefix(count)), Array(inTurn.dropFirst(count)))
-  }
-
-  /// This node's own disk mostly answers without a wait, while the questions to others are on their way.
-  private func ownLast(_ members: [Member]) -> [Member] {
-    let own = calls.layouts.current.value.topology.ownMember
-    return members.filter { $0 != own } + members.filter { $0 == own }
-  }
-
   private func ask(
-    _ key: Key, _ member: Member, _ layout: Layout, _ tell: @escaping @Sendable (RegisterCalls.Reply) -> Void
+    _ key: Key, _ member: Member, _ layout: Layout, _ cluster: Cluster,
+    _ tell: @escaping @Sendable (RegisterCalls.Reply) -> Void
   ) async {
     let question = ReadQuestion(epoch: layout.groups[key.slot.group].epoch, key: key)
-    if member == calls.layouts.current.value.topology.ownMember, let answer = await calls.answerAtOnce(question) {
+    if member == cluster.topology.ownMember, let answer = await calls.answerAtOnce(question) {
       return tell(reply(answer, layout))
     }
     batches.ask(question, of: member) { [calls] in
@@ -73,9 +64,19 @@ extension RoundRunner {
   private func reply(_ answer: ReadAnswer, _ layout: Layout) -> RegisterCalls.Reply {
     switch answer {
     case .register(let answer, let member): .answer(answer, member: member)
-    case .otherLayout(let version): version > layout.version ? .otherLayout : .aside
+    case .otherLayout(let version): version > layout.version ? .staleLayout : .aside
     case .busy: .silence
     }
+  }
+}
+
+extension View {
+  /// The owners that a coordinator asks first: its own disk and those after it, as many as make a quorum.
+  func firstAsked(by own: Member?) -> (asked: [Member], others: [Member]) {
+    let voters = voters
+    guard !isMoving, let own, let index = voters.firstIndex(of: own) else { return (voters, []) }
+    let inTurn = voters[index...] + voters[..<index]
+    return (Array(inTurn.prefix(quorumCount)), Array(inTurn.dropFirst(quorumCount)))
   }
 }
 

@@ -11,8 +11,8 @@ package struct RegisterCalls: Sendable {
   /// What came of asking one owner.
   package enum Reply: Sendable {
     case answer(RegisterAnswer, member: Member)
-    /// It goes by a later layout.
-    case otherLayout
+    /// It has a later layout.
+    case staleLayout
     /// It gives no vote: its disk is none of the layout's, or may have gone back, or it has not come as far yet.
     case aside
     /// It cannot be reached, or gave no answer in time.
@@ -45,7 +45,7 @@ package struct RegisterCalls: Sendable {
     }
     switch answer {
     case .register(let answer, let member): return .answer(answer, member: member)
-    case .otherLayout(let version): return version > layout.version ? .otherLayout : .aside
+    case .otherLayout(let version): return version > layout.version ? .staleLayout : .aside
     case .hello, .layout, .noted, .held, .written, .digests, .states, .reads, .values, .source, nil: return .silence
     }
   }

@@ -37,7 +37,8 @@ struct RoundTalk {
       return await ask(request, order.first, bytes)
     }
     hasAsked = true
-    let (first, others) = runner.firstAsked(layout.view(of: key.slot))
+    let own = runner.calls.layouts.current.value.topology.ownMember
+    let (first, others) = layout.view(of: key.slot).firstAsked(by: own)
     await ask(request, first, then: others, bytes)
   }
 
@@ -88,7 +89,7 @@ struct RoundTalk {
     switch reply {
     case .answer(.lacksBytes, let member): (.answer(.unable, to: request, asked: asked, member: member), false)
     case .answer(let answer, let member): (.answer(answer, to: request, asked: asked, member: member), false)
-    case .otherLayout: (.moved, false)
+    case .staleLayout: (.moved, false)
     case .silence: (.answer(.unable, to: request, asked: asked, member: asked), false)
     case .aside: (.answer(.unable, to: request, asked: asked, member: asked), true)
     }

@@ -27,18 +27,18 @@ package struct Writes: Sendable {
 
   /// Has the owners decide about a write, again if the layout changes; never returns `.moved`. `prepare` is called before each
   /// attempt. It may take long, and the layout may change meanwhile.
-  package func decide(_ order: Order, preparing prepare: (Layout) async -> Void) async -> WriteReport {
+  package func decide(_ order: Order, preparing prepare: (Cluster) async -> Void) async -> WriteReport {
     var mayBeWritten = false
-    var retry = LayoutRetry()
-    while true {
-      if let layout = layouts.known { await prepare(layout) }
-      guard let layout = layouts.known, let own = layouts.current.value.topology.ownMember else { break }
+    let current = layouts.current
+    let report = try? await current.retryingIfStale(current.value) { cluster throws(ExchangeError) -> WriteReport? in
+      await prepare(cluster)
+      guard let layout = layouts.known, let own = current.value.topology.ownMember else { return nil }
       let report = await decide(order, layout, own, mayBeWritten)
       guard case .moved(let mayBe) = report else { return report }
       mayBeWritten = mayBe
-      guard await retry.wait() else { break }
+      throw .staleLayout(about: "\(order.key)")
     }
-    return mayBeWritten ? .unknown : .notWritten
+    return report ?? (mayBeWritten ? .unknown : .notWritten)
   }
 
   /// An owner that gives no answer may have written it all the same; one that could not has not, and nor will it.

@@ -19,8 +19,9 @@ package struct KeyRepair: Sendable {
     case deleted(for: Duration)
     case waiting(for: [Member])
     case stuck(String)
-    /// The layout has changed.
-    case outdated
+
+    /// The key is to be looked at again soon, whichever owners answer.
+    fileprivate static let postponed = waiting(for: [])
   }
 
   package let runner: RoundRunner
@@ -38,7 +39,7 @@ package struct KeyRepair: Sendable {
 
   /// Repairs a key by a layout: what is found is told under it, and under no newer one.
   package func repair(_ key: Key, _ layout: Layout) async -> Outcome {
-    await turns.withTurn(of: key) { await repairInTurn(key, layout) } ?? .outdated
+    await turns.withTurn(of: key) { await repairInTurn(key, layout) } ?? .postponed
   }
 
   private func repairInTurn(_ key: Key, _ layout: Layout) async -> Outcome {
@@ -55,8 +56,8 @@ package struct KeyRepair: Sendable {
     var trouble = "its owners do not come to hold the same"
     for attempt in 1...Self.attemptsMax {
       guard let own = calls.layouts.current.value.topology.ownMember,
-        let reading = OwnersReading(view, await runner.answers(to: .read, key, of: view.voters, layout))
-      else { return .outdated }
+        let reading = try? OwnersReading(view, await runner.answers(to: .read, key, of: view.voters, layout))
+      else { return .postponed }
       switch reading.outcome {
       case .chosen(_, _, let behind) where behind.isEmpty:
         return await settled(key, layout, view, reading)
@@ -204,6 +205,6 @@ package struct KeyRepair: Sendable {
         return true
       }
       return late.isEmpty ? .forgotten : .waiting(for: late)
-    } ?? .outdated
+    } ?? .postponed
   }
 }

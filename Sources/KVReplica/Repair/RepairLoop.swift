@@ -126,7 +126,6 @@ extension KeyRepair.Outcome {
     case .deleted(let age): .notBefore(.after(RepairQueue.deletionAge - age))
     case .waiting(let members): .waiting(for: members)
     case .stuck(let reason): .failed(reason)
-    case .outdated: .waiting(for: [])
     }
   }
 }

@@ -59,7 +59,7 @@ struct Record: Sendable {
     _ error: ExchangeError, _ about: RequestAbout, of client: inout Client
   ) async -> RequestRecord.Outcome {
     switch error {
-    case .refused(let failure):
+    case .refused(let failure), .staleLayout(let failure):
       metrics.countRefusal(failure.kind)
       if !about.isMessage || refusedMessages.isNews(failure) {
         log(failure.isOurs ? .warning : .info, "refused: \(Token.masked(failure.message))", about.fields, client)

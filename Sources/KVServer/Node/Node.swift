@@ -137,7 +137,7 @@ package final class Node: Sendable {
     return ValueService(
       current: current, own: own,
       shared: ReplicatedValues(
-        own: own, runner: keeper.runner, writes: keeper.writes, layouts: keeper.layouts, relay: relay),
+        own: own, runner: keeper.runner, writes: keeper.writes, current: current, relay: relay),
       relay: relay, cached: cached, listing: listing, desk: keeper.desk)
   }
 

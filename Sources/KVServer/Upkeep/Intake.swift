@@ -132,7 +132,7 @@ struct Intake: Sendable {
   private static func outcome(_ error: ExchangeError) -> Outcome {
     switch error {
     case .broken(let reason): .obstructed(reason)
-    case .refused(let failure):
+    case .refused(let failure), .staleLayout(let failure):
       switch failure.kind {
       case .tooLarge: .refused(.isTooLarge)
       case .badRequest, .lengthRequired, .headTooLarge, .notImplemented: .refused(.isMalformed)

@@ -74,7 +74,7 @@ final class CachedValues: Sendable {
       return .miss(nil)
     }
     guard request.operation == .get || store.cache.descriptor(of: request.key) != nil,
-      case .chosen(let held, let holders, _)? = await runner.read(request.key, layout)
+      case .chosen(let held, let holders, _)? = try? await runner.read(request.key, layout, cluster)
     else { return .miss(nil) }
     store.cache.keepOnly(held?.descriptor, of: request.key)
     guard let descriptor = held?.descriptor, descriptor.valueBytes >= ValueCache.valueBytesMin, !holders.isEmpty else {

@@ -168,12 +168,15 @@ struct CopiedListing: Sendable {
 
   /// What is decided; or of what the owners list what was written last, marked, if that cannot be found out.
   private func decided(_ key: Key, _ listed: [ListedValue]) async throws(ExchangeError) -> ListedValue? {
-    switch await listing.decisions.decision(key, layout) {
+    let decision: Decision
+    do throws(StaleLayout) { decision = try await listing.decisions.decision(key, cluster) } catch {
+      throw .staleLayout(.listingOutdated)
+    }
+    switch decision {
     case .chosen(let held?, let holders) where held.descriptor.kind == .value:
       if let value = listed.first(where: { held.descriptor.isTold(by: $0) }) { return value }
       return await told(key, held.descriptor, by: holders)
     case .chosen: return nil
-    case .moved: throw .refused(Failure(.misdirected, "LIST: the layout has changed meanwhile"))
     case .unavailable, .unsettled:
       var value = MergedListing.newest(listed)
       value?.isUndecided = true

@@ -126,3 +126,8 @@ struct Listing: Sendable {
     }
   }
 }
+
+extension Failure {
+  /// A page was put together under two layouts, and may lack keys.
+  static let listingOutdated = Failure(.misdirected, "LIST: the layout has changed meanwhile")
+}

@@ -16,10 +16,8 @@ struct ReceivedValue: Sendable {
 /// What came of a request that this node wanted to serve on its own.
 enum OwnOutcome {
   case done(Answer)
-  /// The value is here, but others have got a say about its key meanwhile.
+  /// The value is here, but its key has got other owners meanwhile.
   case shared(ReceivedValue)
-  /// Others have got a say about its key; nothing was done.
-  case notDone
 }
 
 /// Serves requests about the keys that this node owns, from its own store.
@@ -45,7 +43,7 @@ struct LocalValues: Sendable {
         // It may have gone to another node meanwhile.
         guard case .refused(let failure) = error, failure.kind == .notFound, !store.isAlone(request.key, since: epoch)
         else { throw error }
-        return .notDone
+        throw .staleLayout(about: request.subject)
       }
     case .put, .delete: return try await write(request, limits, epoch, &body)
     }
@@ -77,7 +75,7 @@ struct LocalValues: Sendable {
     do throws(StoreError) {
       existed = try await store.delete(request.key, if: condition, epoch: epoch)
     } catch {
-      if case .shared = error { return .notDone }
+      if case .shared = error { throw .staleLayout(about: request.subject) }
       throw .refused(error.failure(request.operation, request.key))
     }
     return .done(Answer(.deleted(request.key, existed: existed)))

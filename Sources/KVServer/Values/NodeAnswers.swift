@@ -47,7 +47,7 @@ struct NodeAnswers: Sendable {
       answerBytesMax: RecentHistory.bytesMax)
     do throws(ExchangeError) { return .json(try await all.peers.ask(question, of: peer, cluster.limits)) } catch {
       switch error {
-      case .refused(let failure): return .failure(failure)
+      case .refused(let failure), .staleLayout(let failure): return .failure(failure)
       case .broken(let reason): return .failure(Failure(.unavailable, "HISTORY: \(reason)"))
       }
     }

@@ -17,7 +17,9 @@ extension LocalValues {
     let condition = WriteCondition(request.preconditions, for: .put, repeating: request.token)
     do throws(StoreError) { try await store.check(condition, request.key) } catch {
       // What is here may be out of date, and nothing has been received yet.
-      if case .preconditionFailed = error, !store.isAlone(request.key, since: epoch) { return .notDone }
+      if case .preconditionFailed = error, !store.isAlone(request.key, since: epoch) {
+        throw .staleLayout(about: request.subject)
+      }
       throw .refused(error.failure(request.operation, request.key))
     }
     if request.options.isComposed { return try await putComposed(request, limits, condition, epoch, &body) }

@@ -23,43 +23,36 @@ struct ReplicatedValues: Sendable {
   private static let attemptsMax = 100
   /// How often of these it does so at once: what was decided on is mostly gone because something else has been by then.
   private static let promptAttemptsMax = 10
+  private static let attemptPause = Duration.milliseconds(20)
   /// Up to which size a value is kept in memory while it comes: no more than a connection's buffer for heads.
   private static let sentBytesMax = 16 << 10
 
   let own: LocalValues
   let runner: RoundRunner
   let writes: Writes
-  let layouts: Layouts
+  let current: CurrentCluster
   /// What this node lacks is to be had from others.
   let relay: Relay
 
-  /// Does what is asked; nil if the layout has changed, and nothing was done.
+  /// Carries a request out.
   func serve(
-    _ request: ValueRequest, _ limits: Limits, _ body: inout RequestBody
-  ) async throws(ExchangeError) -> Answer? {
+    _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer {
     switch request.operation {
-    case .get, .head: return try await get(request, &body)
-    case .put: return try await put(request, limits, &body)
+    case .get, .head: return try await get(request, cluster, &body)
+    case .put: return try await put(request, cluster, &body)
     case .delete: return try await delete(request)
     }
   }
 
   // MARK: GET
 
-  private func get(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError) -> Answer? {
-    do throws(ExchangeError) { return try await getChosen(request, &body) } catch {
-      guard request.consistency == .any, case .refused(let failure) = error, failure.kind == .unavailable,
-        let answer = try await getPresent(request, &body)
-      else { throw error }
-      return answer
-    }
-  }
-
   /// Answers with the local copy although no other owner can be asked, or else with another owner's; nil if
   /// that is nothing: too few know whether there is a value.
-  private func getPresent(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError) -> Answer? {
+  func getAnyCopy(_ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody) async throws(ExchangeError)
+    -> Answer?
+  {
     if let answer = try await own.answer(request, with: .copy(nil)) { return answer }
-    let cluster = layouts.current.value
     // The node that relayed it goes to the next owner by itself.
     guard request.relayed == nil else { return nil }
     do throws(ExchangeError) {
@@ -70,12 +63,11 @@ struct ReplicatedValues: Sendable {
     }
   }
 
-  private func getChosen(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError) -> Answer? {
-    var retry = LayoutRetry()
+  private func get(
+    _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer {
     for attempt in 0..<Self.attemptsMax {
-      let cluster = layouts.current.value
-      guard cluster.topology.owns(request.key.slot) else { return nil }
-      guard let (held, holders) = try await chosen(request), held.descriptor.kind == .value else {
+      guard let (held, holders) = try await chosen(request, cluster), held.descriptor.kind == .value else {
         throw .refused(.absent(request.operation, request.key))
       }
       if let own = cluster.topology.ownMember, holders.contains(own) {
@@ -89,7 +81,9 @@ struct ReplicatedValues: Sendable {
       if let answer = try await relay(held, of: holders, request, cluster, &body) { return answer }
       // A client has written since.
       if attempt < Self.promptAttemptsMax { continue }
-      guard await retry.wait() else { break }
+      guard await IOExecutor.current.wait(until: .after(Self.attemptPause), interruptible: true) == .timedOut else {
+        break
+      }
     }
     throw .refused(Failure(.unavailable, "\(request.subject): it is written all the time"))
   }
@@ -118,21 +112,19 @@ struct ReplicatedValues: Sendable {
   }
 
   /// What the owners agree on, and who may have it; a round settles it where they do not. Nil if there is nothing.
-  private func chosen(_ request: ValueRequest) async throws(ExchangeError) -> (held: Held, holders: [Member])? {
-    var retry = LayoutRetry()
-    while let layout = layouts.known {
-      var decision = await runner.decision(request.key, layout)
-      // Those who were asked lack its bytes.
-      if case .chosen(.some, holders: []) = decision { decision = await runner.settle(request.key, layout) }
-      switch decision {
-      case .chosen(let held, let holders): return held.map { ($0, holders) }
-      case .moved: guard await retry.wait() else { throw .refused(unavailable(request)) }
-      case .unavailable: throw .refused(unavailable(request))
-      case .unsettled:
-        try await tellDamage(request)
-        throw .refused(unavailable(request))
-      }
+  private func chosen(
+    _ request: ValueRequest, _ cluster: Cluster
+  ) async throws(ExchangeError) -> (held: Held, holders: [Member])? {
+    var decision: Decision
+    do throws(StaleLayout) {
+      decision = try await runner.decision(request.key, cluster)
+      // The owners that were asked lack its bytes.
+      if case .chosen(.some, holders: []) = decision { decision = try await runner.settle(request.key, cluster) }
+    } catch {
+      throw .staleLayout(unavailable(request))
     }
+    if case .chosen(let held, let holders) = decision { return held.map { ($0, holders) } }
+    if case .unsettled = decision { try await tellDamage(request) }
     throw .refused(unavailable(request))
   }
 
@@ -152,19 +144,19 @@ struct ReplicatedValues: Sendable {
   // MARK: PUT and DEL
 
   private func put(
-    _ request: ValueRequest, _ limits: Limits, _ body: inout RequestBody
+    _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
-    try await checkEarly(request)
-    if let answer = try await putElsewhere(request, &body) { return answer }
+    try await checkEarly(request, cluster)
+    if let answer = try await putElsewhere(request, cluster, &body) { return answer }
     let upload = try await newUpload(request)
     if let byteCount = request.storedBytes, byteCount <= Self.sentBytesMax {
-      let (received, content) = try await own.receiveToSend(request, limits, as: upload, &body)
+      let (received, content) = try await own.receiveToSend(request, cluster.limits, as: upload, &body)
       return try await decidePut(request, received, content, isStaged: false, telling: body).answer
     }
-    let push = push(of: request, as: upload)
+    let push = push(of: request, as: upload, cluster)
     do throws(ExchangeError) {
       let received = try await own.onDisk(for: request) { () async throws(ExchangeError) in
-        try await own.receiveToSeal(request, limits, as: upload, push, finding: { await find($0) }, &body)
+        try await own.receiveToSeal(request, cluster.limits, as: upload, push, finding: { await find($0) }, &body)
       }
       let (answer, isNeeded) = try await finishPut(request, received, push, telling: body)
       if !isNeeded, let push { _ = runner.errands.take(about: nil) { await push.takeBack(request) } }
@@ -181,11 +173,15 @@ struct ReplicatedValues: Sendable {
   /// Brings the source of a part here that this disk lacks, from an owner that has it.
   private func find(_ part: Composition.Part) async -> Handoff<StoredValue?> {
     // Others may wait for the answer, who must not wait for this node's disk.
-    let found = await withTaskExecutorPreference(runner.network) { try? await chosen(ValueRequest(.get, part.key)) }
+    let found = await withTaskExecutorPreference(runner.network) {
+      try? await current.retryingIfStale(current.value) { cluster throws(ExchangeError) in
+        try await chosen(ValueRequest(.get, part.key), cluster)
+      }
+    }
     guard let chosen = found, chosen.held.descriptor.checksum == part.checksum
     else { return Handoff(nil) }
     defer { runner.calls.missed.note(part.key) }
-    let (cluster, descriptor) = (layouts.current.value, chosen.held.descriptor)
+    let (cluster, descriptor) = (current.value, chosen.held.descriptor)
     for holder in chosen.holders where holder != cluster.topology.ownMember {
       guard let peer = cluster.topology.peer(of: holder) else { continue }
       let fetch = UploadFetch(store: own.store, peers: relay.peers, cluster: cluster, peer: peer, pace: nil)
@@ -209,13 +205,12 @@ struct ReplicatedValues: Sendable {
 
   /// Has another owner take the value where this node's disk takes none: its copy is made when it does. Nil if it does.
   private func putElsewhere(
-    _ request: ValueRequest, _ body: inout RequestBody
+    _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer? {
     do throws(StoreError) {
       try await checkRoom(for: request.storedBytes ?? 0)
       return nil
     } catch {
-      let cluster = layouts.current.value
       // The node that relayed it goes to the next owner by itself.
       guard request.relayed == nil, cluster.topology.layout?.hasCopies == true,
         let answer = try await ask(otherOwners(of: request, cluster), request, cluster, &body)
@@ -240,9 +235,8 @@ struct ReplicatedValues: Sendable {
   }
 
   /// How the bytes get to the other owners; nil if they are so few that they go along with the question.
-  private func push(of request: ValueRequest, as upload: UploadID) -> UploadPush? {
+  private func push(of request: ValueRequest, as upload: UploadID, _ cluster: Cluster) -> UploadPush? {
     if let byteCount = request.storedBytes, byteCount <= SmallContent.bytesMax { return nil }
-    let cluster = layouts.current.value
     guard let layout = cluster.topology.layout else { return nil }
     return push(
       as: upload, to: otherOwners(of: request, cluster),
@@ -256,9 +250,9 @@ struct ReplicatedValues: Sendable {
   }
 
   /// Refuses a PUT whose condition fails already, before its bytes are sent.
-  private func checkEarly(_ request: ValueRequest) async throws(ExchangeError) {
+  private func checkEarly(_ request: ValueRequest, _ cluster: Cluster) async throws(ExchangeError) {
     guard !request.preconditions.isEmpty else { return }
-    let held = try await chosen(request)?.held
+    let held = try await chosen(request, cluster)?.held
     let present = held?.descriptor.kind == .value ? held?.descriptor : nil
     // Its own earlier attempt holds nothing against it.
     if let token = request.token, present?.request == token { return }
@@ -288,8 +282,8 @@ struct ReplicatedValues: Sendable {
     var supply = content == nil ? UploadSupply(self, request, descriptor, after: push) : nil
     let written: Written
     do throws(ExchangeError) {
-      written = try await write(descriptor, content, request) { layout in
-        await supply?.run(layout, telling: body)
+      written = try await write(descriptor, content, request) { cluster in
+        await supply?.run(cluster, telling: body)
       }
     } catch {
       // Where it is decided, or may be, this disk may still be at it.
@@ -332,7 +326,7 @@ struct ReplicatedValues: Sendable {
   /// Writes if the condition holds. A DELETE without a value changes nothing. `prepare` is called before each round.
   private func write(
     _ descriptor: KVCluster.Descriptor, _ content: SmallContent?, _ request: ValueRequest,
-    preparing prepare: (Layout) async -> Void = { _ in }
+    preparing prepare: (Cluster) async -> Void = { _ in }
   ) async throws(ExchangeError) -> Written {
     let order = Writes.Order(
       key: request.key, descriptor: descriptor, content: content, preconditions: request.preconditions)

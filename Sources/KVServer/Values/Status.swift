@@ -106,7 +106,7 @@ struct ClusterStatus: Sendable {
       }
     } catch {
       switch error {
-      case .refused(let failure): return Entry(failed: failed(peer, failure.message))
+      case .refused(let failure), .staleLayout(let failure): return Entry(failed: failed(peer, failure.message))
       case .broken(let reason): return Entry(failed: failed(peer, reason))
       }
     }

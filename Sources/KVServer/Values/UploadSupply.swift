@@ -28,8 +28,8 @@ struct UploadSupply {
 
   /// Returns once a round by this layout need not wait for the bytes, or no further owner takes them. Another node that has
   /// relayed the request hears now and then that this goes on.
-  mutating func run(_ layout: Layout, telling body: borrowing RequestBody) async {
-    let cluster = values.layouts.current.value
+  mutating func run(_ cluster: Cluster, telling body: borrowing RequestBody) async {
+    guard let layout = cluster.topology.layout else { return }
     let view = layout.view(of: request.key.slot)
     let own = cluster.topology.ownMember
     let peers = view.voters.filter { $0 != own }.map { (member: $0, peer: cluster.topology.peer(of: $0)) }

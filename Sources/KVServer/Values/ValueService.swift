@@ -58,51 +58,62 @@ final class ValueService: Sendable {
       await desk.catchUp(with: mark.node, cluster)
       cluster = current.value
     }
-    // From the first time on, for that may have waited long for an index.
-    var retry = LayoutRetry()
-    while true {
+    return try await current.retryingIfStale(cluster) { cluster throws(ExchangeError) in
       do throws(ExchangeError) {
         let page = try await listing.page(request, cluster)
-        if current.value.topology.layoutVersion == cluster.topology.layoutVersion { return page }
-        throw .refused(Failure(.misdirected, "LIST: the layout has changed meanwhile"))
+        guard isCurrent(cluster) else { throw .refused(.listingOutdated) }
+        return page
       } catch {
+        // A peer that has asked for its part repeats the whole page.
         guard case .refused(let failure) = error, failure.kind == .misdirected, request.relayed == nil,
-          (current.value.topology.layoutVersion ?? cluster.topology.layoutVersion) != nil, await retry.wait()
+          cluster.topology.layoutVersion != nil || !isCurrent(cluster)
         else { throw error }
+        throw .staleLayout(failure)
       }
-      cluster = current.value
     }
   }
 
-  /// The layout says who answers. Where another one came into force meanwhile, what was found by the old one says nothing.
+  /// Routes a request by one snapshot of the cluster, and anew by the next if that was stale.
   nonisolated(nonsending) private func answerByLayout(
-    _ request: ValueRequest, _ route: Topology.Route, _ cluster: Cluster, _ body: inout RequestBody
+    _ request: ValueRequest, _ firstRoute: Topology.Route, _ first: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
-    if desk.layouts.joining.mayHave(request) { try await takeWaiting(request) }
-    var (route, cluster) = (route, cluster)
-    if desk.layouts.heard.twinName != nil
-      || cluster.topology.layoutVersion == nil && !cluster.configuration.peers.isEmpty
-    {
-      try await knowLayout(about: request.subject)
-      (cluster, route) = refreshed(request)
-    }
-    var retry = LayoutRetry()
-    while true {
-      do throws(ExchangeError) {
-        if let answer = try await answerOnce(request, route, cluster, &body) { return answer }
-        guard await retry.wait() else {
-          throw .refused(Failure(.unavailable, "\(request.subject): the layout is changing; try again"))
+    var (isRetry, isCoordinator) = (false, false)
+    do throws(ExchangeError) {
+      return try await current.retryingIfStale(first) { cluster throws(ExchangeError) in
+        defer { isRetry = true }
+        isCoordinator = false
+        try await checkReady(for: request, cluster, isRetry: isRetry)
+        let route =
+          isRetry
+          ? cluster.topology.route(request.key.slot, relayedBy: request.relayed, about: request.subject) : firstRoute
+        if case .own(let say) = route { isCoordinator = say.isShared }
+        do throws(ExchangeError) { return try await answerOnce(request, route, cluster, &body) } catch {
+          throw await staleIfOutdated(error, cluster, route)
         }
-      } catch {
-        guard case .refused(let failure) = error, failure.kind == .misdirected, await isOutdated(cluster, at: route),
-          await retry.wait()
-        else { throw error }
       }
-      if own.store.isHeld, !(await own.awaitSay()) { throw .refused(.foundingLasts(request.subject)) }
-      // The value may have been moved to joining/ just now.
-      if desk.layouts.joining.mayHave(request) { try await takeWaiting(request) }
-      (cluster, route) = refreshed(request)
+    } catch {
+      guard isCoordinator, request.operation.isRead, request.consistency == .any,
+        case .refused(let failure) = error, failure.kind == .unavailable,
+        let answer = try await shared.getAnyCopy(request, current.value, &body)
+      else { throw error }
+      return answer
     }
+  }
+
+  /// Fails unless the snapshot can say where the key's value is. Only a host that is joining a cluster has to wait here.
+  nonisolated(nonsending) private func checkReady(
+    for request: ValueRequest, _ cluster: Cluster, isRetry: Bool
+  ) async throws(ExchangeError) {
+    let layouts = desk.layouts
+    let mayBeUnknown =
+      layouts.heard.twinName != nil || cluster.topology.layoutVersion == nil && !cluster.configuration.peers.isEmpty
+    if mayBeUnknown, let reason = layouts.ignorance {
+      throw .staleLayout(Failure(.unavailable, "\(request.subject): \(reason)"))
+    }
+    if isRetry, own.store.isHeld, await !own.awaitSay() { throw .refused(.foundingLasts(request.subject)) }
+    if layouts.joining.mayHave(request) { try await takeWaiting(request) }
+    // What was found out above may hold only for a later snapshot.
+    if mayBeUnknown || isRetry, cluster !== current.value { throw .staleLayout(about: request.subject) }
   }
 
   /// Has the cluster take the key's value first, if this host stored one before it joined. While that is not possible, nothing can be
@@ -121,21 +132,20 @@ final class ValueService: Sendable {
         outcome: request.operation.isRead ? nil : WriteOutcome.none))
   }
 
-  /// Answers by what is known of the layout; nil if the layout has changed, and nothing was done.
+  /// Answers by one snapshot of the cluster.
   ///
   /// Not made part of its caller: connections keep the memory of their largest frames.
   @inline(never)
   nonisolated(nonsending) private func answerOnce(
     _ request: ValueRequest, _ route: Topology.Route, _ cluster: Cluster, _ body: inout RequestBody
-  ) async throws(ExchangeError) -> Answer? {
+  ) async throws(ExchangeError) -> Answer {
     switch route {
     case .own(let say) where say.isShared:
-      return try await shared.serve(request, cluster.limits, &body)
+      return try await shared.serve(request, cluster, &body)
     case .own(let say):
       switch try await own.serve(request, cluster.limits, since: say.epoch, &body) {
       case .done(let answer): return answer
       case .shared(let received): return try await finishPut(request, received, telling: body)
-      case .notDone: return nil
       }
     case .peer(let owner, let others) where request.operation.isRead && cluster.configuration.hasCache:
       return try await cached.read(request, of: [owner] + others, cluster, &body)
@@ -144,7 +154,7 @@ final class ValueService: Sendable {
     case .refused(let failure): throw .refused(failure)
     case .behind(let name):
       await desk.catchUp(with: name, cluster)
-      return nil
+      throw .staleLayout(about: request.subject)
     }
   }
 
@@ -170,23 +180,16 @@ final class ValueService: Sendable {
     }
   }
 
-  /// Waits a moment until the other nodes have said whether there is a layout.
-  private func knowLayout(about subject: String) async throws(ExchangeError) {
-    var retry = LayoutRetry()
-    while let reason = desk.layouts.ignorance {
-      guard await retry.wait() else { throw .refused(Failure(.unavailable, "\(subject): \(reason)")) }
-    }
+  private func isCurrent(_ cluster: Cluster) -> Bool {
+    current.value.topology.layoutVersion == cluster.topology.layoutVersion
   }
 
-  private func refreshed(_ request: ValueRequest) -> (Cluster, Topology.Route) {
-    let cluster = current.value
-    return (cluster, cluster.topology.route(request.key.slot, relayedBy: request.relayed, about: request.subject))
-  }
-
-  /// Whether another layout is in force by now. A node that says that it is not the owner, which it does before anything of
-  /// a value has gone, may know of a later one.
-  private func isOutdated(_ cluster: Cluster, at route: Topology.Route) async -> Bool {
+  /// A peer that is not the owner says so before any byte of a value has moved. It may know of a later layout.
+  private func staleIfOutdated(_ error: ExchangeError, _ cluster: Cluster, _ route: Topology.Route) async
+    -> ExchangeError
+  {
+    guard case .refused(let failure) = error, failure.kind == .misdirected else { return error }
     if let owner = route.peer { await desk.catchUp(with: owner.name, cluster) }
-    return current.value.topology.layoutVersion != cluster.topology.layoutVersion
+    return isCurrent(cluster) ? error : .staleLayout(failure)
   }
 }
