@@ -30,16 +30,17 @@ package struct LayoutKeeper: Sendable {
   private let rooms: Rooms
 
   package init(
-    _ store: Store, _ current: CurrentCluster, _ stranded: StrandedValues, _ joining: JoiningRecord, _ peers: Peers,
+    _ store: Store, _ current: CurrentCluster, _ stranded: StrandedValues, _ joining: JoiningRecord,
+    _ peers: PeerClient,
     _ metrics: Metrics, _ rooms: Rooms, _ logger: Logger
   ) throws {
     let layouts = try Layouts(store, current, stranded, joining, logger: logger)
     let calls = RegisterCalls(
       layouts: layouts, registers: Registers(store), store: store, peers: peers,
       missed: RepairQueue { layouts.known?.hasCopies == true })
-    let errands = Errands(on: [rooms.network] + rooms.connections.executors)
+    let errands = peers.errands
     let runner = RoundRunner(
-      calls: calls, store: store, network: rooms.network, errands: errands, batches: ReadBatches(errands: errands))
+      calls: calls, store: store, network: rooms.network, errands: errands)
     writes = Writes(layouts: layouts, runner: runner)
     let desk = MessageDesk(
       layouts: layouts, calls: calls, writes: writes, errands: errands, network: rooms.network,

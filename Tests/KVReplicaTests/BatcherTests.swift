@@ -8,31 +8,31 @@ import Testing
 @testable import KVReplica
 
 /// Questions to the same owner go together, and each is answered once.
-@Suite struct ReadBatchesTests {
-  private let member = Member(2)
+@Suite struct BatcherTests {
+  private let route = Batcher<ReadAnswer>.Route(to: Member(2), from: Wire.executor)
   private let errands = Errands(on: [Wire.executor])
-  private let batches: ReadBatches
+  private let batches: Batcher<ReadAnswer>
 
-  init() { batches = ReadBatches(errands: errands) }
+  init() { batches = Batcher(errands: errands, patience: .seconds(3600)) }
 
   private func question(_ name: String) throws -> ReadQuestion { ReadQuestion(epoch: 1, key: try Key(text: name)) }
 
   /// Asks all questions while two messages are under way, and returns what was sent, in order, and what was told of each.
   private func run(
-    _ names: [String], answer: @escaping @Sendable ([ReadQuestion]) -> [ReadAnswer?]
+    _ names: [String], answer: @escaping @Sendable ([ReadQuestion]) -> [ReadAnswer]?
   ) async throws -> (sent: [[ReadQuestion]], told: [ReadAnswer?]) {
     let sent = Mutex<[[ReadQuestion]]>([])
     let (opened, gate) = AsyncStream.makeStream(of: Void.self)
     let (told, teller) = AsyncStream.makeStream(of: (Int, ReadAnswer?).self)
     let isOpen = Mutex(false)
-    let ask: @Sendable ([ReadQuestion]) async -> [ReadAnswer?] = { questions in
+    let ask: @Sendable ([ReadQuestion]) async -> [ReadAnswer]? = { questions in
       sent.withLock { $0.append(questions) }
       if !isOpen.withLock({ $0 }) { for await _ in opened {} }
       return answer(questions)
     }
     let work = Task { await errands.run() }
     for (index, name) in names.enumerated() {
-      batches.ask(try question(name), of: member, by: ask) { teller.yield((index, $0)) }
+      batches.ask(try question(name), route, by: ask) { teller.yield((index, $0)) }
     }
     isOpen.withLock { $0 = true }
     gate.finish()
@@ -56,8 +56,9 @@ import Testing
     #expect(sent.allSatisfy { Set($0).count == $0.count && $0.count <= ReadQuestion.countMax })
   }
 
-  @Test func allAreToldWhereThereIsNoAnswer() async throws {
-    let (_, told) = try await run((0..<10).map { "key\($0)" }) { $0.map { _ in nil } }
+  @Test(arguments: [nil, []] as [[ReadAnswer]?]) func allAreToldIfAnswersAreMissing(answers: [ReadAnswer]?) async throws
+  {
+    let (_, told) = try await run((0..<10).map { "key\($0)" }) { _ in answers }
     #expect(told == Array(repeating: nil, count: 10))
   }
 
@@ -76,7 +77,7 @@ import Testing
   }
 
   @Test func messagesThatHangHoldUpNoOther() async throws {
-    let told = try await withMessages(errands, ReadBatches(errands: errands, patience: .zero)) { sent, ask in
+    let told = try await withMessages(errands, Batcher<ReadAnswer>(errands: errands, patience: .zero)) { sent, ask in
       var sent = sent.makeAsyncIterator()
       for name in ["hung1", "hung2", "hung3", "key"] {
         ask(name)
@@ -89,24 +90,24 @@ import Testing
   /// Runs a body that is told of each message as it is sent, and asks by name. Messages wait until it ends; returns of whom
   /// the listeners were told.
   private func withMessages(
-    _ errands: Errands, _ batches: ReadBatches,
+    _ errands: Errands, _ batches: Batcher<ReadAnswer>,
     _ body: (AsyncStream<[ReadQuestion]>, (String) -> Void) async throws -> Void
   ) async throws -> [String] {
     let (sent, sender) = AsyncStream.makeStream(of: [ReadQuestion].self)
     let (opened, gate) = AsyncStream.makeStream(of: Void.self)
     let (told, teller) = AsyncStream.makeStream(of: String.self)
-    let member = member
+    let route = route
     var askedCount = 0
     let work = Task { await errands.run() }
     try await body(sent) { name in
       guard let question = try? question(name) else { return }
       askedCount += 1
       batches.ask(
-        question, of: member,
+        question, route,
         by: { questions in
           sender.yield(questions)
           for await _ in opened {}
-          return questions.map { _ in nil }
+          return nil
         }, { _ in teller.yield(name) })
     }
     gate.finish()
@@ -119,13 +120,23 @@ import Testing
     return names
   }
 
+  @Test(arguments: [1, 2]) func aBatchWithTooFewReadersIsNotSent(readerCount: Int) async throws {
+    let batches = Batcher<ReadAnswer>(errands: errands, readersMin: 2)
+    let (told, teller) = AsyncStream.makeStream(of: ReadAnswer?.self)
+    for _ in 0..<readerCount { batches.ask(try question("key"), route, by: { _ in [.busy] }, { teller.yield($0) }) }
+    let work = Task { await errands.run() }
+    let answers = await told.prefix(readerCount).reduce(into: []) { $0.append($1) }
+    work.cancel()
+    #expect(answers == (readerCount == 1 ? [nil] : [.busy, .busy]))
+  }
+
   @Test func noMoreWaitThanTheLimit() throws {
     let refused = Mutex(0)
     for index in 0..<5000 {
-      batches.ask(try question("key\(index)"), of: member, by: { $0.map { _ in nil } }) { answer in
+      batches.ask(try question("key\(index)"), route, by: { _ in nil }) { answer in
         if answer == nil { refused.withLock { $0 += 1 } }
       }
     }
-    #expect(refused.withLock { $0 } == 5000 - ReadBatches.waitingMax)
+    #expect(refused.withLock { $0 } == 5000 - Batcher<ReadAnswer>.waitingMax)
   }
 }

@@ -25,8 +25,9 @@ import TestSupport
     let context = isEncrypted ? connecting : nil
     try await Wire.test {
       let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-      let peers = Peers(
+      let peers = PeerClient(
         watch: PeerWatch(logger: logger), names: PeerNames(threads: Wire.executor), metrics: Metrics(),
+        errands: Errands(on: [Wire.executor]),
         tls: { context })
       let plain = try await Loopback.streams()
       let encrypted = try await Loopback.encryptedStreams(connecting, try accepting(), to: Self.loopback)

@@ -35,7 +35,7 @@ package final class Errands: Sendable {
   private let counts = Mutex<[Member?: Int]>([:])
 
   /// Errands on those threads; the first do what others ask for.
-  init(on threads: [IOExecutor]) { lines = threads.map { Line($0) } }
+  package init(on threads: [IOExecutor]) { lines = threads.map { Line($0) } }
 
   /// Has it done. False if there are too many about that member, or the node is stopping.
   package func take(about member: Member?, _ errand: @escaping Errand) -> Bool {

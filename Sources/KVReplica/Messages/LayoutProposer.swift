@@ -11,7 +11,7 @@ struct LayoutProposer: Sendable {
 
   package let layouts: Layouts
   package let store: Store
-  package let peers: Peers
+  package let peers: PeerClient
   package let desk: MessageDesk
   package let network: IOExecutor
 

@@ -13,7 +13,7 @@ extension MessageDesk {
       let slot = question.key.slot
       guard layouts.epoch(of: slot.group) == question.epoch, topology.epoch(ofOneOwned: slot) == question.epoch,
         topology.owns(slot),
-        let (head, bytes) = calls.store.readCached(question.key, bytesMax: FetchLine.smallBytesMax)
+        let (head, bytes) = calls.store.readCached(question.key, bytesMax: SizeForecast.smallBytesMax)
       else { return .alone }
       return .value(SmallValue(head, bytes))
     }

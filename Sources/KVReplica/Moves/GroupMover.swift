@@ -118,8 +118,7 @@ struct GroupMover: Sendable {
 
   private func answer(to question: HeldQuestion, _ member: Member, _ cluster: Cluster) async -> NodeAnswer? {
     if question.source == member { return await desk.take(.held(question)) }
-    guard let peer = cluster.topology.peer(of: question.source) else { return nil }
-    return await keys.calls.peers.ask(.held(question), of: peer, cluster)
+    return await keys.calls.peers.ask(.held(question), of: question.source, cluster)
   }
 
   /// Takes over some keys, a few at a time. Begins no more once one cannot be had.

@@ -3,103 +3,122 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// Puts together what is asked of the same owner at the same time: a message costs more than many questions in it.
+/// Batches of concurrent reads for one peer: a message costs more than many questions in it.
 ///
-/// No read waits for company: a question goes at once where less than two messages are under way to the owner, and else with
-/// all others that came meanwhile. A message that takes its time no longer counts: the file that it waits for must not keep
-/// the others waiting.
-final class ReadBatches: Sendable {
-  package typealias Listener = @Sendable (ReadAnswer?) -> Void
+/// A read is sent at once while fewer than two messages are in flight; otherwise it joins the next batch. It never joins a message
+/// that has been sent, whose answer may predate an acknowledged write. A slow message stops counting, so that the file it waits for
+/// holds up no other reads.
+final class Batcher<Answer: Sendable>: Sendable {
+  /// Called once, with nil if there is no answer.
+  typealias Listener = @Sendable (Answer?) -> Void
+  /// Sends a message and returns an answer for each question; nil if the peer gave none.
+  typealias Sender = @Sendable ([ReadQuestion]) async -> [Answer]?
 
-  /// How many messages may be under way to one owner that have not been so for long, and how many in all.
-  private static let promptMax = 2
-  private static let underWayMax = 16
-  /// How many questions to one owner may wait. A read that comes on top of them asks the other owners at once.
-  static let waitingMax = 512
+  /// The reads that may share a message. Each executor has its own: to wake another thread costs more than a batch saves.
+  struct Route: Hashable {
+    let member: Member
+    private let executor: ObjectIdentifier
 
-  private struct Line {
-    /// In the order they came in.
-    var waiting: [ReadQuestion] = []
-    /// Those who want to know the same are told together.
-    var listeners: [ReadQuestion: [Listener]] = [:]
-    var listenerCount = 0
-    /// Since when each message has been under way.
-    var begun: [Int: Instant] = [:]
-    private var lastNumber = 0
-
-    /// The number of a further message, where one may begin.
-    mutating func begin(_ now: Instant, patience: Duration) -> Int? {
-      guard begun.count < underWayMax, begun.values.count(where: { now.since($0) < patience }) < promptMax else {
-        return nil
-      }
-      lastNumber += 1
-      begun[lastNumber] = now
-      return lastNumber
+    init(to member: Member, from executor: IOExecutor) {
+      (self.member, self.executor) = (member, ObjectIdentifier(executor))
     }
+  }
 
-    mutating func add(_ question: ReadQuestion, _ listener: @escaping Listener) {
+  /// How many messages of a route may be in flight that are not slow yet, and how many in all.
+  private static var promptMax: Int { 2 }
+  private static var inFlightMax: Int { 16 }
+  /// How many reads of a route may wait. Further ones get no answer.
+  static var waitingMax: Int { 512 }
+
+  private struct Batch {
+    let questions: [ReadQuestion]
+    /// Those of each question.
+    let listeners: [[Listener]]
+    let send: Sender
+
+    var readerCount: Int { listeners.reduce(0) { $0 + $1.count } }
+
+    func deliver(_ answers: [Answer]?) {
+      let answers = answers?.count == questions.count ? answers : nil
+      for index in listeners.indices { for listener in listeners[index] { listener(answers?[index]) } }
+    }
+  }
+
+  private struct Queue {
+    /// In the order of their arrival, equal ones once.
+    private var waiting: [ReadQuestion] = []
+    private var listeners: [ReadQuestion: [Listener]] = [:]
+    private var readerCount = 0
+    /// That of the latest read, which has the latest snapshot of the cluster.
+    private var send: Sender?
+    /// When each task sent its message.
+    var inFlight: [Int: Instant] = [:]
+    private var lastTask = 0
+
+    /// False if the queue is full.
+    mutating func add(_ question: ReadQuestion, _ send: @escaping Sender, _ listener: @escaping Listener) -> Bool {
+      guard readerCount < waitingMax else { return false }
       if listeners[question] == nil { waiting.append(question) }
       listeners[question, default: []].append(listener)
-      listenerCount += 1
+      readerCount += 1
+      self.send = send
+      return true
     }
 
-    /// What goes next.
-    mutating func take() -> [(question: ReadQuestion, listeners: [Listener])] {
-      let questions = waiting.prefix(ReadQuestion.countMax)
-      waiting.removeFirst(questions.count)
-      return questions.map { question in
-        let told = listeners.removeValue(forKey: question) ?? []
-        listenerCount -= told.count
-        return (question, told)
+    /// The number of a further task that sends messages; nil if there are enough.
+    mutating func beginTask(_ now: Instant, patience: Duration) -> Int? {
+      guard inFlight.count < inFlightMax, inFlight.values.count(where: { now.since($0) < patience }) < promptMax else {
+        return nil
       }
+      lastTask += 1
+      inFlight[lastTask] = now
+      return lastTask
+    }
+
+    mutating func take() -> Batch? {
+      guard let send, !waiting.isEmpty else { return nil }
+      let questions = Array(waiting.prefix(ReadQuestion.countMax))
+      waiting.removeFirst(questions.count)
+      let batch = Batch(
+        questions: questions, listeners: questions.map { listeners.removeValue(forKey: $0) ?? [] }, send: send)
+      readerCount -= batch.readerCount
+      return batch
     }
   }
 
   private let errands: Errands
-  /// How long a message may be under way and count.
+  private let readersMin: Int
   private let patience: Duration
-  private let lines = Mutex<[Member: Line]>([:])
+  private let queues = Mutex<[Route: Queue]>([:])
 
-  init(errands: Errands, patience: Duration = .milliseconds(20)) {
-    self.errands = errands
-    self.patience = patience
+  /// A batch with fewer readers than `readersMin` is not sent, and a message is slow after `patience`.
+  init(errands: Errands, readersMin: Int = 1, patience: Duration = .milliseconds(20)) {
+    (self.errands, self.readersMin, self.patience) = (errands, readersMin, patience)
   }
 
-  /// Asks the owner, with `ask`; the listener is told once, nil if there is no answer.
-  package func ask(
-    _ question: ReadQuestion, of member: Member,
-    by ask: @escaping @Sendable ([ReadQuestion]) async -> [ReadAnswer?], _ listener: @escaping Listener
-  ) {
-    let (isTaken, begun) = lines.withLock { lines -> (Bool, Int?) in
-      guard lines[member, default: Line()].listenerCount < Self.waitingMax else { return (false, nil) }
-      lines[member, default: Line()].add(question, listener)
-      return (true, lines[member]?.begin(.now, patience: patience))
+  /// Adds a read to the route's next batch.
+  func ask(_ question: ReadQuestion, _ route: Route, by send: @escaping Sender, _ listener: @escaping Listener) {
+    let (isQueued, task) = queues.withLock { queues -> (Bool, Int?) in
+      guard queues[route, default: Queue()].add(question, send, listener) else { return (false, nil) }
+      return (true, queues[route]?.beginTask(.now, patience: patience))
     }
-    guard isTaken else { return listener(nil) }
-    guard let number = begun else { return }
-    let isStarted = errands.take(about: member) {
-      while let batch = self.next(of: member, as: number) {
-        let answers = await ask(batch.map(\.question))
-        for (each, answer) in zip(batch, answers) { for listener in each.listeners { listener(answer) } }
+    guard isQueued else { return listener(nil) }
+    guard let task else { return }
+    let isStarted = errands.take(about: route.member) {
+      while let batch = self.next(route, for: task) {
+        batch.deliver(batch.readerCount < self.readersMin ? nil : await batch.send(batch.questions))
       }
     }
-    // Too much is under way to the owner, or the node stops.
-    if !isStarted {
-      while let batch = next(of: member, as: number) {
-        for each in batch { for listener in each.listeners { listener(nil) } }
-      }
-    }
+    // Too many requests to the peer are in flight, or the node stops.
+    if !isStarted { while let batch = next(route, for: task) { batch.deliver(nil) } }
   }
 
-  /// What goes next, as the message of that number; nil at the end of the line.
-  private func next(of member: Member, as number: Int) -> [(question: ReadQuestion, listeners: [Listener])]? {
-    lines.withLock { lines in
-      guard let batch = lines[member]?.take(), !batch.isEmpty else {
-        lines[member]?.begun[number] = nil
-        if lines[member]?.begun.isEmpty == true { lines[member] = nil }
-        return nil
-      }
-      lines[member]?.begun[number] = .now
+  /// The batch that a task sends next; nil ends the task.
+  private func next(_ route: Route, for task: Int) -> Batch? {
+    queues.withLock { queues in
+      let batch = queues[route]?.take()
+      queues[route]?.inFlight[task] = batch == nil ? nil : .now
+      if queues[route]?.inFlight.isEmpty == true { queues[route] = nil }
       return batch
     }
   }

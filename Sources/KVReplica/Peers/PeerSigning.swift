@@ -20,7 +20,7 @@ package final class PeerSigning: Sendable {
   }
 }
 
-extension Peers {
+extension PeerClient {
   /// What a node is shown with each request; nil without a secret.
   package func signing(for peer: Peer) -> PeerSigning? { secret().map { PeerSigning($0, peer.name) } }
 

@@ -50,12 +50,13 @@ extension RoundRunner {
     _ tell: @escaping @Sendable (RegisterCalls.Reply) -> Void
   ) async {
     let question = ReadQuestion(epoch: layout.groups[key.slot.group].epoch, key: key)
-    if member == cluster.topology.ownMember, let answer = await calls.answerAtOnce(question) {
+    if member == cluster.topology.ownMember {
+      guard let answer = await calls.answerAtOnce(question) else {
+        return ask(.read, key, of: member, layout, .none, tell)
+      }
       return tell(reply(answer, layout))
     }
-    batches.ask(question, of: member) { [calls] in
-      await calls.ask($0, of: member)
-    } _: { answer in
+    calls.peers.read(question, of: member, cluster) { answer in
       if case .busy? = answer { return ask(.read, key, of: member, layout, .none, tell) }
       tell(answer.map { reply($0, layout) } ?? .silence)
     }

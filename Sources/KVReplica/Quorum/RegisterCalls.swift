@@ -22,7 +22,7 @@ package struct RegisterCalls: Sendable {
   package let layouts: Layouts
   let registers: Registers
   package let store: Store
-  package let peers: Peers
+  package let peers: PeerClient
   /// What repair looks at.
   package let missed: RepairQueue
 
@@ -35,30 +35,14 @@ package struct RegisterCalls: Sendable {
     let question = RegisterQuestion(
       version: layout.version, epoch: layout.groups[key.slot.group].epoch, key: key, request: request, source: source,
       content: content)
-    let answer: NodeAnswer?
-    if member == cluster.topology.ownMember {
-      answer = await take(question)
-    } else if let peer = cluster.topology.peer(of: member) {
-      answer = await peers.ask(.register(question), of: peer, cluster)
-    } else {
-      answer = nil
-    }
+    let answer =
+      member == cluster.topology.ownMember
+      ? await take(question) : await peers.ask(.register(question), of: member, cluster)
     switch answer {
     case .register(let answer, let member): return .answer(answer, member: member)
     case .otherLayout(let version): return version > layout.version ? .staleLayout : .aside
     case .hello, .layout, .noted, .held, .written, .digests, .states, .reads, .values, .source, nil: return .silence
     }
-  }
-
-  /// Asks an owner what it holds of several keys: as many answers as questions, nil for each that says nothing.
-  package func ask(_ questions: [ReadQuestion], of member: Member) async -> [ReadAnswer?] {
-    let cluster = layouts.current.value
-    if member == cluster.topology.ownMember { return await take(questions) }
-    guard let peer = cluster.topology.peer(of: member),
-      case .reads(let answers)? = await peers.ask(.reads(questions), of: peer, cluster),
-      answers.count == questions.count
-    else { return questions.map { _ in nil } }
-    return answers
   }
 
   /// The answer to another node. What that one says was missed here, and is not so easily made up for, this node sees to by
@@ -206,14 +190,14 @@ extension RegisterCalls {
 /// Brings the bytes of an upload from another node into the staging area. On the disk threads.
 package struct UploadFetch: Sendable {
   package let store: Store
-  package let peers: Peers
+  package let peers: PeerClient
   package let cluster: Cluster
   package let peer: Peer
   /// Nil if a client waits for the bytes.
   package let pace: MovePace?
 
   /// Fetches uploads of a node.
-  package init(store: Store, peers: Peers, cluster: Cluster, peer: Peer, pace: MovePace?) {
+  package init(store: Store, peers: PeerClient, cluster: Cluster, peer: Peer, pace: MovePace?) {
     (self.store, self.peers, self.cluster, self.peer, self.pace) = (store, peers, cluster, peer, pace)
   }
 

@@ -12,7 +12,6 @@ package struct RoundRunner: Sendable {
   package let store: Store
   package let network: IOExecutor
   package let errands: Errands
-  let batches: ReadBatches
   let readings = JointReadings()
   package var missed: RepairQueue { calls.missed }
   /// Two rounds of one node about one key would only outbid each other.

@@ -112,9 +112,7 @@ struct GroupComparison: Sendable {
   }
 
   private func ask(_ question: NodeQuestion, _ partner: Member) async -> NodeAnswer? {
-    let cluster = layouts.current.value
-    guard let peer = cluster.topology.peer(of: partner) else { return nil }
-    return await repair.runner.calls.peers.ask(question, of: peer, cluster)
+    await repair.runner.calls.peers.ask(question, of: partner, layouts.current.value)
   }
 
   private func contents(of group: Int) async -> GroupSummary? {

@@ -176,9 +176,8 @@ package struct KeyRepair: Sendable {
   private func haveLook(_ key: Key, _ members: [Member]) async {
     let cluster = calls.layouts.current.value
     for member in members {
-      guard let peer = cluster.topology.peer(of: member) else { continue }
       // An owner that does not hear it finds the difference when it compares.
-      _ = await calls.peers.ask(.look(key), of: peer, cluster)
+      _ = await calls.peers.ask(.look(key), of: member, cluster)
     }
   }
 

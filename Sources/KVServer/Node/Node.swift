@@ -14,7 +14,7 @@ package final class Node: Sendable {
   let current: CurrentCluster
   let admission = Admission()
   private let adminAdmission = Admission()
-  let peers: Peers
+  let peers: PeerClient
   let pipes = PipePool()
   private let store: Store
   private let serve: Serve
@@ -53,7 +53,7 @@ package final class Node: Sendable {
   package init(
     _ configuration: Configuration, version: String, openFilesMax: Int, logger: Logger,
     droppedLogLines: @escaping @Sendable () -> Int = { 0 }, stateDirectory: String? = nil, rooms: Rooms? = nil,
-    dial: @escaping Peers.Dialer = Stream.connect
+    dial: @escaping PeerClient.Dialer = Stream.connect
   ) throws {
     let interval = SelfCheck.interval
     let startedAt = Instant.now
@@ -143,10 +143,11 @@ package final class Node: Sendable {
 
   private static func peers(
     _ current: CurrentCluster, _ certificate: ServerCertificate, _ metrics: Metrics, _ rooms: Rooms, _ logger: Logger,
-    _ dial: @escaping Peers.Dialer
-  ) -> Peers {
-    Peers(
+    _ dial: @escaping PeerClient.Dialer
+  ) -> PeerClient {
+    PeerClient(
       watch: PeerWatch(logger: logger), names: PeerNames(threads: rooms.outside), metrics: metrics,
+      errands: Errands(on: [rooms.network] + rooms.connections.executors),
       secret: { current.value.configuration.cluster.secret }, tls: { certificate.peerContext }, dial: dial)
   }
 

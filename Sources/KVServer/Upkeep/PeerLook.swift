@@ -14,13 +14,13 @@ struct PeerLook: Worker {
   /// How long a node may take to answer what costs it nothing.
   private static let answerTimeout = Duration.seconds(10)
 
-  let peers: Peers
+  let peers: PeerClient
   let current: CurrentCluster
   let network: IOExecutor
   let pace = Duration.seconds(1)
   private var lookout = PeerLookout()
 
-  init(peers: Peers, current: CurrentCluster, network: IOExecutor) {
+  init(peers: PeerClient, current: CurrentCluster, network: IOExecutor) {
     (self.peers, self.current, self.network) = (peers, current, network)
   }
 

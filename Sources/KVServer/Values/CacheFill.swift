@@ -18,7 +18,7 @@ struct CacheFill: Sendable {
   let owners: [Peer]
   let cluster: Cluster
   let store: Store
-  let peers: Peers
+  let peers: PeerClient
   let errands: Errands
   let logger: Logger
 

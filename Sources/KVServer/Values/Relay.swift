@@ -9,12 +9,10 @@ import Synchronization
 
 /// Serves requests by asking the owner of the key, and passes the bytes through as they come. Nothing is stored.
 struct Relay: Sendable {
-  let peers: Peers
+  let peers: PeerClient
   let pipes: PipePool
   /// The threads for large values, on which no small request waits.
   let lanes: Lanes
-  /// What has small values fetched together.
-  let fetches = JointFetches()
 
   /// Asks an owner what the client asks. Others are asked after one that cannot say anything, as long as nothing can have been
   /// done.
@@ -23,7 +21,7 @@ struct Relay: Sendable {
   ) async throws(ExchangeError) -> Answer {
     let size = ValueSize(of: request, limits: cluster.limits)
     try refusing { () throws(Failure) in try size.checkStated() }
-    if request.operation == .get, let answer = try await fetchJointly(request, at: first, cluster) { return answer }
+    if request.operation == .get, let answer = try await answerFromBatch(request, at: first, cluster) { return answer }
     var (owner, others) = (first, others[...])
     while true {
       let next = others.popFirst()
@@ -47,17 +45,12 @@ struct Relay: Sendable {
   ///
   /// Not made part of its caller: connections keep the memory of their largest frames.
   @inline(never)
-  private func fetchJointly(
+  private func answerFromBatch(
     _ request: ValueRequest, at owner: Peer, _ cluster: Cluster
   ) async throws(ExchangeError) -> Answer? {
-    let line = fetches.line(to: owner)
-    guard line.expectsSmall, request.options.upload == nil,
-      let epoch = cluster.topology.epoch(ofOneOwned: request.key.slot)
-    else { return nil }
-    let answer = await line.fetch(ReadQuestion(epoch: epoch, key: request.key)) { questions in
-      await peers.fetch(questions, of: owner, cluster)
+    guard request.options.upload == nil, let value = await peers.smallValue(of: request.key, at: owner, cluster) else {
+      return nil
     }
-    guard case .value(let value) = answer else { return nil }
     let (response, offsets) = try ReadOutcome.answer(to: request, value.head)
     return Answer(response, .bytes(offsets.map { Array(value.content.bytes[$0]) } ?? []))
   }
@@ -177,7 +170,7 @@ struct Relay: Sendable {
     var rest = rest
     rest.upload = head.upload ?? request.options.upload
     if request.relayed == nil { head.upload = nil }
-    fetches.line(to: link.peer).note(bytes: head.byteCount)
+    peers.forecast.note(byteCount: head.byteCount, from: link.peer.name)
     guard head.offsets.count <= connection.stream.unread.count else {
       return Answer(.value(head), .peer(RelayedValue(connection, head.offsets, rest, link)))
     }

@@ -6,14 +6,14 @@ import KVWire
 
 /// Where the rest of a value is to be had whose source fails amid it: from other owners of the key that hold the very same.
 struct RestOfValue: Sendable {
-  private let peers: Peers
+  private let peers: PeerClient
   private let cluster: Cluster
   private let key: Key
   private var owners: [Peer]
   /// Which value it is; nil if no owner can tell it from another.
   var upload: UploadID?
 
-  init(_ peers: Peers, _ cluster: Cluster, _ key: Key, _ owners: [Peer]) {
+  init(_ peers: PeerClient, _ cluster: Cluster, _ key: Key, _ owners: [Peer]) {
     (self.peers, self.cluster, self.key, self.owners) = (peers, cluster, key, owners)
   }
 

@@ -13,7 +13,7 @@ struct UploadPush: Sendable {
   /// How long an owner that takes nothing holds up the others.
   private static let lagMax = Duration.seconds(2)
 
-  let peers: Peers
+  let peers: PeerClient
   let pipes: PipePool
   let errands: Errands
   let cluster: Cluster

@@ -1,0 +1,86 @@
+import KVCluster
+import KVCore
+import KVDialect
+import KVHTTP
+import KVLinux
+import KVWire
+
+/// The client for all requests to other nodes: it pools connections, resolves names, batches reads, and knows which peers fail.
+package final class PeerClient: Sendable {
+  package let pool = PeerPool()
+  package let watch: PeerWatch
+  package let names: PeerNames
+  package let metrics: Metrics
+  /// What this node shows the others, where they have agreed on that.
+  package let secret: @Sendable () -> ClusterSecret?
+  /// What connections to them are encrypted with; nil if they are not.
+  package let tls: @Sendable () -> TLSContext?
+  /// Makes a connection. A simulation stands in for it.
+  let dial: Dialer
+  /// Runs batches, and requests that outlive their callers.
+  let errands: Errands
+  let stateReads: Batcher<ReadAnswer>
+  let valueReads: Batcher<ValueAnswer>
+  package let forecast = SizeForecast()
+
+  /// Connects to the first of the addresses that answers within a time, for a stream with that idle timeout.
+  package typealias Dialer =
+    @Sendable (_ addresses: [SocketAddress], _ timeout: Duration, _ idleTimeout: Duration) async throws(StreamError) ->
+    Stream
+
+  package init(
+    watch: PeerWatch, names: PeerNames, metrics: Metrics, errands: Errands,
+    secret: @escaping @Sendable () -> ClusterSecret? = { nil },
+    tls: @escaping @Sendable () -> TLSContext? = { nil }, dial: @escaping Dialer = Stream.connect
+  ) {
+    (self.secret, self.tls, self.dial) = (secret, tls, dial)
+    self.watch = watch
+    self.names = names
+    self.metrics = metrics
+    self.errands = errands
+    stateReads = Batcher(errands: errands)
+    // For one client a relayed GET is as fast, and never asks in vain.
+    valueReads = Batcher(errands: errands, readersMin: 2)
+  }
+
+  /// Forgets everything, because the peer list has changed.
+  package func clear() {
+    pool.clear()
+    watch.clear()
+    names.clear()
+    forecast.clear()
+  }
+}
+
+/// A question to another node whose answer is a text.
+package struct PeerQuestion: Sendable {
+  /// What it is about, for errors: `LIST`.
+  package let subject: String
+  package let head: HTTPRequestHead
+  package let answerBytesMax: Int
+
+  /// A question with that head.
+  package init(subject: String, head: HTTPRequestHead, answerBytesMax: Int) {
+    (self.subject, self.head, self.answerBytesMax) = (subject, head, answerBytesMax)
+  }
+}
+
+/// Asks other nodes questions. A test can stand in for it.
+package protocol PeerQuestions: Sendable {
+  /// The text of the answer.
+  func ask(_ question: PeerQuestion, of peer: Peer, _ limits: Limits) async throws(ExchangeError) -> [UInt8]
+  /// The error that an answer amounts to which is not the protocol.
+  func malformed(_ error: HTTPSyntaxError, _ question: PeerQuestion, of peer: Peer) -> ExchangeError
+}
+
+extension PeerClient: PeerQuestions {
+  package func ask(_ question: PeerQuestion, of peer: Peer, _ limits: Limits) async throws(ExchangeError) -> [UInt8] {
+    let link = PeerLink(peers: self, peer: peer, limits: limits, subject: question.subject)
+    return try await link.text(question.head, bytesMax: question.answerBytesMax)
+  }
+
+  package func malformed(_ error: HTTPSyntaxError, _ question: PeerQuestion, of peer: Peer) -> ExchangeError {
+    metrics.countFailure(of: peer.name, .malformed)
+    return .refused(PeerError.malformed(error).failure(question.subject, peer))
+  }
+}

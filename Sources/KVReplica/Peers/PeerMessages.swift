@@ -1,0 +1,125 @@
+import KVCluster
+import KVCore
+import KVDialect
+import KVHTTP
+import KVLinux
+import KVWire
+
+/// Messages: what only nodes ask each other.
+extension PeerClient {
+  /// Asks what only nodes ask each other. Nil if there is no answer that says anything: such questions are asked again.
+  package func ask(_ question: NodeQuestion, of peer: Peer, _ cluster: Cluster) async -> NodeAnswer? {
+    switch await reply(to: question, of: peer, cluster) {
+    case .answer(let answer): answer
+    case .notUnderstood, .silence: nil
+    }
+  }
+
+  /// The same of the host that has a member's disk.
+  func ask(_ question: NodeQuestion, of member: Member, _ cluster: Cluster) async -> NodeAnswer? {
+    guard let peer = cluster.topology.peer(of: member) else { return nil }
+    return await ask(question, of: peer, cluster)
+  }
+
+  func reply(to question: NodeQuestion, of peer: Peer, _ cluster: Cluster) async -> NodeReply {
+    let body = question.bytes
+    let head = messageHead(body, to: peer, cluster)
+    let link = PeerLink(peers: self, peer: peer, limits: cluster.limits, subject: "MESSAGE", isLook: true)
+    let answer: [UInt8]
+    do throws(ExchangeError) {
+      var connection = try await link.connect(isRepeatable: true)
+      if !question.mayTakeLong { connection.answerTimeout = cluster.limits.connectTimeout }
+      // A caller that wants them can ask in another way.
+      if case .values = question { connection.answerTimeout = min(Self.hearingTimeout, cluster.limits.connectTimeout) }
+      answer = try await link.text(head, body, bytesMax: NodeAnswer.writtenBytesMax, over: connection)
+      metrics.recordAnswer(of: peer.name, true)
+      watch.answered(peer, refusal: nil)
+    } catch {
+      guard case .refused(let failure) = error else { return .silence }
+      if let refusal = failure.accessRefusal { watch.answered(peer, refusal: refusal) }
+      return failure.kind == .methodNotAllowed ? .notUnderstood : .silence
+    }
+    do throws(ByteReader.Malformed) { return .answer(try NodeAnswer(answer)) } catch {
+      link.count(.malformed)
+      return .silence
+    }
+  }
+
+  /// Has another node decide about a write. It is asked first whether it hears: what has been said to a node that hangs may
+  /// be done when it goes on.
+  package func order(_ order: WriteOrder, by version: UInt64, of peer: Peer, _ cluster: Cluster) async -> OrderReply {
+    let body = NodeQuestion.write(order).bytes
+    let head = messageHead(body, to: peer, cluster, asksFirst: true)
+    let link = PeerLink(peers: self, peer: peer, limits: cluster.limits, subject: "PUT \(order.key)", isLook: true)
+    guard var connection = await hearing(head, link, cluster) else { return .notAsked }
+    // The owners may have to fetch what does not come along.
+    let isFetched = order.content == nil && order.descriptor.kind == .value
+    connection.answerTimeout = isFetched ? nil : cluster.limits.connectTimeout * 2
+    let answer: [UInt8]
+    do throws(PeerError) {
+      answer = try await connection.exchange(body, head, bytesMax: NodeAnswer.writtenBytesMax)
+    } catch {
+      link.count(error.kind)
+      return .silence
+    }
+    link.release(connection)
+    switch try? NodeAnswer(answer) {
+    case .written(let report)?: return .report(report)
+    case .otherLayout(let other)?:
+      return other > version ? .report(.moved(mayBeWritten: order.mayBeWritten)) : .notAsked
+    default: return .silence
+    }
+  }
+
+  /// A connection to a node that waits for what was announced; nil if none does.
+  private func hearing(_ head: HTTPRequestHead, _ link: PeerLink, _ cluster: Cluster) async -> PeerConnection? {
+    do throws(ExchangeError) {
+      var connection = try await link.connect(isRepeatable: true)
+      connection.answerTimeout = min(Self.hearingTimeout, cluster.limits.connectTimeout)
+      guard try await link.ask(head, &connection).status == 100 else { return nil }
+      return connection
+    } catch {
+      return nil
+    }
+  }
+
+  /// How long a node may take to say that it hears.
+  private static let hearingTimeout = Duration.seconds(1)
+
+}
+
+extension Failure {
+  /// Why a node does not take this one for a node of its cluster, if that is because of settings that do not fit on the two.
+  fileprivate var accessRefusal: String? {
+    guard ["(Secret=", "(AllowedPeers=", "in [TLS])"].contains(where: message.contains) else { return nil }
+    let subject = "MESSAGE: "
+    return message.hasPrefix(subject) ? String(message.dropFirst(subject.count)) : message
+  }
+}
+
+extension NodeQuestion {
+  /// Whether the node that is asked may have to fetch a value, or go through many, before it answers.
+  fileprivate var mayTakeLong: Bool {
+    switch self {
+    case .register(let question): question.request.descriptor != nil
+    case .held, .digests, .states: true
+    default: false
+    }
+  }
+}
+
+/// What came of a question that only nodes ask each other.
+enum NodeReply: Sendable {
+  case answer(NodeAnswer)
+  /// The node is of a version that knows no such questions.
+  case notUnderstood
+  case silence
+}
+
+/// What came of a write that another node was to decide about.
+package enum OrderReply: Sendable {
+  case report(WriteReport)
+  /// It cannot have heard of it.
+  case notAsked
+  case silence
+}
