@@ -10,10 +10,23 @@ enum Sockets {
   static func open(_ configuration: Configuration, _ logger: Logger) throws(SocketsError) -> [ListeningSocket] {
     let passed = try passedSockets()
     if passed.isEmpty { return try bindAll(configuration, logger) }
-    if configuration.listen != Configuration(nodeName: configuration.nodeName).listen {
-      logger.warning("Listen= is not used: systemd opens the port, which `systemctl edit kvnode.socket` changes")
-    }
-    return try adopt(passed, logger)
+    return try adopt(passed, listen: configuration.listen, logger)
+  }
+
+  /// The warning about a `Listen=` that systemd has not opened; nil if it has opened all. The default counts too, since
+  /// kvctl connects to it.
+  static func mismatch(listen: [ListenAddress], opened: [ListenAddress]) -> String? {
+    let served = Set(opened.map(normalized))
+    guard let missing = listen.first(where: { !served.contains(normalized($0)) }), !opened.isEmpty else { return nil }
+    let actual = opened.map { normalized($0).description }.joined(separator: " and ")
+    return "Listen=\(missing) is not used: systemd listens on \(actual). kvctl follows Listen=, so make both the same "
+      + "(systemctl edit kvnode.socket)"
+  }
+
+  /// A wildcard address of either family as the port alone.
+  private static func normalized(_ address: ListenAddress) -> ListenAddress {
+    if case .address(let host, let port) = address, host.isUnspecified { return .port(port) }
+    return address
   }
 
   private static func passedSockets() throws(SocketsError) -> [ServiceManager.PassedSocket] {
@@ -22,9 +35,10 @@ enum Sockets {
 
   /// Passed sockets are told apart by name alone: their order differs between hosts and restarts.
   private static func adopt(
-    _ passed: [ServiceManager.PassedSocket], _ logger: Logger
+    _ passed: [ServiceManager.PassedSocket], listen: [ListenAddress], _ logger: Logger
   ) throws(SocketsError) -> [ListeningSocket] {
     var sockets: [ListeningSocket] = []
+    var opened: [ListenAddress] = []
     for entry in passed {
       let socket: Socket?
       do throws(SystemError) { socket = try entry.takeListening() } catch { throw .passing(error) }
@@ -32,10 +46,12 @@ enum Sockets {
         logger.warning("a socket from the service manager is not used", metadata: ["name": "\(entry.name)"])
         continue
       }
-      sockets.append(
-        ListeningSocket(role, name: "\(entry.name)=\(socket.local?.description ?? "unknown")", socket: socket))
+      let local = socket.local?.description ?? "unknown"
+      if role == .client, let address = try? ListenAddress(parsing: local) { opened.append(address) }
+      sockets.append(ListeningSocket(role, name: "\(entry.name)=\(local)", socket: socket))
     }
     guard sockets.contains(where: { $0.role == .client }) else { throw .noClientSocket }
+    if let warning = mismatch(listen: listen, opened: opened) { logger.warning("\(warning)") }
     return sockets
   }
 

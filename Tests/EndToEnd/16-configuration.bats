@@ -118,6 +118,9 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
 @test "a bad value in a drop-in names the drop-in" {
   configure 1 50-limits '[Limits]' '# a comment' 'MaxValueSize=1Q'
   refuses_configuration "$configuration.d/50-limits.conf:3: MaxValueSize=1Q: expected a size such as 128M: a number of bytes, or a number and one of K, M, G, T"
+  configure 1 50-limits '[Node]' 'Name=node1  # first'
+  run -78 "$KVNODE" --config "$configuration" --check-config
+  assert_matches '50-limits.conf:2: Name=.*; a comment needs a line of its own' "$output"
 }
 
 @test "a line that is no assignment" {
@@ -264,6 +267,21 @@ kvnode: $configuration.d/50-bad.conf:3: MinFree=some: expected a percentage such
   assert_equal "$key" "$(raw 1 "PUT $key\nvalue")"
   assert_equal value "$(raw 3 "GET $key\n")"
   accepts_nothing 2
+}
+
+@test "under systemd a Listen= that differs from the socket is pointed out, by the node and by kvctl" {
+  local activated=(systemd-socket-activate --listen "127.0.0.1:$PORT" --fdname client)
+  command -v "${activated[0]}" || skip "needs systemd-socket-activate"
+  sed -i '/^\[Peers\]/,$d' "$configuration"
+  start_node 1 "${activated[@]}"
+  eventually 10 log_has 1 serving
+  run -1 log_has 1 Listen=
+  kill_node 1
+  configure 1 port '[Node]' Listen= Listen=7700
+  start_node 1 "${activated[@]}"
+  eventually 10 log_has 1 'Listen=7700 is not used: systemd listens on 127.0.0.1:7776.'
+  run -4 "${KVNODE%/*}/kvctl" get key --config "$configuration"
+  assert_matches '127.0.0.1:7700 cannot be reached: connection refused; the port is from Listen=, .* kvnode.socket' "$output"
 }
 
 @test "SIGHUP reads the configuration anew" {

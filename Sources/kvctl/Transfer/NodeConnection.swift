@@ -65,7 +65,8 @@ final class NodeConnection {
     } catch {
       reason = "\(error)"
     }
-    throw CommandError(.unreachable, "\(subject): \(endpoint) cannot be reached: \(reason)", isUnsent: true)
+    let advice = endpoint.advice.map { "; \($0)" } ?? ""
+    throw CommandError(.unreachable, "\(subject): \(endpoint) cannot be reached: \(reason)\(advice)", isUnsent: true)
   }
 
   private static func addresses(of endpoint: Endpoint) throws(ResolveError) -> [SocketAddress] {

@@ -72,14 +72,22 @@ struct Nodes: Sendable {
 
   /// The node of this host, by its `Listen=`.
   private var ownNode: Endpoint {
+    var endpoint = Endpoint(ownAddress, manner)
+    if let listen = configuration.listen.first, listen.port != Configuration(nodeName: "").listen.first?.port {
+      endpoint.advice = "the port is from Listen=, and under systemd kvnode.socket must have the same"
+    }
+    return endpoint
+  }
+
+  private var ownAddress: PeerAddress {
     let loopback = IPAddress.v4(0x7f00_0001)
     switch configuration.listen.first {
     case .address(let address, let port) where !address.isUnspecified:
-      return Endpoint(PeerAddress(host: .address(address), port: port), manner)
+      return PeerAddress(host: .address(address), port: port)
     case .port(let port), .address(_, let port):
-      return Endpoint(PeerAddress(host: .address(loopback), port: port), manner)
+      return PeerAddress(host: .address(loopback), port: port)
     case nil:
-      return Endpoint(PeerAddress(host: .address(loopback)), manner)
+      return PeerAddress(host: .address(loopback))
     }
   }
 }
@@ -123,6 +131,8 @@ struct Endpoint: Equatable, Sendable, CustomStringConvertible {
   let name: String?
   let address: PeerAddress
   private let manner: Manner
+  /// What to check if it cannot be reached.
+  var advice: String?
 
   init(_ peer: Peer, _ manner: Manner = .init()) { (name, address, self.manner) = (peer.name, peer.address, manner) }
 
