@@ -101,6 +101,18 @@ import Testing
     #expect(try report([.down(reason: "192.0.2.1:7776 cannot be reached")]).lackOfPermission == nil)
   }
 
+  @Test func givesNoEstimateWhileAFullDiskBlocksTheMove() throws {
+    let move = "moving to node1, node2: 94 %"
+    var healthy = try status("node1")
+    healthy.progress = "\(move), less than a minute left"
+    var full = try status("node2", attention: "\(move); group dd: no space")
+    full.progress = full.attention
+    #expect(try report([.up(healthy)]).progress == ["\(move), less than a minute left"])
+    let blocked = try report([.up(healthy), .up(full)])
+    #expect(blocked.progress == [move])
+    #expect(blocked.unsettled == "node2: \(move); group dd: no space")
+  }
+
   @Test func waitsWhileAnythingIsToBeDone() throws {
     var moving = try status("node1")
     moving.repair = "3 keys may have fewer copies than they should, for 7 s"

@@ -49,7 +49,20 @@ struct ClusterReport: Equatable, Sendable {
     let lines = entries.compactMap { entry in
       entry.status?.progress.flatMap { entry.status?.attention?.contains($0) == true ? nil : $0 }
     }
-    return Array(Set(lines)).sorted()
+    return Array(Set(blockedMove == nil ? lines : lines.map(Self.withoutEstimate))).sorted()
+  }
+
+  /// The host that cannot move values, and why; nil if there is none. The others do not know, and still estimate the time left.
+  var blockedMove: String? {
+    for entry in entries {
+      if let text = entry.status?.progress, text.contains("; group ") { return "\(entry.name): \(text)" }
+    }
+    return nil
+  }
+
+  private static func withoutEstimate(_ line: String) -> String {
+    guard line.hasSuffix(" left"), let comma = line.lastIndex(of: ",") else { return line }
+    return String(line[..<comma])
   }
 
   /// How repair gets on, a line for each node that has something to do.

@@ -24,7 +24,7 @@ extension ClusterReport {
       return reason.map { "\(entry.name): \($0)" }
         ?? "\(entry.name) \(entry.state == .silent ? "does not answer" : "is down")"
     }
-    if let text = progress.first { return text }
+    if let text = blockedMove ?? progress.first { return text }
     for entry in entries {
       guard let status = entry.status else { continue }
       if let text = status.progress ?? status.repair { return "\(entry.name): \(text)" }
