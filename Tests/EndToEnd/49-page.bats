@@ -28,9 +28,12 @@ has_copies() { [[ $(curl --silent 'http://127.0.0.1:7776/?layout' | jq .current.
 
 has_layout() { curl --silent --fail --output has_layout "http://127.0.0.1:$PORT/?layout"; }
 
-@test "the admin port shows the cluster, and leads to the values" {
+@test "the admin port shows the cluster and when a disk will be full, and leads to the values" {
+  # In the last week node 2 has used a fifth of what is free now.
+  printf 'kvnode growth 1\n%s 0\n%s %s\n' $((EPOCHSECONDS - 7 * 86400)) $((EPOCHSECONDS - 60)) \
+    $(($(stat --file-system --format '%a * %S' "$CLUSTER") / 5)) >"$CLUSTER/node2/growth"
   start_cluster
-  look cluster admin
+  look cluster admin node2
 }
 
 @test "a new cluster says first that it does not serve yet, and which host is missing" {
@@ -79,7 +82,7 @@ EOF
 @test "with one host down and another full, the page says that uploads fail, and counts each value once" {
   configure 2 full '[Node]' MinFree=99%
   start_with_copies
-  look cluster shortage "$(node_pid 3)"
+  look cluster shortage "$(node_pid 3)" "$(node_pid 4)"
 }
 
 @test "a host that is added fills, and how long that takes is told" {

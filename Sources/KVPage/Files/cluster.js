@@ -112,7 +112,10 @@ const guideTitle = (name) => byID(`guide-${name}`)?.querySelector("h3").textCont
 /** The progress of a change of hosts, or what it waits for. Why a new cluster does not serve yet is an alarm. */
 function showMove(nodes, layout) {
   const plain = (text) => text.replace(/^moving to [^:]+:/, layout?.next ? `Spreading values over ${counted(layout.next.members.length, "host")}:` : "$&");
-  const lines = [...new Set(nodes.map((node) => node.progress).filter((text) => text && !text.startsWith("no layout yet")).map(plain))];
+  // Only a host that cannot move values knows of it: the others still estimate the time left.
+  const isBlocked = nodes.some((node) => node.progress?.includes("; group "));
+  const progress = (node) => (isBlocked ? node.progress?.replace(/, [^,]+ left$/, "") : node.progress);
+  const lines = [...new Set(nodes.map(progress).filter((text) => text && !text.startsWith("no layout yet")).map(plain))];
   byID("move").hidden = lines.length === 0;
   if (lines.length === 0) return;
   const { groups, moved } = layout ?? {};

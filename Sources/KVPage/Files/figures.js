@@ -43,15 +43,18 @@ const valuesOf = (node) => (node.error ? cluster.known.get(node.node)?.values ??
 
 /**
  * The values and their bytes, each value counted once. Hosts that miss values, because their disk is full or being filled, are
- * left out: what they hold is estimated from the others.
+ * left out: what they hold is estimated from the others, if there are any. With one copy, a full host misses nothing.
  */
 function storedOnce(nodes, layout) {
   const members = layout?.current?.members ?? [];
   const weight = (node) => (layout?.current?.placement === "rendezvous" && members.find((member) => member.name === node.node)?.weight) || 1;
   const isFilling = (node) => layout?.next && hostState(node, layout)[0] === "filling" && members.some((member) => member.name === node.node);
-  const complete = nodes.filter((node) => valuesOf(node) !== undefined && !isFull(node) && !isReadOnly(node) && !isFilling(node));
+  const copies = layout?.current?.replicas ?? 1;
+  const known = nodes.filter((node) => valuesOf(node) !== undefined && !isFilling(node));
+  const writable = known.filter((node) => !isFull(node) && !isReadOnly(node));
+  const complete = copies > 1 && writable.some((node) => !node.error && node.values > 0) ? writable : known;
   const sum = (hosts, measure) => hosts.reduce((total, node) => total + measure(node), 0);
-  const scale = sum(nodes, weight) / (sum(complete, weight) || 1) / (layout?.current?.replicas ?? 1);
+  const scale = sum(nodes, weight) / (sum(complete, weight) || 1) / copies;
   const told = complete.filter((node) => !node.error);
   const meanSize = sum(told, (node) => node.bytes) / (sum(told, (node) => node.values) || 1);
   const values = Math.round(sum(complete, valuesOf) * scale);

@@ -52,6 +52,7 @@ function hostState(node, layout) {
 function fullText(node) {
   const days = node.full_in_days;
   if (days === undefined || days > 365 || isFull(node)) return "";
+  if (days < 1) return ", full within a day";
   const [count, unit] = days < 14 ? [days, "day"] : days < 90 ? [Math.round(days / 7), "week"] : [Math.round(days / 30), "month"];
   return `, full in about ${counted(count, unit)}`;
 }

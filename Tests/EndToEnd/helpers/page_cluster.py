@@ -15,11 +15,16 @@ from selenium.webdriver.common.action_chains import ActionChains
 from selenium.webdriver.common.keys import Keys
 
 
-def admin():
-    """The port for the administrator has the page too, and leads to the values."""
+def admin(growing=None):
+    """The port for the administrator has the page too, and leads to the values. The disk of the host `growing` fills up."""
     with Browser("http://127.0.0.1:7777/") as page:
         page.until_text("#alarm-summary", "All is well: all 4 hosts answer")
         assert len(page.all("#hosts tr")) == 4
+        if growing:
+            page.until_text("#host-" + growing, ", full in about ")
+            assert page.text("#hosts").count("full in") == 1
+            texts = page.run("return [0, 1, 35, 180, 400].map((days) => fullText({ full_in_days: days }))")
+            assert texts == [", full within a day", ", full in about 1 day", ", full in about 5 weeks", ", full in about 6 months", ""], texts
         page.until("the plots", lambda: len(page.all("#plots svg")) == 4)
         page.click("#host-node3 button", "Plots")
         page.until("one host's", lambda: page.run("return document.getElementById('history-host').value") == "node3")
@@ -100,7 +105,7 @@ def disks():
             page.until_text("#alarms", text)
 
 
-def shortage(victim):
+def shortage(victim, second_victim):
     """The disk of node 2 is full, which three copies bear, until another host is down too: then some uploads fail."""
     for number in range(60):
         store(b"value %d" % number)
@@ -116,6 +121,17 @@ def shortage(victim):
         assert 503 in statuses and 201 in statuses, statuses
         # Each is there three times, and some are not on the full disk: the share of a host varies.
         assert 45 <= before <= 75 and 45 <= stored_count(page) <= 75, (before, stored_count(page))
+        os.kill(int(second_victim), signal.SIGKILL)
+        # Up to 12 more by now. A page that is loaded anew has never heard from the two hosts.
+        for _ in range(2):
+            page.until_text("#figures", "2 of 4")
+            assert 45 <= stored_count(page) <= 85, stored_count(page)
+            page.driver.refresh()
+        counts = page.run("""
+            const [full, well] = [{ health: "no space", values: 60, bytes: 60 }, { health: "ok", values: 10, bytes: 10 }];
+            return [[[full], 1], [[full, well], 1], [[full, full, full], 3]]
+              .map(([nodes, replicas]) => storedOnce(nodes, { current: { replicas } }).values);""")
+        assert counts == [60, 70, 60], "values on full disks count too: %s" % counts
 
 
 def stored_count(page):
@@ -169,6 +185,10 @@ def moving():
         page.until_text("#move-progress", " left")
         progress = page.run("const bar = document.querySelector('#move-progress progress'); return [bar.value, bar.max]")
         assert 0 < progress[0] < progress[1], progress
+        blocked = page.run("""
+            showMove([", less than a minute left", "; group dd: no space"].map((end) => ({ progress: `moving to a, b: 94 %${end}` })));
+            return byID("move-progress").innerText;""")
+        assert "no space" in blocked and " left" not in blocked, blocked
 
 
 def keyboard():

@@ -101,6 +101,7 @@ def many(folder):
         page.click("#replace-uploads")
         page.until_text("#uploads-sum", "4 of 4 files uploaded")
         assert fetch(b"many/00") == b"new"
+        cancel_all(page, folder, names[4:9])
         page.click("#choose-all")
         page.click("#chosen-delete")
         page.until_text("#question", "Delete 60 values?")
@@ -115,6 +116,32 @@ def many(folder):
         left = [name for name in names if fetch(b"many/" + name.encode())]
         assert 0 < len(left) < 60
         page.until("what is left", lambda: page.names() == left)
+
+
+def cancel_all(page, folder, names):
+    """Of five uploads, "Cancel all" ends the three in flight and the two that wait. All can be retried."""
+    page.click("#clear-uploads")
+    page.click("#replaces")
+    # Each upload stays in flight until it is aborted.
+    page.run("""
+        const send = put;
+        window.signals = [];
+        window.put = (upload, path, signal) => new Promise((resolve) => {
+          signals.push(signal);
+          signal.addEventListener("abort", () => resolve({ status: 0 }));
+        });
+        window.mend = () => { window.put = send; };""")
+    page.all("#files")[0].send_keys("\n".join(os.path.abspath(os.path.join(folder, name)) for name in names))
+    page.until_text("#upload-rows", "waiting")
+    assert warns(page)
+    page.click("#cancel-uploads")
+    page.until_text("#uploads-sum", "0 of 5 files uploaded · 5 not uploaded")
+    assert page.run("return signals.map((signal) => signal.aborted)") == [True] * 3
+    assert page.text("#upload-rows").count("cancelled") == 5 and not page.text("#cancel-uploads") and not warns(page)
+    page.run("mend()")
+    page.click("#retry-uploads")
+    page.until_text("#uploads-sum", "5 of 5 files uploaded")
+    assert all(fetch(b"many/" + name.encode()) == b"new" for name in names)
 
 
 def warns(page):
