@@ -48,18 +48,23 @@ is_narrow() { ! LC_ALL=C.UTF-8 grep -E '.{81}' <<<"$output"; }
   assert_equal 4 "$(grep -Ec '^[^ ]+ +(ok|down) ' <<<"$output")"
 }
 
-@test "a full host counts as missing for writes" {
+@test "a full host counts as missing for writes, and says why it lacks copies" {
   configure 2 full '[Node]' MinFree=99%
   kill_node 2
   start_node 2
   eventually 30 is_full 2
   on_terminal "$KVCTL" status --node 127.0.0.1
   assert_matches "^node2 takes no more values: no space.* All values can still be read and written." "${output//$'\n'/ }"
+  kvctl_via 127.0.0.1 put "$(key_owned_by 2 key)" value
+  eventually 30 lacks_copies 'no space'
   kill_node 3
   on_terminal "$KVCTL" status --node 127.0.0.1
   assert_equal "50 % of the keys cannot be written; all can be read." "${output%%$'\n'*}"
   is_narrow
 }
+
+# lacks_copies REASON: status gives that reason for missing copies.
+lacks_copies() { [[ $(kvctl status 2>&1) =~ "fewer copies than they should, for "[0-9]+" s: $1" ]]; }
 
 is_full() { [[ $(status "$1" health) == *"no space"* ]]; }
 
@@ -92,6 +97,8 @@ wants_token() { ! told "$1" >/dev/null; }
   ends_with 4 kvctl_via 127.0.0.3 status --json
   assert_equal "node3 node1 node2 node4" "$(jq -r '[.nodes[].node] | join(" ")' <<<"$output")"
   assert_equal "true true false true" "$(jq -r '[.nodes[].up] | join(" ")' <<<"$output")"
+  kvctl_via 127.0.0.3 put "$(key_owned_by 2 key)" value
+  eventually 30 lacks_copies 'no answer from node2'
 }
 
 @test "status --wait ends once a replaced disk has all its copies" {

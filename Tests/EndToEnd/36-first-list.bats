@@ -160,6 +160,23 @@ serves_alone() {
   assert_equal 12 "$(curl --silent --fail "http://127.0.0.1:$PORT/?list" | jq '.values | length')"
 }
 
+@test "a host without the list logs once that it refuses another, however often that asks" {
+  # A new host refuses all other machines, but these nodes share one.
+  configure 1 others '[Access]' AllowedPeers=192.0.2.0/24
+  start_node 1
+  list 2 1 2
+  start_node 2
+  eventually 30 has_refused 10
+  eventually 10 log_has 1 'is not allowed (AllowedPeers=)'
+  assert_equal '' "$(grep -o 'refused: .*AllowedPeers=.*' "$CLUSTER/node1.log" | sort | uniq --repeated)"
+}
+
+# has_refused COUNT: node 1 has refused at least so many requests.
+has_refused() {
+  curl --silent --fail http://127.0.0.1:7777/metrics |
+    awk -v count="$1" '/^kvnode_requests_total.*client_error/ { sum += $2 } END { exit sum < count }'
+}
+
 @test "while values move, none is called stranded" {
   local node number
   start_node 1

@@ -70,6 +70,9 @@ has_moved() {
     ! grep -qE '^(layout|copies):' status
 }
 
+# await_copies HOST: waits as the documents say.
+await_copies() { on "$1" env KVNODE_TOKEN="$(on node1 cat /root/admin.token)" timeout 600 kvctl status --wait; }
+
 is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
 
 @test "operating.md: a host alone, and how it does" {
@@ -116,6 +119,7 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
 @test "network.md: another port" {
   typed node4 docs/network.md '## Another port'
   [ "$(on node4 kvctl cat backup/monday.tar)" = cat ]
+  [[ $(journal node4 --unit kvnode) != *'Listen=7700 is not used'* ]]
   on node4 sh -c 'rm -r /etc/systemd/system/kvnode.socket.d /etc/kvnode.conf.d/port.conf
     systemctl daemon-reload; systemctl stop kvnode; systemctl start kvnode'
   [ "$(on node4 kvctl cat backup/monday.tar)" = cat ]
@@ -150,15 +154,16 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
   has_property node3 ActiveState failed
   [ "$(get node1 node1 photos/cat.jpg)" = cat ]
   typed node3 README.md '### A replaced disk'
-  # In the first seconds the others do not know yet that its disk is new.
-  eventually on node3 sh -c 'grep -q cat /var/lib/kvnode/values/*/photos%2Fcat.jpg'
+  await_copies node3
+  on node3 sh -c 'grep -q cat /var/lib/kvnode/values/*/photos%2Fcat.jpg'
   eventually is_well
 }
 
 @test "disks.md: a disk that is replaced while the host runs" {
   on node2 sh -c 'systemctl stop kvnode; rm -rf /var/lib/kvnode/*'
   typed node2 docs/disks.md '## A replaced disk'
-  eventually on node2 sh -c 'grep -q cat /var/lib/kvnode/values/*/photos%2Fcat.jpg'
+  await_copies node1
+  on node2 sh -c 'grep -q cat /var/lib/kvnode/values/*/photos%2Fcat.jpg'
   eventually is_well
 }
 
@@ -185,6 +190,7 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
 @test "hosts.md: a host is removed" {
   typed node1 docs/hosts.md '## Remove a host'
   eventually has_moved 3
+  await_copies node1
   typed node1 docs/hosts.md 'Its values move to the others'
   is_stored photos/dog.jpg dog
 }
