@@ -26,6 +26,8 @@ package enum NodeQuestion: Hashable, Sendable {
   case values([ReadQuestion])
   /// Where shall I read this version for my cache? Or: this came of it.
   case transfer(TransferNote)
+  /// Which checksums and fields do your copies of these keys have? Answered by `values` without bytes, and without a vote.
+  case fields([Key])
 }
 
 /// A question about what is held of a key, which changes nothing: such are put together.
@@ -194,6 +196,9 @@ extension NodeQuestion {
     case .transfer(let note):
       writer.write(UInt8(13))
       note.write(to: &writer)
+    case .fields(let keys):
+      writer.write(UInt8(14))
+      writer.write(keys) { $0.write($1.bytes) }
     case .values(let questions):
       writer.write(UInt8(12))
       writer.write(questions) { $1.write(to: &$0) }
@@ -223,6 +228,9 @@ extension NodeQuestion {
     case 11: self = .reads(try ReadQuestion.list(reading: &reader))
     case 12: self = .values(try ReadQuestion.list(reading: &reader))
     case 13: self = .transfer(try TransferNote(reading: &reader))
+    case 14:
+      self = .fields(
+        try reader.list(max: ReadQuestion.countMax) { reader throws(ByteReader.Malformed) in try reader.key() })
     case let other: throw ByteReader.Malformed("the question \(other)")
     }
     try reader.end()

@@ -38,7 +38,7 @@ begin_upload() {
 complete() { s3 "bucket/$1?uploadId=$upload" --data-binary @document "${@:2}"; }
 
 # What a completion does to the node's files, in this order: each step is a call and what it is about.
-STEPS=(renameat:record renameat:object unlinkat:part unlinkat:upload unlinkat:record)
+STEPS=(renameat:record renameat:object unlinkat:upload unlinkat:part unlinkat:record)
 
 # file_of WHAT OBJECT: the name of the file.
 file_of() {
@@ -56,9 +56,13 @@ file_of() {
 # die_at STEP OBJECT: has the upload completed by a node that dies when it comes to the step, and starts it again.
 die_at() {
   inject 1 "${1%:*}:signal=KILL" "$(file_of "${1#*:}" "$2")"
-  assert_equal 000 "$(complete "$2")"
-  kill_node 1
+  # The client does not wait for the last two steps.
+  case $1 in
+    unlinkat:part | unlinkat:record) assert_equal 200 "$(complete "$2")" ;;
+    *) assert_equal 000 "$(complete "$2")" ;;
+  esac
   wait "$tracer" || true
+  kill_node 1
   start_node 1
 }
 

@@ -393,6 +393,36 @@ upload() {
   assert_matches "<ChecksumCRC32>$(crc32 <value)</ChecksumCRC32>" "$(cat body)"
 }
 
+# How many HEAD requests all nodes have had, from clients and from each other.
+heads() {
+  for node in "${NODES[@]}"; do metric "$node" 'kvnode_requests_total{dialect="http",operation="HEAD",outcome="ok"}'; done |
+    awk '{ sum += $1 } END { print sum + 0 }'
+}
+
+has_no_parts() { [[ -z $(find "$CLUSTER"/node?/values -name "*$1*" -size +0) ]]; }
+
+@test "the checksums of parts take no request each, and a completed upload leaves no part" {
+  s3 1 many -X PUT
+  s3 1 'many/x?uploads' -X POST -H 'x-amz-checksum-algorithm: CRC32'
+  id=$(sed -n 's:.*<UploadId>\(.*\)</UploadId>.*:\1:p' body)
+  # More than fit in one message.
+  for part in {1..70}; do
+    echo "$part" >value
+    assert_equal 200 "$(s3 1 "many/x?partNumber=$part&uploadId=$id" --upload-file value)"
+  done
+  before=$(heads)
+  for node in "${NODES[@]}"; do
+    s3 "$node" "many/x?uploadId=$id"
+    assert_equal 70 "$(grep -o '<ChecksumCRC32>[^<]*' body | sort -u | wc -l)"
+  done
+  (($(heads) - before < 70))
+  last="<PartNumber>70</PartNumber><ETag>$(md5sum value | cut -d ' ' -f 1)</ETag><ChecksumCRC32>$(crc32 <value)</ChecksumCRC32>"
+  run ! has_no_parts "$id"
+  assert_equal 200 "$(s3 2 "many/x?uploadId=$id" --data-binary "<CompleteMultipartUpload><Part>$last</Part></CompleteMultipartUpload>")"
+  refuses NoSuchUpload 404 3 "many/x?uploadId=$id"
+  eventually 20 has_no_parts "$id"
+}
+
 # uploads BUCKET: how many there are.
 uploads() {
   s3 1 "$1?uploads" >status

@@ -27,7 +27,7 @@ package struct MessageDesk: Sendable {
       }
       return greeting(for: hello).bytes
     }
-    if case .values = question, let failure = cluster.topology.disagreement(with: mark, about: "MESSAGE") {
+    if question.isAboutValues, let failure = cluster.topology.disagreement(with: mark, about: "MESSAGE") {
       throw .refused(failure)
     }
     guard let answer = await take(question) else {
@@ -79,6 +79,8 @@ package struct MessageDesk: Sendable {
       return .reads(await calls.take(questions))
     case .values(let questions):
       return .values(smallValues(questions))
+    case .fields(let keys):
+      return .values(await fields(of: keys))
     case .transfer(let note):
       return await transfers.take(note)
     }

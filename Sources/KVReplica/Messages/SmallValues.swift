@@ -18,4 +18,21 @@ extension MessageDesk {
       return .value(SmallValue(head, bytes))
     }
   }
+
+  /// The checksums and fields of the copies on this disk, whether they are current or not.
+  func fields(of keys: [Key]) async -> [ValueAnswer] {
+    await calls.store.perform {
+      keys.map { key in (try? calls.store.open(key)?.head).map { .value(SmallValue($0, [])) } ?? .alone }
+    }
+  }
+}
+
+extension NodeQuestion {
+  /// Whether the answer has what clients stored, which no node of another cluster may be given.
+  var isAboutValues: Bool {
+    switch self {
+    case .values, .fields: true
+    default: false
+    }
+  }
 }

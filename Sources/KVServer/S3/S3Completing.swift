@@ -15,17 +15,16 @@ extension S3Gateway {
   ) async throws(ExchangeError) -> Response {
     let wanted = try refusing { () throws(S3Error) in try S3Completion(try XMLDocument.s3(document)) }
     let object = try await completed(wanted, id, exchange)
-    await forgetCompleted(exchange.upload(id), exchange.cluster)
+    // The object is made, whatever becomes of this: `forgetCompleted` tries again.
+    _ = try? await values.delete(try Self.key(exchange.upload(id).name))
     let result = S3CompleteResult(
       location: location, bucket: exchange.bucket,
       key: exchange.objectKey, tag: object.tag, checksum: object.checksum)
     return .xml(result.document)
   }
 
-  /// The object is made, whatever becomes of this: what stays is given up as any upload that no client has ended.
-  private func forgetCompleted(_ upload: S3UploadName, _ cluster: Cluster) async {
-    do throws(ExchangeError) { try await forget(upload, cluster) } catch {}
-  }
+  /// Removes the parts once the client has its answer. What cannot be removed expires like an unfinished upload.
+  func forgetCompleted(_ upload: S3UploadName) async { _ = try? await forget(upload, values.current.value) }
 
   /// The object that the upload has become, by this request or an earlier one.
   private func completed(
@@ -108,7 +107,8 @@ extension S3Gateway {
     var digests: [StatedDigest.Algorithm] = []
     var stated: StatedDigest?
     if let checksum = known.checksum {
-      properties.partChecksums = try await checksums(of: parts, checksum.algorithm, wanted)
+      properties.partChecksums = try Self.verified(
+        try await checksums(of: parts, checksum.algorithm, exchange.cluster), checksum.algorithm, wanted)
       if checksum.kind == .fullObject {
         // It is computed over the bytes, and kept with them.
         (properties.checksum, digests) = (nil, [checksum.algorithm.digest])
@@ -152,16 +152,13 @@ extension S3Gateway {
     return "\(Hexadecimal.digits(MD5.digest(sums)))-\(parts.count)"
   }
 
-  /// The checksums of the parts, which are kept with them. What the client repeats must be the same.
-  private func checksums(
-    of parts: [ListedValue], _ algorithm: S3Checksum.Algorithm, _ wanted: S3Completion
-  ) async throws(ExchangeError) -> [String] {
-    let known = await forEach(parts) { part throws(ExchangeError) in
-      try await head(part.key).flatMap { S3Object($0).checksum }
-    }
+  /// The checksums of the parts as texts. What the client repeats must be the same.
+  private static func verified(
+    _ known: [S3Checksum?], _ algorithm: S3Checksum.Algorithm, _ wanted: S3Completion
+  ) throws(ExchangeError) -> [String] {
     var texts: [String] = []
     for (checksum, named) in zip(known, wanted.parts) {
-      guard let checksum = try checksum.get(), checksum.algorithm == algorithm,
+      guard let checksum, checksum.algorithm == algorithm,
         named.checksum.map({ $0.text == checksum.text }) ?? true
       else {
         throw ExchangeError(S3Error(.invalidPart, "part \(named.number) has another checksum"))

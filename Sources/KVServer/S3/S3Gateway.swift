@@ -25,17 +25,21 @@ struct S3Gateway: Sendable {
   @inline(never)
   func serve(_ arrival: S3Arrival, _ cluster: Cluster, of client: inout Client) async {
     let exchange = exchange(arrival, cluster, client)
+    var completed: S3UploadName?
     await record.exchange(RequestAbout(arrival, exchange), of: &client) { client throws(ExchangeError) in
       try record.admit(&client, asPeer: false, cluster)
       switch exchange {
       case .success(let exchange):
         let answer = try await answer(to: exchange, of: &client)
+        if case .completeUpload(let id) = exchange.request.action { completed = exchange.upload(id) }
         return try await sender.send(answer, to: &client)
       case .failure(let error):
         await holdBack(client, after: error)
         throw ExchangeError(error)
       }
     }
+    // On the connection's task, so that MaxConnections= bounds it and a node that stops waits for it.
+    if let completed { await forgetCompleted(completed) }
   }
 
   /// A client that guesses at secrets is told no faster than one that guesses at tokens.
@@ -77,6 +81,8 @@ struct S3Gateway: Sendable {
     guard exchange.request.action.mayTakeLong else {
       return Answer(try await answer(to: exchange, document, at: client))
     }
+    // The client's next request must not wait behind the removal of the parts.
+    if case .completeUpload = exchange.request.action { client.closeAfterAnswer() }
     let location = client.location(exchange.head.target.path, exchange)
     return Answer(
       try await client.keepInformed { () async throws(ExchangeError) in

@@ -97,17 +97,16 @@ extension S3Gateway {
     let details = S3Upload(
       key: exchange.objectKey, id: listing.uploadID, begun: begun.modifiedAt, owner: exchange.owner(properties),
       checksum: properties.checksum.map { ($0.algorithm, $0.kind) })
-    let shown = await forEach(page.parts) { part throws(ExchangeError) in
-      // Listings know nothing of it.
-      let known = properties.checksum == nil ? nil : try await head(part.value.key)
-      return S3Part(
-        number: part.number, byteCount: part.value.byteCount, checksum: known.flatMap { S3Object($0).checksum },
+    var known = [S3Checksum?](repeating: nil, count: page.parts.count)
+    if let algorithm = properties.checksum?.algorithm {
+      known = try await checksums(of: page.parts.map(\.value), algorithm, exchange.cluster)
+    }
+    let shown = zip(page.parts, known).map { part, checksum in
+      S3Part(
+        number: part.number, byteCount: part.value.byteCount, checksum: checksum,
         arrival: S3Part.Arrival(date: part.value.modifiedAt, tag: part.value.s3Tag))
     }
-    return .xml(
-      listing.document(
-        bucket: exchange.bucket, details, try shown.map { part throws(ExchangeError) in try part.get() },
-        isTruncated: page.isTruncated))
+    return .xml(listing.document(bucket: exchange.bucket, details, shown, isTruncated: page.isTruncated))
   }
 
   /// The parts that have come, behind the one with that number; at most so many.
