@@ -156,14 +156,15 @@ PYTHON
 
 # All suites, several at a time.
 run_suites() {
-  local suite client bats=(bats --formatter cat --timing)
+  local suite client bats=(bats --formatter cat --timing) own_mounts=()
+  if ((EUID == 0)); then own_mounts=(unshare --mount); fi
   echo "== suites"
   # Without it the test that needs it is skipped; so with clients that Debian does not have.
   Tests/EndToEnd/helpers/fetch-axe >"$results/axe.log" 2>&1 || true
   for client in mc s5cmd polars; do
     Tests/EndToEnd/helpers/fetch-client "$client" >"$results/$client.log" 2>&1 || true
   done
-  start_suite machines in_session env BATS_FORMATTER=cat Tests/EndToEnd/machines/run
+  start_suite machines in_session "${own_mounts[@]}" env BATS_FORMATTER=cat Tests/EndToEnd/machines/run
   for suite in "${LONG_SUITES[@]}"; do start_suite "$suite" apart "${bats[@]}" "Tests/EndToEnd/$suite.bats"; done
   for suite in "${ENCRYPTED_SUITES[@]}"; do
     start_suite "encrypted-$suite" apart env KVNODE_TLS=1 "${bats[@]}" "Tests/EndToEnd/$suite.bats"
@@ -197,9 +198,10 @@ run_suite() {
   echo "$told"
 }
 
-# apart COMMAND...: runs it in a network of its own, since all suites take the same port of the same addresses.
+# apart COMMAND...: runs it in a network of its own, since all suites take the same port of the same addresses; and with mounts of
+# its own, since a namespace that another suite makes would inherit them, and keep a disk mounted that this one has unmounted.
 apart() {
-  if ((SUITES_AT_ONCE == 1)); then "$@"; else in_session unshare --net sh -c 'ip link set lo up && exec "$@"' sh "$@"; fi
+  if ((SUITES_AT_ONCE == 1)); then "$@"; else in_session unshare --net --mount sh -c 'ip link set lo up && exec "$@"' sh "$@"; fi
 }
 
 # in_session COMMAND...: Linux shares the processors evenly among sessions (autogroup in sched(7)), so that a suite with many busy
