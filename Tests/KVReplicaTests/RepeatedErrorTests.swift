@@ -17,4 +17,10 @@ import Testing
       #expect(error.text == step.text)
     }
   }
+
+  @Test func theErrorsOfFiftyHostsAreLoggedOnceEach() {
+    var error = RepeatedError()
+    let logged = (0..<500).count { error.note("node\($0 % 50) is refused", at: Instant(nanoseconds: 1)) }
+    #expect(logged == 50)
+  }
 }

@@ -4,7 +4,8 @@ import KVCore
 /// then once an hour.
 package struct RepeatedError: Sendable {
   private static let silence = Duration.seconds(3600)
-  private static let textsMax = 16
+  /// Each host of a large cluster may cause a text of its own.
+  private static let textsMax = 256
 
   /// What it says; nil while all is well.
   package private(set) var text: String?

@@ -215,6 +215,10 @@ package struct UploadFetch: Sendable {
   package func receive(_ descriptor: KVCluster.Descriptor, of key: Key) async throws(ExchangeError) {
     var request = ValueRequest(.get, key)
     request.options.upload = descriptor.upload
+    // First, so that a full disk does not have its source begin the value again and again.
+    var staged = try stored(request) { () throws(StoreError) in
+      try store.stage(key, byteCount: descriptor.valueBytes)
+    }
     let link = PeerLink(peers: peers, peer: peer, limits: cluster.limits, subject: request.subject)
     let head = PeerProtocol.head(request, to: peer, mark: cluster.topology.relayMark)
     var connection = try await link.connect(isRepeatable: true)
@@ -223,9 +227,6 @@ package struct UploadFetch: Sendable {
     guard case .value(let value) = response, value.byteCount == descriptor.valueBytes else {
       if case .failure(let failure) = response { throw .refused(failure) }
       throw .refused(Failure(.unavailable, "\(request.subject): \(peer) has another value"))
-    }
-    var staged = try stored(request) { () throws(StoreError) in
-      try store.stage(key, byteCount: descriptor.valueBytes)
     }
     var body = BodyReader(.length(descriptor.valueBytes))
     var turn = Turn()
