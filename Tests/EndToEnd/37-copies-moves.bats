@@ -100,7 +100,7 @@ has_all() {
     kill_node "$node"
     rm -rf "$CLUSTER/node$node"
   done
-  assert_matches 'too few of its owners' "$(get 1 key1)"
+  assert_matches 'too few of the hosts with its copies' "$(get 1 key1)"
   # A host of which there was a sign of life lately is not given up.
   eventually 60 "$KVCTL" --config "$CLUSTER/node1.conf" layout force --yes --accept-loss node2 --accept-loss node3
   has_all 20 1

@@ -66,7 +66,7 @@ package struct RepairLoop: Sendable {
       record.obstacle = obstacle(outcome, layout)
       guard let news = record.queue.withBacklog({ $0.finish(key, outcome.forBacklog, at: .now) }) else { continue }
       logger.warning(
-        "a key's copies cannot be repaired, which is tried again at longer and longer intervals: \(news)",
+        "cannot repair the copies of a key, will retry: \(news)",
         metadata: ["key": "\(key)"])
     }
   }

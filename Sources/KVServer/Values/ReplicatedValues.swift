@@ -85,7 +85,7 @@ struct ReplicatedValues: Sendable {
         break
       }
     }
-    throw .refused(Failure(.unavailable, "\(request.subject): it is written all the time"))
+    throw .refused(Failure(.unavailable, "\(request.subject): too many concurrent writes; try again"))
   }
 
   /// Answers from another owner what was agreed on; nil if none has it any more.
@@ -137,7 +137,7 @@ struct ReplicatedValues: Sendable {
 
   private func unavailable(_ request: ValueRequest) -> Failure {
     Failure(
-      .unavailable, "\(request.subject): too few of its owners can be asked; nothing was done",
+      .unavailable, "\(request.subject): too few of the hosts with its copies are available; nothing was done",
       outcome: WriteOutcome.none)
   }
 
@@ -346,7 +346,8 @@ struct ReplicatedValues: Sendable {
 
   private func unknown(_ request: ValueRequest) -> Failure {
     Failure(
-      .unavailable, "\(request.subject): an owner does not answer, so it is not known whether it was done",
+      .unavailable,
+      "\(request.subject): a host with a copy does not answer, so it is not known whether it was done; a GET tells",
       outcome: .unknown)
   }
 }
