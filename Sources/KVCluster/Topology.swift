@@ -5,7 +5,7 @@ import KVCore
 package final class Topology: Sendable {
   /// Where a request goes.
   package enum Route: Equatable, Sendable {
-    case own(Say)
+    case own(GroupOwnership)
     /// To another node, or to others that answer for the key as well.
     case peer(Peer, others: [Peer])
     case refused(Failure)
@@ -141,8 +141,8 @@ package final class Topology: Sendable {
 
   /// What tells whether another node means the same owner of a slot's only copy; nil if there is none such.
   package func epoch(ofOneOwned slot: Slot) -> UInt64? {
-    guard let say = layout?.say(slot.group), !say.isShared else { return nil }
-    return say.epoch
+    guard let ownership = layout?.ownership(slot.group), !ownership.isShared else { return nil }
+    return ownership.epoch
   }
 
   /// Where a request about a key of that slot goes. A request that was relayed here is never relayed on, so no pair of
@@ -156,7 +156,7 @@ package final class Topology: Sendable {
       return .refused(
         Failure(.unavailable, "\(subject()): \(nodeName), which answered for the key, was given up with what it has"))
     }
-    if owns(slot) || owner(of: slot) == nil && layout == nil { return .own(layout?.say(slot.group) ?? .alone) }
+    if owns(slot) || owner(of: slot) == nil && layout == nil { return .own(layout?.ownership(slot.group) ?? .alone) }
     guard let (owner, others) = owners(of: slot) else {
       let name = layout?.coordinator(of: slot).name ?? ""
       return .refused(

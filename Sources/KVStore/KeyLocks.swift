@@ -2,7 +2,7 @@ import KVCore
 import Synchronization
 
 /// Turns at keys.
-package typealias KeyTurns = Turns<Key>
+package typealias KeyLocks = Turns<Key>
 
 /// Turns at what tasks want to change, such as a key: one task at a time has it, across waits for the disk and for other
 /// nodes. Tasks that only look have a turn together.

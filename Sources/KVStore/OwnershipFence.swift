@@ -5,9 +5,9 @@ import Synchronization
 
 /// Which groups of keys this node decides about alone, and since when. What it does alone is done under the lock of the key,
 /// where it looks here: so nothing that began alone is done any more once others have got a say.
-package final class GroupGates: Sendable {
+package final class OwnershipFence: Sendable {
   private struct State {
-    var gates = [Say](repeating: .alone, count: ValuePath.shards.count)
+    var gates = [GroupOwnership](repeating: .alone, count: ValuePath.shards.count)
     /// Whether nothing is done alone for a moment, whatever the gates say.
     var isHeld = false
   }
@@ -18,12 +18,12 @@ package final class GroupGates: Sendable {
 
   /// Whether this node has decided about the group alone ever since the epoch.
   func isAlone(_ group: Int, since epoch: UInt64) -> Bool {
-    state.withLock { !$0.isHeld && $0.gates[group] == Say(epoch: epoch, isShared: false) }
+    state.withLock { !$0.isHeld && $0.gates[group] == GroupOwnership(epoch: epoch, isShared: false) }
   }
 
   func hold(_ isHeld: Bool) { state.withLock { $0.isHeld = isHeld } }
 
-  func set(_ new: [Say]) {
+  func set(_ new: [GroupOwnership]) {
     precondition(new.count == ValuePath.shards.count, "each group has a gate")
     state.withLock { $0.gates = new }
   }
@@ -35,7 +35,7 @@ extension Store {
 
   /// Says who has a say about each group. When this returns, nothing is under way that began under the old gates of those
   /// that differ.
-  package func set(_ gates: [Say]) {
+  package func set(_ gates: [GroupOwnership]) {
     let isVoting = gates.contains { $0.isShared }
     if isVoting { prepareToVote() }
     self.gates.set(gates)

@@ -8,7 +8,7 @@ package final class Registers: Sendable {
   private static let attemptsMax = 3
 
   private let store: Store
-  let turns = KeyTurns()
+  let turns = KeyLocks()
   let fetches: UploadFetches
 
   package init(_ store: Store) { (self.store, fetches) = (store, UploadFetches(store)) }

@@ -99,7 +99,7 @@ package struct ScrubPace {
   private let bytesPerSecondMax: Int?
   private let start = Instant.now
   private var bytesRead = 0
-  private var turn = Turn()
+  private var turn = TimeSlice()
 
   package init(bytesPerSecondMax: Int?) {
     self.bytesPerSecondMax = bytesPerSecondMax

@@ -40,7 +40,7 @@ package final class Store: Sendable {
   /// What the groups hold in short, as far as it has been asked for.
   let summaries = GroupSummaries()
   /// Which groups others have a say about too.
-  let gates = GroupGates()
+  let gates = OwnershipFence()
   /// Held while the disk gets ready to vote.
   let preparation = Mutex(())
   /// From which size on a file that has lost its name is freed only when that is durable, and no lock is held.

@@ -133,7 +133,7 @@ package struct Fan {
   package func run(
     _ body: inout BodyReader, from source: inout Stream, tap: (RawSpan) -> Bool
   ) async throws(Failure) -> Int {
-    var turn = Turn()
+    var turn = TimeSlice()
     var byteCount = 0
     let began = Instant.now
     while true {

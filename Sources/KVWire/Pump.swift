@@ -52,7 +52,7 @@ package struct Pump {
     _ body: inout BodyReader, from source: inout Stream, to sink: borrowing Stream
   ) async throws(PumpError) -> End {
     var outbox = Outbox(pipes: pipes)
-    var turn = Turn()
+    var turn = TimeSlice()
     var byteCount = 0
     defer { if byteCount >= Self.largeBytesMin { sink.setFillsPackets(false) } }
     while true {

@@ -291,7 +291,7 @@ import KVLinux
     let linger = Linger(announcedBytes: announcedBytes)
     let deadline = Instant.after(linger.timeout)
     idleTimeout = Linger.idleTimeout
-    var turn = Turn()
+    var turn = TimeSlice()
     var takenBytes = 0
     while Instant.now < deadline, linger.bytesMax.map({ takenBytes < $0 }) ?? true {
       do {

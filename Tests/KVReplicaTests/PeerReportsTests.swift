@@ -4,11 +4,11 @@ import Testing
 
 @testable import KVReplica
 
-@Suite struct HeardHostsTests {
+@Suite struct PeerReportsTests {
   private static let other = DiskID(high: 0, low: 2)
 
-  private func hosts() -> HeardHosts {
-    HeardHosts(ownDisk: DiskID(high: 0, low: 1), remembered: [], isWithheld: false)
+  private func hosts() -> PeerReports {
+    PeerReports(ownDisk: DiskID(high: 0, low: 1), remembered: [], isWithheld: false)
   }
 
   private func hello(process: UInt64, boots: UInt64, used: UInt64 = 0) -> Hello {

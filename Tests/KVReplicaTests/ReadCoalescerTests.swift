@@ -7,11 +7,11 @@ import Testing
 @testable import KVReplica
 
 /// Those who want to know the same at the same time find out together, and nobody is told what was asked before he came.
-@Suite struct JointReadingsTests {
-  private let readings = JointReadings()
-  private let question: JointReadings.Question
+@Suite struct ReadCoalescerTests {
+  private let readings = ReadCoalescer()
+  private let question: ReadCoalescer.Question
 
-  init() throws { question = JointReadings.Question(key: try Key(text: "key"), layoutVersion: 1) }
+  init() throws { question = ReadCoalescer.Question(key: try Key(text: "key"), layoutVersion: 1) }
 
   /// Has somebody ask while so many others come, and then lets him end, as all after him do. Returns how many have asked, and
   /// who was told by whom: each who asks finds a holder that is his own.

@@ -4,7 +4,7 @@ import TestSupport
 @testable import KVReplica
 @testable import KVServer
 
-@Suite(.hangLimit) struct ServeTests {
+@Suite(.hangLimit) struct ConnectionServerTests {
   private static let unsupported = "ERROR: Unsupported operation (only PUT/GET/DEL supported)\n"
 
   @Test func putsGetsAndDeletes() async throws {

@@ -7,13 +7,13 @@ import Testing
 @testable import KVReplica
 @testable import KVServer
 
-@Suite(.hangLimit) struct PeerLookTests {
+@Suite(.hangLimit) struct PeerProbeTests {
   /// Node 1 looks at node 2.
   private static func look(_ nodes: TestNodes) async -> Peer {
     let node = nodes.nodes[0]
     let cluster = node.current.value
     let peer = cluster.configuration.peers[1]
-    await PeerLook(peers: node.peers, current: node.current, network: Wire.executor).look(at: [peer], cluster)
+    await PeerProbe(peers: node.peers, current: node.current, network: Wire.executor).look(at: [peer], cluster)
     return peer
   }
 

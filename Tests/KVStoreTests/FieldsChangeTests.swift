@@ -97,7 +97,8 @@ import TestSupport
 
   @Test func nothingIsDoneAloneOnceOthersHaveAVote() async throws {
     let before = try await put()
-    fixture.store.set([Say](repeating: Say(epoch: 1, isShared: true), count: ValuePath.shards.count))
+    fixture.store.set(
+      [GroupOwnership](repeating: GroupOwnership(epoch: 1, isShared: true), count: ValuePath.shards.count))
     await #expect(throws: StoreError.shared) {
       try await fixture.store.change(try change(of: before, to: [:]), of: key)
     }

@@ -29,7 +29,7 @@ import Testing
   }
 
   private func accept() async throws -> RegisterAnswer? {
-    fixture.store.set((0..<256).map { _ in Say(epoch: 1, isShared: true) })
+    fixture.store.set((0..<256).map { _ in GroupOwnership(epoch: 1, isShared: true) })
     let ballot = try fixture.store.votes.ballot(above: .none)
     return await Registers(fixture.store).answer(
       .accept(ballot, descriptor), key, isCurrent: { true }, from: nil, fetch: { _ in false })

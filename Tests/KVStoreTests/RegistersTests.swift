@@ -24,7 +24,7 @@ import Testing
   private var store: Store { fixture.store }
 
   private func open(epoch: UInt64, isShared: Bool) {
-    store.set((0..<256).map { _ in Say(epoch: epoch, isShared: isShared) })
+    store.set((0..<256).map { _ in GroupOwnership(epoch: epoch, isShared: isShared) })
   }
 
   private func ask(
@@ -54,7 +54,7 @@ import Testing
     let before = relaxed.store.progress
     try await relaxed.put(key, [1])
     #expect(relaxed.store.progress == before)
-    relaxed.store.set((0..<256).map { _ in Say(epoch: 1, isShared: true) })
+    relaxed.store.set((0..<256).map { _ in GroupOwnership(epoch: 1, isShared: true) })
     let ballot = try relaxed.store.votes.ballot(above: .none)
     let answer = await Registers(relaxed.store).answer(
       .accept(ballot, deletion(ballot)), key, isCurrent: { true }, from: nil, fetch: { _ in false })
@@ -503,7 +503,7 @@ import Testing
   }
 
   @Test func thoseWhoLookDoSoTogetherAndNotWhileSomethingIsDone() async throws {
-    let turns = KeyTurns()
+    let turns = KeyLocks()
     let key = key
     #expect(await turns.withLook(at: key) { await turns.withLook(at: key) { true } } == .some(true))
     #expect(await turns.withTurn(of: key) { await turns.withLook(at: key) { true } } == .some(nil))
@@ -521,7 +521,7 @@ import Testing
   }
 
   @Test func requestsAboutOneKeyTakeTurns() async throws {
-    let turns = KeyTurns()
+    let turns = KeyLocks()
     let key = key
     try await withThrowingTaskGroup(of: Int?.self) { group in
       let inside = Counter()

@@ -16,7 +16,7 @@ import Testing
     fixture = try StoreFixture()
     registers = Registers(fixture.store)
     key = try Key(text: "hashme")
-    fixture.store.set((0..<256).map { _ in Say(epoch: 1, isShared: true) })
+    fixture.store.set((0..<256).map { _ in GroupOwnership(epoch: 1, isShared: true) })
   }
 
   private var store: Store { fixture.store }

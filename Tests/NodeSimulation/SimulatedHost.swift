@@ -57,7 +57,7 @@ final class SimulatedHost: Sendable {
     configuration.dataDirectory = dataPath
     let node = try Node(
       configuration, version: "simulated", openFilesMax: 4096, logger: logger,
-      rooms: Rooms(network: network, disk: disk, closer: closer)
+      executors: Executors(network: network, disk: disk, closer: closer)
     ) { [index, self] addresses, timeout, idleTimeout throws(StreamError) in
       try await self.network.connect(
         .host(index), to: Self.index(of: addresses[0]), within: timeout, idleTimeout: idleTimeout)

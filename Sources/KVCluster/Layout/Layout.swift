@@ -63,7 +63,7 @@ package struct GroupState: Hashable, Sendable {
 }
 
 /// Who has a say about a group's keys, as seen by a node that has one.
-package struct Say: Hashable, Sendable {
+package struct GroupOwnership: Hashable, Sendable {
   /// The version of the layout at which the say last changed; 0 without a layout.
   package let epoch: UInt64
   /// Whether others have it too.
@@ -72,7 +72,7 @@ package struct Say: Hashable, Sendable {
   package init(epoch: UInt64, isShared: Bool) { (self.epoch, self.isShared) = (epoch, isShared) }
 
   /// Where there is no layout.
-  package static let alone = Say(epoch: 0, isShared: false)
+  package static let alone = GroupOwnership(epoch: 0, isShared: false)
 }
 
 /// Who is in the cluster and where values are: one version of what the nodes decide among themselves.
@@ -180,7 +180,9 @@ package struct Layout: Hashable, Sendable {
   package var movedGroupCount: Int { groups.count { $0.phase == .new } }
 
   /// How things stand with a group.
-  package func say(_ group: Int) -> Say { Say(epoch: groups[group].epoch, isShared: isShared(group)) }
+  package func ownership(_ group: Int) -> GroupOwnership {
+    GroupOwnership(epoch: groups[group].epoch, isShared: isShared(group))
+  }
 
   /// Whether more than one node may have a say about a group.
   package func isShared(_ group: Int) -> Bool { current.copies > 1 || groups[group].phase != .old }

@@ -1,6 +1,6 @@
 /// Keeps a connection whose other end is always ready from holding its thread for good: a turn ends after so long a
 /// time or so many bytes, whichever comes first.
-package struct Turn {
+package struct TimeSlice {
   private static let bytesMax = 8 << 20
 
   private var bytes = 0

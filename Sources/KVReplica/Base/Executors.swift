@@ -18,7 +18,7 @@ import KVStore
 ///
 /// Files are opened with `O_NOATIME`, since to note when one was read may take the disk. Before Linux 6.5 there is no cachestat(2): to
 /// ask for bytes that are not in memory then begins to read them, which waits if the disk's queue is full.
-package struct Rooms: Sendable {
+package struct Executors: Sendable {
   /// Connections: heads, refusals, small values that the page cache holds or another node has, and what others are asked about
   /// their keys.
   package let connections: Lanes

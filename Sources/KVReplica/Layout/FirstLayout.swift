@@ -4,7 +4,7 @@ import KVLinux
 import KVStore
 
 /// The first layout that a host learns of: what its disk has by then was stored while no other host knew of it.
-extension Layouts {
+extension LayoutStore {
   /// Moves the values to `joining/` that this host does not simply keep as the one owner of their slots. False if that
   /// fails; then everything is as before.
   func leaveForCluster(_ layout: Layout, since record: LayoutAcceptor.Record) -> Bool {

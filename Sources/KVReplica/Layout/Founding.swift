@@ -4,7 +4,7 @@ import KVLinux
 import KVStore
 
 /// Holding changes back while the hosts decide on their first layout, as `FoundingHold` says.
-extension Layouts {
+extension LayoutStore {
   /// For how long a promise alone holds changes back. The host that asked for it has given up by then.
   private static let promiseMax = Duration.seconds(5)
   /// For how long this host then lets its clients go on, and promises nothing.

@@ -7,7 +7,7 @@ import Logging
 import Synchronization
 
 /// Going by what was decided. On the disk threads.
-extension Layouts {
+extension LayoutStore {
   /// Goes by a layout that was decided, if it is newer. What was missed under the present one is put aside before.
   func learn(_ layout: Layout) {
     // Before others wait for this change.
@@ -24,7 +24,7 @@ extension Layouts {
         return
       }
       note(nil, as: \.obstacle)
-      go(by: layout, file, acceptor)
+      enforce(layout, file, acceptor)
       endStandingAlone()
       log(layout, since: before.known)
     }
@@ -62,7 +62,7 @@ extension Layouts {
     changing.withLock { _ in
       let acceptor = state.withLock { $0.acceptor }
       guard let known, let file = write(acceptor) else { return }
-      go(by: known, file, acceptor)
+      enforce(known, file, acceptor)
     }
   }
 
@@ -116,13 +116,13 @@ extension Layouts {
 
   /// Goes by a layout that is on the disk. First nothing new is done alone that others have a say about by it; then what
   /// is asked under the one before is refused; and when nothing of that is under way any more, others are answered by it.
-  func go(by layout: Layout, _ file: LayoutFile.Contents, _ acceptor: LayoutAcceptor) {
+  func enforce(_ layout: Layout, _ file: LayoutFile.Contents, _ acceptor: LayoutAcceptor) {
     store.votes.become(layout.member(of: ownDisk) ?? Member(0))
     // A host that is given up stores nothing alone any more.
     let isLost = layout.member(of: ownDisk).map(layout.lost.contains) ?? false
     store.set(
       layout.groups.indices.map { group in
-        Say(epoch: layout.groups[group].epoch, isShared: isLost || layout.isShared(group))
+        GroupOwnership(epoch: layout.groups[group].epoch, isShared: isLost || layout.isShared(group))
       })
     store.hold(false)
     current.take(layout, disk: ownDisk, known: file.addresses)

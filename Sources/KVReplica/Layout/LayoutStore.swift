@@ -8,7 +8,7 @@ import Synchronization
 
 /// What this node knows of the cluster's layout: what is in force, how its disk has voted, and what the other hosts have
 /// told lately.
-package final class Layouts: Sendable {
+package final class LayoutStore: Sendable {
   package struct State {
     package var file: LayoutFile.Contents
     var acceptor: LayoutAcceptor
@@ -57,7 +57,7 @@ package final class Layouts: Sendable {
   package let state: Mutex<State>
   /// Others that hang do not keep it from voting for longer.
   private let introductionEnd = Instant.after(.seconds(10))
-  package let heard: HeardHosts
+  package let heard: PeerReports
   /// One changes the file at a time.
   let changing = Mutex(())
 
@@ -79,14 +79,14 @@ package final class Layouts: Sendable {
     // How many there are is found out later.
     if try !store.groups(in: StoreName.joining).isEmpty { joining.begin(count: 1) }
     isFresh = try !store.hasValues()
-    heard = HeardHosts(ownDisk: store.disk, remembered: file.remembered, isWithheld: store.votes.record.isWithheld)
+    heard = PeerReports(ownDisk: store.disk, remembered: file.remembered, isWithheld: store.votes.record.isWithheld)
     state = Mutex(
       State(
         file: file, acceptor: LayoutAcceptor(file.record, horizon: store.votes.begunAbove),
         companions: Companions(file.companions), isMarkedAlone: try store.isMarkedAlone(),
         unswept: Set(0..<Layout.groupCount)))
     if let layout = file.record.known {
-      go(by: layout, file, state.withLock { $0.acceptor })
+      enforce(layout, file, state.withLock { $0.acceptor })
     } else if state.withLock({ $0.isMarkedAlone && $0.companions.hosts.isEmpty }) {
       current.stand(alone: true)
     }
@@ -263,7 +263,7 @@ package final class Layouts: Sendable {
   }
 
   /// Takes note of what a host has told. What is remembered of its disk, where that has gone back since.
-  package func take(_ hello: Hello, by way: HeardHosts.Way) -> DiskHistory? {
+  package func take(_ hello: Hello, by way: PeerReports.Way) -> DiskHistory? {
     let record = record
     let isMember = [record.known, record.layout].contains { layout in
       layout?.members.contains { $0.disk == hello.disk && $0.name == hello.name } ?? false
@@ -284,7 +284,7 @@ package final class Layouts: Sendable {
 
   /// Why this disk's word does not count. Before it knows of a layout it has helped to decide nothing that the others need
   /// not all agree to once more.
-  package var doubt: HeardHosts.Doubt? {
+  package var doubt: PeerReports.Doubt? {
     let doubt = heard.doubt
     if case .putBack? = doubt, known == nil { return nil }
     return doubt

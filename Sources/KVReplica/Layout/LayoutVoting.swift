@@ -7,7 +7,7 @@ import Logging
 import Synchronization
 
 /// Voting about it. On the disk threads.
-extension Layouts {
+extension LayoutStore {
   package func prepare(_ ballot: Ballot) -> LayoutAnswer? {
     guard mayVote, known != nil || mayHoldChanges, reach(ballot) else { return nil }
     return changing.withLock { _ in

@@ -8,7 +8,7 @@ import Logging
 ///
 /// The disk may hold values that were deleted since, and the other owners forget deletions after a while. So it rejoins as a
 /// new, empty disk, and gets the current values from them.
-extension Layouts {
+extension LayoutStore {
   /// Whether the other owners of all that this disk holds are enough without it.
   var isDispensable: Bool {
     guard let known, let member = known.member(of: ownDisk) else { return false }
@@ -29,7 +29,7 @@ extension Layouts {
         try store.votes.beginAnew(as: .random())
         heard.begin(as: ownDisk)
         state.withLock { $0.synced = [] }
-        go(by: known, file, acceptor)
+        enforce(known, file, acceptor)
       } catch {
         return logger.error("what is on a disk that was put back cannot be put aside, and is tried again: \(error)")
       }

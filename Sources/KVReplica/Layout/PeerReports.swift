@@ -4,7 +4,7 @@ import KVLinux
 import Synchronization
 
 /// What the other hosts have told of themselves, and what that says of this host's own disk.
-package final class HeardHosts: Sendable {
+package final class PeerReports: Sendable {
   /// For how long what a host has told of itself counts.
   static let freshness = Duration.seconds(5)
   private static let heardMax = 2 * Layout.membersMax

@@ -9,7 +9,7 @@ import KVStore
 /// - Any other host with values goes by its list until then. It remembers the hosts with which it does so (`Companions`), and no first
 ///   layout leaves one of them out.
 /// - A new disk answers for no key, unless a listed host is of version 0.1.0, which knows no layout.
-extension Layouts {
+extension LayoutStore {
   /// Whether this host has stored values on its own. It then goes on doing so until a layout has its disk, whether or not
   /// the other listed hosts answer: no other host can know of its keys. A disk without values may be a new one of a host
   /// that had many, so it proves nothing.

@@ -4,15 +4,15 @@ import KVLinux
 
 /// Tells the other hosts again and again how this one does, and hears how they do: so a layout reaches every host, and a wish
 /// every host that has to agree to it.
-struct LayoutExchange: Sendable {
+struct Heartbeat: Sendable {
   /// How long between two rounds, while nothing changes and while something does.
   private static let pace = Duration.seconds(1)
   private static let quickPace = Duration.milliseconds(100)
   /// A power cut takes what was heard of other disks within this time.
   private static let savingInterval = Duration.seconds(30)
 
-  package let layouts: Layouts
-  package let desk: MessageDesk
+  package let layouts: LayoutStore
+  package let peerRequests: PeerRequestHandler
 
   /// Goes on until the task is cancelled.
   package func run() async {
@@ -37,7 +37,7 @@ struct LayoutExchange: Sendable {
   /// Tells all other hosts how this one does, and hears how they do.
   func tellAll() async {
     let cluster = layouts.current.value
-    let replies = await desk.exchangeWithAll(cluster)
+    let replies = await peerRequests.exchangeWithAll(cluster)
     layouts.asked(
       cluster, silent: replies.filter { $0.1 == .silence }.map(\.0),
       older: Set(replies.filter { $0.1 == .isOlder }.map(\.0)))

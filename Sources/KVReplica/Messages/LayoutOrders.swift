@@ -10,7 +10,7 @@ package struct LayoutOrders: Sendable {
     case force
   }
 
-  package let layouts: Layouts
+  package let layouts: LayoutStore
   let proposer: LayoutProposer
 
   /// Carries an order out, and says what came of it. `lost` are the hosts that are given up.
@@ -26,7 +26,7 @@ package struct LayoutOrders: Sendable {
       case .force:
         guard !names.isEmpty else { throw LayoutOrder.Void("nobody is named who is to be given up") }
         order = try .givingUp(
-          names, of: layout, heard: layouts.heard.lately(within: Layouts.signOfLife), own: layouts.hello)
+          names, of: layout, heard: layouts.heard.lately(within: LayoutStore.signOfLife), own: layouts.hello)
       }
     } catch {
       throw Failure(.badRequest, "LAYOUT: \(error)")

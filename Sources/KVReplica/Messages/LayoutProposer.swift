@@ -9,10 +9,10 @@ struct LayoutProposer: Sendable {
   private static let pace = Duration.milliseconds(20)
   private static let answerTimeout = Duration.seconds(5)
 
-  package let layouts: Layouts
+  package let layouts: LayoutStore
   package let store: Store
   package let peers: PeerClient
-  package let desk: MessageDesk
+  package let peerRequests: PeerRequestHandler
   package let network: IOExecutor
 
   /// Goes on until the task is cancelled.
@@ -112,7 +112,7 @@ struct LayoutProposer: Sendable {
   /// Asks all hosts again what they hold. The layout that follows from that; nil if one of them does not answer, or another
   /// is in its place.
   private func count(_ hosts: [Hello], _ cluster: ClusterID, _ ballot: Ballot) async -> Layout? {
-    let replies = await desk.exchangeWithAll(layouts.current.value)
+    let replies = await peerRequests.exchangeWithAll(layouts.current.value)
     let plan = layouts.plan
     guard replies.allSatisfy({ $0.1 == .heard }), plan.foundingHosts.map(\.disk) == hosts.map(\.disk),
       let list = plan.founding
@@ -155,7 +155,7 @@ struct LayoutProposer: Sendable {
       group.addTask(executorPreference: network) {
         // A host that has not been heard of may have to be told first that it has gone back.
         if name != cluster.configuration.nodeName, !layouts.heard.lately().contains(where: { $0.name == name }) {
-          await desk.catchUp(with: name, cluster)
+          await peerRequests.catchUp(with: name, cluster)
         }
         // What a disk says that has forgotten votes, and may not know it yet, does not count.
         guard case .layout(let answer, let disk)? = await answer(to: question, of: name, cluster),
@@ -173,14 +173,14 @@ struct LayoutProposer: Sendable {
   }
 
   private func answer(to question: NodeQuestion, of name: String, _ cluster: Cluster) async -> NodeAnswer? {
-    if name == cluster.configuration.nodeName { return await desk.take(question) }
+    if name == cluster.configuration.nodeName { return await peerRequests.take(question) }
     guard let peer = cluster.topology.peer(named: name) else { return nil }
     return await peers.ask(question, of: peer, cluster)
   }
 
   /// All hosts are told at once; one that is not reached hears of it later.
   private func tell(_ layout: Layout) async {
-    _ = await desk.take(.learnLayout(layout))
+    _ = await peerRequests.take(.learnLayout(layout))
     let cluster = layouts.current.value
     await withDiscardingTaskGroup { group in
       for peer in cluster.topology.otherStoringPeers {

@@ -5,9 +5,9 @@ import KVLinux
 import KVStore
 
 /// Answers what only nodes ask each other.
-package struct MessageDesk: Sendable {
-  package let layouts: Layouts
-  package let calls: RegisterCalls
+package struct PeerRequestHandler: Sendable {
+  package let layouts: LayoutStore
+  package let acceptors: Acceptors
   package let writes: Writes
   package let errands: Errands
   package let network: IOExecutor
@@ -42,7 +42,7 @@ package struct MessageDesk: Sendable {
     case .hello(let hello):
       let cluster = layouts.current.value
       if let peer = cluster.topology.peer(named: hello.name) {
-        calls.peers.watch.spoke(peer)
+        acceptors.peers.watch.spoke(peer)
         // It has no vote before it has been found, and counts for nothing here until it is.
         if layouts.heard.noteCall(hello), hello.disk != layouts.ownDisk {
           _ = errands.take(about: nil) { await exchange(with: peer, cluster) }
@@ -57,26 +57,26 @@ package struct MessageDesk: Sendable {
       await onDisk { layouts.learn(layout) }
       return .noted
     case .register(let question):
-      return await calls.takeFromOther(question)
+      return await acceptors.takeFromOther(question)
     case .held(let question):
       return await held(question)
     case .write(let order):
       return await writes.take(order)
     case .digests(let question):
       return await answer(question) { () throws(StoreError) in
-        .digests(try await calls.store.summary(of: Int(question.group)).digest)
+        .digests(try await acceptors.store.summary(of: Int(question.group)).digest)
       }
     case .states(let question, let slots, let behind):
       return await answer(question) { () throws(StoreError) in
-        let (page, isLast) = try await calls.store.states(
+        let (page, isLast) = try await acceptors.store.states(
           of: Int(question.group), in: slots, behind: behind, limit: NodeAnswer.heldMax)
         return .states(page, isLast: isLast)
       }
     case .look(let key):
-      calls.missed.note(key)
+      acceptors.missed.note(key)
       return .noted
     case .reads(let questions):
-      return .reads(await calls.take(questions))
+      return .reads(await acceptors.take(questions))
     case .values(let questions):
       return .values(smallValues(questions))
     case .fields(let keys):
@@ -103,7 +103,7 @@ package struct MessageDesk: Sendable {
       return .otherLayout(layouts.known?.version ?? 0)
     }
     do throws(StoreError) {
-      return try await calls.store.perform { () async throws(StoreError) in try await look() }
+      return try await acceptors.store.perform { () async throws(StoreError) in try await look() }
     } catch {
       return nil
     }
@@ -118,8 +118,8 @@ package struct MessageDesk: Sendable {
       return .otherLayout(layouts.known?.version ?? 0)
     }
     do throws(StoreError) {
-      let (page, isLast) = try await calls.store.perform { () async throws(StoreError) in
-        try await calls.registers.held(of: group, behind: question.behind, limit: NodeAnswer.heldMax) { slot in
+      let (page, isLast) = try await acceptors.store.perform { () async throws(StoreError) in
+        try await acceptors.registers.held(of: group, behind: question.behind, limit: NodeAnswer.heldMax) { slot in
           layout.view(of: slot).nextOwners?.contains(question.member) ?? false
         }
       }
@@ -150,7 +150,7 @@ package struct MessageDesk: Sendable {
   /// Tells a node how this one does and hears how it does.
   @discardableResult
   package func exchange(with peer: Peer, _ cluster: Cluster) async -> Exchanged {
-    switch await calls.peers.reply(to: .hello(layouts.hello), of: peer, cluster) {
+    switch await acceptors.peers.reply(to: .hello(layouts.hello), of: peer, cluster) {
     case .answer(.hello(let hello, let layout, let remembered)):
       _ = layouts.take(hello, by: .answer)
       if let layout { await onDisk { layouts.learn(layout) } }
@@ -170,6 +170,6 @@ package struct MessageDesk: Sendable {
   }
 
   private func onDisk<Value: Sendable>(_ call: @Sendable () -> Value) async -> Value {
-    await calls.store.perform { () async in call() }
+    await acceptors.store.perform { () async in call() }
   }
 }

@@ -2,18 +2,18 @@ import KVCluster
 import KVCore
 import KVStore
 
-extension MessageDesk {
+extension PeerRequestHandler {
   /// The requested values that are in memory here, if this node is their only owner and the asking node has the same layout.
   func smallValues(_ questions: [ReadQuestion]) -> [ValueAnswer] {
     let topology = layouts.current.value.topology
     guard layouts.heard.twinName == nil else { return questions.map { _ in .alone } }
     // Clients wait for them, though a node asks.
-    calls.peers.metrics.noteForeground()
+    acceptors.peers.metrics.noteForeground()
     return questions.map { question in
       let slot = question.key.slot
       guard layouts.epoch(of: slot.group) == question.epoch, topology.epoch(ofOneOwned: slot) == question.epoch,
         topology.owns(slot),
-        let (head, bytes) = calls.store.readCached(question.key, bytesMax: SizeForecast.smallBytesMax)
+        let (head, bytes) = acceptors.store.readCached(question.key, bytesMax: SizeForecast.smallBytesMax)
       else { return .alone }
       return .value(SmallValue(head, bytes))
     }
@@ -21,8 +21,8 @@ extension MessageDesk {
 
   /// The checksums and fields of the copies on this disk, whether they are current or not.
   func fields(of keys: [Key]) async -> [ValueAnswer] {
-    await calls.store.perform {
-      keys.map { key in (try? calls.store.open(key)?.head).map { .value(SmallValue($0, [])) } ?? .alone }
+    await acceptors.store.perform {
+      keys.map { key in (try? acceptors.store.open(key)?.head).map { .value(SmallValue($0, [])) } ?? .alone }
     }
   }
 }

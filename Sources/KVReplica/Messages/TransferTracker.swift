@@ -8,11 +8,11 @@ import Synchronization
 final class TransferTracker: Sendable {
   private static let keysMax = 16 << 10
 
-  private let layouts: Layouts
+  private let layouts: LayoutStore
   /// Of each key the version that was wanted last.
   private let versions = Mutex(RecentlyUsed<(upload: UploadID, fanOut: FanOut)>(countMax: keysMax))
 
-  init(_ layouts: Layouts) { self.layouts = layouts }
+  init(_ layouts: LayoutStore) { self.layouts = layouts }
 
   /// Nil if this host does not have the version: then the next owner is asked.
   func take(_ note: TransferNote) async -> NodeAnswer? {

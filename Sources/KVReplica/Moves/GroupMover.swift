@@ -12,14 +12,14 @@ struct GroupMover: Sendable {
   private static let groupWidth = 2
   private static let width = 4
 
-  package let layouts: Layouts
+  package let layouts: LayoutStore
   package let keys: KeyMover
-  package let desk: MessageDesk
+  package let peerRequests: PeerRequestHandler
   package let network: IOExecutor
   private let claims = GroupClaims()
 
-  init(layouts: Layouts, keys: KeyMover, desk: MessageDesk, network: IOExecutor) {
-    (self.layouts, self.keys, self.desk, self.network) = (layouts, keys, desk, network)
+  init(layouts: LayoutStore, keys: KeyMover, peerRequests: PeerRequestHandler, network: IOExecutor) {
+    (self.layouts, self.keys, self.peerRequests, self.network) = (layouts, keys, peerRequests, network)
   }
 
   /// Goes on until the task is cancelled.
@@ -42,7 +42,7 @@ struct GroupMover: Sendable {
         hasNews = hasNews || attempt == .arrived
       } else {
         // The host that decides what follows need not wait until every host is told anyway.
-        if hasNews { await desk.exchangeWithAll(layouts.current.value) }
+        if hasNews { await peerRequests.exchangeWithAll(layouts.current.value) }
         hasNews = false
         let pause = layouts.known?.next == nil ? Self.idlePace : Self.pace
         guard await IOExecutor.current.wait(until: .after(pause)) == .timedOut else { return }
@@ -117,8 +117,8 @@ struct GroupMover: Sendable {
   }
 
   private func answer(to question: HeldQuestion, _ member: Member, _ cluster: Cluster) async -> NodeAnswer? {
-    if question.source == member { return await desk.take(.held(question)) }
-    return await keys.calls.peers.ask(.held(question), of: question.source, cluster)
+    if question.source == member { return await peerRequests.take(.held(question)) }
+    return await keys.acceptors.peers.ask(.held(question), of: question.source, cluster)
   }
 
   /// Takes over some keys, a few at a time. Begins no more once one cannot be had.

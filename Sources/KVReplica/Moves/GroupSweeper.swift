@@ -17,8 +17,8 @@ struct GroupSweeper: Sendable {
     case silence
   }
 
-  package let layouts: Layouts
-  package let calls: RegisterCalls
+  package let layouts: LayoutStore
+  package let acceptors: Acceptors
 
   /// Goes on until the task is cancelled.
   package func run() async {
@@ -48,8 +48,8 @@ struct GroupSweeper: Sendable {
     }
     let keys: [Key]
     do throws(SystemError) {
-      keys = try await calls.store.perform { () async throws(SystemError) in
-        try calls.store.keys(of: group, where: isForeign)
+      keys = try await acceptors.store.perform { () async throws(SystemError) in
+        try acceptors.store.keys(of: group, where: isForeign)
       }
     } catch {
       return true
@@ -60,9 +60,9 @@ struct GroupSweeper: Sendable {
       let word = await word(about: key, layout)
       if case .silence = word { isWhole = false }
       guard case .taken(let ballot) = word else { continue }
-      await calls.store.perform {
+      await acceptors.store.perform {
         // What cannot be removed now is found again after the next change, or start.
-        do throws(StoreError) { try await calls.store.remove(key, holding: ballot, if: isCurrent) } catch { return }
+        do throws(StoreError) { try await acceptors.store.remove(key, holding: ballot, if: isCurrent) } catch { return }
       }
     }
     return isWhole
@@ -71,9 +71,9 @@ struct GroupSweeper: Sendable {
   /// A group of which this node is the sole owner needs no tombstones: no other member votes about it, and
   /// a later owner begins with nothing.
   private func forgetDeletions(of group: Int, if isCurrent: @Sendable () -> Bool) async {
-    await calls.store.perform {
+    await acceptors.store.perform {
       // What cannot be removed now is found again after the next change, or start.
-      do throws(StoreError) { try await calls.store.forgetDeletions(of: group, if: isCurrent) } catch { return }
+      do throws(StoreError) { try await acceptors.store.forgetDeletions(of: group, if: isCurrent) } catch { return }
     }
   }
 
@@ -83,8 +83,8 @@ struct GroupSweeper: Sendable {
   private func word(about key: Key, _ layout: Layout) async -> Word {
     let held: Held?
     do throws(StoreError) {
-      held = try await calls.store.perform { () async throws(StoreError) in
-        try await calls.store.held(key)
+      held = try await acceptors.store.perform { () async throws(StoreError) in
+        try await acceptors.store.held(key)
       }
     } catch {
       return .notTaken
@@ -95,7 +95,7 @@ struct GroupSweeper: Sendable {
     let owners = layout.view(of: key.slot).owners
     // From who is given up no word will come.
     for owner in owners where !layout.lost.contains(owner) {
-      switch await calls.ask(.read, key, of: owner, layout, source: nil) {
+      switch await acceptors.ask(.read, key, of: owner, layout, source: nil) {
       case .answer(.holds(let testimony), _):
         if let theirs = testimony.held, theirs.hasBytes, Self.isTaken(held, by: theirs) { taking += 1 }
       default: silent += 1

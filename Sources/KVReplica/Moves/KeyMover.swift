@@ -17,8 +17,8 @@ struct KeyMover: Sendable {
   /// Several new owners may settle one key: they do not go on in step.
   private static let pauseMilliseconds = 20
 
-  package let calls: RegisterCalls
-  package let runner: RoundRunner
+  package let acceptors: Acceptors
+  package let coordinator: Coordinator
   package let pace: MovePace
   package let metrics: Metrics
 
@@ -48,16 +48,16 @@ struct KeyMover: Sendable {
   /// Has the disk here learn what is decided; its bytes come before: a client that wants to write the key meanwhile does not wait
   /// for them. False if only a round can tell, or the bytes cannot be had from those who have them.
   private func learn(_ held: HeldKey, from holders: [Member], _ layout: Layout) async throws(MoveObstacle) -> Bool {
-    let own = calls.layouts.current.value.topology.ownMember
+    let own = acceptors.layouts.current.value.topology.ownMember
     // The owner that comes first is not asked for everything.
     let sources = holders.filter { $0 != own && !layout.lost.contains($0) }.shuffled()
-    let (arrived, source) = await calls.bring(held, from: sources, pace)
+    let (arrived, source) = await acceptors.bring(held, from: sources, pace)
     if case .current = arrived { return true }
     let question = RegisterQuestion(
       version: layout.version, epoch: layout.groups[held.key.slot.group].epoch, key: held.key,
       request: .learn(held.ballot, held.descriptor), source: source)
-    let answer = await calls.take(question)
-    await calls.drop([held.descriptor.upload], of: held.key)
+    let answer = await acceptors.take(question)
+    await acceptors.drop([held.descriptor.upload], of: held.key)
     switch answer {
     case .register(.done, _):
       if arrived == .fetched { metrics.countMovedValue() }
@@ -72,9 +72,9 @@ struct KeyMover: Sendable {
   /// Makes certain what is decided, and reads that: the round's quorum may be without this node. Nil if there is nothing.
   private func settle(_ key: Key, _ layout: Layout) async throws(MoveObstacle) -> Decision? {
     for attempt in 1...Self.attemptsMax {
-      switch await runner.run(.certainty, key, layout).outcome {
+      switch await coordinator.run(.certainty, key, layout).outcome {
       case .chosen:
-        switch try? await runner.read(key, layout, calls.layouts.current.value) {
+        switch try? await coordinator.read(key, layout, acceptors.layouts.current.value) {
         case .chosen(nil, _, _)?: return nil
         case .chosen(let held?, let holders, _)?:
           return Decision(
@@ -95,13 +95,13 @@ struct KeyMover: Sendable {
   }
 
   private func checkSpace(for held: HeldKey) throws(MoveObstacle) {
-    do throws(StoreError) { try calls.store.checkSpace(for: held.descriptor.valueBytes) } catch {
+    do throws(StoreError) { try acceptors.store.checkSpace(for: held.descriptor.valueBytes) } catch {
       throw .blocked(error.reason)
     }
   }
 }
 
-extension RegisterCalls {
+extension Acceptors {
   /// Removes the bytes of uploads that are no longer needed.
   package func drop(_ uploads: Set<UploadID>, of key: Key) async {
     if uploads.isEmpty { return }

@@ -7,7 +7,7 @@ import KVStore
 import KVWire
 
 /// Asks the owners of a key for their votes, this node's own disk among them.
-package struct RegisterCalls: Sendable {
+package struct Acceptors: Sendable {
   /// What came of asking one owner.
   package enum Reply: Sendable {
     case answer(RegisterAnswer, member: Member)
@@ -19,7 +19,7 @@ package struct RegisterCalls: Sendable {
     case silence
   }
 
-  package let layouts: Layouts
+  package let layouts: LayoutStore
   let registers: Registers
   package let store: Store
   package let peers: PeerClient
@@ -149,7 +149,7 @@ package struct RegisterCalls: Sendable {
   }
 }
 
-extension RegisterCalls {
+extension Acceptors {
   /// What came of bringing bytes here.
   enum Brought {
     case fetched
@@ -229,7 +229,7 @@ package struct UploadFetch: Sendable {
       throw .refused(Failure(.unavailable, "\(request.subject): \(peer) has another value"))
     }
     var body = BodyReader(.length(descriptor.valueBytes))
-    var turn = Turn()
+    var turn = TimeSlice()
     while !body.isComplete {
       guard let count = try staged.append(from: &body, &connection.stream, about: request) else {
         try await connection.stream.waitForBody(about: request)

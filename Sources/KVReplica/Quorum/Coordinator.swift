@@ -4,18 +4,18 @@ import KVLinux
 import KVStore
 
 /// Runs rounds and readings about keys: asks who is to be asked, and tells the state machine what they answer.
-package struct RoundRunner: Sendable {
+package struct Coordinator: Sendable {
   /// How long a round waits before it begins anew, doubled each time; a random part of it, so that two do not go on in step.
   private static let pauseMicroseconds = 500
 
-  package let calls: RegisterCalls
+  package let acceptors: Acceptors
   package let store: Store
   package let network: IOExecutor
   package let errands: Errands
-  let readings = JointReadings()
-  package var missed: RepairQueue { calls.missed }
+  let readings = ReadCoalescer()
+  package var missed: RepairQueue { acceptors.missed }
   /// Two rounds of one node about one key would only outbid each other.
-  let turns = KeyTurns()
+  let turns = KeyLocks()
 
   /// What came of a round.
   package struct Result: Sendable {
@@ -58,7 +58,7 @@ package struct RoundRunner: Sendable {
     _ purpose: Round.Purpose, _ key: Key, _ layout: Layout, _ bytes: Bytes, mayBeWritten: Bool
   ) async -> Result {
     // A disk that may have gone back must not use a ballot twice. The request that asks looks again.
-    guard calls.layouts.mayVote else { return Result(outcome: .moved, mayBeWritten: mayBeWritten) }
+    guard acceptors.layouts.mayVote else { return Result(outcome: .moved, mayBeWritten: mayBeWritten) }
     var round = Round(purpose, layout.view(of: key.slot), mayBeWritten: mayBeWritten)
     var talk = RoundTalk(self, key, layout)
     var effects = round.start()

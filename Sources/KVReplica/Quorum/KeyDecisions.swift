@@ -19,12 +19,12 @@ package protocol KeyDecisions: Sendable {
   func decision(_ key: Key, _ cluster: Cluster) async throws(StaleLayout) -> Decision
 }
 
-extension RoundRunner: KeyDecisions {
-  package var mayVote: Bool { calls.layouts.mayVote }
+extension Coordinator: KeyDecisions {
+  package var mayVote: Bool { acceptors.layouts.mayVote }
 
   package func decision(_ key: Key, _ cluster: Cluster) async throws(StaleLayout) -> Decision {
     guard let layout = cluster.topology.layout else { throw StaleLayout() }
-    let question = JointReadings.Question(key: key, layoutVersion: layout.version)
+    let question = ReadCoalescer.Question(key: key, layoutVersion: layout.version)
     return try await readings.decision(about: question) { () async throws(StaleLayout) in
       for _ in 0..<Self.readingsMax {
         switch try await read(key, layout, cluster) {
@@ -45,7 +45,7 @@ extension RoundRunner: KeyDecisions {
   package func settle(_ key: Key, _ cluster: Cluster) async throws(StaleLayout) -> Decision {
     guard let layout = cluster.topology.layout else { throw StaleLayout() }
     // No other disk may ever have run a round at the same ballot.
-    guard calls.layouts.current.value.topology.ownMember != nil else { return .unavailable }
+    guard acceptors.layouts.current.value.topology.ownMember != nil else { return .unavailable }
     switch await run(.certainty, key, layout).outcome {
     case .chosen(let held): return .chosen(held, holders: layout.view(of: key.slot).voters)
     case .moved: throw StaleLayout()

@@ -12,7 +12,7 @@ struct OwnersReading: Sendable {
   let silent: [Member]
   private let held: [Member: Held]
 
-  init(_ view: View, _ replies: [Member: RegisterCalls.Reply]) throws(StaleLayout) {
+  init(_ view: View, _ replies: [Member: Acceptors.Reply]) throws(StaleLayout) {
     var reading = Reading(view, waitsForAll: true)
     var silent: [Member] = []
     var held: [Member: Held] = [:]

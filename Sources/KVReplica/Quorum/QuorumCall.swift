@@ -60,14 +60,14 @@ struct QuorumCall<Answer: Sendable> {
   }
 }
 
-extension RoundRunner {
+extension Coordinator {
   /// Asks an owner, which may take long.
   func ask(
     _ request: RegisterRequest, _ key: Key, of member: Member, _ layout: Layout, _ bytes: Bytes = .none,
-    _ tell: @escaping @Sendable (RegisterCalls.Reply) -> Void
+    _ tell: @escaping @Sendable (Acceptors.Reply) -> Void
   ) {
-    let isTaken = errands.take(about: member) { [calls] in
-      tell(await calls.ask(request, key, of: member, layout, source: bytes.source, content: bytes.content))
+    let isTaken = errands.take(about: member) { [acceptors] in
+      tell(await acceptors.ask(request, key, of: member, layout, source: bytes.source, content: bytes.content))
     }
     if !isTaken { tell(.silence) }
   }
@@ -75,12 +75,12 @@ extension RoundRunner {
   /// What each of these owners answers; `.silence` for one that does not in time.
   func answers(
     to request: RegisterRequest, _ key: Key, of members: [Member], _ layout: Layout
-  ) async -> [Member: RegisterCalls.Reply] {
-    var call = QuorumCall<(Member, RegisterCalls.Reply)>()
-    await call.ask(members, within: calls.layouts.current.value.limits.connectTimeout) { member, tell in
+  ) async -> [Member: Acceptors.Reply] {
+    var call = QuorumCall<(Member, Acceptors.Reply)>()
+    await call.ask(members, within: acceptors.layouts.current.value.limits.connectTimeout) { member, tell in
       ask(request, key, of: member, layout) { tell((member, $0)) }
     }
-    var replies = Dictionary(uniqueKeysWithValues: members.map { ($0, RegisterCalls.Reply.silence) })
+    var replies = Dictionary(uniqueKeysWithValues: members.map { ($0, Acceptors.Reply.silence) })
     for _ in members {
       guard case .answer(let (member, reply)) = await call.next() else { break }
       replies[member] = reply

@@ -2,7 +2,7 @@ import KVCluster
 import KVCore
 import KVLinux
 
-extension RoundRunner {
+extension Coordinator {
   /// Asks the owners of a key what they hold: as many as may be enough, and all where these do not agree, or take their
   /// time.
   package nonisolated(nonsending) func read(_ key: Key, _ layout: Layout, _ cluster: Cluster) async throws(StaleLayout)
@@ -43,26 +43,26 @@ extension RoundRunner {
   }
 
   /// What came of asking a member.
-  private typealias Reply = (reply: RegisterCalls.Reply, asked: Member)
+  private typealias Reply = (reply: Acceptors.Reply, asked: Member)
 
   private func ask(
     _ key: Key, _ member: Member, _ layout: Layout, _ cluster: Cluster,
-    _ tell: @escaping @Sendable (RegisterCalls.Reply) -> Void
+    _ tell: @escaping @Sendable (Acceptors.Reply) -> Void
   ) async {
     let question = ReadQuestion(epoch: layout.groups[key.slot.group].epoch, key: key)
     if member == cluster.topology.ownMember {
-      guard let answer = await calls.answerAtOnce(question) else {
+      guard let answer = await acceptors.answerAtOnce(question) else {
         return ask(.read, key, of: member, layout, .none, tell)
       }
       return tell(reply(answer, layout))
     }
-    calls.peers.read(question, of: member, cluster) { answer in
+    acceptors.peers.read(question, of: member, cluster) { answer in
       if case .busy? = answer { return ask(.read, key, of: member, layout, .none, tell) }
       tell(answer.map { reply($0, layout) } ?? .silence)
     }
   }
 
-  private func reply(_ answer: ReadAnswer, _ layout: Layout) -> RegisterCalls.Reply {
+  private func reply(_ answer: ReadAnswer, _ layout: Layout) -> Acceptors.Reply {
     switch answer {
     case .register(let answer, let member): .answer(answer, member: member)
     case .otherLayout(let version): version > layout.version ? .staleLayout : .aside
@@ -83,7 +83,7 @@ extension View {
 
 extension Reading {
   /// Takes what came of asking one owner; nil while more may come.
-  fileprivate mutating func take(_ reply: RegisterCalls.Reply, of asked: Member) -> Outcome? {
+  fileprivate mutating func take(_ reply: Acceptors.Reply, of asked: Member) -> Outcome? {
     guard case .answer(let answer, let member) = reply else { return take(.unable, asked: asked, member: asked) }
     return take(answer, asked: asked, member: member)
   }

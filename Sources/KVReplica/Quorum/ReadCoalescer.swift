@@ -5,7 +5,7 @@ import Synchronization
 /// Has those who read the same key at the same time find out together what is decided about it (`JointQuestion`).
 ///
 /// Each who waits has a connection, of which there are only so many.
-final class JointReadings: Sendable {
+final class ReadCoalescer: Sendable {
   /// Those who go by different layouts ask different owners.
   struct Question: Hashable, Sendable {
     package let key: Key

@@ -7,27 +7,27 @@ import KVLinux
 /// A promise is asked of as many as are enough, and of the others where one of these does not give it, or takes its time, or
 /// where that has led to nothing before. What is written goes to all at once, or in the order that `AcceptOrder` says.
 struct RoundTalk {
-  private let runner: RoundRunner
+  private let coordinator: Coordinator
   private let key: Key
   private let layout: Layout
   private var call = QuorumCall<News>()
   private var hasAsked = false
   /// What the owners are being asked to accept.
-  private var acceptance: (request: RegisterRequest, bytes: RoundRunner.Bytes, order: AcceptOrder)?
+  private var acceptance: (request: RegisterRequest, bytes: Coordinator.Bytes, order: AcceptOrder)?
   /// Whether an owner gives no vote now.
   private(set) var hasAside = false
 
   /// What came of asking an owner, and whether it gives no vote now.
   private typealias News = (event: Round.Event, isAside: Bool)
 
-  init(_ runner: RoundRunner, _ key: Key, _ layout: Layout) {
-    (self.runner, self.key, self.layout) = (runner, key, layout)
+  init(_ coordinator: Coordinator, _ key: Key, _ layout: Layout) {
+    (self.coordinator, self.key, self.layout) = (coordinator, key, layout)
   }
 
   /// Asks members, whose answers may come when the round is over. `isWrite` says whether that is about what is to be written,
   /// and not about what was there.
   nonisolated(nonsending) mutating func send(
-    _ request: RegisterRequest, to members: [Member], _ bytes: RoundRunner.Bytes, isWrite: Bool
+    _ request: RegisterRequest, to members: [Member], _ bytes: Coordinator.Bytes, isWrite: Bool
   ) async {
     guard case .prepare = request, !hasAsked else {
       call.spareOthers()
@@ -37,7 +37,7 @@ struct RoundTalk {
       return await ask(request, order.first, bytes)
     }
     hasAsked = true
-    let own = runner.calls.layouts.current.value.topology.ownMember
+    let own = coordinator.acceptors.layouts.current.value.topology.ownMember
     let (first, others) = layout.view(of: key.slot).firstAsked(by: own)
     await ask(request, first, then: others, bytes)
   }
@@ -75,17 +75,17 @@ struct RoundTalk {
   }
 
   nonisolated(nonsending) private mutating func ask(
-    _ request: RegisterRequest, _ members: [Member], then others: [Member] = [], _ bytes: RoundRunner.Bytes
+    _ request: RegisterRequest, _ members: [Member], then others: [Member] = [], _ bytes: Coordinator.Bytes
   ) async {
-    await call.ask(members, then: others, within: timeout(of: request)) { [runner, key, layout] member, tell in
-      runner.ask(request, key, of: member, layout, bytes) { reply in
-        if case .accept = request, !reply.isDone { runner.missed.note(key, at: member) }
+    await call.ask(members, then: others, within: timeout(of: request)) { [coordinator, key, layout] member, tell in
+      coordinator.ask(request, key, of: member, layout, bytes) { reply in
+        if case .accept = request, !reply.isDone { coordinator.missed.note(key, at: member) }
         tell(Self.news(reply, request, member))
       }
     }
   }
 
-  private static func news(_ reply: RegisterCalls.Reply, _ request: RegisterRequest, _ asked: Member) -> News {
+  private static func news(_ reply: Acceptors.Reply, _ request: RegisterRequest, _ asked: Member) -> News {
     switch reply {
     case .answer(.lacksBytes, let member): (.answer(.unable, to: request, asked: asked, member: member), false)
     case .answer(let answer, let member): (.answer(answer, to: request, asked: asked, member: member), false)
@@ -97,12 +97,12 @@ struct RoundTalk {
 
   /// Those who have not answered by then are not waited for. An owner that accepts a value may have to fetch it.
   private func timeout(of request: RegisterRequest) -> Duration {
-    let limits = runner.calls.layouts.current.value.limits
+    let limits = coordinator.acceptors.layouts.current.value.limits
     return request.descriptor == nil ? limits.connectTimeout : limits.idleTimeout
   }
 }
 
-extension RegisterCalls.Reply {
+extension Acceptors.Reply {
   /// An owner that has not taken what was proposed may lack it for good.
   fileprivate var isDone: Bool { if case .answer(.done, _) = self { true } else { false } }
 }

@@ -22,8 +22,8 @@ package struct Writes: Sendable {
     }
   }
 
-  package let layouts: Layouts
-  package let runner: RoundRunner
+  package let layouts: LayoutStore
+  package let coordinator: Coordinator
 
   /// Has the owners decide about a write, again if the layout changes; never returns `.moved`. `prepare` is called before each
   /// attempt. It may take long, and the layout may change meanwhile.
@@ -63,7 +63,7 @@ package struct Writes: Sendable {
   ) async -> OrderReply {
     if owner == own {
       guard layouts.mayVote else { return .notAsked }
-      let bytes = RoundRunner.Bytes(source: own, content: order.content)
+      let bytes = Coordinator.Bytes(source: own, content: order.content)
       return .report(await run(order, layout, bytes, mayBeWritten: mayBeWritten))
     }
     let cluster = layouts.current.value
@@ -71,7 +71,7 @@ package struct Writes: Sendable {
     let asked = WriteOrder(
       epoch: layout.groups[order.key.slot.group].epoch, key: order.key, descriptor: order.descriptor, source: own,
       content: order.content, conditions: order.preconditions.lines, mayBeWritten: mayBeWritten)
-    return await runner.calls.peers.order(asked, by: layout.version, of: peer, cluster)
+    return await coordinator.acceptors.peers.order(asked, by: layout.version, of: peer, cluster)
   }
 
   /// Whether it is worth asking: one that hangs takes connections and answers nothing, and one with another disk has no vote.
@@ -91,13 +91,13 @@ package struct Writes: Sendable {
     }
     let mine = Order(
       key: order.key, descriptor: order.descriptor, content: order.content, preconditions: preconditions)
-    let bytes = RoundRunner.Bytes(source: order.source, content: order.content)
+    let bytes = Coordinator.Bytes(source: order.source, content: order.content)
     return .written(await run(mine, layout, bytes, mayBeWritten: order.mayBeWritten))
   }
 
   /// Nothing is deleted where there is nothing.
   private func run(
-    _ order: Order, _ layout: Layout, _ bytes: RoundRunner.Bytes, mayBeWritten: Bool
+    _ order: Order, _ layout: Layout, _ bytes: Coordinator.Bytes, mayBeWritten: Bool
   ) async -> WriteReport {
     let isDeletion = order.descriptor.kind == .deletion
     let condition = WriteCondition(order.preconditions, for: isDeletion ? .delete : .put)
@@ -106,7 +106,7 @@ package struct Writes: Sendable {
       seen.withLock { $0 = present != nil }
       return (present != nil || !isDeletion) && condition.holds(present)
     }
-    let result = await runner.run(purpose, order.key, layout, bytes, mayBeWritten: mayBeWritten)
+    let result = await coordinator.run(purpose, order.key, layout, bytes, mayBeWritten: mayBeWritten)
     switch result.outcome {
     case .chosen(let held?) where held.descriptor.upload != order.descriptor.upload: return .doneBefore
     case .refused(let held?) where order.descriptor.repeats(held.descriptor): return .repeatedOtherwise

@@ -14,9 +14,9 @@ struct GroupComparison: Sendable {
   /// How often a group's deletions are listed anew because there are more.
   private static let listingsMax = 1000
 
-  package let layouts: Layouts
+  package let layouts: LayoutStore
   package let repair: KeyRepair
-  package let record: RepairRecord
+  package let record: RepairStatus
   package let metrics: Metrics
   package let network: IOExecutor
 
@@ -112,13 +112,13 @@ struct GroupComparison: Sendable {
   }
 
   private func ask(_ question: NodeQuestion, _ partner: Member) async -> NodeAnswer? {
-    await repair.runner.calls.peers.ask(question, of: partner, layouts.current.value)
+    await repair.coordinator.acceptors.peers.ask(question, of: partner, layouts.current.value)
   }
 
   private func contents(of group: Int) async -> GroupSummary? {
     do throws(StoreError) {
-      return try await repair.runner.store.perform { () async throws(StoreError) in
-        try await repair.runner.store.summary(of: group)
+      return try await repair.coordinator.store.perform { () async throws(StoreError) in
+        try await repair.coordinator.store.summary(of: group)
       }
     } catch {
       // The store's health tells why.
@@ -128,12 +128,12 @@ struct GroupComparison: Sendable {
 
   /// Those of the keys of which this node holds less.
   private func lacking(_ page: [KeyState]) async -> [Key] {
-    await repair.runner.store.perform {
+    await repair.coordinator.store.perform {
       var keys: [Key] = []
       for state in page {
         // What cannot be read here is looked at too: the repair says what is the matter with it.
         do throws(StoreError) {
-          if state.isAhead(of: try await repair.runner.store.held(state.key)) { keys.append(state.key) }
+          if state.isAhead(of: try await repair.coordinator.store.held(state.key)) { keys.append(state.key) }
         } catch { keys.append(state.key) }
       }
       return keys
@@ -166,7 +166,7 @@ struct GroupComparison: Sendable {
   }
 }
 
-extension Layouts {
+extension LayoutStore {
   /// Whether a member gave no answer when all were asked last.
   func isSilent(_ member: Member) -> Bool {
     guard let peer = current.value.topology.peer(of: member) else { return true }

@@ -24,18 +24,18 @@ package struct KeyRepair: Sendable {
     fileprivate static let postponed = waiting(for: [])
   }
 
-  package let runner: RoundRunner
+  package let coordinator: Coordinator
   package let pace: MovePace
-  package let record: RepairRecord
+  package let record: RepairStatus
   package let logger: Logger
   /// One at a time repairs a key, so that its bytes come once.
-  private let turns = KeyTurns()
+  private let turns = KeyLocks()
 
-  init(runner: RoundRunner, pace: MovePace, record: RepairRecord, logger: Logger) {
-    (self.runner, self.pace, self.record, self.logger) = (runner, pace, record, logger)
+  init(coordinator: Coordinator, pace: MovePace, record: RepairStatus, logger: Logger) {
+    (self.coordinator, self.pace, self.record, self.logger) = (coordinator, pace, record, logger)
   }
 
-  private var calls: RegisterCalls { runner.calls }
+  private var acceptors: Acceptors { coordinator.acceptors }
 
   /// Repairs a key by a layout: what is found is told under it, and under no newer one.
   package func repair(_ key: Key, _ layout: Layout) async -> Outcome {
@@ -46,7 +46,7 @@ package struct KeyRepair: Sendable {
     // What came is kept until the end: a round may be over before this node's disk has taken part.
     var fetched: Set<UploadID> = []
     let outcome = await repair(key, layout, &fetched)
-    await calls.drop(fetched, of: key)
+    await acceptors.drop(fetched, of: key)
     return outcome
   }
 
@@ -55,8 +55,8 @@ package struct KeyRepair: Sendable {
     var toldOthers = false
     var trouble = "its owners do not come to hold the same"
     for attempt in 1...Self.attemptsMax {
-      guard let own = calls.layouts.current.value.topology.ownMember,
-        let reading = try? OwnersReading(view, await runner.answers(to: .read, key, of: view.voters, layout))
+      guard let own = acceptors.layouts.current.value.topology.ownMember,
+        let reading = try? OwnersReading(view, await coordinator.answers(to: .read, key, of: view.voters, layout))
       else { return .postponed }
       switch reading.outcome {
       case .chosen(_, _, let behind) where behind.isEmpty:
@@ -104,7 +104,7 @@ package struct KeyRepair: Sendable {
     let question = RegisterQuestion(
       version: layout.version, epoch: layout.groups[key.slot.group].epoch, key: key,
       request: .learn(held.ballot, held.descriptor), source: nil)
-    switch await calls.take(question) {
+    switch await acceptors.take(question) {
     case .register(.done, _):
       tellMended(key, had: reading.held(by: own), now: held)
       return nil
@@ -127,14 +127,14 @@ package struct KeyRepair: Sendable {
     _ missed: HeldKey, from holders: [Member], _ own: Member, _ fetched: inout Set<UploadID>
   ) async -> String? {
     guard missed.descriptor.kind == .value else { return nil }
-    switch await calls.bring(missed, from: holders.filter { $0 != own }, pace).brought {
+    switch await acceptors.bring(missed, from: holders.filter { $0 != own }, pace).brought {
     case .fetched:
       fetched.insert(missed.descriptor.upload)
       return nil
     case .present, .current: return nil
     case .missing: break
     }
-    do throws(StoreError) { try calls.store.checkSpace(for: missed.descriptor.valueBytes) } catch {
+    do throws(StoreError) { try acceptors.store.checkSpace(for: missed.descriptor.valueBytes) } catch {
       return error.reason
     }
     return "its bytes are not to be had"
@@ -142,7 +142,7 @@ package struct KeyRepair: Sendable {
 
   private func teach(_ held: Held, _ key: Key, to behind: [Member], _ layout: Layout) async {
     // What they cannot learn at once they note, and look at by themselves.
-    _ = await runner.answers(to: .learn(held.ballot, held.descriptor), key, of: behind, layout)
+    _ = await coordinator.answers(to: .learn(held.ballot, held.descriptor), key, of: behind, layout)
   }
 
   // MARK: What is undecided
@@ -164,7 +164,7 @@ package struct KeyRepair: Sendable {
   }
 
   private func decide(_ key: Key, _ layout: Layout) async -> String? {
-    switch await runner.run(.certainty, key, layout).outcome {
+    switch await coordinator.run(.certainty, key, layout).outcome {
     case .chosen:
       record.countMended()
       return nil
@@ -174,10 +174,10 @@ package struct KeyRepair: Sendable {
   }
 
   private func haveLook(_ key: Key, _ members: [Member]) async {
-    let cluster = calls.layouts.current.value
+    let cluster = acceptors.layouts.current.value
     for member in members {
       // An owner that does not hear it finds the difference when it compares.
-      _ = await calls.peers.ask(.look(key), of: member, cluster)
+      _ = await acceptors.peers.ask(.look(key), of: member, cluster)
     }
   }
 
@@ -186,17 +186,17 @@ package struct KeyRepair: Sendable {
   /// A round may have been promised something by an owner that did not hold the deletion yet. Once all have promised more,
   /// holding it, it gets nothing from them any more, and the deletion can be forgotten.
   private func forget(_ deletion: Ballot, _ key: Key, _ layout: Layout, _ view: View) async -> Outcome {
-    await runner.turns.withTurn(of: key) {
-      guard let ballot = await runner.store.ballot(above: deletion) else {
+    await coordinator.turns.withTurn(of: key) {
+      guard let ballot = await coordinator.store.ballot(above: deletion) else {
         return .stuck("this node's disk gives no ballot")
       }
-      let promises = await runner.answers(to: .prepare(ballot), key, of: view.voters, layout)
+      let promises = await coordinator.answers(to: .prepare(ballot), key, of: view.voters, layout)
       let missing = view.voters.filter { voter in
         guard case .answer(.promised(let testimony), member: voter) = promises[voter] else { return true }
         return testimony.ballot != deletion
       }
       guard missing.isEmpty else { return .waiting(for: missing) }
-      let answers = await runner.answers(to: .purge(deletion), key, of: view.voters, layout)
+      let answers = await coordinator.answers(to: .purge(deletion), key, of: view.voters, layout)
       record.countForgotten()
       // An owner that has not done it holds a file of no bytes, which the next comparison settles.
       let late = view.voters.filter { voter in

@@ -22,21 +22,23 @@ package struct RepairLoop: Sendable {
   private static let comparisonPause = Duration.seconds(600)
   private static let retryPause = Duration.seconds(60)
 
-  package let layouts: Layouts
-  package let record: RepairRecord
+  package let layouts: LayoutStore
+  package let record: RepairStatus
   package let logger: Logger
   private let repair: KeyRepair
   private let comparison: GroupComparison
   private let network: IOExecutor
 
-  init(_ runner: RoundRunner, _ current: CurrentCluster, _ metrics: Metrics, _ rooms: Rooms, _ logger: Logger) {
-    let record = RepairRecord(runner.missed)
+  init(
+    _ coordinator: Coordinator, _ current: CurrentCluster, _ metrics: Metrics, _ executors: Executors, _ logger: Logger
+  ) {
+    let record = RepairStatus(coordinator.missed)
     let pace = MovePace(current, metrics) { record.countFetched(byteCount: $0) }
-    let repair = KeyRepair(runner: runner, pace: pace, record: record, logger: logger)
-    (self.layouts, self.record, self.logger) = (runner.calls.layouts, record, logger)
-    (self.repair, self.network) = (repair, rooms.network)
+    let repair = KeyRepair(coordinator: coordinator, pace: pace, record: record, logger: logger)
+    (self.layouts, self.record, self.logger) = (coordinator.acceptors.layouts, record, logger)
+    (self.repair, self.network) = (repair, executors.network)
     comparison = GroupComparison(
-      layouts: layouts, repair: repair, record: record, metrics: metrics, network: rooms.network)
+      layouts: layouts, repair: repair, record: record, metrics: metrics, network: executors.network)
   }
 
   /// Goes on until the task is cancelled.
@@ -130,7 +132,7 @@ extension KeyRepair.Outcome {
   }
 }
 
-extension RepairRecord {
+extension RepairStatus {
   /// Takes note of a key that is not done with; whether that is so.
   package func leave(_ key: Key, _ outcome: KeyRepair.Outcome) -> Bool {
     let now = Instant.now

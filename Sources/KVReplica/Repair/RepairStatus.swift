@@ -4,7 +4,7 @@ import KVLinux
 import Synchronization
 
 /// The progress of repair, for status and metrics.
-package final class RepairRecord: Sendable {
+package final class RepairStatus: Sendable {
   private struct State {
     var counts = Counts()
     var progress: String?

@@ -12,7 +12,7 @@ struct AdminConnection: Sendable {
   let health: Health
   let notices: Notices
   let metrics: MetricsPage
-  let answers: NodeAnswers
+  let answers: NodeInfo
   let orders: LayoutOrders
   let current: CurrentCluster
   let access: AccessControl

@@ -19,7 +19,7 @@ struct MetricsPage: Sendable {
   let store: Store
   let health: Health
   let lastCheck: LastCheck
-  let repair: RepairRecord
+  let repair: RepairStatus
   let stranded: StrandedValues
   /// How many log lines no reader took in time.
   let notices: Notices

@@ -111,7 +111,7 @@ final class AccessControl: Sendable {
     if let host = peer?.address.host ?? stream.peer?.address.map(PeerAddress.Host.address) { hosts.append(host) }
     guard stream.isFrom(hosts) else { return "\(mark.node) shows no certificate of its own (Peers= in [TLS])" }
     if cluster.mayBeNode(mark.node) { return nil }
-    // One that was let go asks what has become of it, and `MessageDesk` tells it nothing else.
+    // One that was let go asks what has become of it, and `PeerRequestHandler` tells it nothing else.
     if case .message = request { return nil }
     return "\(mark.node) is no node of this cluster (Peers= in [TLS])"
   }

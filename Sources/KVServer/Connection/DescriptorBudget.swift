@@ -8,7 +8,7 @@ struct DescriptorBudget: Equatable, Sendable {
   /// What another node's may, for which nothing is relayed.
   private static let perPeer = 3
   /// What the process holds open besides, connections that are being turned away included, and three for each lane.
-  private static let reserved = 128 + 3 * (3 * Rooms.lanesMax + Rooms.arrivalsMax)
+  private static let reserved = 128 + 3 * (3 * Executors.lanesMax + Executors.arrivalsMax)
   /// Which part of the descriptors is for other nodes, where there are too few for all.
   private static let peersPart = 5
 

@@ -8,7 +8,7 @@ import Logging
 import Synchronization
 
 /// Runs an exchange, sees to it that the client learns how it failed, and counts it: for metrics and the access log.
-struct Record: Sendable {
+struct RequestLog: Sendable {
   let metrics: Metrics
   let current: CurrentCluster
   let logger: Logger
@@ -16,7 +16,7 @@ struct Record: Sendable {
 
   /// Runs one exchange with a client to its end.
   nonisolated(nonsending) func exchange(
-    _ about: RequestAbout, of client: inout Client,
+    _ about: RequestLabels, of client: inout Client,
     _ exchange: nonisolated(nonsending) (inout Client) async throws(ExchangeError) -> Traffic
   ) async {
     let started = Instant.now
@@ -56,7 +56,7 @@ struct Record: Sendable {
   }
 
   nonisolated(nonsending) private func end(
-    _ error: ExchangeError, _ about: RequestAbout, of client: inout Client
+    _ error: ExchangeError, _ about: RequestLabels, of client: inout Client
   ) async -> RequestRecord.Outcome {
     switch error {
     case .refused(let failure), .staleLayout(let failure):
@@ -91,7 +91,7 @@ private final class RefusedMessages: Sendable {
 
 /// What a request is about, for the code that records it. Log lines carry the fields under these names; in the journal each is
 /// `KVNODE_` and the name.
-struct RequestAbout: Sendable {
+struct RequestLabels: Sendable {
   /// `GET`, `LIST` and so on; `NONE` for what is no request.
   let operation: String
   /// The node that the request goes to, where that is another one.

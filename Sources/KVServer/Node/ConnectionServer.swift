@@ -6,16 +6,16 @@ import KVReplica
 import KVWire
 
 /// The path of every request, from the socket to the response. Each connection holds it, so it is shared.
-final class Serve: Sendable {
+final class ConnectionServer: Sendable {
   let requests: RequestHandler
   let sender: AnswerSender
-  let record: Record
+  let record: RequestLog
   private let access: AccessControl
   private let certificate: ServerCertificate
   private let s3: S3Gateway
 
   init(
-    requests: RequestHandler, sender: AnswerSender, record: Record, access: AccessControl,
+    requests: RequestHandler, sender: AnswerSender, record: RequestLog, access: AccessControl,
     certificate: ServerCertificate, s3: S3Gateway
   ) {
     (self.requests, self.sender, self.record) = (requests, sender, record)
@@ -61,7 +61,7 @@ final class Serve: Sendable {
     if case .s3(let asked) = arrival { return await s3.serve(asked, cluster, of: &client) }
     let route = RequestHandler.route(arrival, cluster.topology)
     let caller = access.caller(client, cluster)
-    await record.exchange(RequestAbout(arrival, route, caller), of: &client) { client throws(ExchangeError) in
+    await record.exchange(RequestLabels(arrival, route, caller), of: &client) { client throws(ExchangeError) in
       switch arrival {
       case .gone, .s3: return Traffic()
       case .refused(let failure): throw .refused(failure)

@@ -10,14 +10,14 @@ import Logging
 /// One kvnode: makes its parts, gives each what it uses, starts and stops them. No part holds it.
 package final class Node: Sendable {
   private let logger: Logger
-  private let rooms: Rooms
+  private let executors: Executors
   let current: CurrentCluster
   let admission = Admission()
   private let adminAdmission = Admission()
   let peers: PeerClient
   let pipes = PipePool()
   private let store: Store
-  private let serve: Serve
+  private let serve: ConnectionServer
   private let s3: S3Gateway
   private let admin: AdminConnection
   private let selfCheck: SelfCheck
@@ -27,7 +27,7 @@ package final class Node: Sendable {
   private let configurationRecord: ConfigurationRecord
   private let lastCheck: LastCheck
   private let budget: DescriptorBudget
-  let keeper: LayoutKeeper
+  let replica: Replica
   private let certificate: ServerCertificate
   private let stranded = StrandedValues()
   private let history: History
@@ -48,25 +48,25 @@ package final class Node: Sendable {
   ///   - droppedLogLines: How many lines it has had to drop.
   ///   - stateDirectory: Where the node remembers its store, so that it serves no other in its place; nil to remember
   ///     nothing.
-  ///   - rooms: The threads; its own where none are given.
+  ///   - executors: The threads; its own where none are given.
   ///   - dial: What makes connections to other nodes.
   package init(
     _ configuration: Configuration, version: String, openFilesMax: Int, logger: Logger,
-    droppedLogLines: @escaping @Sendable () -> Int = { 0 }, stateDirectory: String? = nil, rooms: Rooms? = nil,
+    droppedLogLines: @escaping @Sendable () -> Int = { 0 }, stateDirectory: String? = nil, executors: Executors? = nil,
     dial: @escaping PeerClient.Dialer = Stream.connect
   ) throws {
     let interval = SelfCheck.interval
     let startedAt = Instant.now
-    let rooms = try rooms ?? Rooms()
+    let executors = try executors ?? Executors()
     budget = DescriptorBudget(openFilesMax: openFilesMax)
-    let store = try Self.store(configuration, stateDirectory, rooms, keptOpenMax: budget.keptOpenMax)
+    let store = try Self.store(configuration, stateDirectory, executors, keptOpenMax: budget.keptOpenMax)
     let current = CurrentCluster(Cluster(configuration))
     let metrics = Metrics()
     let health = Health(ageMax: interval * 3)
     certificate = try ServerCertificate(configuration.tls, logger)
-    let peers = Self.peers(current, certificate, metrics, rooms, logger, dial)
+    let peers = Self.peers(current, certificate, metrics, executors, logger, dial)
     let record = ConfigurationRecord()
-    keeper = try LayoutKeeper(store, current, stranded, joining, peers, metrics, rooms, logger)
+    replica = try Replica(store, current, stranded, joining, peers, metrics, executors, logger)
     let notices = Notices(
       configuration: record, store: store, stranded: stranded, joining: joining,
       certificate: { [certificate] in certificate.notice },
@@ -75,26 +75,26 @@ package final class Node: Sendable {
           peers.watch.refusal(by: peer).map { (host: peer.name, reason: $0) }
         }
       },
-      progress: { [keeper] in keeper.layouts.progress })
+      progress: { [replica] in replica.layouts.progress })
     let lastCheck = LastCheck(stateDirectory: stateDirectory)
     let status = OwnStatus(
       version: version, startedAt: startedAt, store: store, health: health, admission: admission, notices: notices,
-      layout: { [keeper] in keeper.layouts.report }, repair: keeper.repair.record,
+      layout: { [replica] in replica.layouts.report }, repair: replica.repair.record,
       growth: growth)
     let access = AccessControl()
     history = History(metrics)
-    let relay = Relay(peers: peers, pipes: pipes, lanes: rooms.relays)
+    let relay = Relay(peers: peers, pipes: pipes, lanes: executors.relays)
     let listing = Listing(
-      store: store, peers: peers, network: rooms.network, decisions: keeper.runner)
-    let cached = CachedValues(runner: keeper.runner, relay: relay, health: health, logger: logger)
-    let values = Self.values(current, store, keeper, relay, cached, listing, rooms)
+      store: store, peers: peers, network: executors.network, decisions: replica.coordinator)
+    let cached = CachedValues(coordinator: replica.coordinator, relay: relay, health: health, logger: logger)
+    let values = Self.values(current, store, replica, relay, cached, listing, executors)
     let sender = AnswerSender(own: values.own, relay: relay)
     let handler = RequestHandler(
       current: current, values: values,
-      node: NodeAnswers(
-        own: status, all: ClusterStatus(own: status, peers: peers, network: rooms.network), history: history,
+      node: NodeInfo(
+        own: status, all: ClusterStatus(own: status, peers: peers, network: executors.network), history: history,
         page: Page(digest: SHA256.digest)),
-      desk: keeper.desk)
+      peerRequests: replica.peerRequests)
     joiningWorker = JoiningWorker(
       store: store, current: current,
       // What it brings counts as moved only where it arrives.
@@ -102,25 +102,26 @@ package final class Node: Sendable {
         current: current, values: values, pace: MovePace(current, metrics) { _ in },
         isAwaited: { [joining] in joining.isAwaited($0) }),
       record: joining, logger: logger, pace: .milliseconds(500))
-    let requests = Record(metrics: metrics, current: current, logger: logger)
-    s3 = S3Gateway(values: values, sender: sender, access: access, lanes: rooms.relays, record: requests)
-    serve = Serve(
+    let requests = RequestLog(metrics: metrics, current: current, logger: logger)
+    s3 = S3Gateway(values: values, sender: sender, access: access, lanes: executors.relays, record: requests)
+    serve = ConnectionServer(
       requests: handler, sender: sender, record: requests, access: access, certificate: certificate, s3: s3)
     admin = AdminConnection(
       health: health, notices: notices,
       metrics: MetricsPage(
         version: version, startedAt: startedAt, openFilesMax: openFilesMax, current: current, configuration: record,
         metrics: metrics, admission: admission, pipes: pipes, store: store, health: health, lastCheck: lastCheck,
-        repair: keeper.repair.record, stranded: stranded, notices: notices, droppedLogLines: droppedLogLines,
+        repair: replica.repair.record, stranded: stranded, notices: notices, droppedLogLines: droppedLogLines,
         certificateEnd: { [certificate] in certificate.expiresAtSeconds }),
-      answers: handler.node, orders: keeper.orders,
+      answers: handler.node, orders: replica.orders,
       current: current, access: access, certificate: certificate)
     let statusLine = StatusLine(
       current: current, store: store, health: health, admission: admission, notices: notices)
     selfCheck = SelfCheck(
-      store: store, health: health, metrics: metrics, lanes: rooms.lanes, disk: rooms.disk, probe: rooms.probe,
+      store: store, health: health, metrics: metrics, lanes: executors.lanes, disk: executors.disk,
+      probe: executors.probe,
       tell: { ServiceManager.notify("WATCHDOG=1", "STATUS=\(statusLine.text($0))") })
-    (self.logger, self.rooms, self.current, self.peers, self.store) = (logger, rooms, current, peers, store)
+    (self.logger, self.executors, self.current, self.peers, self.store) = (logger, executors, current, peers, store)
     (self.metrics, self.health, self.statusLine) = (metrics, health, statusLine)
     (configurationRecord, self.lastCheck) = (record, lastCheck)
     warnOfFewConnections(configuration.limits, openFilesMax)
@@ -128,38 +129,39 @@ package final class Node: Sendable {
   }
 
   private static func values(
-    _ current: CurrentCluster, _ store: Store, _ keeper: LayoutKeeper, _ relay: Relay, _ cached: CachedValues,
-    _ listing: Listing, _ rooms: Rooms
+    _ current: CurrentCluster, _ store: Store, _ replica: Replica, _ relay: Relay, _ cached: CachedValues,
+    _ listing: Listing, _ executors: Executors
   ) -> ValueService {
     let own = LocalValues(
-      store: store, transfers: rooms.transfers, arrivals: rooms.arrivals,
-      awaitSay: { [layouts = keeper.layouts] in await layouts.awaitFounding() })
+      store: store, transfers: executors.transfers, arrivals: executors.arrivals,
+      awaitFirstLayout: { [layouts = replica.layouts] in await layouts.awaitFounding() })
     return ValueService(
       current: current, own: own,
       shared: ReplicatedValues(
-        own: own, runner: keeper.runner, writes: keeper.writes, current: current, relay: relay),
-      relay: relay, cached: cached, listing: listing, desk: keeper.desk)
+        own: own, coordinator: replica.coordinator, writes: replica.writes, current: current, relay: relay),
+      relay: relay, cached: cached, listing: listing, peerRequests: replica.peerRequests)
   }
 
   private static func peers(
-    _ current: CurrentCluster, _ certificate: ServerCertificate, _ metrics: Metrics, _ rooms: Rooms, _ logger: Logger,
+    _ current: CurrentCluster, _ certificate: ServerCertificate, _ metrics: Metrics, _ executors: Executors,
+    _ logger: Logger,
     _ dial: @escaping PeerClient.Dialer
   ) -> PeerClient {
     PeerClient(
-      watch: PeerWatch(logger: logger), names: PeerNames(threads: rooms.outside), metrics: metrics,
-      errands: Errands(on: [rooms.network] + rooms.connections.executors),
+      watch: PeerWatch(logger: logger), names: PeerNames(threads: executors.outside), metrics: metrics,
+      errands: Errands(on: [executors.network] + executors.connections.executors),
       secret: { current.value.configuration.cluster.secret }, tls: { certificate.peerContext }, dial: dial)
   }
 
   private static func store(
-    _ configuration: Configuration, _ stateDirectory: String?, _ rooms: Rooms, keptOpenMax: Int
+    _ configuration: Configuration, _ stateDirectory: String?, _ executors: Executors, keptOpenMax: Int
   ) throws -> Store {
     do throws(StoreOpenError) {
       return try Store(
         path: configuration.dataDirectory, durability: configuration.durability,
-        minimumFree: configuration.minimumFree, stateDirectory: stateDirectory, threads: rooms.disk,
-        syncThreads: rooms.sync,
-        closer: rooms.closer, keptOpenMax: keptOpenMax)
+        minimumFree: configuration.minimumFree, stateDirectory: stateDirectory, threads: executors.disk,
+        syncThreads: executors.sync,
+        closer: executors.closer, keptOpenMax: keptOpenMax)
     } catch {
       throw error.needsAdministrator ? StoreRefusal(description: "\(error)") : error
     }
@@ -177,7 +179,7 @@ package final class Node: Sendable {
   package func run(
     _ sockets: [ListeningSocket], signals: Signals, reload: @escaping @Sendable () -> Reload
   ) {
-    rooms.network.runToEnd { await self.serve(sockets, signals: signals, reload: reload) }
+    executors.network.runToEnd { await self.serve(sockets, signals: signals, reload: reload) }
   }
 
   private enum Event: Sendable {
@@ -201,12 +203,12 @@ package final class Node: Sendable {
         await self.listen(sockets)
         return .served
       }
-      events.addTask(executorPreference: rooms.network) {
+      events.addTask(executorPreference: executors.network) {
         await self.work()
         return .upkeepEnded
       }
       ServiceManager.notify("READY=1")
-      events.addTask(executorPreference: rooms.network) { .signal(await signals.next()) }
+      events.addTask(executorPreference: executors.network) { .signal(await signals.next()) }
       var isStopping = false
       var reloadTurn = ReloadTurn()
       for await event in events {
@@ -220,8 +222,8 @@ package final class Node: Sendable {
             addReload(to: &events, reload)
             continue
           }
-          events.addTask(executorPreference: rooms.network) { [keeper] in
-            await keeper.reloaded()
+          events.addTask(executorPreference: executors.network) { [replica] in
+            await replica.reloaded()
             return .upkeepEnded
           }
           ServiceManager.notify("READY=1", "STATUS=\(statusLine.text(health.verdict))")
@@ -229,7 +231,7 @@ package final class Node: Sendable {
           isStopping = true
           beginDrain()
           let deadline = Instant.after(current.value.limits.drainTimeout)
-          events.addTask(executorPreference: rooms.network) { .drainEnded(await self.drain(until: deadline)) }
+          events.addTask(executorPreference: executors.network) { .drainEnded(await self.drain(until: deadline)) }
         case .signal(.stop), .drainEnded(.timedOut):
           logger.warning("transfers are cut off", metadata: ["connections": "\(admission.servedCount)"])
           events.cancelAll()
@@ -237,7 +239,7 @@ package final class Node: Sendable {
         case .signal(nil), .drainEnded, .upkeepEnded: break
         }
         if case .signal(.some) = event {
-          events.addTask(executorPreference: rooms.network) { .signal(await signals.next()) }
+          events.addTask(executorPreference: executors.network) { .signal(await signals.next()) }
         }
       }
     }
@@ -248,12 +250,12 @@ package final class Node: Sendable {
   }
 
   private func addReload(to events: inout TaskGroup<Event>, _ reload: @escaping @Sendable () -> Reload) {
-    events.addTask(executorPreference: rooms.outside) { [certificate] in .reloaded(certificate.take(reload())) }
+    events.addTask(executorPreference: executors.outside) { [certificate] in .reloaded(certificate.take(reload())) }
   }
 
   /// Leaves the data directory in order. Nothing is served after this.
   private func close() {
-    keeper.layouts.saveHistories()
+    replica.layouts.saveHistories()
     do throws(SystemError) { try store.close() } catch {
       // The next start goes on from what was written before.
       logger.warning("the data directory's file 'node' cannot be written: \(error)")
@@ -265,7 +267,7 @@ package final class Node: Sendable {
     await withDiscardingTaskGroup { listeners in
       for socket in sockets {
         let listener = listener(socket)
-        listeners.addTask(executorPreference: rooms.network) { await listener.run() }
+        listeners.addTask(executorPreference: executors.network) { await listener.run() }
       }
     }
   }
@@ -275,13 +277,13 @@ package final class Node: Sendable {
     case .client:
       Listener(
         listening: socket, current: current, admission: admission, metrics: metrics,
-        limits: { [budget] in budget.limits(connectionsMax: $0.limits.connectionsMax) }, lanes: rooms.connections,
+        limits: { [budget] in budget.limits(connectionsMax: $0.limits.connectionsMax) }, lanes: executors.connections,
         logger: logger, serve: { [serve] in await serve.connection($0, $1) })
     case .admin:
       Listener(
         listening: socket, current: current, admission: adminAdmission, metrics: metrics,
         limits: { _ in Self.adminLimits },
-        lanes: rooms.connections, logger: logger, serve: { [admin] in await admin.serve($0, $1) })
+        lanes: executors.connections, logger: logger, serve: { [admin] in await admin.serve($0, $1) })
     }
   }
 
@@ -289,10 +291,10 @@ package final class Node: Sendable {
   package func work() async {
     joining.setTaker { [joiningWorker] in await joiningWorker.takeFirst($0) }
     await withDiscardingTaskGroup { group in
-      group.addTask(executorPreference: rooms.network) { [selfCheck] in
+      group.addTask(executorPreference: executors.network) { [selfCheck] in
         await selfCheck.run(SelfCheck.interval, .system)
       }
-      group.addTask(executorPreference: rooms.network) { [keeper] in await keeper.run() }
+      group.addTask(executorPreference: executors.network) { [replica] in await replica.run() }
       for (threads, worker) in workers {
         group.addTask(executorPreference: threads) {
           var worker = worker
@@ -312,13 +314,13 @@ package final class Node: Sendable {
   /// Takes up another configuration, as after a reload.
   package func take(_ configuration: Configuration) async {
     adopt(configuration)
-    await keeper.reloaded()
+    await replica.reloaded()
   }
 
   /// What the node does for itself besides, and on which threads.
   private var workers: [(threads: IOExecutor, worker: any Worker)] {
-    let (disk, network, pace) = (rooms.disk, rooms.network, SelfCheck.interval)
-    let missed = keeper.runner.missed
+    let (disk, network, pace) = (executors.disk, executors.network, SelfCheck.interval)
+    let missed = replica.coordinator.missed
     return [
       (
         disk,
@@ -329,7 +331,7 @@ package final class Node: Sendable {
         // The first layout waits for the count.
         StrandedWatch(
           store: store, current: current, stranded: stranded, logger: logger, pace: .seconds(1),
-          isSettled: { [layouts = keeper.layouts] in layouts.isSwept })
+          isSettled: { [layouts = replica.layouts] in layouts.isSwept })
       ),
       (disk, joiningWorker),
       (disk, HorizonKeeper(votes: store.votes, logger: logger)),
@@ -338,9 +340,9 @@ package final class Node: Sendable {
       (disk, CacheKeeper(store: store, current: current, pace: pace)),
       // Listings wait for it.
       (disk, IndexKeeper(store: store, logger: logger, pace: .seconds(1))),
-      (rooms.outside, certificate),
+      (executors.outside, certificate),
       (network, IdleConnections(pool: peers.pool, pace: pace)),
-      (network, PeerLook(peers: peers, current: current, network: network)),
+      (network, PeerProbe(peers: peers, current: current, network: network)),
       (network, HistoryKeeper(history: history, metrics: metrics)),
       (network, ExpiredUploads(s3: s3, current: current, metrics: metrics, logger: logger)),
     ]
@@ -348,7 +350,7 @@ package final class Node: Sendable {
 
   private func beginDrain() {
     logger.info("stopping", metadata: ["connections": "\(admission.servedCount)"])
-    rooms.interruptWaits()
+    executors.interruptWaits()
   }
 
   /// Asks the service manager for time, second by second, until the deadline or until all is served.

@@ -17,7 +17,7 @@ struct S3Gateway: Sendable {
   let access: AccessControl
   /// The threads for large values, on which no small request waits.
   let lanes: Lanes
-  let record: Record
+  let record: RequestLog
 
   /// A client that is admitted and has access is answered, and all is recorded.
   ///
@@ -26,7 +26,7 @@ struct S3Gateway: Sendable {
   func serve(_ arrival: S3Arrival, _ cluster: Cluster, of client: inout Client) async {
     let exchange = exchange(arrival, cluster, client)
     var completed: S3UploadName?
-    await record.exchange(RequestAbout(arrival, exchange), of: &client) { client throws(ExchangeError) in
+    await record.exchange(RequestLabels(arrival, exchange), of: &client) { client throws(ExchangeError) in
       try record.admit(&client, asPeer: false, cluster)
       switch exchange {
       case .success(let exchange):
@@ -158,7 +158,7 @@ struct S3Gateway: Sendable {
   }
 }
 
-extension RequestAbout {
+extension RequestLabels {
   /// Counted and logged like the request of any other client that does the same to a value.
   fileprivate init(_ arrival: S3Arrival, _ exchange: Result<S3Exchange, S3Error>) {
     let operation = Operation(method: arrival.head.method) ?? .put

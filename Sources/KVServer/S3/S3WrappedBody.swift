@@ -38,7 +38,7 @@ extension S3Gateway {
   private func pass<Body: S3WrappedBody & ~Copyable>(
     _ wrapped: inout Body, from body: inout RequestBody, to sink: borrowing Stream, _ request: ValueRequest
   ) async throws(ExchangeError) {
-    var turn = Turn()
+    var turn = TimeSlice()
     var piece: [UInt8] = []
     while true {
       var value: [UInt8] = []

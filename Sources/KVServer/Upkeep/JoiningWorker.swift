@@ -25,7 +25,7 @@ struct JoiningWorker: Worker {
   let record: JoiningRecord
   let logger: Logger
   let pace: Duration
-  private let turns = KeyTurns()
+  private let turns = KeyLocks()
   private var notBefore = Instant.now
   private var countedAt: Instant?
   private var refusedChangeSeen: Int64?

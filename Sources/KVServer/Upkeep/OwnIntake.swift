@@ -36,7 +36,7 @@ extension Intake {
     let sharedTo = try staged.share(value, 0..<byteCount, of: byteCount)
     let reader = PlainReader(value.label)
     let checksum = Checksum()
-    var turn = Turn()
+    var turn = TimeSlice()
     while staged.byteCount < byteCount {
       let offsets = staged.byteCount..<byteCount
       let count = try staged.take(from: value.file, by: reader, offsets, sharedTo: sharedTo) { checksum.update($0) }

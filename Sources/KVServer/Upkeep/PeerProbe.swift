@@ -8,7 +8,7 @@ import KVWire
 
 /// Looks at the other nodes to which nothing has gone for a while, so that it is known which are down before a request needs
 /// them. What a look finds counts as what a request would.
-struct PeerLook: Worker {
+struct PeerProbe: Worker {
   /// How many are looked at together.
   private static let atOnceMax = 32
   /// How long a node may take to answer what costs it nothing.

@@ -4,7 +4,7 @@ import KVReplica
 import KVStore
 import KVWire
 
-/// Sends answers. Only failures go to clients in another way (`Record`).
+/// Sends answers. Only failures go to clients in another way (`RequestLog`).
 struct AnswerSender: Sendable {
   let own: LocalValues
   let relay: Relay

@@ -110,7 +110,7 @@ struct CacheFill: Sendable {
   private func receive(
     _ rest: inout Range<Int>, from peer: Peer, within patience: Duration, _ checksum: borrowing Checksum
   ) async throws(SystemError) {
-    var sources = RestOfValue(peers, cluster, value.key, [])
+    var sources = Failover(peers, cluster, value.key, [])
     sources.upload = value.descriptor.upload
     let opened = try? await sources.connection(to: peer, rest, within: patience) { head in
       // Files that were put in by hand at the same time have the same upload.
@@ -119,7 +119,7 @@ struct CacheFill: Sendable {
       return true
     }
     guard var connection = opened else { return }
-    var turn = Turn()
+    var turn = TimeSlice()
     while !rest.isEmpty {
       var failure: SystemError?
       let offset = rest.lowerBound

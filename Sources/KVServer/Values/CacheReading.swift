@@ -10,11 +10,11 @@ final class CacheReading: Sendable {
   let offsets: Range<Int>
   private let value: CachedValue
   private let file: Handoff<File>
-  private let rest: RestOfValue
+  private let rest: Failover
   /// Whether it spares a transfer to this host.
   private let isHit: Bool
 
-  init(_ value: CachedValue, _ file: Handoff<File>, _ offsets: Range<Int>, _ rest: RestOfValue, isHit: Bool) {
+  init(_ value: CachedValue, _ file: Handoff<File>, _ offsets: Range<Int>, _ rest: Failover, isHit: Bool) {
     (self.value, self.file, self.offsets, self.rest, self.isHit) = (value, file, offsets, rest, isHit)
   }
 

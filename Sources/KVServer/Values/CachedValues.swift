@@ -13,14 +13,14 @@ final class CachedValues: Sendable {
   /// A range that begins further ahead of a fill than this is relayed instead of kept waiting.
   private static let aheadBytesMax = 128 << 20
 
-  private let runner: RoundRunner
+  private let coordinator: Coordinator
   private let relay: Relay
   private let health: Health
   private let logger: Logger
-  private var store: Store { runner.store }
+  private var store: Store { coordinator.store }
 
-  init(runner: RoundRunner, relay: Relay, health: Health, logger: Logger) {
-    (self.runner, self.relay, self.health, self.logger) = (runner, relay, health, logger)
+  init(coordinator: Coordinator, relay: Relay, health: Health, logger: Logger) {
+    (self.coordinator, self.relay, self.health, self.logger) = (coordinator, relay, health, logger)
   }
 
   private enum Lookup {
@@ -74,7 +74,7 @@ final class CachedValues: Sendable {
       return .miss(nil)
     }
     guard request.operation == .get || store.cache.descriptor(of: request.key) != nil,
-      case .chosen(let held, let holders, _)? = try? await runner.read(request.key, layout, cluster)
+      case .chosen(let held, let holders, _)? = try? await coordinator.read(request.key, layout, cluster)
     else { return .miss(nil) }
     store.cache.keepOnly(held?.descriptor, of: request.key)
     guard let descriptor = held?.descriptor, descriptor.valueBytes >= ValueCache.valueBytesMin, !holders.isEmpty else {
@@ -100,7 +100,7 @@ final class CachedValues: Sendable {
 
   private func fill(_ value: CachedValue, _ owners: [Peer], _ cluster: Cluster) -> CacheFill {
     CacheFill(
-      value: value, owners: owners, cluster: cluster, store: store, peers: relay.peers, errands: runner.errands,
+      value: value, owners: owners, cluster: cluster, store: store, peers: relay.peers, errands: coordinator.errands,
       logger: logger)
   }
 
@@ -125,7 +125,7 @@ final class CachedValues: Sendable {
       store.cache.distrust(request.key)
       return nil
     }
-    var rest = RestOfValue(relay.peers, cluster, request.key, owners)
+    var rest = Failover(relay.peers, cluster, request.key, owners)
     rest.upload = value.descriptor.upload
     return Answer(response, .cache(CacheReading(value, opened, offsets, rest, isHit: isHit)))
   }

@@ -14,7 +14,7 @@ extension LocalValues {
 
   /// Makes a value of what the client lists, and keeps it ready for what the owners decide. On the disk threads.
   func composeToSeal(
-    _ request: ValueRequest, _ limits: Limits, as upload: UploadID, _ push: UploadPush?, _ find: PartFinder?,
+    _ request: ValueRequest, _ limits: Limits, as upload: UploadID, _ push: UploadFanout?, _ find: PartFinder?,
     _ body: inout RequestBody
   ) async throws(ExchangeError) -> ReceivedValue {
     let composition = try await receiveComposition(request, limits, &body)
@@ -53,7 +53,7 @@ extension LocalValues {
   func putComposed(
     _ request: ValueRequest, _ limits: Limits, _ condition: WriteCondition, _ epoch: UInt64,
     _ body: inout RequestBody
-  ) async throws(ExchangeError) -> OwnOutcome {
+  ) async throws(ExchangeError) -> LocalOutcome {
     let composition = try await receiveComposition(request, limits, &body)
     if let answer = try await changeFields(request, composition, condition, epoch) { return .done(answer) }
     var value = try stage(request, epoch)
@@ -101,7 +101,7 @@ extension LocalValues {
   ) async throws(ExchangeError) -> ValueFields {
     let digests = BodyDigests(request)
     let byteCount = composition.byteCount
-    var turn = Turn()
+    var turn = TimeSlice()
     var progress = ProgressNotes()
     for part in composition.parts {
       var source = try await source(of: part, request, find)

@@ -5,7 +5,7 @@ import KVReplica
 import KVWire
 
 /// Where the rest of a value is to be had whose source fails amid it: from other owners of the key that hold the very same.
-struct RestOfValue: Sendable {
+struct Failover: Sendable {
   private let peers: PeerClient
   private let cluster: Cluster
   private let key: Key

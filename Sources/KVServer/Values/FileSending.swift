@@ -16,7 +16,7 @@ extension LocalValues {
     }
     value.file.expectSequentialReading()
     let unpacker = Unpacker(label)
-    var (rest, turn) = (offsets, Turn())
+    var (rest, turn) = (offsets, TimeSlice())
     while !rest.isEmpty {
       let piece: ArraySlice<UInt8>
       do throws(StoreError) { piece = try unpacker.piece(of: value.file, rest) } catch {
@@ -61,7 +61,7 @@ private struct ValueSending {
   /// Up to where the page cache was found to have the value.
   private var cachedTo: Int
   private var readBehind: ReadBehind
-  private var turn = Turn()
+  private var turn = TimeSlice()
 
   init(_ offsets: Range<Int>, cachedTo: Int) {
     (self.offsets, offset, self.cachedTo) = (offsets, offsets.lowerBound, cachedTo)

@@ -82,7 +82,7 @@ extension Relay {
       return try await connection.stream.send(Array("0\r\n\r\n".utf8))
     }
     var offset = 0
-    var turn = Turn()
+    var turn = TimeSlice()
     while offset < byteCount {
       let wanted = min(byteCount - offset, Self.pieceBytes)
       let result = try connection.stream.sendNow(file, at: &offset, bytesMax: wanted)

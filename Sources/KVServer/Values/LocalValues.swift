@@ -14,7 +14,7 @@ struct ReceivedValue: Sendable {
 }
 
 /// What came of a request that this node wanted to serve on its own.
-enum OwnOutcome {
+enum LocalOutcome {
   case done(Answer)
   /// The value is here, but its key has got other owners meanwhile.
   case shared(ReceivedValue)
@@ -28,7 +28,7 @@ struct LocalValues: Sendable {
   /// For large values on their way in, where calls may block on the disk.
   let arrivals: Lanes
   /// Waits while the hosts agree on the owners of keys; false if that takes too long.
-  let awaitSay: @Sendable () async -> Bool
+  let awaitFirstLayout: @Sendable () async -> Bool
 
   /// Does what is asked, if this node has decided about the key alone since the layout of that version.
   ///
@@ -36,7 +36,7 @@ struct LocalValues: Sendable {
   @inline(never)
   nonisolated(nonsending) func serve(
     _ request: ValueRequest, _ limits: Limits, since epoch: UInt64, _ body: inout RequestBody
-  ) async throws(ExchangeError) -> OwnOutcome {
+  ) async throws(ExchangeError) -> LocalOutcome {
     switch request.operation {
     case .get, .head:
       do throws(ExchangeError) { return .done(try await get(request)) } catch {
@@ -51,7 +51,7 @@ struct LocalValues: Sendable {
 
   private func write(
     _ request: ValueRequest, _ limits: Limits, _ epoch: UInt64, _ body: inout RequestBody
-  ) async throws(ExchangeError) -> OwnOutcome {
+  ) async throws(ExchangeError) -> LocalOutcome {
     try await onDisk(for: request) { () async throws(ExchangeError) in
       if request.operation == .delete { return try await delete(request, epoch) }
       return try await put(request, limits, epoch, &body)
@@ -69,7 +69,7 @@ struct LocalValues: Sendable {
     return try await arrivals.run(work)
   }
 
-  private func delete(_ request: ValueRequest, _ epoch: UInt64) async throws(ExchangeError) -> OwnOutcome {
+  private func delete(_ request: ValueRequest, _ epoch: UInt64) async throws(ExchangeError) -> LocalOutcome {
     let condition = WriteCondition(request.preconditions, for: .delete)
     let existed: Bool
     do throws(StoreError) {

@@ -7,7 +7,7 @@ import KVPage
 import KVReplica
 
 /// Answers what is asked about this node, or about all of them, rather than about a value.
-struct NodeAnswers: Sendable {
+struct NodeInfo: Sendable {
   let own: OwnStatus
   let all: ClusterStatus
   let history: History

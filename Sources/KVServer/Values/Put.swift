@@ -10,7 +10,7 @@ extension LocalValues {
   /// Receives a value and commits it. Where calls may block on the disk.
   func put(
     _ request: ValueRequest, _ limits: Limits, _ epoch: UInt64, _ body: inout RequestBody
-  ) async throws(ExchangeError) -> OwnOutcome {
+  ) async throws(ExchangeError) -> LocalOutcome {
     let size = ValueSize(of: request, limits: limits)
     try refusing { () throws(Failure) in try size.checkStated() }
     try checkFields(of: request)
@@ -42,7 +42,7 @@ extension LocalValues {
   func finishPut(
     _ value: inout StagedValue, _ fields: ValueFields, _ condition: WriteCondition, _ request: ValueRequest,
     _ epoch: UInt64
-  ) async throws(ExchangeError) -> OwnOutcome {
+  ) async throws(ExchangeError) -> LocalOutcome {
     guard let commit = try await commit(&value, fields, condition, request, epoch) else {
       return .shared(try await seal(&value, fields, request))
     }
@@ -60,7 +60,7 @@ extension LocalValues {
       do throws(StoreError) { return try await value.commit(fields: fields, if: condition) } catch {
         guard case .shared = error else { throw .refused(error.failure(request.operation, request.key)) }
       }
-      guard await awaitSay() else { throw .refused(.foundingLasts(request.subject)) }
+      guard await awaitFirstLayout() else { throw .refused(.foundingLasts(request.subject)) }
       if !store.isAlone(request.key, since: epoch) { return nil }
     }
   }
@@ -68,7 +68,7 @@ extension LocalValues {
   /// Receives a value that others have a say about too, and keeps it ready for them; `push` brings it to them meanwhile. On
   /// the disk threads.
   func receiveToSeal(
-    _ request: ValueRequest, _ limits: Limits, as upload: UploadID, _ push: UploadPush? = nil,
+    _ request: ValueRequest, _ limits: Limits, as upload: UploadID, _ push: UploadFanout? = nil,
     finding find: PartFinder? = nil, _ body: inout RequestBody
   ) async throws(ExchangeError) -> ReceivedValue {
     if request.options.isComposed {
@@ -172,7 +172,7 @@ extension LocalValues {
   ) async throws(ExchangeError) -> ValueFields {
     try await body.invite()
     let digests = BodyDigests(request)
-    var turn = Turn()
+    var turn = TimeSlice()
     var byteCount = 0
     while !body.reader.isComplete {
       var failure: Failure?

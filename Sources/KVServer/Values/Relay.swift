@@ -28,7 +28,7 @@ struct Relay: Sendable {
       var progress = Progress.asking
       do throws(ExchangeError) {
         return try await serve(
-          request, size, at: owner, RestOfValue(peers, cluster, request.key, next.map { [$0] + others } ?? []), cluster,
+          request, size, at: owner, Failover(peers, cluster, request.key, next.map { [$0] + others } ?? []), cluster,
           &body, &progress)
       } catch {
         guard case .refused(let failure) = error else { throw error }
@@ -91,7 +91,7 @@ struct Relay: Sendable {
 
   /// One that is not the only owner is given less time to answer.
   private func serve(
-    _ request: ValueRequest, _ size: ValueSize, at owner: Peer, _ rest: RestOfValue, _ cluster: Cluster,
+    _ request: ValueRequest, _ size: ValueSize, at owner: Peer, _ rest: Failover, _ cluster: Cluster,
     _ body: inout RequestBody, _ progress: inout Progress
   ) async throws(ExchangeError) -> Answer {
     let link = PeerLink(peers: peers, peer: owner, limits: cluster.limits, subject: request.subject)
@@ -160,7 +160,7 @@ struct Relay: Sendable {
   /// The owner's answer as this node gives it. The bytes of a large value are still to come.
   @inline(never)
   private func answer(
-    _ response: Response, to request: ValueRequest, from connection: consuming PeerConnection, _ rest: RestOfValue,
+    _ response: Response, to request: ValueRequest, from connection: consuming PeerConnection, _ rest: Failover,
     _ link: PeerLink, receivedBytes: Int
   ) -> Answer {
     guard request.operation == .get, case .value(var head) = response else {
@@ -229,12 +229,12 @@ final class RelayedValue: Sendable {
   /// What is sent of it.
   let offsets: Range<Int>
   fileprivate let connection: Handoff<PeerConnection>
-  fileprivate let rest: RestOfValue
+  fileprivate let rest: Failover
   fileprivate let link: PeerLink
   private let ending = Mutex<(@Sendable () -> Void)?>(nil)
 
   init(
-    _ connection: consuming PeerConnection, _ offsets: Range<Int>, _ rest: RestOfValue, _ link: PeerLink
+    _ connection: consuming PeerConnection, _ offsets: Range<Int>, _ rest: Failover, _ link: PeerLink
   ) {
     (self.connection, self.offsets, self.rest, self.link) = (Handoff(connection), offsets, rest, link)
   }

@@ -8,11 +8,11 @@ import KVWire
 
 /// Coordinates requests for keys that several hosts own. Hosts that do not own the key relay to the first owner that answers.
 ///
-/// A GET asks as many owners as are needed for a majority, once for all clients that want the same (`JointReadings`), and sends the value
-/// from here or from the next owner that has it; if that breaks off, another owner sends the rest (`RestOfValue`).
+/// A GET asks as many owners as are needed for a majority, once for all clients that want the same (`ReadCoalescer`), and sends the value
+/// from here or from the next owner that has it; if that breaks off, another owner sends the rest (`Failover`).
 ///
 /// A PUT:
-/// 1. The bytes go to all owners while they come, under an upload id (`UploadPush`): from the client's socket into a pipe, of which each
+/// 1. The bytes go to all owners while they come, under an upload id (`UploadFanout`): from the client's socket into a pipe, of which each
 ///    other owner's connection gets a duplicate (tee(2)). They wait in `staging/`. Small values go along with the votes instead.
 /// 2. If the key has got other owners meanwhile, these are sent the bytes too (`UploadSupply`).
 /// 3. The first owner that answers has the owners vote (`Writes`). One that still lacks the bytes fetches them (`UploadFetches`) while the
@@ -28,7 +28,7 @@ struct ReplicatedValues: Sendable {
   private static let sentBytesMax = 16 << 10
 
   let own: LocalValues
-  let runner: RoundRunner
+  let coordinator: Coordinator
   let writes: Writes
   let current: CurrentCluster
   /// What this node lacks is to be had from others.
@@ -117,9 +117,9 @@ struct ReplicatedValues: Sendable {
   ) async throws(ExchangeError) -> (held: Held, holders: [Member])? {
     var decision: Decision
     do throws(StaleLayout) {
-      decision = try await runner.decision(request.key, cluster)
+      decision = try await coordinator.decision(request.key, cluster)
       // The owners that were asked lack its bytes.
-      if case .chosen(.some, holders: []) = decision { decision = try await runner.settle(request.key, cluster) }
+      if case .chosen(.some, holders: []) = decision { decision = try await coordinator.settle(request.key, cluster) }
     } catch {
       throw .staleLayout(unavailable(request))
     }
@@ -159,12 +159,12 @@ struct ReplicatedValues: Sendable {
         try await own.receiveToSeal(request, cluster.limits, as: upload, push, finding: { await find($0) }, &body)
       }
       let (answer, isNeeded) = try await finishPut(request, received, push, telling: body)
-      if !isNeeded, let push { _ = runner.errands.take(about: nil) { await push.takeBack(request) } }
+      if !isNeeded, let push { _ = coordinator.errands.take(about: nil) { await push.takeBack(request) } }
       return answer
     } catch {
       // No round needs the bytes any more. Where it is not known whether the value was stored, they may be all there is of it.
       if let push, case .refused(let failure) = error, failure.outcome != .unknown {
-        _ = runner.errands.take(about: nil) { await push.takeBack(request) }
+        _ = coordinator.errands.take(about: nil) { await push.takeBack(request) }
       }
       throw error
     }
@@ -173,14 +173,14 @@ struct ReplicatedValues: Sendable {
   /// Brings the source of a part here that this disk lacks, from an owner that has it.
   private func find(_ part: Composition.Part) async -> Handoff<StoredValue?> {
     // Others may wait for the answer, who must not wait for this node's disk.
-    let found = await withTaskExecutorPreference(runner.network) {
+    let found = await withTaskExecutorPreference(coordinator.network) {
       try? await current.retryingIfStale(current.value) { cluster throws(ExchangeError) in
         try await chosen(ValueRequest(.get, part.key), cluster)
       }
     }
     guard let chosen = found, chosen.held.descriptor.checksum == part.checksum
     else { return Handoff(nil) }
-    defer { runner.calls.missed.note(part.key) }
+    defer { coordinator.acceptors.missed.note(part.key) }
     let (cluster, descriptor) = (current.value, chosen.held.descriptor)
     for holder in chosen.holders where holder != cluster.topology.ownMember {
       guard let peer = cluster.topology.peer(of: holder) else { continue }
@@ -235,7 +235,7 @@ struct ReplicatedValues: Sendable {
   }
 
   /// How the bytes get to the other owners; nil if they are so few that they go along with the question.
-  private func push(of request: ValueRequest, as upload: UploadID, _ cluster: Cluster) -> UploadPush? {
+  private func push(of request: ValueRequest, as upload: UploadID, _ cluster: Cluster) -> UploadFanout? {
     if let byteCount = request.storedBytes, byteCount <= SmallContent.bytesMax { return nil }
     guard let layout = cluster.topology.layout else { return nil }
     return push(
@@ -243,9 +243,10 @@ struct ReplicatedValues: Sendable {
       countMin: layout.view(of: request.key.slot).owners.count / 2, cluster)
   }
 
-  func push(as upload: UploadID, to owners: [Peer], countMin: Int, _ cluster: Cluster) -> UploadPush {
-    UploadPush(
-      peers: relay.peers, pipes: relay.pipes, errands: runner.errands, cluster: cluster, upload: upload, owners: owners,
+  func push(as upload: UploadID, to owners: [Peer], countMin: Int, _ cluster: Cluster) -> UploadFanout {
+    UploadFanout(
+      peers: relay.peers, pipes: relay.pipes, errands: coordinator.errands, cluster: cluster, upload: upload,
+      owners: owners,
       countMin: countMin)
   }
 
@@ -264,7 +265,7 @@ struct ReplicatedValues: Sendable {
   /// Has the owners decide about a value whose bytes are here, and which `push` has offered to other owners. `isNeeded` is
   /// false if an earlier attempt has stored the same value.
   func finishPut(
-    _ request: ValueRequest, _ received: ReceivedValue, _ push: UploadPush? = nil,
+    _ request: ValueRequest, _ received: ReceivedValue, _ push: UploadFanout? = nil,
     telling body: borrowing RequestBody
   ) async throws(ExchangeError) -> (answer: Answer, isNeeded: Bool) {
     let content = try await own.store.perform { () async throws(ExchangeError) in
@@ -275,7 +276,7 @@ struct ReplicatedValues: Sendable {
 
   private func decidePut(
     _ request: ValueRequest, _ received: ReceivedValue, _ content: SmallContent?, isStaged: Bool,
-    _ push: UploadPush? = nil,
+    _ push: UploadFanout? = nil,
     telling body: borrowing RequestBody
   ) async throws(ExchangeError) -> (answer: Answer, isNeeded: Bool) {
     let descriptor = received.descriptor

@@ -9,11 +9,11 @@ import KVWire
 final class RequestHandler: Sendable {
   let current: CurrentCluster
   let values: ValueService
-  let node: NodeAnswers
-  let desk: MessageDesk
+  let node: NodeInfo
+  let peerRequests: PeerRequestHandler
 
-  init(current: CurrentCluster, values: ValueService, node: NodeAnswers, desk: MessageDesk) {
-    (self.current, self.values, self.node, self.desk) = (current, values, node, desk)
+  init(current: CurrentCluster, values: ValueService, node: NodeInfo, peerRequests: PeerRequestHandler) {
+    (self.current, self.values, self.node, self.peerRequests) = (current, values, node, peerRequests)
   }
 
   /// Where a request about a value goes; all else is this node's own affair.
@@ -36,7 +36,7 @@ final class RequestHandler: Sendable {
     case .node(let request, _): return Answer(await node.answer(request, cluster))
     case .message(let mark):
       let message = try await body.receiveMessage(request, signature)
-      return Answer(.message(try await desk.answer(message, to: mark, cluster)))
+      return Answer(.message(try await peerRequests.answer(message, to: mark, cluster)))
     }
   }
 }

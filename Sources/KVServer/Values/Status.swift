@@ -16,7 +16,7 @@ struct OwnStatus: Sendable {
   let notices: Notices
   /// What there is to tell of the layout.
   var layout: @Sendable () -> LayoutReport? = { nil }
-  var repair = RepairRecord(RepairQueue { false })
+  var repair = RepairStatus(RepairQueue { false })
   var growth = GrowthRecord()
 
   /// The status now.

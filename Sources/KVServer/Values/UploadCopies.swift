@@ -25,7 +25,7 @@ final class UploadCopies: Sendable {
     var isGivenUp = false
   }
 
-  private let push: UploadPush
+  private let push: UploadFanout
   private let request: ValueRequest
   private let isEnough: @Sendable (Set<Peer>) -> Bool
   private let began = Instant.now
@@ -33,7 +33,7 @@ final class UploadCopies: Sendable {
 
   /// Begins all copies. `isEnough` tells whether a round can decide once these owners have theirs.
   init(
-    _ push: UploadPush, _ request: ValueRequest, isEnough: @escaping @Sendable (Set<Peer>) -> Bool,
+    _ push: UploadFanout, _ request: ValueRequest, isEnough: @escaping @Sendable (Set<Peer>) -> Bool,
     make: @escaping Maker
   ) {
     (self.push, self.request, self.isEnough) = (push, request, isEnough)
@@ -82,7 +82,7 @@ final class UploadCopies: Sendable {
 
 extension UploadCopies {
   /// Has the other owners make a value of their own files, which spares the way of the bytes.
-  convenience init(_ composition: Composition, _ request: ValueRequest, _ push: UploadPush) {
+  convenience init(_ composition: Composition, _ request: ValueRequest, _ push: UploadFanout) {
     let list = composition.written
     self.init(push, request, isEnough: { $0.count >= push.countMin }) { peer in
       var asked = request
@@ -96,7 +96,7 @@ extension UploadCopies {
   }
 }
 
-extension UploadPush {
+extension UploadFanout {
   /// Has one owner store the upload, whose bytes, or what it is to be made of, `send` sends. Waits for as long as anything
   /// moves. False if the owner cannot.
   func store(

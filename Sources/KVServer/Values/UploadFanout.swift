@@ -9,7 +9,7 @@ import KVWire
 
 /// Brings a value's bytes to the other owners of its key while they come from the client, each once. An owner that cannot take them
 /// is left out, and fetches them later.
-struct UploadPush: Sendable {
+struct UploadFanout: Sendable {
   /// How long an owner that takes nothing holds up the others.
   private static let lagMax = Duration.seconds(2)
 

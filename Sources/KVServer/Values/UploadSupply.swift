@@ -13,11 +13,12 @@ struct UploadSupply {
   /// Owners that were offered the bytes, whether they have taken them or not.
   private var offered: Set<Peer>
   private var copies: [UploadCopies] = []
-  private var pushes: [UploadPush] = []
+  private var pushes: [UploadFanout] = []
 
   /// `push` has offered the bytes to the owners that the key had when they came.
-  init(_ values: ReplicatedValues, _ request: ValueRequest, _ descriptor: KVCluster.Descriptor, after push: UploadPush?)
-  {
+  init(
+    _ values: ReplicatedValues, _ request: ValueRequest, _ descriptor: KVCluster.Descriptor, after push: UploadFanout?
+  ) {
     (self.values, self.descriptor, offered) = (values, descriptor, Set(push?.owners ?? []))
     var asked = request
     (asked.body, asked.valueBytes) = (.length(descriptor.valueBytes), descriptor.valueBytes)
@@ -65,7 +66,7 @@ struct UploadSupply {
 extension LocalValues {
   /// Sends an upload that waits here to another owner.
   fileprivate func send(
-    _ descriptor: KVCluster.Descriptor, _ request: ValueRequest, to peer: Peer, by push: UploadPush
+    _ descriptor: KVCluster.Descriptor, _ request: ValueRequest, to peer: Peer, by push: UploadFanout
   ) async -> Bool {
     await store.perform {
       guard let value = try? store.open(descriptor.upload, of: request.key) else { return false }

@@ -16,15 +16,15 @@ final class ValueService: Sendable {
   let relay: Relay
   let cached: CachedValues
   let listing: Listing
-  let desk: MessageDesk
+  let peerRequests: PeerRequestHandler
 
   init(
     current: CurrentCluster, own: LocalValues, shared: ReplicatedValues, relay: Relay, cached: CachedValues,
     listing: Listing,
-    desk: MessageDesk
+    peerRequests: PeerRequestHandler
   ) {
     (self.current, self.own, self.shared, self.relay) = (current, own, shared, relay)
-    (self.cached, self.listing, self.desk) = (cached, listing, desk)
+    (self.cached, self.listing, self.peerRequests) = (cached, listing, peerRequests)
   }
 
   /// Carries out a request about a value.
@@ -55,7 +55,7 @@ final class ValueService: Sendable {
   func list(_ request: ListRequest, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
     var cluster = cluster
     if let mark = request.relayed, cluster.topology.isBehind(mark) {
-      await desk.catchUp(with: mark.node, cluster)
+      await peerRequests.catchUp(with: mark.node, cluster)
       cluster = current.value
     }
     return try await current.retryingIfStale(cluster) { cluster throws(ExchangeError) in
@@ -86,7 +86,7 @@ final class ValueService: Sendable {
         let route =
           isRetry
           ? cluster.topology.route(request.key.slot, relayedBy: request.relayed, about: request.subject) : firstRoute
-        if case .own(let say) = route { isCoordinator = say.isShared }
+        if case .own(let ownership) = route { isCoordinator = ownership.isShared }
         do throws(ExchangeError) { return try await answerOnce(request, route, cluster, &body) } catch {
           throw await staleIfOutdated(error, cluster, route)
         }
@@ -104,13 +104,13 @@ final class ValueService: Sendable {
   nonisolated(nonsending) private func checkReady(
     for request: ValueRequest, _ cluster: Cluster, isRetry: Bool
   ) async throws(ExchangeError) {
-    let layouts = desk.layouts
+    let layouts = peerRequests.layouts
     let mayBeUnknown =
       layouts.heard.twinName != nil || cluster.topology.layoutVersion == nil && !cluster.configuration.peers.isEmpty
     if mayBeUnknown, let reason = layouts.ignorance {
       throw .staleLayout(Failure(.unavailable, "\(request.subject): \(reason)"))
     }
-    if isRetry, own.store.isHeld, await !own.awaitSay() { throw .refused(.foundingLasts(request.subject)) }
+    if isRetry, own.store.isHeld, await !own.awaitFirstLayout() { throw .refused(.foundingLasts(request.subject)) }
     if layouts.joining.mayHave(request) { try await takeWaiting(request) }
     // What was found out above may hold only for a later snapshot.
     if mayBeUnknown || isRetry, cluster !== current.value { throw .staleLayout(about: request.subject) }
@@ -122,9 +122,9 @@ final class ValueService: Sendable {
   /// Not made part of its caller: connections keep the memory of their largest frames.
   @inline(never)
   private func takeWaiting(_ request: ValueRequest) async throws(ExchangeError) {
-    if await desk.layouts.joining.takeFirst(request.key) { return }
+    if await peerRequests.layouts.joining.takeFirst(request.key) { return }
     if request.operation == .put, request.preconditions.isEmpty { return }
-    let reason = desk.layouts.joining.trouble.map { ": \($0)" } ?? ""
+    let reason = peerRequests.layouts.joining.trouble.map { ": \($0)" } ?? ""
     throw .refused(
       Failure(
         .unavailable,
@@ -140,10 +140,10 @@ final class ValueService: Sendable {
     _ request: ValueRequest, _ route: Topology.Route, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     switch route {
-    case .own(let say) where say.isShared:
+    case .own(let ownership) where ownership.isShared:
       return try await shared.serve(request, cluster, &body)
-    case .own(let say):
-      switch try await own.serve(request, cluster.limits, since: say.epoch, &body) {
+    case .own(let ownership):
+      switch try await own.serve(request, cluster.limits, since: ownership.epoch, &body) {
       case .done(let answer): return answer
       case .shared(let received): return try await finishPut(request, received, telling: body)
       }
@@ -153,7 +153,7 @@ final class ValueService: Sendable {
       return try await relay.serve(request, at: owner, or: others, cluster, &body)
     case .refused(let failure): throw .refused(failure)
     case .behind(let name):
-      await desk.catchUp(with: name, cluster)
+      await peerRequests.catchUp(with: name, cluster)
       throw .staleLayout(about: request.subject)
     }
   }
@@ -189,7 +189,7 @@ final class ValueService: Sendable {
     -> ExchangeError
   {
     guard case .refused(let failure) = error, failure.kind == .misdirected else { return error }
-    if let owner = route.peer { await desk.catchUp(with: owner.name, cluster) }
+    if let owner = route.peer { await peerRequests.catchUp(with: owner.name, cluster) }
     return isCurrent(cluster) ? error : .staleLayout(failure)
   }
 }

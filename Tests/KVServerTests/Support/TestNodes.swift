@@ -16,7 +16,7 @@ struct TestNodes: Sendable {
   let ports: [UInt16]
   private let directories: [TemporaryDirectory]
   /// Threads that all nodes share: they live as long as the process.
-  private static let rooms = Result { try Rooms() }
+  private static let executors = Result { try Executors() }
 
   /// Runs a test against so many nodes, named `node1` and so on, and stops them after it.
   ///
@@ -37,7 +37,7 @@ struct TestNodes: Sendable {
     }
     let directories = try (0..<count).map { _ in try TemporaryDirectory() }
     let peers = peers ?? Self.peers(ports + others)
-    let rooms = try Self.rooms.get()
+    let executors = try Self.executors.get()
     let nodes = try (0..<count).map { index in
       var configuration = Configuration(nodeName: "node\(index + 1)")
       configuration.dataDirectory = directories[index].path + "/data"
@@ -47,15 +47,15 @@ struct TestNodes: Sendable {
       configuration.http = http
       configure(index, &configuration.limits)
       let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-      let node = try Node(configuration, version: "test", openFilesMax: 4096, logger: logger, rooms: rooms)
+      let node = try Node(configuration, version: "test", openFilesMax: 4096, logger: logger, executors: executors)
       // Nobody looks after a layout here: the nodes go by their lists.
-      node.keeper.layouts.asked(node.current.value, silent: [], older: Set(peers.map(\.name)))
+      node.replica.layouts.asked(node.current.value, silent: [], older: Set(peers.map(\.name)))
       return node
     }
     let running = TestNodes(nodes: nodes, ports: ports, directories: directories)
     try await withThrowingTaskGroup { group in
       for (node, socket) in zip(nodes, listening) {
-        group.addTask(executorPreference: rooms.network) { await node.listen([socket]) }
+        group.addTask(executorPreference: executors.network) { await node.listen([socket]) }
       }
       defer { group.cancelAll() }
       try await Wire.test { try await test(running) }
