@@ -33,7 +33,7 @@ package struct MergedListing: Sendable {
   private let slot: @Sendable (Key) -> Slot
   private var parts: [Part]
 
-  /// The pages of those who answered and have not been given up, in the order of their names each. Where less than a majority
+  /// The pages of the hosts that answered and have not been given up, in the order of their names each. Where less than a majority
   /// of a key's owners is among them, what they have is taken for all that there is.
   package init(
     _ pages: [Member: ListPage], _ layout: Layout, slot: @escaping @Sendable (Key) -> Slot
@@ -109,7 +109,7 @@ extension Layout {
 
   /// Whether a majority of the owners of each key is left without these members. Of what moves, also of the owners to be:
   /// once a majority of them uses a later layout, its first owners may no longer know what is decided. If no host is
-  /// missing but who was given up, those who are left are all that there is.
+  /// missing but who was given up, the hosts that are left are all that there is.
   package func hasMajorities(without missing: Set<Member>) -> Bool {
     if missing.isSubset(of: lost) { return true }
     return [current, next].allSatisfy { list in

@@ -45,7 +45,7 @@ package struct ReadQuestion: Hashable, Sendable {
 /// The answer to one of them.
 package enum ReadAnswer: Hashable, Sendable {
   case register(RegisterAnswer, Member)
-  /// The one who was asked goes by another layout, of that version.
+  /// The peer uses another layout, of that version.
   case otherLayout(UInt64)
   /// Another request is at the key: it is to be asked about alone.
   case busy
@@ -54,7 +54,7 @@ package enum ReadAnswer: Hashable, Sendable {
 /// The answer to a question for a key's value.
 package enum ValueAnswer: Hashable, Sendable {
   case value(SmallValue)
-  /// It is to be asked for alone: it is large, or lies on the disk, or there is none, or others have a say about it.
+  /// It is to be asked for alone: it is large, or lies on the disk, or there is none, or it has several owners.
   case alone
 }
 
@@ -85,7 +85,7 @@ package struct RegisterQuestion: Hashable, Sendable {
   package let epoch: UInt64
   package let key: Key
   package let request: RegisterRequest
-  /// Who has the bytes, where the request is about some.
+  /// The member that has the bytes, where the request is about some.
   package let source: Member?
   /// The bytes themselves, where they are few.
   package let content: SmallContent?
@@ -119,7 +119,7 @@ package struct HeldQuestion: Hashable, Sendable {
   package let behind: Key?
   /// Who asks: what it is to own is what it wants to know of.
   package let member: Member
-  /// Who is asked. Another disk may have its host's name or address by now.
+  /// The member that is asked. Another disk may have its host's name or address by now.
   package let source: Member
 
   package init(version: UInt64, epoch: UInt64, group: UInt8, behind: Key?, member: Member, source: Member) {
@@ -129,7 +129,7 @@ package struct HeldQuestion: Hashable, Sendable {
 }
 
 package enum NodeAnswer: Hashable, Sendable {
-  /// How the other does; the layout that is in force where the one who asked goes by an older one; and what is remembered
+  /// How the other does; the layout that is in force where the caller uses an older one; and what is remembered
   /// of the asker's disk where that had come further than it has now.
   case hello(Hello, Layout?, DiskHistory?)
   case layout(LayoutAnswer, DiskID)
@@ -145,7 +145,7 @@ package enum NodeAnswer: Hashable, Sendable {
   case values([ValueAnswer])
   /// Where to fill a cache from.
   case source(TransferSource)
-  /// The one who was asked goes by another layout, of that version.
+  /// The peer uses another layout, of that version.
   case otherLayout(UInt64)
 }
 

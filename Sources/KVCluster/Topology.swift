@@ -9,7 +9,7 @@ package final class Topology: Sendable {
     /// To another node, or to others that answer for the key as well.
     case peer(Peer, others: [Peer])
     case refused(Failure)
-    /// The node of that name goes by a later layout, which is to be had from it first.
+    /// The node of that name uses a later layout, which is to be had from it first.
     case behind(String)
 
     /// The other node, where the request goes to one.
@@ -91,7 +91,7 @@ package final class Topology: Sendable {
     layout?.members.first { $0.member == member }.flatMap { addresses[$0.name] }
   }
 
-  /// This node's number in the layout; nil also where it has been given up, so that it has no say any more.
+  /// This node's number in the layout; nil also where it has been given up, so that it has no vote any more.
   package var ownMember: Member? {
     guard let layout, let ownDisk, let member = layout.member(of: ownDisk), !layout.lost.contains(member) else {
       return nil
@@ -179,7 +179,7 @@ package final class Topology: Sendable {
         + "what was on it (kvctl layout force --accept-loss \(nodeName))")
   }
 
-  /// Whether a node goes by a later layout than this one.
+  /// Whether a node uses a later layout than this one.
   package func isBehind(_ mark: RelayMark) -> Bool {
     guard let other = mark.layout else { return false }
     guard let own = relayMark.layout else { return true }
@@ -204,7 +204,7 @@ package final class Topology: Sendable {
   package func listingDisagreement(with mark: RelayMark) -> Failure? {
     if let failure = disagreement(with: mark, about: "LIST") { return failure }
     guard let own = layout?.version, let other = mark.layout?.version, own != other else { return nil }
-    return Failure(.misdirected, "LIST: \(mark.node) and \(nodeName) go by different layouts, \(other) and \(own)")
+    return Failure(.misdirected, "LIST: \(mark.node) and \(nodeName) have different layouts, \(other) and \(own)")
   }
 
   private static func hexDigits(_ byte: UInt8) -> String { (byte < 16 ? "0" : "") + String(byte, radix: 16) }

@@ -8,7 +8,7 @@ package struct WriteOrder: Hashable, Sendable {
   package let epoch: UInt64
   package let key: Key
   package let descriptor: Descriptor
-  /// Who has the bytes.
+  /// The member that has the bytes.
   package let source: Member
   /// They themselves, where they are few.
   package let content: SmallContent?

@@ -1,6 +1,6 @@
 import KVHTTP
 
-/// What the kvctl of the first release expects, which would take today's answers for failures. It goes by `User-Agent`; that of
+/// What the kvctl of the first release expects, which would take today's answers for failures. It is recognised by `User-Agent`; that of
 /// the next release calls itself the same, and understands both.
 package enum EarlierClient {
   /// Whether a request comes from it.

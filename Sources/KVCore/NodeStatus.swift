@@ -7,7 +7,7 @@ package struct NodeStatus: Equatable, Sendable {
 
   package var node: String
   package var version: String
-  /// Stands for the peer list that the node goes by.
+  /// Stands for the peer list that the node uses.
   package var fingerprint: String
   package var peers: Int
   package var values: Int
@@ -33,7 +33,7 @@ package struct NodeStatus: Equatable, Sendable {
   /// How many values from before the host joined the cluster does not have yet, and how many it has not taken.
   package var joining = 0
   package var refused = 0
-  /// The version of the layout that the node goes by; 0 where there is none.
+  /// The version of the layout that the node uses; 0 where there is none.
   package var layout = 0
   /// How a change of the layout gets on, while there is one.
   package var progress: String?

@@ -217,10 +217,10 @@ package enum ReadConsistency: String, Sendable, WordSetting {
 package final class RelayMark: Equatable, Sendable {
   /// The relaying node's name.
   package let node: String
-  /// The fingerprint of the peer list that the relaying node goes by.
+  /// The fingerprint of the peer list that the relaying node uses.
   package let fingerprint: String
 
-  /// The layout that the relaying node goes by, once there is one.
+  /// The layout that the relaying node uses, once there is one.
   package let layout: LayoutMark?
 
   /// A mark to be sent or as received.
@@ -236,7 +236,7 @@ package final class RelayMark: Equatable, Sendable {
   }
 }
 
-/// Which layout a node goes by.
+/// Which layout a node uses.
 package struct LayoutMark: Equatable, Sendable {
   /// The cluster's name, 32 hex digits.
   package let cluster: String

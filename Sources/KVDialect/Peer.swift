@@ -7,7 +7,7 @@ package enum PeerProtocol {
   package static let nodeField = "Kvnode-Relayed-By"
   /// The fingerprint of the relaying node's peer list.
   package static let fingerprintField = "Kvnode-Peers"
-  /// The cluster that the relaying node belongs to, and the version of the layout that it goes by.
+  /// The cluster that the relaying node belongs to, and the version of the layout that it uses.
   package static let layoutField = "Kvnode-Layout"
   /// The upload whose bytes are asked for: a member's number and a counter.
   package static let uploadField = "Kvnode-Upload"

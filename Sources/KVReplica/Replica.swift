@@ -2,7 +2,7 @@ import KVLinux
 import KVStore
 import Logging
 
-/// All that sees to it that the nodes go by one layout, and that values are where it says.
+/// The node as a member of the cluster: it agrees with the others on one layout, and keeps values where that says.
 ///
 /// From a changed `[Peers]` to values in their new places:
 /// 1. `Heartbeat` tells the other hosts what this host's file asks for and how it is; `PeerReports` keeps what they tell.
@@ -63,7 +63,7 @@ package struct Replica: Sendable {
     repair = RepairLoop(coordinator, current, metrics, executors, logger)
   }
 
-  /// Goes by another configuration, and compares its list with those of the other hosts at once.
+  /// Adopts another configuration, and compares its list with those of the other hosts at once.
   package func reloaded() async {
     await withTaskExecutorPreference(executors.disk) { () async in layouts.reloaded() }
     await withTaskExecutorPreference(executors.network) { () async in await exchange.tellAll() }

@@ -2,7 +2,7 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// What a disk holds of a whole group of keys, for those who move it.
+/// What a disk holds of a whole group of keys, for the hosts that move it.
 extension Store {
   /// Whether there is any value. Fails if none is found and not all directories can be read.
   package func hasValues() throws(SystemError) -> Bool {
@@ -83,7 +83,7 @@ extension Store {
     return try await held(key)
   }
 
-  /// Moves a group's files out of the way, durably: others had the say about their keys meanwhile, and may have deleted
+  /// Moves a group's files out of the way, durably: other hosts owned their keys meanwhile, and may have deleted
   /// some. None is lost, and none served. Returns how many there were.
   package func setAside(group: Int, where isMissed: (Slot) -> Bool) throws(SystemError) -> Int {
     let aside = try layout.root.makeAndOpen(StoreName.aside)

@@ -68,7 +68,7 @@ package final class Turns<Subject: Hashable & Sendable>: Sendable {
     return true
   }
 
-  /// The end of a turn, or of one of those who look.
+  /// The end of a turn, or of a read.
   private func pass(_ subject: Subject) {
     let next = turns.withLock { turns -> CheckedContinuation<Void, Never>? in
       guard var turn = turns[subject] else { return nil }

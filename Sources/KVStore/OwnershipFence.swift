@@ -4,7 +4,7 @@ import KVLinux
 import Synchronization
 
 /// Which groups of keys this node decides about alone, and since when. What it does alone is done under the lock of the key,
-/// where it looks here: so nothing that began alone is done any more once others have got a say.
+/// where it looks here: so nothing that began alone is done any more once the group has other owners.
 package final class OwnershipFence: Sendable {
   private struct State {
     var gates = [GroupOwnership](repeating: .alone, count: ValuePath.shards.count)
@@ -33,7 +33,7 @@ extension Store {
   /// Whether this node has decided about the key alone ever since the epoch.
   package func isAlone(_ key: Key, since epoch: UInt64) -> Bool { gates.isAlone(key.slot.group, since: epoch) }
 
-  /// Says who has a say about each group. When this returns, nothing is under way that began under the old gates of those
+  /// Sets the ownership of each group. When this returns, nothing is under way that began under the old gates of those
   /// that differ.
   package func set(_ gates: [GroupOwnership]) {
     let isVoting = gates.contains { $0.isShared }

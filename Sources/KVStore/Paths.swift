@@ -6,7 +6,7 @@ package enum StoreName {
   package static let values = "values"
   package static let staging = "staging"
   package static let quarantine = "quarantine"
-  /// What was missed while others had the say about its keys.
+  /// What was missed while other hosts owned its keys.
   package static let aside = "aside"
   /// What the host stored before it belonged to a cluster, on its way there; and what of it the cluster has not taken.
   package static let joining = "joining"

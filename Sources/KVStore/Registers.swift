@@ -15,7 +15,7 @@ package final class Registers: Sendable {
 
   /// Answers a request about a key, one at a time. `fetch` brings the bytes of an upload from `source` into the staging area;
   /// other requests about the key are answered meanwhile. Nil if the request was made by another layout than the one that
-  /// this node goes by: `isCurrent` tells, also at the moment at which something is stored. `content` has the bytes that the
+  /// this node uses: `isCurrent` tells, also at the moment at which something is stored. `content` has the bytes that the
   /// request is about, if they came along. On the disk threads.
   package func answer(
     _ request: RegisterRequest, _ key: Key, _ content: SmallContent? = nil,

@@ -39,7 +39,7 @@ package final class Store: Sendable {
   let locks = CommitLocks()
   /// What the groups hold in short, as far as it has been asked for.
   let summaries = GroupSummaries()
-  /// Which groups others have a say about too.
+  /// Which groups have other owners too.
   let gates = OwnershipFence()
   /// Held while the disk gets ready to vote.
   let preparation = Mutex(())
@@ -137,7 +137,7 @@ package final class Store: Sendable {
   }
 
   /// Opens a key's value for reading, or nil if there is none. An overwritten or deleted value stays
-  /// readable for those who have opened it.
+  /// readable for the requests that have opened it.
   package func open(_ key: Key) throws(StoreError) -> StoredValue? {
     let glimpse = knownRecords.glimpse(of: key)
     guard let place = try openPlace(of: key), let value = try value(in: place) else { return nil }

@@ -14,7 +14,7 @@ package enum StoreError: Error, Equatable, Sendable {
   case locked(directory: String)
   /// The key was changed, and it is not known whether the disk has that.
   case unsynced(reason: String)
-  /// Other nodes have a say about the key too, so that nothing is done without them.
+  /// Other nodes own the key too, so that nothing is done without them.
   case shared
   /// A round that others have begun about the key is above this attempt.
   case outbid

@@ -12,7 +12,7 @@ package struct Companions: Sendable {
   /// `hosts` are those that are remembered from before.
   package init(_ hosts: [Peer] = []) { self.hosts = hosts }
 
-  /// Those of the list that are not remembered yet, as `own` sees it, which goes by that list. A host that has never
+  /// Those of the list that are not remembered yet, as `own` sees it, which uses that list. A host that has never
   /// answered may be mistyped, and one without values has nothing to lose.
   package func missing(from list: [Peer], own: String, heard: [Hello], older: Set<String>) -> [Peer] {
     let holders = Set(heard.filter { $0.cluster == nil && ($0.valueCount ?? 0) > 0 }.map(\.name))

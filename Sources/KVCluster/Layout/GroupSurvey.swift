@@ -1,10 +1,10 @@
 import KVCore
 
 /// Goes through what the present owners of a group hold, key by key in the order of their bytes, and finds out what of it
-/// is decided: for one who is to own the group too.
+/// is decided: for a host that is to own the group too.
 ///
 /// Each is asked for its keys page by page, by the layout under which the group moves: no round of an earlier one can come
-/// to a decision any more without those who have answered. Also who stays an owner goes through them: it may have missed
+/// to a decision any more without the owners that have answered. A host that stays an owner also goes through them: it may have missed
 /// what the others have decided, and counts for the new owners as soon as it says that it has all.
 package struct GroupSurvey: Sendable {
   /// What is to be done about a key.
@@ -48,7 +48,7 @@ package struct GroupSurvey: Sendable {
   private let slot: @Sendable (Key) -> Slot
   /// The present owners, by the second byte of the slot; nil if nothing is to be found out.
   private let views: [View?]
-  /// Those who answer, in the order of their numbers.
+  /// The owners that answer, in the order of their numbers.
   private var tellings: [(member: Member, telling: Telling)]
   private var silent: [Member] = []
 
@@ -101,7 +101,7 @@ package struct GroupSurvey: Sendable {
     tellings.compactMap(\.telling.page.first?.key).min { $0.bytes.lexicographicallyPrecedes($1.bytes) }
   }
 
-  /// What its owners say of the first key of all. What lies on the disk of one who does not own it counts for nothing.
+  /// What its owners say of the first key of all. What lies on the disk of a host that does not own it counts for nothing.
   private mutating func takeFirst(_ key: Key) -> Finding? {
     let slot = slot(key)
     let view = slot.group == group ? views[slot.number & 0xff] : nil

@@ -51,7 +51,7 @@ package struct Hello: Hashable, Sendable {
   package var history: DiskHistory
   /// The cluster that the disk belongs to, once it does.
   package var cluster: ClusterID?
-  /// The version of the layout that it goes by; 0 for none.
+  /// The version of the layout that it uses; 0 for none.
   package var version: UInt64
   package var wish: Wish
   /// How many values there are on the disk; nil while they are being counted.

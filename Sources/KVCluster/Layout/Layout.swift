@@ -45,7 +45,7 @@ extension Hexadecimal {
 /// How far a group of slots has moved from one list to the next.
 package struct GroupState: Hashable, Sendable {
   package enum Phase: Hashable, Sendable {
-    /// The present list's owners alone have a say.
+    /// The present list's owners alone vote.
     case old
     /// The owners of both lists have.
     case moving
@@ -54,7 +54,7 @@ package struct GroupState: Hashable, Sendable {
   }
 
   package var phase: Phase
-  /// The version of the layout at which the say last changed.
+  /// The version of the layout at which the voters last changed.
   package var epoch: UInt64
   /// How often the group has gone to other owners for good.
   package var switches: UInt32
@@ -62,9 +62,9 @@ package struct GroupState: Hashable, Sendable {
   package var switchedFrom: UInt64
 }
 
-/// Who has a say about a group's keys, as seen by a node that has one.
+/// Whether an owner decides about a group's keys alone, and since when.
 package struct GroupOwnership: Hashable, Sendable {
-  /// The version of the layout at which the say last changed; 0 without a layout.
+  /// The version of the layout at which the voters last changed; 0 without a layout.
   package let epoch: UInt64
   /// Whether others have it too.
   package let isShared: Bool
@@ -154,7 +154,7 @@ package struct Layout: Hashable, Sendable {
   package var hasCopies: Bool { current.copies > 1 || next.map { $0.copies > 1 } ?? false }
 
   /// Those that answer for a slot's keys, the one that is to be asked first in front. Where there are copies all who vote do;
-  /// otherwise the one who has the only copy.
+  /// otherwise the host with the only copy.
   package func coordinators(of slot: Slot) -> [LayoutMember] {
     guard hasCopies else { return [coordinator(of: slot)] }
     return view(of: slot).voters.compactMap { voter in members.first { $0.member == voter } }
@@ -184,7 +184,7 @@ package struct Layout: Hashable, Sendable {
     GroupOwnership(epoch: groups[group].epoch, isShared: isShared(group))
   }
 
-  /// Whether more than one node may have a say about a group.
+  /// Whether more than one node may vote about a group.
   package func isShared(_ group: Int) -> Bool { current.copies > 1 || groups[group].phase != .old }
 
   /// Who votes about a slot's keys.
@@ -208,7 +208,7 @@ package struct Layout: Hashable, Sendable {
     }
   }
 
-  /// Whether a member that went by an earlier version may keep what it has of a slot. Otherwise it missed something, and
+  /// Whether a member that used an earlier version may keep what it has of a slot. Otherwise it missed something, and
   /// starts with nothing: else what was deleted and forgotten meanwhile would come back.
   package func keeps(_ slot: Slot, at member: Member, since earlier: Layout) -> Bool {
     let (before, now) = (earlier.view(of: slot), view(of: slot))
@@ -289,9 +289,9 @@ extension Layout {
 
   /// Members are gone for good. What they may have decided among themselves meanwhile is overridden, should they ever be
   /// heard of again: they cannot have come as far. Where the version before is not known to be decided, `decided` is the
-  /// last that is: who has the say about the groups that have changed since may have been decided otherwise elsewhere, so
-  /// that they are given an epoch of their own. So is all of which there are copies: what those who are given up have asked
-  /// of those who are left must not come to be done after these have decided without them.
+  /// last that is: which hosts own the groups that have changed since may have been decided otherwise elsewhere, so
+  /// that they are given an epoch of their own. So is all of which there are copies: what the hosts that are given up have asked
+  /// of the hosts that are left must not come to be done after these have decided without them.
   package func losing(
     _ members: Set<Member>, since decided: UInt64 = .max, proposal: Ballot, rules: LayoutRules = .all
   ) -> Layout {

@@ -30,7 +30,7 @@ package struct LayoutPlan: Sendable {
     self.known = known
     self.own = own
     self.digest = digest
-    // Where two disks go by one name, a member's word counts.
+    // Where two disks have one name, a member's word counts.
     let others = heard.filter { $0.name != own.name }.sorted { left, _ in known?.member(of: left.disk) != nil }
     self.heard = Dictionary(others.map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
   }
@@ -210,7 +210,7 @@ package struct LayoutPlan: Sendable {
     return GroupChange(of: group, layout).isComplete(at: synced, absent: absent)
   }
 
-  /// Whether some group can never arrive, for too many of those who were to own it were given up: then there is only the way
+  /// Whether some group can never arrive, for too many of the hosts that were to own it were given up: then there is only the way
   /// back.
   package func isImpassable(_ layout: Layout) -> Bool {
     guard let next = layout.next, next.members.contains(where: { isGivenUp($0, layout) }) else { return false }

@@ -104,9 +104,9 @@ package struct LayoutRules: OptionSet, Hashable, Sendable {
   /// Where a disk stands in for one that was given up, or an undecided layout is overridden, what was asked before is
   /// refused.
   package static let renewsEpochs = LayoutRules(rawValue: 1 << 7)
-  /// What may be about to be decided otherwise by those who are given up is overridden, not carried through.
+  /// What may be about to be decided otherwise by the hosts that are given up is overridden, not carried through.
   package static let overridesFound = LayoutRules(rawValue: 1 << 8)
-  /// Where there are copies and a member is given up, what was asked before is refused: by those who are given up, too.
+  /// Where there are copies and a member is given up, what was asked before is refused: by the hosts that are given up, too.
   package static let refusesTheLost = LayoutRules(rawValue: 1 << 11)
   /// A disk that was put back to an earlier state votes only after it has asked others for what it may have accepted.
   package static let renewsVotes = LayoutRules(rawValue: 1 << 9)

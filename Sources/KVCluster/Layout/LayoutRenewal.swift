@@ -21,7 +21,7 @@ package struct LayoutRenewal: Sendable {
   private var found: (ballot: Ballot, layout: Layout)?
   private var isEnded = false
 
-  /// A round at a ballot above all that the disk may have promised; `known` is the layout that it goes by, and what it has
+  /// A round at a ballot above all that the disk may have promised; `known` is the layout that it uses, and what it has
   /// accepted besides. Only what is later than the former can still be decided: a member that an earlier one names may be gone.
   package init(at ballot: Ballot, of own: DiskID, known: [Layout], rules: LayoutRules = .all) {
     (self.ballot, self.own, self.rules) = (ballot, own, rules)
@@ -48,7 +48,7 @@ package struct LayoutRenewal: Sendable {
     }
   }
 
-  /// Who has yet to promise: all members but the disk itself, and those who are gone for good.
+  /// The members that have yet to promise: all members but the disk itself, and the hosts that are gone for good.
   private var awaited: [LayoutMember] {
     let lost = scope.reduce(into: Set<Member>()) { $0.formUnion($1.lost) }
     var seen: Set<DiskID> = [own]

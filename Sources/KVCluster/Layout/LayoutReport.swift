@@ -1,12 +1,12 @@
 import KVCore
 
-/// What a node tells of the layout that it goes by, and of who wishes what: the answer to `GET /?layout`.
+/// What a node tells of the layout that it uses, and of who wishes what: the answer to `GET /?layout`.
 package struct LayoutReport: Hashable, Sendable {
   /// What a node has heard of a host, itself included.
   package struct Host: Hashable, Sendable {
     package let name: String
     package let disk: DiskID
-    /// The version that it goes by; 0 for none.
+    /// The version that it uses; 0 for none.
     package let version: UInt64
     package let wish: Wish
     package let valueCount: UInt64?

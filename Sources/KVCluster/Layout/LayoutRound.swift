@@ -89,7 +89,7 @@ package struct LayoutRound: Sendable {
   /// A layout that was found is decided on by its own members: they must have promised too.
   private mutating func extend() -> [Effect] {
     var newest = found?.layout ?? known
-    // Those who decided on what is known may all be given up, and those left have accepted something older at most. What is
+    // The hosts that decided on what is known may all be given up, and those left have accepted something older at most. What is
     // known was decided all the same.
     if newest.version < known.version, !lost.isEmpty { newest = known }
     if !scope.contains(newest), rules.contains(.extendsPrepare) {
@@ -112,7 +112,7 @@ package struct LayoutRound: Sendable {
     return [.accept(layout, electors(of: layout))]
   }
 
-  /// What cannot be decided without those who are given up may be about to be decided otherwise by them. It is not carried
+  /// What cannot be decided without the hosts that are given up may be about to be decided otherwise by them. It is not carried
   /// through without them, but overridden.
   private func carried(_ newest: Layout) -> Layout {
     let electors = Set(electors(of: newest).map(\.member))

@@ -85,7 +85,7 @@ package struct MemberList: Sendable {
     }
   }
 
-  /// The same where some are given up. Those who come next in the list stand in for owners of whom none is left: what was
+  /// The same where some are given up. The hosts that come next in the list stand in for owners of whom none is left: what was
   /// stored is lost, but the keys can be used.
   package func owners(of slot: Slot, without lost: Set<Member>) -> [Member] {
     let owners = owners(of: slot)

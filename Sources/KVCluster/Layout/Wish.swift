@@ -8,7 +8,7 @@ package struct Wish: Hashable, Sendable {
   package let copies: Int
   package let rule: PlacementRule
 
-  /// Where nothing is drawn, weights and zones have no say.
+  /// Where nothing is drawn, weights and zones have no effect.
   package init(hosts: [WishedHost], copies: Int, rule: PlacementRule) {
     self.hosts = rule == .ranges ? hosts.map { WishedHost(name: $0.name) } : hosts
     (self.copies, self.rule) = (copies, rule)

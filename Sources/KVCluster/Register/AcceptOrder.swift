@@ -15,7 +15,7 @@ package struct AcceptOrder: Sendable {
     case spare([Member])
   }
 
-  /// Who is asked at once.
+  /// The owners that are asked at once.
   package let first: [Member]
   private let view: View
   private var others: [Member]

@@ -91,7 +91,7 @@ package struct GroupQuestion: Hashable, Sendable {
   package let version: UInt64
   package let epoch: UInt64
   package let group: UInt8
-  /// Who is asked. Another disk may have its host's name or address by now.
+  /// The member that is asked. Another disk may have its host's name or address by now.
   package let member: Member
 
   package init(version: UInt64, epoch: UInt64, group: UInt8, member: Member) {

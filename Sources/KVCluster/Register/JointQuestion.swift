@@ -1,5 +1,5 @@
-/// Has those who want to know the same at the same time find out together: one asks for all who came before he began. What he
-/// hears says nothing of a write that was acknowledged since, so a reader that comes later waits for the next who asks.
+/// Concurrent reads of one key, coalesced: one reader asks for all that arrived before it began. What it
+/// hears says nothing of a write that was acknowledged since, so a reader that comes later waits for the next question.
 package struct JointQuestion<Waiter> {
   private let rules: Rules
   /// Whether a reader asks, or is about to.
@@ -11,7 +11,7 @@ package struct JointQuestion<Waiter> {
   /// A question that no reader asks yet.
   package init(rules: Rules = .all) { self.rules = rules }
 
-  /// How many wait for the next who asks.
+  /// How many wait for the next question.
   package var waitingCount: Int { waiting.count }
 
   /// A reader arrives. True if it is to ask; else it waits.
@@ -20,16 +20,16 @@ package struct JointQuestion<Waiter> {
     return !isTaken
   }
 
-  /// He waits until he is told, or is the next who asks.
+  /// The reader waits until it gets the result, or is the next to ask.
   package mutating func wait(_ waiter: Waiter) {
-    precondition(isTaken, "nobody would tell him")
+    precondition(isTaken, "no reader would answer it")
     waiting.append(waiter)
   }
 
-  /// The one who has taken it begins to ask.
+  /// The leading reader begins to ask.
   package mutating func begin() { (askedFor, waiting) = (waiting, []) }
 
-  /// He knows: who else is to be told, and who asks next.
+  /// The result is there. Returns the readers that get it, and the next to ask.
   package mutating func end() -> (told: [Waiter], next: Waiter?) {
     var told = askedFor
     askedFor = []

@@ -24,7 +24,7 @@ package struct Reading: Sendable {
     self.rules = rules
   }
 
-  /// Who is to be asked.
+  /// The owners to ask.
   package var asked: [Member] { view.voters }
 
   /// An owner's answer; nil while more may come.

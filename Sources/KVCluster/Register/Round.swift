@@ -98,7 +98,7 @@ package struct Round: Sendable {
   private var state = State.waiting
   private var highest: Ballot
   private var attempt = 1
-  /// Who has promised and holds, with its bytes, what the round found.
+  /// The owner that has promised and holds, with its bytes, what the round found.
   private(set) package var holder: Member?
   /// Whether the write may have been taken somewhere.
   private(set) package var mayBeWritten: Bool

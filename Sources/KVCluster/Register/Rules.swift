@@ -24,11 +24,11 @@ package struct Rules: OptionSet, Hashable, Sendable {
   package static let raisesFloor = Rules(rawValue: 1 << 6)
   /// A deletion is forgotten only where all owners hold it.
   package static let purgesFromAll = Rules(rawValue: 1 << 7)
-  /// Only what is chosen is told to those who missed it.
+  /// Only what is chosen is told to the owners that missed it.
   package static let teachesOnlyChosen = Rules(rawValue: 1 << 8)
   /// Votes are counted by disk.
   package static let countsDisks = Rules(rawValue: 1 << 9)
-  /// An owner answers only those who go by the layout that it goes by.
+  /// An owner answers only coordinators with the same layout.
   package static let fences = Rules(rawValue: 1 << 10)
   /// A member that becomes an owner again starts with nothing.
   package static let rejoinsEmpty = Rules(rawValue: 1 << 11)
@@ -65,7 +65,7 @@ package struct Rules: OptionSet, Hashable, Sendable {
   package static let recognisesOnlyChosen = Rules(rawValue: 1 << 27)
   /// A request is recognised only where this attempt of it cannot be made any more, after what the client does next.
   package static let recognisesOnlyUntried = Rules(rawValue: 1 << 28)
-  /// Those who were given up count for how many a majority is, as far as others are left.
+  /// The owners that were given up count for how many a majority is, as far as others are left.
   package static let countsTheLost = Rules(rawValue: 1 << 29)
   /// A coalesced read answers only the requests that arrived before it was sent.
   package static let asksForEarlier = Rules(rawValue: 1 << 30)

@@ -2,7 +2,7 @@ import KVCore
 
 /// Who votes about the keys of a slot, as of one version of the layout.
 package struct View: Hashable, Sendable {
-  /// The version at which the slot's group last changed. Owners answer only those who go by the same.
+  /// The version at which the slot's group last changed. Owners answer only coordinators with the same.
   package let epoch: UInt64
   /// The owners in order.
   package let owners: [Member]
@@ -49,7 +49,7 @@ package struct View: Hashable, Sendable {
   /// How many of the present owners are enough.
   package var quorumCount: Int { Self.quorumCount(of: owners, without: lost) }
 
-  /// How many are enough: a majority, of those who were given up too. What was decided before is then found by whichever of
+  /// How many are enough: a majority, of the owners that were given up too. What was decided before is then found by whichever of
   /// it is left. Where fewer are left than that, it takes them all.
   private static func quorumCount(of owners: [Member], without lost: Set<Member>) -> Int {
     let majority = owners.count / 2 + 1

@@ -30,7 +30,7 @@ struct Votes<Vote: Hashable & Sendable>: Hashable, Sendable {
     }
   }
 
-  /// Whether those who said something of the kind are enough to decide.
+  /// Whether the owners that said something of the kind are enough to decide.
   func isQuorum(of view: View, where isMeant: (Vote) -> Bool = { _ in true }) -> Bool {
     view.isQuorum { member in self[member].map(isMeant) ?? false }
   }
@@ -38,7 +38,7 @@ struct Votes<Vote: Hashable & Sendable>: Hashable, Sendable {
   /// How many said something of the kind.
   func count(where isMeant: (Vote) -> Bool) -> Int { entries.count { isMeant($0.vote) } }
 
-  /// Those who said something of the kind.
+  /// The owners that said something of the kind.
   func members(where isMeant: (Vote) -> Bool) -> [Member] {
     entries.compactMap { isMeant($0.vote) ? $0.member : nil }
   }

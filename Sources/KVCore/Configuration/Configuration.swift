@@ -65,7 +65,7 @@ package struct Configuration: Sendable, Equatable {
   ///   - files: Names, for messages, and contents; the main file first, then the drop-ins in the order of their names.
   ///   - hostName: The node's name where the files give none.
   ///   - isNode: False for a reader that is no node of the cluster: its name need not be among the peers.
-  ///   - isMember: Whether the node of a data directory goes by what others have decided with it: then the list may have
+  ///   - isMember: Whether the node of a data directory uses what others have decided with it: then the list may have
   ///     been made to let it go.
   /// - Returns: The configuration, and a warning for each key and section that is not known.
   /// - Throws: Every error in the files, each with what was expected.
@@ -87,7 +87,7 @@ package struct ClusterSettings: Sendable, Equatable {
   package var copies = 1
   /// Which rule says who owns a slot.
   package var placement = PlacementRule.ranges
-  /// What reads are answered from that do not say it themselves. Each node goes by its own.
+  /// What reads are answered from that do not say it themselves. Each node uses its own.
   package var reads = ReadConsistency.majority
   /// The file with the cluster's secret, an absolute path or the name of a credential; nil if there is none.
   package var secretFile: String?

@@ -82,7 +82,7 @@ struct PeerListReader {
   }
 }
 
-/// What a line of `[Peers]` says of a node: its address, and after it what the placement may go by.
+/// What a line of `[Peers]` says of a node: its address, and after it what the placement may use.
 private enum PeerLine {
   static func parse(_ assignment: SettingsFile.Assignment) throws(SettingError) -> Peer {
     let words = assignment.value.split { $0 == " " || $0 == "\t" }.map(String.init)

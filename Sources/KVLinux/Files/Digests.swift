@@ -53,7 +53,7 @@ package enum MD5 {
 
 extension RequestToken {
   /// Half of a checksum tells the few requests about one key apart; a client that contrives two that are alike finds out when it
-  /// sends another value, or gets what he sent.
+  /// sends another value, or gets what it sent.
   package init(_ key: IdempotencyKey) {
     let checksum = Checksum()
     Array(key.text.utf8).withBytes { checksum.update($0) }

@@ -11,7 +11,7 @@ package final class TLSContext: @unchecked Sendable {
   private static let readBytes = 64 << 10
   /// What is spoken here, as ALPN (RFC 7301) writes it, each with its length before it.
   private static let http: StaticString = "\u{08}http/1.1\u{08}http/1.0"
-  /// HTTP too, by a name under which those who have a certificate to show are asked for it, and others are not: a browser
+  /// HTTP too, by a name under which the clients that have a certificate to show are asked for it, and others are not: a browser
   /// would ask its user.
   private static let certified: StaticString = "\u{06}kvnode"
   /// Both, in the order of preference.
@@ -37,7 +37,7 @@ package final class TLSContext: @unchecked Sendable {
   let usesKernel: Bool
   private let now: Clock
   private let ticketKeys = TLSTicketKeys()
-  /// Whose certificates those who connect may show.
+  /// Whose certificates the clients that connect may show.
   private let authorities: [TLSAuthorities]
   /// When the certificate ends, in seconds since 1970; nil if none is shown.
   package let expiresAtSeconds: Int?
@@ -51,7 +51,7 @@ package final class TLSContext: @unchecked Sendable {
     package init(file: String, privateKeyFile: String) { (self.file, self.privateKeyFile) = (file, privateKeyFile) }
   }
 
-  /// For those who connect to this host. Who shows a certificate must have it from one of the authorities in one of the
+  /// For the clients that connect to this host. Who shows a certificate must have it from one of the authorities in one of the
   /// files; showing one is optional. The kernel may encrypt what is sent only if the process ignores SIGPIPE.
   package init(
     accepting certificate: Certificate, minimumVersion: TLSVersion, peerAuthoritiesFile: String?,

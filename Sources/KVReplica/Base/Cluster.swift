@@ -65,7 +65,7 @@ package final class CurrentCluster: Sendable {
     }
   }
 
-  /// Goes by another layout.
+  /// Adopts another layout.
   package func take(_ layout: Layout, disk: DiskID, known: [Peer]) {
     stored.withLock { $0 = Cluster($0.configuration, layout: layout, disk: disk, known: known) }
   }

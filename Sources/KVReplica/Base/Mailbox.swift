@@ -16,7 +16,7 @@ package final class Mailbox<Message: Sendable>: Sendable {
 
   private struct State {
     var messages: [Message] = []
-    /// Ends the wait of the one who waits.
+    /// Ends the wait of the waiting task.
     var waiter: Interrupter?
   }
 

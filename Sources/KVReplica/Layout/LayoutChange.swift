@@ -6,9 +6,9 @@ import KVStore
 import Logging
 import Synchronization
 
-/// Going by what was decided. On the disk threads.
+/// Putting a decided layout in force. On the disk threads.
 extension LayoutStore {
-  /// Goes by a layout that was decided, if it is newer. What was missed under the present one is put aside before.
+  /// Adopts a layout that was decided, if it is newer. What was missed under the present one is put aside before.
   func learn(_ layout: Layout) {
     // Before others wait for this change.
     if layout.groups.indices.contains(where: layout.isShared) { store.prepareToVote() }
@@ -95,7 +95,7 @@ extension LayoutStore {
       do throws(SystemError) {
         let count = try store.setAside(group: group, where: Set(missed).contains)
         guard count > 0 else { continue }
-        logger.warning("values that others had the say about were put aside", metadata: ["values": "\(count)"])
+        logger.warning("outdated values were moved to aside/", metadata: ["values": "\(count)"])
         store.index.markStale()
       } catch {
         note(
@@ -114,7 +114,7 @@ extension LayoutStore {
     logger.error("\(text)")
   }
 
-  /// Goes by a layout that is on the disk. First nothing new is done alone that others have a say about by it; then what
+  /// Adopts a layout that is on the disk. First nothing new is done alone that it gives other owners; then what
   /// is asked under the one before is refused; and when nothing of that is under way any more, others are answered by it.
   func enforce(_ layout: Layout, _ file: LayoutFile.Contents, _ acceptor: LayoutAcceptor) {
     store.votes.become(layout.member(of: ownDisk) ?? Member(0))

@@ -61,7 +61,7 @@ package final class LayoutStore: Sendable {
   /// One changes the file at a time.
   let changing = Mutex(())
 
-  /// Reads what the disk has of it, and has the node go by that.
+  /// Reads what the disk has of it, and has the node use that.
   init(_ store: Store, _ current: CurrentCluster, _ stranded: StrandedValues, _ joining: JoiningRecord, logger: Logger)
     throws
   {

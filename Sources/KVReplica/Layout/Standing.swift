@@ -6,7 +6,7 @@ import KVStore
 /// How this host serves before there is a layout.
 ///
 /// - A host that has stored values on its own goes on serving them until a layout has its disk.
-/// - Any other host with values goes by its list until then. It remembers the hosts with which it does so (`Companions`), and no first
+/// - Any other host with values uses its list until then. It remembers the hosts with which it does so (`Companions`), and no first
 ///   layout leaves one of them out.
 /// - A new disk answers for no key, unless a listed host is of version 0.1.0, which knows no layout.
 extension LayoutStore {

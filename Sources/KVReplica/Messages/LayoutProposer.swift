@@ -166,7 +166,7 @@ struct LayoutProposer: Sendable {
     }
   }
 
-  /// Who does not answer is waited for as long as the rest: the others may be enough.
+  /// A silent host is waited for as long as the rest: the others may be enough.
   private static func silence() async -> LayoutRound.Event {
     _ = await IOExecutor.current.wait(until: .after(answerTimeout))
     return .timedOut

@@ -91,7 +91,7 @@ struct GroupMover: Sendable {
           }
         }
       case .take(let findings): try await take(findings, layout)
-      // Who goes by another layout soon goes by this one, or this node by that.
+      // The newer layout soon reaches both hosts.
       case .stuck where isOutdated: throw .staleLayout
       case .stuck(let silent): throw .blocked("no word of what they have from \(names(silent, layout))")
       case .finished: return

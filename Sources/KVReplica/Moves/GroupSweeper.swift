@@ -93,7 +93,7 @@ struct GroupSweeper: Sendable {
     var taking = 0
     var silent = 0
     let owners = layout.view(of: key.slot).owners
-    // From who is given up no word will come.
+    // A host that was given up will not answer.
     for owner in owners where !layout.lost.contains(owner) {
       switch await acceptors.ask(.read, key, of: owner, layout, source: nil) {
       case .answer(.holds(let testimony), _):

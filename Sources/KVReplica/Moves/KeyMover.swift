@@ -46,7 +46,7 @@ struct KeyMover: Sendable {
   }
 
   /// Has the disk here learn what is decided; its bytes come before: a client that wants to write the key meanwhile does not wait
-  /// for them. False if only a round can tell, or the bytes cannot be had from those who have them.
+  /// for them. False if only a round can tell, or the bytes cannot be had from the hosts that have them.
   private func learn(_ held: HeldKey, from holders: [Member], _ layout: Layout) async throws(MoveObstacle) -> Bool {
     let own = acceptors.layouts.current.value.topology.ownMember
     // The owner that comes first is not asked for everything.

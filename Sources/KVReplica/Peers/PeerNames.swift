@@ -20,7 +20,7 @@ package final class PeerNames: Sendable {
     /// When the last look-up ended.
     var lookedUpAt: Instant?
     var isLookingUp = false
-    /// Those who wait for the look-up, asleep until their deadlines.
+    /// The requests that wait for the look-up, asleep until their deadlines.
     var sleeps: [Sleep] = []
   }
 
@@ -57,7 +57,7 @@ package final class PeerNames: Sendable {
   /// Forgets everything, because the peer list has changed.
   package func clear() {
     entries.withLock { entries in
-      // A look-up that is under way still finds its entry, and those who wait for it.
+      // A look-up that is under way still finds its entry, and the requests that wait for it.
       for address in entries.keys where entries[address]?.isLookingUp == false { entries[address] = nil }
     }
   }

@@ -59,7 +59,7 @@ package struct Acceptors: Sendable {
     return answer
   }
 
-  /// This node's own answer. It answers only those who go by the layout that it goes by.
+  /// This node's own answer. It answers only coordinators with the same layout.
   package func take(_ question: RegisterQuestion) async -> NodeAnswer {
     let group = question.key.slot.group
     let isCurrent: @Sendable () -> Bool = { layouts.epoch(of: group) == question.epoch }
@@ -140,7 +140,7 @@ package struct Acceptors: Sendable {
     return await read(question.key, isCurrent).map { .register($0, member) }
   }
 
-  /// This node's own disk where it has a vote about the key, in the eyes of those who go by the same layout.
+  /// This node's own disk where it has a vote about the key, for coordinators with the same layout.
   private func voter(about key: Key, _ isCurrent: () -> Bool) -> Member? {
     guard layouts.mayVote, let layout = layouts.known, isCurrent(),
       let member = layouts.current.value.topology.ownMember, layout.view(of: key.slot).hasVoter(member)
@@ -160,7 +160,7 @@ extension Acceptors {
     case missing
   }
 
-  /// Brings a value's bytes here before the disk votes about them, at the pace of what moves: from the first of those who
+  /// Brings a value's bytes here before the disk votes about them, at the pace of what moves: from the first of the owners that
   /// have them that gives them, which is told.
   func bring(
     _ held: HeldKey, from sources: [Member], _ pace: MovePace

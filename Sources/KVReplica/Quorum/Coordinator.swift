@@ -3,7 +3,7 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// Runs rounds and readings about keys: asks who is to be asked, and tells the state machine what they answer.
+/// The coordinator of quorum reads and rounds of votes: it asks the owners of a key, and feeds their answers to the state machine.
 package struct Coordinator: Sendable {
   /// How long a round waits before it begins anew, doubled each time; a random part of it, so that two do not go on in step.
   private static let pauseMicroseconds = 500
@@ -36,7 +36,7 @@ package struct Coordinator: Sendable {
 
   /// Where the bytes are that a round is about.
   package struct Bytes: Sendable {
-    /// Who has them.
+    /// The member that has them.
     package let source: Member?
     /// They themselves, where they are few.
     package var content: SmallContent?

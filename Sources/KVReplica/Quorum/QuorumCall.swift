@@ -8,7 +8,7 @@ struct QuorumCall<Answer: Sendable> {
   /// What came of waiting.
   enum News {
     case answer(Answer)
-    /// Those who were asked have had their time.
+    /// The owners that were asked have had their time.
     case timedOut
     /// The node stops.
     case cancelled
@@ -18,12 +18,12 @@ struct QuorumCall<Answer: Sendable> {
   /// Asks one of them, and hands over the answer once.
   typealias Question = nonisolated(nonsending) (Member, @escaping Listener) async -> Void
 
-  /// How long those who are asked first may take before the others are asked as well.
+  /// How long the owners that are asked first may take before the others are asked as well.
   private static var patience: Duration { .milliseconds(20) }
 
   private let answers = Mailbox<Answer>()
   private var deadline = Instant.after(.zero)
-  /// Who has not been asked yet.
+  /// The owners that have not been asked yet.
   private var others: (members: [Member], timeout: Duration, question: Question)?
 
   /// Asks members, and others later if that turns out to be needed.
@@ -35,7 +35,7 @@ struct QuorumCall<Answer: Sendable> {
     deadline = .after(others.isEmpty ? timeout : Self.patience)
   }
 
-  /// Asks those who have not been asked yet.
+  /// Asks the owners that have not been asked yet.
   nonisolated(nonsending) mutating func askOthers() async {
     guard let (members, timeout, question) = others.take() else { return }
     await ask(members, within: timeout, question)

@@ -2,18 +2,18 @@ import KVCluster
 import KVCore
 import Synchronization
 
-/// Has those who read the same key at the same time find out together what is decided about it (`JointQuestion`).
+/// Coalesces concurrent quorum reads of a key (`JointQuestion`).
 ///
-/// Each who waits has a connection, of which there are only so many.
+/// Each waiting reader has a connection, of which there are only so many.
 final class ReadCoalescer: Sendable {
-  /// Those who go by different layouts ask different owners.
+  /// Readers with different layouts ask different owners.
   struct Question: Hashable, Sendable {
     package let key: Key
     package let layoutVersion: UInt64
   }
 
   private enum Turn {
-    /// It is for the one who is told so to ask.
+    /// This reader asks for all.
     case asks
     case told(Result<Decision, StaleLayout>)
   }
@@ -41,7 +41,7 @@ final class ReadCoalescer: Sendable {
     return try decision.get()
   }
 
-  /// How many wait for the next one who asks.
+  /// How many wait for the next question.
   package func waitingCount(for question: Question) -> Int { questions.withLock { $0[question]?.waitingCount ?? 0 } }
 
   nonisolated(nonsending) private func turn(_ question: Question) async -> Turn {

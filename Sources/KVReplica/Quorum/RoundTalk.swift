@@ -95,7 +95,7 @@ struct RoundTalk {
     }
   }
 
-  /// Those who have not answered by then are not waited for. An owner that accepts a value may have to fetch it.
+  /// The owners that have not answered by then are not waited for. An owner that accepts a value may have to fetch it.
   private func timeout(of request: RegisterRequest) -> Duration {
     let limits = coordinator.acceptors.layouts.current.value.limits
     return request.descriptor == nil ? limits.connectTimeout : limits.idleTimeout

@@ -79,7 +79,7 @@ package struct Writes: Sendable {
     layouts.heard.lately().contains { layout.member(of: $0.disk) == owner }
   }
 
-  /// Decides about a write that another owner has received. It must go by the same layout.
+  /// Decides about a write that another owner has received. It must use the same layout.
   package func take(_ order: WriteOrder) async -> NodeAnswer? {
     let group = order.key.slot.group
     guard layouts.mayVote, let layout = layouts.known, layouts.epoch(of: group) == order.epoch,

@@ -28,7 +28,7 @@ package struct S3Answer {
     case .notModified(let value):
       var fields: HTTPFields = [:]
       appendWhatTellsVersions(value, S3Object(value), now: now, to: &fields)
-      // Caches go by these from now on (RFC 9110 section 15.4.5).
+      // Caches use these from now on (RFC 9110 section 15.4.5).
       var kept: HTTPFields = [:]
       appendKept(value.fields, to: &kept)
       for name in ["Cache-Control", "Expires"] { if let text = kept[name] { fields.append(name, text) } }

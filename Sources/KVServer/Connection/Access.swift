@@ -35,7 +35,7 @@ final class AccessControl: Sendable {
     return Self.caller(credential, certifiedAs: client.body.stream.clientName, access)
   }
 
-  /// The holder of the token in whose name a pass is, as long as he may read the value himself; and he may do nothing else.
+  /// The holder of the token in whose name a pass is, as long as the token may read the value; a pass allows nothing else.
   private func caller(_ pass: ReadPass, _ configuration: Configuration) -> Caller {
     let recognises = { [ownKey] (code: [UInt8], text: [UInt8]) in
       configuration.cluster.secret.map { $0.recognises(code, of: text) }
@@ -214,7 +214,7 @@ final class AccessControl: Sendable {
     return Self.refusal(of: need, subject, caller, access.anonymous ?? .none, access)
   }
 
-  /// Why the caller is not allowed what he asks, or nil if he is. It says nothing of what there is under a key.
+  /// Why the caller is not allowed what it asks, or nil if it is. It says nothing of what there is under a key.
   private static func refusal(
     of need: Need, _ subject: @autoclosure () -> String, _ caller: Caller, _ anonymous: Grants, _ access: Access
   ) -> Failure? {

@@ -61,7 +61,7 @@ final class ServerCertificate: Worker {
     return left < Self.noticeSeconds ? "the certificate expires in \(Counted(left / 86_400, "day"))" : nil
   }
 
-  /// Goes by the settings of a configuration that was read. Refuses it where they are others and cannot be used; files that have
+  /// Adopts the settings of a configuration that was read. Refuses it where they are others and cannot be used; files that have
   /// become bad by themselves leave the old certificate in force.
   func take(_ reload: Reload) -> Reload {
     guard case .loaded(let configuration) = reload else { return reload }
@@ -156,7 +156,7 @@ extension ServerCertificate.State {
 
 /// What a node's connections are encrypted with, as the settings say.
 package struct TLSContexts: Sendable {
-  /// For those who connect to it; nil if nothing is encrypted.
+  /// For the clients that connect to it; nil if nothing is encrypted.
   let accepting: TLSContext?
   /// For those that it makes to other nodes; nil if they are not.
   let connecting: TLSContext?

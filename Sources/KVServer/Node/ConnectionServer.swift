@@ -85,7 +85,7 @@ final class ConnectionServer: Sendable {
     case onlyCreating
   }
 
-  /// Refuses what may not be asked, and a client that there is no place for. Who only claims to be a node, or was one, takes no
+  /// Refuses what may not be asked, and a client that there is no place for. A client that only claims to be a node, or was one, takes no
   /// node's place.
   nonisolated(nonsending) private func admit(
     _ request: Request, from caller: Caller, _ cluster: Cluster, _ client: inout Client

@@ -51,7 +51,7 @@ struct S3Gateway: Sendable {
     ExchangeError(S3Error(.notImplemented, "\(what) is not implemented"))
   }
 
-  /// What the caller may do, under the condition that his permissions set; or why it is refused.
+  /// What the caller may do, under the condition that its permissions set; or why it is refused.
   func allowed(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError) -> S3Exchange {
     try await access.check(
       exchange.needs, exchange.subject, from: exchange.caller, at: client, exchange.cluster)

@@ -10,7 +10,7 @@ extension Intake {
   func takeHere(_ key: Key, _ value: borrowing StoredValue, in store: Store) async -> Bool {
     let cluster = current.value
     let byteCount = value.head.byteCount
-    guard case .own(let say) = cluster.topology.route(key.slot, relayedBy: nil, about: "PUT \(key)"), !say.isShared,
+    guard case .own(let ownership) = cluster.topology.route(key.slot, relayedBy: nil, about: "PUT \(key)"), !ownership.isShared,
       byteCount <= cluster.limits.valueBytesMax ?? .max,
       let isFree = try? Preconditions(["If-None-Match": "*"], now: .now),
       ((try? value.file.attribute(StoreName.replacedAttribute, bytesMax: Self.tagBytesMax)) ?? nil) == nil
@@ -18,7 +18,7 @@ extension Intake {
     let condition = WriteCondition(isFree, for: .put)
     do throws(StoreError) {
       try await store.check(condition, key)
-      var staged = try store.stage(key, byteCount: nil, epoch: say.epoch)
+      var staged = try store.stage(key, byteCount: nil, epoch: ownership.epoch)
       staged.storedAtNanoseconds = value.storedAtNanoseconds
       guard try await copy(value, of: key, to: &staged) else { return false }
       _ = try await staged.commit(fields: value.head.fields, if: condition)

@@ -18,7 +18,7 @@ struct QuarantineWatch: Worker {
   let lastCheck: LastCheck
   let logger: Logger
   let pace: Duration
-  /// Who is told of damaged values: others may have them undamaged.
+  /// Called for each damaged value: others may have them undamaged.
   let damaged: @Sendable (Key) -> Void
   private var known: Set<String>?
   private var trouble = RepeatedError()

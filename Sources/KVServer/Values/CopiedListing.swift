@@ -121,7 +121,7 @@ struct CopiedListing: Sendable {
 
   private func isWhole(_ parts: [String: Part]) -> Bool { layout.hasMajorities(without: missing(parts)) }
 
-  /// What to say where too few have answered. That one goes by another layout is told first: it is asked again then.
+  /// What to say where too few have answered. A stale layout comes first, since a retry mends that.
   private func failure(_ parts: [String: Part]) -> ExchangeError {
     let names = missingNames(parts)
     let failures = names.compactMap { name -> Failure? in

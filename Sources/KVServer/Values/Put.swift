@@ -65,7 +65,7 @@ extension LocalValues {
     }
   }
 
-  /// Receives a value that others have a say about too, and keeps it ready for them; `push` brings it to them meanwhile. On
+  /// Receives a value that has other owners too, and keeps it ready for them; `push` brings it to them meanwhile. On
   /// the disk threads.
   func receiveToSeal(
     _ request: ValueRequest, _ limits: Limits, as upload: UploadID, _ push: UploadFanout? = nil,

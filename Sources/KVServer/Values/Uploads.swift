@@ -14,7 +14,7 @@ extension LocalValues {
       case .get, .head: return try answer(upload, request)
       case .put:
         let descriptor = try await receiveToSeal(request, limits, as: upload, nil, &body).descriptor
-        // Who was slow to make a value may have been asked to accept it meanwhile, and have fetched it.
+        // An owner that was slow to make a value may have been asked to accept it meanwhile, and have fetched it.
         if request.options.isComposed, store.hasAccepted(upload, of: request.key) {
           store.dropUpload(upload, of: request.key)
         }

@@ -51,7 +51,7 @@ final class ValueService: Sendable {
     }
   }
 
-  /// A page of a listing. While values move, the nodes go by different layouts for moments; a page must be by one.
+  /// A page of a listing. While values move, the nodes use different layouts for moments; a page must be by one.
   func list(_ request: ListRequest, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
     var cluster = cluster
     if let mark = request.relayed, cluster.topology.isBehind(mark) {

@@ -128,7 +128,7 @@ struct CertificateCommand: ParsableCommand {
 
 /// Files with certificates and keys in a directory: `name.pem` and `name.key`.
 struct PairFiles {
-  /// The names that are taken: of those who vouch for nodes, and for clients.
+  /// The names that are taken: of the authorities that vouch for nodes, and for clients.
   static let (authority, clients) = ("authority", "clients")
   private static let bytesMax = 1 << 16
 

@@ -68,7 +68,7 @@ struct Check: ParsableCommand {
     try written.get()
   }
 
-  /// The values that others answer for: by the layout that the disk goes by, or by the peer list as long as it has none;
+  /// The values that others answer for: by the layout that the disk uses, or by the peer list as long as it has none;
   /// nil if nothing can tell.
   private static func stranded(_ path: String, _ configuration: Configuration?) -> Stranded? {
     let found = (try? LayoutFile.found(inDataDirectory: path)) ?? nil

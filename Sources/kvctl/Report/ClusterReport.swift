@@ -94,7 +94,7 @@ struct ClusterReport: Equatable, Sendable {
 
   var versionDifferences: [String] { differences("version") { $0.version } }
 
-  /// Most likely a host was left out when `[Access]` was copied: it serves every client, or refuses those who have a token.
+  /// Most likely a host was left out when `[Access]` was copied: it serves every client, or refuses the clients that have a token.
   var accessDifferences: [String] { differences("access setting") { $0.access?.description } }
 
   var wrongNames: [String] {
@@ -109,7 +109,7 @@ struct ClusterReport: Equatable, Sendable {
     return misnamed + doubled
   }
 
-  /// A sentence if the nodes, and our own configuration where it has a say, do not all have the same.
+  /// A sentence if the nodes, and our own configuration if it counts, do not all have the same.
   private func differences(
     _ what: String, _ own: String? = nil, _ ownName: String = "", _ property: (NodeStatus) -> String?
   ) -> [String] {

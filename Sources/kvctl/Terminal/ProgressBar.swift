@@ -72,7 +72,7 @@ struct RateMeter {
     while samples.count > 2, isOld(samples[1]) || samples.count > Self.samplesMax { samples.removeFirst() }
   }
 
-  /// Bytes a second, or nil while there is nothing to go by.
+  /// Bytes a second, or nil while there is nothing to measure.
   var bytesPerSecond: Double? {
     guard let first = samples.first, let last = samples.last, last.seconds > first.seconds else { return nil }
     return Double(last.bytes - first.bytes) / (last.seconds - first.seconds)
