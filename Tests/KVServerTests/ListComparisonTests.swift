@@ -27,20 +27,20 @@ import TestSupport
     return configuration
   }
 
-  private var progress: LayoutProgress? { node.replica.layouts.progress }
+  private var progress: LayoutProgress? { node.parts.replica.layouts.progress }
 
   @Test func aDifferenceIsToldOnceTheOtherHostsHaveBeenAsked() {
     let asking = LayoutProgress(text: "the other hosts are being asked for their lists", isWaiting: false)
     #expect(progress == asking)
-    node.replica.layouts.asked(node.current.value, silent: ["node2"], older: [])
+    node.parts.replica.layouts.asked(node.current.value, silent: ["node2"], older: [])
     #expect(progress == LayoutProgress(text: "no layout yet: no answer from node2", isWaiting: true))
     // What was heard before a change of the list says nothing about the new one.
     let before = node.current.value
     _ = node.current.replace(by: Self.configuration(directory, hosts: [1, 2, 3]))
     #expect(progress == asking)
-    node.replica.layouts.asked(before, silent: ["node2"], older: [])
+    node.parts.replica.layouts.asked(before, silent: ["node2"], older: [])
     #expect(progress == asking)
-    node.replica.layouts.asked(node.current.value, silent: ["node2", "node3"], older: [])
+    node.parts.replica.layouts.asked(node.current.value, silent: ["node2", "node3"], older: [])
     #expect(progress == LayoutProgress(text: "no layout yet: no answer from node2, node3", isWaiting: true))
   }
 }

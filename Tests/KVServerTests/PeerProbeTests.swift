@@ -13,13 +13,13 @@ import Testing
     let node = nodes.nodes[0]
     let cluster = node.current.value
     let peer = cluster.configuration.peers[1]
-    await PeerProbe(peers: node.peers, current: node.current, network: Wire.executor).look(at: [peer], cluster)
+    await PeerProbe(peers: node.parts.peers, current: node.current, network: Wire.executor).look(at: [peer], cluster)
     return peer
   }
 
   private static func metrics(_ nodes: TestNodes) -> String {
     var text = PrometheusText()
-    nodes.nodes[0].peers.metrics.write(to: &text, peers: ["node1", "node2"])
+    nodes.nodes[0].parts.peers.metrics.write(to: &text, peers: ["node1", "node2"])
     return text.text
   }
 
@@ -28,8 +28,8 @@ import Testing
       #expect(!Self.metrics(nodes).contains("kvnode_peer_up{"))
       let peer = await Self.look(nodes)
       #expect(Self.metrics(nodes).contains("kvnode_peer_up{peer=\"node2\"} 1"))
-      #expect(nodes.nodes[0].peers.watch.heardAt(peer) != nil)
-      if nodes.nodes[0].peers.pool.take(peer.address) != nil { Issue.record("the connection was kept") }
+      #expect(nodes.nodes[0].parts.peers.watch.heardAt(peer) != nil)
+      if nodes.nodes[0].parts.peers.pool.take(peer.address) != nil { Issue.record("the connection was kept") }
       try await nodes.untilIdle()
     }
   }
@@ -42,7 +42,7 @@ import Testing
       #expect(metrics.contains("kvnode_peer_up{peer=\"node2\"} 0"))
       #expect(!metrics.contains("kvnode_relay_failures_total{"))
       // It has reacted: the next request goes to it.
-      #expect(nodes.nodes[0].peers.watch.verdict(peer) == .ask)
+      #expect(nodes.nodes[0].parts.peers.watch.verdict(peer) == .ask)
     }
   }
 
@@ -58,7 +58,7 @@ import Testing
       client: { nodes, _ in
         for _ in 0..<PeerSuspicion.failureCountMax { _ = await Self.look(nodes) }
         let peer = nodes.nodes[0].current.value.configuration.peers[1]
-        guard case .failFast = nodes.nodes[0].peers.watch.verdict(peer) else {
+        guard case .failFast = nodes.nodes[0].parts.peers.watch.verdict(peer) else {
           Issue.record("a silent node is not suspect")
           return
         }

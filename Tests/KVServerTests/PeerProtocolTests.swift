@@ -103,7 +103,7 @@ import TestSupport
         try await wire.send(Self.head(method, key, fingerprint))
         #expect(try await wire.receiveAnswer().status == 404)
       }
-      #expect(nodes.nodes[0].admission.servedCount == 1)
+      #expect(nodes.nodes[0].parts.admission.servedCount == 1)
     }
   }
 

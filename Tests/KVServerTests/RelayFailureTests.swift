@@ -97,7 +97,7 @@ import TestSupport
         let allowed = ["closed the connection without an answer", "failed: connection reset by peer"]
         #expect(allowed.map { subject + $0 + "\n" }.contains(line), "\(line)")
       }
-      #expect(nodes.nodes[0].pipes.isWhole)
+      #expect(nodes.nodes[0].parts.pipes.isWhole)
     }
   }
 
@@ -167,7 +167,7 @@ import TestSupport
         #expect(payload.matches(bytes[...], at: 0))
       }
       try await nodes.untilIdle()
-      #expect(nodes.nodes[0].pipes.isWhole)
+      #expect(nodes.nodes[0].parts.pipes.isWhole)
     }
   }
 

@@ -112,7 +112,7 @@ import TestSupport
       #expect(
         try await nodes.ask("DEL \(key)\n")
           == "ERROR: DEL \(key): \(ScriptedOwner.name(nodes)) closed the connection without an answer\n")
-      nodes.nodes[0].peers.clear()
+      nodes.nodes[0].parts.peers.clear()
     }
   }
 
@@ -156,7 +156,7 @@ import TestSupport
       #expect(try await nodes.ask("PUT \(key)\n", payload.bytes) == "ERROR: no space\n")
       for peers in nodes.nodes.map(\.peers) where !isInvited { peers.clear() }
       #expect(try await nodes.ask("GET \(key)\n") == "ERROR: \(ScriptedOwner.name(nodes)) answered with status 404\n")
-      #expect(nodes.nodes[0].pipes.isWhole)
+      #expect(nodes.nodes[0].parts.pipes.isWhole)
     }
   }
 
@@ -187,7 +187,7 @@ import TestSupport
         }
       }
       try await nodes.untilIdle()
-      #expect(nodes.nodes[0].pipes.isWhole)
+      #expect(nodes.nodes[0].parts.pipes.isWhole)
     }
   }
 
@@ -204,7 +204,7 @@ import TestSupport
       #expect(try await nodes.ask("PUT \(key)\n", payload.bytes(at: 0, count: 1 << 20)) == "\(key)\n")
       try await nodes.untilIdle()
       #expect(try nodes.files(of: 1).staged == [])
-      #expect(nodes.nodes[0].pipes.isWhole)
+      #expect(nodes.nodes[0].parts.pipes.isWhole)
     }
   }
 

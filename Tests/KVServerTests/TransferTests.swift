@@ -61,7 +61,7 @@ import TestSupport
         }
       }
       for index in 0..<4 {
-        #expect(nodes.nodes[index].pipes.isWhole)
+        #expect(nodes.nodes[index].parts.pipes.isWhole)
         #expect(try nodes.files(of: index).staged == [])
       }
     }
@@ -118,7 +118,7 @@ import TestSupport
       try await nodes.untilIdle()
       #expect(try await nodes.classic("GET \(key)\n").bytes == [7])
       #expect(try nodes.files(of: 1).staged == [])
-      #expect(nodes.nodes[0].pipes.isWhole)
+      #expect(nodes.nodes[0].parts.pipes.isWhole)
     }
   }
 

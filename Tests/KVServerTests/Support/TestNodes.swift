@@ -49,7 +49,7 @@ struct TestNodes: Sendable {
       let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
       let node = try Node(configuration, version: "test", openFilesMax: 4096, logger: logger, executors: executors)
       // Nobody looks after a layout here: the nodes go by their lists.
-      node.replica.layouts.asked(node.current.value, silent: [], older: Set(peers.map(\.name)))
+      node.parts.replica.layouts.asked(node.current.value, silent: [], older: Set(peers.map(\.name)))
       return node
     }
     let running = TestNodes(nodes: nodes, ports: ports, directories: directories)
@@ -85,7 +85,7 @@ struct TestNodes: Sendable {
     for (index, node) in nodes.enumerated() {
       // Connections are accepted in order: once this one is answered, no earlier one waits to be accepted.
       _ = try await classic("?\n", on: index)
-      while node.admission.servedCount > 0 {
+      while node.parts.admission.servedCount > 0 {
         // What a pool keeps is a connection that another node serves.
         for other in nodes { other.peers.clear() }
         await Task.yield()

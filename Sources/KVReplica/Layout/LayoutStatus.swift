@@ -1,0 +1,96 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVLinux
+import KVStore
+import Logging
+import Synchronization
+
+/// What administrators and clients are told of the layout.
+extension LayoutStore {
+  /// What is told of the layout.
+  package var report: LayoutReport {
+    let now = Instant.now
+    let (known, book) = state.withLock { ($0.file.record.known, $0.file.addresses) }
+    let others = heard.all.sorted { ($0.hello.name, $0.at) < ($1.hello.name, $1.at) }.map { heard in
+      LayoutReport.Host(heard.hello, ageSeconds: UInt32(clamping: now.since(heard.at).components.seconds))
+    }
+    return LayoutReport(
+      node: current.value.configuration.nodeName, layout: known,
+      addresses: book.map { HostAddress(name: $0.name, address: "\($0.address)") },
+      hosts: [LayoutReport.Host(hello, ageSeconds: 0)] + others, progress: progress?.text)
+  }
+
+  /// What goes on, or is waited for; nil if all is as wished.
+  package var progress: LayoutProgress? {
+    switch doubt {
+    case .twin(let name):
+      return LayoutProgress(text: "\(name) has a copy of this host's data directory: stop one of them", isWaiting: true)
+    case _ where !isFound && Instant.now < introductionEnd:
+      return LayoutProgress(text: "the other hosts have not reached this one yet", isWaiting: false)
+    case _ where !isFound:
+      return LayoutProgress(
+        text:
+          "the other hosts do not reach this one at the address that they have for it, so it has no vote: is this a copy "
+          + "of its data directory?", isWaiting: true)
+    case .putBack:
+      return LayoutProgress(
+        text:
+          "this host's data directory is older than the others remember it, so it has no vote: all of them are being "
+          + "asked for what it has forgotten", isWaiting: true)
+    case nil: break
+    }
+    if let name = heard.putBackNames.first {
+      return LayoutProgress(
+        text:
+          "\(name)'s data directory is older than this host remembers it: it has no vote before all others have told "
+          + "it what it has forgotten", isWaiting: true)
+    }
+    if let obstacle = state.withLock({ $0.obstacle.text }) { return LayoutProgress(text: obstacle, isWaiting: true) }
+    if known == nil, current.value.configuration.onlyRelays(current.value.configuration.nodeName) {
+      return LayoutProgress(text: "no layout yet: the hosts that store values have not told of one", isWaiting: true)
+    }
+    guard current.value.configuration.peers.count > 1 || known != nil || !unlisted.isEmpty,
+      var progress = plan.progress
+    else { return nil }
+    guard !progress.isWaiting || isCompared else {
+      return LayoutProgress(text: "the other hosts are being asked for their lists", isWaiting: false)
+    }
+    let (trouble, estimate) = state.withLock { ($0.troubles.min { $0.key < $1.key }, $0.estimate) }
+    if let known, trouble == nil, !progress.isWaiting, let seconds = estimate?.secondsLeft(known, at: .now) {
+      progress.secondsLeft = seconds
+      progress.text += ", \(MoveEstimate.words(secondsLeft: seconds))"
+    }
+    if let trouble {
+      progress.text += "; group \(ValuePath.shards[trouble.key]): \(trouble.value)"
+      progress.isWaiting = true
+    }
+    return progress
+  }
+
+  /// Whether the other hosts have been asked since this one started or its list changed. Until then their lists only seem to
+  /// differ.
+  private var isCompared: Bool {
+    let wish = Wish(current.value.configuration)
+    return state.withLock { $0.compared == wish }
+  }
+
+  /// Why this node does not know the owners of keys yet, although it has a peer list; nil if it does.
+  ///
+  /// The other hosts may already have a layout. A disk with values, or one among nodes of version 0.1.0, serves without one.
+  package var ignorance: String? {
+    if let twin = heard.twinName {
+      return "\(twin) has a copy of the data directory of \(current.value.configuration.nodeName)"
+    }
+    let peers = current.value.configuration.peers
+    guard peers.count > 1 else { return nil }
+    let (isKnown, asked) = state.withLock { ($0.file.record.known != nil, $0.asked) }
+    if isKnown || servesAlone { return nil }
+    let isBeingAsked = "the other nodes are being asked who answers for it"
+    guard let asked, asked.peers == peers else { return isBeingAsked }
+    guard isFresh, asked.older.isEmpty else { return current.value.topology.isAlone ? isBeingAsked : nil }
+    guard !asked.silent.isEmpty else { return progress?.text ?? "there is no layout yet" }
+    return "no node answers for keys yet: \(asked.silent.sorted().joined(separator: ", ")) gave no answer"
+  }
+
+}

@@ -1,0 +1,107 @@
+import KVCluster
+import KVCore
+import KVDialect
+import KVHTTP
+import KVLinux
+import KVStore
+import KVWire
+
+extension Acceptors {
+  /// What came of bringing bytes here.
+  enum Brought {
+    case fetched
+    /// They are here already, or there are none.
+    case present
+    /// All of it is here, or something later is.
+    case current
+    case missing
+  }
+
+  /// Brings a value's bytes here before the disk votes about them, at the pace of what moves: from the first of the owners that
+  /// have them that gives them, which is told.
+  func bring(
+    _ held: HeldKey, from sources: [Member], _ pace: MovePace
+  ) async -> (brought: Brought, source: Member?) {
+    let cluster = layouts.current.value
+    return await store.perform {
+      do throws(StoreError) {
+        if let own = try await store.held(held.key) {
+          if own.ballot > held.ballot || own.ballot == held.ballot && own.hasBytes { return (.current, nil) }
+          if own.descriptor.upload == held.descriptor.upload, own.hasBytes { return (.present, nil) }
+        }
+        if try store.isStaged(held.descriptor, held.key) { return (.present, nil) }
+        // What cannot be had so comes from others.
+        if (try? await store.recall(held.descriptor, of: held.key)) == true { return (.present, nil) }
+      } catch { return (.missing, nil) }
+      guard held.descriptor.kind == .value else { return (.present, nil) }
+      for source in sources {
+        guard let peer = cluster.topology.peer(of: source) else { continue }
+        let fetch = UploadFetch(store: store, peers: peers, cluster: cluster, peer: peer, pace: pace)
+        if await fetch.fetch(held.descriptor, of: held.key) { return (.fetched, source) }
+      }
+      return (.missing, nil)
+    }
+  }
+}
+
+/// Brings the bytes of an upload from another node into the staging area. On the disk threads.
+package struct UploadFetch: Sendable {
+  package let store: Store
+  package let peers: PeerClient
+  package let cluster: Cluster
+  package let peer: Peer
+  /// Nil if a client waits for the bytes.
+  package let pace: MovePace?
+
+  /// Fetches uploads of a node.
+  package init(store: Store, peers: PeerClient, cluster: Cluster, peer: Peer, pace: MovePace?) {
+    (self.store, self.peers, self.cluster, self.peer, self.pace) = (store, peers, cluster, peer, pace)
+  }
+
+  /// False if they are not to be had, or are not what they should be.
+  package func fetch(_ descriptor: KVCluster.Descriptor, of key: Key) async -> Bool {
+    do {
+      try await receive(descriptor, of: key)
+      return true
+    } catch {
+      return false
+    }
+  }
+
+  /// Fails as a relayed GET would, or as a PUT.
+  package func receive(_ descriptor: KVCluster.Descriptor, of key: Key) async throws(ExchangeError) {
+    var request = ValueRequest(.get, key)
+    request.options.upload = descriptor.upload
+    // First, so that a full disk does not have its source begin the value again and again.
+    var staged = try stored(request) { () throws(StoreError) in
+      try store.stage(key, byteCount: descriptor.valueBytes)
+    }
+    let link = PeerLink(peers: peers, peer: peer, limits: cluster.limits, subject: request.subject)
+    let head = PeerProtocol.head(request, to: peer, mark: cluster.topology.relayMark)
+    var connection = try await link.connect(isRepeatable: true)
+    let answer = try await link.ask(head, &connection)
+    let response = try await link.response(answer, to: request, isAllSent: true, &connection)
+    guard case .value(let value) = response, value.byteCount == descriptor.valueBytes else {
+      if case .failure(let failure) = response { throw .refused(failure) }
+      throw .refused(Failure(.unavailable, "\(request.subject): \(peer) has another value"))
+    }
+    var body = BodyReader(.length(descriptor.valueBytes))
+    var turn = TimeSlice()
+    while !body.isComplete {
+      guard let count = try staged.append(from: &body, &connection.stream, about: request) else {
+        try await connection.stream.waitForBody(about: request)
+        continue
+      }
+      await turn.moved(count)
+      await pace?.moved(count)
+    }
+    link.release(connection)
+    do throws(StoreError) {
+      // Requests about the key wait while its file is made durable; so most of that is done before.
+      let isLarge = descriptor.valueBytes > SmallContent.bytesMax
+      _ = try await staged.seal(value.fields, expected: descriptor, isDurable: isLarge)
+    } catch {
+      throw .refused(error.failure(.put, key))
+    }
+  }
+}

@@ -1,0 +1,111 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVStore
+import KVWire
+
+/// GET and HEAD of keys with several copies.
+extension ReplicatedValues {
+  /// How often a GET begins anew because the value was replaced before it could be read.
+  private static let attemptsMax = 100
+  /// How often of these it does so at once: what was decided on is mostly gone because something else has been by then.
+  private static let promptAttemptsMax = 10
+  private static let attemptPause = Duration.milliseconds(20)
+
+  /// Answers with the local copy although no other owner can be asked, or else with another owner's; nil if
+  /// that is nothing: too few know whether there is a value.
+  func getAnyCopy(_ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody) async throws(ExchangeError)
+    -> Answer?
+  {
+    if let answer = try await own.answer(request, with: .copy(nil)) { return answer }
+    // The node that relayed it goes to the next owner by itself.
+    guard request.relayed == nil else { return nil }
+    do throws(ExchangeError) {
+      return try await ask(otherOwners(of: request, cluster), request, cluster, &body)
+    } catch {
+      guard case .refused = error else { throw error }
+      return nil
+    }
+  }
+
+  func get(
+    _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer {
+    for attempt in 0..<Self.attemptsMax {
+      guard let (held, holders) = try await chosen(request, cluster), held.descriptor.kind == .value else {
+        throw .refused(.absent(request.operation, request.key))
+      }
+      if let own = cluster.topology.ownMember, holders.contains(own) {
+        do throws(ExchangeError) {
+          if let answer = try await self.own.answer(request, with: .copy(held.descriptor.upload)) { return answer }
+        } catch {
+          // What this disk does not give may lie on another.
+          guard case .refused(let failure) = error, failure.kind == .storeFailed, holders != [own] else { throw error }
+        }
+      }
+      if let answer = try await relay(held, of: holders, request, cluster, &body) { return answer }
+      // A client has written since.
+      if attempt < Self.promptAttemptsMax { continue }
+      guard await IOExecutor.current.wait(until: .after(Self.attemptPause), interruptible: true) == .timedOut else {
+        break
+      }
+    }
+    throw .refused(Failure(.unavailable, "\(request.subject): too many concurrent writes; try again"))
+  }
+
+  /// Answers from another owner what was agreed on; nil if none has it any more.
+  private func relay(
+    _ held: Held, of holders: [Member], _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer? {
+    let others = holders.filter { $0 != cluster.topology.ownMember }.compactMap(cluster.topology.peer(of:))
+    var asked = request
+    asked.options.upload = held.descriptor.upload
+    do throws(ExchangeError) {
+      return try await ask(others, asked, cluster, &body)
+    } catch {
+      guard case .refused(let failure) = error, failure.kind == .notFound else { throw error }
+      return nil
+    }
+  }
+
+  /// Has one of these owners answer, the first that can; nil if there is none.
+  func ask(
+    _ owners: [Peer], _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer? {
+    guard let first = owners.first else { return nil }
+    return try await relay.serve(request, at: first, or: Array(owners.dropFirst()), cluster, &body)
+  }
+
+  /// What the owners agree on, and who may have it; a round settles it where they do not. Nil if there is nothing.
+  func chosen(
+    _ request: ValueRequest, _ cluster: Cluster
+  ) async throws(ExchangeError) -> (held: Held, holders: [Member])? {
+    var decision: Decision
+    do throws(StaleLayout) {
+      decision = try await coordinator.decision(request.key, cluster)
+      // The owners that were asked lack its bytes.
+      if case .chosen(.some, holders: []) = decision { decision = try await coordinator.settle(request.key, cluster) }
+    } catch {
+      throw .staleLayout(unavailable(request))
+    }
+    if case .chosen(let held, let holders) = decision { return held.map { ($0, holders) } }
+    if case .unsettled = decision { try await tellDamage(request) }
+    throw .refused(unavailable(request))
+  }
+
+  /// Fails if what lies here is damaged: a reason that says more than that nothing can be decided.
+  private func tellDamage(_ request: ValueRequest) async throws(ExchangeError) {
+    try await own.store.perform { () async throws(ExchangeError) in
+      _ = try stored(request) { () throws(StoreError) in try own.store.open(request.key) }
+    }
+  }
+
+  func unavailable(_ request: ValueRequest) -> Failure {
+    Failure(
+      .unavailable, "\(request.subject): too few of the hosts with its copies are available; nothing was done",
+      outcome: WriteOutcome.none)
+  }
+
+}
