@@ -48,7 +48,7 @@ package struct LayoutRenewal: Sendable {
     }
   }
 
-  /// The members that have yet to promise: all members but the disk itself, and the hosts that are gone for good.
+  /// The members that have yet to promise: all but the disk itself and those that are gone for good.
   private var awaited: [LayoutMember] {
     let lost = scope.reduce(into: Set<Member>()) { $0.formUnion($1.lost) }
     var seen: Set<DiskID> = [own]

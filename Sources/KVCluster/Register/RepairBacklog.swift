@@ -5,7 +5,7 @@ import KVCore
 package struct RepairBacklog: Sendable {
   /// What came of looking at a key.
   package enum Outcome: Equatable, Sendable {
-    /// Its owners hold the same, or the owners that do not see to it themselves.
+    /// Its owners hold the same, or those that are behind repair themselves.
     case done
     /// Nothing can be done before then.
     case notBefore(Instant)

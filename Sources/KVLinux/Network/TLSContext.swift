@@ -51,7 +51,7 @@ package final class TLSContext: @unchecked Sendable {
     package init(file: String, privateKeyFile: String) { (self.file, self.privateKeyFile) = (file, privateKeyFile) }
   }
 
-  /// For the clients that connect to this host. Who shows a certificate must have it from one of the authorities in one of the
+  /// For the clients that connect to this host. One that shows a certificate must have it from one of the authorities in one of the
   /// files; showing one is optional. The kernel may encrypt what is sent only if the process ignores SIGPIPE.
   package init(
     accepting certificate: Certificate, minimumVersion: TLSVersion, peerAuthoritiesFile: String?,

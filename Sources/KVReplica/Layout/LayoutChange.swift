@@ -114,7 +114,7 @@ extension LayoutStore {
     logger.error("\(text)")
   }
 
-  /// Adopts a layout that is on the disk. First nothing new is done alone that it gives other owners; then what
+  /// Adopts a layout that is on the disk. First no write begins alone in a group that now has other owners; then what
   /// is asked under the one before is refused; and when nothing of that is under way any more, others are answered by it.
   func enforce(_ layout: Layout, _ file: LayoutFile.Contents, _ acceptor: LayoutAcceptor) {
     store.votes.become(layout.member(of: ownDisk) ?? Member(0))
