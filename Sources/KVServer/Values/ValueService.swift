@@ -79,12 +79,12 @@ final class ValueService: Sendable {
   ) async throws(ExchangeError) -> Answer {
     var (isRetry, isCoordinator) = (false, false)
     do throws(ExchangeError) {
-      return try await current.retryingIfStale(first) { cluster throws(ExchangeError) in
+      return try await current.retryingIfStale(first) { snapshot throws(ExchangeError) in
         defer { isRetry = true }
         isCoordinator = false
-        try await checkReady(for: request, cluster, isRetry: isRetry)
+        let cluster = try await ready(snapshot, for: request, isRetry: isRetry)
         let route =
-          isRetry
+          cluster !== first
           ? cluster.topology.route(request.key.slot, relayedBy: request.relayed, about: request.subject) : firstRoute
         if case .own(let ownership) = route { isCoordinator = ownership.isShared }
         do throws(ExchangeError) { return try await answerOnce(request, route, cluster, &body) } catch {
@@ -100,10 +100,10 @@ final class ValueService: Sendable {
     }
   }
 
-  /// Fails unless the snapshot can say where the key's value is. Only a host that is joining a cluster has to wait here.
-  nonisolated(nonsending) private func checkReady(
-    for request: ValueRequest, _ cluster: Cluster, isRetry: Bool
-  ) async throws(ExchangeError) {
+  /// The snapshot, or a later one, once it can say where the key's value is. Only a host that is joining a cluster has to wait here.
+  nonisolated(nonsending) private func ready(
+    _ cluster: Cluster, for request: ValueRequest, isRetry: Bool
+  ) async throws(ExchangeError) -> Cluster {
     let layouts = peerRequests.layouts
     let mayBeUnknown =
       layouts.heard.twinName != nil || cluster.topology.layoutVersion == nil && !cluster.configuration.peers.isEmpty
@@ -113,7 +113,7 @@ final class ValueService: Sendable {
     if isRetry, own.store.isHeld, await !own.awaitFirstLayout() { throw .refused(.foundingLasts(request.subject)) }
     if layouts.joining.mayHave(request) { try await takeWaiting(request) }
     // What was found out above may hold only for a later snapshot.
-    if mayBeUnknown || isRetry, cluster !== current.value { throw .staleLayout(about: request.subject) }
+    return mayBeUnknown || isRetry ? current.value : cluster
   }
 
   /// Has the cluster take the key's value first, if this host stored one before it joined. While that is not possible, nothing can be
@@ -189,7 +189,9 @@ final class ValueService: Sendable {
     -> ExchangeError
   {
     guard case .refused(let failure) = error, failure.kind == .misdirected else { return error }
-    if let owner = route.peer { await peerRequests.catchUp(with: owner.name, cluster) }
+    if case .peer(let first, let others) = route {
+      for owner in [first] + others where isCurrent(cluster) { await peerRequests.catchUp(with: owner.name, cluster) }
+    }
     return isCurrent(cluster) ? error : .staleLayout(failure)
   }
 }
