@@ -71,7 +71,10 @@ struct ClusterReport: Equatable, Sendable {
   }
 
   private var downNodes: [String] {
-    entries.compactMap { if case .down(let reason, _) = $0.answer { reason } else { nil } }
+    entries.compactMap { entry in
+      guard case .down(let reason, let isRefusal) = entry.answer else { return nil }
+      return isRefusal && !reason.contains(entry.name) ? "\(entry.name): \(reason)" : reason
+    }
   }
 
   private var unhealthyNodes: [String] {

@@ -75,6 +75,8 @@ struct Nodes: Sendable {
     var endpoint = Endpoint(ownAddress, manner)
     if let listen = configuration.listen.first, listen.port != Configuration(nodeName: "").listen.first?.port {
       endpoint.advice = "the port is from Listen=, and under systemd kvnode.socket must have the same"
+    } else {
+      endpoint.advice = "start kvnode on this host, or name another with --node or KVNODE_NODES"
     }
     return endpoint
   }
