@@ -61,8 +61,12 @@ package struct DataDirectory: ~Copyable, Sendable {
       for shard in ValuePath.shards { _ = try values.makeDirectory(shard) }
       try values.sync()
       try root.sync()
+      // First what frees space, which setting fields may need.
+      for name in try staging.names() where !name.hasPrefix(FieldsUpload.acceptedPrefix) {
+        _ = try staging.removeFile(name)
+      }
       for name in try staging.names() {
-        if name.hasPrefix(FieldsUpload.acceptedPrefix) { try FieldsUpload.read(name, in: staging)?.complete(in: self) }
+        try FieldsUpload.read(name, in: staging)?.complete(in: self)
         _ = try staging.removeFile(name)
       }
     } catch {

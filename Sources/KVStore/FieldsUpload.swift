@@ -37,11 +37,15 @@ struct FieldsUpload {
   /// Sets the fields of a value that has the upload's version, after a crash.
   func complete(in layout: borrowing DataDirectory) throws(SystemError) {
     let path = ValuePath(key: key, slot: key.slot)
-    guard let directory = try layout.directory(at: path.directories[...]),
-      let file = try directory.openFile(path.fileName), try ValueAttribute.read(file)?.upload == attribute.upload
-    else { return }
-    try file.set(fields)
-    try file.sync()
+    guard let directory = try layout.directory(at: path.directories[...]) else { return }
+    // The packer, another process, must not exchange the file meanwhile.
+    let done: Void? = try directory.withSharedLock(waiting: true) { () throws(SystemError) in
+      guard let file = try directory.openFile(path.fileName), try ValueAttribute.read(file)?.upload == attribute.upload
+      else { return }
+      try file.set(fields)
+      try file.sync()
+    }
+    guard done != nil else { throw .busy(call: "flock") }
   }
 }
 

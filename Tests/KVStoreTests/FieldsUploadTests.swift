@@ -73,4 +73,14 @@ import Testing
     try upload.complete(in: fixture.store.layout)
     #expect(try presentFields() == (hasNewVersion ? fields : ValueFields()))
   }
+
+  @Test func recoveryDoesNotWriteWhileThePackerExchangesFiles() throws {
+    let found = try FieldsUpload.read(FieldsUpload.name(descriptor.upload, of: key), in: fixture.store.layout.staging)
+    let upload = try #require(found)
+    try File(path: path).setAttribute(ValueAttribute.name, upload.attribute.encoded)
+    let directory = try Directory(path: fixture.directory.path + "/data/values/12", making: false)
+    let isRefused = try directory.withExclusiveLock { (try? upload.complete(in: fixture.store.layout)) == nil }
+    #expect(isRefused == true)
+    #expect(try presentFields() == ValueFields())
+  }
 }

@@ -32,6 +32,9 @@ package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible 
   /// What a call that opens something says where there is nothing of that name.
   package static func absent(call: String) -> SystemError { SystemError(call: call, code: ENOENT) }
 
+  /// Another process holds a lock.
+  package static func busy(call: String) -> SystemError { SystemError(call: call, code: EBUSY) }
+
   /// What a call that makes or renames something says where the name is taken.
   package static func nameTaken(call: String) -> SystemError { SystemError(call: call, code: EEXIST) }
 
