@@ -154,7 +154,7 @@ import TestSupport
       var generator = SeededGenerator(round: 0, 30)
       let payload = Payload(byteCount: 30 << 20, &generator)
       #expect(try await nodes.ask("PUT \(key)\n", payload.bytes) == "ERROR: no space\n")
-      for peers in nodes.nodes.map(\.peers) where !isInvited { peers.clear() }
+      for peers in nodes.nodes.map(\.parts.peers) where !isInvited { peers.clear() }
       #expect(try await nodes.ask("GET \(key)\n") == "ERROR: \(ScriptedOwner.name(nodes)) answered with status 404\n")
       #expect(nodes.nodes[0].parts.pipes.isWhole)
     }

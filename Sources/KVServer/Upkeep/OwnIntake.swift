@@ -10,7 +10,8 @@ extension Intake {
   func takeHere(_ key: Key, _ value: borrowing StoredValue, in store: Store) async -> Bool {
     let cluster = current.value
     let byteCount = value.head.byteCount
-    guard case .own(let ownership) = cluster.topology.route(key.slot, relayedBy: nil, about: "PUT \(key)"), !ownership.isShared,
+    guard case .own(let ownership) = cluster.topology.route(key.slot, relayedBy: nil, about: "PUT \(key)"),
+      !ownership.isShared,
       byteCount <= cluster.limits.valueBytesMax ?? .max,
       let isFree = try? Preconditions(["If-None-Match": "*"], now: .now),
       ((try? value.file.attribute(StoreName.replacedAttribute, bytesMax: Self.tagBytesMax)) ?? nil) == nil

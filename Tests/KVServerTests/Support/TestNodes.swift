@@ -87,7 +87,7 @@ struct TestNodes: Sendable {
       _ = try await classic("?\n", on: index)
       while node.parts.admission.servedCount > 0 {
         // What a pool keeps is a connection that another node serves.
-        for other in nodes { other.peers.clear() }
+        for other in nodes { other.parts.peers.clear() }
         await Task.yield()
       }
     }
