@@ -4,7 +4,9 @@ import KVLinux
 import KVStore
 
 /// The coordinator of quorum reads and rounds of votes: it asks the owners of a key, and feeds their answers to the state machine.
-package struct Coordinator: Sendable {
+///
+/// A class, since connections keep the memory of their largest frames, and a struct would be copied into each.
+package final class Coordinator: Sendable {
   /// How long a round waits before it begins anew, doubled each time; a random part of it, so that two do not go on in step.
   private static let pauseMicroseconds = 500
 
@@ -16,6 +18,10 @@ package struct Coordinator: Sendable {
   package var missed: RepairQueue { acceptors.missed }
   /// Two rounds of one node about one key would only outbid each other.
   let turns = KeyLocks()
+
+  init(acceptors: Acceptors, store: Store, network: IOExecutor, errands: Errands) {
+    (self.acceptors, self.store, self.network, self.errands) = (acceptors, store, network, errands)
+  }
 
   /// What came of a round.
   package struct Result: Sendable {

@@ -78,7 +78,7 @@ extension Coordinator {
   ) async -> [Member: Acceptors.Reply] {
     var call = QuorumCall<(Member, Acceptors.Reply)>()
     await call.ask(members, within: acceptors.layouts.current.value.limits.connectTimeout) { member, tell in
-      ask(request, key, of: member, layout) { tell((member, $0)) }
+      self.ask(request, key, of: member, layout) { tell((member, $0)) }
     }
     var replies = Dictionary(uniqueKeysWithValues: members.map { ($0, Acceptors.Reply.silence) })
     for _ in members {

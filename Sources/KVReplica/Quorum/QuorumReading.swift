@@ -17,7 +17,7 @@ extension Coordinator {
     var call = QuorumCall<Reply>()
     await call.ask(
       ownLast, then: others, within: cluster.limits.connectTimeout
-    ) { member, tell in await ask(key, member, layout, cluster) { tell(($0, member)) } }
+    ) { member, tell in await self.ask(key, member, layout, cluster) { tell(($0, member)) } }
     var (replyCount, hasAside) = (0, false)
     while true {
       switch await call.next() {
@@ -56,7 +56,7 @@ extension Coordinator {
       }
       return tell(reply(answer, layout))
     }
-    acceptors.peers.read(question, of: member, cluster) { answer in
+    acceptors.peers.read(question, of: member, cluster) { [self] answer in
       if case .busy? = answer { return ask(.read, key, of: member, layout, .none, tell) }
       tell(answer.map { reply($0, layout) } ?? .silence)
     }
