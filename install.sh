@@ -13,6 +13,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 
 readonly DIST=$PWD/dist
+readonly SCRATCH=${KVNODE_SCRATCH_PATH:-$PWD/.build-package}
 
 source scripts/packages.bash
 source scripts/cluster.bash
@@ -31,20 +32,7 @@ main() {
 
 usage() { sed -n '2,/^set/ { s/^# \{0,1\}//p }' "${BASH_SOURCE[0]}"; }
 
-install_build_dependencies() {
-  require_swift
-  require_packages "${BUILD_PACKAGES[@]}"
-}
-
-# Builds the release, which needs no Swift where it runs, and sets KVNODE to it.
-build_release() {
-  as_builder swift build --configuration release --static-swift-stdlib --product kvnode
-  KVNODE=$(as_builder swift build --configuration release --static-swift-stdlib --show-bin-path)/kvnode
-}
-
 install() {
-  install_build_dependencies
-  require_packages "${PACKAGE_BUILD_PACKAGES[@]}" netcat-openbsd procps
   build_package
   install_package
   if [[ -d /run/systemd/system ]]; then start_by_systemd; else start_in_background; fi
@@ -54,9 +42,11 @@ install() {
 }
 
 build_package() {
+  require_swift
+  require_packages "${BUILD_PACKAGES[@]}" "${PACKAGE_BUILD_PACKAGES[@]}" netcat-openbsd procps
   echo "building the packages into $DIST, which takes some minutes the first time"
   as_builder mkdir -p "$DIST"
-  if ! as_builder env KVNODE_SCRATCH_PATH="$PWD/.build-package" packaging/build-deb.sh --output "$DIST" 2>&1 |
+  if ! as_builder env KVNODE_SCRATCH_PATH="$SCRATCH" packaging/build-deb.sh --output "$DIST" 2>&1 |
     as_builder tee "$DIST/build.log" | show_progress; then
     tail -n 40 "$DIST/build.log" >&2
     echo "install.sh: building the packages failed; the complete output is in $DIST/build.log" >&2
@@ -153,9 +143,8 @@ explain() {
 }
 
 demonstrate() {
-  install_build_dependencies
-  require_packages netcat-openbsd
-  build_release
+  build_package
+  KVNODE=$SCRATCH/release/kvnode
   start_demonstration
   show_requests
   echo

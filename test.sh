@@ -38,7 +38,7 @@ readonly PROMPT_SUITES=(13-errors 15-failures 31-kvctl-hung 43-network-faults 44
 # What is done again with encrypted connections, where that is another way for bytes or errors.
 readonly ENCRYPTED_SUITES=(13-errors 34-both-dialects ${KVNODE_LONG:+11-values 12-keys 14-concurrency 15-failures 37-copies})
 
-readonly PACKAGE_SCRATCH=${KVNODE_SCRATCH_PATH:-$PWD/.build-package}
+export KVNODE_SCRATCH_PATH=${KVNODE_SCRATCH_PATH:-$PWD/.build-package}
 
 passed=0 failed=0 skipped=0 all_passed=0
 
@@ -86,8 +86,7 @@ check_format() { swift format lint --strict --recursive --parallel Sources Tests
 # Everything but the units is tested as people install it, which is also several times as fast as a build for debugging.
 # The simulations are linked from the very same objects.
 build_package() {
-  KVNODE_SCRATCH_PATH=$PACKAGE_SCRATCH KVNODE_MORE_PRODUCTS='simulate simulate-nodes' \
-    packaging/build-deb.sh --output "$results/packages"
+  KVNODE_MORE_PRODUCTS='simulate simulate-nodes' packaging/build-deb.sh --output "$results/packages"
 }
 
 unpack_package() {
@@ -95,7 +94,7 @@ unpack_package() {
     cat "$results/package-build.log"
     return 1
   fi
-  export KVNODE_SIMULATIONS=$PACKAGE_SCRATCH/release
+  export KVNODE_SIMULATIONS=$KVNODE_SCRATCH_PATH/release
   KVNODE_DEB=$(echo "$results"/packages/kvnode_*.deb)
   KVNODE=$results/programs/kvnode
   export KVNODE_DEB KVNODE
