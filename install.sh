@@ -103,7 +103,7 @@ start_in_background() {
 
 await_installed_node() {
   local attempt
-  for attempt in $(seq 100); do
+  for attempt in $(seq 600); do
     if curl_health >/dev/null 2>&1; then return 0; fi
     sleep 0.1
   done

@@ -19,6 +19,7 @@ disposable() {
       mount -t overlay disposable -o "lowerdir=$directory,upperdir=$0$directory/upper,workdir=$0$directory/work" "$directory"
     done
     mount -t tmpfs disposable /run
+    mkdir -p dist && mount -t tmpfs disposable dist
     "$@"' "$BATS_TEST_TMPDIR" "$@" 3>&-
 }
 
