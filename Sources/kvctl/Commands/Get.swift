@@ -72,7 +72,7 @@ struct Get: ParsableCommand {
       let stream = try StreamedValue(to: name, isForText: path == nil && Terminal.isStandardOutput)
       write = { (download) async throws(CommandError) in try await download.run(into: stream) }
     case .file(let finalPath):
-      write = { (download) async throws(CommandError) in try await fetch(download, toFile: finalPath) }
+      write = { (download) async throws(CommandError) in try await fetch(download, nodes, toFile: finalPath) }
     }
     let verdict = try await retries.run { () async throws(CommandError) -> Download.Verdict in
       let connection = try await NodeConnection.open(
@@ -88,13 +88,13 @@ struct Get: ParsableCommand {
     }
   }
 
-  private static func fetch(_ download: Download, toFile finalPath: String) async throws(CommandError)
+  private static func fetch(_ download: Download, _ nodes: Nodes, toFile finalPath: String) async throws(CommandError)
     -> Download.Verdict
   {
     var partial = try PartialFile.open(for: finalPath)
     let verdict: Download.Verdict
     do throws(CommandError) {
-      verdict = try await download.run(into: &partial)
+      verdict = try await download.run(into: &partial, from: nodes)
     } catch {
       if error.status == .checksumMismatch {
         partial.distrust()

@@ -5,7 +5,7 @@ import KVLinux
 /// Fetches a value from a node and makes sure that what arrived is what was stored.
 struct Download {
   let key: Key
-  let connection: NodeConnection
+  var connection: NodeConnection
   let progress: ProgressBar
   /// Told of bytes as they come.
   var moved: (Int) -> Void = { _ in }
@@ -28,8 +28,50 @@ struct Download {
 
   /// Fetches what the partial file lacks; all, where the value has changed since.
   func run(into partial: inout PartialFile) async throws(CommandError) -> Verdict {
-    var checksum = Checksum()
+    let checksum = Checksum()
     let resumed = try partial.resume(updating: checksum, progress)
+    return try await finish(&partial, of: resumed, checksum)
+  }
+
+  /// The same from all owners at once, if the value is large and has copies. What they leave undone comes over one connection,
+  /// which gets a value whole however often it is replaced.
+  func run(into partial: inout PartialFile, from nodes: Nodes) async throws(CommandError) -> Verdict {
+    guard let read = try await ParallelRead.prepare(key, nodes, asking: connection) else {
+      let download = connection.isReusable ? self : try await reconnected(nodes)
+      return try await download.run(into: &partial)
+    }
+    var checksum = Checksum()
+    if try partial.resume(updating: checksum, progress) != read.entityTag || partial.byteCount > read.byteCount {
+      try partial.restart(entityTag: read.entityTag)
+      checksum = Checksum()
+    }
+    progress.begin("GET \(key)", totalBytes: read.byteCount, doneBytes: partial.byteCount)
+    try await read.run(from: partial.byteCount) { bytes throws(CommandError) in
+      checksum.update(bytes)
+      try partial.append(bytes)
+      progress.moved(bytes.byteCount)
+    }
+    guard partial.byteCount == read.byteCount else {
+      return try await reconnected(nodes).finish(&partial, of: read.entityTag, checksum)
+    }
+    if read.entityTag.matches(checksum.value) { return .verified }
+    Process.writeError(
+      "kvctl: GET \(key): warning: wrong checksum, trying one host alone; kvctl check finds damaged copies\n")
+    try partial.restart(entityTag: nil)
+    return try await reconnected(nodes).finish(&partial, of: nil, Checksum())
+  }
+
+  private func reconnected(_ nodes: Nodes) async throws(CommandError) -> Download {
+    var download = self
+    download.connection = try await NodeConnection.open(
+      nodes.candidates(for: key), nodes.configuration.limits, subject: connection.subject)
+    return download
+  }
+
+  /// Fetches the rest of a file whose bytes so far are of the value with that tag, and are in the checksum.
+  private func finish(
+    _ partial: inout PartialFile, of resumed: EntityTag?, _ checksum: consuming Checksum
+  ) async throws(CommandError) -> Verdict {
     progress.begin("GET \(key)", doneBytes: partial.byteCount)
     var head = HTTPRequestHead(method: "GET", target: HTTPTarget(key: key.bytes))
     if let resumed {

@@ -19,7 +19,8 @@ enum LayoutQuestion {
     try await report(NodeConnection.open([endpoint], nodes.configuration.limits.forState, subject: "LAYOUT"))
   }
 
-  private static func report(_ connection: NodeConnection) async throws(CommandError) -> LayoutReport {
+  /// The same over a connection that is open.
+  static func report(_ connection: NodeConnection) async throws(CommandError) -> LayoutReport {
     let text = try await connection.text(
       LayoutRequest.head(to: connection.endpoint.address), bytesMax: LayoutReport.writtenBytesMax)
     do throws(ByteReader.Malformed) { return try LayoutReport(text) } catch {
@@ -31,7 +32,7 @@ enum LayoutQuestion {
   static func layout(_ nodes: Nodes) async throws(CommandError) -> (report: LayoutReport, layout: Layout) {
     let report = try await report(nodes)
     guard let layout = report.layout else {
-      throw CommandError(.failure, "LAYOUT: \(report.node) goes by none: \(report.progress ?? "it has no peers")")
+      throw CommandError(.failure, "LAYOUT: \(report.node) has none: \(report.progress ?? "it has no peers")")
     }
     return (report, layout)
   }

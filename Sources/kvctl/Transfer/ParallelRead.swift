@@ -1,0 +1,128 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVLinux
+import Synchronization
+
+/// A read of one version of a large value, in ranges from all its owners at once.
+///
+/// Only hosts that the user or the configuration names are asked: a token must not go to an address that a node has told.
+struct ParallelRead: Sendable {
+  private static let valueBytesMin = 16 << 20
+  private static let rangeBytes = 2 << 20
+  private static let windowRanges = 24
+  /// While one connection waits for the owners to agree on the version, the other keeps the link busy.
+  private static let connectionsPerHost = 2
+  private static let hostsMax = 64
+  private static let idlePause = Duration.milliseconds(5)
+
+  let entityTag: EntityTag
+  let byteCount: Int
+  private let key: Key
+  private let ownerNames: Set<String>
+  /// The owners, and hosts that are only known by their addresses.
+  private let hosts: [Endpoint]
+  private let limits: Limits
+
+  /// Asks a node about the value; nil if one connection is the better way to fetch it.
+  static func prepare(_ key: Key, _ nodes: Nodes, asking connection: NodeConnection) async throws(CommandError) -> Self?
+  {
+    guard nodes.all.count > 1, !nodes.configuration.hasCache else { return nil }
+    var limits = nodes.configuration.limits
+    // A host that hangs must not keep the plain download waiting, which has all the patience.
+    limits.idleTimeout = min(limits.idleTimeout, limits.connectTimeout * 2)
+    let answer = try await connection.ask(HTTPRequestHead(method: "HEAD", target: HTTPTarget(key: key.bytes)))
+    let value = ValueDescription(answer)
+    guard answer.status == 200, let entityTag = value.entityTag, let byteCount = value.byteCount,
+      byteCount >= valueBytesMin,
+      let layout = await layout(at: connection.endpoint, limits), layout.hasCopies
+    else { return nil }
+    let names = Set(layout.coordinators(of: key.slot).map(\.name))
+    let hosts = nodes.all.filter { $0.name.map(names.contains) ?? true }.prefix(hostsMax)
+    return Self(
+      entityTag: entityTag, byteCount: byteCount, key: key, ownerNames: names, hosts: Array(hosts),
+      limits: limits)
+  }
+
+  /// Over a connection of its own: after a failure, a late answer must not be taken for the value.
+  private static func layout(at endpoint: Endpoint, _ limits: Limits) async -> Layout? {
+    try? await LayoutQuestion.report(NodeConnection.open([endpoint], limits, subject: "LAYOUT")).layout
+  }
+
+  /// What the connections of one run share.
+  private final class Transfer: Sendable {
+    enum Event { case arrived, connectionEnded }
+
+    let start: Int
+    let plan: Mutex<RangePlan>
+    let events = AsyncStream.makeStream(of: Event.self)
+
+    init(_ offsets: Range<Int>) {
+      start = offsets.lowerBound
+      plan = Mutex(RangePlan(rangeCount: (offsets.count + rangeBytes - 1) / rangeBytes, window: windowRanges))
+    }
+  }
+
+  /// Hands over the bytes from an offset on, in order. Ends early if the value is replaced, or all hosts fail.
+  func run(from start: Int, to write: (RawSpan) throws(CommandError) -> Void) async throws(CommandError) {
+    let (transfer, executor) = (Transfer(start..<byteCount), IOExecutor.current)
+    let failure = await withTaskGroup(of: Void.self) { group -> CommandError? in
+      defer { group.cancelAll() }
+      for number in 0..<hosts.count * Self.connectionsPerHost {
+        group.addTask(executorPreference: executor) { await fetchRanges(of: transfer, from: number % hosts.count) }
+      }
+      do throws(CommandError) { try await deliver(transfer, to: write) } catch { return error }
+      return nil
+    }
+    if let failure { throw failure }
+  }
+
+  private func deliver(_ transfer: Transfer, to write: (RawSpan) throws(CommandError) -> Void)
+    async throws(CommandError)
+  {
+    var connectionCount = hosts.count * Self.connectionsPerHost
+    for await event in transfer.events.stream {
+      if event == .connectionEnded { connectionCount -= 1 }
+      while let bytes = transfer.plan.withLock({ $0.takeNext() }) { try bytes.withBytes(write) }
+      if connectionCount == 0 || transfer.plan.withLock({ $0.isComplete }) { return }
+    }
+  }
+
+  private func fetchRanges(of transfer: Transfer, from host: Int) async {
+    defer { transfer.events.continuation.yield(.connectionEnded) }
+    do throws(CommandError) {
+      let connection = try await NodeConnection.open([hosts[host]], limits, subject: "GET \(key)")
+      if hosts[host].name == nil, try await !ownerNames.contains(LayoutQuestion.report(connection).node) { return }
+      while !Task.isCancelled {
+        switch transfer.plan.withLock({ $0.assign(to: host, at: .now) }) {
+        case .stop: return
+        case .wait: _ = await IOExecutor.current.wait(until: .after(Self.idlePause))
+        case .fetch(let range):
+          let start = transfer.start + range * Self.rangeBytes
+          let bytes = try await fetch(start..<min(start + Self.rangeBytes, byteCount), over: connection)
+          transfer.plan.withLock { $0.arrive(bytes, of: range, from: host, at: .now) }
+          transfer.events.continuation.yield(.arrived)
+        }
+      }
+    } catch {
+      // If all hosts fail, the plain download that follows says why.
+      transfer.plan.withLock { $0.fail(host) }
+    }
+  }
+
+  private func fetch(_ offsets: Range<Int>, over connection: NodeConnection) async throws(CommandError) -> [UInt8] {
+    let fields: HTTPFields = [
+      "Range": "bytes=\(offsets.lowerBound)-\(offsets.upperBound - 1)", "If-Match": entityTag.field,
+    ]
+    let answer = try await connection.ask(
+      HTTPRequestHead(method: "GET", target: HTTPTarget(key: key.bytes), fields: fields))
+    guard answer.status == 206, ValueDescription(answer).entityTag == entityTag,
+      answer.fields["Content-Range"].flatMap(ContentRange.parse)?.range.lowerBound == offsets.lowerBound,
+      (try? answer.bodyFraming(requestMethod: "GET")) == .length(offsets.count)
+    else { throw CommandError(.failure, "GET \(key): \(connection.endpoint) does not send the range") }
+    var bytes: [UInt8] = []
+    bytes.reserveCapacity(offsets.count)
+    try await connection.receiveBody(answer) { bytes.append(copying: $0) }
+    return bytes
+  }
+}
