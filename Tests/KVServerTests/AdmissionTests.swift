@@ -190,6 +190,18 @@ import TestSupport
     #expect(admission.counts == (clients: 2, peers: 0))
   }
 
+  @Test(arguments: [false, true]) func anIdleNodeInAClientsPlaceGivesWayAtOnce(toPeer isPeer: Bool) throws {
+    let admission = Admission()
+    var guest = try enter(admission, limits(1, peers: 0))
+    var admitted = [guest.settle(asPeer: true)]
+    var early = try enter(admission, limits(1, peers: 0))
+    admitted.append(early.settle(asPeer: isPeer))
+    guest.rest()
+    var late = try enter(admission, limits(1, peers: 0))
+    admitted += [late.settle(asPeer: isPeer), guest.resume()]
+    #expect(admitted == [true, false, true, false])
+  }
+
   @Test func aLowerLimitHoldsForNewcomersOnly() {
     let admission = Admission()
     let taken = (0..<5).compactMap { _ in Taken(admission.enter(limits(5))) }

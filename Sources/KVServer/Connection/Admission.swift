@@ -5,7 +5,7 @@ import Synchronization
 /// The limits on connections. Clients and peers are counted apart, so that neither can shut the other out.
 ///
 /// Only its first request shows whether a connection is a peer's. So past the limit of clients a few connections may wait
-/// undecided. One rule holds for all three roles: if there is no room, the connection that has been idle longest gives way.
+/// undecided. One rule holds for all roles: if there is no room, the connection that has been idle longest gives way.
 final class Admission: Sendable {
   /// How many connections there may be.
   struct Limits: Sendable, Equatable {
@@ -37,7 +37,11 @@ final class Admission: Sendable {
 
 /// The open connections, by their numbers.
 private struct ConnectionTable {
-  enum Role: Int, CaseIterable { case client, peer, undecided }
+  enum Role: Int, CaseIterable {
+    case client, peer, undecided
+    /// A peer that has found no place but a client's. It keeps that only until a client needs it.
+    case guest
+  }
 
   struct Pool {
     var count = 0
@@ -48,11 +52,12 @@ private struct ConnectionTable {
 
   struct Entry {
     let role: Role
-    /// The pool that counts it. A peer takes a client's place if it finds no other.
-    let pool: Role
     let interrupter: Interrupter
     var idleSince = Instant(nanoseconds: 0)
     var isEvicted = false
+
+    /// The pool that counts it.
+    var pool: Role { role == .guest ? .client : role }
   }
 
   private static let undecidedMax = 32
@@ -71,7 +76,7 @@ private struct ConnectionTable {
   mutating func enter(_ interrupter: Interrupter, _ limits: Admission.Limits) -> Int? {
     let role: Role = self[.client].count < limits.clientsMax ? .client : .undecided
     if role == .undecided, self[role].count >= Self.undecidedMax, !evict(role) { return nil }
-    let entry = Entry(role: role, pool: role, interrupter: interrupter)
+    let entry = Entry(role: role, interrupter: interrupter)
     let number = freeNumbers.popLast() ?? entries.count
     if number == entries.count { entries.append(entry) } else { entries[number] = entry }
     pools[role.rawValue].count += 1
@@ -85,7 +90,8 @@ private struct ConnectionTable {
     let entry = entries[number]
     if entry.pool == .peer || entry.role == .client && role == .client { return entry.interrupter }
     if role == .peer, self[.peer].count >= limits.peersMax { _ = evict(.peer) }
-    if role == .client, entry.pool != .client, self[.client].count >= limits.clientsMax,
+    let lacksPlace = entry.pool != .client && self[.client].count >= limits.clientsMax
+    if lacksPlace, role == .client || self[.peer].count >= limits.peersMax, !evict(.guest), role == .client,
       let oldest = self[.client].idle.first, now().since(entries[oldest].idleSince) >= Self.clientIdleMin
     {
       _ = evict(.client)
@@ -94,7 +100,8 @@ private struct ConnectionTable {
     guard pool == .peer || entry.pool == .client || self[.client].count < limits.clientsMax else { return nil }
     release(number)
     // An undecided connection may have been evicted just as its request came.
-    entries[number] = Entry(role: role, pool: pool, interrupter: entry.isEvicted ? Interrupter() : entry.interrupter)
+    entries[number] = Entry(
+      role: role == pool ? role : .guest, interrupter: entry.isEvicted ? Interrupter() : entry.interrupter)
     pools[pool.rawValue].count += 1
     return entries[number].interrupter
   }

@@ -210,7 +210,7 @@ class Client:
                 key = b"own-%d-%d" % (self.number, index)
                 for dialect in (self.dialect, other):
                     content = await asyncio.wait_for(dialect.get(key), PATIENCE_SECONDS)
-                    check(content == self.own.get(key), "in the end", key)
+                    check(content == self.own.get(key), "in the end", key, content and content[:200])
             other.close()
         finally:
             self.dialect.close()
