@@ -96,10 +96,27 @@ package struct Preconditions: Equatable, Sendable {
   /// The conditions as lines of a head, for another node that decides.
   package var lines: [UInt8] {
     guard case .conditions(let stated) = stated else { return [] }
-    var lines: [UInt8] = []
-    stated.fields.encode(into: &lines)
-    // Less the blank line that ends a head.
-    return lines.dropLast(2)
+    return stated.fields.lines
+  }
+
+  /// Whether If-Match names a value by its checksum, and whether If-None-Match does.
+  package var namesChecksum: (inMatch: Bool, inNoneMatch: Bool) {
+    guard case .conditions(let stated) = stated else { return (false, false) }
+    let names = { (list: EntityTagList?) in
+      list?.tags.contains { ValueChecksum(entityTag: $0.opaque) != nil } ?? false
+    }
+    return (names(stated.ifMatch), names(stated.ifNoneMatch))
+  }
+
+  /// The conditions for owners that hold the list of a value's parts: they name the list's checksum wherever they name the value's.
+  package func naming(_ list: ValueChecksum, like whole: ValueState, now: HTTPDate) -> Preconditions {
+    guard case .conditions(let stated) = stated else { return self }
+    var fields = stated.fields
+    let tag = "\"\(list.entityTag)\""
+    if let tags = stated.ifMatch, !tags.isAny, tags.matchesStrongly(whole) { fields.append("If-Match", tag) }
+    if let tags = stated.ifNoneMatch, !tags.isAny, tags.matchesWeakly(whole) { fields.append("If-None-Match", tag) }
+    guard let conditions = try? Preconditions(fields, now: now) else { preconditionFailure("they were read before") }
+    return conditions
   }
 
   /// Reads such lines.

@@ -5,6 +5,8 @@ import KVHTTP
 package indirect enum Request: Equatable, Sendable {
   /// Something about the value of a key.
   case value(ValueRequest)
+  /// A step of a resumable upload.
+  case upload(ResumableRequest)
   /// Which keys there are.
   case list(ListRequest)
   /// Something about this node rather than a key, asked by a client or, with its mark, by another node.
@@ -13,12 +15,19 @@ package indirect enum Request: Equatable, Sendable {
   case message(RelayMark)
 
   /// The request in words, for errors: `GET mykey`.
-  package var subject: String { if case .value(let request) = self { request.subject } else { operationName } }
+  package var subject: String {
+    switch self {
+    case .value(let request): request.subject
+    case .upload(let request): request.subject
+    case .list, .node, .message: operationName
+    }
+  }
 
   /// The request in one word.
   package var operationName: String {
     switch self {
     case .value(let request): request.operation.rawValue
+    case .upload(let request): request.operation.rawValue
     case .list: "LIST"
     case .node(let request, _): request.name
     case .message: "MESSAGE"
@@ -29,6 +38,7 @@ package indirect enum Request: Equatable, Sendable {
   package var hasBody: Bool {
     switch self {
     case .value(let request): request.operation == .put
+    case .upload(let request): request.operation == .put
     case .list, .node: false
     case .message: true
     }
@@ -36,6 +46,9 @@ package indirect enum Request: Equatable, Sendable {
 
   /// Why no client may ask this, whatever it may do else; nil if clients may.
   package var reservation: Failure? {
+    if case .upload(let upload) = self, case .create(let request) = upload.action {
+      return Request.value(request).reservation
+    }
     if case .value(let request) = self, request.options.isComposed {
       return Failure(.badRequest, "\(subject): only nodes make values of others")
     }
@@ -45,7 +58,9 @@ package indirect enum Request: Equatable, Sendable {
     let isReserved =
       switch self {
       case .value(let request): request.key.isReserved
+      case .upload(let request): request.key.isReserved
       case .list(let request): request.isOfReserved
+      case .node(.parts(let key), _): key.isReserved
       case .node, .message: false
       }
     guard isReserved else { return nil }
@@ -55,15 +70,22 @@ package indirect enum Request: Equatable, Sendable {
 
   /// Has a value stored only where there is none.
   package mutating func demandAbsence() {
-    guard case .value(var request) = self else { return }
-    request.preconditions.demandAbsence()
-    self = .value(request)
+    switch self {
+    case .value(var request):
+      request.preconditions.demandAbsence()
+      self = .value(request)
+    case .upload(var request):
+      request.onlyCreates = true
+      self = .upload(request)
+    case .list, .node, .message: break
+    }
   }
 
   /// Set when another node asks, for a client or for itself.
   package var relayed: RelayMark? {
     switch self {
     case .value(let request): request.relayed
+    case .upload: nil
     case .list(let request): request.relayed
     case .node(_, let mark): mark
     case .message(let mark): mark
@@ -83,6 +105,8 @@ package enum NodeRequest: Equatable, Sendable {
   case layout(isBinary: Bool)
   /// Which nodes answer for a key, whether or not it has a value.
   case owners(of: Key)
+  /// The list of the parts of a key's value.
+  case parts(of: Key)
   /// Something to show in a query, by which a browser fetches the key's value without a token.
   case pass(to: Key)
   /// Whether it does well, for a balancer that chooses among nodes.
@@ -104,6 +128,7 @@ package enum NodeRequest: Equatable, Sendable {
     case .history: "HISTORY"
     case .layout: "LAYOUT"
     case .owners: "OWNERS"
+    case .parts: "PARTS"
     case .pass: "PASS"
     case .health: "HEALTH"
     case .welcome: "WELCOME"
@@ -175,6 +200,8 @@ package struct RequestOptions: Equatable, Sendable {
   package var upload: UploadID?
   /// When the value was first stored, in nanoseconds since 1970; nil if that is now. Only nodes say it.
   package var storedAtNanoseconds: Int64?
+  /// How much room the owners must have, if that is more than the length or the length is not known. None of it is reserved.
+  package var roomBytes: Int?
 
   /// None of them.
   package init() {}

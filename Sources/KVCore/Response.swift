@@ -100,6 +100,8 @@ package struct ValueHead: Equatable, Sendable {
 package enum ReadOutcome {
   /// The response by the request's conditions and range (RFC 9110 sections 13.2.2 and 14.2).
   package static func response(to request: ValueRequest, _ head: ValueHead, now: HTTPDate) -> Response {
+    // They are about the whole value, for which the node that was asked needs all of the list.
+    if head.fields.isPartList { return .value(head) }
     let state = request.preconditions.isEmpty ? head.state : head.stateWithTags
     switch request.preconditions.evaluate(state, for: request.operation) {
     case .notModified: return .notModified(head)

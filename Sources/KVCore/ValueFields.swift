@@ -104,7 +104,9 @@ package struct ValueFields: Equatable, Sendable {
 
   /// The MD5 of the value, where it is kept.
   package var md5: [UInt8]? {
-    guard let digests, let stated = try? StatedDigest.parse([Self.digestName: digests]) else { return nil }
+    guard let digests = isPartList ? others[PartListLabel.digestField] : digests,
+      let stated = try? StatedDigest.parse([Self.digestName: digests])
+    else { return nil }
     return stated.first { $0.algorithm == .md5 }?.bytes
   }
 
@@ -141,7 +143,7 @@ package struct ValueFields: Equatable, Sendable {
   /// The attribute's bytes: the type, and where there is more, each further field on a line that CRLF precedes.
   package var encoded: [UInt8] {
     let type = HTTPFields.bytes(contentType ?? "")
-    return others.isEmpty ? type : type + [HTTPByte.carriageReturn, HTTPByte.lineFeed] + lines
+    return others.isEmpty ? type : type + [HTTPByte.carriageReturn, HTTPByte.lineFeed] + others.lines
   }
 
   /// Reads the attribute. What this version did not write so is left out: the value is worth more than what is said of it.
@@ -152,14 +154,6 @@ package struct ValueFields: Equatable, Sendable {
       let read = try? ValueFields(ofStored: fields)
     else { return }
     self = read
-  }
-
-  private var lines: [UInt8] {
-    if others.isEmpty { return [] }
-    var lines: [UInt8] = []
-    others.encode(into: &lines)
-    // Less the blank line that ends a head.
-    return lines.dropLast(2)
   }
 
   /// What a value is sent with of which nothing was said.

@@ -49,8 +49,8 @@ package final class CrossOrigin: Sendable {
     var fields: HTTPFields = ["Access-Control-Allow-Origin": isAny ? "*" : origin, "Vary": "Origin"]
     fields.append("Access-Control-Expose-Headers", Self.exposed)
     guard head.method == "OPTIONS", head.fields.contains("Access-Control-Request-Method") else { return fields }
-    // S3 has a further one.
-    fields.append("Access-Control-Allow-Methods", "\(HTTPDialect.methods), POST")
+    // S3 and resumable uploads have further ones.
+    fields.append("Access-Control-Allow-Methods", "\(HTTPDialect.methods), POST, PATCH")
     let wanted = head.fields.all("Access-Control-Request-Headers").filter { !$0.isEmpty }.joined(separator: ", ")
     if !wanted.isEmpty { fields.append("Access-Control-Allow-Headers", wanted) }
     fields.append("Access-Control-Max-Age", "\(Self.maxAgeSeconds)")

@@ -150,6 +150,9 @@ extension NodeRequest {
     case ("GET", false, ["owners"]):
       guard let bytes = try? head.target.keyBytes(), let key = try? Key(bytes) else { return nil }
       self = .owners(of: key)
+    case ("GET", false, ["parts"]) where query.parameters[0].value.isEmpty:
+      guard let bytes = try? head.target.keyBytes(), let key = try? Key(bytes) else { return nil }
+      self = .parts(of: key)
     case ("GET", false, [ReadPass.parameter]) where query.parameters[0].value.isEmpty:
       guard let bytes = try? head.target.keyBytes(), let key = try? Key(bytes) else { return nil }
       self = .pass(to: key)

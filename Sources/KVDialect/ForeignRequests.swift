@@ -3,7 +3,7 @@ import KVHTTP
 
 extension HTTPTarget {
   /// The parameters by which a client asks for something other than a value.
-  static let questions = ["cluster", "health", "history", "layout", "list", "owners", "status"]
+  static let questions = ["cluster", "health", "history", "layout", "list", "owners", "parts", "status"]
 
   /// Whether the query may mean something to kvnode. Other queries are not decoded, since they need not be well-formed.
   var hasKnownParameter: Bool {
@@ -22,11 +22,16 @@ extension HTTPTarget {
 }
 
 extension HTTPFields {
-  /// Why a request is refused whose body would be stored although it is only a part, or unchecked.
+  /// Why a request of S3 is refused whose body would be stored although it is only a part, or unchecked.
   package var unsupportedUpload: String? {
     if all("Upload-Complete").contains(where: { $0.hasPrefix("?0") }) {
       return "a value cannot be uploaded in parts by Upload-Complete; nothing was done"
     }
+    return uncheckedTrailer
+  }
+
+  /// Why a request is refused whose body would be stored without its digest being checked.
+  var uncheckedTrailer: String? {
     if all("Trailer").contains(where: { ["digest", "content-md5"].contains(where: $0.lowercased().contains) }) {
       return "a digest behind the value is not checked: send it in the head; nothing was done"
     }

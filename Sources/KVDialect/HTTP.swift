@@ -17,6 +17,7 @@ package enum HTTPDialect {
     _ head: HTTPRequestHead, now: HTTPDate, servesPage: Bool = false
   ) throws(Failure) -> Request {
     try checkNothingElseIsMeant(head.fields)
+    if let upload = try ResumableRequest(head, now: now) { return .upload(upload) }
     if servesPage, let page = NodeRequest(page: head) {
       return try withoutBody(.node(page, relayed: try PeerProtocol.mark(head.fields)), head)
     }
@@ -46,7 +47,7 @@ package enum HTTPDialect {
   }
 
   /// The request about a key in a head.
-  private static func valueRequest(_ head: HTTPRequestHead, now: HTTPDate) throws(Failure) -> ValueRequest {
+  static func valueRequest(_ head: HTTPRequestHead, now: HTTPDate) throws(Failure) -> ValueRequest {
     guard let operation = Operation(method: head.method) else {
       throw Failure(.methodNotAllowed, "\(head.method) is not supported (only \(methods))")
     }
@@ -69,7 +70,7 @@ package enum HTTPDialect {
     return request
   }
 
-  private static func key(_ target: HTTPTarget) throws(Failure) -> Key {
+  static func key(_ target: HTTPTarget) throws(Failure) -> Key {
     do throws(HTTPSyntaxError) {
       let bytes = try target.keyBytes()
       do throws(KeyError) { return try Key(bytes) } catch { throw .bad(error.description) }
@@ -87,7 +88,7 @@ package enum HTTPDialect {
     }
   }
 
-  private static func readWhatIsStored(_ fields: HTTPFields, _ request: inout ValueRequest) throws(HTTPSyntaxError) {
+  static func readWhatIsStored(_ fields: HTTPFields, _ request: inout ValueRequest) throws(HTTPSyntaxError) {
     // A part must not be taken for the whole value (RFC 9110 section 14.5).
     guard !fields.contains("Content-Range") else {
       throw .bad("a part of a value (Content-Range) cannot be stored, only a whole one")
@@ -98,14 +99,15 @@ package enum HTTPDialect {
     options.digests = try StatedDigest.parse(fields)
     options.idempotencyKey = try IdempotencyKey(fields)
     options.isComposed = try PeerProtocol.isComposed(fields)
-    options.storedAtNanoseconds = try PeerProtocol.storedAt(fields)
+    options.storedAtNanoseconds = try PeerProtocol.number(PeerProtocol.storedAtField, fields).map(Int64.init)
+    options.roomBytes = try PeerProtocol.number(PeerProtocol.roomField, fields)
     request.options = options
   }
 
   /// Refuses what the clients of other stores say in fields: here it would be done to the whole value, or their wrapping
   /// would be stored with it.
   private static func checkNothingElseIsMeant(_ fields: HTTPFields) throws(Failure) {
-    if let reason = fields.unsupportedUpload { throw Failure(.notImplemented, reason) }
+    if let reason = fields.uncheckedTrailer { throw Failure(.notImplemented, reason) }
     if fields.contains(prefix: "x-amz-") {
       for name in ["x-amz-copy-source", "x-amz-decoded-content-length"] where fields.contains(name) {
         throw Failure(.badRequest, "the field \(name) has no meaning here; nothing was done")
@@ -153,6 +155,10 @@ package enum HTTPDialect {
     return head.encoded(followedBy: headOnly ? [] : text.isEmpty ? value : text)
   }
 
+  private static let methodsFields: HTTPFields = [
+    "Allow": methods, "Cache-Control": "no-store", ResumableRequest.Field.limit: "min-size=0",
+  ]
+
   private static let serverField: HTTPFields = ["Server": "kvnode"]
 
   private static func parts(_ response: Response, now: HTTPDate) -> (head: HTTPResponseHead, text: [UInt8]) {
@@ -189,7 +195,7 @@ package enum HTTPDialect {
       fields.append("Cache-Control", "no-store")
       return (HTTPResponseHead(status: 200, fields: fields), text)
     case .methods:
-      return (HTTPResponseHead(status: 204, fields: ["Allow": methods, "Cache-Control": "no-store"]), [])
+      return (HTTPResponseHead(status: 204, fields: methodsFields), [])
     case .written(let head, let text): return (head, text)
     case .failure(let failure): return (head(of: failure), Array("\(failure.message)\n".utf8))
     }

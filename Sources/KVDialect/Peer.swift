@@ -17,6 +17,8 @@ package enum PeerProtocol {
   package static let composeField = "Kvnode-Compose"
   /// When a value was first stored that a node takes into the cluster, in nanoseconds since 1970.
   package static let storedAtField = "Kvnode-Stored-At"
+  /// How many bytes of room the owner must have to take a PUT.
+  package static let roomField = "Kvnode-Room"
   /// What is known of a write that failed: `none` or `unknown`.
   package static let outcomeField = "Kvnode-Outcome"
   /// By which algorithm a value did not have the digest that was stated.
@@ -117,11 +119,11 @@ package enum PeerProtocol {
     return true
   }
 
-  /// When the value of a PUT was first stored, if that was not now.
-  static func storedAt(_ fields: HTTPFields) throws(HTTPSyntaxError) -> Int64? {
-    guard let text = fields[storedAtField] else { return nil }
-    guard let nanoseconds = Int(decimalDigits: text) else { throw .bad("\(storedAtField) is no number") }
-    return Int64(nanoseconds)
+  /// The number in a field of a PUT, if the field is there.
+  static func number(_ name: String, _ fields: HTTPFields) throws(HTTPSyntaxError) -> Int? {
+    guard let text = fields[name] else { return nil }
+    guard let number = Int(decimalDigits: text) else { throw .bad("\(name) is no number") }
+    return number
   }
 
   private static func appendBody(of request: ValueRequest, to fields: inout HTTPFields) {
@@ -132,13 +134,18 @@ package enum PeerProtocol {
       fields.append("Transfer-Encoding", "chunked")
       if let valueBytes = request.valueBytes { fields.append(valueBytesField, "\(valueBytes)") }
     }
-    if let contentType = request.options.fields.contentType { fields.append("Content-Type", contentType) }
-    request.options.fields.appendOthers(to: &fields)
-    StatedDigest.append(request.options.digests, to: &fields)
-    StatedDigest.append(wanted: request.options.wantedDigests, to: &fields)
-    if let key = request.options.idempotencyKey { fields.append(IdempotencyKey.fieldName, key.field) }
-    if let storedAt = request.options.storedAtNanoseconds { fields.append(storedAtField, "\(storedAt)") }
+    appendWhatIsStored(request.options, to: &fields)
+    if let roomBytes = request.options.roomBytes { fields.append(roomField, "\(roomBytes)") }
     fields.append("Expect", "100-continue")
+  }
+
+  static func appendWhatIsStored(_ options: RequestOptions, to fields: inout HTTPFields) {
+    if let contentType = options.fields.contentType { fields.append("Content-Type", contentType) }
+    options.fields.appendOthers(to: &fields)
+    StatedDigest.append(options.digests, to: &fields)
+    StatedDigest.append(wanted: options.wantedDigests, to: &fields)
+    if let key = options.idempotencyKey { fields.append(IdempotencyKey.fieldName, key.field) }
+    if let storedAt = options.storedAtNanoseconds { fields.append(storedAtField, "\(storedAt)") }
   }
 
   /// How a relayed value is framed between nodes. Never by the end of the stream: a relay that is killed must

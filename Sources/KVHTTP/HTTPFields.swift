@@ -269,6 +269,14 @@ extension HTTPFields {
     return try parse(head.span, lines: lines)
   }
 
+  /// The field lines alone, each with its CRLF.
+  package var lines: [UInt8] {
+    var lines: [UInt8] = []
+    encode(into: &lines)
+    // Less the blank line that ends a head.
+    return lines.dropLast(2)
+  }
+
   /// The index of the colon. A blank before it would let two readers see two names (RFC 9112 section 5.1).
   private static func endOfName(in section: Span<UInt8>, from start: Int) throws(HTTPSyntaxError) -> Int {
     var index = start

@@ -72,6 +72,7 @@ package enum HTTPStatus {
     switch status {
     case 100: "Continue"
     case 102: "Processing"
+    case 104: "Upload Resumption Supported"
     case 200: "OK"
     case 201: "Created"
     case 204: "No Content"

@@ -27,6 +27,9 @@ package struct BodyReader {
   private static let framingReadBytes = 16 * 1024
 
   private var state: State
+  /// Whether the body goes on behind the bytes that `pause(after:)` has allowed, which have all been moved.
+  package private(set) var isPaused = false
+  private var bytesBeforePause = Int.max
 
   /// Begins a body.
   package init(_ framing: BodyFraming) {
@@ -40,10 +43,16 @@ package struct BodyReader {
       }
   }
 
-  /// Whether the next byte of the stream belongs to another message.
+  /// Whether the next byte of the stream belongs to another message, or the reader is paused.
   package var isComplete: Bool {
-    if case .complete = state { true } else { false }
+    if case .complete = state { true } else { isPaused }
   }
+
+  /// Has a longer body seem to end after so many further bytes, until `resume`.
+  package mutating func pause(after byteCount: Int) { bytesBeforePause = byteCount }
+
+  /// Goes on to the real end of the body.
+  package mutating func resume() { (bytesBeforePause, isPaused) = (.max, false) }
 
   /// How many bytes are still to come, as far as that is known.
   package var announcedBytes: Int {
@@ -55,6 +64,29 @@ package struct BodyReader {
 
   /// Tells what the next bytes are; framing ahead of them is taken off the stream.
   package mutating func next(in stream: inout Stream) throws(BodyError) -> Step {
+    guard bytesBeforePause > 0 else {
+      let step = try look(in: &stream)
+      guard case .data = step else { return step }
+      isPaused = true
+      return .complete
+    }
+    let step = try nextByFraming(in: &stream)
+    guard case .data(let bytesMax) = step else { return step }
+    return .data(bytesMax: min(bytesMax, bytesBeforePause))
+  }
+
+  /// Like `next`, but says `.data` only if a byte of the body has arrived, whatever the framing lets one expect.
+  package mutating func look(in stream: inout Stream) throws(BodyError) -> Step {
+    let step = try nextByFraming(in: &stream)
+    guard case .data = step, stream.unread.isEmpty else { return step }
+    let result: TransferResult
+    do throws(StreamError) { result = try stream.fetch(bytesMax: 1) } catch { throw .stream(error) }
+    if case .moved = result { return step }
+    try advance(result)
+    return result == .end ? .complete : .wouldBlock
+  }
+
+  private mutating func nextByFraming(in stream: inout Stream) throws(BodyError) -> Step {
     switch state {
     case .complete: return .complete
     case .untilEnd: return .data(bytesMax: .max)
@@ -70,6 +102,7 @@ package struct BodyReader {
 
   /// Says what moving the bytes came to; the end of the stream is the end of the body only where its framing says so.
   package mutating func advance(_ result: TransferResult) throws(BodyError) {
+    if case .moved(let count) = result, bytesBeforePause != .max { bytesBeforePause -= count }
     switch (result, state) {
     case (.wouldBlock, _): return
     case (.end, .untilEnd), (.end, .exactly): state = .complete
@@ -89,14 +122,16 @@ package struct BodyReader {
   /// Hands over the next bytes of the body, if some have arrived: nil if they must be waited for, 0 at its end.
   @inline(__always)
   package mutating func pass(
-    from stream: inout Stream, at offset: Int = 0, to consume: (RawSpan) -> Void
+    from stream: inout Stream, at offset: Int = 0, bytesMax limit: Int = .max, to consume: (RawSpan) -> Void
   ) throws(BodyError) -> Int? {
     switch try next(in: &stream) {
     case .complete: return 0
     case .wouldBlock: return nil
     case .data(let bytesMax):
       let result: TransferResult
-      do throws(StreamError) { result = try stream.pass(bytesMax: bytesMax, at: offset, to: consume) } catch {
+      do throws(StreamError) {
+        result = try stream.pass(bytesMax: min(bytesMax, limit), at: offset, to: consume)
+      } catch {
         throw .stream(error)
       }
       try advance(result)

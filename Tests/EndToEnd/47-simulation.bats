@@ -29,11 +29,18 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   assert_matches "${KVNODE_NODE_SCHEDULES:-12} schedules, 0 violations" "$output"
 }
 
+@test "no part of a value in force is removed, nor one that a reader needs, and no other is left" {
+  run simulate --parts --first 1 --count 10000
+  echo "$output"
+  assert_equal 0 "$status"
+  assert_matches '10000 schedules, 0 violations.*writes done: [0-9]{4,}.*purges: [0-9]{4,}' "$output"
+}
+
 @test "control: every rule that is left out is missed" {
   run simulate --mutants
   echo "$output"
   assert_equal 0 "$status"
-  assert_equal 48 "$(grep -c ': caught in schedule ' <<<"$output")"
+  assert_equal 55 "$(grep -c ': caught in schedule ' <<<"$output")"
 }
 
 @test "in no order of the requests of two rounds, with a restart, is anybody told what does not hold" {

@@ -159,6 +159,8 @@ struct ConfigurationTests {
     ("Placement=Ranges", "expected ranges or rendezvous"),
     ("Replicas=0", "expected a number of copies from 1 to 7"),
     ("Replicas=8", "expected a number of copies from 1 to 7"),
+    ("SplitAbove=63M", "expected a size from 64M to 1024T, such as 64G"),
+    ("PartRetention=0", "expected a time span of a second or more, such as 1d"),
     ("Reads=all", "expected majority or any"),
     ("Replicas=3", "expected at most 1, for there is 1 node"),
   ])

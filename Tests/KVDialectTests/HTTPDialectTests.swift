@@ -103,8 +103,7 @@ private let host = "Host: node1"
   }
 
   @Test(arguments: [
-    "Upload-Complete: ?0", "Upload-Complete: ?0;a=1", "Trailer: Expires\r\nTrailer: Digest", "Trailer: Content-Digest",
-    "Trailer: Expires, Content-MD5",
+    "Trailer: Expires\r\nTrailer: Digest", "Trailer: Content-Digest", "Trailer: Expires, Content-MD5",
   ])
   func refusesWhatWouldNotBeDone(field: String) {
     let failure = #expect(throws: Failure.self) { _ = try request("PUT /a HTTP/1.1", host, "Content-Length: 0", field) }

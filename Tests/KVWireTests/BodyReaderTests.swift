@@ -68,6 +68,30 @@ import TestSupport
     return bytes + Array(("0\r\n" + trailers + "\r\n").utf8)
   }
 
+  @Test(arguments: [BodyFraming.length(3000), .untilEnd, .chunked], [1, 2999, 3000, 3001])
+  func pausesOnlyIfMoreFollowsAndLosesNoByte(framing: BodyFraming, pauseBytes: Int) async throws {
+    try await Wire.test {
+      var generator = SeededGenerator(seed: UInt64(pauseBytes))
+      let payload = Payload(byteCount: 3000, &generator)
+      let wire = try await WirePair(try ListeningPort())
+      let near = wire.near
+      var far = wire.far.stream
+      try await near.send(framing == .chunked ? Self.chunked(payload, &generator) : payload.bytes)
+      try near.endSending()
+      var (reader, body, ends) = (BodyReader(framing), [UInt8](), [Int]())
+      reader.pause(after: pauseBytes)
+      repeat {
+        if reader.isPaused { reader.resume() }
+        while !reader.isComplete {
+          if try reader.pass(from: &far, to: { body.append(copying: $0) }) == nil { try await far.wait(.readable) }
+        }
+        ends.append(body.count)
+      } while reader.isPaused
+      #expect(payload.equals(body))
+      #expect(ends == (pauseBytes < 3000 ? [pauseBytes, 3000] : [3000]))
+    }
+  }
+
   @Test(arguments: ["none", "length", "untilEnd", "chunked"])
   func readsTheBodyAndNotAByteMore(kind: String) async throws {
     try await Wire.test {

@@ -56,6 +56,13 @@ struct Mutant {
     self.schedulesMax = schedulesMax
   }
 
+  private init(parts name: String, _ rule: PartRules, within schedulesMax: UInt64) {
+    self.name = name
+    first = 1
+    worlds = .parts(PartRules.all.subtracting(rule))
+    self.schedulesMax = schedulesMax
+  }
+
   static let all = [
     Mutant("readsOnlyChosen", .readsOnlyChosen, .contended, within: 500),
     Mutant("refusesOnlyOnChosen", .refusesOnlyOnChosen, .contended, within: 500),
@@ -105,6 +112,13 @@ struct Mutant {
     Mutant("overridesFound", .overridesFound, within: 1000),
     Mutant("renewsVotes", .renewsVotes, within: 3000),
     Mutant("renewsFromAll", .renewsFromAll, within: 20_000),
+    Mutant(parts: "keepsUnfinishedUploads", .keepsUnfinishedUploads, within: 1000),
+    Mutant(parts: "asksRecordFirst", .asksRecordFirst, within: 5000),
+    Mutant(parts: "keepsWhenUnsure", .keepsWhenUnsure, within: 1000),
+    Mutant(parts: "waitsForReaders", .waitsForReaders, within: 1000),
+    Mutant(parts: "forgetsWhenNeeded", .forgetsWhenNeeded, within: 5000),
+    Mutant(parts: "sparesListedParts", .sparesListedParts, within: 1000),
+    Mutant(parts: "comparesNames", .comparesNames, within: 1000),
   ]
 }
 
@@ -116,12 +130,16 @@ enum Worlds {
   case registers(LayoutRules)
   /// The round about the first layout alone.
   case foundings(LayoutRules)
+  /// The removal of parts alone.
+  case parts(PartRules)
 
   init?(named name: String) {
     if name == "register" {
       self = .registers(.all)
     } else if name == "firstRound" {
       self = .foundings(.all)
+    } else if name == "parts" {
+      self = .parts(.all)
     } else if let setting = Options.Setting(rawValue: name) {
       self = .clusters(.all, .all, setting)
     } else {
@@ -129,5 +147,5 @@ enum Worlds {
     }
   }
 
-  static let names = Options.Setting.allCases.map(\.rawValue) + ["register", "firstRound"]
+  static let names = Options.Setting.allCases.map(\.rawValue) + ["register", "firstRound", "parts"]
 }

@@ -55,6 +55,9 @@ func simulate(_ worlds: Worlds, _ seeds: Range<UInt64>, printsHistory: Bool, unt
     case .foundings(let rules):
       let world = FoundingWorld(seed: seed, rules: rules)
       report.add(world.run(), world.counts, seed: seed)
+    case .parts(let rules):
+      let world = PartsWorld(seed: seed, rules: rules)
+      report.add(world.run(), world.counts, seed: seed)
     case .registers(let rules):
       let world = RegisterWorld(seed: seed, rules: rules)
       report.add(world.run(), world.counts, seed: seed)

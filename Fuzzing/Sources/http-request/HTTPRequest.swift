@@ -42,6 +42,7 @@ private func checkMeaning(_ head: HTTPRequestHead) {
     let request: ValueRequest
     switch try HTTPDialect.request(head, now: Fixture.now) {
     case .list(let list): return check(list)
+    case .upload(let upload): return check(upload)
     case .node, .message: return
     case .value(let value): request = value
     }
@@ -51,6 +52,15 @@ private func checkMeaning(_ head: HTTPRequestHead) {
   } catch {
     checkTold(error)
   }
+}
+
+private func check(_ upload: ResumableRequest) {
+  require(upload.valueBytes ?? 0 >= 0, "a length is not negative")
+  guard case .create(let request) = upload.action else { return }
+  // Written anew, the fields may no longer fit into a head. Such an upload is refused before it begins.
+  guard let again = try? ValueRequest(request.key, terms: request.terms, now: Fixture.now) else { return }
+  require(again.options.fields == request.options.fields, "the record keeps what is to be stored with the value")
+  require(again.preconditions.lines == request.preconditions.lines, "the record keeps the conditions")
 }
 
 private func check(_ list: ListRequest) {

@@ -35,11 +35,12 @@ extension Request {
   package var need: Need? {
     switch self {
     case .value(let request): Need(request.operation.permission, keys: request.key.bytes)
+    case .upload(let request): Need(.create, keys: request.key.bytes)
     case .list(let request): Need(.list, keys: request.prefix)
     case .node(.status, _), .node(.cluster, _), .node(.history, _), .node(.layout, _), .node(.owners, _),
       .node(.page, _):
       Need(.status)
-    case .node(.pass(let key), _): Need(.read, keys: key.bytes)
+    case .node(.pass(let key), _), .node(.parts(let key), _): Need(.read, keys: key.bytes)
     case .node(.health, _), .node(.welcome, _), .node(.methods, _), .node(.methodsOfNode, _), .message: nil
     }
   }

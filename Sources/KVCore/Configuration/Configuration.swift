@@ -89,6 +89,10 @@ package struct ClusterSettings: Sendable, Equatable {
   package var placement = PlacementRule.ranges
   /// What reads are answered from that do not say it themselves. Each node uses its own.
   package var reads = ReadConsistency.majority
+  /// Above which size a value is stored in parts.
+  package var splitAboveBytes = 64 << 30
+  /// How long the parts of a value that was replaced or deleted stay for its readers.
+  package var partRetention = Duration.seconds(24 * 3600)
   /// The file with the cluster's secret, an absolute path or the name of a credential; nil if there is none.
   package var secretFile: String?
   /// What the file has. Only a node reads it.
@@ -103,6 +107,22 @@ package struct ClusterSettings: Sendable, Equatable {
       throw SettingError(expected: "a number of copies from 1 to 7")
     }
     return count
+  }
+
+  /// Reads above which size values are split.
+  static func parseSplitAbove(_ text: String) throws(SettingError) -> Int {
+    let bytes = try ByteSize(parsing: text).bytes
+    guard (PartSize.splitBytesMin...1 << 50).contains(bytes) else {
+      throw SettingError(expected: "a size from 64M to 1024T, such as 64G")
+    }
+    return bytes
+  }
+
+  /// Reads how long unneeded parts stay.
+  static func parseRetention(_ text: String) throws(SettingError) -> Duration {
+    let duration = try TimeSpan(parsing: text).duration
+    guard duration >= .seconds(1) else { throw SettingError(expected: "a time span of a second or more, such as 1d") }
+    return duration
   }
 }
 

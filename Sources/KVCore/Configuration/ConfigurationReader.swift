@@ -108,6 +108,8 @@ struct ConfigurationReader {
     ("Replicas", { $0.set(\.cluster.copies, $1, ClusterSettings.parseCopies) }),
     ("Placement", { $0.set(\.cluster.placement, $1, PlacementRule.init(parsing:)) }),
     ("Reads", { $0.set(\.cluster.reads, $1, ReadConsistency.init(parsing:)) }),
+    ("SplitAbove", { $0.set(\.cluster.splitAboveBytes, $1, ClusterSettings.parseSplitAbove) }),
+    ("PartRetention", { $0.set(\.cluster.partRetention, $1, ClusterSettings.parseRetention) }),
     ("Secret", { $0.set(\.cluster.secretFile, $1, CredentialPath.parse) }),
   ]
 

@@ -330,6 +330,9 @@ extension File {
   /// This process's standard output.
   package static func standardOutput() throws(SystemError) -> File { try duplicate(STDOUT_FILENO) }
 
+  /// Another descriptor of the same open file.
+  package func duplicate() throws(SystemError) -> File { try Self.duplicate(descriptor.number) }
+
   private static func duplicate(_ number: CInt) throws(SystemError) -> File {
     File(owning: FileDescriptor(owning: try systemCall("fcntl") { clinux_duplicate(number) }))
   }

@@ -23,8 +23,8 @@ extension StagedValue {
 
 extension Stream {
   /// Waits until more of a body has arrived.
-  package func waitForBody(about request: ValueRequest) async throws(ExchangeError) {
-    do throws(StreamError) { try await wait(.readable, urgency: .bulk) } catch {
+  package func waitForBody(about request: ValueRequest, within timeout: Duration? = nil) async throws(ExchangeError) {
+    do throws(StreamError) { try await wait(.readable, until: timeout.map { .after($0) }, urgency: .bulk) } catch {
       throw ExchangeError(.stream(error), receiving: request.subject)
     }
   }

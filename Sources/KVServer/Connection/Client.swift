@@ -96,6 +96,7 @@ struct Client: ~Copyable {
     let isFirst = life.dialect == nil
     if !isFirst { place.rest() }
     (manner, shown, s3) = (AnswerManner(), nil, nil)
+    (body.isInvited, body.answerFields) = (false, nil)
     do throws(StreamError) {
       var arrival: Arrival?
       _ = try await messages.head(
@@ -169,8 +170,10 @@ struct Client: ~Copyable {
   }
 
   private func encode(_ response: Response, _ exchange: ClientLife.Exchange, _ value: [UInt8] = []) -> [UInt8] {
-    HTTPDialect.encode(
-      response, keepAlive: exchange.keepsAlive, headOnly: exchange.wantsHeadOnly, now: .now, crossOrigin: manner.fields,
+    var fields = manner.fields
+    if let more = body.answerFields { fields.append(contentsOf: more) }
+    return HTTPDialect.encode(
+      response, keepAlive: exchange.keepsAlive, headOnly: exchange.wantsHeadOnly, now: .now, crossOrigin: fields,
       withBareTags: exchange.wantsBareTags, value: value)
   }
 

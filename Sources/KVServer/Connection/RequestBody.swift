@@ -4,11 +4,22 @@ import KVDialect
 import KVHTTP
 import KVLinux
 import KVReplica
+import KVStore
 import KVWire
 
 /// The body of a request, for the handler that carries the request out: it reads the bytes when it needs them, and has the client told that this
 /// takes a while. It cannot answer.
 struct RequestBody: ~Copyable {
+  /// How far a value of unknown length has come that may turn out too large for one file.
+  indirect enum Overflow {
+    /// The handler can store it in parts.
+    case allowed(splitAboveBytes: Int)
+    /// This node receives it into a file, up to a multiple of that size.
+    case limited(partBytes: Int)
+    /// The file is full, and the rest is still to be read.
+    case begun(Handoff<StoredValue>, byteCount: Int, partBytes: Int)
+  }
+
   /// What the bytes come on.
   var stream: Stream
   /// Follows them.
@@ -17,6 +28,12 @@ struct RequestBody: ~Copyable {
   var awaitsContinue = false
   /// Whether the client knows what to make of being told that its answer takes a while.
   var hearsProgress = false
+  /// Whether the handler has asked for the bytes. Until then another may take its place.
+  var isInvited = false
+  /// Nil for all other bodies.
+  var overflow: Overflow?
+  /// What the answer carries besides, also if it is a failure.
+  var answerFields: HTTPFields?
 
   /// The body that comes on a stream.
   init(_ stream: consuming Stream, _ framing: BodyFraming = .none) {
@@ -29,6 +46,7 @@ struct RequestBody: ~Copyable {
 
   /// Tells a client that asked first that its value is welcome (RFC 9110 section 10.1.1).
   nonisolated(nonsending) mutating func invite() async throws(ExchangeError) {
+    isInvited = true
     guard awaitsContinue else { return }
     awaitsContinue = false
     do throws(StreamError) { try await stream.send(HTTPDialect.continueHead) } catch {
@@ -101,15 +119,33 @@ struct RequestBody: ~Copyable {
     return message
   }
 
-  /// Waits for the next piece of a value; at its end that may be empty.
-  mutating func receivePiece(about request: ValueRequest) async throws(ExchangeError) -> [UInt8] {
+  /// Waits for the next piece of a value, by default within the idle limit; at its end that may be empty.
+  mutating func receivePiece(
+    about request: ValueRequest, bytesMax: Int = .max, within timeout: Duration? = nil
+  ) async throws(ExchangeError) -> [UInt8] {
     while true {
       var piece: [UInt8] = []
       do throws(BodyError) {
-        if try reader.pass(from: &stream, to: { piece = [UInt8](copying: $0) }) != nil { return piece }
+        if try reader.pass(from: &stream, bytesMax: bytesMax, to: { piece = [UInt8](copying: $0) }) != nil {
+          return piece
+        }
       } catch {
         throw ExchangeError(error, receiving: request.subject)
       }
+      try await stream.waitForBody(about: request, within: timeout)
+    }
+  }
+
+  /// Invites a value, and waits for a byte of it. False at its end.
+  mutating func hasMore(about request: ValueRequest) async throws(ExchangeError) -> Bool {
+    if reader.isComplete { return false }
+    try await invite()
+    while true {
+      let step: BodyReader.Step
+      do throws(BodyError) { step = try reader.look(in: &stream) } catch {
+        throw ExchangeError(error, receiving: request.subject)
+      }
+      guard step == .wouldBlock else { return step != .complete }
       try await stream.waitForBody(about: request)
     }
   }

@@ -124,7 +124,7 @@ struct RequestLabels: Sendable {
   var isForeground: Bool {
     switch request {
     case .value(let request): request.options.upload == nil
-    case .list: true
+    case .upload, .list: true
     case .node, .message, nil: false
     }
   }
@@ -134,6 +134,7 @@ struct RequestLabels: Sendable {
     guard let request else { return [:] }
     var fields: Logger.Metadata = ["op": "\(operation)"]
     if case .value(let request) = request { fields["key"] = "\(Token.masked(request.key.description))" }
+    if case .upload(let request) = request { fields["key"] = "\(Token.masked(request.key.description))" }
     if let peer { fields["peer"] = "\(peer)" }
     if let token { fields["token"] = "\(token)" }
     if let mark = request.relayed { fields["relayed_by"] = "\(mark.node)" }

@@ -46,13 +46,13 @@ package final class Node: Sendable {
       stateDirectory: stateDirectory,
       executors ?? Executors(), dial: dial)
     self.parts = parts
-    let (values, notices) = (parts.makeValueService(), parts.makeNotices())
+    let (files, notices) = (parts.makeValueService(), parts.makeNotices())
     let info = parts.makeInfo(notices)
-    let sender = AnswerSender(own: values.own, relay: values.relay)
+    let (values, sender) = (WholeValues(files: files, hosts: info.all), files.sender)
     let log = RequestLog(metrics: parts.metrics, current: parts.current, logger: logger)
     s3 = S3Gateway(values: values, sender: sender, access: parts.access, lanes: parts.executors.relays, record: log)
     server = ConnectionServer(
-      requests: RequestHandler(current: parts.current, values: values, node: info, peerRequests: values.peerRequests),
+      requests: RequestHandler(current: parts.current, values: values, node: info, peerRequests: files.peerRequests),
       sender: sender, record: log, access: parts.access, certificate: parts.certificate, s3: s3)
     admin = parts.makeAdmin(info, notices, openFilesMax: openFilesMax, droppedLogLines: droppedLogLines)
     joiningWorker = parts.makeJoiningWorker(values)

@@ -115,7 +115,7 @@ struct NodeParts: Sendable {
       access: access, certificate: certificate)
   }
 
-  func makeJoiningWorker(_ values: ValueService) -> JoiningWorker {
+  func makeJoiningWorker(_ values: WholeValues) -> JoiningWorker {
     // What it brings counts as moved only where it arrives.
     let intake = Intake(
       current: current, values: values, pace: MovePace(current, metrics) { _ in },
@@ -159,7 +159,7 @@ struct NodeParts: Sendable {
       (network, PeerProbe(peers: peers, current: current, network: network)),
       (network, HistoryKeeper(history: history, metrics: metrics)),
       (network, ExpiredUploads(s3: s3, current: current, metrics: metrics, logger: logger)),
+      (network, PartSweeper(values: s3.values, logger: logger)),
     ]
   }
-
 }

@@ -8,12 +8,14 @@ import KVWire
 /// Has each kind of request carried out by the part of the node that can. Shared, as `ValueService` is.
 final class RequestHandler: Sendable {
   let current: CurrentCluster
-  let values: ValueService
+  let values: WholeValues
+  let uploads: ResumableUploads
   let node: NodeInfo
   let peerRequests: PeerRequestHandler
 
-  init(current: CurrentCluster, values: ValueService, node: NodeInfo, peerRequests: PeerRequestHandler) {
+  init(current: CurrentCluster, values: WholeValues, node: NodeInfo, peerRequests: PeerRequestHandler) {
     (self.current, self.values, self.node, self.peerRequests) = (current, values, node, peerRequests)
+    uploads = ResumableUploads(values)
   }
 
   /// Where a request about a value goes; all else is this node's own affair.
@@ -30,6 +32,8 @@ final class RequestHandler: Sendable {
     if !request.hasBody { try await body.receiveNothing(for: request) }
     switch request {
     case .value(let request): return try await values.answer(request, route, cluster, &body)
+    case .upload(let request): return try await uploads.answer(request, cluster, &body)
+    case .node(.parts(let key), _): return try await parts(of: key)
     case .list(let request):
       let page = try await values.list(request, cluster).written(as: request.format)
       return Answer(request.format == .lines ? .text(String(decoding: page, as: UTF8.self)) : .json(page))
@@ -38,5 +42,11 @@ final class RequestHandler: Sendable {
       let message = try await body.receiveMessage(request, signature)
       return Answer(.message(try await peerRequests.answer(message, to: mark, cluster)))
     }
+  }
+
+  /// The list of a value's parts; nothing if it is one file, or there is none.
+  @inline(never)
+  private func parts(of key: Key) async throws(ExchangeError) -> Answer {
+    Answer(.text(String(decoding: try await values.partList(of: key)?.list.written ?? [], as: UTF8.self)))
   }
 }

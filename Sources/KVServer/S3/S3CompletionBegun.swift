@@ -107,8 +107,3 @@ extension S3Gateway {
     return isOvertaken
   }
 }
-
-extension Failure {
-  /// Whether it is known that nothing was written, nor will be.
-  var isFinal: Bool { outcome == nil ? !isOurs || kind == .diskFull : outcome == WriteOutcome.none }
-}

@@ -108,9 +108,7 @@ extension S3Gateway {
     guard let answer = try? await values.answer(request), case .value = answer.response else {
       throw ExchangeError(S3Error(.preconditionFailed, "the source was replaced meanwhile"))
     }
-    do throws(ExchangeError) { _ = try await sender.send(answer.value, to: sink) } catch {
-      throw .refused(Failure(.unavailable, "\(exchange.subject): the source cannot be read to its end"))
-    }
+    try await sender.feed(answer.value, to: sink, about: exchange.subject)
   }
 }
 

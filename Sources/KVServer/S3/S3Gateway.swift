@@ -12,7 +12,7 @@ struct S3Gateway: Sendable {
   static let hashes = S3Hashes(
     sha256: SHA256.digest, hmac: { HMACSHA256.code($0, key: $1) }, hmacSHA1: { HMACSHA1.code($0, key: $1) })
 
-  let values: ValueService
+  let values: WholeValues
   let sender: AnswerSender
   let access: AccessControl
   /// The threads for large values, on which no small request waits.

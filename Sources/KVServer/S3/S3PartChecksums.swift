@@ -36,8 +36,8 @@ extension S3Gateway {
 
   private func askFields(of keys: [Key], _ cluster: Cluster) async -> NodeAnswer? {
     guard let slot = keys.first?.slot, !cluster.topology.owns(slot), let owner = cluster.topology.owner(of: slot) else {
-      return await values.peerRequests.take(.fields(keys))
+      return await values.files.peerRequests.take(.fields(keys))
     }
-    return await values.relay.peers.ask(.fields(keys), of: owner, cluster)
+    return await values.files.relay.peers.ask(.fields(keys), of: owner, cluster)
   }
 }

@@ -44,17 +44,13 @@ extension S3Gateway {
       var value: [UInt8] = []
       do throws(S3Error) { try wrapped.take(piece, &value) } catch { throw ExchangeError(error) }
       if !value.isEmpty {
-        try await send(ChunkHead.encoded(byteCount: value.count) + value + ChunkHead.chunkEnd, to: sink)
+        try await sink.sendBody(ChunkHead.encoded(byteCount: value.count) + value + ChunkHead.chunkEnd)
       }
       if body.reader.isComplete { break }
       piece = try await body.receivePiece(about: request)
       await turn.moved(piece.count)
     }
     try refusing { () throws(S3Error) in try wrapped.check() }
-    try await send(ChunkHead.lastChunk, to: sink)
-  }
-
-  private func send(_ bytes: [UInt8], to sink: borrowing Stream) async throws(ExchangeError) {
-    do throws(StreamError) { try await sink.send(bytes) } catch { throw .broken(reason: "\(error)") }
+    try await sink.sendBody(ChunkHead.lastChunk)
   }
 }

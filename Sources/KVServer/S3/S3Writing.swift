@@ -14,7 +14,9 @@ extension S3Gateway {
     var properties = S3Properties()
     properties.tags = try refusing { () throws(S3Error) in try S3Tags(exchange.head).tags }
     let kept = S3Answer.kept(of: exchange.head)
-    return try await put(exchange.key, kept, properties, conditions, exchange, &body)
+    return try await put(exchange.key, kept, properties, conditions, exchange) {
+      request, checksum throws(ExchangeError) in try await store(request, checksum, exchange, &body)
+    }
   }
 
   func putPart(
@@ -23,19 +25,22 @@ extension S3Gateway {
     let begun = try await self.upload(upload, exchange)
     let key = try Self.key(exchange.upload(upload).part(number))
     let wanted = S3Properties(begun.fields).checksum?.algorithm
-    return try await put(key, [:], S3Properties(), [:], exchange, wanted: wanted, &body)
+    return try await put(key, [:], S3Properties(), [:], exchange, wanted: wanted) {
+      request, checksum throws(ExchangeError) in
+      // The object's length is known only at the end. Judged by the parts so far, one that is too large for its owners goes elsewhere.
+      var request = request
+      let stated = exchange.head.fields["x-amz-decoded-content-length"].flatMap { Int(decimalDigits: $0) }
+      request.options.roomBytes = (stated ?? request.valueBytes).map { min($0, 1 << 40) * number }
+      return try await store(request, checksum, exchange, &body)
+    }
   }
 
-  /// Stores the body under a key. The node does as for any client, except where the body comes in chunks of AWS's own.
-  private func put(
-    _ key: Key, _ kept: HTTPFields, _ properties: S3Properties, _ conditions: HTTPFields, _ exchange: S3Exchange,
-    wanted: S3Checksum.Algorithm? = nil, _ body: inout RequestBody
+  /// Stores the body. The node does as for any client, except where the body comes in chunks of AWS's own.
+  private func store(
+    _ request: ValueRequest, _ checksum: S3ChecksumRequest?, _ exchange: S3Exchange, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
-    try await put(key, kept, properties, conditions, exchange, wanted: wanted) {
-      request, checksum throws(ExchangeError) in
-      if case .chunks = exchange.payload { return try await putChunks(request, checksum, exchange, &body) }
-      return try await values.answer(request, &body)
-    }
+    if case .chunks = exchange.payload { return try await putChunks(request, checksum, exchange, &body) }
+    return try await values.answer(request, &body)
   }
 
   /// Has `store` carry out the request that stores the body under a key.

@@ -4,7 +4,7 @@ import KVLinux
 import KVReplica
 import Logging
 
-/// Gives up uploads in parts that no client has completed or aborted within `UploadExpiry=`. Each node looks at those that lie on
+/// Gives up uploads, of S3 or resumable, that no client has completed or aborted within `UploadExpiry=`. Each node looks at those that lie on
 /// its own disk; where there are copies, one of them counts it.
 struct ExpiredUploads: Worker {
   let s3: S3Gateway
@@ -17,27 +17,33 @@ struct ExpiredUploads: Worker {
     let cluster = current.value
     await forEachExpired(S3UploadName.all, cluster) { name in
       guard let upload = S3UploadName(parsing: name), (try? await s3.forget(upload, cluster)) == true else { return }
-      metrics.countExpiredUpload()
-      logger.info("an upload that nobody has ended is given up (UploadExpiry=)", metadata: ["key": "\(upload.object)"])
+      count(upload.object)
     }
-    // An upload is older than its parts, so that these have none any more: they came when it had ended.
     await forEachExpired(S3UploadName.allParts, cluster) { name in
-      if let part = try? Key(name) { _ = try? await s3.values.delete(part) }
+      guard let key = try? Key(name) else { return }
+      if UploadRecord.isStored(under: key) { return await endUpload(recordedAt: key) }
+      // An upload of S3 is older than its parts, so that these have none any more: they came when it had ended.
+      _ = try? await s3.values.delete(key)
     }
+  }
+
+  private func endUpload(recordedAt key: Key) async {
+    guard let upload = try? await PartUpload(recordedAt: key, s3.values.files, s3.values.hosts),
+      (try? await upload.end()) == true, upload.record.phase != .complete
+    else { return }
+    count(upload.record.key)
+  }
+
+  private func count(_ key: Key) {
+    metrics.countExpiredUpload()
+    logger.info("an upload that nobody has ended is given up (UploadExpiry=)", metadata: ["key": "\(key)"])
   }
 
   /// Gives up what has such a name and lies here for longer than allowed. What cannot be done now is tried again.
   private func forEachExpired(_ prefix: [UInt8], _ cluster: Cluster, _ giveUp: ([UInt8]) async -> Void) async {
-    let limit = cluster.configuration.s3.uploadExpiry
-    var request = ListRequest(prefix: prefix)
-    request.isOwnOnly = true
-    while let page = try? await s3.values.list(request, cluster) {
-      for case .value(let value) in page.entries {
-        let age = Duration.seconds(HTTPDate.now.secondsSince1970 - value.modifiedAt.secondsSince1970)
-        if age > limit { await giveUp(value.key) }
-      }
-      guard let next = page.next else { return }
-      request.from = next
+    await s3.values.files.forEachOwn(below: prefix) { value in
+      let age = Duration.seconds(HTTPDate.now.secondsSince1970 - value.modifiedAt.secondsSince1970)
+      if age > cluster.configuration.s3.uploadExpiry { await giveUp(value.key) }
     }
   }
 }

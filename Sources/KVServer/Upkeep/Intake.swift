@@ -35,7 +35,7 @@ struct Intake: Sendable {
   private static let pieceBytes = 64 << 10
 
   let current: CurrentCluster
-  let values: ValueService
+  let values: WholeValues
   let pace: MovePace
   /// Whether a client waits for a key's value.
   let isAwaited: @Sendable (Key) -> Bool
@@ -172,17 +172,13 @@ struct Intake: Sendable {
       guard let piece = Self.piece(of: value, by: reader, at: offset) else { return .isUnreadable }
       piece.withBytes { checksum.update($0) }
       offset += piece.count
-      if !last.isEmpty { try await Self.send(last, to: sink) }
+      if !last.isEmpty { try await sink.sendBody(last) }
       last = piece
       if !isAwaited(key) { await pace.moved(piece.count) }
     }
     if let attribute = value.attribute, attribute.checksum != checksum.value { return .isDamaged }
-    if !last.isEmpty { try await Self.send(last, to: sink) }
+    if !last.isEmpty { try await sink.sendBody(last) }
     return nil
-  }
-
-  private static func send(_ bytes: [UInt8], to sink: borrowing Stream) async throws(ExchangeError) {
-    do throws(StreamError) { try await sink.send(bytes) } catch { throw .broken(reason: "\(error)") }
   }
 
   /// The next bytes, or nil if the disk does not give them.

@@ -26,4 +26,6 @@ enum ValueSource: Sendable {
   case peer(RelayedValue)
   /// The cache, which may still be getting them.
   case cache(CacheReading)
+  /// The parts of a value, wherever they lie.
+  case parts(PartsReading)
 }

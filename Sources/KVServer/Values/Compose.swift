@@ -124,8 +124,15 @@ extension LocalValues {
     }
     if let value = present, let source = ComposedPart(part, of: value) { return source }
     if let found = await find?(part).take(), let source = ComposedPart(part, of: found) { return source }
+    throw .refused(.lacking(part, of: request))
+  }
+}
+
+extension Failure {
+  /// A value cannot be made of what was listed.
+  static func lacking(_ part: Composition.Part, of request: ValueRequest) -> Failure {
     let wanted = "\(part.checksum.entityTag) with so many bytes"
-    throw .refused(Failure(.conflict, "\(request.subject): '\(part.key)' is not there, or is not \(wanted)"))
+    return Failure(.conflict, "\(request.subject): '\(part.key)' is not there, or is not \(wanted)")
   }
 }
 

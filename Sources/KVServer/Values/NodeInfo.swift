@@ -23,7 +23,8 @@ struct NodeInfo: Sendable {
       guard let report = own.layout() else { return .failure(Failure(.unavailable, "LAYOUT: this node knows none")) }
       return isBinary ? .message(report.bytes) : .json(report.json.bytes)
     case .owners(let key): return .json(Self.owners(of: key, cluster.topology).bytes)
-    case .pass(let key): return .failure(Failure(.badRequest, "PASS \(key): the port for clients gives them"))
+    case .pass(let key), .parts(let key):
+      return .failure(Failure(.badRequest, "\(request.name) \(key): the port for clients gives them"))
     case .methods: return .methods
     case .welcome: return .text(Self.welcome(own.version))
     case .page: return .document(page.text(values: .here), page.fields)

@@ -24,14 +24,18 @@ extension LocalValues {
     }
     if request.options.isComposed { return try await putComposed(request, limits, condition, epoch, &body) }
     var value = try stage(request, epoch)
+    limitToOneFile(&body)
+    defer { body.reader.resume() }
     let fields = try await receive(&value, request, size, &body)
+    if body.reader.isPaused { throw handBack(try await seal(&value, fields, request), of: request, to: &body) }
     return try await finishPut(&value, fields, condition, request, epoch)
   }
 
-  /// Begins a value that this node may commit alone.
+  /// Begins a value. This node may commit it alone if it has decided about the key since that epoch.
   func stage(_ request: ValueRequest, _ epoch: UInt64) throws(ExchangeError) -> StagedValue {
     var value = try stored(request) { () throws(StoreError) in
-      try store.stage(request.key, byteCount: request.storedBytes, epoch: epoch)
+      if let roomBytes = request.options.roomBytes { try store.awaitRoom(for: roomBytes) }
+      return try store.stage(request.key, byteCount: request.storedBytes, epoch: epoch)
     }
     value.request = request.token
     value.storedAtNanoseconds = request.options.storedAtNanoseconds
@@ -77,11 +81,7 @@ extension LocalValues {
     let size = ValueSize(of: request, limits: limits)
     try refusing { () throws(Failure) in try size.checkStated() }
     try checkFields(of: request)
-    var value = try stored(request) { () throws(StoreError) in
-      try store.stage(request.key, byteCount: request.valueBytes)
-    }
-    value.request = request.token
-    value.storedAtNanoseconds = request.options.storedAtNanoseconds
+    var value = try stage(request, 0)
     let receivers = try await push?.begin(request) ?? []
     guard let push, !receivers.isEmpty else {
       let fields = try await receive(&value, request, size, &body)
@@ -97,10 +97,7 @@ extension LocalValues {
     }
     let received: Result<ReceivedValue, ExchangeError>
     do throws(ExchangeError) {
-      let fields = try refusing { () throws(Failure) in
-        try size.checkComplete(value.byteCount)
-        return request.options.fields.with(try digests.finish(request))
-      }
+      let fields = try Self.fields(of: request, value.byteCount, size, digests, body)
       received = .success(try await seal(&value, fields, request, as: upload))
     } catch {
       received = .failure(error)
@@ -194,14 +191,28 @@ extension LocalValues {
       try refusing { () throws(Failure) in try size.check(byteCount) }
       await turn.moved(count)
     }
-    return try refusing { () throws(Failure) in
+    return try Self.fields(of: request, byteCount, size, digests, body)
+  }
+
+  /// Checks a value that has been received, and returns what is to be kept beside it. Of a first file nothing can be said yet.
+  private static func fields(
+    of request: ValueRequest, _ byteCount: Int, _ size: ValueSize, _ digests: borrowing BodyDigests,
+    _ body: borrowing RequestBody
+  ) throws(ExchangeError) -> ValueFields {
+    if body.reader.isPaused { return ValueFields() }
+    do throws(Failure) {
       try size.checkComplete(byteCount)
       return request.options.fields.with(try digests.finish(request))
+    } catch {
+      throw .refused(error)
     }
   }
 }
 
 extension Failure {
+  /// Whether it is known that nothing was written, nor will be.
+  var isFinal: Bool { outcome == nil ? !isOurs || kind == .diskFull : outcome == WriteOutcome.none }
+
   /// What is said of a request that has waited in vain for the first layout.
   static func foundingLasts(_ subject: String) -> Failure {
     Failure(

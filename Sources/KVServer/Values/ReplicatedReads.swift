@@ -33,6 +33,12 @@ extension ReplicatedValues {
   func get(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
+    // A part never changes, so a copy here needs no vote.
+    if request.key.isPart, request.consistency == .any,
+      let answer = try? await own.answer(request, with: .copy(nil))
+    {
+      return answer
+    }
     for attempt in 0..<Self.attemptsMax {
       guard let (held, holders) = try await chosen(request, cluster), held.descriptor.kind == .value else {
         throw .refused(.absent(request.operation, request.key))

@@ -53,7 +53,12 @@ struct ReplicatedValues: Sendable {
     let push = push(of: request, as: upload, cluster)
     do throws(ExchangeError) {
       let received = try await own.onDisk(for: request) { () async throws(ExchangeError) in
-        try await own.receiveToSeal(request, cluster.limits, as: upload, push, finding: { await find($0) }, &body)
+        own.limitToOneFile(&body)
+        defer { body.reader.resume() }
+        let received = try await own.receiveToSeal(
+          request, cluster.limits, as: upload, push, finding: { await find($0) }, &body)
+        if body.reader.isPaused { throw own.handBack(received, of: request, to: &body) }
+        return received
       }
       let (answer, isNeeded) = try await finishPut(request, received, push, telling: body)
       if !isNeeded, let push { _ = coordinator.errands.take(about: nil) { await push.takeBack(request) } }
@@ -105,7 +110,7 @@ struct ReplicatedValues: Sendable {
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer? {
     do throws(StoreError) {
-      try await checkRoom(for: request.storedBytes ?? 0)
+      try await checkRoom(for: max(request.storedBytes ?? 0, request.options.roomBytes ?? 0))
       return nil
     } catch {
       // The node that relayed it goes to the next owner by itself.

@@ -69,18 +69,24 @@ struct ClusterStatus: Sendable {
 
   /// `{"nodes":[…]}`, an entry for each node in the order of the peer list; then, with a layout, how much of the keys can be used.
   func json(_ cluster: Cluster) async -> JSONObject {
-    let peers = cluster.configuration.peers
-    let ownEntry = Entry(own.now(cluster))
-    var entries = await peers.concurrentMap(on: network) { peer in
-      peer.name == cluster.configuration.nodeName ? ownEntry : await entry(of: peer, cluster)
-    }
-    if entries.isEmpty { entries = [ownEntry] }
+    let entries = await entries(cluster)
     var object = JSONObject()
     object.add("nodes", entries.map(\.json))
     if let layout = cluster.topology.layout {
       object.add("availability", await Self.availability(layout, entries.compactMap(\.status)).json)
     }
     return object
+  }
+
+  /// Those of the hosts that answer.
+  func statuses(_ cluster: Cluster) async -> [NodeStatus] { await entries(cluster).compactMap(\.status) }
+
+  private func entries(_ cluster: Cluster) async -> [Entry] {
+    let ownEntry = Entry(own.now(cluster))
+    let entries = await cluster.configuration.peers.concurrentMap(on: network) { peer in
+      peer.name == cluster.configuration.nodeName ? ownEntry : await entry(of: peer, cluster)
+    }
+    return entries.isEmpty ? [ownEntry] : entries
   }
 
   private static func availability(_ layout: Layout, _ hosts: [NodeStatus]) async -> Availability {

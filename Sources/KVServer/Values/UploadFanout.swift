@@ -79,7 +79,7 @@ struct UploadFanout: Sendable {
     var options = RequestOptions()
     options.upload = upload
     (options.fields, options.wantedDigests) = (request.options.fields, request.options.wantedDigests)
-    options.isComposed = request.options.isComposed
+    (options.isComposed, options.roomBytes) = (request.options.isComposed, request.options.roomBytes)
     var asked = ValueRequest(.put, request.key)
     (asked.body, asked.valueBytes, asked.options) = (request.body, request.valueBytes, options)
     let answer = try await link.ask(

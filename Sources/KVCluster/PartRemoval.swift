@@ -1,0 +1,105 @@
+import KVCore
+
+/// The rules for removing parts, each of which a simulation can leave out to show that it is needed. A node keeps all.
+package struct PartRules: OptionSet, Hashable, Sendable {
+  package let rawValue: UInt8
+
+  package init(rawValue: UInt8) { self.rawValue = rawValue }
+
+  /// All of them.
+  package static let all = PartRules(rawValue: .max)
+
+  /// The parts of an upload stay as long as its record is there and not complete.
+  package static let keepsUnfinishedUploads = PartRules(rawValue: 1 << 0)
+  /// The record is read before the key: in the other order, an upload that ends between the two reads is found in neither.
+  package static let asksRecordFirst = PartRules(rawValue: 1 << 1)
+  /// A question without an answer keeps the parts.
+  package static let keepsWhenUnsure = PartRules(rawValue: 1 << 2)
+  /// A part goes only when it has not been needed for the time that readers get.
+  package static let waitsForReaders = PartRules(rawValue: 1 << 3)
+  /// That time begins anew whenever the part turns out to be needed, as after a commit that took effect late.
+  package static let forgetsWhenNeeded = PartRules(rawValue: 1 << 4)
+  /// An upload that is given up takes its parts along only if their list cannot be in force.
+  package static let sparesListedParts = PartRules(rawValue: 1 << 5)
+  /// The list names each part that counts: others of the same upload, left by attempts that failed, go.
+  package static let comparesNames = PartRules(rawValue: 1 << 6)
+}
+
+extension UploadRecord {
+  /// The parts that can go at once when this very record has been removed.
+  package func disposableParts(rules: PartRules = .all) -> [ValuePart] {
+    phase == .listing && rules.contains(.sparesListedParts) ? [] : parts
+  }
+}
+
+/// The questions by which a host finds out which parts of one upload are still needed.
+package struct PartInquiry: Sendable {
+  /// What is read, each from a majority of its owners.
+  package enum Question: Sendable { case record, key }
+
+  /// What a read has found.
+  package enum Reply: Sendable {
+    case record(UploadRecord?)
+    /// Nil if the key has no value, or one that is no list.
+    case key(PartList?)
+    case unknown
+  }
+
+  private let upload: UploadHandle
+  private let rules: PartRules
+  private var questions: [Question]
+  private var needsAll = false
+  private var listed: Set<PartName> = []
+
+  /// Nothing has been asked yet.
+  package init(about upload: UploadHandle, rules: PartRules = .all) {
+    (self.upload, self.rules) = (upload, rules)
+    questions = rules.contains(.asksRecordFirst) ? [.record, .key] : [.key, .record]
+  }
+
+  /// What to ask once the last question has its reply; nil if it is decided.
+  package var question: Question? { needsAll ? nil : questions.first }
+
+  /// Takes the reply to `question`.
+  package mutating func take(_ reply: Reply) {
+    questions.removeFirst()
+    switch reply {
+    case .record(let record):
+      needsAll = record != nil && record?.phase != .complete && rules.contains(.keepsUnfinishedUploads)
+    case .key(let list?) where list.upload == upload:
+      listed = Set(list.parts.map(\.name))
+      needsAll = !rules.contains(.comparesNames)
+    case .key: break
+    case .unknown: needsAll = rules.contains(.keepsWhenUnsure)
+    }
+  }
+
+  /// Whether a part must stay.
+  package func needs(_ part: PartName) -> Bool { question != nil || needsAll || listed.contains(part) }
+}
+
+/// Since when a host's parts have not been needed. It is in memory and by the monotonic clock, so a restart only keeps them longer.
+package struct UnneededParts: Sendable {
+  /// How many are waited for at a time. Further ones have their turn later.
+  private static let countMax = 200_000
+
+  private let rules: PartRules
+  private var since: [PartName: Instant] = [:]
+  private var sinceLastSweep: [PartName: Instant] = [:]
+
+  /// None yet.
+  package init(rules: PartRules = .all) { self.rules = rules }
+
+  /// Begins to go through the parts anew. One that the last sweep has not found unneeded is forgotten.
+  package mutating func beginSweep() {
+    sinceLastSweep = since
+    if rules.contains(.forgetsWhenNeeded) { since = [:] }
+  }
+
+  /// Notes that an inquiry which has just ended does not need the part. True if the part is to be removed now.
+  package mutating func isDue(_ part: PartName, at now: Instant, after retention: Duration) -> Bool {
+    let first = sinceLastSweep[part] ?? now
+    if since.count < Self.countMax { since[part] = first }
+    return now.since(first) >= retention || !rules.contains(.waitsForReaders)
+  }
+}

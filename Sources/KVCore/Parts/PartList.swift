@@ -1,0 +1,153 @@
+import KVHTTP
+
+/// The random name of an upload whose bytes are stored in parts.
+package struct UploadHandle: Hashable, Sendable, CustomStringConvertible {
+  private static let byteCount = 12
+
+  /// 24 hexadecimal digits.
+  package let description: String
+
+  /// One that no client can guess.
+  package static func random() -> UploadHandle { UploadHandle(digits: Hexadecimal.digits(.random(count: byteCount))) }
+
+  private init(digits: String) { description = digits }
+
+  /// Nil unless the text is a handle.
+  package init?(_ text: ArraySlice<UInt8>) {
+    guard let bytes = Hexadecimal.bytes(text), bytes.count == Self.byteCount else { return nil }
+    self.init(digits: Hexadecimal.digits(bytes))
+  }
+}
+
+/// The name of a part. Its key is placed by MD5 like any other, so every release finds the part on the same hosts.
+package struct PartName: Hashable, Sendable {
+  /// What the keys of all parts begin with.
+  package static let prefix = Key.reservedPrefix + Array("part/".utf8)
+  /// The field of a part that names the key of its value, percent-encoded.
+  package static let keyField = "\(ValueFields.ownPrefix)Key"
+  private static let numberMask: UInt64 = (1 << 48) - 1
+
+  package let upload: UploadHandle
+  /// 48 bits that tell it from the other parts of its upload.
+  package let number: UInt64
+
+  /// Only the lower 48 bits of the number count.
+  package init(_ upload: UploadHandle, number: UInt64) {
+    (self.upload, self.number) = (upload, number & Self.numberMask)
+  }
+
+  /// Nil unless the text is 12 hexadecimal digits.
+  package init?(_ upload: UploadHandle, digits: ArraySlice<UInt8>) {
+    guard let bytes = Hexadecimal.bytes(digits), bytes.count == 6 else { return nil }
+    self.init(upload, number: UInt64(BigEndian.integer(bytes[...])))
+  }
+
+  /// Nil unless the key is a part's.
+  package init?(key: [UInt8]) {
+    let words = key.dropFirst(Self.prefix.count).split(separator: HTTPByte.slash)
+    guard key.starts(with: Self.prefix), words.count == 2, let upload = UploadHandle(words[0]) else { return nil }
+    self.init(upload, digits: words[1])
+  }
+
+  /// The number in hexadecimal.
+  package var digits: String { Hexadecimal.digits(Array(BigEndian.bytes(Int64(number)).suffix(6))) }
+
+  /// What the part is stored under.
+  package var key: Key { Key(reserved: Self.prefix + "\(upload)/\(digits)".utf8) }
+}
+
+extension Key {
+  /// One of the nodes' own keys, which are short.
+  init(reserved bytes: [UInt8]) {
+    guard let key = try? Key(bytes) else { preconditionFailure("a reserved key is too long") }
+    self = key
+  }
+
+  /// Whether it is the key of a part, which is written once and never changed.
+  package var isPart: Bool { isReserved && bytes.starts(with: PartName.prefix) }
+}
+
+/// A stretch of a value that is stored under a key of its own.
+package struct ValuePart: Equatable, Sendable {
+  package let name: PartName
+  /// Where its bytes are in the whole value; not empty.
+  package let offsets: Range<Int>
+  package let checksum: ValueChecksum
+
+  package init(_ name: PartName, offsets: Range<Int>, checksum: ValueChecksum) {
+    (self.name, self.offsets, self.checksum) = (name, offsets, checksum)
+  }
+}
+
+/// What a key holds in place of a value that is stored in parts. docs/value-format.md specifies it.
+package struct PartList: Equatable, Sendable {
+  package static let partsMax = 10_000
+  /// The most bytes that a list has.
+  package static let writtenBytesMax = 1 << 20
+  private static let opening = "kvnode parts 1 "
+
+  package let upload: UploadHandle
+  /// In order, from offset 0 on and without a gap.
+  package let parts: [ValuePart]
+
+  package init(_ upload: UploadHandle, _ parts: [ValuePart]) { (self.upload, self.parts) = (upload, parts) }
+
+  /// The length of the whole value.
+  package var byteCount: Int { parts.last?.offsets.upperBound ?? 0 }
+
+  /// The lines.
+  package var written: [UInt8] {
+    let lines = parts.map { "\($0.name.digits) \($0.offsets.count) \($0.checksum)\n" }
+    return Array(("\(Self.opening)\(upload)\n" + lines.joined()).utf8)
+  }
+
+  /// Nil unless the text is a list, whole.
+  package init?(parsing text: [UInt8]) {
+    let lines = text.split(separator: HTTPByte.lineFeed, omittingEmptySubsequences: false)
+    guard text.last == HTTPByte.lineFeed, lines.count - 2 <= Self.partsMax, text.starts(with: Self.opening.utf8),
+      let upload = UploadHandle(lines[0].dropFirst(Self.opening.utf8.count))
+    else { return nil }
+    var parts: [ValuePart] = []
+    for line in lines.dropFirst().dropLast() {
+      guard let part = Self.part(line, of: upload, at: parts.last?.offsets.upperBound ?? 0) else { return nil }
+      parts.append(part)
+    }
+    self.init(upload, parts)
+  }
+
+  private static func part(_ line: ArraySlice<UInt8>, of upload: UploadHandle, at offset: Int) -> ValuePart? {
+    let words = line.split(separator: HTTPByte.space, omittingEmptySubsequences: false)
+    guard words.count == 3, let name = PartName(upload, digits: words[0]),
+      let byteCount = Int(decimalDigits: String(decoding: words[1], as: UTF8.self)),
+      byteCount > 0, byteCount <= HTTPHeadLimits.bodyBytesMax - offset,
+      let checksum = ValueChecksum(entityTag: String(decoding: words[2], as: UTF8.self)[...])
+    else { return nil }
+    return ValuePart(name, offsets: offset..<offset + byteCount, checksum: checksum)
+  }
+}
+
+/// How large values have to be to be split, and how large their parts are.
+package enum PartSize {
+  /// No smaller value is split, whether by `SplitAbove=` or for want of room.
+  package static let splitBytesMin = 64 << 20
+  private static let usualBytes = 1 << 30
+  private static let bytesMin = 16 << 20
+  /// A disk takes at least so many parts, so that little of its room is left over.
+  private static let partsPerDiskMin = 16
+
+  /// The size of all parts of a value but the last. `valueBytes` is nil if the length is not known.
+  package static func bytes(splitAboveBytes: Int, diskBytes: Int, valueBytes: Int?) -> Int {
+    let wanted = min(usualBytes, splitAboveBytes, max(diskBytes / partsPerDiskMin / bytesMin, 1) * bytesMin)
+    // The fragments of an unfinished part are in the count too.
+    return max(wanted, (valueBytes ?? 0) / (PartList.partsMax - 2 * UploadRecord.fragmentsMax) + 1)
+  }
+
+  /// How much of a value of unknown length is received into one file, and the size of the parts that this divides into.
+  package static func firstFile(splitAboveBytes: Int, roomBytes: Int, diskBytes: Int) -> (bytes: Int, partBytes: Int) {
+    // The rest of the room is for other writes, and for the upload's record and list.
+    let limit = min(splitAboveBytes, max(roomBytes / 8 * 7, splitBytesMin))
+    let count = (limit - 1) / bytes(splitAboveBytes: splitAboveBytes, diskBytes: diskBytes, valueBytes: limit) + 1
+    let partBytes = (limit - 1) / count + 1
+    return (count * partBytes, partBytes)
+  }
+}

@@ -1,0 +1,97 @@
+import KVHTTP
+
+/// What is known of a value in parts without reading its list.
+///
+/// It is the Content-Type of the list: every release keeps that with a value, copies it and has it in listings.
+package struct PartListLabel: Equatable, Sendable {
+  package static let mediaType = "application/vnd.kvnode.parts"
+  /// The field of a list with the digests of the whole value. Repr-Digest would be checked against the list's own bytes.
+  static let digestField = "\(ValueFields.ownPrefix)Kvnode-Digest"
+
+  /// Of the whole value.
+  package let byteCount: Int
+  package let checksum: ValueChecksum
+  package let contentType: String?
+
+  package init(byteCount: Int, checksum: ValueChecksum, contentType: String?) {
+    (self.byteCount, self.checksum, self.contentType) = (byteCount, checksum, contentType)
+  }
+
+  /// Nil unless the text is a label.
+  package init?(parsing text: String?) {
+    guard let words = text?.split(separator: ";", maxSplits: 3), words.count >= 3, words[0] == Self.mediaType,
+      let byteCount = Self.value(" length=", words[1]).flatMap({ Int(decimalDigits: $0) }),
+      let checksum = Self.value(" checksum=", words[2]).flatMap({ ValueChecksum(entityTag: $0[...]) })
+    else { return nil }
+    let contentType = words.count > 3 ? Self.value(" type=", words[3]) : nil
+    guard words.count == 3 || contentType != nil else { return nil }
+    self.init(byteCount: byteCount, checksum: checksum, contentType: contentType)
+  }
+
+  private static func value(_ name: String, _ word: Substring) -> String? {
+    word.utf8.starts(with: name.utf8) ? String(word.utf8.dropFirst(name.utf8.count)) : nil
+  }
+
+  /// The Content-Type.
+  package var text: String {
+    "\(Self.mediaType); length=\(byteCount); checksum=\(checksum)" + (contentType.map { "; type=\($0)" } ?? "")
+  }
+}
+
+extension ValueFields {
+  /// Whether the value is the list of another one's parts.
+  package var isPartList: Bool { contentType?.utf8.starts(with: PartListLabel.mediaType.utf8) ?? false }
+
+  /// The fields of the list of a value that has these fields. Fails if they do not fit beside the label.
+  package func ofList(
+    byteCount: Int, checksum: ValueChecksum, digests: String?
+  ) throws(HTTPSyntaxError) -> ValueFields {
+    let label = PartListLabel(byteCount: byteCount, checksum: checksum, contentType: contentType)
+    var fields = others(without: PartListLabel.digestField, contentType: label.text)
+    if let digests { fields.append(PartListLabel.digestField, digests) }
+    return try ValueFields(fields)
+  }
+
+  /// The fields of the value that this is the list of.
+  fileprivate func ofWhole(_ label: PartListLabel) -> ValueFields? {
+    var fields = others(without: PartListLabel.digestField, contentType: label.contentType)
+    if let digests = others[PartListLabel.digestField] { fields.append(Self.digestName, digests) }
+    return try? ValueFields(ofStored: fields)
+  }
+
+  private func others(without name: String, contentType: String?) -> HTTPFields {
+    var fields: HTTPFields = ["Content-Type": contentType ?? Self.standardContentType]
+    for field in others where field.name.lowercased() != name.lowercased() { fields.append(field.name, field.value) }
+    return fields
+  }
+}
+
+extension ValueHead {
+  /// The head of the value that this is the list of; nil if it is no list, or its label cannot be read.
+  package var whole: ValueHead? {
+    guard let label = PartListLabel(parsing: fields.contentType), let fields = fields.ofWhole(label) else { return nil }
+    var whole = ValueHead(byteCount: label.byteCount, checksum: label.checksum, modifiedAt: modifiedAt, fields: fields)
+    whole.consistency = consistency
+    return whole
+  }
+}
+
+extension ListPage {
+  /// The page as clients see it: with the length, checksum and type of each whole value in place of its list's.
+  package var withWholeValues: ListPage {
+    var page = ListPage(entries: entries.map(Self.whole), next: next)
+    (page.missing, page.member) = (missing, member)
+    return page
+  }
+
+  private static func whole(_ entry: ListEntry) -> ListEntry {
+    guard case .value(let list) = entry, list.contentType?.utf8.starts(with: PartListLabel.mediaType.utf8) == true,
+      let label = PartListLabel(parsing: list.contentType)
+    else { return entry }
+    var value = ListedValue(
+      key: list.key, byteCount: label.byteCount, checksum: label.checksum, modifiedAt: list.modifiedAt,
+      contentType: label.contentType, tag: list.tag)
+    value.isUndecided = list.isUndecided
+    return .value(value)
+  }
+}

@@ -1,0 +1,128 @@
+import KVHTTP
+
+/// The state of an upload in parts. It is a value itself, and changes only by compare-and-swap, so any node can go on with the upload.
+/// docs/value-format.md specifies it.
+package struct UploadRecord: Equatable, Sendable {
+  /// How far the upload has come. It never goes back.
+  package enum Phase: UInt8, Sendable {
+    /// Parts are being added.
+    case open
+    /// The owners of the key may be making one file of the parts.
+    case composing
+    /// The list of the parts may be in force, or about to be.
+    case listing
+    /// The value was stored. The record stays for a client that has missed the answer.
+    case complete
+  }
+
+  /// How many fragments of one part there may be before they are joined.
+  package static let fragmentsMax = 100
+  package static let writtenBytesMax = 1 << 20
+  private static let version: UInt8 = 1
+  private static let recordInfix = Array("/open/".utf8)
+
+  package let handle: UploadHandle
+  /// What the value will be stored under.
+  package let key: Key
+  /// The size of all parts but the last, once their fragments are joined.
+  package let partBytes: Int
+  /// The fields of the request that began it, as lines: what is kept with the value, conditions and digests.
+  package var terms: [UInt8] = []
+  /// The length of the value, once it is known.
+  package var byteCount: Int?
+  package var phase = Phase.open
+  /// The condition that the key holds what it did before the first attempt to store the value, as lines.
+  package var unchangedCondition: [UInt8] = []
+  /// What the client is told of the stored value.
+  package var checksum: ValueChecksum?
+  package var digests: String?
+  /// By their offsets. There may be gaps.
+  package var parts: [ValuePart] = []
+
+  /// An upload without any bytes yet.
+  package init(_ handle: UploadHandle, of key: Key, partBytes: Int, byteCount: Int?) {
+    (self.handle, self.key, self.partBytes, self.byteCount) = (handle, key, partBytes, byteCount)
+  }
+
+  /// What the record is stored under: beside the value, so that the upload needs no other host to be up.
+  package static func key(of handle: UploadHandle, at slot: Slot) -> Key {
+    let digits = Hexadecimal.digits(BigEndian.bytes(UInt16(slot.number)))
+    return Key(reserved: Key.reservedPrefix + "at/\(digits)".utf8 + recordInfix + handle.description.utf8)
+  }
+
+  /// Whether a record is stored under that key.
+  package static func isStored(under key: Key) -> Bool {
+    key.namedSlot != nil
+      && key.bytes.dropFirst(Key.reservedPrefix.count + "at/0000".utf8.count).starts(with: recordInfix)
+  }
+
+  /// How many bytes there are from the beginning on, without a gap.
+  package var offset: Int {
+    if phase == .complete { return byteCount ?? 0 }
+    return parts.reduce(0) { $1.offsets.lowerBound == $0 ? $1.offsets.upperBound : $0 }
+  }
+
+  /// The offsets of the whole part in which an offset lies.
+  package func stretch(at offset: Int) -> Range<Int> {
+    let start = offset / partBytes * partBytes
+    return start..<max(offset + 1, min(start + partBytes, byteCount ?? .max))
+  }
+
+  /// What there is of the part in which an offset lies.
+  package func fragments(at offset: Int) -> [ValuePart] {
+    let stretch = stretch(at: offset)
+    return parts.filter { $0.offsets.overlaps(stretch) }
+  }
+
+  /// Adds a part in place of those that it overlaps.
+  package mutating func add(_ part: ValuePart) {
+    parts.removeAll { $0.offsets.overlaps(part.offsets) }
+    parts.insert(part, at: parts.firstIndex { $0.offsets.lowerBound > part.offsets.lowerBound } ?? parts.endIndex)
+  }
+
+  /// The bytes.
+  package var written: [UInt8] {
+    var writer = ByteWriter()
+    writer.write(Self.version)
+    writer.write(handle.description)
+    writer.write(key.bytes)
+    writer.write(UInt64(partBytes))
+    writer.write(terms)
+    writer.write(byteCount) { $0.write(UInt64($1)) }
+    writer.write(phase.rawValue)
+    writer.write(unchangedCondition)
+    writer.write(checksum) { $0.write($1) }
+    writer.write(digests) { $0.write($1) }
+    writer.write(parts) { writer, part in
+      writer.write(part.name.number)
+      writer.write(UInt64(part.offsets.lowerBound))
+      writer.write(UInt64(part.offsets.upperBound))
+      writer.write(part.checksum)
+    }
+    return writer.bytes
+  }
+
+  /// Reads the bytes.
+  package init(parsing bytes: [UInt8]) throws(ByteReader.Malformed) {
+    typealias Malformed = ByteReader.Malformed
+    var reader = ByteReader(bytes)
+    guard try reader.byte() == Self.version, let handle = UploadHandle(try reader.bytes(max: 24)[...]),
+      let key = try? Key(try reader.bytes(max: Key.bytesMax))
+    else { throw Malformed("it is no record of version \(Self.version)") }
+    self.init(handle, of: key, partBytes: max(Int(try reader.count()), 1), byteCount: nil)
+    terms = try reader.bytes(max: HTTPHeadLimits.headBytesMax)
+    byteCount = try reader.optional { reader throws(Malformed) in Int(try reader.count()) }
+    guard let phase = Phase(rawValue: try reader.byte()) else { throw Malformed("an unknown phase") }
+    self.phase = phase
+    unchangedCondition = try reader.bytes(max: HTTPHeadLimits.headBytesMax)
+    checksum = try reader.optional { reader throws(Malformed) in try reader.checksum() }
+    digests = try reader.optional { reader throws(Malformed) in try reader.text(max: ValueFields.attributeBytesMax) }
+    parts = try reader.list(max: PartList.partsMax) { reader throws(Malformed) in
+      let name = PartName(handle, number: try reader.integer64())
+      let (start, end) = (Int(try reader.count()), Int(try reader.count()))
+      guard start < end else { throw Malformed("a part without bytes") }
+      return ValuePart(name, offsets: start..<end, checksum: try reader.checksum())
+    }
+    try reader.end()
+  }
+}

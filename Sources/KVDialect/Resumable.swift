@@ -1,0 +1,130 @@
+import KVCore
+import KVHTTP
+
+/// How resumable uploads are asked for in HTTP.
+extension ResumableRequest {
+  /// The request in a head; nil if the head is about something else.
+  init?(_ head: HTTPRequestHead, now: HTTPDate) throws(Failure) {
+    let isCreation = (head.method == "PUT" || head.method == "POST") && head.fields.contains(Field.complete)
+    guard isCreation || head.target.query != nil, head.target.path.count > 1 else { return nil }
+    if let handle = Self.handle(in: head.target) {
+      guard head.method != "OPTIONS" else { return nil }
+      let key = try HTTPDialect.key(head.target)
+      self.init(try Self.action(head, handle, key), of: key)
+    } else if isCreation, head.target.query == nil {
+      let request = try Self.put(head, now: now)
+      self.init(.create(request), of: request.key)
+    } else {
+      return nil
+    }
+    guard try PeerProtocol.mark(head.fields) == nil else { throw refusal("nodes do not relay resumable uploads") }
+    interopVersion = head.fields[Field.interopVersion].flatMap { Int(decimalDigits: $0) }
+      .flatMap { Self.interopVersions.contains($0) ? $0 : nil }
+    if operation == .put { try readContent(head) }
+  }
+
+  private static func handle(in target: HTTPTarget) -> UploadHandle? {
+    let opening = Array("\(parameter)=".utf8)
+    guard let query = target.query, query.starts(with: opening) else { return nil }
+    return UploadHandle(query.dropFirst(opening.count))
+  }
+
+  private static func action(_ head: HTTPRequestHead, _ handle: UploadHandle, _ key: Key) throws(Failure) -> Action {
+    switch head.method {
+    case "HEAD", "GET": return .tellOffset(handle)
+    case "DELETE": return .cancel(handle)
+    case "PATCH":
+      guard let offset = try number(Field.offset, head.fields, key) else {
+        throw Failure(.badRequest, "PUT \(key): \(Field.offset) is missing; HEAD of the upload tells it")
+      }
+      return .append(handle, offset: offset)
+    default:
+      throw Failure(.badRequest, "\(head.method) \(key): an upload takes HEAD, PATCH and DELETE; nothing was done")
+    }
+  }
+
+  /// The PUT that a creation comes to, with the framing of its first content.
+  private static func put(_ head: HTTPRequestHead, now: HTTPDate) throws(Failure) -> ValueRequest {
+    var head = head
+    head.method = "PUT"
+    if (try? head.bodyFraming()) == BodyFraming.none { head.fields.append("Content-Length", "0") }
+    return try HTTPDialect.valueRequest(head, now: now)
+  }
+
+  private mutating func readContent(_ head: HTTPRequestHead) throws(Failure) {
+    guard let isLast = try truth(Field.complete, head.fields) else { throw refusal("\(Field.complete) is missing") }
+    self.isLast = isLast
+    isWholePart = try truth(Field.wholePart, head.fields) ?? false
+    valueBytes = try Self.number(Field.length, head.fields, key)
+    var offset = 0
+    var unchecked = isLast ? [] : ["Content-Digest", "Content-MD5"]
+    if case .append(_, let start) = action {
+      (offset, unchecked) = (start, ["Content-Digest", "Content-MD5", "Repr-Digest"])
+    }
+    // Content that breaks off is kept, so its own digest could not be checked.
+    if let name = unchecked.first(where: { head.fields.contains($0) }) {
+      throw refusal("\(name) is not checked here: state Repr-Digest when the upload is created")
+    }
+    if let text = head.fields[Field.checksum] {
+      checksum = ValueChecksum(entityTag: text[...])
+      guard checksum != nil else { throw refusal("\(Field.checksum) is no checksum") }
+    }
+    guard isLast, let contentBytes = Self.contentBytes(head) else { return }
+    guard valueBytes ?? offset + contentBytes == offset + contentBytes else {
+      throw refusal("the content ends at \(offset + contentBytes), which is not \(Field.length)")
+    }
+    valueBytes = offset + contentBytes
+  }
+
+  private static func contentBytes(_ head: HTTPRequestHead) -> Int? {
+    switch (try? head.bodyFraming()) ?? .chunked {
+    case .none: 0
+    case .length(let byteCount): byteCount
+    case .chunked, .untilEnd, .exactly: nil
+    }
+  }
+
+  /// A Boolean of RFC 9651, whose parameters mean nothing here.
+  private func truth(_ name: String, _ fields: HTTPFields) throws(Failure) -> Bool? {
+    switch fields.all(name).map({ String($0.prefix { $0 != ";" }) }) {
+    case []: return nil
+    case ["?0"]: return false
+    case ["?1"]: return true
+    default: throw refusal("\(name) is neither ?0 nor ?1")
+    }
+  }
+
+  private static func number(_ name: String, _ fields: HTTPFields, _ key: Key) throws(Failure) -> Int? {
+    let texts = fields.all(name)
+    if texts.isEmpty { return nil }
+    guard texts.count == 1, let number = Int(decimalDigits: texts[0]), number <= HTTPHeadLimits.bodyBytesMax else {
+      throw Failure(.badRequest, "PUT \(key): \(name) is no number of bytes; nothing was done")
+    }
+    return number
+  }
+
+  private func refusal(_ reason: String) -> Failure { Failure(.badRequest, "\(subject): \(reason); nothing was done") }
+}
+
+/// How an upload's record keeps the PUT that the upload comes to.
+extension ValueRequest {
+  /// All that it says of the value and of when to store it, as lines of a head.
+  package var terms: [UInt8] {
+    var fields: HTTPFields = [:]
+    PeerProtocol.appendWhatIsStored(options, to: &fields)
+    preconditions.append(to: &fields)
+    return fields.lines
+  }
+
+  /// A PUT on those terms, without a body yet.
+  package init(_ key: Key, terms: [UInt8], now: HTTPDate) throws(Failure) {
+    self.init(.put, key)
+    do throws(HTTPSyntaxError) {
+      let fields = try HTTPFields.parse(section: terms)
+      preconditions = try Preconditions(fields, now: now)
+      try HTTPDialect.readWhatIsStored(fields, &self)
+    } catch {
+      throw Failure(error)
+    }
+  }
+}

@@ -1,0 +1,111 @@
+import KVCore
+import KVHTTP
+import KVLinux
+import KVReplica
+
+/// The checksum and the digests of a value whose parts no single owner sees.
+final class WholeDigests {
+  /// What they come to.
+  struct Sums: Sendable {
+    let checksum: ValueChecksum
+    /// The wanted digests, as a field says them.
+    let digests: String?
+  }
+
+  private let request: ValueRequest
+  private let checksum = Checksum()
+  private let digests: BodyDigests
+
+  init(_ request: ValueRequest) {
+    self.request = request
+    digests = BodyDigests(request)
+  }
+
+  func update(_ piece: [UInt8]) {
+    piece.withBytes { checksum.update($0) }
+    piece.withBytes { digests.update($0) }
+  }
+
+  /// Fails if a stated digest is wrong. To be called once, last.
+  func finish() throws(ExchangeError) -> Sums {
+    let kept = try refusing { () throws(Failure) in try digests.finish(request) }
+    return Sums(checksum: checksum.value, digests: kept.isEmpty ? nil : StatedDigest.dictionary(kept))
+  }
+}
+
+/// How parts become a value.
+extension PartUpload {
+  /// Stores the list of the parts under the key: that one write is the commit. Without `sums`, all parts are read to compute them.
+  mutating func commitList(_ request: ValueRequest, _ sums: WholeDigests.Sums?) async throws(ExchangeError) -> Response
+  {
+    let list = PartList(record.handle, record.parts)
+    precondition(list.byteCount == record.offset, "the parts have a gap")
+    let sums = if let sums { sums } else { try await readSums(of: list, request) }
+    var put = ValueRequest(.put, record.key)
+    put.preconditions = request.preconditions
+    put.options.idempotencyKey = request.options.idempotencyKey
+    put.options.storedAtNanoseconds = request.options.storedAtNanoseconds
+    put.options.fields = try request.listFields(byteCount: list.byteCount, sums)
+    // Only an upload that has neither expired nor been cancelled gets past this, and from now on both leave its parts alone.
+    try await change { $0.phase = .listing }
+    var created: Bool?
+    do throws(ExchangeError) {
+      if case .stored(_, _, let isNew, _) = try await values.write(put, bytes: list.written).response {
+        created = isNew
+      }
+    } catch {
+      // A client's repeated PUT has the same bytes in other parts.
+      guard error.kind == .repeatedOtherwise else { throw error }
+      let present = try await values.head(record.key, consistency: .majority)
+      guard (present?.whole ?? present)?.checksum == sums.checksum else { throw error }
+    }
+    return .stored(record.key, checksum: sums.checksum, created: created, digests: sums.digests)
+  }
+
+  private func readSums(of list: PartList, _ request: ValueRequest) async throws(ExchangeError) -> WholeDigests.Sums {
+    guard list.byteCount > 0 else { return try WholeDigests(request).finish() }
+    let reading = try await PartsReading(0..<list.byteCount, of: list, about: subject, values)
+    return try await values.relay.lanes.run { () async throws(ExchangeError) in
+      try await values.pipe(.parts(reading), list.byteCount, about: subject) { body throws(ExchangeError) in
+        let digests = WholeDigests(request)
+        var turn = TimeSlice()
+        try await body.invite()
+        while !body.reader.isComplete {
+          let piece = try await body.receivePiece(about: request)
+          digests.update(piece)
+          await turn.moved(piece.count)
+        }
+        return try digests.finish()
+      }
+    }
+  }
+
+  /// Has the key's owners make one file of the parts, which lie beside it.
+  mutating func commitFile(_ request: ValueRequest) async throws(ExchangeError) -> Response {
+    try await change { $0.phase = .composing }
+    var request = request
+    request.options.isComposed = true
+    return try await values.write(request, bytes: Composition(of: record.parts).written).response
+  }
+}
+
+extension ValueRequest {
+  /// The fields of the list that stands for this PUT's value.
+  func listFields(byteCount: Int, _ sums: WholeDigests.Sums) throws(ExchangeError) -> ValueFields {
+    do throws(HTTPSyntaxError) {
+      return try options.fields.ofList(byteCount: byteCount, checksum: sums.checksum, digests: sums.digests)
+    } catch {
+      throw .refused(Failure(.badRequest, "\(subject): with what a value in parts adds, \(error.reason)"))
+    }
+  }
+
+  /// Fails before any byte is received if the fields of the list would not fit.
+  func checkListFields() throws(ExchangeError) {
+    let digests = options.wantedDigests.map {
+      StatedDigest(field: ValueFields.digestName, algorithm: $0, bytes: [UInt8](repeating: 0, count: $0.byteCount))
+    }
+    let sums = WholeDigests.Sums(
+      checksum: ValueChecksum(high: 0, low: 0), digests: digests.isEmpty ? nil : StatedDigest.dictionary(digests))
+    _ = try listFields(byteCount: valueBytes ?? .max, sums)
+  }
+}

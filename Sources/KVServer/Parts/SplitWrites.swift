@@ -1,0 +1,201 @@
+import KVCore
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVStore
+import KVWire
+
+/// Writes that may end in parts.
+///
+/// If the length is stated, the node that was asked splits the value as it comes. If not, the value goes to its key's owner like any
+/// other, and that one splits it once it has outgrown one file.
+extension WholeValues {
+  /// Not made part of its caller: connections keep the memory of their largest frames.
+  @inline(never)
+  func write(
+    _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer {
+    guard request.operation == .put else { return try await files.write(request, &body) }
+    if request.relayed == nil { try request.checkType() }
+    if request.options.isComposed { return try await compose(request, cluster, &body) }
+    var request = request
+    guard PartSpread.isPossible(in: cluster) else {
+      if request.relayed == nil { request.options.roomBytes = nil }
+      return try await files.write(request, &body)
+    }
+    guard let valueBytes = request.valueBytes else { return try await putUnmeasured(request, cluster, &body) }
+    let neededBytes = max(valueBytes, request.options.roomBytes ?? 0)
+    if neededBytes > cluster.configuration.cluster.splitAboveBytes {
+      do throws(ExchangeError) { return try await putInParts(request, cluster, &body) } catch {
+        // Until all hosts are upgraded, values are stored as before.
+        guard error.kind == .notImplemented, !body.isInvited else { throw error }
+      }
+    }
+    if neededBytes <= PartSize.splitBytesMin { request.options.roomBytes = nil }
+    do throws(ExchangeError) { return try await files.write(request, &body) } catch let refusal {
+      guard refusal.kind == .diskFull, !body.isInvited, neededBytes > PartSize.splitBytesMin else { throw refusal }
+      do throws(ExchangeError) { return try await putInParts(request, cluster, &body) } catch {
+        throw body.isInvited ? error : refusal
+      }
+    }
+  }
+
+  private func putInParts(
+    _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer {
+    try await files.checkEarly(request)
+    var upload = try await begin(request, partBytes: partBytes(of: request, cluster), cluster)
+    let digests = WholeDigests(request)
+    var source = PartSource(request: request, offset: 0, digests: digests)
+    let outcome = await Result(of: { () async throws(ExchangeError) in
+      try await upload.append(&body, &source)
+      try refusing { () throws(Failure) in
+        try ValueSize(of: request, limits: cluster.limits).checkComplete(source.offset)
+      }
+      return try await upload.commitList(request, try digests.finish())
+    })
+    return Answer(try await upload.ended(with: outcome), receivedBytes: source.offset)
+  }
+
+  /// The size of the parts of a PUT's value.
+  func partBytes(of request: ValueRequest, _ cluster: Cluster) -> Int {
+    PartSize.bytes(
+      splitAboveBytes: cluster.configuration.cluster.splitAboveBytes, diskBytes: hosts.own.health.space.totalBytes,
+      valueBytes: request.valueBytes)
+  }
+
+  private func begin(
+    _ request: ValueRequest, partBytes: Int, _ cluster: Cluster
+  ) async throws(ExchangeError) -> PartUpload {
+    try request.checkListFields()
+    let spread = try await PartSpread(for: request, hosts, cluster)
+    let record = UploadRecord(.random(), of: request.key, partBytes: partBytes, byteCount: request.valueBytes)
+    var upload = try await PartUpload(beginning: record, files, hosts)
+    upload.spread = spread
+    return upload
+  }
+
+  // MARK: Values of unknown length
+
+  private func putUnmeasured(
+    _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer {
+    if !request.key.isPart { body.overflow = .allowed(splitAboveBytes: cluster.configuration.cluster.splitAboveBytes) }
+    defer { body.overflow = nil }
+    do throws(ExchangeError) {
+      return request.relayed == nil ? try await files.write(request, &body) : try await files.answer(request, &body)
+    } catch {
+      guard case .begun(let file, let byteCount, let partBytes)? = body.overflow else { throw error }
+      return try await putRest(of: request, behind: file, byteCount, partBytes, &body)
+    }
+  }
+
+  /// Goes on with the client's bytes first, so that its connection does not stand still, and then turns the file into parts.
+  private func putRest(
+    of request: ValueRequest, behind file: Handoff<StoredValue>, _ fileBytes: Int, _ partBytes: Int,
+    _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer {
+    var source = PartSource(request: request, offset: fileBytes)
+    var begun: PartUpload?
+    do throws(ExchangeError) {
+      begun = try await begin(request, partBytes: partBytes, current.value)
+      try await begun?.append(&body, &source)
+    } catch {
+      // Closing it frees its space, which takes the disk.
+      await files.own.store.perform { _ = file.take() }
+      _ = try? await begun?.end()
+      throw error
+    }
+    guard let upload = begun else { preconditionFailure("the upload has begun") }
+    let response = try await body.keepInformed(if: request.relayed != nil) { [files] () async throws(ExchangeError) in
+      let copied = try await files.pipe(.file(file, 0..<fileBytes), fileBytes, about: request.subject) { bytes in
+        var (upload, source) = (upload, PartSource(request: request, offset: 0))
+        do throws(ExchangeError) { try await upload.append(&bytes, &source) } catch { return (upload, Optional(error)) }
+        return (upload, nil)
+      }
+      var upload = copied.0
+      if let error = copied.1 { return try await upload.ended(with: .failure(error)) }
+      let outcome = await Result(of: { () async throws(ExchangeError) in try await upload.commitList(request, nil) })
+      return try await upload.ended(with: outcome)
+    }
+    return Answer(response, receivedBytes: source.offset)
+  }
+
+  // MARK: Values made of others
+
+  /// The owners make a value of files that they have. One that is too large for that, or made of values in parts, is streamed through
+  /// this node.
+  private func compose(
+    _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer {
+    guard request.relayed == nil else { return try await files.answer(request, &body) }
+    let text = try await body.receiveText(about: request.subject, bytesMax: Composition.writtenBytesMax)
+    guard let composition = try? Composition(parsing: text) else { return try await files.write(request, bytes: text) }
+    let itself = composition.parts.count == 1 && composition.parts[0].key == request.key ? composition.parts[0] : nil
+    let maySplit = itself == nil && PartSpread.isPossible(in: cluster)
+    if maySplit, composition.byteCount > cluster.configuration.cluster.splitAboveBytes {
+      return try await stream(composition, request)
+    }
+    do throws(ExchangeError) { return try await files.write(request, bytes: text) } catch {
+      if let itself, error.kind == .conflict, let answer = try await relabel(itself, request) { return answer }
+      let lacksRoom = error.kind == .diskFull && maySplit && composition.byteCount > PartSize.splitBytesMin
+      guard lacksRoom || error.kind == .conflict && itself == nil else { throw error }
+      return try await stream(composition, request)
+    }
+  }
+
+  private func stream(_ composition: Composition, _ composed: ValueRequest) async throws(ExchangeError) -> Answer {
+    var request = composed
+    request.options.isComposed = false
+    (request.body, request.valueBytes) = (.length(composition.byteCount), composition.byteCount)
+    let response = try await put(request) { sink throws(ExchangeError) in
+      for part in composition.parts {
+        var get = ValueRequest(.get, part.key)
+        get.options.range = "bytes=\(part.offsets.lowerBound)-\(part.offsets.upperBound - 1)"
+        guard let answer = try await answerIfPresent(get), case .value(let head) = answer.response,
+          head.checksum == part.checksum, head.offsets == part.offsets
+        else { throw .refused(.lacking(part, of: composed)) }
+        try await files.sender.feed(answer.value, to: sink, about: composed.subject)
+      }
+    }
+    return Answer(response)
+  }
+
+  /// Keeps other fields with a value in parts, if it is that one: the same list is stored anew. Nil if it is another.
+  private func relabel(_ whole: Composition.Part, _ request: ValueRequest) async throws(ExchangeError) -> Answer? {
+    guard let (list, head) = try await partList(of: request.key), let present = head.whole,
+      present.checksum == whole.checksum, whole.offsets == 0..<present.byteCount
+    else { return nil }
+    guard request.preconditions.evaluate(present.state, for: .put) == .proceed else {
+      throw .refused(StoreError.preconditionFailed.failure(.put, request.key))
+    }
+    let sums = WholeDigests.Sums(checksum: whole.checksum, digests: present.fields.digests)
+    var put = ValueRequest(.put, request.key)
+    // Only while this very list is in force are its parts certain to be there.
+    put.preconditions = Preconditions(holding: head.checksum)
+    put.options.storedAtNanoseconds = request.options.storedAtNanoseconds
+    put.options.fields = try request.listFields(byteCount: present.byteCount, sums)
+    _ = try await files.answer(put, bytes: list.written)
+    return Answer(.stored(request.key, checksum: sums.checksum, created: false, digests: sums.digests))
+  }
+}
+
+extension PartUpload {
+  /// Ends an upload that one request has brought all of. If its commit may still take effect, the record keeps the parts until it expires.
+  fileprivate func ended(with outcome: Result<Response, ExchangeError>) async throws(ExchangeError) -> Response {
+    if case .failure(let error) = outcome, record.phase == .listing {
+      guard case .refused(let failure) = error, failure.isFinal else { throw error }
+    }
+    _ = try? await end()
+    return try outcome.get()
+  }
+}
+
+extension ValueRequest {
+  /// Fails if a client's value would be taken for a list.
+  func checkType() throws(ExchangeError) {
+    guard options.fields.isPartList else { return }
+    throw .refused(
+      Failure(.badRequest, "\(subject): the Content-Type \(PartListLabel.mediaType) is the nodes' own: use another"))
+  }
+}

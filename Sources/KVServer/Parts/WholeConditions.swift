@@ -1,0 +1,70 @@
+import KVCore
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVStore
+
+/// Conditions of writes to keys that may hold a list. Clients name a value by the checksum of all its bytes, and the owners compare
+/// with that of the list.
+extension ValueService {
+  /// Carries out a PUT or DELETE. Only an If-Match that fails, and the rare If-None-Match with a checksum, cost a further read.
+  func write(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError) -> Answer {
+    try await write(request) { request throws(ExchangeError) in
+      do throws(ExchangeError) { return .success(try await answer(request, &body)) } catch {
+        guard !body.isInvited else { throw error }
+        return .failure(error)
+      }
+    }
+  }
+
+  /// The same with a body that is here.
+  func write(_ request: ValueRequest, bytes: [UInt8]) async throws(ExchangeError) -> Answer {
+    try await write(request) { request in
+      await Result(of: { () async throws(ExchangeError) in try await answer(request, bytes: bytes) })
+    }
+  }
+
+  /// `attempt` returns a failure if it can be called again, and throws it otherwise.
+  private func write(
+    _ request: ValueRequest, by attempt: (ValueRequest) async throws(ExchangeError) -> Result<Answer, ExchangeError>
+  ) async throws(ExchangeError) -> Answer {
+    let names = request.preconditions.namesChecksum
+    if names.inNoneMatch { return try await attempt(try await namingList(request) ?? request).get() }
+    let outcome = try await attempt(request)
+    guard names.inMatch, case .failure(let error) = outcome, error.kind == .preconditionFailed,
+      let named = try await namingList(request)
+    else { return try outcome.get() }
+    return try await attempt(named).get()
+  }
+
+  /// The request for the list that the key holds now; nil if it holds none that the conditions name.
+  private func namingList(_ request: ValueRequest) async throws(ExchangeError) -> ValueRequest? {
+    guard let list = try await presentHead(for: request), let checksum = list.checksum, let whole = list.whole else {
+      return nil
+    }
+    var named = request
+    named.preconditions = request.preconditions.naming(checksum, like: whole.state, now: .now)
+    return named.preconditions == request.preconditions ? nil : named
+  }
+
+  /// What the key of a write holds. A damaged value can be replaced, and counts as none.
+  private func presentHead(for request: ValueRequest) async throws(ExchangeError) -> ValueHead? {
+    do throws(ExchangeError) { return try await head(request.key, consistency: .majority) } catch {
+      guard case .refused(let failure) = error else { throw error }
+      if failure.kind == .storeFailed { return nil }
+      throw .refused(Failure(failure.kind, failure.message, outcome: WriteOutcome.none))
+    }
+  }
+
+  /// Refuses a long upload before its first byte if its condition fails already.
+  func checkEarly(_ request: ValueRequest) async throws(ExchangeError) {
+    try refusing { () throws(Failure) in try ValueSize(of: request, limits: current.value.limits).checkStated() }
+    guard !request.preconditions.isEmpty else { return }
+    let held = try await presentHead(for: request)
+    let present = held?.whole ?? held
+    // It may be the value of an earlier attempt, which only the owners can tell.
+    if request.options.idempotencyKey != nil, let present, present.byteCount == request.valueBytes { return }
+    guard request.preconditions.evaluate(present?.state, for: .put) != .proceed else { return }
+    throw .refused(StoreError.preconditionFailed.failure(.put, request.key))
+  }
+}

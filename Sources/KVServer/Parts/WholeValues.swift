@@ -1,0 +1,98 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVLinux
+import KVReplica
+
+/// Values as clients see them. `ValueService` knows one file a key; a value that is too large for that is stored in parts, and its
+/// key holds their list. Requests about all other values pass through unchanged.
+///
+/// Every connection passes through it, so it is shared.
+final class WholeValues: ValueAnswering {
+  let files: ValueService
+  let hosts: ClusterStatus
+
+  init(files: ValueService, hosts: ClusterStatus) { (self.files, self.hosts) = (files, hosts) }
+
+  var current: CurrentCluster { files.current }
+
+  /// Carries out a request about a value. Made part of its caller: connections keep the memory of their frames.
+  @inline(__always)
+  nonisolated(nonsending) func answer(
+    _ request: ValueRequest, _ route: Topology.Route, _ cluster: Cluster, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer {
+    if Self.mayInvolveParts(request, cluster) { return try await write(request, cluster, &body) }
+    let answer = try await files.answer(request, route, cluster, &body)
+    guard request.relayed == nil, answer.isPartList else { return answer }
+    return try await read(request, listedIn: answer)
+  }
+
+  func answer(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError) -> Answer {
+    let cluster = current.value
+    let route = cluster.topology.route(request.key.slot, relayedBy: nil, about: request.subject)
+    return try await answer(request, route, cluster, &body)
+  }
+
+  /// A page of a listing.
+  func list(_ request: ListRequest, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
+    let page = try await files.list(request, cluster)
+    return request.relayed == nil ? page.withWholeValues : page
+  }
+
+  /// Whether a write has to be looked at more closely. Of one that another node has relayed only the length can be in doubt.
+  private static func mayInvolveParts(_ request: ValueRequest, _ cluster: Cluster) -> Bool {
+    guard request.operation == .put else {
+      return request.operation == .delete && request.relayed == nil && !request.preconditions.isEmpty
+    }
+    let options = request.options
+    guard request.relayed == nil else { return request.valueBytes == nil && options.upload == nil }
+    let isSmall =
+      request.valueBytes ?? .max <= min(cluster.configuration.cluster.splitAboveBytes, PartSize.splitBytesMin)
+    return !isSmall || !request.preconditions.isEmpty || options.isComposed || options.roomBytes != nil
+      || options.fields.isPartList
+  }
+
+  /// Answers a GET or HEAD by the list that its key holds.
+  @inline(never)
+  private func read(_ request: ValueRequest, listedIn answer: Answer) async throws(ExchangeError) -> Answer {
+    guard case .value(let head) = answer.response, let whole = head.whole else { throw Self.damaged(request) }
+    let (response, offsets) = try ReadOutcome.answer(to: request, whole)
+    guard let offsets, !offsets.isEmpty else { return Answer(response) }
+    let list = try await partList(in: answer, request)
+    return Answer(response, .parts(try await PartsReading(offsets, of: list, about: request.subject, files)))
+  }
+
+  /// The list that a key holds, and its head; nil if it holds none. Fails if that is not certain.
+  func partList(of key: Key) async throws(ExchangeError) -> (list: PartList, head: ValueHead)? {
+    var request = ValueRequest(.get, key)
+    request.consistency = .majority
+    // A list is sent whole whatever the range, and of any other value one byte is enough.
+    request.options.range = "bytes=0-0"
+    guard let answer = try await files.answerIfPresent(request), case .value(let head) = answer.response else {
+      return nil
+    }
+    if answer.isPartList { return (try await partList(in: answer, request), head) }
+    guard head.checksum == nil, head.byteCount <= PartList.writtenBytesMax else { return nil }
+    throw .refused(Failure(.storeFailed, "\(request.subject): its file has no attributes, and may be a list of parts"))
+  }
+
+  private func partList(in answer: Answer, _ request: ValueRequest) async throws(ExchangeError) -> PartList {
+    guard case .value(let head) = answer.response,
+      let bytes = try await files.bytes(of: answer, max: PartList.writtenBytesMax, about: request.subject)
+    else { throw Self.damaged(request) }
+    // Unlike the bytes of other values, these decide which parts are read and kept.
+    let checksum = Checksum()
+    bytes.withBytes { checksum.update($0) }
+    guard checksum.value == head.checksum, let list = PartList(parsing: bytes), list.byteCount == head.whole?.byteCount
+    else { throw Self.damaged(request) }
+    return list
+  }
+
+  private static func damaged(_ request: ValueRequest) -> ExchangeError {
+    .refused(Failure(.storeFailed, "\(request.subject): the list of its parts is damaged; kvctl check finds the copy"))
+  }
+}
+
+extension Answer {
+  fileprivate var isPartList: Bool { if case .value(let head) = response { head.fields.isPartList } else { false } }
+}

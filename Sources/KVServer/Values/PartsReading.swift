@@ -1,0 +1,77 @@
+import KVCore
+import KVHTTP
+import KVReplica
+import KVWire
+
+/// Some bytes of a value in parts, which are fetched one after the other as they are sent.
+final class PartsReading: Sendable {
+  let offsets: Range<Int>
+  private let values: ValueService
+  private let subject: String
+  private let parts: [ValuePart]
+  private let first: ValueSource
+
+  /// Fails if the first part cannot be had: then the client can still be told why. The offsets are not empty.
+  init(_ offsets: Range<Int>, of list: PartList, about subject: String, _ values: ValueService)
+    async throws(ExchangeError)
+  {
+    let parts = list.parts.filter { $0.offsets.overlaps(offsets) }
+    first = try await Self.open(parts[0], offsets, subject, values)
+    (self.offsets, self.values, self.subject, self.parts) = (offsets, values, subject, parts)
+  }
+
+  /// Sends them, once.
+  func send(to stream: borrowing Stream, by sender: AnswerSender) async throws(ExchangeError) {
+    _ = try await sender.send(first, to: stream)
+    for part in parts.dropFirst() {
+      let source: ValueSource
+      do throws(ExchangeError) { source = try await Self.open(part, offsets, subject, values) } catch {
+        guard case .refused(let failure) = error else { throw error }
+        throw .broken(reason: failure.message)
+      }
+      _ = try await sender.send(source, to: stream)
+    }
+  }
+
+  private static func open(
+    _ part: ValuePart, _ offsets: Range<Int>, _ subject: String, _ values: ValueService
+  ) async throws(ExchangeError) -> ValueSource {
+    let (wanted, start) = (part.offsets.clamped(to: offsets), part.offsets.lowerBound)
+    let inPart = wanted.lowerBound - start..<wanted.upperBound - start
+    var request = ValueRequest(.get, part.name.key)
+    // The checksum tells whether a copy is the right one.
+    request.consistency = .any
+    request.options.range = "bytes=\(inPart.lowerBound)-\(inPart.upperBound - 1)"
+    let what = "\(subject): its part at byte \(start)"
+    let answer: Answer?
+    do throws(ExchangeError) { answer = try await values.answerIfPresent(request) } catch {
+      guard case .refused(let failure) = error else { throw error }
+      throw .refused(Failure(failure.kind, "\(what) cannot be read: \(failure.message)"))
+    }
+    guard let answer, case .value(let head) = answer.response, head.offsets == inPart, head.checksum == part.checksum
+    else { throw .refused(Failure(.storeFailed, "\(what) is missing; kvctl where names its hosts")) }
+    return answer.value
+  }
+}
+
+extension ValueService {
+  /// Sends what this service answers with.
+  var sender: AnswerSender { AnswerSender(own: own, relay: relay) }
+
+  /// The bytes of an answer with a small value; nil if it has more than so many.
+  func bytes(of answer: Answer, max bytesMax: Int, about subject: String) async throws(ExchangeError) -> [UInt8]? {
+    guard case .value(let head) = answer.response, head.offsets.count <= bytesMax else { return nil }
+    if case .bytes(let bytes) = answer.value { return bytes }
+    return try await pipe(answer.value, head.offsets.count, about: subject) { body throws(ExchangeError) in
+      try await body.receiveText(about: subject, bytesMax: bytesMax)
+    }
+  }
+
+  /// Has the bytes of a value read like the body of a request.
+  func pipe<Outcome: Sendable>(
+    _ source: ValueSource, _ byteCount: Int, about subject: String, to read: @escaping BodyPipe.Reader<Outcome>
+  ) async throws(ExchangeError) -> Outcome {
+    try await BodyPipe(.length(byteCount), about: subject, current.value.limits).run(
+      writing: { sink throws(ExchangeError) in try await sender.feed(source, to: sink, about: subject) }, reading: read)
+  }
+}

@@ -1,0 +1,57 @@
+import KVCore
+import KVHTTP
+import TestSupport
+import Testing
+
+@testable import KVDialect
+
+@Suite struct ResumableTests {
+  private static let upload = "/a?upload=5d41402abc4b2a76b9719d91"
+
+  private func request(_ line: String, _ fields: String...) throws -> Request {
+    let bytes = Array((["\(line) HTTP/1.1", "Host: x"] + fields + [""]).map { "\($0)\r\n" }.joined().utf8)
+    guard case .head(let head, _) = try HTTPRequestHead.parse(bytes.span) else { throw Failure(.badRequest, "no head") }
+    return try HTTPDialect.request(head, now: .fixture)
+  }
+
+  @Test(arguments: ["PUT", "POST"]) func aCreationKeepsThePutThatItComesTo(method: String) throws {
+    let request = try request(
+      "\(method) /a", "Upload-Complete: ?0;a=1", "Upload-Length: 9", "Upload-Draft-Interop-Version: 6",
+      "If-None-Match: *",
+      "Content-Type: a/b", "Repr-Digest: md5=:AAAAAAAAAAAAAAAAAAAAAA==:", "Want-Repr-Digest: crc32=1")
+    guard case .upload(let upload) = request, case .create(let put) = upload.action else {
+      throw Failure(.badRequest, "no creation")
+    }
+    #expect(!upload.isLast && upload.valueBytes == 9 && upload.interopVersion == 6)
+    let again = try ValueRequest(put.key, terms: put.terms, now: .fixture)
+    #expect(again.options == put.options && again.preconditions == put.preconditions)
+    #expect(request.need == Need(.create, keys: [0x61]))
+  }
+
+  @Test func theLastContentTellsTheLength() throws {
+    let request = try request("PATCH \(Self.upload)", "Upload-Complete: ?1", "Upload-Offset: 5", "Content-Length: 4")
+    guard case .upload(let upload) = request, case .append(_, let offset) = upload.action else {
+      throw Failure(.badRequest, "no append")
+    }
+    #expect(offset == 5 && upload.valueBytes == 9 && upload.isLast && upload.interopVersion == nil)
+  }
+
+  @Test(arguments: [
+    ("PUT /a", "Upload-Complete: no"), ("PUT /a", "Upload-Complete: ?0\r\nUpload-Length: -1"),
+    ("PUT /a", "Upload-Complete: ?1\r\nUpload-Length: 2\r\nContent-Length: 1"),
+    ("PUT /a", "Upload-Complete: ?0\r\nContent-MD5: AAAAAAAAAAAAAAAAAAAAAA=="),
+    ("PUT /a?b", "Upload-Complete: ?0\r\nContent-Length: 1"), ("PUT \(upload)", "Content-Length: 1"),
+    ("PATCH \(upload)", "Upload-Complete: ?0"), ("PATCH \(upload)", "Upload-Offset: 0"),
+    ("PUT /a", "Upload-Complete: ?0\r\nKvnode-Relayed-By: b\r\nKvnode-Peers: c"),
+  ])
+  func refusesWhatIsNotClear(line: String, fields: String) {
+    #expect(#expect(throws: Failure.self) { _ = try request(line, fields) }?.kind == .badRequest)
+  }
+
+  @Test func clientsReachNoKeyOfTheNodesOwn() throws {
+    #expect(try request("POST /%00kvnode/a", "Upload-Complete: ?0").reservation != nil)
+    #expect(try request("POST /a", "Upload-Complete: ?0", "Kvnode-Compose: yes").reservation != nil)
+    #expect(try request("GET /%00kvnode/a?parts").reservation != nil)
+    #expect(try request("GET /a?upload=1").operationName == "GET")
+  }
+}
