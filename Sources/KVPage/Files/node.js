@@ -82,11 +82,11 @@ async function askForJSON(path, options = {}) {
 }
 
 /** Stores bytes under a key, with an XMLHttpRequest, since fetch reports no upload progress. */
-function sendBody(path, body, fields, signal, progress) {
+function sendBody(path, body, fields, signal, progress, method = "PUT") {
   return new Promise((resolve) => {
     const request = new XMLHttpRequest();
     signal.addEventListener("abort", () => request.abort());
-    request.open("PUT", location.origin + path);
+    request.open(method, location.origin + path);
     for (const [name, text] of Object.entries({ ...fields, ...token.fields })) request.setRequestHeader(name, text);
     request.upload.addEventListener("progress", ({ loaded }) => progress(loaded));
     request.addEventListener("loadend", () => resolve({

@@ -71,14 +71,15 @@ async function send(upload, signal) {
 }
 
 /** Sends the file, and shows how far it is. */
-function put(upload, path, signal) {
+async function put(upload, path, signal) {
   const startedAt = performance.now();
-  const fields = { "Idempotency-Key": `"${upload.identity}"` };
-  if (!upload.replaces) fields["If-None-Match"] = "*";
-  return sendBody(path, upload.file, fields, signal, (loaded) => {
+  const conditions = upload.replaces ? {} : { "If-None-Match": "*" };
+  const progress = (loaded) => {
     Object.assign(upload, { loaded, speed: loaded / ((performance.now() - startedAt) / 1000) });
     showUploads();
-  });
+  };
+  const resumed = upload.file.size >= resumableBytesMin && (await sendResumably(upload, path, conditions, signal, progress));
+  return resumed || sendBody(path, upload.file, { ...conditions, "Idempotency-Key": `"${upload.identity}"` }, signal, progress);
 }
 
 function cancelUpload(upload) {

@@ -120,28 +120,44 @@ struct Put: ParsableCommand {
     guard !status.isDirectory else { throw CommandError(.failure, "\(name): Is a directory") }
     // Only a regular file tells its length, and it may have been read from before.
     let byteCount = status.isRegular ? max(status.byteCount - (file.place() ?? 0), 0) : nil
-    let connection = try await NodeConnection.open(
-      nodes.candidates(for: key), nodes.configuration.limits, subject: "PUT \(key)")
     let progress = ProgressBar("PUT \(key)", isWanted: showsProgress)
     progress.begin("PUT \(key)", totalBytes: byteCount)
     defer { progress.end() }
-    var ahead = firstBytes[...]
-    let checksum = try await Upload(key: key, terms: terms, connection: connection, progress: progress)
-      .run(byteCount: byteCount) { bytes, bytesMax throws(CommandError) in
-        guard ahead.isEmpty else {
-          let count = ahead.withBytes { bytes.copy($0) }
-          ahead = ahead.dropFirst(count)
-          return count
-        }
-        return try CommandError.naming(name) { () throws(SystemError) in
-          try file.readNext(into: &bytes, bytesMax: bytesMax)
-        }
-      }
+    var resumed: ValueChecksum?
+    if byteCount == status.byteCount, status.byteCount >= ResumableUpload.bytesMin {
+      resumed = try await ResumableUpload(file, status, name: name, to: key, terms, nodes, moved: progress.moved).run()
+    }
+    let checksum: ValueChecksum
+    if let resumed {
+      checksum = resumed
+    } else {
+      let connection = try await NodeConnection.open(
+        nodes.candidates(for: key), nodes.configuration.limits, subject: "PUT \(key)")
+      progress.begin("PUT \(key)", totalBytes: byteCount)
+      let upload = Upload(key: key, terms: terms, connection: connection, progress: progress)
+      checksum = try await send(firstBytes, then: file, name, byteCount, by: upload)
+    }
     guard isJSON else { return }
     var object = JSONObject()
     object.add("key", key.encodedText)
     object.add("bytes", progress.doneBytes)
     EntityTag(checksum).add(to: &object)
     try StandardOutput().write("\(object)\n")
+  }
+
+  private static func send(
+    _ firstBytes: [UInt8], then file: borrowing File, _ name: String, _ byteCount: Int?, by upload: Upload
+  ) async throws(CommandError) -> ValueChecksum {
+    var ahead = firstBytes[...]
+    return try await upload.run(byteCount: byteCount) { bytes, bytesMax throws(CommandError) in
+      guard ahead.isEmpty else {
+        let count = ahead.withBytes { bytes.copy($0) }
+        ahead = ahead.dropFirst(count)
+        return count
+      }
+      return try CommandError.naming(name) { () throws(SystemError) in
+        try file.readNext(into: &bytes, bytesMax: bytesMax)
+      }
+    }
   }
 }

@@ -13,6 +13,7 @@ struct Where: ParsableCommand {
       The value need not exist. The nodes are asked for the layout that they go by; where none of them answers, or they \
       have none yet, the owner is the one by the peer list. Where there are copies, the hosts that have the others follow, in \
       the order in which they are asked. The path is below the DataDirectory= of this configuration. \
+      Of a value in parts, that file is the list; each part follows with its offset, length, name and hosts. \
       With --find, all nodes are asked for a stranded value of the key: one on a node that does not answer for it.
       """)
 
@@ -39,7 +40,9 @@ struct Where: ParsableCommand {
         }
         let limits = nodes.configuration.limits
         let places = finds ? await nodes.each { await Where.place(of: key, at: $0, limits) } : nil
-        try StandardOutput().write(Where.text(key, owner, fullPath, places, isJSON: isJSON))
+        let map = owner.version == nil ? nil : await PartMap.find(key, nodes)
+        try StandardOutput().write(
+          isJSON ? Where.json(key, owner, fullPath, map, places) : Where.text(key, owner, fullPath, map, places))
         guard (places ?? []).allSatisfy({ $0.unknownBecause == nil }) else {
           throw CommandError(.unreachable, "WHERE \(key): not all nodes answered")
         }
@@ -68,21 +71,35 @@ struct Where: ParsableCommand {
     return place
   }
 
-  private static func text(
-    _ key: Key, _ owner: KeyOwner, _ path: String, _ places: [Place]?, isJSON: Bool
-  ) -> String {
-    guard isJSON else {
-      let found = (places ?? []).compactMap { place in
-        if let reason = place.unknownBecause { return "unknown \(reason)\n" }
-        return place.isThere ? "also   on \(place.endpoint), where no GET finds it\n" : nil
+  private static func text(_ key: Key, _ owner: KeyOwner, _ path: String, _ map: PartMap?, _ places: [Place]?) -> String
+  {
+    var lines = ["key    \(key)", "slot   \(key.slot.number)", "owner  \(owner.description)"]
+    lines += owner.others.map { "copy   \($0.description)" } + ["path   \(path)"]
+    if let map {
+      lines.append("upload \(map.list.upload)")
+      lines += map.list.parts.map { part in
+        let owners = map.owners(of: part).joined(separator: " ")
+        return "part   \(part.offsets.lowerBound) \(part.offsets.count) \(part.name.digits) \(owners)"
       }
-      return """
-        key    \(key)
-        slot   \(key.slot.number)
-        owner  \(owner.description)
-
-        """ + owner.others.map { "copy   \($0.description)\n" }.joined() + "path   \(path)\n" + found.joined()
     }
+    lines += (places ?? []).compactMap { place in
+      if let reason = place.unknownBecause { return "unknown \(reason)" }
+      return place.isThere ? "also   on \(place.endpoint), where no GET finds it" : nil
+    }
+    return lines.map { "\($0)\n" }.joined()
+  }
+
+  private static func json(_ part: ValuePart, _ map: PartMap) -> JSONObject {
+    var object = JSONObject()
+    object.add("offset", part.offsets.lowerBound)
+    object.add("bytes", part.offsets.count)
+    object.add("name", part.name.digits)
+    object.add("owners", map.owners(of: part))
+    return object
+  }
+
+  private static func json(_ key: Key, _ owner: KeyOwner, _ path: String, _ map: PartMap?, _ places: [Place]?) -> String
+  {
     var object = JSONObject()
     object.add("key", key.encodedText)
     object.add("slot", key.slot.number)
@@ -91,6 +108,10 @@ struct Where: ParsableCommand {
     if !owner.others.isEmpty { object.add("owners", [owner.name] + owner.others.map(\.name)) }
     if let version = owner.version { object.add("layout", Int(version)) }
     object.add("path", path)
+    if let map {
+      object.add("upload", map.list.upload.description)
+      object.add("parts", map.list.parts.map { json($0, map) })
+    }
     if let places {
       object.add("stranded", places.filter(\.isThere).map { $0.endpoint.name ?? "\($0.endpoint.address)" })
       object.add("unknown", places.compactMap(\.unknownBecause))

@@ -48,6 +48,11 @@ struct TreeWorker: Sendable {
       let file = try CommandError.naming(name) { () throws(SystemError) in try open(path) }
       let status = try CommandError.naming(name) { () throws(SystemError) in try file.status() }
       guard status.isRegular else { throw CommandError(.failure, "\(name): it is not a file any more") }
+      if status.byteCount >= ResumableUpload.bytesMin,
+        try await ResumableUpload(file, status, name: name, to: key, terms, nodes, moved: report.moved).run() != nil
+      {
+        return
+      }
       try await connections.with(nodes.candidates(for: key), subject: "PUT \(key)") {
         (connection) async throws(CommandError) in
         var offset = 0

@@ -33,13 +33,30 @@ struct Download {
     return try await finish(&partial, of: resumed, checksum)
   }
 
-  /// The same from all owners at once, if the value is large and has copies. What they leave undone comes over one connection,
-  /// which gets a value whole however often it is replaced.
+  /// The same from several hosts at once, if the value is in parts, or is large and has copies. What they leave undone comes over one
+  /// connection, which gets a value whole however often it is replaced.
   func run(into partial: inout PartialFile, from nodes: Nodes) async throws(CommandError) -> Verdict {
-    guard let read = try await ParallelRead.prepare(key, nodes, asking: connection) else {
+    guard nodes.all.count > 1, !nodes.configuration.hasCache else { return try await run(into: &partial) }
+    let answer = try await connection.ask(HTTPRequestHead(method: "HEAD", target: HTTPTarget(key: key.bytes)))
+    let value = ValueDescription(answer)
+    if let entityTag = value.entityTag, value.byteCount ?? 0 > PartSize.splitBytesMin,
+      let map = await PartMap.find(key, nodes), map.list.byteCount == value.byteCount
+    {
+      let download = PartsDownload(key: key, map: map, entityTag: entityTag, nodes: nodes, progress: progress)
+      if try await download.run(into: &partial) { return .verified }
+      try partial.restart(entityTag: nil)
+      return try await reconnected(nodes).finish(&partial, of: nil, Checksum())
+    }
+    guard answer.status == 200, let read = await ParallelRead.prepare(key, value, at: connection.endpoint, nodes) else {
       let download = connection.isReusable ? self : try await reconnected(nodes)
       return try await download.run(into: &partial)
     }
+    return try await run(read, into: &partial, nodes)
+  }
+
+  private func run(
+    _ read: ParallelRead, into partial: inout PartialFile, _ nodes: Nodes
+  ) async throws(CommandError) -> Verdict {
     var checksum = Checksum()
     if try partial.resume(updating: checksum, progress) != read.entityTag || partial.byteCount > read.byteCount {
       try partial.restart(entityTag: read.entityTag)

@@ -108,8 +108,15 @@ final class NodeConnection {
     return try await receiveHead()
   }
 
-  /// Reads the head of an answer.
+  /// Reads the head of an answer. A node that is at work for long says so now and then.
   func receiveHead() async throws(CommandError) -> HTTPResponseHead {
+    while true {
+      let head = try await receiveNextHead()
+      if head.status != 102 { return head }
+    }
+  }
+
+  private func receiveNextHead() async throws(CommandError) -> HTTPResponseHead {
     let answer: Result<HTTPResponseHead, HTTPSyntaxError>?
     do throws(StreamError) {
       answer = try await Messages().response(from: &stream, within: .whole(stream.idleTimeout))
@@ -129,9 +136,9 @@ final class NodeConnection {
   /// Whether the node has begun to answer, or closed the connection.
   var hasArrived: Bool { stream.hasArrived }
 
-  /// Sends the bytes of an array in that range, waiting as often as needed.
-  func send(_ bytes: [UInt8], _ range: Range<Int>, more: Bool = false) async throws(CommandError) {
-    do throws(StreamError) { try await stream.send(bytes[range], more: more) } catch { throw failure(error) }
+  /// Sends bytes, waiting as often as needed.
+  func send(_ bytes: ArraySlice<UInt8>, more: Bool = false) async throws(CommandError) {
+    do throws(StreamError) { try await stream.send(bytes, more: more) } catch { throw failure(error) }
   }
 
   /// Hands over the body that follows a head, to its end.

@@ -24,18 +24,13 @@ struct ParallelRead: Sendable {
   private let hosts: [Endpoint]
   private let limits: Limits
 
-  /// Asks a node about the value; nil if one connection is the better way to fetch it.
-  static func prepare(_ key: Key, _ nodes: Nodes, asking connection: NodeConnection) async throws(CommandError) -> Self?
-  {
-    guard nodes.all.count > 1, !nodes.configuration.hasCache else { return nil }
+  /// Nil if one connection is the better way to fetch the value, which that node has described so.
+  static func prepare(_ key: Key, _ value: ValueDescription, at endpoint: Endpoint, _ nodes: Nodes) async -> Self? {
     var limits = nodes.configuration.limits
     // A host that hangs must not keep the plain download waiting, which has all the patience.
     limits.idleTimeout = min(limits.idleTimeout, limits.connectTimeout * 2)
-    let answer = try await connection.ask(HTTPRequestHead(method: "HEAD", target: HTTPTarget(key: key.bytes)))
-    let value = ValueDescription(answer)
-    guard answer.status == 200, let entityTag = value.entityTag, let byteCount = value.byteCount,
-      byteCount >= valueBytesMin,
-      let layout = await layout(at: connection.endpoint, limits), layout.hasCopies
+    guard let entityTag = value.entityTag, let byteCount = value.byteCount, byteCount >= valueBytesMin,
+      let layout = await layout(at: endpoint, limits), layout.hasCopies
     else { return nil }
     let names = Set(layout.coordinators(of: key.slot).map(\.name))
     let hosts = nodes.all.filter { $0.name.map(names.contains) ?? true }.prefix(hostsMax)
@@ -111,18 +106,27 @@ struct ParallelRead: Sendable {
   }
 
   private func fetch(_ offsets: Range<Int>, over connection: NodeConnection) async throws(CommandError) -> [UInt8] {
+    var bytes: [UInt8] = []
+    bytes.reserveCapacity(offsets.count)
+    try await connection.receive(offsets, of: key, entityTag) { bytes.append(copying: $0) }
+    return bytes
+  }
+}
+
+extension NodeConnection {
+  /// Hands over a range of the value with that tag.
+  func receive(
+    _ offsets: Range<Int>, of key: Key, _ entityTag: EntityTag, to consume: (RawSpan) throws(CommandError) -> Void
+  ) async throws(CommandError) {
     let fields: HTTPFields = [
       "Range": "bytes=\(offsets.lowerBound)-\(offsets.upperBound - 1)", "If-Match": entityTag.field,
     ]
-    let answer = try await connection.ask(
-      HTTPRequestHead(method: "GET", target: HTTPTarget(key: key.bytes), fields: fields))
+    let answer = try await ask(HTTPRequestHead(method: "GET", target: HTTPTarget(key: key.bytes), fields: fields))
+    if answer.status >= 400 { throw try await failure(answer, method: "GET") }
     guard answer.status == 206, ValueDescription(answer).entityTag == entityTag,
       answer.fields["Content-Range"].flatMap(ContentRange.parse)?.range.lowerBound == offsets.lowerBound,
       (try? answer.bodyFraming(requestMethod: "GET")) == .length(offsets.count)
-    else { throw CommandError(.failure, "GET \(key): \(connection.endpoint) does not send the range") }
-    var bytes: [UInt8] = []
-    bytes.reserveCapacity(offsets.count)
-    try await connection.receiveBody(answer) { bytes.append(copying: $0) }
-    return bytes
+    else { throw CommandError(.failure, "GET \(key): \(endpoint) does not send the range") }
+    try await receiveBody(answer, to: consume)
   }
 }

@@ -108,6 +108,19 @@ struct PartialFile: ~Copyable {
     if let entityTag { try? file.setAttribute(Self.attributeName, Array("\(entityTag)".utf8)) }
   }
 
+  /// Gives it the length of a value whose parts are written in any order, and says how much of that it had before. It loses its tag,
+  /// so that no later run takes its bytes for a beginning.
+  mutating func share(byteCount: Int) throws(CommandError) -> (file: SharedFile, keptBytes: Int) {
+    let keptBytes = try CommandError.naming(path) { () throws(SystemError) in
+      let keptBytes = min(try file.status().byteCount, byteCount)
+      try file.removeAttribute(Self.attributeName)
+      try file.truncate(byteCount: byteCount)
+      return keptBytes
+    }
+    self.byteCount = byteCount
+    return (try SharedFile(sharing: file, name: path), keptBytes)
+  }
+
   /// Adds bytes at the end.
   mutating func append(_ bytes: RawSpan) throws(CommandError) {
     let offset = byteCount

@@ -14,6 +14,12 @@ struct Upload {
     var isNew = false
     /// By what a further attempt is recognised.
     var idempotencyKey: IdempotencyKey?
+
+    func appendTypeAndConditions(to fields: inout HTTPFields) {
+      if let contentType { fields.append("Content-Type", contentType) }
+      if let entityTag { fields.append("If-Match", entityTag.matchField) }
+      if isNew { fields.append("If-None-Match", "*") }
+    }
   }
 
   /// How much is read and sent at a time.
@@ -71,8 +77,15 @@ struct Upload {
     guard isWhole else {
       throw CommandError(.failure, "PUT \(key): \(connection.endpoint) answered before it had the value")
     }
+    return try Self.verified(answer, sent: sent, key, at: connection.endpoint)
+  }
+
+  /// The checksum of what was sent, if an answer says the same of what was stored.
+  static func verified(
+    _ answer: HTTPResponseHead, sent: ValueChecksum, _ key: Key, at endpoint: Endpoint
+  ) throws(CommandError) -> ValueChecksum {
     guard let stored = ValueDescription(answer).entityTag else {
-      throw CommandError(.failure, "PUT \(key): \(connection.endpoint) does not tell the checksum of what it stored")
+      throw CommandError(.failure, "PUT \(key): \(endpoint) does not tell the checksum of what it stored")
     }
     guard stored.matches(sent) else {
       throw CommandError(
@@ -92,9 +105,7 @@ struct Upload {
     } else {
       fields.append("Transfer-Encoding", "chunked")
     }
-    if let contentType = terms.contentType { fields.append("Content-Type", contentType) }
-    if let entityTag = terms.entityTag { fields.append("If-Match", entityTag.matchField) }
-    if terms.isNew { fields.append("If-None-Match", "*") }
+    terms.appendTypeAndConditions(to: &fields)
     if let key = terms.idempotencyKey { fields.append(IdempotencyKey.fieldName, key.field) }
     if awaitsConsent { fields.append("Expect", "100-continue") }
     return HTTPRequestHead(method: "PUT", target: HTTPTarget(key: key.bytes), fields: fields)
@@ -111,7 +122,7 @@ struct Upload {
       if connection.hasArrived { return false }
       guard count > 0 else {
         guard byteCount == nil else { throw shorter }
-        try await connection.send(ChunkHead.lastChunk, 0..<ChunkHead.lastChunk.count)
+        try await connection.send(ChunkHead.lastChunk[...])
         return true
       }
       do throws(CommandError) {
@@ -139,10 +150,10 @@ struct Upload {
   }
 
   private func send(_ buffer: [UInt8], _ count: Int, inChunk: Bool) async throws(CommandError) {
-    guard inChunk else { return try await connection.send(buffer, 0..<count) }
+    guard inChunk else { return try await connection.send(buffer[..<count]) }
     let head = ChunkHead.encoded(byteCount: count)
-    try await connection.send(head, 0..<head.count, more: true)
-    try await connection.send(buffer, 0..<count, more: true)
-    try await connection.send(ChunkHead.chunkEnd, 0..<ChunkHead.chunkEnd.count)
+    try await connection.send(head[...], more: true)
+    try await connection.send(buffer[..<count], more: true)
+    try await connection.send(ChunkHead.chunkEnd[...])
   }
 }

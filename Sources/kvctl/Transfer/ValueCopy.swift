@@ -56,7 +56,7 @@ struct ValueCopy {
   }
 
   private func send(_ bytes: [UInt8], _ connection: NodeConnection, more: Bool = false) async throws(CommandError) {
-    try await connection.send(bytes, 0..<bytes.count, more: more)
+    try await connection.send(bytes[...], more: more)
   }
 
   /// What is stored beside the value: the other one gets the same.

@@ -1,0 +1,86 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVLinux
+
+/// The parts of a value that is stored so, and the hosts that have each.
+struct PartMap: Sendable {
+  let list: PartList
+  private let layout: Layout
+
+  /// Asks a node; nil if the value is one file, there is none, or the node does not tell.
+  static func find(_ key: Key, _ nodes: Nodes) async -> PartMap? {
+    let head = HTTPRequestHead(method: "GET", target: HTTPTarget(key: key.bytes, query: Array("parts".utf8)))
+    guard
+      let connection = try? await NodeConnection.open(
+        nodes.candidates(for: key), nodes.configuration.limits.forState, subject: "PARTS \(key)"),
+      let text = try? await connection.text(head, bytesMax: PartList.writtenBytesMax),
+      let list = PartList(parsing: text), let layout = try? await LayoutQuestion.report(connection).layout
+    else { return nil }
+    return PartMap(list: list, layout: layout)
+  }
+
+  /// The names of the hosts with a copy of a part.
+  func owners(of part: ValuePart) -> [String] { layout.coordinators(of: part.name.key.slot).map(\.name) }
+}
+
+/// A value in parts, each fetched from a host that has it, from all hosts at once.
+struct PartsDownload {
+  let key: Key
+  let map: PartMap
+  let entityTag: EntityTag
+  let nodes: Nodes
+  let progress: ProgressBar
+
+  /// Writes the parts that the file lacks at their offsets. False if the value has been replaced.
+  ///
+  /// Each part is verified by its own checksum, and so is what an earlier run has left in the file.
+  func run(into partial: inout PartialFile) async throws(CommandError) -> Bool {
+    let (file, keptBytes) = try partial.share(byteCount: map.list.byteCount)
+    progress.begin("GET \(key)", totalBytes: map.list.byteCount)
+    var lacking: [ValuePart] = []
+    for part in map.list.parts {
+      if part.offsets.upperBound <= keptBytes, try await file.checksum(of: part.offsets) == part.checksum {
+        progress.moved(part.offsets.count)
+      } else {
+        lacking.append(part)
+      }
+    }
+    let (key, map, entityTag) = (key, map, entityTag)
+    let transfer = SideBySide(lacking, fits: { map.owners(of: $0).contains($1) }) {
+      part, connection, moved throws(CommandError) in
+      try await Self.fetch(part, of: key, entityTag, over: connection, into: file, moved)
+    }
+    for part in await transfer.run(on: nodes, subject: "GET \(key)", moved: progress.moved) {
+      let connection = try await NodeConnection.open(
+        nodes.candidates(for: key), nodes.configuration.limits, subject: "GET \(key)")
+      do throws(CommandError) {
+        try await Self.fetch(part, of: key, entityTag, over: connection, into: file, progress.moved)
+      } catch {
+        if error.status == .preconditionFailed { return false }
+        throw error
+      }
+    }
+    return true
+  }
+
+  private static func fetch(
+    _ part: ValuePart, of key: Key, _ entityTag: EntityTag, over connection: NodeConnection, into file: SharedFile,
+    _ moved: (Int) -> Void
+  ) async throws(CommandError) {
+    let checksum = Checksum()
+    var offset = part.offsets.lowerBound
+    try await connection.receive(part.offsets, of: key, entityTag) { bytes throws(CommandError) in
+      try CommandError.naming(file.name) { () throws(SystemError) in try file.file.write(bytes, at: offset) }
+      checksum.update(bytes)
+      offset += bytes.byteCount
+      moved(bytes.byteCount)
+    }
+    guard checksum.value == part.checksum else {
+      throw CommandError(
+        .checksumMismatch,
+        "GET \(key): the part at byte \(part.offsets.lowerBound) has the checksum \(part.checksum), "
+          + "the bytes received \(checksum.value)")
+    }
+  }
+}

@@ -1,0 +1,63 @@
+import KVCore
+import KVHTTP
+import KVLinux
+
+/// A regular file that several tasks read or write at offsets.
+final class SharedFile: Sendable {
+  private static let pieceBytes = 256 << 10
+
+  let file: File
+  /// For errors.
+  let name: String
+
+  init(sharing file: borrowing File, name: String) throws(CommandError) {
+    self.file = try CommandError.naming(name) { () throws(SystemError) in try file.duplicate() }
+    self.name = name
+  }
+
+  /// Hands over those bytes, a piece at a time with its offset, until `take` returns false.
+  func read(
+    _ offsets: Range<Int>, to take: (ArraySlice<UInt8>, _ offset: Int) async throws(CommandError) -> Bool
+  ) async throws(CommandError) {
+    var buffer = [UInt8](repeating: 0, count: Self.pieceBytes)
+    var offset = offsets.lowerBound
+    while offset < offsets.upperBound {
+      let count = try CommandError.naming(name) { () throws(SystemError) in
+        try buffer.withMutableBytes { bytes throws(SystemError) in
+          try file.read(into: &bytes, at: offset, bytesMax: offsets.upperBound - offset)
+        }
+      }
+      guard count > 0 else { throw CommandError(.failure, "\(name): it became shorter while it was read") }
+      guard try await take(buffer[..<count], offset) else { return }
+      offset += count
+      if IOExecutor.turnIsOver { await IOExecutor.pause() }
+    }
+  }
+
+  /// The checksum of those bytes.
+  func checksum(of offsets: Range<Int>) async throws(CommandError) -> ValueChecksum {
+    let checksum = Checksum()
+    try await read(offsets) { piece, _ in
+      piece.withBytes { checksum.update($0) }
+      return true
+    }
+    return checksum.value
+  }
+
+  /// Sends those bytes as a request's body, and reads the answer. That comes early if the node refuses the rest.
+  func send(
+    _ offsets: Range<Int>, over connection: NodeConnection, seeing see: (ArraySlice<UInt8>, _ offset: Int) -> Void
+  ) async throws(CommandError) -> HTTPResponseHead {
+    try await read(offsets) { piece, offset throws(CommandError) in
+      if connection.hasArrived { return false }
+      do throws(CommandError) { try await connection.send(piece) } catch {
+        // What the node has said explains more than the reset.
+        if connection.hasArrived { return false }
+        throw error
+      }
+      see(piece, offset)
+      return true
+    }
+    return try await connection.receiveHead()
+  }
+}
