@@ -31,7 +31,7 @@ readonly SUITES_AT_ONCE=$((EUID == 0 ? 2 * $(nproc) : 1))
 # What takes long begins early, so that none is left alone at the end.
 readonly LONG_SUITES=(
   36-layout 37-copies-moves 42-disk-faults 37-copies-repair 30-kvctl 45-hostile 49-page 17-limits 16-configuration
-  47-simulation 46-fuzzing 54-packing 55-cache 55-cache-crowd
+  47-simulation 46-fuzzing 54-packing 57-parts 55-cache 55-cache-crowd
 )
 # These set short timeouts: when they do want a processor, they come first.
 readonly PROMPT_SUITES=(13-errors 15-failures 31-kvctl-hung 43-network-faults 44-leaks)

@@ -375,7 +375,14 @@ upload() {
     '<Tagging><TagSet><Tag><Key>colour</Key><Value>red</Value></Tag></TagSet></Tagging>'
   s3 1 fast/x
   assert_equal "\"$(md5sum value | cut -d ' ' -f 1)\" 1" "$(field etag) $(field x-amz-tagging-count)"
+  # The tests share their cluster.
+  rm "$CLUSTER/node1.conf.d/tag.conf"
+  kill -HUP "$(node_pid 1)"
+  eventually 10 tags_by_md5 fast/x value
 }
+
+# tags_by_md5 PATH FILE
+tags_by_md5() { [[ $(s3 1 "$1" --upload-file "$2") == 200 && $(field etag) == "\"$(md5sum "$2" | cut -d ' ' -f 1)\"" ]]; }
 
 @test "uploads are listed by groups and pages, and parts with their checksums" {
   s3 1 pages -X PUT
@@ -431,7 +438,9 @@ uploads() {
 
 has_no_uploads() { (($(uploads "$1") == 0)); }
 
-@test "an upload that nobody ends is given up, with its parts" {
+has_expired() { (($(for node in "${NODES[@]}"; do metric "$node" kvnode_expired_uploads_total; done | paste -sd+) >= $1)); }
+
+@test "an upload that nobody ends is given up, with its parts, and so is a resumable one" {
   configure all expiry '[S3]' UploadExpiry=1min
   for node in "${NODES[@]}"; do kill -HUP "$(node_pid "$node")"; done
   s3 1 given-up -X PUT
@@ -440,10 +449,13 @@ has_no_uploads() { (($(uploads "$1") == 0)); }
   random_file value 300000
   assert_equal 200 "$(s3 1 "given-up/x?partNumber=1&uploadId=$id" --upload-file value)"
   assert_equal 1 "$(uploads given-up)"
+  curl --silent --fail --upload-file value -H 'Upload-Complete: ?0' "http://127.0.0.2:$PORT/given-up/y"
+  assert_equal 2 "$(find "$CLUSTER"/node?/values -size 300000c | wc -l)"
   eventually 200 has_no_uploads given-up
   refuses NoSuchUpload 404 1 "given-up/x?uploadId=$id"
-  (($(for node in "${NODES[@]}"; do metric "$node" kvnode_expired_uploads_total; done | paste -sd+ | bc) > 0))
-  # Of the part nothing is left on any disk.
+  eventually 200 grep -q 'is given up.*given-up/y' "$CLUSTER"/node?.log
+  has_expired 2
+  # Of the parts nothing is left on any disk.
   assert_equal '' "$(find "$CLUSTER"/node?/values -size 300000c)"
 }
 

@@ -236,5 +236,17 @@ def previews():
         page.until_text("#preview", "This kind of value has no preview")
 
 
+def resuming(node, path):
+    """A large file arrives through a link that is cut, without a click."""
+    with Browser(node + "/#values") as page:
+        page.until("the page", lambda: page.all("#files"))
+        page.all("#files")[0].send_keys(path)
+        while "1 of 1 file uploaded" not in page.text("#uploads-sum"):
+            shown = page.text("#uploads-sum")
+            assert "not uploaded" not in shown, page.text("#upload-rows")
+            page.until("more of the file", lambda: page.text("#uploads-sum") != shown)
+        page.until("no note", lambda: page.run("return localStorage.length") == 0)
+
+
 if __name__ == "__main__":
     globals()[sys.argv[1]](*sys.argv[2:])

@@ -1,0 +1,206 @@
+# Values above SplitAbove=, which lie in parts.
+
+# shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
+
+load support
+load parts
+
+setup_file() { make_large_value; }
+
+setup() { prepare_splitting_cluster; }
+
+teardown() { kill_cluster; }
+
+readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
+
+@test "a value in parts is read whole and by ranges through every node, and is listed as what it is" {
+  local node first=$((PART_BYTES - 1000))
+  start_cluster
+  assert_equal 201 "$(http -T "$LARGE" -H 'Content-Type: video/mp4; codecs=x' -H 'Kvnode-Meta-Colour: red' \
+    -H 'Want-Repr-Digest: md5=1' "$(url 1 film)")"
+  assert_equal "$LARGE_TAG md5=:$(openssl md5 -binary "$LARGE" | base64):" "$(field ETag) $(field Repr-Digest)"
+  assert_equal "$SIZES" "$(part_sizes film)"
+  assert_equal 3 "$(part_files | cut -d / -f 1-7 | sort -u | grep -o 'node[1-4]' | sort -u | wc -l)"
+  has_no_records
+  get 2 film | cmp - "$LARGE"
+  for node in "${NODES[@]}"; do
+    assert_equal 206 "$(http -r "$first-$((first + 99999))" "$(url "$node" film)")"
+    bytes_of "$LARGE" "$first" 100000 | cmp - body
+    assert_equal 200 "$(http --head "$(url "$node" film)")"
+    assert_equal "$LARGE_BYTES $LARGE_TAG video/mp4; codecs=x red" \
+      "$(field Content-Length) $(field ETag) $(field Content-Type) $(field Kvnode-Meta-Colour)"
+    assert_matches '^md5=' "$(field Repr-Digest)"
+    assert_equal 304 "$(http -H "If-None-Match: $LARGE_TAG" "$(url "$node" film)")"
+    assert_equal 412 "$(http -H 'If-Match: "other"' "$(url "$node" film)")"
+    assert_equal 416 "$(http -r "$LARGE_BYTES-" "$(url "$node" film)")"
+    assert_equal "[[\"film\",$LARGE_BYTES,$LARGE_TAG,\"video/mp4; codecs=x\"]]" \
+      "$(curl --silent "$(url "$node" '?list')" | jq -c '[.values[] | [.key, .size, .etag, .type]]')"
+  done
+  "$KVCTL" where film --config "$CLUSTER/node1.conf" >where
+  assert_equal "0 $PART_BYTES $((2 * PART_BYTES))" "$(awk '$1 == "part" && $5 ~ /^node/ { print $2 }' where | paste -sd ' ')"
+}
+
+@test "a value of unknown length is one file up to the limit, and in parts above it, through its owner and through others" {
+  local key
+  key=$(key_owned_by 1 key)
+  start_cluster
+  bytes_of "$LARGE" 0 "$PART_BYTES" >limit
+  assert_equal "$key" "$(put 2 "$key" limit)"
+  cmp limit "$(value_file "$key" "$key")"
+  bytes_of "$LARGE" 0 $((PART_BYTES + 1)) >above
+  assert_equal "$key" "$(put 1 "$key" above)"
+  assert_equal "$PART_BYTES 1" "$(part_sizes "$key")"
+  gives 3 "$key" above
+  assert_equal 204 "$(http -T - -H "Repr-Digest: md5=:$(openssl md5 -binary "$LARGE" | base64):" "$(url 2 "$key")" <"$LARGE")"
+  assert_equal "$LARGE_TAG $SIZES" "$(field ETag) $(part_sizes "$key")"
+  gives 4 "$key" "$LARGE"
+  staging_is_empty 1
+}
+
+@test "conditions name a value in parts by the checksum of all its bytes, and its parts go once it is replaced" {
+  start_cluster
+  echo small >small
+  assert_equal key "$(put 2 key "$LARGE" "$LARGE_BYTES")"
+  assert_equal 412 "$(http -T "$LARGE" -H 'If-None-Match: *' "$(url 1 key)")"
+  assert_equal 412 "$(http -T small -H "If-None-Match: $LARGE_TAG" "$(url 2 key)")"
+  assert_equal 412 "$(http -T small -H "If-Match: $(tag_of small)" "$(url 3 key)")"
+  has_part_files 3
+  assert_equal 204 "$(http -T "$LARGE" -H "If-Match: $LARGE_TAG" -H 'Idempotency-Key: once' "$(url 4 key)")"
+  assert_equal 200 "$(http -T "$LARGE" -H 'If-None-Match: *' -H 'Idempotency-Key: once' "$(url 1 key)")"
+  eventually 30 has_part_files 3
+  gives 2 key "$LARGE"
+  assert_equal 204 "$(http -X DELETE -H "If-Match: $LARGE_TAG" "$(url 1 key)")"
+  eventually 30 has_part_files 0
+}
+
+@test "a value that is refused, cut short or not what was stated leaves nothing, and the old one stays" {
+  start_cluster
+  echo old >old
+  put 1 key old
+  assert_matches "only $LARGE_BYTES of the stated" "$(put 1 key "$LARGE" $((LARGE_BYTES + 1)))"
+  assert_matches 'more than the stated' "$(put 2 key "$LARGE" $((2 * PART_BYTES)))"
+  assert_equal 400 "$(http -T "$LARGE" -H 'Content-MD5: AAAAAAAAAAAAAAAAAAAAAA==' "$(url 3 key)")"
+  assert_matches '^ERROR: PUT key: no space' "$(raw 4 'PUT key 999999999999999\n')"
+  assert_equal 400 "$(http -T old -H 'Content-Type: application/vnd.kvnode.parts; length=1' "$(url 1 key)")"
+  gives 1 key old
+  eventually 30 has_part_files 0
+  has_no_records
+}
+
+@test "a part that cannot be had is an error or a reset, never a hole" {
+  local names
+  start_cluster
+  put 1 key "$LARGE" "$LARGE_BYTES"
+  mapfile -t names < <(curl --silent "$(url 1 'key?parts')" | awk 'NR > 1 { print $1 }')
+  rm "$(part_files | grep "${names[1]}")"
+  run ! curl --silent --fail --output copy "$(url 2 key)"
+  (($(stat -c %s copy) <= PART_BYTES))
+  assert_equal 500 "$(http -r "$PART_BYTES-" "$(url 3 key)")"
+  assert_equal "GET key: its part at byte $PART_BYTES is missing; kvctl where names its hosts" "$(cat body)"
+  run ! "$KVCTL" get key -o fetched --config "$CLUSTER/node1.conf"
+  [[ ! -e fetched ]]
+}
+
+@test "parts stay while the hosts with their list cannot be asked, while they are being uploaded, and for their readers" {
+  local key other
+  key=$(key_owned_by 1 key) other=$(key_owned_by 2 other)
+  start_cluster
+  put 2 "$key" "$LARGE" "$LARGE_BYTES"
+  # Its parts show that all hosts have swept since.
+  put 2 "$other" "$LARGE" "$LARGE_BYTES"
+  http -X POST -H 'Upload-Complete: ?0' --data-binary unfinished "$(url 2 "$other")"
+  kill_node 1
+  del 2 "$other"
+  eventually 30 has_swept_beside 1 "$other"
+  start_node 1
+  eventually 30 has_part_files 4
+  gives 3 "$key" "$LARGE"
+  configure all parts '[Cluster]' SplitAbove=64M PartRetention=1h
+  kill_cluster
+  start_cluster
+  curl --silent --fail "$(url 2 "$key")" | { bytes_of /dev/stdin 0 1 && del 3 "$key" && cat; } | cmp - "$LARGE"
+}
+
+# has_swept_beside N KEY: another node than N has removed parts of that key.
+has_swept_beside() { grep -h 'that no value needs' "$CLUSTER"/node[!"$1"].log | grep -qF "$2"; }
+
+@test "kvctl sends parts to all hosts and fetches them from there, and goes on with a download" {
+  start_cluster
+  "$KVCTL" put key "$LARGE" --config "$CLUSTER/node1.conf"
+  assert_equal "$SIZES" "$(part_sizes key)"
+  assert_equal "200 $LARGE_TAG" "$(http --head "$(url 1 key)") $(field ETag)"
+  has_no_records
+  "$KVCTL" get key -o copy --config "$CLUSTER/node1.conf"
+  cmp copy "$LARGE"
+  mv copy copy.part
+  echo damage | dd of=copy.part bs=1 seek=$((PART_BYTES + 5)) conv=notrunc status=none
+  "$KVCTL" get key -o copy --node 127.0.0.1 --node 127.0.0.2
+  cmp copy "$LARGE"
+  "$KVCTL" cp key other --node 127.0.0.3
+  "$KVCTL" get other --node 127.0.0.4 | cmp - "$LARGE"
+}
+
+@test "clients of S3 store a value in parts at once or in parts of their own, and copy and tag it" {
+  local md5 aws=(/usr/bin/aws --endpoint-url "$(url 2 '')")
+  export AWS_ACCESS_KEY_ID=any AWS_SECRET_ACCESS_KEY=any AWS_DEFAULT_REGION=us-east-1 AWS_EC2_METADATA_DISABLED=true
+  local s3=(--aws-sigv4 aws:amz:us-east-1:s3 --user any:any -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD')
+  md5=\"$(md5sum <"$LARGE" | cut -d ' ' -f 1)\"
+  start_cluster
+  assert_equal 200 "$(http "${s3[@]}" -X PUT "$(url 1 bucket)")"
+  assert_equal "200 $md5" "$(http "${s3[@]}" -T "$LARGE" "$(url 1 bucket/whole)") $(field ETag)"
+  assert_equal 200 "$(http "${s3[@]}" -X PUT "$(url 3 'bucket/whole?tagging=')" \
+    --data-binary '<Tagging><TagSet><Tag><Key>colour</Key><Value>red</Value></Tag></TagSet></Tagging>')"
+  has_part_files 3
+  assert_equal "200 $md5 1" "$(http "${s3[@]}" "$(url 4 bucket/whole)") $(field ETag) $(field x-amz-tagging-count)"
+  cmp body "$LARGE"
+  assert_equal 200 "$(http "${s3[@]}" "$(url 2 'bucket?list-type=2')")"
+  assert_matches "${md5//\"/}.*<Size>$LARGE_BYTES</Size>" "$(cat body)"
+  assert_equal 200 "$(http "${s3[@]}" -X PUT -H 'x-amz-copy-source: bucket/whole' "$(url 2 bucket/copy)")"
+  gives 1 bucket/copy "$LARGE"
+  "${aws[@]}" s3 cp --quiet "$LARGE" s3://bucket/pieces
+  assert_equal "$SIZES" "$(part_sizes bucket/pieces)"
+  gives 3 bucket/pieces "$LARGE"
+  eventually 30 has_part_files 9
+}
+
+@test "parts are packed, cached and checked like other values, and put together without kvnode" {
+  local node key=film
+  configure 4 cache '[Node]' Cache=1G
+  start_cluster
+  yes 'a line that packs well' | head -c "$LARGE_BYTES" >text
+  put 1 "$key" text "$LARGE_BYTES"
+  for node in 1 2 3; do "$KVCTL" compress --older-than 0 --config "$CLUSTER/node$node.conf"; done
+  for _ in 1 2 3; do gives 4 "$key" text; done
+  (($(curl --silent "$(url 4 '?status')" | jq .cache_hits) > 0))
+  for node in "${NODES[@]}"; do "$KVCTL" check --config "$CLUSTER/node$node.conf"; done
+  cd "$CLUSTER" || return
+  bash -euc "$(snippet docs/value-format.md 'With the data directories')"
+  cmp "$key" "$BATS_TEST_TMPDIR/text"
+}
+
+@test "with three copies a value in parts is written and read while a host is down, which gets its copies later" {
+  rm -rf "$CLUSTER"/node?
+  configure all copies '[Cluster]' Replicas=3
+  start_cluster
+  eventually 60 has_layout
+  kill_node 2
+  assert_equal key "$(put 4 key "$LARGE")"
+  assert_equal "$SIZES" "$(part_sizes key)"
+  gives 3 key "$LARGE"
+  start_node 2
+  eventually 120 has_part_files 9
+  kill_node 1
+  gives 2 key "$LARGE"
+  start_node 1
+  del 3 key
+  eventually 120 has_part_files 0
+}
+
+has_layout() { curl --silent "$(url 1 '?cluster')" | jq -e '.nodes | all(.layout and (.progress | not))' >/dev/null; }
+
+@test "a value that no disk takes is stored, read and replaced under readers; in the long form also moved and deleted" {
+  if ((EUID != 0)); then skip 'mounting needs root'; fi
+  local scale=(160 400 4)
+  if [[ ${KVNODE_LONG-} ]]; then scale=(1024 5120 50 moves); fi
+  "$HELPERS/small_disks.bash" "$KVNODE" "$BATS_TEST_TMPDIR" "${scale[@]}" 3>&-
+}
