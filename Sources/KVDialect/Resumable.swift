@@ -11,9 +11,10 @@ extension ResumableRequest {
       guard head.method != "OPTIONS" else { return nil }
       let key = try HTTPDialect.key(head.target)
       self.init(try Self.action(head, handle, key), of: key)
-    } else if isCreation, head.target.query == nil {
+    } else if isCreation {
       let request = try Self.put(head, now: now)
       self.init(.create(request), of: request.key)
+      guard head.target.query?.isEmpty ?? true else { throw refusal("a query has no meaning here") }
     } else {
       return nil
     }

@@ -21,6 +21,10 @@ report_none() {
   report_none "$(/usr/bin/python3 "$HELPERS/examples.py" untested "$REPOSITORY")"
 }
 
+@test "the README and ARCHITECTURE.md stay short" {
+  (($(wc -l <"$REPOSITORY/README.md") <= 120 && $(wc -l <"$REPOSITORY/ARCHITECTURE.md") <= 200))
+}
+
 @test "an example that no test uses is found" {
   mkdir -p "$BATS_TEST_TMPDIR/docs" "$BATS_TEST_TMPDIR/Tests/EndToEnd"
   printf 'Run `systemctl new kvnode`, or:\n\n    kvctl new\n' >"$BATS_TEST_TMPDIR/docs/new.md"

@@ -215,10 +215,11 @@ goes_by() { (($(curl -sS -m 5 "http://127.0.0.$1:7776/?status" | jq .layout) >= 
 @test "a PUT of known length that does not fit: 507 before a byte of it is sent" {
   mount_disk 64M
   start_both
-  head -c 100M /dev/zero >large
+  # A larger one would go to other hosts, in parts.
+  head -c 64M /dev/zero >large
   for node in 1 2; do
     assert_equal '507 0' "$(curl -sS -o /dev/null -w '%{http_code} %{size_upload}' -T large "http://127.0.0.$node:7776/$key")"
-    assert_matches "^ERROR: PUT $key: no space: " "$(put $node "$key" large $((100 << 20)))"
+    assert_matches "^ERROR: PUT $key: no space: " "$(put $node "$key" large $((64 << 20)))"
   done
   nothing_staged
 }
@@ -232,9 +233,9 @@ goes_by() { (($(curl -sS -m 5 "http://127.0.0.$1:7776/?status" | jq .layout) >= 
 
 @test "the reserve of MinFree= holds during a PUT of unknown length" {
   mount_disk 128M
-  configure 2 reserve '[Node]' MinFree=50%
+  configure 2 reserve '[Node]' MinFree=70%
   start_both
-  head -c 100M /dev/zero >large
+  head -c 64M /dev/zero >large
   assert_matches "^ERROR: PUT $key: no space: [0-9]+ bytes are free, [0-9]+ are reserved \\(MinFree=\\)$" "$(put 1 "$key" large)"
   eventually 5 nothing_staged
   assert_equal "$key" "$(put 1 "$key" value)"

@@ -169,6 +169,23 @@ start_cutter() {
   has_no_records
 }
 
+@test "kvctl stores a file anew that an earlier run has stored unseen, if the value has been deleted since" {
+  start_cluster
+  ln -f "$LARGE" value
+  start_cutter 1000
+  "$KVCTL" put key value --node 127.0.0.5 3>&- &
+  eventually 60 test -s cuts
+  kill -KILL $!
+  wait $! || true
+  upload="key?upload=$(cat "$XDG_CACHE_HOME"/kvctl/upload-*)"
+  eventually 60 completes
+  del 1 key
+  "$KVCTL" put key value --node 127.0.0.2
+  gives 3 key value
+}
+
+completes() { state 1 >/dev/null && [[ $(append 1 "$(field Upload-Offset)" "$LARGE_BYTES" 1) == 201 ]]; }
+
 has_bytes() { [[ $(state 1) =~ ^204\ ..\ [1-9] ]]; }
 
 @test "the page brings a file whole over such a link" {

@@ -41,6 +41,7 @@ import Testing
     ("PUT /a", "Upload-Complete: ?1\r\nUpload-Length: 2\r\nContent-Length: 1"),
     ("PUT /a", "Upload-Complete: ?0\r\nContent-MD5: AAAAAAAAAAAAAAAAAAAAAA=="),
     ("PUT /a?b", "Upload-Complete: ?0\r\nContent-Length: 1"), ("PUT \(upload)", "Content-Length: 1"),
+    ("PUT /a?&", "Upload-Complete: ?0\r\nContent-Length: 1"),
     ("PATCH \(upload)", "Upload-Complete: ?0"), ("PATCH \(upload)", "Upload-Offset: 0"),
     ("PUT /a", "Upload-Complete: ?0\r\nKvnode-Relayed-By: b\r\nKvnode-Peers: c"),
   ])

@@ -16,6 +16,8 @@ struct PartUpload: Sendable {
   private(set) var record: UploadRecord
   /// The checksum of the record as it is stored; nil before it is.
   private var stored: ValueChecksum?
+  /// When the record was last changed, as far as this request has read it.
+  private(set) var changedAt = HTTPDate.now
   /// Nil until a part has to lie elsewhere than beside the key.
   var spread: PartSpread?
 
@@ -39,6 +41,7 @@ struct PartUpload: Sendable {
       throw .refused(Failure(.storeFailed, "\(request.subject): the record of the upload is damaged"))
     }
     (self.values, self.hosts, self.record, stored) = (values, hosts, record, checksum)
+    changedAt = head.modifiedAt
   }
 
   private var recordKey: Key { UploadRecord.key(of: record.handle, at: record.key.slot) }
@@ -90,7 +93,7 @@ struct PartUpload: Sendable {
   }
 
   /// What cannot be removed now is left to `PartSweeper`.
-  func remove(_ parts: [ValuePart]) async {
+  private func remove(_ parts: [ValuePart]) async {
     _ = await parts.concurrentMap(atOnce: Self.removalsAtOnce, on: .current) { [values] part in
       (try? await values.delete(part.name.key)) ?? false
     }

@@ -42,11 +42,8 @@ extension PartUpload {
     }
     var passage = Passage(offsets: start..<record.stretch(at: start).upperBound, size: size)
     let part = try await place(&passage, &body, source)
-    do throws(ExchangeError) { try await add(part, retries: source.isSideBySide) } catch {
-      // After any other error the record may name it.
-      if error.kind == .conflict { await remove([part]) }
-      throw error
-    }
+    // If this fails, the record may name the part all the same. So only the sweeper may remove it.
+    try await add(part, retries: source.isSideBySide)
     source.offset = part.offsets.upperBound
     if source.keepsFragments, isToBeJoined(at: start) { try await join(at: start) }
     if let interruption = passage.interruption { throw interruption }
@@ -106,6 +103,7 @@ extension PartUpload {
     }
     let cluster = values.current.value
     if spread == nil {
+      try source.request.checkListFields()
       var rest = source.request
       rest.valueBytes = record.byteCount.map { $0 - record.parts.reduce(0) { $0 + $1.offsets.count } }
       spread = try await PartSpread(for: rest, hosts, cluster)

@@ -48,7 +48,7 @@ final class ResumableUploads: Sendable {
   ) async throws(ExchangeError) -> Answer {
     var put = stated
     if request.onlyCreates { put.preconditions.demandAbsence() }
-    put.valueBytes = request.valueBytes
+    put.valueBytes = request.valueBytes ?? (request.isLast ? stated.valueBytes : nil)
     // A host of version 0.1.0 would store the list of a composition as the value. None is left once there is a layout.
     let isPossible = cluster.topology.layout != nil || cluster.topology.otherPeers.isEmpty
     let isWorthIt = request.interopVersion != nil && request.valueBytes ?? .max > Self.resumedBytesMin

@@ -15,7 +15,7 @@ extension PartUpload {
     if put.options.idempotencyKey == nil {
       put.options.idempotencyKey = try? IdempotencyKey(parsing: record.handle.description)
     }
-    let isFenced = record.phase != .open && put.preconditions.isEmpty
+    let isFenced = record.phase != .open && !record.unchangedCondition.isEmpty
     if record.phase == .open { try await recordWhatIsReplaced(by: put) }
     if isFenced {
       put.preconditions = (try? Preconditions(lines: record.unchangedCondition, now: .now)) ?? Preconditions()
@@ -39,7 +39,12 @@ extension PartUpload {
     var condition = Preconditions()
     do throws(ExchangeError) {
       let present = try await values.head(record.key, consistency: .majority)
-      if present == nil || present?.checksum != nil { condition = Preconditions(holding: present?.checksum) }
+      // It takes the place of the client's conditions, so these must hold for what it names.
+      if present == nil || present?.checksum != nil,
+        put.preconditions.evaluate((present?.whole ?? present)?.state, for: .put) == .proceed
+      {
+        condition = Preconditions(holding: present?.checksum)
+      }
     } catch {
       // No condition names a damaged value.
       guard error.kind == .storeFailed else { throw told(error) }

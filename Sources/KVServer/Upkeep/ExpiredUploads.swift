@@ -28,7 +28,9 @@ struct ExpiredUploads: Worker {
   }
 
   private func endUpload(recordedAt key: Key) async {
+    // The copy that was listed may be out of date.
     guard let upload = try? await PartUpload(recordedAt: key, s3.values.files, s3.values.hosts),
+      isExpired(upload.changedAt, current.value),
       (try? await upload.end()) == true, upload.record.phase != .complete
     else { return }
     count(upload.record.key)
@@ -42,8 +44,11 @@ struct ExpiredUploads: Worker {
   /// Gives up what has such a name and lies here for longer than allowed. What cannot be done now is tried again.
   private func forEachExpired(_ prefix: [UInt8], _ cluster: Cluster, _ giveUp: ([UInt8]) async -> Void) async {
     await s3.values.files.forEachOwn(below: prefix) { value in
-      let age = Duration.seconds(HTTPDate.now.secondsSince1970 - value.modifiedAt.secondsSince1970)
-      if age > cluster.configuration.s3.uploadExpiry { await giveUp(value.key) }
+      if isExpired(value.modifiedAt, cluster) { await giveUp(value.key) }
     }
+  }
+
+  private func isExpired(_ date: HTTPDate, _ cluster: Cluster) -> Bool {
+    .seconds(HTTPDate.now.secondsSince1970 - date.secondsSince1970) > cluster.configuration.s3.uploadExpiry
   }
 }

@@ -29,6 +29,9 @@ final class ResumableUpload {
   /// Known before the end only if the parts went side by side.
   private var wholeChecksum: ValueChecksum?
   private var hasTriedSideBySide = false
+  private var hasHeardOfUpload = false
+  /// Whether an earlier run has stored the value unseen. Another client may have replaced or deleted it since.
+  private var wasComplete = false
   /// Whether the cluster may take the file in one PUT, although not like this.
   private var isDeclined = false
 
@@ -47,11 +50,12 @@ final class ResumableUpload {
   func run() async throws(CommandError) -> ValueChecksum? {
     var (failureCount, deadline) = (0, Instant.now)
     while true {
-      let reached = offset
+      let reached = (offset, shownBytes)
       do throws(CommandError) {
         let stored = try await attempt()
+        let isInForce = wasComplete ? try await holds(stored) : true
         await forget()
-        return stored
+        if isInForce { return stored }
       } catch {
         guard error.status == .unreachable, handle != nil else {
           // What is refused for want of room or of a token can go on later.
@@ -59,7 +63,9 @@ final class ResumableUpload {
           if isDeclined { return nil }
           throw error
         }
-        if offset > reached || failureCount == 0 { (failureCount, deadline) = (0, .after(Self.patience)) }
+        if (offset, shownBytes) != reached || failureCount == 0 {
+          (failureCount, deadline) = (0, .after(Self.patience))
+        }
         guard Instant.now < deadline else {
           throw CommandError(.unreachable, error.message + (note == nil ? "" : "; the same command goes on from there"))
         }
@@ -70,20 +76,26 @@ final class ResumableUpload {
     }
   }
 
+  /// Whether the key has the value with that checksum. A token that may not read cannot tell.
+  private func holds(_ checksum: ValueChecksum) async throws(CommandError) -> Bool {
+    let answer = try await connect().ask(HTTPRequestHead(method: "HEAD", target: HTTPTarget(key: key.bytes)))
+    return answer.status == 200 && ValueDescription(answer).entityTag?.matches(checksum) == true
+  }
+
   private func connect() async throws(CommandError) -> NodeConnection {
     try await NodeConnection.open(nodes.candidates(for: key), nodes.configuration.limits, subject: "PUT \(key)")
   }
 
   private func attempt() async throws(CommandError) -> ValueChecksum {
     var connection = try await connect()
-    var state = try await resume(over: connection)
+    var state = try await resume(over: &connection)
     if !hasTriedSideBySide, nodes.all.count > 1, offset < status.byteCount,
       let partBytes = state.fields[Field.partBytes].flatMap({ Int(decimalDigits: $0) }), partBytes > 0
     {
       hasTriedSideBySide = true
       try await sendSideBySide(partBytes)
       connection = try await connect()
-      state = try await resume(over: connection)
+      state = try await resume(over: &connection)
     }
     if wholeChecksum == nil, offset > summedBytes {
       try await source.read(summedBytes..<offset) { piece, offset in
@@ -96,25 +108,29 @@ final class ResumableUpload {
   }
 
   /// Finds out how far the upload is, or begins one.
-  private func resume(over connection: NodeConnection) async throws(CommandError) -> HTTPResponseHead {
-    var answer: HTTPResponseHead?
+  private func resume(over connection: inout NodeConnection) async throws(CommandError) -> HTTPResponseHead {
+    let isNoted = handle != nil && !hasHeardOfUpload
+    var state: HTTPResponseHead?
     if let handle {
-      answer = try await connection.ask(Self.head("GET", key, handle))
-      if let gone = answer, gone.status == 404 {
-        _ = try await connection.failure(gone, method: "GET")
-        (answer, self.handle) = (nil, nil)
+      let answer = try await connection.ask(Self.head("GET", key, handle))
+      if answer.status == 204 {
+        state = answer
+      } else if [401, 403, 503].contains(answer.status) {
+        throw try await connection.failure(answer, method: "GET")
+      } else {
+        // It has expired or is damaged, or this node is of an earlier release and has answered about the value.
+        self.handle = nil
+        connection = try await connect()
       }
     }
-    let state = if let answer { answer } else { try await begin(over: connection) }
-    guard (200...299).contains(state.status) else { throw try await connection.failure(state, method: "GET") }
-    guard let told = state.fields[Field.offset].flatMap({ Int(decimalDigits: $0) }), told <= status.byteCount else {
-      // An earlier release knows no such query, and has answered with the value.
-      isDeclined = true
+    let told = if let state { state } else { try await begin(over: connection) }
+    guard let count = told.fields[Field.offset].flatMap({ Int(decimalDigits: $0) }), count <= status.byteCount else {
       throw CommandError(.failure, "PUT \(key): \(connection.endpoint) does not tell how far the upload is")
     }
-    offset = told
-    show(told)
-    return state
+    if isNoted { wasComplete = told.fields[Field.complete] == "?1" }
+    (offset, hasHeardOfUpload) = (count, true)
+    show(count)
+    return told
   }
 
   private func begin(over connection: NodeConnection) async throws(CommandError) -> HTTPResponseHead {
@@ -146,10 +162,10 @@ final class ResumableUpload {
       }
     }
     guard (200...299).contains(answer.status) else {
-      isDeclined = answer.status == 501 || answer.status == 507 && offset == 0
+      isDeclined = answer.status == 501 || answer.status == 507 && (offset == 0 || rest.isEmpty)
       let error = try await connection.failure(answer, method: "PATCH")
-      // The request before has stored more meanwhile, or this one has stood still for too long.
-      throw [408, 409].contains(answer.status) ? CommandError(.unreachable, error.message) : error
+      // The upload has expired, this request has stood still for too long, or the one before has stored more meanwhile.
+      throw [404, 408, 409].contains(answer.status) ? CommandError(.unreachable, error.message) : error
     }
     return try Upload.verified(answer, sent: wholeChecksum ?? checksum.value, key, at: connection.endpoint)
   }
@@ -180,8 +196,8 @@ final class ResumableUpload {
       doneBytes += $0
       show(doneBytes)
     }
-    // A part that has failed may be stored with other bytes, so the nodes are told no checksum then.
-    if left.isEmpty, !transfer.hasFailed { wholeChecksum = await whole }
+    // The nodes are told the checksum only if this run has seen each part stored with the right bytes.
+    if parts[0].lowerBound == 0, left.isEmpty, !transfer.hasFailed { wholeChecksum = await whole }
   }
 
   private static func head(_ method: String, _ key: Key, _ handle: UploadHandle) -> HTTPRequestHead {
@@ -216,6 +232,11 @@ final class ResumableUpload {
   /// An upload that cannot be removed now expires.
   private func forget() async {
     note?.remove()
-    if let handle { _ = try? await connect().ask(Self.head("DELETE", key, handle)) }
+    guard let handle else { return }
+    (self.handle, wasComplete) = (nil, false)
+    var head = Self.head("DELETE", key, handle)
+    // Version 0.1.0 ignores the query. With a condition that never holds it leaves the value alone.
+    head.fields.append("If-Match", "\"upload\"")
+    _ = try? await connect().ask(head)
   }
 }

@@ -28,6 +28,7 @@ final class SharedFile: Sendable {
         }
       }
       guard count > 0 else { throw CommandError(.failure, "\(name): it became shorter while it was read") }
+      guard !Task.isCancelled else { throw CommandError(.interrupted, "\(name): it is not needed any more") }
       guard try await take(buffer[..<count], offset) else { return }
       offset += count
       if IOExecutor.turnIsOver { await IOExecutor.pause() }
