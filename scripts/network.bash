@@ -33,14 +33,14 @@ limit_link() {
 sent_bytes() { ip -n "host$1" -json -stats link show eth0 | jq '.[0].stats64.tx.bytes'; }
 
 # start_readers_cluster DIRECTORY OWNERS HOSTS SETTING...: runs $KVNODE on so many hosts, with these lines in [Node]. The first OWNERS
-# hosts have a copy of each value, and the others store nothing. Sets node_pids.
+# hosts have a copy of each value, or share COPIES of each, and the others store nothing. Sets node_pids.
 start_readers_cluster() {
   local directory=$1 owners=$2 count=$3 host peer
   node_pids=()
   for ((host = 1; host <= count; host++)); do
     {
       printf '%s\n' '[Node]' "Name=node$host" "DataDirectory=$directory/node$host" "${@:4}"
-      printf '%s\n' '[Cluster]' Placement=rendezvous "Replicas=$owners" '[Peers]'
+      printf '%s\n' '[Cluster]' Placement=rendezvous "Replicas=${COPIES:-$owners}" '[Peers]'
       for ((peer = 1; peer <= count; peer++)); do echo "node$peer=$NETWORK.$peer weight=$((peer <= owners))"; done
     } >"$directory/node$host.conf"
     ip netns exec "host$host" setpriv --pdeathsig KILL "$KVNODE" --config "$directory/node$host.conf" \
