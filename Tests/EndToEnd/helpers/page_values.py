@@ -224,6 +224,16 @@ def many():
         page.until("what begins so", lambda: page.names()[:1] == ["18000"])
         page.click("#search-stop")
         page.until_text("#search-progress", "Not everything was searched")
+        page.driver.get(NODE + "/#cluster")
+        page.driver.get(NODE + "/#values")
+        page.driver.refresh()
+        page.until_text("#counts", "there are more")
+        page.click("#all", "List all")
+        while "100,000 entries." not in (shown := page.text("#counts")):
+            page.until("further entries", lambda: page.text("#counts") != shown)
+        page.click("[data-sort=name]")
+        page.until("the last key first", lambda: page.names()[:1] == ["key-1863c"])
+        assert len(page.all("#value-rows tr")) < 200
 
 
 def marked(key, host):
