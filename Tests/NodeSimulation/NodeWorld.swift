@@ -32,7 +32,7 @@ final class NodeWorld: Sendable {
     let threads = try IOExecutor(name: "world", threadCount: 0)
     let network = SimulatedNetwork(driver, on: threads)
     let closer = try FileCloser()
-    let setting = driver.draw { Setting(&$0) }
+    let setting = driver.draw { Setting(seed: seed, &$0) }
     (self.driver, self.threads, self.network, self.setting) = (driver, threads, network, setting)
     client = SimulatedClient(network: network)
     hosts = (0..<setting.hostCount).map { index in
@@ -41,6 +41,10 @@ final class NodeWorld: Sendable {
       configuration.cluster.copies = setting.copies
       configuration.minimumFree = .bytes(0)
       configuration.moveBytesPerSecondMax = setting.moveBytesPerSecondMax
+      if setting.splitsValues {
+        (configuration.cluster.splitAboveBytes, configuration.cluster.partRetention) = (30_000, .seconds(10))
+        configuration.s3.uploadExpiry = .seconds(60)
+      }
       return SimulatedHost(index, configuration, in: directory, driver, network, closer, logger(driver))
     }
     for host in hosts { network.add(host) }
@@ -242,6 +246,22 @@ final class NodeWorld: Sendable {
       }
     }
     note("all can be read")
-    return nil
+    return setting.splitsValues ? await problemWithParts() : nil
+  }
+
+  /// The parts of the values in force must stay, and all others go.
+  private func problemWithParts() async -> String? {
+    let deadline = driver.seconds + Self.settlesWithin
+    while true {
+      var splitCount = 0
+      for key in 0..<Self.keyCount {
+        guard case .found(let value) = await read(key, at: 0) else { return "key \(key) has lost a part" }
+        if value.map(SimulatedClient.isLarge) == true { splitCount += 1 }
+      }
+      let (found, wanted) = (Set(hosts.flatMap(\.partFiles)).count, 3 * splitCount)
+      if found == wanted { return nil }
+      guard driver.seconds < deadline else { return "\(found) parts are left for values that have \(wanted)" }
+      await pause(5)
+    }
   }
 }

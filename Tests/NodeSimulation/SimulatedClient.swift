@@ -71,6 +71,8 @@ struct SimulatedClient: Sendable {
     }
   }
 
+  static func isLarge(_ value: Int) -> Bool { value % 2 == 0 }
+
   static func name(ofKey key: Int) -> String { "key\(key)" }
 
   private static func tag(of value: Int) -> String {
@@ -81,7 +83,7 @@ struct SimulatedClient: Sendable {
 
   private static func bytes(of value: Int) -> [UInt8] {
     let text = Array("\(value) ".utf8)
-    return value % 2 == 0 ? text + [UInt8](repeating: UInt8(truncatingIfNeeded: value), count: largeBytes) : text
+    return isLarge(value) ? text + [UInt8](repeating: UInt8(truncatingIfNeeded: value), count: largeBytes) : text
   }
 
   /// What was stored, which must be one of the values, whole.

@@ -85,6 +85,17 @@ final class SimulatedHost: Sendable {
     Task(executorPreference: process.threads) { await process.node.take(configuration) }
   }
 
+  /// The names of the files with parts. Those of deletions have no bytes.
+  var partFiles: [String] {
+    let values = "\(dataPath)/values"
+    return ((try? Directory(path: values).names()) ?? []).flatMap { group in
+      ((try? Directory(path: "\(values)/\(group)").names()) ?? []).filter { name in
+        name.hasPrefix("%00kvnode%2Fpart%2F")
+          && (try? File.status(ofPath: "\(values)/\(group)/\(name)"))?.byteCount != 0
+      }
+    }
+  }
+
   /// Serves a connection.
   func accept(_ socket: Handoff<Socket>) {
     guard let process = state.withLock({ $0.process }) else { return }
