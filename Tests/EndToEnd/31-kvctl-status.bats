@@ -97,8 +97,16 @@ wants_token() { ! told "$1" >/dev/null; }
   ends_with 4 kvctl_via 127.0.0.3 status --json
   assert_equal "node3 node1 node2 node4" "$(jq -r '[.nodes[].node] | join(" ")' <<<"$output")"
   assert_equal "true true false true" "$(jq -r '[.nodes[].up] | join(" ")' <<<"$output")"
+  # Once the hosts have given up on node2, repair does not even try the key.
+  eventually 30 has_missed node2
   kvctl_via 127.0.0.3 put "$(key_owned_by 2 key)" value
   eventually 30 lacks_copies 'no answer from node2'
+}
+
+# has_missed NAME: node3 has asked all hosts at least once since that one last answered.
+has_missed() {
+  curl --silent "$(url 3 '?layout')" | jq -e --arg name "$1" \
+    '[.. | objects | select(.heard_seconds_ago)] | (.[] | select(.name == $name).heard_seconds_ago) > 15' >/dev/null
 }
 
 @test "status --wait ends once a replaced disk has all its copies" {

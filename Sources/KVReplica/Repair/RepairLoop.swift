@@ -61,6 +61,7 @@ package struct RepairLoop: Sendable {
         let key = record.queue.take(silent: silent(layout))
       else {
         if layouts.known?.hasCopies == false { record.queue.withBacklog { $0 = RepairBacklog() } }
+        noteSilentHosts()
         guard await IOExecutor.current.wait(until: .after(Self.pace)) == .timedOut else { return }
         continue
       }
@@ -71,6 +72,14 @@ package struct RepairLoop: Sendable {
         "cannot repair the copies of a key, will retry: \(news)",
         metadata: ["key": "\(key)"])
     }
+  }
+
+  /// A key that waits for a silent host is not tried, so no attempt gives the reason.
+  private func noteSilentHosts() {
+    guard let layout = layouts.known, record.obstacle == nil,
+      let reason = obstacle(.waiting(for: Array(silent(layout))), layout), record.behindCount > 0
+    else { return }
+    record.obstacle = reason
   }
 
   private func obstacle(_ outcome: KeyRepair.Outcome, _ layout: Layout) -> String? {
