@@ -440,7 +440,7 @@ has_no_uploads() { (($(uploads "$1") == 0)); }
 
 has_expired() { (($(for node in "${NODES[@]}"; do metric "$node" kvnode_expired_uploads_total; done | paste -sd+) >= $1)); }
 
-@test "an upload that nobody ends is given up, with its parts, and so is a resumable one" {
+@test "an unfinished upload is given up, with its parts, and so is a resumable one" {
   configure all expiry '[S3]' UploadExpiry=1min
   for node in "${NODES[@]}"; do kill -HUP "$(node_pid "$node")"; done
   s3 1 given-up -X PUT
@@ -453,7 +453,7 @@ has_expired() { (($(for node in "${NODES[@]}"; do metric "$node" kvnode_expired_
   assert_equal 2 "$(find "$CLUSTER"/node?/values -size 300000c | wc -l)"
   eventually 200 has_no_uploads given-up
   refuses NoSuchUpload 404 1 "given-up/x?uploadId=$id"
-  eventually 200 grep -q 'is given up.*given-up/y' "$CLUSTER"/node?.log
+  eventually 200 grep -q 'given-up/y.*is given up' "$CLUSTER"/node?.log
   has_expired 2
   # Of the parts nothing is left on any disk.
   assert_equal '' "$(find "$CLUSTER"/node?/values -size 300000c)"

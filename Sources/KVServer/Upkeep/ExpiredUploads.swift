@@ -38,7 +38,7 @@ struct ExpiredUploads: Worker {
 
   private func count(_ key: Key) {
     metrics.countExpiredUpload()
-    logger.info("an upload that nobody has ended is given up (UploadExpiry=)", metadata: ["key": "\(key)"])
+    logger.info("an unfinished upload is given up (UploadExpiry=)", metadata: ["key": "\(key)"])
   }
 
   /// Gives up what has such a name and lies here for longer than allowed. What cannot be done now is tried again.
