@@ -103,7 +103,7 @@ replace_under_readers() {
     fetch $((reader % 8 + 1)) | {
       dd bs=1 count=1 status=none
       touch "begun$reader"
-      until [[ -e replaced ]]; do sleep 1; done
+      until [[ -e replaced ]]; do kill -0 $$ && sleep 1 || exit; done
       cat
     } | cmp - value &
     clients+=($!)
