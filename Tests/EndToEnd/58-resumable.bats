@@ -5,7 +5,10 @@
 load support
 load parts
 
-setup_file() { make_large_value; }
+setup_file() {
+  if [[ ${KVNODE_LONG-} ]]; then export BATS_TEST_TIMEOUT=3600; fi
+  make_large_value
+}
 
 setup() {
   prepare_splitting_cluster
