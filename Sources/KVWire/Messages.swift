@@ -8,9 +8,9 @@ package struct Messages {
   package enum Patience: Sendable {
     /// All of it, so long from now.
     case whole(Duration)
-    /// All of it, so long from its first byte on; that one may take as long as the stream may be idle, and is not waited
-    /// for once the process stops.
-    case fromFirstByte(Duration)
+    /// All of it, so long from its first byte on. That one may take `pauseMax`, by default as long as the stream may be idle, and
+    /// is not waited for once the process stops.
+    case fromFirstByte(Duration, pauseMax: Duration? = nil)
   }
 
   /// How many bytes are asked of the kernel at a time.
@@ -28,16 +28,20 @@ package struct Messages {
     from stream: inout Stream, within patience: Patience, parse: (inout Stream) -> Bool
   ) async throws(StreamError) -> Bool {
     var deadline: Instant?
-    if case .whole(let span) = patience { deadline = .after(span) }
+    var pauseEnd: Instant?
+    switch patience {
+    case .whole(let span): deadline = .after(span)
+    case .fromFirstByte(_, let pauseMax): pauseEnd = pauseMax.map { .after($0) }
+    }
     while true {
       if !stream.unread.isEmpty {
         if parse(&stream) { return true }
-        if deadline == nil, case .fromFirstByte(let span) = patience { deadline = .after(span) }
+        if deadline == nil, case .fromFirstByte(let span, _) = patience { deadline = .after(span) }
       }
       let isBetween = deadline == nil
       guard
         try await stream.fill(
-          bytesMax: Self.readBytes, until: deadline, interruptible: isBetween, by: interrupter)
+          bytesMax: Self.readBytes, until: deadline ?? pauseEnd, interruptible: isBetween, by: interrupter)
       else { return false }
     }
   }

@@ -128,14 +128,15 @@ refused_slow() { (($(grep -c 'refused: no complete request within' "$CLUSTER/nod
   echo "# $count idle connections on each of ${#nodes[@]} nodes" >&3
   configure all limits '[Limits]' MaxConnections=20000 HeaderTimeout=300s IdleTimeout=300s
   start_nodes "${NODES[@]}"
+  serves_others "${NODES[@]}"
+  before=$(memory_mib 1)
   for manner in silent idle; do
-    before=$(memory_mib 1)
     crowd $((count * ${#nodes[@]})) "$manner" "$key" "$(printf ',127.0.0.%s' "${nodes[@]}" | cut -c 2-)"
     for node in "${nodes[@]}"; do
       eventually 10 has_connections "$node" "$count"
     done
     serves_others "${NODES[@]}"
-    # 12 KiB for each, and what the requests of all at once leave behind on each thread.
+    # 12 KiB for each, and what requests leave behind on each thread.
     memory_stays_below 1 $((before + count * 12 / 1024 + 20))
     start=$(processor_time 1)
     sleep 2

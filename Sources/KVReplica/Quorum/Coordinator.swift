@@ -5,7 +5,7 @@ import KVStore
 
 /// The coordinator of quorum reads and rounds of votes: it asks the owners of a key, and feeds their answers to the state machine.
 ///
-/// A class, since connections keep the memory of their largest frames, and a struct would be copied into each.
+/// A class, so that it is not copied into the frames of each request.
 package final class Coordinator: Sendable {
   /// How long a round waits before it begins anew, doubled each time; a random part of it, so that two do not go on in step.
   private static let pauseMicroseconds = 500

@@ -9,7 +9,7 @@ import KVWire
 struct Client: ~Copyable {
   /// What came instead of, or as, the next request.
   ///
-  /// It lies apart, as a request is large, and connections keep the memory of their largest frames.
+  /// It is boxed: a request is large, and idle connections would hold room for one.
   indirect enum Arrival {
     case request(Request)
     /// Something in the dialect of S3, whether it can be done or not.
@@ -18,6 +18,8 @@ struct Client: ~Copyable {
     case refused(Failure)
     /// Nothing will come: the client left, or an idle connection has served its time.
     case gone
+    /// Nothing has come within the time given. The connection stays open.
+    case paused
   }
 
   /// What a request shows, so that it is known who sends it. Most show nothing, and many connections wait.
@@ -90,8 +92,8 @@ struct Client: ~Copyable {
     try await body.stream.acceptTLS(context, until: .after(limits.headerTimeout), by: place.interrupter)
   }
 
-  /// Reads the next request's head.
-  nonisolated(nonsending) mutating func nextRequest() async -> Arrival {
+  /// Reads the next request's head. With `pauseMax`, waits no longer than that for its first byte.
+  nonisolated(nonsending) mutating func nextRequest(pauseMax: Duration? = nil) async -> Arrival {
     let messages = Messages(interrupter: place.interrupter)
     let isFirst = life.dialect == nil
     if !isFirst { place.rest() }
@@ -99,9 +101,9 @@ struct Client: ~Copyable {
     (body.isInvited, body.answerFields) = (false, nil)
     do throws(StreamError) {
       var arrival: Arrival?
-      _ = try await messages.head(
-        from: &body.stream, within: isFirst ? .whole(limits.headerTimeout) : .fromFirstByte(limits.headerTimeout)
-      ) { stream in
+      let patience: Messages.Patience =
+        isFirst ? .whole(limits.headerTimeout) : .fromFirstByte(limits.headerTimeout, pauseMax: pauseMax)
+      _ = try await messages.head(from: &body.stream, within: patience) { stream in
         arrival = parseHead(
           &stream, &life, &body.reader, cluster.configuration.s3, cluster.crossOrigin, &manner, &shown)
         return arrival != nil
@@ -116,6 +118,7 @@ struct Client: ~Copyable {
       }
       return leave(inOrder: true)
     } catch {
+      if pauseMax != nil, error == .timedOut, body.stream.unread.isEmpty { return .paused }
       // A client that has said nothing is told nothing: its next request may be on its way, and would take that for an answer.
       guard error == .timedOut, !body.stream.unread.isEmpty else { return leave(inOrder: isFirst) }
       return refuse(Failure(.timedOut, "no complete request within \(limits.headerTimeout) (HeaderTimeout=)"))
@@ -160,8 +163,6 @@ struct Client: ~Copyable {
     perform(life.sent())
   }
 
-  /// Not made part of its caller: connections keep the memory of their largest frames.
-  @inline(never)
   nonisolated(nonsending) private mutating func sendRest(of response: Response, _ s3: S3Arrival)
     async throws(StreamError)
   {

@@ -7,6 +7,9 @@ import KVWire
 
 /// The path of every request, from the socket to the response. Each connection holds it, so it is shared.
 final class ConnectionServer: Sendable {
+  /// After so long without a request, a connection gives back the memory that serving took.
+  private static let pauseMax = Duration.milliseconds(20)
+
   let requests: RequestHandler
   let sender: AnswerSender
   let record: RequestLog
@@ -23,18 +26,36 @@ final class ConnectionServer: Sendable {
   }
 
   /// Serves one connection until it ends.
+  ///
+  /// A task keeps the memory of its deepest calls until it ends. So this one only waits, and requests are served by child tasks:
+  /// an idle connection costs the same whatever it has asked before.
   nonisolated(nonsending) func connection(_ stream: consuming Stream, _ place: consuming Place) async {
     var client = Client(stream, place, requests.current.value)
     guard await isEncryptedAsOffered(&client) else { return }
-    while client.isOpen {
+    while true {
       let arrival = await client.nextRequest()
+      let handoff = Handoff(client)
+      async let paused = serveUntilPause(from: arrival, handoff.take())
+      guard let paused = await paused else { return }
+      client = paused.take()
+    }
+  }
+
+  /// Serves requests that follow each other closely. Returns the client if it pauses; nil once the connection is closed.
+  private func serveUntilPause(from first: Client.Arrival, _ client: consuming Client) async -> Handoff<Client>? {
+    var arrival = first
+    while true {
+      if case .paused = arrival { return Handoff(client) }
       if case .gone = arrival { break }
       if certificate.isOutdated(client.body.stream) { client.closeAfterAnswer() }
       await serve(arrival, of: &client)
+      guard client.isOpen else { break }
       // The others go first. Mostly the next request comes meanwhile and need not be waited for, which takes two system calls.
-      if client.isOpen { await IOExecutor.yield() }
+      await IOExecutor.yield()
+      arrival = await client.nextRequest(pauseMax: Self.pauseMax)
     }
     await client.close()
+    return nil
   }
 
   /// Goes through the handshake with those that begin one. False if that fails: then there is no client to answer.
@@ -53,9 +74,6 @@ final class ConnectionServer: Sendable {
   }
 
   /// One request: a client that is admitted and has access is answered, and all is recorded.
-  ///
-  /// Not made part of its caller: connections that wait for a request have no need of its memory.
-  @inline(never)
   nonisolated(nonsending) private func serve(_ arrival: Client.Arrival, of client: inout Client) async {
     let cluster = requests.current.value
     if case .s3(let asked) = arrival { return await s3.serve(asked, cluster, of: &client) }
@@ -63,7 +81,7 @@ final class ConnectionServer: Sendable {
     let caller = access.caller(client, cluster)
     await record.exchange(RequestLabels(arrival, route, caller), of: &client) { client throws(ExchangeError) in
       switch arrival {
-      case .gone, .s3: return Traffic()
+      case .gone, .paused, .s3: return Traffic()
       case .refused(let failure): throw .refused(failure)
       case .request(var request):
         if try await admit(request, from: caller, cluster, &client) == .onlyCreating { request.demandAbsence() }

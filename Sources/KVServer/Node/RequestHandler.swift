@@ -45,7 +45,6 @@ final class RequestHandler: Sendable {
   }
 
   /// The list of a value's parts; nothing if it is one file, or there is none.
-  @inline(never)
   private func parts(of key: Key) async throws(ExchangeError) -> Answer {
     Answer(.text(String(decoding: try await values.partList(of: key)?.list.written ?? [], as: UTF8.self)))
   }

@@ -18,8 +18,6 @@ final class ResumableUploads: Sendable {
 
   init(_ values: WholeValues) { self.values = values }
 
-  /// Not made part of its caller: connections keep the memory of their largest frames.
-  @inline(never)
   func answer(
     _ request: ResumableRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {

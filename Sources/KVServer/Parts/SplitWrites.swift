@@ -10,8 +10,6 @@ import KVWire
 /// If the length is stated, the node that was asked splits the value as it comes. If not, the value goes to its key's owner like any
 /// other, and that one splits it once it has outgrown one file.
 extension WholeValues {
-  /// Not made part of its caller: connections keep the memory of their largest frames.
-  @inline(never)
   func write(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {

@@ -16,8 +16,7 @@ final class WholeValues: ValueAnswering {
 
   var current: CurrentCluster { files.current }
 
-  /// Carries out a request about a value. Made part of its caller: connections keep the memory of their frames.
-  @inline(__always)
+  /// Carries out a request about a value.
   nonisolated(nonsending) func answer(
     _ request: ValueRequest, _ route: Topology.Route, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
@@ -53,7 +52,6 @@ final class WholeValues: ValueAnswering {
   }
 
   /// Answers a GET or HEAD by the list that its key holds.
-  @inline(never)
   private func read(_ request: ValueRequest, listedIn answer: Answer) async throws(ExchangeError) -> Answer {
     guard case .value(let head) = answer.response, let whole = head.whole else { throw Self.damaged(request) }
     let (response, offsets) = try ReadOutcome.answer(to: request, whole)

@@ -20,9 +20,6 @@ struct S3Gateway: Sendable {
   let record: RequestLog
 
   /// A client that is admitted and has access is answered, and all is recorded.
-  ///
-  /// Not made part of its caller: connections keep the memory of their largest frames, whether they speak S3 or not.
-  @inline(never)
   func serve(_ arrival: S3Arrival, _ cluster: Cluster, of client: inout Client) async {
     let exchange = exchange(arrival, cluster, client)
     var completed: S3UploadName?

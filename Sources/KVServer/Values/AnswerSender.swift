@@ -18,8 +18,6 @@ struct AnswerSender: Sendable {
     return Traffic(receivedBytes: answer.receivedBytes, sentBytes: bytes.count)
   }
 
-  /// Not made part of its caller: connections keep the memory of their largest frames.
-  @inline(never)
   private func sendLarge(_ answer: Answer, to client: inout Client) async throws(ExchangeError) -> Traffic {
     try await client.answer(answer.response)
     let sentBytes = try await send(answer.value, to: client.body.stream)

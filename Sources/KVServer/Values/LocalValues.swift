@@ -31,9 +31,6 @@ struct LocalValues: Sendable {
   let awaitFirstLayout: @Sendable () async -> Bool
 
   /// Does what is asked, if this node has decided about the key alone since the layout of that version.
-  ///
-  /// Not made part of its caller: connections keep the memory of their largest frames, relays too.
-  @inline(never)
   nonisolated(nonsending) func serve(
     _ request: ValueRequest, _ limits: Limits, since epoch: UInt64, _ body: inout RequestBody
   ) async throws(ExchangeError) -> LocalOutcome {

@@ -42,9 +42,6 @@ struct Relay: Sendable {
   }
 
   /// The answer with a small value that was fetched along with others; nil if it is to be asked for alone.
-  ///
-  /// Not made part of its caller: connections keep the memory of their largest frames.
-  @inline(never)
   private func answerFromBatch(
     _ request: ValueRequest, at owner: Peer, _ cluster: Cluster
   ) async throws(ExchangeError) -> Answer? {
@@ -131,9 +128,6 @@ struct Relay: Sendable {
 
   /// Moves the client's value to the owner, and returns how many bytes that were; nil if the owner has an answer
   /// before the end.
-  ///
-  /// Not made part of its caller, nor are the next two: connections keep the memory of their largest frames.
-  @inline(never)
   private func forward(
     _ request: ValueRequest, _ size: ValueSize, _ body: inout RequestBody, to connection: inout PeerConnection,
     _ link: PeerLink
@@ -158,7 +152,6 @@ struct Relay: Sendable {
   }
 
   /// The owner's answer as this node gives it. The bytes of a large value are still to come.
-  @inline(never)
   private func answer(
     _ response: Response, to request: ValueRequest, from connection: consuming PeerConnection, _ rest: Failover,
     _ link: PeerLink, receivedBytes: Int

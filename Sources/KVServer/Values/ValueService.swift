@@ -118,9 +118,6 @@ final class ValueService: Sendable {
 
   /// Has the cluster take the key's value first, if this host stored one before it joined. While that is not possible, nothing can be
   /// said of the key; an unconditional PUT needs nothing to be said.
-  ///
-  /// Not made part of its caller: connections keep the memory of their largest frames.
-  @inline(never)
   private func takeWaiting(_ request: ValueRequest) async throws(ExchangeError) {
     if await peerRequests.layouts.joining.takeFirst(request.key) { return }
     if request.operation == .put, request.preconditions.isEmpty { return }
@@ -133,9 +130,6 @@ final class ValueService: Sendable {
   }
 
   /// Answers by one snapshot of the cluster.
-  ///
-  /// Not made part of its caller: connections keep the memory of their largest frames.
-  @inline(never)
   nonisolated(nonsending) private func answerOnce(
     _ request: ValueRequest, _ route: Topology.Route, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {

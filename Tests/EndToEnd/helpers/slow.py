@@ -2,7 +2,7 @@
 """Many slow connections at once, dealt out to the hosts: slow.py HOST[,HOST...] COUNT MANNER KEY READY RELEASE
 
   line     a classic line, a byte every half second      silent   nothing
-  head     an HTTP head, a field every half second       idle     one GET in HTTP, then nothing
+  head     an HTTP head, a field every half second       idle     one GET in HTTP and its answer, then nothing
   put      a PUT of KEY, a byte every half second        get      a GET of KEY of which little is read
   flood    GETs of KEY without end, and nothing is read    encrypted  as idle, over TLS
 
@@ -10,6 +10,7 @@ Makes the file READY once all are under way, and ends when there is a file RELEA
 many connections the node has ended meanwhile, and the distinct answers that came on those.
 """
 import collections
+import http.client
 import os
 import resource
 import select
@@ -22,6 +23,8 @@ PORT = 7776
 TIMEOUT_SECONDS = 120
 PACE_SECONDS = 0.5
 GRACE_SECONDS = 2
+# Of the requests of idle connections. What a node holds must not depend on how many the scheduler lets pile up.
+UNANSWERED_MAX = 16
 CONTEXT = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 CONTEXT.check_hostname, CONTEXT.verify_mode = False, ssl.CERT_NONE
 
@@ -33,8 +36,15 @@ FIRST = {
 NEXT = {"line": b"E", "head": b"X: y\r\n", "put": b"x", "flood": b"GET /%s HTTP/1.1\r\nHost: test\r\n\r\n" * 200}
 
 
+def await_answers(unanswered: collections.deque[socket.socket], left: int) -> None:
+    while len(unanswered) > left:
+        with http.client.HTTPResponse(unanswered.popleft()) as answer:
+            answer.begin()
+            answer.read()
+
+
 def open_connections(hosts, count, manner, key):
-    connections = []
+    connections, unanswered = [], collections.deque()
     for number in range(count):
         connection = socket.socket()
         if manner in ("get", "flood"):
@@ -47,8 +57,13 @@ def open_connections(hosts, count, manner, key):
         if manner == "encrypted":
             connection = CONTEXT.wrap_socket(connection)
         connection.sendall(FIRST[manner].replace(b"%s", key))
-        connection.setblocking(False)
         connections.append(connection)
+        if manner in ("idle", "encrypted"):
+            unanswered.append(connection)
+            await_answers(unanswered, UNANSWERED_MAX)
+    await_answers(unanswered, 0)
+    for connection in connections:
+        connection.setblocking(False)
     return connections
 
 
