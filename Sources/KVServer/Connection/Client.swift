@@ -104,7 +104,7 @@ struct Client: ~Copyable {
       let patience: Messages.Patience =
         isFirst ? .whole(limits.headerTimeout) : .fromFirstByte(limits.headerTimeout, pauseMax: pauseMax)
       _ = try await messages.head(from: &body.stream, within: patience) { stream in
-        arrival = parseHead(
+        arrival = parseRequestHead(
           &stream, &life, &body.reader, cluster.configuration.s3, cluster.crossOrigin, &manner, &shown)
         return arrival != nil
       }
@@ -208,125 +208,5 @@ struct Client: ~Copyable {
 
   private borrowing func perform(_ action: ClientLife.Action?) {
     if case .setResetOnClose(let resets) = action { body.stream.setResetOnClose(resets) }
-  }
-}
-
-/// The request at the start of the unread bytes, or nil while it is not complete.
-private func parseHead(
-  _ stream: inout Stream, _ life: inout ClientLife, _ body: inout BodyReader, _ s3: S3Settings?,
-  _ crossOrigin: CrossOrigin, _ manner: inout Client.AnswerManner, _ shown: inout Client.Shown?
-) -> Client.Arrival? {
-  guard skipEmptyLines(&stream, &life) else { return nil }
-  guard let lineEnd = stream.unread.firstIndex(of: UInt8(ascii: "\n")) else {
-    return checkUnendedLine(stream, &life)
-  }
-  let line = stream.unread[..<lineEnd]
-  recognise(life.dialect ?? Dialect(firstLine: line), stream, &life)
-  guard life.dialect == .http else { return parseClassic(line, &stream, &life, &body, &shown) }
-  switch takeHead(&stream) {
-  case nil: return nil
-  case .failure(let error):
-    life.askedNonsense()
-    return .refused(Failure(error))
-  case .success(let head):
-    manner.fields = crossOrigin.fields(for: head)
-    if crossOrigin.servesPage { manner.folder = NodeRequest.folder(meantBy: head) }
-    shown = Client.Shown(head)
-    return arrival(head, &life, &body, s3, crossOrigin)
-  }
-}
-
-/// A few empty lines before a request are forgiven (RFC 9112 section 2.2), however they arrive. False while nothing else
-/// has come.
-private func skipEmptyLines(_ stream: inout Stream, _ life: inout ClientLife) -> Bool {
-  let emptyLine = [HTTPByte.carriageReturn, HTTPByte.lineFeed]
-  while stream.unread.starts(with: emptyLine), life.forgivesEmptyLine() { stream.dropUnread(emptyLine.count) }
-  return !stream.unread.isEmpty
-}
-
-/// A head that a client could send may be somewhat longer where another node has relayed it.
-private func takeHead(_ stream: inout Stream) -> Result<HTTPRequestHead, HTTPSyntaxError>? {
-  let parsed = stream.takeRequestHead()
-  guard case .failure(.tooLarge) = parsed, PeerProtocol.isMarked(stream.unread) else { return parsed }
-  return stream.takeRequestHead(limits: .ofRelays)
-}
-
-private func recognise(_ dialect: Dialect, _ stream: borrowing Stream, _ life: inout ClientLife) {
-  if case .setResetOnClose(let resets) = life.recognised(dialect) { stream.setResetOnClose(resets) }
-}
-
-/// Nil while the line may still become one; what the other dialect allows is no reason to refuse it.
-private func checkUnendedLine(_ stream: borrowing Stream, _ life: inout ClientLife) -> Client.Arrival? {
-  guard stream.unread.count >= ClassicLine.bytesMax else { return nil }
-  guard life.dialect == .http || Dialect.beginsAsHTTP(stream.unread) else {
-    life.askedNonsense()
-    return .refused(Failure(.headTooLarge, "the first line is longer than \(ClassicLine.bytesMax) bytes"))
-  }
-  guard stream.unread.count >= HTTPHeadLimits.headBytesMax else { return nil }
-  recognise(.http, stream, &life)
-  life.askedNonsense()
-  return .refused(Failure(.headTooLarge, "the head is longer than \(HTTPHeadLimits.headBytesMax) bytes"))
-}
-
-/// The request in the line, or in the one behind a line that says who asks; nil while that has not come.
-private func parseClassic(
-  _ line: ArraySlice<UInt8>, _ stream: inout Stream, _ life: inout ClientLife, _ body: inout BodyReader,
-  _ shown: inout Client.Shown?
-) -> Client.Arrival? {
-  do throws(Failure) {
-    var line = line
-    try checkLength(line)
-    if let said = try ClassicDialect.credential(line: line) {
-      // Both lines stay unread until there are both: a client that sends the first alone has asked for something.
-      let rest = stream.unread[(line.endIndex + 1)...]
-      let lineEnd = rest.firstIndex(of: UInt8(ascii: "\n"))
-      try checkLength(rest[..<(lineEnd ?? rest.endIndex)])
-      guard let lineEnd else { return nil }
-      (shown, line) = (Client.Shown(said), rest[..<lineEnd])
-    }
-    life.asked(ClientLife.Exchange(dialect: .classic))
-    let request = try ClassicDialect.request(line: line)
-    stream.dropUnread(line.endIndex + 1 - stream.unread.startIndex)
-    body = BodyReader(request.body)
-    return .request(.value(request))
-  } catch {
-    life.askedNonsense()
-    return .refused(error)
-  }
-}
-
-private func checkLength(_ line: ArraySlice<UInt8>) throws(Failure) {
-  guard line.count < ClassicLine.bytesMax else {
-    throw Failure(.headTooLarge, "the first line is longer than \(ClassicLine.bytesMax) bytes")
-  }
-}
-
-private func arrival(
-  _ head: HTTPRequestHead, _ life: inout ClientLife, _ body: inout BodyReader, _ s3: S3Settings?,
-  _ crossOrigin: CrossOrigin
-) -> Client.Arrival {
-  do throws(HTTPSyntaxError) {
-    body = BodyReader(try head.bodyFraming())
-    // An HTTP/1.0 client that wants to go on would have to be promised so; it gets a new connection instead.
-    life.asked(
-      ClientLife.Exchange(
-        dialect: .http, keepsAlive: head.keepAlive && head.version == .http11,
-        awaitsContinue: head.expectsContinue, wantsHeadOnly: head.method == "HEAD",
-        wantsBareTags: EarlierClient.isAsking(head.fields) || PeerProtocol.mayKnowBareTagsAlone(head.fields)))
-    do throws(Failure) {
-      try crossOrigin.checkHost(head)
-      // What a node passes on is none of S3's, though its host may look like a bucket's.
-      if let s3, !head.fields.contains(PeerProtocol.nodeField), let arrival = S3Arrival.read(head, s3) {
-        try crossOrigin.checkOrigin(head)
-        return .s3(arrival)
-      }
-      return .request(try HTTPDialect.request(head, now: .now, servesPage: crossOrigin.servesPage))
-    } catch {
-      // Well-formed HTTP that asks for nothing we have; the connection goes on if there is no body to skip.
-      return .refused(error)
-    }
-  } catch {
-    life.askedNonsense()
-    return .refused(Failure(error))
   }
 }
