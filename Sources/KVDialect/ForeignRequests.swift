@@ -7,7 +7,7 @@ extension HTTPTarget {
 
   /// Whether the query may mean something to kvnode. Other queries are not decoded, since they need not be well-formed.
   var hasKnownParameter: Bool {
-    parameters.contains { parameter in
+    encodedParameters.contains { parameter in
       let name = String(decoding: parameter.prefix { $0 != UInt8(ascii: "=") }, as: UTF8.self)
       return Self.questions.contains(name) || name == ReadPass.parameter || name.contains("%")
     }
@@ -15,10 +15,8 @@ extension HTTPTarget {
 
   /// Whether the query has at most what other sites add to links, such as `utm_source=mail`. `v=` and `_=` ask for a value.
   var hasOnlyTracking: Bool {
-    !hasKnownParameter && parameters.allSatisfy { $0.dropFirst(2).contains(UInt8(ascii: "=")) }
+    !hasKnownParameter && encodedParameters.allSatisfy { $0.dropFirst(2).contains(UInt8(ascii: "=")) }
   }
-
-  private var parameters: [ArraySlice<UInt8>] { query?.split(separator: UInt8(ascii: "&")) ?? [] }
 }
 
 extension HTTPFields {

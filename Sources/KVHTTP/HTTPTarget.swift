@@ -5,6 +5,9 @@ package struct HTTPTarget: Equatable, Sendable {
   /// What follows the first `?`, still percent-encoded; nil if there is none.
   package let query: [UInt8]?
 
+  /// The parameters of the query as they were sent, without empty ones. Unlike `HTTPQuery`, this takes any query.
+  package var encodedParameters: [ArraySlice<UInt8>] { query?.split(separator: UInt8(ascii: "&")) ?? [] }
+
   /// The target that names a key.
   package init(key: [UInt8], query: [UInt8]? = nil) {
     path = [HTTPByte.slash] + PercentCoding.encode(key)

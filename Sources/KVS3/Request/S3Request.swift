@@ -89,8 +89,7 @@ extension HTTPTarget {
 
   /// Whether the query has something that only S3 has.
   fileprivate var asksForS3: Bool {
-    guard let query else { return false }
-    return query.split(separator: UInt8(ascii: "&")).contains { parameter in
+    encodedParameters.contains { parameter in
       Self.questionsOfS3.contains(Array(parameter.last == UInt8(ascii: "=") ? parameter.dropLast() : parameter))
         || Self.parametersOfS3.contains { parameter.starts(with: $0.utf8) }
     }
@@ -98,9 +97,8 @@ extension HTTPTarget {
 
   /// Whether it is the first version of ListObjects, which has no name of its own: a bucket, and only that request's parameters.
   fileprivate var isFirstListing: Bool {
-    guard let parameters = query?.split(separator: UInt8(ascii: "&")), !parameters.isEmpty,
-      path.split(separator: HTTPByte.slash).count == 1
-    else { return false }
+    let parameters = encodedParameters
+    guard !parameters.isEmpty, path.split(separator: HTTPByte.slash).count == 1 else { return false }
     let names = ["delimiter=", "encoding-type=", "marker=", "max-keys=", "prefix="]
     return parameters.allSatisfy { parameter in names.contains { parameter.starts(with: $0.utf8) } }
   }
@@ -114,7 +112,7 @@ extension HTTPTarget {
   var isSignedByVersion2: Bool { ["AWSAccessKeyId", "Signature", "Expires"].allSatisfy(hasParameter) }
 
   private func hasParameter(_ name: String) -> Bool {
-    query?.split(separator: UInt8(ascii: "&")).contains { $0.starts(with: "\(name)=".utf8) } ?? false
+    encodedParameters.contains { $0.starts(with: "\(name)=".utf8) }
   }
 }
 

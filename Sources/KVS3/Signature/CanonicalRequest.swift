@@ -51,7 +51,7 @@ struct CanonicalRequest {
   }
 
   private static func queries(_ target: HTTPTarget) -> [[UInt8]] {
-    let sent = (target.query ?? []).split(separator: UInt8(ascii: "&")).filter { parameter in
+    let sent = target.encodedParameters.filter { parameter in
       !parameter.starts(with: "X-Amz-Signature=".utf8)
     }
     let parameters = sent.map { parameter in
