@@ -76,6 +76,15 @@ package struct Preconditions: Equatable, Sendable {
     if !read.fields.isEmpty { stated = .conditions(read) }
   }
 
+  /// The condition that a key holds the value with that checksum, or none.
+  package init(holding checksum: ValueChecksum?) {
+    guard let tag = checksum?.entityTag else {
+      demandAbsence()
+      return
+    }
+    stated = .conditions(Conditions(ifMatch: EntityTagList(strong: tag), fields: ["If-Match": "\"\(tag)\""]))
+  }
+
   /// Whether there is any condition.
   package var isEmpty: Bool { stated == nil }
 

@@ -71,3 +71,8 @@ package struct EntityTagList: Equatable, Sendable {
     .bad("\(HTTPSyntaxError.quote(Array(text.utf8).span)) is no entity tag")
   }
 }
+
+extension EntityTagList {
+  /// The list of one strong tag, given without its quotes.
+  package init(strong opaque: String) { self.init(isAny: false, tags: [EntityTag(opaque: opaque[...], isWeak: false)]) }
+}

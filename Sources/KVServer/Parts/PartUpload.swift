@@ -112,12 +112,3 @@ struct PartUpload: Sendable {
       Failure(failure.kind, "\(subject): \(reason)", outcome: failure.kind == .unavailable ? WriteOutcome.none : nil))
   }
 }
-
-extension Preconditions {
-  /// That a key holds the value with that checksum, or none.
-  init(holding checksum: ValueChecksum?) {
-    let fields: HTTPFields = checksum.map { ["If-Match": "\"\($0.entityTag)\""] } ?? ["If-None-Match": "*"]
-    guard let conditions = try? Preconditions(fields, now: .now) else { preconditionFailure("a checksum is a tag") }
-    self = conditions
-  }
-}
