@@ -93,6 +93,19 @@ import Testing
     }
   }
 
+  @Test func aCompareAndSwapMeansTheSameAfterItIsRelayed() throws {
+    for expected in [checksum, nil] {
+      let conditions = Preconditions(holding: expected)
+      var fields = HTTPFields()
+      conditions.append(to: &fields)
+      #expect(try Preconditions(fields, now: .fixture) == conditions)
+      for present in [checksum, ValueChecksum(high: 1, low: 2), nil] {
+        let outcome = conditions.evaluate(present.map { ValueState(checksum: $0, modifiedAt: .fixture) }, for: .put)
+        #expect(outcome == (present == expected ? .proceed : .failed))
+      }
+    }
+  }
+
   @Test func partsFitTheDisksAndTheirNumberAndTheFirstFile() {
     #expect(PartSize.bytes(splitAboveBytes: 64 << 30, diskBytes: 4 << 40, valueBytes: 100 << 30) == 1 << 30)
     #expect(PartSize.bytes(splitAboveBytes: 64 << 30, diskBytes: 1 << 30, valueBytes: nil) == 64 << 20)
