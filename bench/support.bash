@@ -262,7 +262,7 @@ touch_memory() {
 # get_rate URL SECONDS: GETs a second, on $CONNECTIONS connections that are kept.
 get_rate() {
   local report
-  report=$(wrk -c "$CONNECTIONS" -t "$THREADS" -d "$2s" "$1")
+  report=$(wrk -c "$CONNECTIONS" -t "$THREADS" -d "$2s" "$1") || exit
   if grep -q 'Non-2xx\|Socket errors' <<<"$report"; then
     echo "wrong answers from $1:" >&2
     echo "$report" >&2
