@@ -5,8 +5,8 @@
 
 load support
 
-# Two minutes each where nothing else runs.
-setup_file() { export BATS_TEST_TIMEOUT=1500; }
+# Up to three minutes each where nothing else runs.
+setup_file() { export BATS_TEST_TIMEOUT=2400; }
 
 simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
 
@@ -22,7 +22,7 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   done
 }
 
-@test "nodes that are killed, cut off and given other lists lose nothing, and say nothing that is not so" {
+@test "nodes that are killed, cut off, added, removed and given empty disks lose nothing, and say nothing that is not so" {
   run simulate --nodes --first 1 --count "${KVNODE_NODE_SCHEDULES:-12}"
   echo "$output"
   assert_equal 0 "$status"

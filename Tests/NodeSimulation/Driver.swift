@@ -17,6 +17,7 @@ final class Driver: Sendable {
     var crews: [Int: Crew] = [:]
     var lastNumber = 0
     var random: Randomness
+    var notes: [String] = []
   }
 
   /// How long a piece of work takes at most.
@@ -29,6 +30,15 @@ final class Driver: Sendable {
 
   /// Seconds since the beginning.
   var seconds: Double { Instant.now.seconds(since: began) }
+
+  /// What has been noted, for people.
+  var notes: [String] { state.withLock { $0.notes } }
+
+  /// Notes an event with its time.
+  func note(_ event: String) {
+    let time = seconds
+    state.withLock { $0.notes.append("\(time): \(event)") }
+  }
 
   /// Draws something.
   func draw<Result: Sendable>(_ body: (inout Randomness) -> Result) -> Result { state.withLock { body(&$0.random) } }

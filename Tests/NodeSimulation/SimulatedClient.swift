@@ -25,19 +25,28 @@ struct SimulatedClient: Sendable {
     }
   }
 
-  private func ask(_ operation: ClientOperation, _ host: Int) async throws -> ClientOperation.Result {
-    let (line, body) = request(operation)
-    var stream: Stream
-    do throws(StreamError) {
-      stream = try await network.connect(.client, to: host, within: Self.patience, idleTimeout: Self.patience)
-    } catch {
-      return .nothing
-    }
+  /// What a node tells of itself; nil if it does not.
+  func status(of host: Int) async -> NodeStatus? {
+    guard var stream = await connect(to: host), let head = try? await send("GET /?status HTTP/1.1\r\n", [], &stream)
+    else { return nil }
+    return try? NodeStatus(parsing: try await receive(head, &stream))
+  }
+
+  private func connect(to host: Int) async -> Stream? {
+    try? await network.connect(.client, to: host, within: Self.patience, idleTimeout: Self.patience)
+  }
+
+  /// Sends a request, and returns the head of its answer.
+  private func send(_ line: String, _ body: [UInt8], _ stream: inout Stream) async throws -> HTTPResponseHead? {
     try await stream.send(
       Array("\(line)Host: simulated\r\nConnection: close\r\nContent-Length: \(body.count)\r\n\r\n".utf8) + body)
-    guard case .success(let head)? = try await Messages().response(from: &stream, within: .whole(Self.patience)) else {
-      return .unknown
-    }
+    return try await Messages().response(from: &stream, within: .whole(Self.patience))?.get()
+  }
+
+  private func ask(_ operation: ClientOperation, _ host: Int) async throws -> ClientOperation.Result {
+    let (line, body) = request(operation)
+    guard var stream = await connect(to: host) else { return .nothing }
+    guard let head = try await send(line, body, &stream) else { return .unknown }
     let isRead = if case .get = operation.kind { true } else { false }
     switch head.status {
     case 200 where isRead:

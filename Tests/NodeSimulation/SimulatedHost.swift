@@ -21,6 +21,7 @@ final class SimulatedHost: Sendable {
     var configuration: Configuration
     /// How often the disk was taken over by another process.
     var turn = 0
+    var isInstalled = false
   }
 
   let index: Int
@@ -39,14 +40,13 @@ final class SimulatedHost: Sendable {
     (self.index, self.driver, self.network, self.closer) = (index, driver, network, closer)
     (self.directory, self.logger) = ("\(directory)/node\(index + 1)", logger)
     skewNanoseconds = driver.draw { random in Int64(random.ticks(-0.5...0.5) * 1e9) }
-    var configuration = configuration
-    // Room for two of the large values, so that they displace each other.
-    if index % 2 == 1 { configuration.cacheSize = .bytes(150_000) }
     state = Mutex(State(configuration: configuration))
   }
 
   var name: String { "node\(index + 1)" }
   var isUp: Bool { state.withLock { $0.process != nil } }
+  /// Whether a node has ever run here.
+  var isInstalled: Bool { state.withLock { $0.isInstalled } }
   private var dataPath: String { state.withLock { "\(directory)-\($0.turn)" } }
 
   /// Starts a node on the disk.
@@ -64,7 +64,7 @@ final class SimulatedHost: Sendable {
     }
     let crew = driver.add(Driver.Crew(executors: [network, disk], skewNanoseconds: skewNanoseconds))
     Task(executorPreference: network) { await node.work() }
-    state.withLock { $0.process = Process(node: node, threads: network, crew: crew) }
+    state.withLock { ($0.process, $0.isInstalled) = (Process(node: node, threads: network, crew: crew), true) }
   }
 
   /// Kills the node: nothing of what it was about to do is done, and what it has done is on the disk.
@@ -74,6 +74,9 @@ final class SimulatedHost: Sendable {
     network.cutConnections(of: index)
     try moveData()
   }
+
+  /// Puts an empty disk in, while no node runs.
+  func replaceDisk() { state.withLock { $0.turn += 1 } }
 
   /// Goes by other settings, at once if the node runs.
   func take(_ change: @Sendable (inout Configuration) -> Void) {

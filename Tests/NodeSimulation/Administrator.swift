@@ -1,0 +1,83 @@
+import KVCore
+import SimulationSupport
+import Synchronization
+
+/// Edits `[Peers]` and `Replicas=` on all hosts, one host after another, and does not wait for values to have moved.
+final class Administrator: Sendable {
+  /// What the files are to say.
+  private struct Wish: Sendable {
+    /// The numbers of the listed hosts.
+    var members: [Int]
+    var copies: Int
+  }
+
+  private let driver: Driver
+  private let hosts: [SimulatedHost]
+  private let setting: Setting
+  private let wish: Mutex<Wish>
+
+  init(of hosts: [SimulatedHost], _ setting: Setting, _ driver: Driver) {
+    (self.hosts, self.setting, self.driver) = (hosts, setting, driver)
+    wish = Mutex(Wish(members: Array(0..<setting.memberCount), copies: setting.copies))
+  }
+
+  /// The hosts that are listed.
+  var members: [SimulatedHost] { wish.withLock { $0.members }.map { hosts[$0] } }
+  var copies: Int { wish.withLock { $0.copies } }
+
+  /// Makes changes until that second.
+  func run(until endSeconds: Double) async throws {
+    while driver.seconds < endSeconds {
+      await pause(driver.draw { $0.ticks(setting.changesMembers ? 2...20 : 5...30) })
+      if setting.changesMembers { try await changeMembers() } else { await reorder() }
+    }
+  }
+
+  /// Gives all hosts the same list in another order.
+  func reorder(within seconds: Double = 2) async {
+    wish.withLock { wish in
+      let members = wish.members
+      wish.members = driver.draw { $0.shuffled(members) }
+    }
+    await publish(within: seconds)
+  }
+
+  /// Adds, removes or replaces a host, or changes the number of copies. A host that was removed goes on running, and may be added again.
+  private func changeMembers() async throws {
+    let (change, outsider, place) = driver.draw { [hosts] random in
+      let members = wish.withLock { $0.members }
+      let outsiders = hosts.indices.filter { !members.contains($0) }
+      return (random.below(4), outsiders.isEmpty ? nil : random.pick(outsiders), random.below(members.count))
+    }
+    wish.withLock { wish in
+      switch (change, outsider) {
+      case (0, _) where !setting.losesDisk: wish.copies = wish.copies == 1 ? 3 : 1
+      case (1, let outsider?): wish.members[place] = outsider
+      case (2, _) where wish.members.count > Setting.memberCountMin, (_, nil): wish.members.remove(at: place)
+      case (_, let outsider?): wish.members.append(outsider)
+      }
+    }
+    await publish(within: 2)
+    for host in members where !host.isInstalled { try host.start() }
+  }
+
+  private func publish(within seconds: Double) async {
+    let said = wish.withLock { $0 }
+    driver.note("list \(said.members.map { hosts[$0].name }.joined(separator: " ")), \(said.copies) copies")
+    for host in hosts {
+      // Another change may have overtaken this one.
+      let (peers, copies) = wish.withLock { ($0.members.map(SimulatedHost.peer), $0.copies) }
+      host.take { ($0.peers, $0.cluster.copies) = (peers, copies) }
+      await pause(driver.draw { $0.ticks(0...seconds / 8) })
+    }
+    await pause(driver.draw { $0.ticks(seconds / 2...seconds) })
+  }
+}
+
+extension Randomness {
+  mutating func shuffled<Element>(_ elements: [Element]) -> [Element] {
+    var elements = elements
+    shuffle(&elements)
+    return elements
+  }
+}
