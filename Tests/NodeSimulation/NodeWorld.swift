@@ -13,6 +13,7 @@ final class NodeWorld: Sendable {
   }
 
   private static let faultSeconds = 45.0
+  private static let startSeconds = 120.0
   /// How long each thing that must come true may take once no fault is left.
   private static let patienceSeconds = 300.0
 
@@ -63,7 +64,7 @@ final class NodeWorld: Sendable {
 
   private func live() async throws {
     for host in administrator.members { try host.start() }
-    try await readAll(at: administrator.members)
+    try await readAll(at: administrator.members, within: Self.startSeconds)
     driver.note("serves, with \(setting.copies) copies on \(setting.memberCount) hosts")
     let faults = Faults(driver: driver, network: network, hosts: hosts, administrator: administrator, setting: setting)
     try await withThrowingDiscardingTaskGroup { group in
@@ -77,23 +78,25 @@ final class NodeWorld: Sendable {
     try await readAll(at: administrator.members)
     try await eventually { await self.unsettled() }
     driver.note("settled")
+    if setting.splitsValues { try await eventually { try await self.problemWithParts() } }
     try await readWithoutSpareCopies()
   }
 
   /// Waits until nothing is wrong any more.
-  private func eventually(_ problem: () async -> String?) async throws(Violation) {
-    let deadline = driver.seconds + Self.patienceSeconds
-    while let problem = await problem() {
+  private func eventually(by deadline: Double? = nil, _ problem: () async throws -> String?) async throws {
+    let deadline = deadline ?? driver.seconds + Self.patienceSeconds
+    while let problem = try await problem() {
       guard driver.seconds < deadline else { throw Violation(description: problem) }
       await pause(2)
     }
   }
 
   /// Each of these hosts must be able to read every key.
-  private func readAll(at hosts: [SimulatedHost]) async throws(Violation) {
+  private func readAll(at hosts: [SimulatedHost], within seconds: Double = patienceSeconds) async throws {
+    let deadline = driver.seconds + seconds
     for key in 0..<Workload.keyCount {
       for host in hosts {
-        try await eventually {
+        try await eventually(by: deadline) {
           if case .found = await workload.operate(.get, key, at: host.index) { return nil }
           return "key \(key) cannot be read at \(host.name)"
         }
@@ -101,7 +104,7 @@ final class NodeWorld: Sendable {
     }
   }
 
-  /// What the cluster has still to do: follow its list, make its copies, and remove parts.
+  /// What the cluster has still to do: follow its list and make its copies.
   private func unsettled() async -> String? {
     var layouts: Set<Int> = []
     for host in hosts where host.isInstalled {
@@ -114,16 +117,15 @@ final class NodeWorld: Sendable {
       if let work = status.progress ?? status.repair { return "\(host.name) does not come to rest: \(work)" }
       layouts.insert(status.layout)
     }
-    guard layouts.count == 1 else { return "the hosts have the layouts \(layouts.sorted())" }
-    return setting.splitsValues ? await problemWithParts() : nil
+    return layouts.count == 1 ? nil : "the hosts have the layouts \(layouts.sorted())"
   }
 
   /// The parts of the values in force must stay, and all others go.
-  private func problemWithParts() async -> String? {
+  private func problemWithParts() async throws -> String? {
     var splitCount = 0
     for key in 0..<Workload.keyCount {
       guard case .found(let value) = await workload.operate(.get, key, at: administrator.members[0].index) else {
-        return "key \(key) has lost a part"
+        throw Violation(description: "key \(key) has lost a part")
       }
       if value.map(SimulatedClient.isLarge) == true { splitCount += 1 }
     }
