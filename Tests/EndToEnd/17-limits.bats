@@ -10,7 +10,8 @@ TOO_MANY='ERROR: node1: too many connections, try again later (MaxConnections=)'
 setup() {
   prepare_test_cluster
   cd "$BATS_TEST_TMPDIR" || return
-  configure all timeouts '[Limits]' HeaderTimeout=60s
+  # No connection ends because its time is up.
+  configure all timeouts '[Limits]' HeaderTimeout=1h IdleTimeout=1h ConnectTimeout=60s
   key=$(key_owned_by 1 key)
   other=$(key_owned_by 2 other)
 }
@@ -20,9 +21,14 @@ teardown() {
   kill_cluster
 }
 
+# await_free_places NODE: a connection keeps its place for a moment after its answer. The admin port tells without taking one.
+await_free_places() { eventually 10 has_metric "$1" kvnode_connections 0; }
+
 # start_crowd COUNT [NODE]: opens so many connections to node 1, or to that node, and keeps them, silent, until there is
-# a file `leave`.
+# a file `leave`. A silent connection that finds the places taken never gets one: so a crowd that is to fill them all comes
+# before other nodes start, whose connections count as clients' until their first request.
 start_crowd() {
+  await_free_places "${2:-1}"
   rm -f arrived
   setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/crowd.py" "127.0.0.${2:-1}" "$1" "$PWD/arrived" "$PWD/leave" \
     >crowd.out 2>crowd.err 3>&- </dev/null &
@@ -88,19 +94,26 @@ has_at_most_descriptors() { (($(descriptors) <= $1)); }
   eventually 10 is_served
 }
 
+# is_relaying: half a value has come from node 1 to node 2. It is sent again if a heartbeat had the only place for nodes.
+is_relaying() {
+  if [[ ! -e putter.pid ]] || has_ended putter; then
+    start_client putter 127.0.0.1 text="PUT $other 2000000\\n" bytes=1000000 read=1
+  fi
+  has_staged 2 1
+}
+
 @test "a relayed request that its owner has no connection for says so" {
   configure 2 limits '[Limits]' MaxConnections=1
-  start_node 1
   start_node 2
   # One client, and one value that is being relayed: clients and nodes are counted apart.
-  start_client holder 127.0.0.2 text=GET await="$PWD/leave"
-  eventually 10 turns_clients_away
-  start_client putter 127.0.0.1 text="PUT $other\\nvalue" await="$PWD/leave" reset
-  eventually 10 has_staged 2 1
+  start_crowd 1 2
+  turns_clients_away
+  start_node 1
+  eventually 10 is_relaying
   assert_equal "$(full 2)" "$(raw 1 "GET $other\n")"
   assert_equal "$(full 2)" "$(raw 1 "PUT $other\nvalue")"
-  touch leave
-  finish_client holder
+  end_crowd
+  kill "$(cat putter.pid)"
   finish_client putter
   eventually 10 relayed
 }
@@ -200,7 +213,6 @@ turns_clients_away() { [[ $(raw 2 "GET $other\n") == 'ERROR: '*'too many connect
 ask_owner() {
   local text="GET /$other HTTP/1.1\\r\\nHost: node2\\r\\n\\r\\n"
   start_client asker 127.0.0.2 text="$text${1:+$text}" read
-  # Far sooner than a connection is given up on which another request may come.
   eventually 20 has_ended asker
   finish_client asker
   assert_equal 0 "$client_status"
@@ -213,11 +225,11 @@ header() { tr -d '\r' <asker.out | sed -n "1,/^\$/s/^$1: //Ip"; }
 
 @test "an owner that has no place for clients still takes what other nodes relay to it" {
   configure 2 limits '[Limits]' MaxConnections=4
-  start_node 1
   start_node 2
   store_other
   start_crowd 4 2
   eventually 10 turns_clients_away
+  start_node 1
   assert_equal 200 "$(statuses 1 10)"
   cmp value got
   turns_clients_away
@@ -228,11 +240,11 @@ header() { tr -d '\r' <asker.out | sed -n "1,/^\$/s/^$1: //Ip"; }
 
 @test "a moment of too many connections at an owner spoils no relayed request for good" {
   configure 2 limits '[Limits]' MaxConnections=4
-  start_node 1
   start_node 2
   store_other
   start_crowd 4 2
   eventually 10 turns_clients_away
+  start_node 1
   # Whatever comes of these, it is over when the four have gone.
   statuses 1 5 >&2
   end_crowd
@@ -242,11 +254,11 @@ header() { tr -d '\r' <asker.out | sed -n "1,/^\$/s/^$1: //Ip"; }
 
 @test "silent clients past every limit shut out no relay" {
   configure 2 limits '[Limits]' MaxConnections=8
-  start_node 1
   start_node 2
   store_other
   start_crowd 200 2
   eventually 10 turns_clients_away
+  start_node 1
   assert_equal 200 "$(statuses 1 10)"
   cmp value got
   end_crowd
@@ -275,13 +287,14 @@ header() { tr -d '\r' <asker.out | sed -n "1,/^\$/s/^$1: //Ip"; }
   configure 2 limits '[Limits]' MaxConnections=1
   start_node 2
   store_other
+  await_free_places 2
   start_client idler 127.0.0.2 text="GET /$other HTTP/1.1\\r\\nHost: node2\\r\\n\\r\\n" read=20 touch="$PWD/answered" read
   eventually 10 test -e answered
   eventually 10 serves_clients
   eventually 10 has_ended idler
   finish_client idler
   assert_equal 0 "$client_status"
-  assert_equal 1 "$(grep -c '^HTTP/1\.1 ' idler.out)"
+  assert_equal $'HTTP/1.1 200 OK\r' "$(grep '^HTTP/1\.1 ' idler.out)"
 }
 
 @test "a client that is refused in HTTP is told that the connection ends, and it does" {
