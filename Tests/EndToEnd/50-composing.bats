@@ -16,6 +16,9 @@ setup() {
   node=(-H 'Kvnode-Relayed-By: node2' -H "Kvnode-Peers: $(fingerprint 1)")
 }
 
+# Nodes that only ended with the test's shell could still have their ports when the next test begins.
+teardown() { if [[ $CLUSTER == "$BATS_TEST_TMPDIR"/* ]]; then kill_cluster; fi; }
+
 # http CURL-ARGUMENT...: prints the status; the head is left in the file `fields` and the body in `body`.
 http() {
   : >body
@@ -168,7 +171,7 @@ compose() { http -T list -H 'Kvnode-Compose: yes' "${node[@]}" "${@:3}" "$(url "
 @test "a part that is damaged is not made into a value that looks whole" {
   random_file part 100000
   store_part 1 "$(at "$own" 1)" part >list
-  printf x | dd of="$(find "$CLUSTER/node1/values" -name "%00kvnode%2Fat%2F$(printf %04x "$(slot_of "$own")")%2F1")" \
+  printf 'not so' | dd of="$(find "$CLUSTER/node1/values" -name "%00kvnode%2Fat%2F$(printf %04x "$(slot_of "$own")")%2F1")" \
     bs=1 seek=500 conv=notrunc status=none
   assert_equal 500 "$(compose 1 "$own")"
   assert_equal 404 "$(http "$(url 1 "$own")")"
@@ -178,12 +181,14 @@ compose() { http -T list -H 'Kvnode-Compose: yes' "${node[@]}" "${@:3}" "$(url "
 # which owners 1 to 3 hold.
 start_copies() {
   local owner part
-  for owner in "${NODES[@]}"; do kill_node "$owner"; done
+  kill_cluster
+  # By the next test these numbers may be those of other processes.
+  rm -f "$CLUSTER"/node?.pid
   prepare_test_cluster
   rm -rf "$CLUSTER"/node?
   configure all copies '[Cluster]' Replicas=3
   configure all access '[Node]' AccessLog=yes
-  configure all limits '[Limits]' ConnectTimeout=1s
+  be_patient
   start_cluster
   for owner in "${NODES[@]}"; do eventually 30 has_layout "$owner"; done
   for part in 1 2; do
@@ -208,6 +213,12 @@ holds() {
   local slot
   slot=$(printf %04x "$(slot_of "$own")")
   cmp --silent "$CLUSTER/node$1/values/${slot:0:2}/$own" "$2"
+}
+
+# Has `list` name the first part seven times before the second, and `long` be that value.
+put_off_second_part() {
+  sed -i '1{p;p;p;p;p;p}' list
+  cat part1 part1 part1 part1 part1 part1 whole >long
 }
 
 # fetches: how often the value was sent to a node, or a client.
@@ -257,14 +268,13 @@ fetches() { cat "$CLUSTER"/node?.log | grep -F 'op=GET' | grep -cE "key=$own( |$
   kill -CONT "$(node_pid 2)"
   eventually 60 staging_is_empty 2
 
-  for _ in {1..6}; do cat list list >doubled && mv doubled list; done
-  compose 1 "$own" >status &
-  eventually 20 has_staged 3 20000000
-  kill_node 3
-  wait $!
-  assert_equal 204 "$(cat status)"
+  put_off_second_part
+  inject 3 pread64:signal=KILL "$(part_on 3 2)"
+  assert_equal 204 "$(compose 1 "$own")"
+  eventually 20 node_is_gone 3
+  wait "$tracer" "$(node_pid 3)" || true
+  has_staged 3 20000000
   start_node 3
-  for _ in {1..64}; do cat whole; done >long
   for owner in 1 2 3; do eventually 60 holds "$owner" long; done
 }
 
@@ -283,14 +293,20 @@ fetches() { cat "$CLUSTER"/node?.log | grep -F 'op=GET' | grep -cE "key=$own( |$
 }
 
 @test "a client that goes away while owners are waited for leaves nothing on any" {
+  local tracers=()
   start_copies 3000000
-  for _ in {1..6}; do cat list list >doubled && mv doubled list; done
+  # Neither gets to the end before it is stopped.
+  for owner in 2 3; do
+    inject "$owner" pread64:delay_exit=1000000000 "$(part_on "$owner" 2)"
+    tracers+=("$tracer")
+  done
   curl --silent -T list -H 'Kvnode-Compose: yes' "${node[@]}" "$(url 1 "$own")" &
   for owner in 2 3; do eventually 20 has_staged "$owner" 1000000; done
   kill -STOP "$(node_pid 2)" "$(node_pid 3)"
   eventually 60 has_sealed 1
   kill $!
   eventually 30 staging_is_empty 1
+  for tracer in "${tracers[@]}"; do end_injection; done
   kill -CONT "$(node_pid 2)" "$(node_pid 3)"
   for owner in 2 3; do eventually 30 staging_is_empty "$owner"; done
   assert_equal 404 "$(http "$(url 4 "$own")")"
