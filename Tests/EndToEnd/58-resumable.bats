@@ -39,9 +39,9 @@ state() { echo "$(http --head "$(url "$1" "$upload")") $(field Upload-Complete) 
 
 has_state() { [[ $(state "$1") == "$2" ]]; }
 
-# start_cutter BYTES: a link to node 1 at 127.0.0.5.
+# start_cutter BYTES [once]: a link to node 1 at 127.0.0.5.
 start_cutter() {
-  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/cutter.py" 127.0.0.5 127.0.0.1 "$1" cuts 3>&- </dev/null &
+  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/cutter.py" 127.0.0.5 127.0.0.1 "$1" cuts "${@:2}" 3>&- </dev/null &
   cutter=$!
   eventually 10 test -e cuts
 }
@@ -156,7 +156,7 @@ start_cutter() {
 @test "kvctl goes on where it was killed, although the node was killed too" {
   local client
   start_cluster
-  start_cutter 40000000
+  start_cutter 40000000 once
   "$KVCTL" put key "$LARGE" --node 127.0.0.5 3>&- &
   client=$!
   eventually 60 test -s cuts

@@ -1,10 +1,11 @@
 #!/usr/bin/python3
-"""A link to a node that is cut again and again: cutter.py ADDRESS UPSTREAM BYTES LOG
+"""A link to a node that is cut again and again: cutter.py ADDRESS UPSTREAM BYTES LOG [once]
 
 Each connection is reset once it has brought so many bytes to the node. At every other cut the node is told nothing, as when a lid is
-closed. LOG is made once it listens, and gets a line for each cut.
+closed. LOG is made once it listens, and gets a line for each cut. With `once`, new connections lead nowhere after the first.
 """
 import itertools
+import os
 import socket
 import struct
 import sys
@@ -12,7 +13,7 @@ import threading
 
 PORT = 7776
 CUTS = itertools.count()
-# The nodes' ends of the connections that fell silent.
+# The ends of connections that are kept open and silent.
 SILENT: list[socket.socket] = []
 
 
@@ -38,10 +39,10 @@ def serve(client: socket.socket, upstream: str, bytes_max: int, log: str) -> Non
     if not forward(client, node, bytes_max):
         answers.join()
         return
-    client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-    client.close()
     with open(log, "a", encoding="ascii") as file:
         print("cut", file=file)
+    client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    client.close()
     if next(CUTS) % 2:
         SILENT.append(node)
     else:
@@ -49,11 +50,15 @@ def serve(client: socket.socket, upstream: str, bytes_max: int, log: str) -> Non
 
 
 def main() -> None:
-    address, upstream, bytes_max, log = sys.argv[1:]
+    address, upstream, bytes_max, log, *once = sys.argv[1:]
     with socket.create_server((address, PORT)) as server:
         open(log, "w", encoding="ascii").close()
         while True:
-            threading.Thread(target=serve, args=(server.accept()[0], upstream, int(bytes_max), log), daemon=True).start()
+            client = server.accept()[0]
+            if once and os.path.getsize(log):
+                SILENT.append(client)
+            else:
+                threading.Thread(target=serve, args=(client, upstream, int(bytes_max), log), daemon=True).start()
 
 
 main()
