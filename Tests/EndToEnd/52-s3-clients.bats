@@ -20,6 +20,8 @@ setup() {
   start_killed
 }
 
+teardown() { kill_started; }
+
 @test "aws: buckets, large files in parts, sync both ways, presigned URLs" {
   aws() { command /usr/bin/aws --endpoint-url "$ENDPOINT" --no-cli-pager "$@"; }
   aws s3 mb s3://aws

@@ -29,6 +29,8 @@ setup() {
   start_killed
 }
 
+teardown() { kill_started; }
+
 @test "mc: a stream, a large file in parts, list, describe, mirror, remove" {
   fetched_client mc
   export MC_HOST_k=http://main:$SECRET@127.0.0.2:$PORT

@@ -29,6 +29,7 @@ start_copies_for_s3() {
   write_configurations
   configure_s3 "$@"
   configure all copies '[Cluster]' Replicas=3
+  be_patient
   start_cluster
   eventually 60 all_have_layout
 }
@@ -63,8 +64,20 @@ use_s3() {
 start_killed() {
   local node
   for node in "${NODES[@]}"; do
-    if node_is_gone "$node"; then start_node "$node"; fi
+    if node_is_gone "$node"; then start_for_test "$node"; fi
   done
+}
+
+# start_for_test N
+start_for_test() {
+  started_nodes[$1]=$1
+  start_node "$1"
+}
+
+# kill_started: for teardown. A node that only ended with the test's shell could still be dying when the next test looks for it.
+kill_started() {
+  local node
+  for node in "${started_nodes[@]}"; do kill_node "$node"; done
 }
 
 # killing N COMMAND...: kills node N once the command has brought it something, and starts it again after the command.
@@ -76,7 +89,7 @@ killing() {
   eventually 60 has_begun "$node" "$command"
   kill_node "$node"
   wait "$command"
-  start_node "$node"
+  start_for_test "$node"
 }
 
 # has_begun N COMMAND: node N has got something since, or all of it went to the others.
