@@ -12,6 +12,7 @@ setup_file() {
   found_cluster
   write_configurations
   configure_s3
+  be_patient
   start_cluster
 }
 

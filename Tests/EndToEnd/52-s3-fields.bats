@@ -8,6 +8,7 @@ load s3
 setup() {
   cd "$BATS_TEST_TMPDIR" || return
   prepare_test_cluster
+  be_patient
   configure_s3
   use_s3
 }
@@ -176,6 +177,8 @@ copies_agree() {
   inject "$node" fsetxattr:error=EIO:signal=KILL:when=2 "$file"
   tag "$(owner_of fields/large)" red
   eventually 20 node_is_gone "$node"
+  # Its last thread has the lock of the data directory.
+  wait "$(node_pid "$node")" || true
   run ! copies_agree
   start_node "$node"
   eventually 60 copies_agree

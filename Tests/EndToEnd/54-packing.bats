@@ -10,6 +10,7 @@ load s3
 setup() {
   cd "$BATS_TEST_TMPDIR" || return
   prepare_test_cluster
+  be_patient
   seq 1000000 >value
   key=$(key_owned_by 1 log)
   file=$(value_file "$key" "$key")
