@@ -15,14 +15,16 @@ declare -A clients
 
 main() {
   if [[ -z ${FAN_OUT_NAMESPACE-} ]]; then FAN_OUT_NAMESPACE=1 exec unshare --net --mount --propagation slave "$0" "$@"; fi
-  local host name before
+  local host name before patience=60s
   cd "$directory"
   make_network {1..6}
   mkdir node4
   truncate --size 128M disk
   mkfs.ext4 -q -m 0 disk
   mount -o loop disk node4
-  start_readers_cluster "$PWD" 1 6 Cache=64M MinFree=32M '[Limits]' ConnectTimeout=10s
+  # Whoever gives up on a source that is only slow costs the owner a transfer.
+  if [[ $event == STOP ]]; then patience=10s; fi
+  start_readers_cluster "$PWD" 1 6 Cache=64M MinFree=32M '[Limits]' "ConnectTimeout=$patience"
   head -c "$VALUE_BYTES" /dev/urandom >value
   fetch 1 model --upload-file value
   before=$(sent_bytes 1)
