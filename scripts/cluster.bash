@@ -84,17 +84,24 @@ node_answers() {
 
 node_is_gone() { process_is_gone "$(node_pid "$1")"; }
 
-# A zombie is gone too: only its parent has not asked for its status yet.
+# A zombie is gone too, once its last thread has ended: until then it has its ports and locks.
 process_is_gone() {
-  local state
-  state=$(sed 's/.*) //; s/ .*//' "/proc/$1/stat" 2>/dev/null) || return 0
-  [[ -z $state || $state == Z ]]
+  local status
+  status=$(cat "/proc/$1/status" 2>/dev/null) || return 0
+  [[ -z $status || $status == *$'State:\tZ'*$'Threads:\t1\n'* ]]
+}
+
+# is_stranger PID: the number of a node that has ended now belongs to a process that is not of this cluster or this shell.
+is_stranger() {
+  grep -qsa . "/proc/$1/cmdline" && ! grep -qsaF "$CLUSTER/" "/proc/$1/cmdline" &&
+    ! grep -qsxE "PPid:.$$" "/proc/$1/status"
 }
 
 # Ends a node as a power cut would, and returns once it is gone.
 kill_node() {
   local pid
   pid=$(node_pid "$1")
+  if is_stranger "$pid"; then return; fi
   kill -KILL "$pid" 2>/dev/null || true
   # A child is waited for, quietly; of others it can only be seen that they are gone.
   wait "$pid" 2>/dev/null || true
