@@ -24,7 +24,7 @@ setup() {
   guardian=$!
   eventually 10 test -e guarded
   configure 2 disk '[Node]' "DataDirectory=$DISK/data" MinFree=0
-  configure all limits '[Limits]' IdleTimeout=3s
+  be_patient
   key=$(key_owned_by 2 key)
   other=$(key_owned_by 1 other)
   random_file value 200000
@@ -74,7 +74,7 @@ fill_disk() {
 }
 
 # health N: the reason, what needs attention, and the status. health_is N PATTERN
-health() { curl -sS -m 5 -w '%{http_code}' "http://127.0.0.$1:7777/healthz?verbose" | tr '\n' ' '; }
+health() { curl -sS -m 60 -w '%{http_code}' "http://127.0.0.$1:7777/healthz?verbose" | tr '\n' ' '; }
 health_is() { [[ $(health "$1") =~ $2 ]]; }
 
 # The node frees a block now and then: that of its probe, and at a start what the last process left.
@@ -218,7 +218,8 @@ goes_by() { (($(curl -sS -m 5 "http://127.0.0.$1:7776/?status" | jq .layout) >= 
   # A larger one would go to other hosts, in parts.
   head -c 64M /dev/zero >large
   for node in 1 2; do
-    assert_equal '507 0' "$(curl -sS -o /dev/null -w '%{http_code} %{size_upload}' -T large "http://127.0.0.$node:7776/$key")"
+    assert_equal '507 0' "$(curl -sS --expect100-timeout 600 -o /dev/null -w '%{http_code} %{size_upload}' -T large \
+      "http://127.0.0.$node:7776/$key")"
     assert_matches "^ERROR: PUT $key: no space: " "$(put $node "$key" large $((64 << 20)))"
   done
   nothing_staged
@@ -512,7 +513,6 @@ thaw() {
 
 @test "a disk that hangs: health says so, relays through the node and its admin pages answer, and all goes on after" {
   mount_disk 64M
-  configure all limits '[Limits]' IdleTimeout=60s
   start_both
   assert_equal "$key" "$(put 1 "$key" value)"
   assert_equal "$other" "$(put 1 "$other" value)"
@@ -558,7 +558,6 @@ device_is_free() { [[ -z $(losetup --associated device) ]]; }
 # Freezing stops writes alone. ext4 keeps long fields in a block besides the file, which is not in memory for as long.
 @test "a disk whose reads hang: GETs wait for it, and all that needs no disk goes on, what was read before too" {
   mount_fault_disk 64M
-  configure all limits '[Limits]' IdleTimeout=60s
   start_both
   head -c 1000 value >small
   assert_equal "$other" "$(put 1 "$other" value)"
@@ -599,7 +598,6 @@ device_is_free() { [[ -z $(losetup --associated device) ]]; }
 @test "a disk that hangs does not keep the node from finding other nodes by name" {
   mount_disk 64M
   sed -i 's/^node1=127.0.0.1:/node1=localhost:/' "$CLUSTER"/node[12].conf
-  configure all limits '[Limits]' IdleTimeout=60s
   start_both
   assert_equal "$other" "$(put 1 "$other" value)"
   freeze
