@@ -73,6 +73,28 @@ fill_disk() {
   done
 }
 
+# between_probes COMMAND...: runs it while node 2 stands still, and is not in the midst of a look at its disk.
+between_probes() {
+  eventually 60 stops_between_probes
+  "$@"
+  kill -CONT "$(node_pid 2)"
+}
+
+stops_between_probes() {
+  kill -STOP "$(node_pid 2)"
+  if eventually 30 stands_still 2 && [[ ! -e $DISK/data/staging/probe ]]; then return; fi
+  kill -CONT "$(node_pid 2)"
+  return 1
+}
+
+# stands_still N: with all its threads.
+stands_still() { ! grep -q '^State:\s[^T]' /proc/"$(node_pid "$1")"/task/*/status; }
+
+take_all_inodes() {
+  local number=0
+  while : 2>/dev/null >"$DISK/filler$number"; do number=$((number + 1)); done
+}
+
 # health N: the reason, what needs attention, and the status. health_is N PATTERN
 health() { curl -sS -m 60 -w '%{http_code}' "http://127.0.0.$1:7777/healthz?verbose" | tr '\n' ' '; }
 health_is() { [[ $(health "$1") =~ $2 ]]; }
@@ -246,12 +268,14 @@ goes_by() { (($(curl -sS -m 5 "http://127.0.0.$1:7776/?status" | jq .layout) >= 
   mount_disk 64M -N 300
   start_both
   assert_equal "$key" "$(put 1 "$key" value)"
-  number=0
-  while : 2>/dev/null >"$DISK/filler$number"; do number=$((number + 1)); done
+  second=$(key_owned_by 2 second)
+  assert_equal "$second" "$(put 1 "$second" value)"
+  between_probes take_all_inodes
   assert_equal 507 "$(http_status PUT 1 "$key" -T value)"
   assert_matches "^ERROR: PUT $key: no space: " "$(put 2 "$key" value)"
   eventually 60 health_is 2 '^no space: .* 503$'
-  assert_equal '' "$(del 1 "$key")"
+  # One inode for the PUT, and one for a probe that may come at the same moment.
+  for name in "$key" "$second"; do assert_equal '' "$(del 1 "$name")"; done
   assert_equal "$key" "$(put 1 "$key" value)"
 }
 
@@ -260,7 +284,7 @@ goes_by() { (($(curl -sS -m 5 "http://127.0.0.$1:7776/?status" | jq .layout) >= 
   start_both
   assert_equal "$key" "$(put 1 "$key" value)"
   # As ext4 does with errors=remount-ro, whatever is open.
-  mount -o remount,abort "$DISK"
+  between_probes mount -o remount,abort "$DISK"
   put_fails 'openat: Read-only file system'
   assert_equal 500 "$(http_status PUT 1 "$key" -T value)"
   assert_equal "ERROR: DEL $key: unlinkat: Read-only file system" "$(del 1 "$key")"
@@ -482,7 +506,7 @@ EOF
   mount_disk 64M
   start_both
   assert_equal "$key" "$(put 1 "$key" value)"
-  rm -rf "$DISK/data"
+  between_probes rm -rf "$DISK/data"
   put_fails 'openat: No such file or directory'
   assert_equal "ERROR: GET $key: openat: No such file or directory" "$(get 1 "$key")"
   assert_equal "ERROR: DEL $key: openat: No such file or directory" "$(del 1 "$key")"
