@@ -547,12 +547,12 @@ thaw() {
   done
   eventually 10 health_is 2 '^the self-check has not come back for [0-9]+ s 503$'
   assert_equal '' "$(cat putter*.out)"
-  # Everything that needs no disk.
-  get 2 "$other" | timeout 5 cmp - value
-  assert_equal "$other" "$(timeout 5 nc -N 127.0.0.2 7776 < <(echo "PUT $other"; cat value))"
-  assert_matches 'kvnode_healthy 0' "$(curl -sS -m 5 http://127.0.0.2:7777/metrics)"
-  assert_matches '"node":"node1"' "$(curl -sS -m 5 http://127.0.0.2:7777/status)"
-  assert_matches '"health":"the self-check has not come back' "$(curl -sS -m 5 "http://127.0.0.2:7776/?status")"
+  # Everything that needs no disk. What did would get no answer before the thaw.
+  get 2 "$other" | timeout 60 cmp - value
+  assert_equal "$other" "$(timeout 60 nc -N 127.0.0.2 7776 < <(echo "PUT $other"; cat value))"
+  assert_matches 'kvnode_healthy 0' "$(curl -sS -m 60 http://127.0.0.2:7777/metrics)"
+  assert_matches '"node":"node1"' "$(curl -sS -m 60 http://127.0.0.2:7777/status)"
+  assert_matches '"health":"the self-check has not come back' "$(curl -sS -m 60 "http://127.0.0.2:7776/?status")"
   thaw
   for number in {1..24}; do
     finish_client "putter$number"
@@ -629,12 +629,13 @@ device_is_free() { [[ -z $(losetup --associated device) ]]; }
     start_client "putter$number" 127.0.0.2 text="PUT $(key_owned_by 2 "hung$number-") 5\\n" text=value shut read
   done
   eventually 10 health_is 2 ' 503$'
-  timeout 5 nc 127.0.0.2 7776 <<<"GET $other" | cmp - value
+  timeout 60 nc 127.0.0.2 7776 <<<"GET $other" | cmp - value
   thaw
 }
 
-# A disk whose every sync takes a second, and 100 clients that put small values into it for 15 s: from now on until
-# finish_puts. The service manager listens, and waits 10 s at the most for a sign of life.
+# start_puts_on_slow_disk SYNC-SECONDS SECONDS: a disk whose every sync takes so long, and 100 clients that put small values into
+# it for so long, once at least: from now on until finish_puts. The service manager listens, and waits 10 s at the most
+# for a sign of life.
 start_puts_on_slow_disk() {
   mount_disk 64M
   configure all limits '[Limits]' IdleTimeout=200s
@@ -644,8 +645,8 @@ start_puts_on_slow_disk() {
   start_node 1
   start_node 2 env NOTIFY_SOCKET="$PWD/notify" WATCHDOG_USEC=10000000
   assert_equal "$key" "$(put 1 "$key" value)"
-  inject 2 fsync:delay_exit=1000000
-  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/puts.py" 2 100 15 "$PWD/sent" >putters.out 3>&- </dev/null &
+  inject 2 "fsync:delay_exit=$1s"
+  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/puts.py" 2 100 "$2" "$PWD/sent" >putters.out 3>&- </dev/null &
   putters=$!
   eventually 20 test -e sent
 }
@@ -656,33 +657,37 @@ puts_are_under_way() { ! process_is_gone "$putters"; }
 finish_puts() {
   wait "$putters"
   assert_matches '^[0-9]{3,} acknowledged$' "$(cat putters.out)"
-  end_injection
 }
+
+# Each of the 100 has a file, with its name or without.
+all_puts_have_come() { (($(find "$DISK/data/values" "$DISK/data/staging" -type f ! -name probe ! -name "$key" | wc -l) >= 100)); }
 
 # Drops what the kernel holds of the stored value in memory, so that the next GET is of the disk.
 forget_value() { dd if="$(value_path "$key")" iflag=nocache count=0 status=none; }
 
 @test "beside PUTs that wait for a slow disk's syncs, GETs of what is there and of what is not do not wait" {
-  start_puts_on_slow_disk
+  # No sync ends before the injection does: a GET that waited for one would get no answer.
+  start_puts_on_slow_disk 3600 0
   none=$(key_owned_by 2 none)
-  rounds=0
-  while puts_are_under_way; do
-    # The PUTs alone would take 25 s one after another on 8 threads.
-    assert_equal "ERROR: GET $none: no such key" "$(timeout 10 nc 127.0.0.2 7776 <<<"GET $none")"
+  eventually 30 all_puts_have_come
+  for _ in {1..10}; do
+    assert_equal "ERROR: GET $none: no such key" "$(timeout 60 nc 127.0.0.2 7776 <<<"GET $none")"
     forget_value
-    timeout 10 nc 127.0.0.1 7776 <<<"GET $key" | cmp - value
-    rounds=$((rounds + 1))
+    timeout 60 nc 127.0.0.1 7776 <<<"GET $key" | cmp - value
   done
-  ((rounds > 3))
+  puts_are_under_way
+  end_injection
   finish_puts
 }
 
 @test "a slow disk that has many PUTs to sync is no sick one: health stays good, and the watchdog hears of the node" {
-  start_puts_on_slow_disk
+  start_puts_on_slow_disk 1 15
   while puts_are_under_way; do
     assert_equal 'ok 200' "$(health 2)"
+    sleep 0.2
   done
   finish_puts
+  end_injection
   kill "$manager"
   wait "$manager" || true
   read -r count longest <heard

@@ -2,7 +2,7 @@
 """A disk that hangs: freeze.py MOUNT READY
 
 Freezes the file system (FIFREEZE, as fsfreeze(8) does), so that whoever would write waits, makes the file READY, and
-thaws it when SIGTERM comes or after a minute: a frozen file system that is forgotten could never be unmounted.
+thaws it when SIGTERM comes or after ten minutes: a frozen file system that is forgotten could never be unmounted.
 """
 import fcntl
 import os
@@ -18,7 +18,7 @@ def main():
     signals = [signal.SIGTERM, signal.SIGALRM, signal.SIGINT, signal.SIGHUP]
     signal.pthread_sigmask(signal.SIG_BLOCK, signals)
     root = os.open(mount, os.O_RDONLY)
-    signal.alarm(60)
+    signal.alarm(600)
     fcntl.ioctl(root, FIFREEZE, 0)
     open(ready, "w").close()
     signal.sigwait(signals)
