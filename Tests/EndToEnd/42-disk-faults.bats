@@ -602,7 +602,9 @@ device_is_free() { [[ -z $(losetup --associated device) ]]; }
   get 2 "$key" | cmp - small
   forget_blocks
   touch hang
-  for name in "${hung[@]}"; do start_client "$name" 127.0.0.2 text="GET $name\\n" read; done
+  for name in "${hung[@]}"; do start_client "$name" 127.0.0.2 text="GET $name\\n" touch="$PWD/$name.sent" read; done
+  # While they start, the self-check may be late for want of a processor, and then come back.
+  for name in "${hung[@]}"; do eventually 30 test -e "$name.sent"; done
   eventually 30 health_is 2 '^the self-check has not come back for [0-9]+ s 503$'
   get 2 "$key" | timeout 30 cmp - small
   get 2 "$other" | timeout 30 cmp - value
