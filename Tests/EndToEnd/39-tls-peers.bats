@@ -27,6 +27,8 @@ reload() {
 
 reloaded_more_than() { (($(grep -c 'configuration reloaded' "$CLUSTER/node$1.log") > $2)); }
 
+health_tells() { [[ $(curl --silent 'http://127.0.0.1:7777/healthz?verbose') == *"$1"* ]]; }
+
 # Every node stores for every owner, and every node reads it.
 all_serve() {
   local node other key
@@ -106,7 +108,8 @@ claims() { printf '%s\n' -H "Kvnode-Relayed-By: node$1" -H "Kvnode-Peers: $(fing
   use_tls 1 Peers=required "PeerAuthorities=$CLUSTER/pem/absent.pem"
   kill -HUP "$(node_pid 1)"
   eventually 10 grep -q 'the new configuration is refused, the old one stays in force' "$CLUSTER/node1.log"
-  assert_matches 'absent.pem: No such file or directory' "$(curl --silent http://127.0.0.1:7777/healthz?verbose)"
+  # The log has it first.
+  eventually 10 health_tells 'absent.pem: No such file or directory'
   assert_equal 0 "$(grep -c 'configuration reloaded' "$CLUSTER/node1.log" || true)"
 }
 
@@ -228,15 +231,15 @@ nothing_is_missing() {
     sed -i '/^node4=/d' "$CLUSTER/node$node.conf"
     reload "$node"
   done
-  eventually 60 knows_that_it_may_go 4
+  for node in "${NODES[@]}"; do eventually 60 goes_without_node4 "$node"; done
   for node in 2 3; do get "$node" "$own" | cmp - value; done
   assert_equal "ERROR: GET $own: node4 is no node of this cluster (Peers= in [TLS])" "$(get 4 "$own")"
   assert_equal 403 "$(tell_to_look 4)"
   assert_equal "MESSAGE: only nodes of this cluster may ask that" "$(tail -1 body)"
 }
 
-# knows_that_it_may_go N: the layout that it goes by is the one without it.
-knows_that_it_may_go() {
+# goes_without_node4 N: the layout that node N goes by is the one without it.
+goes_without_node4() {
   local told
   told=$(curl --silent "http://127.0.0.$1:7776/?layout" | jq -c '[.next, [.current.members[].name]]')
   [[ $told == '[null,["node1","node2","node3"]]' ]]

@@ -276,6 +276,8 @@ has_layout_everywhere() {
   kill_node 1
   start_node 1
   if ((count > 0)); then count=3; fi
+  has_all_lines() { (($(lines) >= count)); }
+  eventually 20 has_all_lines
   assert_equal "$count" "$(lines)"
   random_file value 3000000
   own=$(key_owned_by 1 own)

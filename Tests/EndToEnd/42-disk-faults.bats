@@ -759,6 +759,7 @@ forget_value() { dd if="$(value_path "$key")" iflag=nocache count=0 status=none;
   assert_matches "lost: values/../$key \\(key $key\\): " "$output"
   assert_metric 2 kvnode_damaged_values_total 1
   eventually 20 has_metric 2 kvnode_quarantined_files 1
+  eventually 20 log_has 2 'a damaged value was moved away'
   assert_matches "key=$key .*a damaged value was moved away" "$(cat "$CLUSTER/node2.log")"
   kill_node 2
   start_node 2
