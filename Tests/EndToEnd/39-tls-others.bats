@@ -151,6 +151,7 @@ listen node2
 CONFIGURATION
   haproxy -db -f haproxy.cfg >haproxy.log 2>&1 3>&- &
   proxy=$!
+  eventually 20 nc -z 127.0.0.5 7776
   start_cluster
   random_file value 10000000
   key=$(key_owned_by 2 far)

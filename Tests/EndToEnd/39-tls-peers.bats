@@ -194,7 +194,7 @@ claims() { printf '%s\n' -H "Kvnode-Relayed-By: node$1" -H "Kvnode-Peers: $(fing
     put "$node" "key$node" value
     for other in "${NODES[@]}"; do get "$other" "key$node" | cmp - value; done
   done
-  kill -KILL "$(node_pid 2)"
+  kill_node 2
   for node in 1 3 4; do
     put "$node" "late$node" value
     for other in 1 3 4; do get "$other" "late$node" | cmp - value; done

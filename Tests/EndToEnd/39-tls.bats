@@ -227,7 +227,7 @@ has_layout_everywhere() {
   assert_equal "78 kvctl: $CLUSTER/absent: No such file or directory" "$status $output"
   # The other end speaks no TLS.
   configure 1 tls
-  kill -KILL "$(node_pid 1)"
+  kill_node 1
   start_node 1
   run kvctl --node https://127.0.0.1 --ca "$certificate" stat key
   assert_equal 4 "$status"
