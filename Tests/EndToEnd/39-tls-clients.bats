@@ -8,6 +8,7 @@ load certificates
 setup() {
   cd "$BATS_TEST_TMPDIR" || return
   prepare_test_cluster
+  be_patient
   KVCTL=${KVNODE%/*}/kvctl
   mkdir "$CLUSTER/pem"
   make_authority hosts
@@ -139,7 +140,7 @@ url() { echo "https://127.0.0.$1:7776/$2"; }
 @test "Required=all turns away nodes, and other hosts at the admin port, that do not encrypt" {
   use_tls Required=all
   for node in "${NODES[@]}"; do
-    configure "$node" admin '[Node]' "AdminListen=0.0.0.0:1777$node" '[Limits]' ConnectTimeout=2s
+    configure "$node" admin '[Node]' "AdminListen=0.0.0.0:1777$node"
   done
   start_cluster
   own=$(key_owned_by 1 own)

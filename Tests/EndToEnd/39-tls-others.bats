@@ -9,6 +9,7 @@ setup() {
   proxy=
   cd "$BATS_TEST_TMPDIR" || return
   prepare_test_cluster
+  be_patient
   mkdir "$CLUSTER/pem"
   make_authority ours
   for node in "${NODES[@]}"; do
@@ -142,7 +143,7 @@ passes_values() {
   cat >haproxy.cfg <<CONFIGURATION
 defaults
   mode tcp
-  timeout connect 4s
+  timeout connect 100s
   timeout client 100s
   timeout server 100s
 listen node2
@@ -166,7 +167,7 @@ CONFIGURATION
   start_node 1
   # The authority is not one that the world trusts; everything else about the encryption counts. HTTP's fields are left out:
   # Strict-Transport-Security would send browsers by TLS to all other ports of the host, too.
-  timeout 250 testssl --quiet --color 0 --warnings off --openssl /usr/bin/openssl --add-ca "$ca" \
+  timeout 800 testssl --quiet --color 0 --warnings off --openssl /usr/bin/openssl --add-ca "$ca" \
     --jsonfile found.json --protocols --std --server-defaults --vulnerable --fs --server-preference https://127.0.0.1:7776 >told || true
   jq -r '.[] | select(.severity | IN("LOW", "MEDIUM", "HIGH", "CRITICAL")) | "\(.id) \(.severity) \(.finding)"' found.json |
     grep -vE '^cert_|^OCSP|^DNS_CAA' >weak || true

@@ -8,6 +8,7 @@ load certificates
 setup() {
   cd "$BATS_TEST_TMPDIR" || return
   prepare_test_cluster
+  be_patient
   mkdir "$CLUSTER/pem"
   make_authority ours
   for node in "${NODES[@]}"; do
@@ -185,7 +186,6 @@ claims() { printf '%s\n' -H "Kvnode-Relayed-By: node$1" -H "Kvnode-Peers: $(fing
 @test "copies, repair and listings go encrypted" {
   for node in "${NODES[@]}"; do use_tls "$node" Peers=required; done
   configure all cluster '[Cluster]' Replicas=3
-  configure all limits '[Limits]' ConnectTimeout=1s
   rm -rf "$CLUSTER"/node?
   start_cluster
   eventually 60 has_layout_everywhere

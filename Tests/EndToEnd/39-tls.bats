@@ -7,6 +7,7 @@ load support
 setup() {
   cd "$BATS_TEST_TMPDIR" || return
   prepare_test_cluster
+  be_patient
   certificate=$CLUSTER/certificate.pem
   key=$CLUSTER/key.pem
   make_certificate first
@@ -34,7 +35,7 @@ http() { curl --silent --show-error --max-time 60 --cacert "$certificate" "$@"; 
 
 classic() { timeout 60 /usr/bin/python3 "$HELPERS/tls_client.py" "127.0.0.$1" "$certificate" "${@:2}"; }
 
-subject() { timeout 10 openssl s_client -connect 127.0.0.1:7776 </dev/null 2>/dev/null | sed -n 's/^subject=CN = //p'; }
+subject() { timeout 60 openssl s_client -connect 127.0.0.1:7776 </dev/null 2>/dev/null | sed -n 's/^subject=CN = //p'; }
 
 has_subject() { [[ $(subject) == "$1" ]]; }
 
@@ -295,8 +296,32 @@ has_reloaded() { (($(grep -c 'configuration reloaded' "$CLUSTER/node1.log") == $
   run ! http --tls-max 1.2 "$(url 1 "$own")"
 }
 
+# begin_handshakes: 200 that never go on. The process `holder` ends when the node has closed them all.
+begin_handshakes() {
+  rm -f held
+  setpriv --pdeathsig KILL /usr/bin/python3 -c '
+import socket
+held = []
+for _ in range(200):
+    held.append(socket.create_connection(("127.0.0.1", 7776), timeout=300))
+    held[-1].sendall(b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03")
+open("held", "w").close()
+for s in held:
+    while s.recv(1000): pass
+' 3>&- &
+  holder=$!
+  eventually 30 test -e held
+}
+
+# reload_with COUNT HEADER-TIMEOUT: the COUNTth reload of node 1.
+reload_with() {
+  configure 1 limits '[Limits]' "HeaderTimeout=$2" IdleTimeout=1h
+  kill -HUP "$(node_pid 1)"
+  eventually 20 has_reloaded "$1"
+}
+
 @test "handshakes that are nonsense, broken off or never ended cost nobody else anything" {
-  configure 1 limits '[Limits]' HeaderTimeout=2s
+  configure 1 limits '[Limits]' HeaderTimeout=1h IdleTimeout=1h
   start_node 1
   own=$(key_owned_by 1 own)
   http --fail --upload-file "$certificate" "$(url 1 "$own")"
@@ -305,21 +330,16 @@ has_reloaded() { (($(grep -c 'configuration reloaded' "$CLUSTER/node1.log") == $
     # Nothing but an alert, if anything.
     if [[ -s answer ]]; then assert_equal 15 "$(head -c 1 answer | xxd -p)"; fi
   done
-  /usr/bin/python3 -c '
-import socket, time
-held = [socket.create_connection(("127.0.0.1", 7776)) for _ in range(200)]
-for s in held: s.sendall(b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03")
-open("held", "w").close()
-for s in held:
-    s.settimeout(20)
-    while s.recv(1000): pass
-' 3>&- &
-  holder=$!
-  eventually 10 test -e held
+  begin_handshakes
   for _ in {1..10}; do http --fail "$(url 1 "$own")" | cmp - "$certificate"; done
-  # Each is closed when its time is over.
+  kill "$holder"
+  wait "$holder" || true
+  # Each is closed when its time is over. So short a time would be over for other handshakes too, on a busy machine.
+  reload_with 1 2s
+  begin_handshakes
   wait "$holder"
   eventually 10 has_metric 1 'kvnode_connections' 0
+  reload_with 2 1h
   http --fail "$(url 1 "$own")" | cmp - "$certificate"
 }
 
