@@ -121,6 +121,7 @@ url() { echo "https://127.0.0.$1:7776/$2"; }
 }
 
 @test "nodes go on with earlier sessions among themselves" {
+  token_of chief all
   start_cluster
   random_file value 3000000
   key=$(key_owned_by 2 far)
@@ -133,6 +134,8 @@ url() { echo "https://127.0.0.$1:7776/$2"; }
     readers+=($!)
   done
   wait "${readers[@]}"
+  # They may have come one after another. A DELETE always gets a new connection.
+  assert_equal 204 "$(http -H 'Authorization: Bearer chief' --request DELETE "$(url 1 "$key")")"
   curl --silent -H 'Authorization: Bearer watch' http://127.0.0.2:7777/metrics >metrics
   (($(sed -n 's/^kvnode_tls_handshakes_total{resumed="yes"} //p' metrics) > 0))
 }
