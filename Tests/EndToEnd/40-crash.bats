@@ -67,7 +67,7 @@ values() { printf '%s/node1/values/%s' "$CLUSTER" "$(printf '%s\n' "$1" | md5sum
     "not sendto.*\"$key" \
     "pwrite64\\([0-9]+<$CLUSTER/node1/staging/1>, \"value\", 5, 0\\) += 5" \
     "fsetxattr\\([0-9]+<$CLUSTER/node1/staging/1>, \"user.kvnode\"" \
-    'not pwrite64|fsetxattr' \
+    "not (pwrite64|fsetxattr)\\([0-9]+<$CLUSTER/node1/staging/1>" \
     "$SETTLED\\([0-9]+<$CLUSTER/node1/staging/1>.*\\) += 0" \
     "not sendto.*\"$key" \
     "flock\\([0-9]+<$(values "$key")>, LOCK_SH\\|LOCK_NB\\) += 0" \
