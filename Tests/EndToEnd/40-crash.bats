@@ -169,12 +169,14 @@ values() { printf '%s/node1/values/%s' "$CLUSTER" "$(printf '%s\n' "$1" | md5sum
 # The protocol's weak spot: to a classic client "nothing" is the success of a DEL and the value of 0 bytes. So a death
 # before the answer must be a reset.
 @test "a node that is killed before it answers a classic DEL or GET resets the connection" {
+  be_patient
   start_node 1
   start_node 2
   key=$(key_owned_by 2 key)
   raw 1 "PUT $key\nvalue"
   for verb in DEL GET PUT; do
     kill -STOP "$(node_pid 2)"
+    eventually 10 stands_still 2
     start_client asker 127.0.0.1 text="$verb $key\\n" shut touch="$PWD/asked" read
     eventually 10 test -e asked
     # The relay has passed the request on, and waits.
@@ -188,6 +190,9 @@ values() { printf '%s/node1/values/%s' "$CLUSTER" "$(printf '%s\n' "$1" | md5sum
     start_node 1
   done
 }
+
+# stands_still N: with all its threads.
+stands_still() { ! grep -q '^State:\s[^T]' /proc/"$(node_pid "$1")"/task/*/status; }
 
 # Node 2, which is stopped, has not read something yet.
 request_waits() { [[ -n $(ss -Htn state established 'src 127.0.0.2:7776' | awk '$1 > 0') ]]; }
