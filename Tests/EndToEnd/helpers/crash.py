@@ -4,6 +4,7 @@
 Two nodes, so that each is owner and relay. A round is a little load, one kill or two, a restart, and a look at
 everything that was touched.
 """
+import http.client
 import os
 import random
 import sys
@@ -24,6 +25,25 @@ def strike(nodes, generator):
     for node in victims:
         node.await_end()
     return victims
+
+
+def connection_count(node):
+    admin = http.client.HTTPConnection(node.host, 7777, timeout=60)
+    admin.request("GET", "/metrics")
+    lines = admin.getresponse().read().decode().splitlines()
+    admin.close()
+    return sum(float(line.split()[1]) for line in lines if line.startswith(("kvnode_connections ", "kvnode_peer_connections ")))
+
+
+def await_alone(node):
+    """Waits until a node has served all that its killed peer had sent: a DEL under way leaves no trace in staging/."""
+    # Connections are accepted in order, and counted from then on.
+    node.await_service()
+    deadline = time.monotonic() + 60
+    while connection_count(node):
+        if time.monotonic() > deadline:
+            sys.exit("node%d keeps connections that have nobody at the other end" % node.number)
+        time.sleep(0.01)
 
 
 def await_quiet(node):
@@ -55,6 +75,8 @@ def main():
         victims = strike(nodes, generator)
         kills += len(victims)
         load.pause()
+        for node in set(nodes) - set(victims):
+            await_alone(node)
         leftovers += sum(len(node.staged()) for node in victims)
         for node in victims:
             node.start()
