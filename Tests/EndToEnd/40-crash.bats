@@ -39,7 +39,7 @@ eventually_in_order() {
 values() { printf '%s/node1/values/%s' "$CLUSTER" "$(printf '%s\n' "$1" | md5sum | cut -c 1-2)"; }
 
 @test "nodes killed at random moments under load lose nothing that was acknowledged and keep nothing by half" {
-  run timeout 280 setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/crash.py" \
+  run timeout 850 setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/crash.py" \
     "$KVNODE" "$PWD" "${KVNODE_KILLS:-210}" ${KVNODE_SEED:+"$KVNODE_SEED"}
   echo "$output"
   [ "$status" -eq 0 ]

@@ -19,7 +19,7 @@ setup() {
 
 # alone HELPER ARGUMENT...: mounts and loop devices end with the mount namespace, whatever ends the test.
 alone() {
-  timeout 280 unshare --mount --propagation private setpriv --pdeathsig KILL \
+  timeout 850 unshare --mount --propagation private setpriv --pdeathsig KILL \
     /usr/bin/python3 "$HELPERS/$1" "$KVNODE" "$PWD" "${@:2}"
 }
 

@@ -299,7 +299,8 @@ class Rig:
         self.node.kill()
         self.node.await_end()
         run("umount", self.mounted)
-        run("umount", self.device)
+        # Whoever looks through the loop devices keeps this one for a moment. The server ends when it is gone.
+        run("umount", "--lazy", self.device)
         os.waitpid(server, 0)
 
     def mount(self, image):
