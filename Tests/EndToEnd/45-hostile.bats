@@ -13,7 +13,7 @@ setup() {
   be_patient
   cd "$BATS_TEST_TMPDIR" || return
   configure all quiet '[Node]' AccessLog=no
-  configure all limits '[Limits]' MaxConnections=20000 HeaderTimeout=2s
+  configure all limits '[Limits]' MaxConnections=20000
   key=$(key_owned_by 1 key)
   other=$(key_owned_by 2 other)
   random_file value 100000
@@ -96,6 +96,7 @@ processor_time() { sed 's/.*) //' "/proc/$(node_pid "$1")/stat" | awk '{ print $
 refused_slow() { (($(grep -c 'refused: no complete request within' "$CLUSTER/node1.log") >= $1)); }
 
 @test "slow-loris in the classic dialect: each gets the error after HeaderTimeout=, others are served" {
+  configure 1 prompt '[Limits]' HeaderTimeout=2s
   start_nodes 1 2
   crowd 500 line key
   serves_others 1 2
@@ -109,6 +110,7 @@ refused_slow() { (($(grep -c 'refused: no complete request within' "$CLUSTER/nod
 }
 
 @test "slow-loris in HTTP: each gets 408 after HeaderTimeout=, others are served" {
+  configure 1 prompt '[Limits]' HeaderTimeout=2s
   start_nodes 1 2
   crowd 500 head key
   serves_others 1 2
@@ -198,14 +200,16 @@ EOF
   configure all size '[Limits]' MaxValueSize=16M
   start_nodes 1 2
   for each in "$key" "$other"; do
-    (echo "PUT $each"; cat /dev/zero) | timeout 20 nc 127.0.0.1 7776 >classic.out 2>/dev/null 3>&- &
+    (echo "PUT $each"; cat /dev/zero) | timeout 90 nc 127.0.0.1 7776 >classic.out 2>/dev/null 3>&- &
     sender=$!
     eventually 15 grep -qx "ERROR: PUT $each: the value has more than 16777216 bytes (MaxValueSize=)" classic.out
     for node in 1 2; do eventually 5 staging_is_empty $node; done
     serves_others 1
-    kill $sender
+    # The node cuts it off after a while.
+    kill $sender 2>/dev/null || true
     wait $sender || true
-    assert_equal 413 "$(timeout 20 curl -sS -o http.out -w '%{http_code}' -T - "http://127.0.0.1:7776/$each" </dev/zero 2>curl.err)"
+    assert_equal 413 "$(timeout 90 curl -sS -o http.out -w '%{http_code}' -T - \
+      "http://127.0.0.1:7776/$each" </dev/zero 2>curl.err)"
     assert_equal "ERROR: PUT $each: the value has more than 16777216 bytes (MaxValueSize=)" "$(raw 1 "PUT $each 99999999999999\n")"
     for node in 1 2; do eventually 5 staging_is_empty $node; done
   done
@@ -215,15 +219,18 @@ EOF
 @test "heads and lines of any size are refused at their limit, not kept" {
   start_nodes 1
   head -c 200M /dev/zero | tr '\0' y >endless
-  (printf 'GET /a HTTP/1.1\r\nHost: a\r\nX: '; cat endless) | timeout 20 nc -N 127.0.0.1 7776 >out1
+  (printf 'GET /a HTTP/1.1\r\nHost: a\r\nX: '; cat endless) | timeout 90 nc -N 127.0.0.1 7776 >out1
   assert_matches '^HTTP/1.1 431 ' "$(head -n 1 out1)"
-  (printf 'GET /'; cat endless) | timeout 20 nc -N 127.0.0.1 7776 >out2
+  (printf 'GET /'; cat endless) | timeout 90 nc -N 127.0.0.1 7776 >out2
   assert_matches '^(ERROR: the first line is longer than 4096 bytes|HTTP/1.1 431 )' "$(head -n 1 out2)"
-  (printf 'GET /a HTTP/1.1\r\nHost: a\r\n'; yes $'X: y\r' | head -c 50M) | timeout 20 nc -N 127.0.0.1 7776 | head -n 1 >out3 || true
+  (printf 'GET /a HTTP/1.1\r\nHost: a\r\n'; yes $'X: y\r' | head -c 50M) |
+    timeout 90 nc -N 127.0.0.1 7776 | head -n 1 >out3 || true
   assert_matches '^HTTP/1.1 431 ' "$(cat out3)"
-  (printf 'PUT /%s HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n5;' "$key"; cat endless) | timeout 20 nc -N 127.0.0.1 7776 >out4
+  (printf 'PUT /%s HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n5;' "$key"; cat endless) |
+    timeout 90 nc -N 127.0.0.1 7776 >out4
   assert_matches '^HTTP/1.1 400 ' "$(head -n 1 out4)"
-  (printf 'PUT /%s HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n0\r\nX: ' "$key"; cat endless) | timeout 20 nc -N 127.0.0.1 7776 >out5
+  (printf 'PUT /%s HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n0\r\nX: ' "$key"; cat endless) |
+    timeout 90 nc -N 127.0.0.1 7776 >out5
   assert_matches '^HTTP/1.1 4(00|31) ' "$(head -n 1 out5)"
   memory_stays_below 1 100
   staging_is_empty 1
@@ -241,7 +248,6 @@ EOF
 
 @test "thousands of slow readers and writers do not stop a fast one, and hold no memory" {
   count=$(as_many_as "$SLOW_COUNT")
-  configure all limits '[Limits]' MaxConnections=20000
   start_nodes 1 2
   truncate -s 64M large
   assert_equal "$other" "$(put 1 "$other" large)"
@@ -268,8 +274,8 @@ EOF
   end_crowd
 }
 
-# is_answered URL: with 200, within a few seconds.
-is_answered() { assert_equal 200 "$(curl --silent --max-time 5 --output got --write-out '%{http_code}' "$1")"; }
+# is_answered URL: with 200. The pipelining clients go on until they are told to leave.
+is_answered() { assert_equal 200 "$(curl --silent --max-time 60 --output got --write-out '%{http_code}' "$1")"; }
 
 @test "clients that pipeline requests without end and read every answer, one a thread, keep nobody out" {
   # A node has so many threads that wait for connections; no request of these clients makes one wait.

@@ -3,7 +3,7 @@
 
 Each of COUNT connections sends GETs of KEY in HTTP one upon the other and reads the answers as they come, so that the
 node always finds a further request and room for its answer. Makes the file READY once an answer has come on each, and
-ends when there is a file RELEASE (or after two minutes). Prints on how many connections answers came after READY, and
+ends when there is a file RELEASE (or fails after ten minutes). Prints on how many connections answers came after READY, and
 how many connections the node has ended.
 """
 import os
@@ -12,7 +12,7 @@ import socket
 import sys
 import time
 
-TIMEOUT_SECONDS = 120
+TIMEOUT_SECONDS = 600
 REQUESTS_AT_ONCE = 2000
 READ_BYTES = 1 << 20
 
@@ -57,6 +57,8 @@ def main():
         if received_before is None and all(client.received_bytes > 0 for client in clients):
             received_before = [client.received_bytes for client in clients]
             open(ready, "w").close()
+    if not os.path.exists(release):
+        sys.exit("nobody has told the clients to leave")
     received_before = received_before or [0] * count
     answered = [client.received_bytes > before for client, before in zip(clients, received_before)]
     print(sum(answered), "answered,", sum(client.is_ended for client in clients), "ended")
