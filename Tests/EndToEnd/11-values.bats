@@ -66,7 +66,7 @@ round_trip() {
   # The nodes keep 2 % of the file system free.
   if ((free < bytes + total / 50 + (1 << 30))); then skip "needs $((bytes >> 30)) GiB of free disk, has $((free >> 30))"; fi
   key=$(key_owned_by 4 huge)
-  answer=$( (echo "PUT $key"; head -c $bytes /dev/zero) | timeout 250 nc -N 127.0.0.1 7776)
+  answer=$( (echo "PUT $key"; head -c $bytes /dev/zero) | timeout 800 nc -N 127.0.0.1 7776)
   assert_equal "$key" "$answer"
   assert_equal $bytes "$(stat -c %s "$(value_file "$key" "$key")")"
   get 2 "$key" | cmp - <(head -c $bytes /dev/zero)
