@@ -5,10 +5,8 @@
 load support
 
 setup_file() {
-  export CLUSTER=$BATS_FILE_TMPDIR/cluster
-  require_free_ports
-  write_test_configurations
-  configure all limits '[Limits]' MaxValueSize=1M HeaderTimeout=500ms IdleTimeout=2s
+  prepare_suite_cluster
+  configure all limits '[Limits]' MaxValueSize=1M ConnectTimeout=1h HeaderTimeout=1h IdleTimeout=1h
   start_cluster
 }
 teardown_file() { kill_cluster; }
@@ -20,9 +18,29 @@ setup() {
   other=$(key_owned_by 2 other)
 }
 
+teardown() {
+  if [[ ${is_shortened-} ]]; then reload_with; fi
+}
+
+# shorten TIMEOUT=SPAN: for node 1 and this test alone, since it would also hit clients that a busy machine holds up.
+shorten() {
+  is_shortened=1
+  reload_with "$1"
+}
+
+reload_with() {
+  configure 1 shortened '[Limits]' "$@"
+  : >"$CLUSTER/node1.log"
+  kill -HUP "$(node_pid 1)"
+  eventually 30 log_has 1 'configuration reloaded'
+}
+
 # answers FORMAT LINE: node 1 answers what printf makes of FORMAT with the line, and its LF, alone.
 answers() {
-  raw 1 "$1" >answer
+  # printf writes line by line, and a byte too many is waited for only briefly.
+  # shellcheck disable=SC2059 # The format is the request.
+  printf "$1" >request
+  talk 1 -N <request >answer
   cmp answer <(printf '%s\n' "$2") || assert_equal "$2" "$(cat answer)"
 }
 
@@ -136,6 +154,7 @@ absent() {
 }
 
 @test "a client that does not finish its line within HeaderTimeout=" {
+  shorten HeaderTimeout=500ms
   start_client slow 127.0.0.1 text='GET ke' read
   finish_client slow
   assert_equal 0 "$client_status"
@@ -143,6 +162,7 @@ absent() {
 }
 
 @test "a client that says nothing within HeaderTimeout= is told nothing" {
+  shorten HeaderTimeout=500ms
   # What it sends at last would otherwise take the error for its answer.
   for text in '' '\r\n'; do
     start_client silent 127.0.0.1 text="$text" read
@@ -153,6 +173,7 @@ absent() {
 }
 
 @test "a client that sends a byte now and then does not stretch HeaderTimeout=" {
+  shorten HeaderTimeout=500ms
   for _ in {1..20}; do
     echo -n x
     sleep 0.1
@@ -161,6 +182,7 @@ absent() {
 }
 
 @test "a client that stops in the midst of its value for IdleTimeout=" {
+  shorten IdleTimeout=2s
   for key in "$own" "$other"; do
     start_client idle 127.0.0.1 text="PUT $key\\n" bytes=100000 read
     finish_client idle
@@ -171,15 +193,15 @@ absent() {
 }
 
 @test "a client that does not take its value for IdleTimeout= is reset" {
+  shorten IdleTimeout=2s
   # Larger than what sockets hold, and put by hand: MaxValueSize= is for those who PUT.
   for key in "$own" "$other"; do
     truncate -s 128M "$(value_file "$key" "$key")"
     start_client deaf 127.0.0.1 text="GET $key\\n" read=1000 await="$BATS_TEST_TMPDIR/reset-$key" read
-    eventually 10 log_has 1 'connection reset'
+    eventually 10 grep -q " key=$key .*connection reset" "$CLUSTER/node1.log"
     touch "reset-$key"
     finish_client deaf
     assert_equal 104 "$client_status"
-    : >"$CLUSTER/node1.log"
     rm "$(value_file "$key" "$key")"
   done
 }
