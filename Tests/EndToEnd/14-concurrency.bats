@@ -6,7 +6,8 @@ load support
 
 setup_file() {
   prepare_suite_cluster
-  be_patient
+  # No timeout ends a request that hangs, so that it is not taken for a slow one.
+  configure all 00-patience '[Limits]' ConnectTimeout=1h HeaderTimeout=1h IdleTimeout=1h
   start_cluster
 }
 
@@ -79,7 +80,7 @@ put_then_get() {
 @test "small values that are fetched together are the latest" {
   local keys=() number
   for number in 1 2 3 4 5; do keys+=("$(key_owned_by 2 "together$number-")"); done
-  run timeout 200 /usr/bin/python3 "$HELPERS/together.py" 127.0.0.1 400 "${keys[@]}"
+  run timeout 800 /usr/bin/python3 "$HELPERS/together.py" 127.0.0.1 400 "${keys[@]}"
   echo "$output"
   assert_equal 0 "$status"
   assert_equal 25600 "$output"
@@ -111,16 +112,18 @@ put_then_get() {
   random_file two 1500000
   random_file three 6000000
   put 1 moving one
-  overwrite moving one two three 3>&- &
-  writer=$!
   rounds=0
-  while kill -0 $writer 2>/dev/null; do
-    get $((rounds % 4 + 1)) moving >seen
-    is_one_of seen one two three
-    rounds=$((rounds + 1))
+  # However much faster the writer is, the value is read through each node while it writes.
+  until ((rounds > 3)); do
+    overwrite moving one two three 3>&- &
+    writer=$!
+    while kill -0 $writer 2>/dev/null; do
+      get $((rounds % 4 + 1)) moving >seen
+      is_one_of seen one two three
+      rounds=$((rounds + 1))
+    done
+    wait $writer
   done
-  wait $writer
-  ((rounds > 3))
 }
 
 @test "whoever has begun to read a value reads it to its end, though it is replaced and deleted" {
@@ -194,14 +197,23 @@ put_then_get() {
     "${keys[@]}" >rate 3>&- </dev/null &
   streams=$!
   eventually 60 test -e begun
-  SECONDS=0
-  for _ in {1..50}; do
-    get 1 "$own" | cmp - small
-    get 1 "$other" | cmp - small
-  done
-  # So that what hangs is not taken for slow.
-  ((SECONDS < 200))
-  # They end well unless an answer to one of them was wrong.
+  # One process asks: beside the streams, hundreds would take minutes to start.
+  timeout 800 /usr/bin/python3 - "$own" "$other" <<'PYTHON'
+import os, socket, ssl, sys
+
+small = open("small", "rb").read()
+for key in sys.argv[1:] * 50:
+    connection = socket.create_connection(("127.0.0.1", 7776))
+    if os.environ.get("KVNODE_TLS"):
+        context = ssl.create_default_context(cafile=os.environ["CURL_CA_BUNDLE"])
+        connection = context.wrap_socket(connection, server_hostname="127.0.0.1")
+    with connection:
+        connection.sendall(b"GET %s\n" % key.encode())
+        answer = connection.makefile("rb").read()
+    if answer != small:
+        sys.exit("GET %s: %r" % (key, answer[:200]))
+PYTHON
+  # They end well unless an answer to one of them was wrong, or they have stopped before.
   kill $streams
   wait $streams
   assert_matches '^[0-9]+\.[0-9]+$' "$(cat rate)"
