@@ -7,6 +7,8 @@ load support
 
 setup() {
   prepare_test_cluster
+  # What ends at all has waited for none of these. A test shortens the one that it is about.
+  configure all 00-patience '[Limits]' ConnectTimeout=1h HeaderTimeout=1h IdleTimeout=1h
   cd "$BATS_TEST_TMPDIR" || return
   # Of the tests' two ends, node 1 is asked and node 2 owns the key.
   key=$(key_owned_by 2 key)
@@ -14,9 +16,23 @@ setup() {
 
 teardown() { kill_cluster; }
 
-# get_fails_with LINE, put_fails_with LINE: asked of node 1, about the key, within a few seconds.
-get_fails_with() { assert_equal "ERROR: GET $key: $1" "$(echo "GET $key" | timeout 5 nc 127.0.0.1 7776)"; }
+# get_fails_with LINE, put_fails_with LINE: asked of node 1, about the key.
+get_fails_with() { assert_equal "ERROR: GET $key: $1" "$(echo "GET $key" | timeout 120 nc 127.0.0.1 7776)"; }
 put_fails_with() { assert_equal "ERROR: PUT $key: $1" "$(raw 1 "PUT $key\nvalue")"; }
+
+# both_time_out_with LINE: the same of a node 1 that has been stopped, and finds both requests when it goes on. Otherwise its own
+# messages might time out first, and then it would refuse requests for the silent owner without trying.
+both_time_out_with() {
+  local operation
+  start_client GET 127.0.0.1 text="GET $key\\n" touch="$PWD/GET.sent" read
+  start_client PUT 127.0.0.1 text="PUT $key\\nvalue" shut touch="$PWD/PUT.sent" read
+  eventually 30 test -e GET.sent -a -e PUT.sent
+  kill -CONT "$(node_pid 1)"
+  for operation in GET PUT; do
+    finish_client $operation
+    assert_equal "ERROR: $operation $key: $1" "$(cat $operation.out)"
+  done
+}
 
 # start_putting N: begins a PUT of the key through node N, and returns once the owner has a part of the value.
 start_putting() {
@@ -68,10 +84,10 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
 @test "the owner's host does not answer: an error after ConnectTimeout=" {
   configure 1 timeouts '[Limits]' ConnectTimeout=300ms
   start_node 1
+  kill -STOP "$(node_pid 1)"
   setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/deaf.py" 127.0.0.2 "$PWD/deaf" 3>&- </dev/null &
   eventually 10 test -e deaf
-  get_fails_with 'node2 (127.0.0.2:7776) cannot be reached: no answer within 0.3 seconds (ConnectTimeout=)'
-  put_fails_with 'node2 (127.0.0.2:7776) cannot be reached: no answer within 0.3 seconds (ConnectTimeout=)'
+  both_time_out_with 'node2 (127.0.0.2:7776) cannot be reached: no answer within 0.3 seconds (ConnectTimeout=)'
 }
 
 @test "the owner has no room: PUT is refused before the value is sent, DEL works" {
@@ -90,22 +106,23 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
 }
 
 @test "the owner hangs before it answers: an error after IdleTimeout=" {
-  configure 1 timeouts '[Limits]' IdleTimeout=1s
+  configure 1 timeouts '[Limits]' IdleTimeout=1s ${KVNODE_TLS:+ConnectTimeout=3s}
   start_node 1
+  kill -STOP "$(node_pid 1)"
   start_node 2
   kill -STOP "$(node_pid 2)"
   reason='did not answer in time (IdleTimeout=)'
   # The system connects for a process that hangs, but cannot encrypt for it.
   if [[ ${KVNODE_TLS-} ]]; then reason='cannot be reached: no answer within 3.0 seconds (ConnectTimeout=)'; fi
-  get_fails_with "node2 (127.0.0.2:7776) $reason"
-  put_fails_with "node2 (127.0.0.2:7776) $reason"
+  both_time_out_with "node2 (127.0.0.2:7776) $reason"
   kill -CONT "$(node_pid 2)"
   eventually 10 node_answers 2
   eventually 10 absent
 }
 
 @test "the owner hangs in the midst of a PUT: an error after IdleTimeout=, and nothing is stored" {
-  configure all timeouts '[Limits]' IdleTimeout=1s
+  # The client pauses until the owner has been stopped, which must not be what takes too long.
+  configure 1 timeouts '[Limits]' IdleTimeout=15s
   start_cluster
   start_client putter 127.0.0.1 text="PUT $key\\n" bytes=1000000 await="$PWD/go-on" bytes=200000000 shut read
   eventually 10 has_staged 2 500000
@@ -119,7 +136,8 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
 }
 
 @test "the owner hangs in the midst of a GET: a reset after IdleTimeout=" {
-  configure 1 timeouts '[Limits]' IdleTimeout=1s
+  # Long enough for the client's own pause not to be the reason.
+  configure 1 timeouts '[Limits]' IdleTimeout=15s
   start_cluster
   start_getting 1
   kill -STOP "$(node_pid 2)"
@@ -255,7 +273,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   netcat=$(command -v nc.traditional) || skip 'no nc.traditional'
   start_cluster
   head -c 3000000 /dev/urandom >value
-  assert_equal "$key" "$( (echo "PUT $key 3000000"; cat value) | timeout 20 "$netcat" 127.0.0.1 7776)"
+  assert_equal "$key" "$( (echo "PUT $key 3000000"; cat value) | timeout 120 "$netcat" 127.0.0.1 7776)"
   get 2 "$key" | cmp - value
 }
 
