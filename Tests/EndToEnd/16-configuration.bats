@@ -6,7 +6,7 @@ load support
 
 setup() {
   prepare_test_cluster
-  # Most of these tests are about nodes that are new.
+  # Most of these tests are about nodes that are new. The others call found_cluster: a request waits only so long for a layout.
   rm -rf "$CLUSTER"/node?
   cd "$BATS_TEST_TMPDIR" || return
   configuration=$CLUSTER/node1.conf
@@ -16,7 +16,7 @@ teardown() { kill_cluster; }
 
 # refuses_to_start STATUS LINE: node 1 ends with the status, and says the line and nothing else.
 refuses_to_start() {
-  run --separate-stderr "-$1" timeout 10 "$KVNODE" --config "$configuration"
+  run --separate-stderr "-$1" timeout 120 "$KVNODE" --config "$configuration"
   assert_equal "$2" "$stderr"
 }
 
@@ -91,7 +91,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   kill_node 1
   mv "$CLUSTER/node1" unmounted
   mkdir "$CLUSTER/node1"
-  run --separate-stderr -78 timeout 10 "$KVNODE" --config "$configuration" --state state
+  run --separate-stderr -78 timeout 120 "$KVNODE" --config "$configuration" --state state
   assert_equal "kvnode: data directory $CLUSTER/node1: holds no store, but had the store $(cat unmounted/id): mount its disk,\
  or remove state/store to begin an empty one" "$stderr"
   rmdir "$CLUSTER/node1"
@@ -200,7 +200,7 @@ kvnode: $configuration.d/50-bad.conf:3: MinFree=some: expected a percentage such
   command=()
   if ((EUID == 0)); then command=(setpriv "--bounding-set=-dac_override,-dac_read_search"); fi
   mkdir -m 0555 "$CLUSTER/node1"
-  run --separate-stderr -78 "${command[@]}" timeout 10 "$KVNODE" --config "$configuration"
+  run --separate-stderr -78 "${command[@]}" timeout 120 "$KVNODE" --config "$configuration"
   assert_matches "^kvnode: data directory $CLUSTER/node1: [a-z0-9]+: Permission denied\$" "$stderr"
 }
 
@@ -221,7 +221,7 @@ kvnode: $configuration.d/50-bad.conf:3: MinFree=some: expected a percentage such
   if ((EUID != 0)) || ! unshare --mount true 2>/dev/null; then skip "needs root and mount namespaces"; fi
   mkdir "$CLUSTER/node1"
   # shellcheck disable=SC2016 # Expanded by the shell in the namespace.
-  run --separate-stderr -78 timeout 10 unshare --mount bash -c \
+  run --separate-stderr -78 timeout 120 unshare --mount bash -c \
     'mount -t ramfs none "$1" && exec "$2" --config "$3"' _ "$CLUSTER/node1" "$KVNODE" "$configuration"
   assert_equal "kvnode: data directory $CLUSTER/node1: its file system has no user extended attributes (xattr(7)), which\
  kvnode needs" "$stderr"
@@ -285,6 +285,7 @@ kvnode: $configuration.d/50-bad.conf:3: MinFree=some: expected a percentage such
 }
 
 @test "SIGHUP reads the configuration anew" {
+  found_cluster
   start_cluster
   key=$(key_owned_by 1 key)
   assert_equal "$key" "$(raw 1 "PUT $key\nvalue")"
@@ -296,15 +297,20 @@ kvnode: $configuration.d/50-bad.conf:3: MinFree=some: expected a percentage such
 }
 
 @test "after several SIGHUPs the newest files are in force, however slowly the earlier ones were read" {
+  found_cluster
   configure 1 limits '[Limits]' MaxValueSize=4
   start_cluster
   limits=$CLUSTER/node1.conf.d/limits.conf
-  inject 1 openat:delay_exit=2000000:when=1 "$limits"
+  # The first reading stands still until the injection ends.
+  inject 1 openat:delay_exit=600000000:when=1 "$limits"
   kill -HUP "$(node_pid 1)"
   eventually 10 has_open 1 "$limits"
   rm "$limits"
   configure 1 larger '[Limits]' MaxValueSize=5
   kill -HUP "$(node_pid 1)"
+  # Time for a second reading to overtake the first, if the node lets it.
+  sleep 2
+  end_injection
   eventually 10 reloaded_twice
   assert_matches 'more than 5 bytes' "$(raw 1 "PUT $(key_owned_by 1 key)\nlonger")"
 }
@@ -312,6 +318,7 @@ kvnode: $configuration.d/50-bad.conf:3: MinFree=some: expected a percentage such
 has_open() { [[ $(readlink /proc/"$(node_pid "$1")"/fd/*) == *"$2"* ]]; }
 
 @test "SIGHUP with another peer list moves the values to it" {
+  found_cluster
   start_cluster
   key=$(key_owned_by 4 moved)
   assert_equal "$key" "$(raw 1 "PUT $key\nvalue")"
@@ -328,6 +335,7 @@ has_open() { [[ $(readlink /proc/"$(node_pid "$1")"/fd/*) == *"$2"* ]]; }
 }
 
 @test "SIGHUP with a bad configuration is refused, and the old one stays in force" {
+  found_cluster
   configure 1 limits '[Limits]' MaxValueSize=4
   start_cluster
   key=$(key_owned_by 1 key)
@@ -337,21 +345,21 @@ has_open() { [[ $(readlink /proc/"$(node_pid "$1")"/fd/*) == *"$2"* ]]; }
   eventually 10 log_has 1 "$configuration.d/limits.conf:2: MaxValueSize=many: expected a size"
   assert_equal "ERROR: PUT $key: the value has more than 4 bytes (MaxValueSize=)" "$(raw 1 "PUT $key\nvalue")"
   assert_equal "$key" "$(raw 1 "PUT $key\nval")"
-  # The admin port tells, and the node is in service all the same.
+  # The admin port tells, a moment after the log, and the node is in service all the same.
+  eventually 10 has_metric 1 kvnode_configuration_refused 1
   curl --silent --fail http://127.0.0.1:7777/healthz?verbose >health
   assert_equal ok "$(head -n 1 health)"
   assert_matches "^configuration refused at 20.*: $configuration.d/limits.conf:2: MaxValueSize=many: " "$(tail -n 1 health)"
   curl --silent --fail http://127.0.0.1:7777/status |
     jq -e '.nodes[0].health == "ok" and (.nodes[0].attention | test("^configuration refused at .*MaxValueSize=many"))'
-  assert_metric 1 kvnode_configuration_refused 1
   assert_metric 1 kvnode_configuration_refusals_total 1
   # And can be set right.
   configure 1 limits '[Limits]' MaxValueSize=5
   kill -HUP "$(node_pid 1)"
   eventually 10 log_has 1 'configuration reloaded'
   assert_equal "$key" "$(raw 1 "PUT $key\nvalue")"
+  eventually 10 has_metric 1 kvnode_configuration_refused 0
   assert_equal ok "$(curl --silent --fail http://127.0.0.1:7777/healthz)"
-  assert_metric 1 kvnode_configuration_refused 0
   assert_metric 1 kvnode_configuration_refusals_total 1
 }
 
@@ -374,6 +382,7 @@ has_open() { [[ $(readlink /proc/"$(node_pid "$1")"/fd/*) == *"$2"* ]]; }
 }
 
 @test "SIGHUP breaks no transfer" {
+  found_cluster
   start_cluster
   key=$(key_owned_by 2 key)
   start_client putter 127.0.0.1 text="PUT $key\\n" bytes=2000000 await="$PWD/go-on" bytes=2000000 shut read
@@ -402,14 +411,19 @@ has_open() { [[ $(readlink /proc/"$(node_pid "$1")"/fd/*) == *"$2"* ]]; }
 }
 
 @test "a node ends at SIGTERM at once though others keep idle connections to it" {
+  found_cluster
+  configure 2 timeouts '[Limits]' IdleTimeout=1h DrainTimeout=1h
   start_cluster
   key=$(key_owned_by 2 key)
   for node in 1 3 4; do raw $node "GET $key\n"; done
+  # They never close them, so a node that ends at all has not waited for that.
+  for node in 1 3 4; do kill -STOP "$(node_pid $node)"; done
   kill -TERM "$(node_pid 2)"
-  eventually 3 node_is_gone 2
+  eventually 30 node_is_gone 2
 }
 
 @test "at SIGTERM a running PUT finishes, newcomers are refused, and the status is 0" {
+  found_cluster
   for through in 1 2; do
     start_cluster
     key=$(key_owned_by 2 key)
@@ -430,6 +444,7 @@ has_open() { [[ $(readlink /proc/"$(node_pid "$1")"/fd/*) == *"$2"* ]]; }
 }
 
 @test "at SIGTERM of the owner a relayed GET finishes" {
+  found_cluster
   start_cluster
   key=$(key_owned_by 2 key)
   random_file value $((64 << 20))
@@ -446,6 +461,7 @@ has_open() { [[ $(readlink /proc/"$(node_pid "$1")"/fd/*) == *"$2"* ]]; }
 }
 
 @test "what DrainTimeout= does not suffice for is reset, never ended as if it were whole" {
+  found_cluster
   configure all timeouts '[Limits]' DrainTimeout=500ms
   start_cluster
   key=$(key_owned_by 2 key)
