@@ -149,7 +149,10 @@ dashboard_is_answered() { "$HELPERS/dashboard.py" "$REPOSITORY/monitoring/dashbo
 }
 
 @test "what is refused is counted by its HTTP status" {
-  start_node 1
+  # start_node asks until it is answered, and each of its questions would be counted.
+  launch_node 1
+  eventually 30 log_has 1 serving
+  raw 1 'HELLO\n'
   key=$(key_owned_by 1 key)
   get 1 "$key"
   raw 1 'GET\n'
