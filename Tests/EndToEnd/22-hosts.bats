@@ -61,7 +61,7 @@ threads_named() { cat "/proc/$(node_pid 1)/task/"*/comm | grep -cxE "$1-[0-9]+";
   start_node 1 unshare --mount --propagation private sh -c \
     'mount -o loop,data=writeback,journal_async_commit image disk && cp -a "$FOUNDED/node1" disk/data && exec "$@"' sh \
     strace -D -f -y -qq -e trace=fsync,renameat -o "$PWD/calls"
-  log_has 1 journal_async_commit
+  eventually 10 log_has 1 journal_async_commit
   curl --silent "http://$(node_address 1):7777/status" >status
   grep -q journal_async_commit status
   echo value >value
