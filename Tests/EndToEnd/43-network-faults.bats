@@ -3,6 +3,9 @@
 #
 # Node 1, which is asked, and the clients are in one network namespace, node 2, which owns the key, in another; a
 # virtual cable joins them.
+#
+# All timeouts are an hour but those that a test is about, and clients give up after two minutes, before the kernel's TCP would:
+# an answer that comes at all shows which timeout has brought it. One that the test's own steps must not run into is 15 seconds.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
@@ -23,7 +26,7 @@ setup() {
   CLUSTER=$PWD/cluster
   found_cluster
   write_configurations
-  configure all limits '[Limits]' ConnectTimeout=500ms IdleTimeout=2s
+  configure all 00-patience '[Limits]' ConnectTimeout=1h HeaderTimeout=1h IdleTimeout=1h
   key=$(key_owned_by 2 key)
   own=$(key_owned_by 1 own)
   random_file value 300000
@@ -62,9 +65,9 @@ start_both() {
   start 2
 }
 
-put() { (echo "PUT $1"; cat "$2") | in_here timeout "${3:-20}" nc -N 10.77.0.1 7776; }
-get() { echo "GET $1" | in_here timeout "${2:-20}" nc 10.77.0.1 7776; }
-del() { echo "DEL $1" | in_here timeout "${2:-20}" nc 10.77.0.1 7776; }
+put() { (echo "PUT $1"; cat "$2") | in_here timeout 120 nc -N 10.77.0.1 7776; }
+get() { echo "GET $1" | in_here timeout 120 nc 10.77.0.1 7776; }
+del() { echo "DEL $1" | in_here timeout 120 nc 10.77.0.1 7776; }
 
 background() {
   "$@" 3>&- </dev/null &
@@ -111,46 +114,56 @@ works() {
 
 # The first request after a cut may still meet a connection that has not recovered, or a node that is suspect.
 is_absent() { [[ $(get "$key") == "ERROR: GET $key: no such key" ]]; }
-has_value() { get "$key" 120 | cmp - "$1"; }
+has_value() { get "$key" | cmp - "$1"; }
 
 works_again() { eventually 10 works; }
 
-# fails_within SECONDS PATTERN: GET, PUT and DEL of the key end in time, and with that error.
-fails_within() {
-  assert_matches "^ERROR: GET $key: $2" "$(get "$key" "$1")"
-  assert_matches "^ERROR: PUT $key: $2" "$(put "$key" value "$1")"
-  assert_matches "^ERROR: DEL $key: $2" "$(del "$key" "$1")"
+# fails_with PATTERN: GET, PUT and DEL of the key end with that error.
+fails_with() {
+  assert_matches "^ERROR: GET $key: $1" "$(get "$key")"
+  assert_matches "^ERROR: PUT $key: $1" "$(put "$key" value)"
+  assert_matches "^ERROR: DEL $key: $1" "$(del "$key")"
+}
+
+# ask_together NAME...: each of these clients GETs the key, and node 1 finds all their requests at the same moment.
+ask_together() {
+  local name
+  kill -STOP "$(node_pid 1)"
+  for name; do start_client "$name" 10.77.0.1 text="GET $key\\n" shut touch="$name.sent" read; done
+  for name; do eventually 30 test -e "$name.sent"; done
+  kill -CONT "$(node_pid 1)"
+  for name; do finish_client "$name"; done
 }
 
 @test "the owner's process is killed: refused at once, and it is back with its first moment" {
   start_both
   works
   kill_node 2
-  fails_within 2 'node2 \(10\.77\.0\.2:7776\) cannot be reached: connection refused'
+  fails_with 'node2 \(10\.77\.0\.2:7776\) cannot be reached: connection refused'
   start 2
   works
 }
 
 @test "the owner's host is cut off, connections to it open: an error in about ConnectTimeout=, and it comes back" {
+  configure 1 limits '[Limits]' ConnectTimeout=3s
   start_both
   works
   cut_off
-  fails_within 3 'node2 \(10\.77\.0\.2:7776\) '
+  fails_with 'node2 \(10\.77\.0\.2:7776\) '
   # Everything else goes on.
-  assert_equal "$own" "$(put "$own" value 3)"
+  assert_equal "$own" "$(put "$own" value)"
   mend
   works_again
 }
 
 @test "the owner's host is cut off in the midst of a PUT: an error in about IdleTimeout=, and nothing is stored" {
+  configure all limits '[Limits]' IdleTimeout=15s
   start_both
   start_client putter 10.77.0.1 text="PUT $key\\n" bytes=4000000 await="$PWD/go-on" bytes=50000000 shut read
   eventually 10 has_staged 1000000
   cut_off
   touch go-on
-  SECONDS=0
   finish_client putter
-  ((SECONDS <= 6))
   assert_matches "^ERROR: PUT $key: node2 " "$(cat putter.out)"
   # The owner has nobody to tell, and gives up by itself.
   eventually 10 staging_is_empty 2
@@ -160,16 +173,16 @@ fails_within() {
 }
 
 @test "the owner's host is cut off in the midst of a GET: a reset in about IdleTimeout=" {
+  configure 1 limits '[Limits]' IdleTimeout=15s
   start_both
   truncate -s 200M large
-  assert_equal "$key" "$(put "$key" large 120)"
+  # Straight to the owner, whose disk may take longer than node 1 waits.
+  assert_equal "$key" "$( (echo "PUT $key"; cat large) | in_there nc -N 10.77.0.2 7776)"
   start_client getter 10.77.0.1 text="GET $key\\n" read=1000 touch="$PWD/begun" await="$PWD/go-on" read
   eventually 10 test -e begun
   cut_off
   touch go-on
-  SECONDS=0
   finish_client getter
-  ((SECONDS <= 6))
   assert_equal 104 "$client_status"
   mend
   eventually 10 has_value large
@@ -203,19 +216,21 @@ EOF
 round_trip_in_loss() {
   local each answer
   each=$(key_owned_by 2 "lossy$1-")
-  answer=$(put "$each" value 60)
+  answer=$(put "$each" value)
   if [[ $answer == "$each" ]]; then
-    get "$each" 60 >got"$1" || true
+    get "$each" >got"$1" || true
     if cmp -s got"$1" value; then answer=right; else answer=$(head -c 200 got"$1"); fi
   fi
   echo "$answer" >"result$1"
 }
 
 @test "a slow link: as long as bytes move nobody gives up" {
+  # The value takes 8 seconds, and two at once take 16.
+  configure all limits '[Limits]' IdleTimeout=10s
   start_both
   head -c 4000000 /dev/urandom >large
-  in_here tc qdisc add dev near root tbf rate 20mbit burst 64k latency 100ms
-  in_there tc qdisc add dev far root tbf rate 20mbit burst 64k latency 100ms
+  in_here tc qdisc add dev near root tbf rate 4mbit burst 64k latency 100ms
+  in_there tc qdisc add dev far root tbf rate 4mbit burst 64k latency 100ms
   assert_equal "$key" "$(put "$key" large)"
   get "$key" | cmp - large
   # A second one beside it.
@@ -272,25 +287,25 @@ has_moved() {
   key=$(key_owned_by 4 big)
   rm -rf "$CLUSTER"/node?
   list 1
-  # The client pauses while the key moves.
-  configure 1 limits '[Limits]' ConnectTimeout=500ms IdleTimeout=600s
   start 1
   assert_equal "$key" "$(put "$key" value)"
   start_client big 10.77.0.1 "text=PUT /$key HTTP/1.1\r\nHost: test\r\nContent-Length: 12000000\r\nConnection: close\r\n\r\n" \
     bytes=6000000 touch=half await=moved bytes=6000000 read
   eventually 30 test -e half
-  configure 1 limits '[Limits]' ConnectTimeout=500ms IdleTimeout=2s
+  # The client, which pauses while the key moves, keeps the hour that it has begun with.
+  configure all limits '[Limits]' IdleTimeout=10s
   for node in 1 2; do list "$node" 1 2; done
   start 2
   kill -HUP "$(node_pid 1)"
   eventually 60 has_moved 1
   eventually 60 has_moved 2
   # The bytes take longer than IdleTimeout=, and never pause for as long.
-  in_here tc qdisc add dev near root tbf rate 16mbit burst 64k latency 100ms
+  in_here tc qdisc add dev near root tbf rate 3mbit burst 64k latency 100ms
   touch moved
   while kill -0 "$(cat big.pid)" 2>/dev/null; do
     length=$(in_there curl --silent --fail --head "http://10.77.0.2:7776/$key" | sed -n 's/^Content-Length: \([0-9]*\).*/\1/p')
     assert_matches '^(300000|12000000)$' "$length"
+    sleep 0.1
   done
   finish_client big
   assert_matches '^HTTP/1.1 204 ' "$(cat big.out)"
@@ -325,12 +340,14 @@ has_moved() {
   get "$key" | cmp - large
 }
 
-@test "a long way: what takes 0.3 s more in each direction still works" {
+@test "a long way: what takes 2 s more in each direction still works" {
+  # There and back is longer than this.
+  configure all limits '[Limits]' ConnectTimeout=3s
   ip -n "$here" address add 10.77.0.9/32 dev lo
   # The peer list leads to the proxy.
   sed -i 's/^node2=.*/node2=10.77.0.9:7776/' "$CLUSTER"/node?.conf
   start_both
-  background in_here setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/delay.py" 10.77.0.9 10.77.0.2 0.3 "$PWD/ready"
+  background in_here setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/delay.py" 10.77.0.9 10.77.0.2 2 "$PWD/ready"
   eventually 10 test -e ready
   works
   assert_equal '' "$(del "$key")"
@@ -346,11 +363,12 @@ has_moved() {
   kill_node 2
   mend
   start 2
-  get "$key" 3 | cmp - value
+  get "$key" | cmp - value
   works
 }
 
 @test "the relay's host is gone in the midst of a PUT: its owner gives up after IdleTimeout= and stores nothing" {
+  configure 2 limits '[Limits]' IdleTimeout=15s
   start_both
   works
   random_file other 300000
@@ -366,31 +384,34 @@ has_moved() {
 }
 
 @test "in the owner's place something accepts and never answers: an error after IdleTimeout=" {
+  configure 1 limits '[Limits]' IdleTimeout=5s
   start 1
   stand_in mute
-  fails_within 4 'node2 \(10\.77\.0\.2:7776\) (did not answer in time \(IdleTimeout=\)|does not react: no answer to .*)'
-  assert_equal "$own" "$(put "$own" value 3)"
+  fails_with 'node2 \(10\.77\.0\.2:7776\) (did not answer in time \(IdleTimeout=\)|does not react: no answer to .*)'
+  assert_equal "$own" "$(put "$own" value)"
   get "$own" | cmp - value
 }
 
 @test "an owner that was silent again and again is not waited for: requests fail at once, and a probe brings it back" {
-  # So long that only a request that is not made can fail in time.
-  configure all limits '[Limits]' ConnectTimeout=500ms IdleTimeout=4s
+  configure 1 limits '[Limits]' IdleTimeout=5s
   start 1
   stand_in mute
-  for number in 1 2 3; do start_client "asker$number" 10.77.0.1 text="GET $key\\n" shut read; done
+  ask_together asker{1..3}
   for number in 1 2 3; do
-    finish_client "asker$number"
     assert_equal "ERROR: GET $key: node2 (10.77.0.2:7776) did not answer in time (IdleTimeout=)" "$(cat "asker$number.out")"
   done
-  assert_matches "^ERROR: GET $key: node2 \\(10\\.77\\.0\\.2:7776\\) does not react: no answer to (GET|HEAD) " "$(get "$key" 1)"
-  assert_equal "$own" "$(put "$own" value 3)"
+  # If the pause is over by now, one of these is the probe; only one.
+  ask_together next{1..3}
+  cat next?.out >&2
+  (($(cat next?.out | grep -cE "^ERROR: GET $key: node2 \(10\.77\.0\.2:7776\) does not react: no answer to (GET|HEAD) ") >= 2))
+  assert_equal "$own" "$(put "$own" value)"
   send_away
   start 2
   works_again
 }
 
 @test "a suspect owner that is back, and so full that it says no more than that: it reacts, and is asked again" {
+  configure 1 limits '[Limits]' IdleTimeout=15s
   start 1
   stand_in mute
   for number in 1 2 3; do start_client "asker$number" 10.77.0.1 text="GET $key\\n" shut read; done
@@ -426,16 +447,16 @@ send_away() {
 }
 
 @test "in the owner's place something speaks rubbish: an error that says so, or a reset, and never a success" {
+  # Several of them never stop by themselves.
+  configure 1 limits '[Limits]' IdleTimeout=2s
   start 1
   for manner in banner rubbish close endless drip website half created huge continue future; do
     stand_in "$manner"
     for request in "GET $key" "PUT $key" "DEL $key"; do
       start_client asker 10.77.0.1 text="$request\\n" text=value shut read
-      SECONDS=0
       finish_client asker
       answer=$(head -c 300 asker.out | tr -d '\0')
       echo "$manner: $request: $client_status $answer" >&2
-      ((SECONDS <= 5))
       if ((client_status == 0)); then assert_matches "^ERROR: $request: node2 " "$answer"; else assert_equal 104 "$client_status"; fi
     done
     send_away
@@ -448,7 +469,7 @@ send_away() {
 }
 
 # gets KEY: what a client in HTTP gets for it.
-gets() { in_here curl --silent --max-time 20 "http://10.77.0.1:7776/$1"; }
+gets() { in_here curl --silent --max-time 120 "http://10.77.0.1:7776/$1"; }
 
 @test "an owner that adds an answer nobody asked for: the next client gets its own answer all the same" {
   start 1
@@ -468,7 +489,6 @@ gets() { in_here curl --silent --max-time 20 "http://10.77.0.1:7776/$1"; }
 }
 
 @test "a name with two addresses, and silence at the first: the second is tried in the same ConnectTimeout=" {
-  configure all limits '[Limits]' ConnectTimeout=3s IdleTimeout=10s
   ip -n "$there" address add 10.77.0.3/24 dev far
   in_there nft -f - <<'EOF'
 table inet fault {
@@ -494,7 +514,9 @@ EOF
 }
 
 @test "a name that cannot be resolved is an error in time; one that no longer can is used as it was known" {
-  printf 'nameserver 127.0.0.1\n' >resolv.conf
+  configure 1 limits '[Limits]' ConnectTimeout=3s
+  # The resolver waits for longer than the clients do.
+  printf 'nameserver 127.0.0.1\noptions timeout:30 attempts:5\n' >resolv.conf
   sed -i 's/^node2=.*/node2=node2.test:7776/' "$CLUSTER"/node?.conf
   echo silent >manner
   background in_here setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/nameserver.py" node2.test 10.77.0.2 \
@@ -503,13 +525,13 @@ EOF
   start 2
   start_node 1 nsenter --net="/run/netns/$here" unshare --mount --propagation private \
     sh -c "mount --bind '$PWD/resolv.conf' /etc/resolv.conf && exec \"\$@\"" sh
-  fails_within 2 "node2 \\(node2\\.test:7776\\) cannot be reached: cannot resolve 'node2\\.test': no answer within 0\\.5 seconds"
+  fails_with "node2 \\(node2\\.test:7776\\) cannot be reached: cannot resolve 'node2\\.test': no answer within 3\\.0 seconds"
   # Questions that nobody answers keep no thread from the store.
   for _ in {1..30}; do background get "$key" >/dev/null; done
-  assert_equal "$own" "$(put "$own" value 2)"
-  get "$own" 2 | cmp - value
+  assert_equal "$own" "$(put "$own" value)"
+  get "$own" | cmp - value
   echo none >manner
-  eventually 15 unresolved
+  eventually 30 unresolved
   echo answer >manner
   works_again
   for manner in silent ${KVNODE_LONG:+none}; do
@@ -523,7 +545,7 @@ EOF
   done
 }
 
-unresolved() { [[ $(get "$key" 2) == "ERROR: GET $key: node2 (node2.test:7776) cannot be reached: cannot resolve 'node2.test': "*known* ]]; }
+unresolved() { [[ $(get "$key") == "ERROR: GET $key: node2 (node2.test:7776) cannot be reached: cannot resolve 'node2.test': "*known* ]]; }
 
 works_and_asked() {
   # A new connection each time.
