@@ -82,6 +82,7 @@ report() {
   for node in 1 2; do
     # An allocator returns what it likes: a quarter and 12 MiB are noise, a leak a request would be far more.
     ((memory[$node] * 5 / 4 + 12288 >= $(of_status $node VmRSS)))
-    assert_matches 'kvnode_requests_in_flight 0' "$(curl -sS "http://127.0.0.$node:7777/metrics")"
+    # The other node's heartbeat is a request too, for a moment.
+    eventually 10 has_metric $node kvnode_requests_in_flight 0
   done
 }
