@@ -8,6 +8,7 @@ load layout
 setup() {
   prepare_test_cluster
   rm -rf "$CLUSTER"/node?
+  be_patient
   cd "$BATS_TEST_TMPDIR" || return
 }
 
