@@ -10,7 +10,7 @@ setup() {
   # These nodes are new.
   rm -rf "$CLUSTER"/node?
   configure all copies '[Cluster]' Replicas=3
-  configure all limits '[Limits]' ConnectTimeout=1s
+  be_patient
   start_cluster
   eventually 30 has_layout_everywhere
   key=$(key_owned_by 1 key)
@@ -54,6 +54,12 @@ value_on() { echo "$CLUSTER/node$1/values/$(printf '%s\n' "$key" | md5sum | cut 
 # holds N FILE [M]: node N's copy has the bytes of that file, and the attribute that node M's has, the first owner's.
 holds() {
   cmp --silent "$(value_on "$1")" "$2" && [[ $(attribute_on "$1") == "$(attribute_on "${3-1}")" ]]
+}
+
+# await_copies FILE: a PUT is answered once most owners have the value; this waits for the last one.
+await_copies() {
+  local owner
+  for owner in "${owners[@]}"; do eventually 30 holds "$owner" "$1"; done
 }
 
 attribute_on() { getfattr --absolute-names --encoding=hex --name user.kvnode "$(value_on "$1")" | grep '='; }
@@ -119,6 +125,7 @@ trusts() { ! grep -F "node$2 (" "$CLUSTER/node$1.log" | grep ' react' | tail -n 
     assert_equal 201 "$(store 1 $value "$key" "${again[@]}")"
     local tag
     tag=$(tr -d '\r' <./head | grep -i '^etag:')
+    await_copies $value
     # Without its key the condition is against it, as always.
     assert_equal 412 "$(store 1 $value "$key" --header 'If-None-Match: *')"
     for node in 1 2 4; do
@@ -128,6 +135,8 @@ trusts() { ! grep -F "node$2 (" "$CLUSTER/node$1.log" | grep ' react' | tail -n 
       assert_equal "PUT $key: another value was stored with the same Idempotency-Key" "$(cat answer)"
     done
     fetch 4 $value
+    # It is the first owner that has the others throw away what was not needed, after its answer.
+    for node in 1 2 3; do eventually 20 staging_is_empty $node; done
     # With the first owner gone the next one recognises it.
     kill_node 1
     assert_equal 200 "$(store 4 $value "$key" "${again[@]}")"
@@ -187,6 +196,7 @@ trusts() { ! grep -F "node$2 (" "$CLUSTER/node$1.log" | grep ' react' | tail -n 
 @test "with two owners down a read that takes any copy is served from the one that is left, marked with its age" {
   local node
   store 4 old >/dev/null
+  await_copies old
   etag=$(etag 4)
   # While most can be asked, what most agree on is served, and nothing is marked.
   assert_equal 200 "$(status 4 GET --header 'Kvnode-Consistency: any')"
@@ -239,6 +249,10 @@ trusts() { ! grep -F "node$2 (" "$CLUSTER/node$1.log" | grep ' react' | tail -n 
   local node
   store 4 old >/dev/null
   random_file large 20000000
+  # Short enough to be sat out, and long enough for the owners that are only busy.
+  configure all limits '[Limits]' ConnectTimeout=5s
+  for node in "${NODES[@]}"; do kill -HUP "$(node_pid "$node")"; done
+  for node in "${NODES[@]}"; do eventually 30 log_has "$node" 'configuration reloaded'; done
   for frozen in 1 3; do
     freeze "$frozen"
     for node in 2 4; do
@@ -281,6 +295,7 @@ start_on_small_disks() {
   start_on_small_disks
   random_file large 8000000
   assert_equal 201 "$(store 1 large)"
+  await_copies large
   for node in "${owners[@]}"; do
     dd if=/dev/zero of="$CLUSTER/node$node/filler" bs=512 status=none 2>/dev/null || true
     sync -f "$CLUSTER/node$node"
@@ -360,16 +375,21 @@ has_received() { [[ -e $1 ]] && (($(stat --format %s "$1") >= $2)); }
 @test "a coordinator that is killed amid a PUT leaves the old value, or the new one, whole" {
   random_file large 60000000
   store 2 old >/dev/null
-  curl --silent --limit-rate 20M --upload-file large "$(url 1)" &
+  # The rest is held back, so that the upload cannot be over too early.
+  { head -c 10000000 large && eventually 60 node_is_gone 1 && tail -c +10000001 large; } 3>&- |
+    curl --silent --upload-file - --header 'Transfer-Encoding:' --header 'Content-Length: 60000000' "$(url 1)" 3>&- &
   local upload=$!
-  eventually 20 has_staged 2 5000000
+  eventually 20 another_has_staged 5000000
   kill_node 1
   if wait "$upload"; then return 1; fi
   for node in 2 3 4; do fetch "$node" old; done
-  eventually 20 staging_is_empty 2
+  for node in 2 3; do eventually 20 staging_is_empty "$node"; done
   start_node 1
   fetch 1 old
 }
+
+# An owner that is slow to take the bytes is left out, but not both are.
+another_has_staged() { has_staged 2 "$1" || has_staged 3 "$1"; }
 
 @test "counters of many clients on all nodes are exact" {
   printf 0 >zero
