@@ -10,7 +10,7 @@ setup() {
   cd "$BATS_TEST_TMPDIR" || return
   prepare_test_cluster
   rm -rf "$CLUSTER"/node?
-  configure all limits '[Limits]' ConnectTimeout=1s IdleTimeout=10s
+  be_patient
   for node in 1 2 3; do list "$node"; done
   for node in 1 2 3; do launch_node "$node"; done
   for node in 1 2 3; do await_node "$node"; done
@@ -49,6 +49,20 @@ tell_the_latest() {
   done
 }
 
+# holds N COUNT: so many files lie among node N's values.
+holds() { (($(find "$CLUSTER/node$1/values" -type f | wc -l) == $2)); }
+
+# stands_still N: every thread of it, also one that was in a system call.
+stands_still() { ! grep -q '^State:\s[^T]' /proc/"$(node_pid "$1")"/task/*/status; }
+
+# back_up N: as a snapshot does. cp fails for a file that the node removes meanwhile, such as its probe.
+back_up() {
+  kill -STOP "$(node_pid "$1")"
+  eventually 30 stands_still "$1"
+  cp -a "$CLUSTER/node$1" backup
+  kill -CONT "$(node_pid "$1")"
+}
+
 # Half of the values are deleted and half replaced after the backup was made.
 change_after_backup() {
   local number
@@ -56,7 +70,8 @@ change_after_backup() {
     put 1 "gone$number" old
     put 1 "kept$number" old
   done
-  cp -a "$CLUSTER/node1" backup
+  eventually 30 holds 1 20
+  back_up 1
   for number in {1..10}; do
     assert_equal "" "$(del 2 "gone$number")"
     assert_equal "kept$number" "$(put 3 "kept$number" new)"
@@ -108,6 +123,9 @@ have_saved() { put 1 other new && [[ $CLUSTER/node2/layout -nt changed && $CLUST
 
 @test "a copy of a data directory that runs under the same name elsewhere has no vote, and the original goes on" {
   assert_equal key "$(put 1 key old)"
+  # From here on nodes hang, and every request is repeated until it succeeds.
+  configure all limits '[Limits]' ConnectTimeout=1s IdleTimeout=10s
+  for node in 2 3; do reload "$node"; done
   kill_node 1
   cp -a "$CLUSTER/node1" "$CLUSTER/node4"
   start_node 1
