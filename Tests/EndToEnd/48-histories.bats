@@ -18,6 +18,7 @@ judge() { "$HELPERS/linearizable.py" "$@"; }
 # start_audit COUNT: starts a cluster and clients on all of it, and waits until each of these has so many requests done.
 start_audit() {
   prepare_test_cluster
+  be_patient
   start_cluster
   start_clients "$1"
 }

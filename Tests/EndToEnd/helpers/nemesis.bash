@@ -27,6 +27,8 @@ helpers=$(cd "${BASH_SOURCE[0]%/*}" && pwd)
 # shellcheck source=scripts/network.bash
 source "$helpers/../../../scripts/network.bash"
 declare -A pids counts
+# The values that the clients begin with must be stored at the first try, however busy the machine is.
+limits=(ConnectTimeout=60s)
 
 main() {
   # A slave lets go of what others unmount meanwhile, and gives them nothing of its own.
@@ -46,9 +48,9 @@ main() {
     list "$host" "${HOSTS[@]}"
     run "$host"
   done
-  wait_until 60 has_layout
+  wait_until "$PATIENCE" has_layout
   "$helpers/audited.py" "$directory/audit" "$seed" "${HOSTS[@]/#/$NETWORK.}" >"$directory/audit.log" 2>&1 &
-  wait_until 120 has_begun
+  wait_until "$PATIENCE" has_begun
   if [[ $control == rollback ]]; then roll_back; else trouble; fi
   touch "$directory/audit/stop"
   wait_until "$PATIENCE" test -e "$directory/audit/done"
@@ -69,7 +71,7 @@ list() {
   {
     printf '[Node]\nName=node%s\nListen=%s.%s:7776\nDataDirectory=%s/disk%s/data\nMinFree=0\nCache=200M\n' \
       "$node" "$NETWORK" "$node" "$directory" "$node"
-    printf '[Access]\nOpen=yes\n[Limits]\nConnectTimeout=1s\nIdleTimeout=5s\n[Cluster]\nReplicas=3\n[Peers]\n'
+    printf '%s\n' '[Access]' Open=yes '[Limits]' "${limits[@]}" '[Cluster]' Replicas=3 '[Peers]'
     for host in "$@"; do printf 'node%s=%s.%s:7776\n' "$host" "$NETWORK" "$host"; done
   } >"$directory/new"
   mv "$directory/new" "$directory/node$node.conf"
@@ -109,6 +111,8 @@ has_begun() {
 # One or two at a time, on two hosts.
 trouble() {
   local end=$((SECONDS + seconds)) first second host other
+  limits=(ConnectTimeout=1s IdleTimeout=5s)
+  relist "${HOSTS[@]}"
   pack "${HOSTS[@]}"
   while ((SECONDS < end)); do
     host=$((RANDOM % 5 + 1))
@@ -227,12 +231,16 @@ fill_disk() {
 
 # What three hosts are told in the meantime they forget, as a backup does that is put back while all are stopped.
 roll_back() {
-  local host
+  local host before end
   wait_until "$PATIENCE" stays_quiet 0
   for host in "${HOSTS[@]}"; do kill_node "$host"; done
   for host in 1 2 3; do cp --archive "$directory/disk$host/data" "$directory/disk$host/old"; done
+  before=$(done_count) end=$((SECONDS + 25))
   for host in "${HOSTS[@]}"; do run "$host"; done
   sleep "$seconds"
+  # A busy machine needs longer until there is enough to forget. After 30 s the other two hosts would write down how far the
+  # three have come, and see through it.
+  while (($(done_count) < before + 150 && SECONDS < end)); do sleep 0.5; done
   for host in "${HOSTS[@]}"; do kill_node "$host"; done
   for host in 1 2 3; do
     rm -rf "$directory/disk$host/data"
@@ -242,6 +250,9 @@ roll_back() {
   counts[rollback]=1
   sleep "$seconds"
 }
+
+# How many requests all clients have done.
+done_count() { awk '{ sum += $2 } END { print sum + 0 }' "$directory/audit/progress"; }
 
 # deafen N HOST...: host N hears nothing of these.
 deafen() {
@@ -282,11 +293,9 @@ report() {
   echo "cache hits since the last starts: $(told 1 '[.nodes[].cache_hits] | add' cluster)"
   cat "$directory/audit/summary"
   # What no history can say, such as a value that is not whole.
-  [[ ! -s $directory/audit/faults ]] || {
-    cat "$directory/audit/faults"
-    exit 1
-  }
+  cat "$directory/audit/faults"
   "$helpers/linearizable.py" "$directory/audit/history"
+  [[ ! -s $directory/audit/faults ]] || exit 1
 }
 
 end() {
