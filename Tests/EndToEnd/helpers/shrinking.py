@@ -15,6 +15,8 @@ HOSTS = (1, 2, 3, 4)
 STAYING_HOSTS = (1, 2)
 CLIENTS = 6
 VALUE_BYTES = 500
+# A node that a busy machine keeps waiting must not be taken for one that is down.
+SETTINGS = ("[Limits]", "ConnectTimeout=60s", "HeaderTimeout=60s")
 
 
 class Patience:
@@ -63,7 +65,7 @@ class Load:
 
 def main():
     binary, directory, changes = sys.argv[1], sys.argv[2], int(sys.argv[3])
-    nodes = {number: Node(binary, directory, number, len(HOSTS)) for number in HOSTS}
+    nodes = {number: Node(binary, directory, number, len(HOSTS), SETTINGS) for number in HOSTS}
     for node in nodes.values():
         node.start()
     for node in nodes.values():
