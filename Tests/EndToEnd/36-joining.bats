@@ -12,6 +12,7 @@ setup() {
   prepare_test_cluster
   # These nodes are new.
   rm -rf "$CLUSTER"/node?
+  be_patient
 }
 
 teardown() { kill_cluster; }
@@ -133,15 +134,17 @@ files_in() { find "$CLUSTER/node$1/$2" -type f 2>/dev/null | wc -l; }
 @test "a node that is killed while its values are taken goes on with the rest" {
   start_alone 1 2
   for number in {1..60}; do
-    random_file "value$number" 100000
+    random_file "value$number" 1000000
     put 2 "many$number" "value$number" >>stored
   done
   echo value >one
   put 1 one one
+  # At the lowest rate there is, taking them lasts half a minute, which cannot be missed.
   configure 2 pace '[Limits]' MoveRate=1M
   join 1 2
   eventually 300 some_are_taken
   kill_node 2
+  rm "$CLUSTER/node2.conf.d/pace.conf"
   start_node 2
   eventually 300 is_joined 1 2
   for number in {1..60}; do get 1 "many$number" | cmp - "value$number"; done
