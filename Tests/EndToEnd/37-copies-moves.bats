@@ -13,6 +13,7 @@ setup_file() { export BATS_TEST_TIMEOUT=1500; }
 setup() {
   prepare_test_cluster
   rm -rf "$CLUSTER"/node?
+  be_patient
 }
 
 teardown() {
@@ -150,6 +151,7 @@ is_everywhere() {
 @test "where a value lies, and what a change would move, is told of all copies" {
   start_three
   store_many 10 2
+  eventually 30 lie_on 10 123
   run "$KVCTL" --config "$CLUSTER/node1.conf" where --json key1
   assert_equal '["node1","node2","node3"]' "$(jq -c '.owners | sort' <<<"$output")"
   run "$KVCTL" --config "$CLUSTER/node1.conf" where key1
