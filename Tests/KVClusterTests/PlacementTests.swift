@@ -56,7 +56,7 @@ struct PlacementTests {
     #expect([0, 1, 2, 65_535].map { placement.owner(of: Slot(number: $0)) } == [0, 0, 1, 65_534])
   }
 
-  @Test(arguments: [0, 65_537])
+  @Test(.startsProcess, arguments: [0, 65_537])
   func trapsOnACountThatIsNone(nodeCount: Int) async {
     await #expect(processExitsWith: .failure) { [nodeCount] in _ = Placement(nodeCount: nodeCount) }
   }

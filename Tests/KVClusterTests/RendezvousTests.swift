@@ -98,11 +98,11 @@ struct RendezvousTests {
     #expect((0..<100).allSatisfy { Set(placement.ownerNames(of: $0)) == ["node1", "node2"] })
   }
 
-  @Test func noMembersTraps() async {
+  @Test(.startsProcess) func noMembersTraps() async {
     await #expect(processExitsWith: .failure) { _ = RendezvousPlacement(members: [], copies: 3) }
   }
 
-  @Test func twoOfOneNameTrap() async {
+  @Test(.startsProcess) func twoOfOneNameTrap() async {
     await #expect(processExitsWith: .failure) {
       _ = RendezvousPlacement(members: [.named("a"), .named("a")], copies: 3)
     }

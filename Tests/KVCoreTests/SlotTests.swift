@@ -1,4 +1,5 @@
 import Testing
+import TestSupport
 
 @testable import KVCore
 
@@ -13,7 +14,7 @@ struct SlotTests {
     #expect([Slot(number: 256), Slot(number: 3), Slot(number: 65_535)].sorted().map(\.number) == [3, 256, 65_535])
   }
 
-  @Test(arguments: [-1, 65_536])
+  @Test(.startsProcess, arguments: [-1, 65_536])
   func trapsOnANumberThatIsNone(number: Int) async {
     await #expect(processExitsWith: .failure) { [number] in _ = Slot(number: number) }
   }

@@ -1,4 +1,5 @@
 import Testing
+import TestSupport
 
 @testable import KVHTTP
 
@@ -10,7 +11,7 @@ import Testing
     #expect(ChunkHead.encoded(byteCount: byteCount) == Array(text.utf8))
   }
 
-  @Test(arguments: [0, -1])
+  @Test(.startsProcess, arguments: [0, -1])
   func trapsOnAChunkWithoutData(byteCount: Int) async {
     await #expect(processExitsWith: .failure) { [byteCount] in
       _ = ChunkHead.encoded(byteCount: byteCount)

@@ -182,7 +182,7 @@ private func refusal(_ bytes: [UInt8]) throws -> Int? {
     #expect((1..<2_000).contains(refusedCount))
   }
 
-  @Test(arguments: [-1, 6])
+  @Test(.startsProcess, arguments: [-1, 6])
   func trapsWhenMoreIsMovedThanTheChunkHas(dataBytes: Int) async {
     await #expect(processExitsWith: .failure) { [dataBytes] in
       var decoder = ChunkedDecoder()

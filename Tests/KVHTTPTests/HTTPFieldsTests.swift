@@ -1,4 +1,5 @@
 import Testing
+import TestSupport
 
 @testable import KVHTTP
 
@@ -64,7 +65,7 @@ import Testing
     #expect(HTTPRequestHead(method: "GET", target: head.target, version: .http10, fields: copied).encoded() == bytes)
   }
 
-  @Test(arguments: ["a\rb", "a\nb", "a\0b", "\u{7F}", "\u{1F}"])
+  @Test(.startsProcess, arguments: ["a\rb", "a\nb", "a\0b", "\u{7F}", "\u{1F}"])
   func trapsOnControlCharactersInOurOwnValues(value: String) async {
     await #expect(processExitsWith: .failure) { [value] in
       var fields = HTTPFields()
@@ -72,7 +73,7 @@ import Testing
     }
   }
 
-  @Test(arguments: ["", "a b", "a:", "a\r\nb", "é"])
+  @Test(.startsProcess, arguments: ["", "a b", "a:", "a\r\nb", "é"])
   func trapsOnOurOwnNamesThatAreNoTokens(name: String) async {
     await #expect(processExitsWith: .failure) { [name] in
       var fields = HTTPFields()

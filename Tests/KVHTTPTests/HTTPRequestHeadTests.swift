@@ -182,7 +182,7 @@ private func outcome(_ bytes: Span<UInt8>) -> Outcome {
     #expect(try HTTPRequestHead.parse(bytes.span) == .head(head, byteCount: bytes.count))
   }
 
-  @Test(arguments: ["", "A B", "A\r\n"])
+  @Test(.startsProcess, arguments: ["", "A B", "A\r\n"])
   func trapsOnAMethodOfOursThatIsNoToken(method: String) async {
     await #expect(processExitsWith: .failure) { [method] in
       _ = HTTPRequestHead(method: method, target: HTTPTarget(key: [65])).encoded()

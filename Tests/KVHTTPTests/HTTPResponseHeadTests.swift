@@ -1,5 +1,6 @@
 import KVCore
 import Testing
+import TestSupport
 
 @testable import KVHTTP
 
@@ -71,7 +72,7 @@ private func refusal(_ text: String) -> Int? {
     #expect(try HTTPResponseHead.parse(bytes.span) == .head(head, byteCount: bytes.count))
   }
 
-  @Test(arguments: [0, 99, 600, -200])
+  @Test(.startsProcess, arguments: [0, 99, 600, -200])
   func trapsOnAStatusThatIsNone(status: Int) async {
     await #expect(processExitsWith: .failure) { [status] in
       _ = HTTPResponseHead(status: status).encoded()

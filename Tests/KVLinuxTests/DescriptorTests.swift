@@ -40,7 +40,7 @@ import TestSupport
     }
   }
 
-  @Test func trapsOnANumberThatIsNone() async {
+  @Test(.startsProcess) func trapsOnANumberThatIsNone() async {
     await #expect(processExitsWith: .failure) { _ = FileDescriptor(owning: -1) }
   }
 }

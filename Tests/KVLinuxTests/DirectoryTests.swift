@@ -152,7 +152,7 @@ import TestSupport
     #expect(code { () throws(SystemError) in _ = try directory.removeDirectory("file") } == ENOTDIR)
   }
 
-  @Test func isLockedByOneAtATime() throws {
+  @Test(.locksAgain) func isLockedByOneAtATime() throws {
     let second = try open()
     try lockAndRelease(second)
     #expect(try second.lock())

@@ -48,7 +48,7 @@ private final class Order: Sendable {
     #expect(ThreadLocals.context == nil)
   }
 
-  @Test func trapsWhereThereIsNone() async {
+  @Test(.startsProcess) func trapsWhereThereIsNone() async {
     await #expect(processExitsWith: .failure) { _ = IOExecutor.current }
   }
 

@@ -7,7 +7,7 @@ import Testing
 @testable import KVStore
 
 /// Some file systems, such as ext4, have one block for all attributes of a file: there the key of a moved file may not fit.
-@Suite struct MovedKeyTests {
+@Suite(.locksAgain) struct MovedKeyTests {
   private let fixture: StoreFixture
 
   init() throws { fixture = try StoreFixture() }

@@ -7,7 +7,7 @@ import TestSupport
 
 @testable import KVStore
 
-@Suite(.ownExecutor) struct PackingTests {
+@Suite(.locksAgain, .ownExecutor) struct PackingTests {
   private let fixture: StoreFixture
   private let key: Key
   private let dataPath: String

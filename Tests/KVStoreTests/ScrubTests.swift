@@ -7,7 +7,7 @@ import TestSupport
 
 @testable import KVStore
 
-@Suite struct ScrubTests {
+@Suite(.locksAgain) struct ScrubTests {
   private let directory: TemporaryDirectory
   private let dataDirectory: String
   private let store: Store
@@ -272,8 +272,6 @@ import TestSupport
         while !Task.isCancelled {
           do {
             _ = try await Scrub(dataDirectory: path, repairs: true).run { _ in }
-          } catch StoreOpenError.beingRepaired {
-            // A program that another test starts has the lock of the scrub before for a moment.
           } catch is CancellationError {}
         }
       }

@@ -6,7 +6,7 @@ import TestSupport
 
 @testable import KVStore
 
-@Suite struct StoreLayoutTests {
+@Suite(.locksAgain) struct StoreLayoutTests {
   private func error(_ directory: TemporaryDirectory) -> String? {
     do {
       _ = try StoreFixture(directory)

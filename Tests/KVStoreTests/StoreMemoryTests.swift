@@ -6,7 +6,7 @@ import TestSupport
 
 @testable import KVStore
 
-@Suite struct StoreMemoryTests {
+@Suite(.locksAgain) struct StoreMemoryTests {
   private let directory: TemporaryDirectory
   private var dataPath: String { "\(directory.path)/data" }
   private var statePath: String { "\(directory.path)/state" }

@@ -7,7 +7,7 @@ import TestSupport
 
 @testable import KVStore
 
-@Suite struct StoreTests {
+@Suite(.locksAgain) struct StoreTests {
   private let key: Key
 
   init() throws { key = try Key(text: "hashme") }

@@ -6,7 +6,7 @@ import Testing
 
 @testable import KVStore
 
-@Suite struct ValueIndexTests {
+@Suite(.locksAgain) struct ValueIndexTests {
   /// All pages of a listing, put together.
   private static func all(_ store: Store, _ request: ListRequest) throws -> [ListEntry] {
     var request = request

@@ -6,7 +6,7 @@ import Testing
 
 @testable import KVStore
 
-@Suite struct VotesTests {
+@Suite(.locksAgain) struct VotesTests {
   @Test func readsTheRecordItWrites() {
     let record = NodeRecord(bootCount: 12, horizon: 1 << 63)
     #expect(record.text == "kvnode node 1\nboots 12\nhorizon 9223372036854775808\n")

@@ -161,7 +161,7 @@ import TestSupport
     return discarded
   }
 
-  @Test func trapsWhenFilledTwice() async {
+  @Test(.startsProcess) func trapsWhenFilledTwice() async {
     await #expect(processExitsWith: .failure) {
       var ends: [CInt] = [-1, -1]
       guard socketpair(AF_UNIX, CInt(SOCK_STREAM.rawValue), 0, &ends) == 0, var pipe = try Pipe.make() else { return }
