@@ -1,5 +1,6 @@
 import Glibc
 import Testing
+import TestSupport
 
 @testable import KVLinux
 
@@ -21,10 +22,13 @@ private func useBufferOfNewThread() {
 }
 
 struct ThreadBufferTests {
-  @Test func endsWithItsThread() {
-    let before = ProcessStatistics().residentBytes
-    for _ in 0..<256 { useBufferOfNewThread() }
-    // Other tests take memory meanwhile; kept buffers would be twice as much.
-    #expect(ProcessStatistics().residentBytes - before < 128 * ThreadBuffer.byteCount)
+  /// In a process of its own, for other tests take hundreds of megabytes meanwhile.
+  @Test(.startsProcess) func endsWithItsThread() async {
+    await #expect(processExitsWith: .success) {
+      let before = ProcessStatistics().residentBytes
+      for _ in 0..<256 { useBufferOfNewThread() }
+      // Kept buffers would be twice as much.
+      #expect(ProcessStatistics().residentBytes - before < 128 * ThreadBuffer.byteCount)
+    }
   }
 }
