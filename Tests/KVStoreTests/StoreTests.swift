@@ -128,20 +128,18 @@ import TestSupport
   }
 
   @Test func theReserveIsKeptAmidAValueOfUnknownLength() async throws {
-    let directory = try TemporaryDirectory()
-    let free = try StoreFixture(directory).store.space().freeBytes
-    let fixture = try StoreFixture(directory, durability: .relaxed, minimumFree: .bytes(free - 48 << 20))
+    let fixture = try StoreFixture(durability: .relaxed, minimumFree: .bytes(1 << 60))
     let chunk = [UInt8](repeating: 5, count: 1 << 20)
-    var value = try fixture.store.stage(key, byteCount: nil)
+    // As if there had been room when it began. Others fill and empty the same disk, so no reserve is just out of reach.
+    var value = try StagedValue(key: key, name: "1", epoch: 0, store: fixture.store)
     let error = #expect(throws: StoreError.self) {
-      // Others use the same disk, so that it is not known how far it goes.
       for _ in 0..<1024 { try value.append(chunk) }
     }
     guard case .full = error else {
       Issue.record("not refused as full: \(String(describing: error))")
       return
     }
-    #expect(value.byteCount.isMultiple(of: 16 << 20))
+    #expect(value.byteCount == 16 << 20)
     #expect(try fixture.get(key) == nil)
   }
 
