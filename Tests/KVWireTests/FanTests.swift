@@ -39,9 +39,11 @@ import TestSupport
     let fars = pairs.map(\.far)
     async let receiving = Self.receive(
       fars.enumerated().filter { !deaf.contains($0.offset) }.map(\.element), broken: broken, slow: slow)
+    // Only a deaf sink is to be left out for its lag: any reader may have to wait for a processor.
+    let lagMax: Duration = deaf.isEmpty ? .seconds(3600) : .milliseconds(100)
     var run = try await Self.fan(
       source.far.take(), pairs.map(\.near), slow: slow, pipes, framesChunks: framesChunks, countMin: countMin,
-      stopsAfter: bytesMax)
+      lagMax: lagMax, stopsAfter: bytesMax)
     // A fan that gives up breaks it off.
     do { try await sending } catch { if case .success = run.result { throw error } }
     run.received = try await receiving
@@ -50,8 +52,7 @@ import TestSupport
 
   private static func fan(
     _ source: consuming Wire, _ nears: [Handoff<Wire>], slow: Set<Int>, _ pipes: PipePool?, framesChunks: Bool,
-    countMin: Int,
-    stopsAfter bytesMax: Int
+    countMin: Int, lagMax: Duration, stopsAfter bytesMax: Int
   ) async throws -> Run {
     var run = Run()
     var sinks: [Fan.Sink] = []
@@ -62,8 +63,7 @@ import TestSupport
     }
     var body = BodyReader(.untilEnd)
     var tapped: [UInt8] = []
-    let fan = Fan(
-      to: sinks, pipes: pipes, framesChunks: framesChunks, countMin: countMin, lagMax: .milliseconds(100))
+    let fan = Fan(to: sinks, pipes: pipes, framesChunks: framesChunks, countMin: countMin, lagMax: lagMax)
     do throws(Fan.Failure) {
       run.result = .success(
         try await fan.run(&body, from: &source.stream) {
