@@ -235,7 +235,7 @@ import TestSupport
 
   @Test func aRefusedConnectionIsTold() async throws {
     try await onExecutor {
-      let code = try await connectionError(of: Loopback.refusingAddress())
+      let code = try await connectionError(of: Loopback.refusingAddress)
       #expect(code == ECONNREFUSED)
     }
   }

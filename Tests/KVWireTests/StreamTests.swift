@@ -290,7 +290,7 @@ import TestSupport
     try await onExecutor {
       let listener = try Loopback.listener()
       let stream = try await Stream.connect(
-        to: [try Loopback.refusingAddress(), Loopback.address(of: listener)], within: .seconds(60),
+        to: [Loopback.refusingAddress, Loopback.address(of: listener)], within: .seconds(60),
         idleTimeout: .seconds(1))
       #expect(stream.socket.peerAddress == Loopback.address(of: listener).description)
       #expect(stream.idleTimeout == .seconds(1))
@@ -300,7 +300,7 @@ import TestSupport
 
   @Test func aRefusedConnectionFailsAtOnce() async throws {
     try await onExecutor {
-      let address = try Loopback.refusingAddress()
+      let address = Loopback.refusingAddress
       let error = await connectError([address, address], within: .seconds(3600))
       #expect(error == .failed(SystemError(call: "connect", code: ECONNREFUSED)))
     }
@@ -327,7 +327,7 @@ import TestSupport
       var held: [Handoff<Socket>] = []
       for _ in 0..<8 { held.append(Handoff(try Socket.connecting(to: address))) }
       let other = try Loopback.listener()
-      let addresses = [address, try Loopback.refusingAddress(), Loopback.address(of: other)]
+      let addresses = [address, Loopback.refusingAddress, Loopback.address(of: other)]
       // The first would be silent for longer than any test may take.
       let stream = try await Stream.connect(to: addresses, within: .seconds(3600), idleTimeout: .seconds(30))
       #expect(stream.peer?.description == addresses[2].description)

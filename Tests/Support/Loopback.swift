@@ -19,7 +19,7 @@ package enum Loopback {
   }
 
   /// An address at which nothing listens.
-  package static func refusingAddress() throws(SystemError) -> SocketAddress { address(of: try listener()) }
+  package static let refusingAddress = SocketAddress(.v4(0x7F00_0001), port: ListeningPort.closed)
 
   /// How many bytes the kernel has been given for a socket, and still keeps (SIOCOUTQNSD of <linux/sockios.h>).
   package static func unsentByteCount(of descriptor: CInt) -> Int {
@@ -71,7 +71,12 @@ package enum Loopback {
   }
 
   /// Bytes that repeat at no power of two, so that a piece that is lost, doubled or moved shows.
-  package static func bytes(_ count: Int) -> [UInt8] { (0..<count).map { UInt8(($0 &* 7 &+ $0 / 256) % 251) } }
+  package static func bytes(_ count: Int) -> [UInt8] {
+    // A debug build takes seconds to compute megabytes, and holds a thread that other tests wait for.
+    var bytes = (0..<min(count, 256 * 251)).map { UInt8(($0 &* 7 &+ $0 / 256) % 251) }
+    while bytes.count < count { bytes += bytes.prefix(count - bytes.count) }
+    return bytes
+  }
 
   /// Sends until the connection takes nothing more, and says how many bytes it took.
   package static func stuff(_ socket: borrowing Socket) throws(SystemError) -> Int {
