@@ -1,3 +1,6 @@
+import KVCore
+import KVLinux
+import KVWire
 import Testing
 import TestSupport
 
@@ -146,9 +149,14 @@ import TestSupport
 
   @Test func aHeadThatDoesNotComeTimesOut() async throws {
     try await TestNodes.run(configure: { $1.headerTimeout = .milliseconds(600) }) { nodes async throws in
-      var wire = try await Wire.connect(nodes.ports[0])
+      let (near, far) = try await Loopback.pair()
+      var wire = Wire(Stream(near.take(), idleTimeout: .seconds(600)))
+      // Before the node's time begins to run: a client that has said nothing by its end is told nothing.
       try await wire.send("GET k")
+      async let served: Void = nodes.nodes[0].serve(far.take())
       #expect(try await wire.receiveText() == "ERROR: no complete request within 0.6 seconds (HeaderTimeout=)\n")
+      wire.close()
+      await served
     }
   }
 
@@ -162,13 +170,17 @@ import TestSupport
   }
 
   @Test func aClientThatTakesNothingIsReset() async throws {
-    try await TestNodes.run(configure: { $1.idleTimeout = .seconds(5) }) { nodes async throws in
+    try await TestNodes.run { nodes async throws in
       var generator = SeededGenerator(round: 0, 23)
       let payload = Payload(byteCount: 24 << 20, &generator)
       var put = try await Wire.connect(nodes.ports[0])
       try await put.send(Array("PUT k\n".utf8) + payload.bytes)
       try put.endSending()
       #expect(try await put.receiveText() == "k\n")
+      // Only now, so that the upload may take its time.
+      var impatient = nodes.nodes[0].current.value.configuration
+      impatient.limits.idleTimeout = .milliseconds(600)
+      _ = nodes.nodes[0].current.replace(by: impatient)
       var wire = try await Wire.connect(nodes.ports[0])
       try await wire.send("GET k\n")
       let start = try await wire.receive(1)

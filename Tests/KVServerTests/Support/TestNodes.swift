@@ -45,6 +45,9 @@ struct TestNodes: Sendable {
       configuration.minimumFree = .bytes(0)
       configuration.peers = peers.count == 1 ? [] : peers
       configuration.http = http
+      // A busy machine may hold the process up for longer than the defaults allow.
+      configuration.limits.connectTimeout = .seconds(120)
+      configuration.limits.headerTimeout = .seconds(120)
       configure(index, &configuration.limits)
       let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
       let node = try Node(configuration, version: "test", openFilesMax: 4096, logger: logger, executors: executors)
@@ -80,7 +83,7 @@ struct TestNodes: Sendable {
     guard Glibc.truncate(path, off_t(byteCount)) == 0 else { throw SystemError(call: "truncate", code: errno) }
   }
 
-  /// Waits, without a clock, until no node serves a connection.
+  /// Waits, however long it takes, until no node serves a connection.
   func untilIdle() async throws {
     for (index, node) in nodes.enumerated() {
       // Connections are accepted in order: once this one is answered, no earlier one waits to be accepted.
@@ -88,7 +91,7 @@ struct TestNodes: Sendable {
       while node.parts.admission.servedCount > 0 {
         // What a pool keeps is a connection that another node serves.
         for other in nodes { other.parts.peers.clear() }
-        await Task.yield()
+        try await Task.sleep(for: .milliseconds(1))
       }
     }
   }
