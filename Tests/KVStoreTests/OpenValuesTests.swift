@@ -49,7 +49,7 @@ import TestSupport
 
   @Test func whatWasChangedJustNowIsNotKept() async throws {
     try await fixture.put(key, Array("content".utf8))
-    try keep(openedAt: Instant.wallNanoseconds)
+    try keep(openedAt: try #require(try File.status(ofPath: path)).changedAtNanoseconds + 1_000_000_000)
     #expect(values.value(of: key) == nil)
   }
 

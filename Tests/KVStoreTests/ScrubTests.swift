@@ -7,7 +7,7 @@ import TestSupport
 
 @testable import KVStore
 
-@Suite(.locksAgain) struct ScrubTests {
+@Suite(.hangLimit, .locksAgain) struct ScrubTests {
   private let directory: TemporaryDirectory
   private let dataDirectory: String
   private let store: Store
@@ -297,12 +297,9 @@ import TestSupport
     }
   }
 
-  /// Until a mark stands where the value was, at most ten seconds.
+  /// Until a mark stands where the value was.
   private func untilMarked() async throws {
-    for _ in 0..<10_000 where try directory.read("data/values/12/hashme") != [] {
-      try await Task.sleep(for: .milliseconds(1))
-    }
-    #expect(try directory.read("data/values/12/hashme") == [])
+    while try directory.read("data/values/12/hashme") != [] { try await Task.sleep(for: .milliseconds(1)) }
   }
 
   @Test func tellsOfWhatWasMovedAwayEarlier() async throws {
