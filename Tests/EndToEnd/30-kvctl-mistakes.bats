@@ -7,7 +7,11 @@
 load support
 load kvctl
 
-setup_file() { start_suite_cluster; }
+setup_file() {
+  prepare_suite_cluster
+  be_patient
+  start_cluster
+}
 
 teardown_file() { kill_cluster; }
 

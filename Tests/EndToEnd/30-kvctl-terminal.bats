@@ -6,7 +6,9 @@ load support
 load kvctl
 
 setup_file() {
-  start_suite_cluster
+  prepare_suite_cluster
+  be_patient
+  start_cluster
   cd "$BATS_FILE_TMPDIR" || return
   mkdir -p tree/photos/2024 tree/photos/2025
   for name in a photos/2024/b photos/2024/c photos/2025/d photos/e photos-old; do echo text >"tree/$name"; done

@@ -7,7 +7,9 @@ load support
 setup_file() {
   export CLUSTER=$BATS_FILE_TMPDIR/cluster
   configure all limits '[Limits]' MaxValueSize=64M
-  start_suite_cluster
+  prepare_suite_cluster
+  be_patient
+  start_cluster
 }
 
 teardown_file() { kill_cluster; }

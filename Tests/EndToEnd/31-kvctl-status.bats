@@ -8,6 +8,7 @@ load layout
 
 setup() {
   prepare_test_cluster
+  be_patient
   cd "$BATS_TEST_TMPDIR" || return
   # These hosts are new.
   rm -rf "$CLUSTER"/node?

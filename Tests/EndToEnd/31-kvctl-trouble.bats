@@ -9,6 +9,7 @@ load kvctl
 
 setup() {
   prepare_test_cluster
+  be_patient
   cd "$BATS_TEST_TMPDIR" || return
   random_file value 3000000
 }

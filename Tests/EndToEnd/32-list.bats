@@ -11,6 +11,7 @@ setup() {
   in_memory=
   cd "$BATS_TEST_TMPDIR" || return
   prepare_test_cluster
+  be_patient
 }
 
 teardown() {

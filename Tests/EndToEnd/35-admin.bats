@@ -8,6 +8,7 @@ setup() {
   disk=
   cd "$BATS_TEST_TMPDIR" || return
   prepare_test_cluster
+  be_patient
   own=$(key_owned_by 1 own)
   other=$(key_owned_by 3 other)
 }

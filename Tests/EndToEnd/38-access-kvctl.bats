@@ -11,6 +11,7 @@ setup() {
   unset KVNODE_TOKEN KVNODE_TOKEN_FILE
   cd "$BATS_TEST_TMPDIR" || return
   prepare_test_cluster
+  be_patient
   (umask 077; head -c 32 /dev/urandom | base64 >secret)
   configure all access '[Access]' "Tokens=$PWD/tokens" Anonymous=none '[Cluster]' "Secret=$PWD/secret"
   # All these nodes are on one host, which counts as each node's own: node 1 alone serves it without a token.

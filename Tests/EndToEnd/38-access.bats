@@ -10,6 +10,7 @@ setup() {
   unset KVNODE_TOKEN KVNODE_TOKEN_FILE
   cd "$BATS_TEST_TMPDIR" || return
   prepare_test_cluster
+  be_patient
   tokens=$CLUSTER/tokens
   secret=$CLUSTER/secret
   head -c 32 /dev/urandom | base64 >"$secret"

@@ -7,6 +7,7 @@ load support
 setup() {
   cd "$BATS_TEST_TMPDIR" || return
   prepare_test_cluster
+  be_patient
   configure all page '[HTTP]' Page=yes
   start_cluster
 }

@@ -8,6 +8,7 @@ load s3
 setup() {
   cd "$BATS_TEST_TMPDIR" || return
   prepare_test_cluster
+  be_patient
   configure all page '[HTTP]' Page=yes
 }
 
@@ -56,6 +57,8 @@ has_layout() { curl --silent --fail --output has_layout "http://127.0.0.1:$PORT/
 }
 
 @test "a host that hangs, lists that differ and a change that waits are told, each with what to do" {
+  # Here a host does hang.
+  rm "$CLUSTER"/node?.conf.d/00-patience.conf
   start_cluster
   cat >leave <<EOF
 #!/bin/sh
