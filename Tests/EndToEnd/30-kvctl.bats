@@ -591,15 +591,18 @@ locked_twice() { [[ $(grep -cs 'LOCK_EX.* = 0' trace) == 2 ]]; }
   copy_with late
   cp -a "$file" whole
   truncate -s -1 "$file"
-  strace -f -o trace -e trace=renameat2,flock -e inject=renameat2:delay_enter=3s:when=1 \
+  # The call is interrupted before it does anything, and is made again once the process may go on.
+  strace -f -o trace -e trace=renameat2,flock -e inject=renameat2:error=EINTR:signal=STOP:when=1 \
     "$KVCTL" check --repair --data-directory data >output 2>&1 &
+  eventually 10 grep -qs 'stopped by SIGSTOP' trace
   # By then the check has found the damage, made its mark, and locked first quarantine/ and then the value's directory.
   eventually 10 locked_twice
   mv whole "$file"
+  kill -CONT "$(awk '/renameat2/ { print $1; exit }' trace)"
   wait $! || true
   assert_matches 'damaged +0' "$(cat output)"
   # There and back.
-  assert_equal 2 "$(grep -c renameat2 trace)"
+  assert_equal 2 "$(grep -c 'renameat2.* = 0' trace)"
   cmp "$file" value
   assert_equal '' "$(find data/quarantine -name "$key*")"
 }
