@@ -532,7 +532,9 @@ PYTHON
 copy_with() {
   key=$(key_owned_by 1 "$1")
   kvctl put "$key" value
-  cp -a "$CLUSTER/node1" data
+  # In staging/ the node's probe comes and goes.
+  mkdir -p data/staging
+  find "$CLUSTER/node1" -mindepth 1 -maxdepth 1 ! -name staging -exec cp -a -t data {} +
   file=$(value_file "$key" "$key")
   file=data/${file#"$CLUSTER/node1/"}
 }
