@@ -38,6 +38,9 @@ def loses(mode, heads):
 
 
 def serve(client, upstream, limit, mode, heads):
+    if mode == "pause":
+        # The pause is to begin when the client has read what came before it, not when the kernel has taken that.
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 65536)
     node = socket.create_connection((upstream, PORT))
     threading.Thread(target=forward_request, args=(client, node, heads), daemon=True).start()
     head = b""
