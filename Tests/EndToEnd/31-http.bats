@@ -676,34 +676,30 @@ is_stored() { [[ $(curl --silent "$(url 2 "$1")") == "$2" ]]; }
 }
 
 @test "a download that breaks off is visible: the relay or the owner dies in its midst" {
-  local victim status pid
   random_file value 60000000
-  for victim in 1 4; do
-    store "$other" value
-    curl --silent --limit-rate 10M --output part "$(url 1 "$other")" 3>&- &
-    pid=$!
-    eventually 10 has_bytes part 1000000
-    kill_node "$victim"
-    status=0
-    wait "$pid" || status=$?
-    start_node "$victim"
-    eof_is_early "$status"
-    (($(stat -c %s part) < 60000000))
-    rm part
-  done
-  random_file value 60000000
-  store "$own" value
-  curl --silent --limit-rate 10M --output part "$(url 1 "$own")" 3>&- &
-  pid=$!
-  eventually 10 has_bytes part 1000000
-  kill_node 1
-  status=0
-  wait "$pid" || status=$?
-  start_node 1
-  eof_is_early "$status"
+  mkfifo fifo
+  breaks_off "$other" 1
+  breaks_off "$other" 4
+  breaks_off "$own" 1
 }
 
-has_bytes() { [[ -e $1 ]] && (($(stat -c %s "$1") >= $2)); }
+# breaks_off KEY VICTIM: a download of `value` through node 1, amid which that node is killed.
+breaks_off() {
+  local pid status=0
+  store "$1" value
+  # Nothing is read from the FIFO until the node is gone, so that the download cannot end before.
+  curl --silent --output fifo "$(url 1 "$1")" 3>&- &
+  pid=$!
+  {
+    head -c 1000000
+    kill_node "$2"
+    cat
+  } <fifo >part
+  wait "$pid" || status=$?
+  start_node "$2"
+  eof_is_early "$status"
+  (($(stat -c %s part) >= 1000000 && $(stat -c %s part) < 60000000))
+}
 
 @test "503 with Retry-After and the owner's name while the owner is down" {
   kill_node 4
