@@ -26,6 +26,14 @@ setup() {
   other=$(key_owned_by 4 "$BATS_TEST_NUMBER-other")
 }
 
+teardown() {
+  local node
+  # The next test is to find them gone, and not dying.
+  for node in "${NODES[@]}"; do
+    if jobs -p | grep -qx "$(node_pid "$node")"; then kill_node "$node"; fi
+  done
+}
+
 # http CURL-ARGUMENT...: prints the status; the head is left in the file `fields` and the body in `body`.
 http() {
   : >body
