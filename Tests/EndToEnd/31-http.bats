@@ -386,8 +386,11 @@ eof_is_early() { [[ $1 == 18 || $1 == 56 ]]; }
   assert_equal 200 "$(http -H 'Host: store.example.com:7776' "$(url 1 "$other")")"
   rm "$CLUSTER/node1.conf.d/http.conf"
   kill -HUP "$(node_pid 1)"
-  eventually 10 is_allowed ''
+  eventually 10 is_refused https://app.example.com
+  is_allowed ''
 }
+
+is_refused() { ! is_allowed "$1"; }
 
 is_allowed() {
   http -H "Origin: $1" "$(url 1 "$other")" >status
@@ -504,6 +507,7 @@ is_allowed() {
   eventually 10 test -e begun
   owner=$(node_pid 4)
   kill -STOP "$owner"
+  eventually 10 is_stopped "$owner"
   touch stopped
   # A second in which nothing may come.
   sleep 1
@@ -514,6 +518,9 @@ is_allowed() {
   eventually 10 is_stored "$other" hello
   kill "$(cat "$BATS_TEST_TMPDIR/waiting.pid")"
 }
+
+# is_stopped PID: with all its threads.
+is_stopped() { ! grep -q '^State:\s[^T]' /proc/"$1"/task/*/status; }
 
 is_stored() { [[ $(curl --silent "$(url 2 "$1")") == "$2" ]]; }
 
