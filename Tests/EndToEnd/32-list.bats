@@ -59,7 +59,7 @@ assert_list() { assert_equal "$3: $2" "$3: $(keys "$1" "$3")"; }
   dd if=/dev/zero of="$index" bs=4096 seek=2 count=$(($(stat -c %s "$index") / 4096 - 2)) conv=notrunc status=none
   assert_equal 200 "$(list 1 '?list&scope=node')"
   cmp body expected
-  log_has 1 'the index has failed, and is made anew'
+  eventually 10 log_has 1 'the index has failed, and is made anew'
 }
 
 @test "no keys, some keys, a prefix, a first key, a limit, groups, and where the next page goes on" {
@@ -121,6 +121,7 @@ assert_list() { assert_equal "$3: $2" "$3: $(keys "$1" "$3")"; }
   for node in "${NODES[@]}"; do kill -TERM "$(node_pid "$node")"; done
   for node in "${NODES[@]}"; do eventually 10 node_is_gone "$node"; done
   for node in "${NODES[@]}"; do
+    wait "$(node_pid "$node")"
     [ -e "$CLUSTER/node$node/index/clean" ]
     launch_node "$node"
   done
@@ -186,7 +187,7 @@ has_attention() { curl --silent "http://127.0.0.$1:7776/?status" | jq -r .attent
     assert_equal '{"key":"7","size":6}' "$(jq -c '.values[] | select(.key == "7") | {key, size, etag: .etag} | del(..|nulls)' body)"
     assert_equal null "$(jq .missing body)"
   done
-  log_has "$node" "cannot be read: ${file#"$CLUSTER/node$node/"} (openat: Permission denied)"
+  eventually 10 log_has "$node" "cannot be read: ${file#"$CLUSTER/node$node/"} (openat: Permission denied)"
   has_attention "$node" "${file#"$CLUSTER/node$node/"}"
   run setpriv --bounding-set=-dac_override,-dac_read_search "$KVCTL" --config "$CLUSTER/node$node.conf" check
   assert_matches "unchecked: ${file#"$CLUSTER/node$node/"}: openat: Permission denied" "$output"
@@ -207,7 +208,7 @@ has_attention() { curl --silent "http://127.0.0.$1:7776/?status" | jq -r .attent
     assert_equal 20 "$(jq '.values | length' body)"
     assert_equal "[\"node$node\"]" "$(jq -c .missing body)"
   done
-  log_has "$node" "cannot be read: values/$shard/kkk"
+  eventually 10 log_has "$node" "cannot be read: values/$shard/kkk"
   # What compares a listing with something else must not take the rest for all.
   run "$KVCTL" --config "$CLUSTER/node1.conf" ls
   assert_equal 4 "$status"
