@@ -142,7 +142,7 @@ def churn(limit):
     rounds = 0
     deadline = time.monotonic() + CHURN_SECONDS
     try:
-        while time.monotonic() < deadline and not failures:
+        while (rounds < 2 or time.monotonic() < deadline) and not failures:
             found = [key for key in pages(1, b"churn/", int(limit)) if key in staying]
             check(found == sorted(staying), "missing", staying - set(found))
             rounds += 1
