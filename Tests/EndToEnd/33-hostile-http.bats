@@ -5,14 +5,38 @@
 load support
 
 setup_file() {
-  export CLUSTER=$BATS_FILE_TMPDIR/cluster
-  configure all limits '[Limits]' HeaderTimeout=2s
-  start_suite_cluster
+  prepare_suite_cluster
+  be_patient
+  start_cluster
 }
 
 teardown_file() { kill_cluster; }
 
 setup() { cd "$BATS_TEST_TMPDIR" || return; }
+
+teardown() {
+  if [[ -e $CLUSTER/node1.conf.d/haste.conf ]]; then
+    rm "$CLUSTER/node1.conf.d/haste.conf"
+    reload
+  fi
+}
+
+# For one test, node 1 gives a head two seconds.
+be_hasty() {
+  configure 1 haste '[Limits]' HeaderTimeout=2s
+  reload
+}
+
+reload() {
+  local count
+  count=$(reloads)
+  kill -HUP "$(node_pid 1)"
+  eventually 10 reloaded_more_than "$count"
+}
+
+reloads() { grep -c 'configuration reloaded' "$CLUSTER/node1.log" || true; }
+
+reloaded_more_than() { (($(reloads) > $1)); }
 
 # hostile GROUP: the cases of helpers/hostile.py, to a key of the node that is asked and to one of another node.
 hostile() {
@@ -40,10 +64,10 @@ client() { timeout 120 /usr/bin/python3 "$HELPERS/client.py" "127.0.0.$1" "${@:2
 @test "chunks that are none" { hostile chunks; }
 
 @test "a head that trickles in is given up after HeaderTimeout=" {
+  be_hasty
   answer=$(client 1 text='GET /x HTTP/1.1\r\nHost: x\r\n' read)
   assert_matches '^HTTP/1.1 408 .*no complete request within 2.0 seconds \(HeaderTimeout=\)' "$(tr -d '\r\n' <<<"$answer")"
-  # One byte each 0.3 s does not keep it alive.
-  SECONDS=0
+  # One byte each 0.3 s does not keep it alive: the answer comes while there are bytes left for minutes.
   timeout 60 /usr/bin/python3 - >answer <<'PYTHON'
 import socket, sys, time
 connection = socket.create_connection(("127.0.0.1", 7776), 30)
@@ -56,15 +80,17 @@ try:
             break
         except socket.timeout:
             pass
+    else:
+        sys.exit("no answer while the head trickled in")
 except (BrokenPipeError, ConnectionResetError):
     data = b""
 sys.stdout.buffer.write(data)
 PYTHON
-  assert_matches 'no complete request within' "$(cat answer)"
-  ((SECONDS < 20))
+  assert_matches 'no complete request within 2.0 seconds' "$(cat answer)"
 }
 
 @test "a second head that trickles in on a kept connection is given up too" {
+  be_hasty
   answer=$(client 1 text='GET /absent HTTP/1.1\r\nHost: x\r\n\r\nGET /' read)
   assert_equal '404 408' "$(sed -n 's,^HTTP/1.1 \([0-9]*\) .*,\1,p' <<<"$answer" | xargs)"
 }
@@ -81,10 +107,11 @@ PYTHON
   wait "$pid"
   assert_matches '^HTTP/1.1 200 ' "$(head -n 1 answer)"
   # And the classic dialect's lines still end at 4096 bytes.
-  assert_matches '^ERROR: the first line is longer' "$(head -c 5000 /dev/zero | tr '\0' x | nc -w 5 127.0.0.1 7776)"
+  assert_matches '^ERROR: the first line is longer' "$(head -c 5000 /dev/zero | tr '\0' x | talk 1)"
 }
 
 @test "a client that sends no head at all costs nothing and is dropped" {
+  be_hasty
   answer=$(client 1 read)
   assert_equal '' "$answer"
 }
