@@ -63,8 +63,8 @@ accesses() { grep -c ' op=.* access$' "$CLUSTER/node$1.log" || true; }
   mount -o loop image "$disk" || { disk=; skip 'mounting is not allowed here'; }
   cp -a "$FOUNDED/node1/." "$disk"
   echo small >small
-  # The self-check runs three times in the time that a watchdog allows.
-  start_node 1 env WATCHDOG_USEC=900000
+  # A watchdog would quicken the self-check, but also make it overdue, and the node unhealthy, after a short delay.
+  start_node 1
   assert_equal 200 "$(admin 1 healthz)"
   assert_equal 201 "$(http -T small "$(url 1 "$own")")"
   head -c 100M /dev/zero >"$disk/ballast" 2>/dev/null || true
