@@ -112,6 +112,7 @@ accesses() { grep -c ' op=.* access$' "$CLUSTER/node$1.log" || true; }
 
 @test "/metrics counts what was asked, how it ended and the bytes that were moved" {
   start_cluster
+  for node in 1 3; do eventually 20 has_metric "$node" kvnode_store_values 0; done
   head -c 1000 /dev/zero >small
   head -c 300000 /dev/zero >large
   assert_equal 201 "$(http -T small "$(url 1 "$own")")"
@@ -129,7 +130,8 @@ accesses() { grep -c ' op=.* access$' "$CLUSTER/node$1.log" || true; }
   put 1 "$own" small >answer
   get 1 "$own" | cmp - small
   get 1 "$own-absent" >answer
-  # A request is counted once it is over, which may be after its answer.
+  # A request is counted once it is over, which may be after its answer. The nodes' heartbeats are in flight now and then.
+  for node in 1 3; do eventually 10 has_metric "$node" kvnode_requests_in_flight 0; done
   eventually 10 has_metric 1 'kvnode_requests_total{dialect="classic",operation="GET",outcome="client_error"}' 1
   assert_equal 3 "$(counted 1 http PUT ok)"
   assert_equal 1 "$(counted 1 http PUT client_error)"
@@ -143,7 +145,6 @@ accesses() { grep -c ' op=.* access$' "$CLUSTER/node$1.log" || true; }
   assert_metric 1 kvnode_received_bytes_total $((1000 + 300000 + 300000 + 1000))
   assert_metric 1 kvnode_sent_bytes_total $((3 * 1000 + 300000 + 100 + 1000))
   assert_metric 1 'kvnode_relayed_requests_total{peer="node3"}' 5
-  assert_metric 1 kvnode_requests_in_flight 0
   assert_metric 1 kvnode_store_values 1
   assert_metric 1 kvnode_store_bytes 1000
   # The owner counts what was relayed to it.
@@ -164,14 +165,15 @@ accesses() { grep -c ' op=.* access$' "$CLUSTER/node$1.log" || true; }
     await="$PWD/go" reset
   eventually 10 test -e begun
   eventually 10 has_metric 1 kvnode_requests_in_flight 1
-  assert_metric 1 kvnode_connections 1
+  # Another node's connection counts as a client's until its first request.
+  eventually 10 has_metric 1 kvnode_connections 1
   touch go
+  eventually 10 has_metric 1 'kvnode_requests_total{dialect="http",operation="PUT",outcome="reset"}' 1
   eventually 10 has_metric 1 kvnode_requests_in_flight 0
-  assert_equal 1 "$(counted 1 http PUT reset)"
   kill_node 3
   assert_equal 503 "$(http "$(url 1 "$other")")"
   eventually 10 has_metric 1 'kvnode_relay_failures_total{peer="node3",failure="unreachable"}' 1
-  assert_equal 1 "$(counted 1 http GET server_error)"
+  eventually 10 has_metric 1 'kvnode_requests_total{dialect="http",operation="GET",outcome="server_error"}' 1
   random_file value 10000
   assert_equal 201 "$(http -T value "$(url 1 "$own")")"
   truncate -s 5000 "$(value_file "$own" "$own")"
