@@ -34,7 +34,10 @@ counted() { metric "$1" "kvnode_requests_total{dialect=\"$2\",operation=\"$3\",o
 
 health_is() { [[ $(admin "$1" healthz) == "$2" ]]; }
 
-accesses() { grep -c ' op=.* access$' "$CLUSTER/node$1.log" || true; }
+# access_lines NODE: those of its own clients. Other nodes probe it whenever they have not heard from it.
+access_lines() { grep ' op=.* access$' "$CLUSTER/node$1.log" | grep -v ' relayed_by='; }
+
+accesses() { access_lines "$1" | wc -l; }
 
 @test "/healthz is 200 and ok as soon as the node serves" {
   start_node 1
@@ -306,18 +309,21 @@ is_stopped() { ! grep -q '^State:\s[^T]' /proc/"$1"/task/*/status; }
   configure all access '[Node]' AccessLog=yes
   start_cluster
   echo hello >value
+  began=$EPOCHREALTIME
   assert_equal 201 "$(http -T value "$(url 1 "$own")")"
   eventually 10 has_accesses 1 1
-  line=$(grep ' op=.* access$' "$CLUSTER/node1.log")
+  line=$(access_lines 1)
   for part in ' client=127.0.0.1:' ' dialect=http ' " key=$own " ' op=PUT ' ' outcome=ok ' ' received_bytes=6 ' \
-    ' sent_bytes=0 ' ' seconds=0.'; do
+    ' sent_bytes=0 ' ' seconds=([0-9]+\.[0-9]+) '; do
     assert_matches "$part" "$line"
   done
+  # They are no more than have passed.
+  awk "BEGIN { exit !(${BASH_REMATCH[1]} <= $EPOCHREALTIME - $began) }"
   get 1 "$other" >answer
   eventually 10 has_accesses 1 2
-  assert_matches ' dialect=classic .*outcome=client_error peer=node3' "$(grep ' access$' "$CLUSTER/node1.log" | tail -n 1)"
+  assert_matches ' dialect=classic .*outcome=client_error peer=node3' "$(access_lines 1 | tail -n 1)"
   # The owner's line says who relayed it.
-  assert_matches ' relayed_by=node1 ' "$(grep ' access$' "$CLUSTER/node3.log")"
+  eventually 10 grep -q " key=$other .* relayed_by=node1 .*access$" "$CLUSTER/node3.log"
   configure all access '[Node]' AccessLog=no
   kill -HUP "$(node_pid 1)"
   eventually 10 log_has 1 'configuration reloaded'
