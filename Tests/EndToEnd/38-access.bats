@@ -325,8 +325,8 @@ sys.stdin.read()
 }
 
 @test "kvctl token new writes only what a node will read" {
-  new_token one --allow read,status --prefix a/ --prefix b%20/ --until 2027-06-30 >token
-  assert_matches '^one=sha256:[0-9a-f]{64} read:a/ read:b%20/ status until=2027-06-30$' "$(cat "$tokens")"
+  new_token one --allow read,status --prefix a/ --prefix b%20/ --until 2099-06-30 >token
+  assert_matches '^one=sha256:[0-9a-f]{64} read:a/ read:b%20/ status until=2099-06-30$' "$(cat "$tokens")"
   cp "$tokens" before
   kvctl() { "$KVCTL" "$@" --config "$CLUSTER/node1.conf"; }
   for arguments in 'one --allow read' 'two --allow none' 'two --allow read --until 2020-01-01' 'two --allow read:a --prefix b' 'two --allow reads' 'two --allow read --until tomorrow' 't/o --allow read' \
