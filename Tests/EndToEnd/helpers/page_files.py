@@ -102,19 +102,25 @@ def many(folder):
         page.until_text("#uploads-sum", "4 of 4 files uploaded")
         assert fetch(b"many/00") == b"new"
         cancel_all(page, folder, names[4:9])
+        page.until("the new versions", lambda: page.run("return !values.loading"))
         page.click("#choose-all")
         page.click("#chosen-delete")
         page.until_text("#question", "Delete 60 values?")
-        # Each deletion takes so long that it can be stopped.
-        page.run("const send = ask; window.ask = (path, options) => new Promise((resolve) => setTimeout(resolve, 300)).then(() => send(path, options))")
+        # Eight deletions are sent, and the others wait until they are aborted.
+        page.run("""
+            const send = ask;
+            window.deletions = 0;
+            window.ask = (path, options) => (options?.method !== "DELETE" || ++deletions <= 8 ? send(path, options)
+              : new Promise((_, reject) => options.signal.addEventListener("abort", () => reject(options.signal.reason))));""")
         page.click("#question-yes")
         page.until_text("#jobs", "of 60 values")
+        page.until("all that are sent", lambda: page.run("return deletions === 8 + workersPerJob"))
         assert warns(page)
         page.click("#jobs button", "Stop")
         page.until_text("#jobs", "Stopped: ")
         assert not warns(page)
         left = [name for name in names if fetch(b"many/" + name.encode())]
-        assert 0 < len(left) < 60
+        assert left == names[8:], left
         page.until("what is left", lambda: page.names() == left)
 
 

@@ -219,6 +219,12 @@ def many():
         page.run("goToRow(Infinity)")
         page.until_text("#counts", "The first 2,000 entries; there are more")
         assert len(page.all("#value-rows tr")) < 200
+        # Requests for all keys wait until they are aborted. Since nothing follows, what has come before is to be shown at once.
+        page.run("""
+            const send = askForJSON;
+            window.askForJSON = (path, options) => (path.includes(`limit=${keysPerRequestOfAll}`)
+              ? new Promise((_, reject) => options.signal.addEventListener("abort", () => reject(options.signal.reason)))
+              : send(path, options).finally(() => { showSometimes.at = 0; }));""")
         page.type("#search", "18")
         # The index has them before all keys are read.
         page.until("what begins so", lambda: page.names()[:1] == ["18000"])
