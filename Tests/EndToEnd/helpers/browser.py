@@ -96,6 +96,11 @@ class Browser:
         self.until(selector, lambda: self.all(selector) and self.all(selector)[0].is_displayed())
         self.all(selector)[0].send_keys(text)
 
+    def search(self, text):
+        """Types into the empty search field, and waits until the page searches for all of it, not for its first letters."""
+        self.type("#search", text)
+        self.until("the search for " + text, lambda: self.run("return values.search") == text)
+
     def names(self):
         """The names that are listed."""
         return self.run("return Array.from(document.querySelectorAll('#value-rows th'), (cell) => cell.innerText)")

@@ -262,7 +262,7 @@ def accessible(axe):
             page.until_text("#upload-rows", "already exists")
             page.run("endJob(startJob('Deleting'), '1 of 2 values deleted', ['value: reason'])")
             check(page, "uploads and what has failed")
-            page.type("#search", "value")
+            page.search("value")
             page.until_text("#search-progress", "were searched")
             check(page, "a search")
             page.click(".name", "value.txt")

@@ -62,7 +62,7 @@ def searching():
         store(key)
     with Browser(NODE + "/in/") as page:
         page.until("the names", lambda: len(page.names()) == 5)
-        page.type("#search", "beach")
+        page.search("beach")
         page.until_text("#search-progress", "All 5 keys below this folder were searched")
         assert page.names() == ["beach house/", "a beach", "old/2025/Beaches.jpg"], page.names()
         page.click(".name", "old/2025/Beaches.jpg")
@@ -207,6 +207,7 @@ def keys():
         assert page.run("return document.activeElement.id") == "search"
         press("01")
         page.until("what is found", lambda: len(page.names()) == 13)
+        page.until_text("#search-progress", "were searched")
         press(Keys.ARROW_DOWN, Keys.ENTER)
         page.until_text("#details-name", "010")
         press(Keys.ESCAPE)

@@ -225,7 +225,7 @@ def many():
             window.askForJSON = (path, options) => (path.includes(`limit=${keysPerRequestOfAll}`)
               ? new Promise((_, reject) => options.signal.addEventListener("abort", () => reject(options.signal.reason)))
               : send(path, options).finally(() => { showSometimes.at = 0; }));""")
-        page.type("#search", "18")
+        page.search("18")
         # The index has them before all keys are read.
         page.until("what begins so", lambda: page.names()[:1] == ["18000"])
         page.click("#search-stop")
