@@ -8,6 +8,18 @@ from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.by import By
 
 WAIT_SECONDS = 60
+# A notice is gone after some seconds, so what could be seen of each is kept.
+KEEP_NOTICES = """
+    window.seenNotices = [];
+    addEventListener("DOMContentLoaded", () => {
+      const notice = document.getElementById("notice");
+      if (!notice) return;
+      new MutationObserver(() => {
+        // It is hidden until its transition has begun.
+        for (const transition of notice.getAnimations()) transition.finish();
+        seenNotices.push(notice.checkVisibility() ? notice.innerText : "");
+      }).observe(notice, { childList: true });
+    });"""
 
 
 class Browser:
@@ -26,6 +38,7 @@ class Browser:
         self.prefer("dark" if dark else "light")
         if downloads:
             self.command("Browser.setDownloadBehavior", behavior="allow", downloadPath=os.path.abspath(downloads))
+        self.command("Page.addScriptToEvaluateOnNewDocument", source=KEEP_NOTICES)
         self.driver.get(url)
 
     def __enter__(self):
@@ -81,6 +94,9 @@ class Browser:
 
     def until_text(self, selector, text):
         self.until("%r in %s" % (text, selector), lambda: text in self.text(selector))
+
+    def until_notice(self, text):
+        self.until("the notice %r" % text, lambda: any(text in notice for notice in self.run("return seenNotices")))
 
     def click(self, selector, text=""):
         """Clicks what can be seen of these elements and has the text, once there is one."""

@@ -48,7 +48,7 @@ def links():
         page.click(".folder a", "2026/")
         page.click(".name", "summer.txt")
         page.click("#details-link")
-        page.until_text("#notice", "Link copied")
+        page.until_notice("Link copied")
         address = page.run("return navigator.clipboard.readText()")
     with Browser(address) as page:
         page.until_text("#preview", "sun")

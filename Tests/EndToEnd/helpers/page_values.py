@@ -92,12 +92,12 @@ def copied(page):
     """The command for a tool is copied, also where a browser has only the old way, as over plain HTTP."""
     page.command("Browser.grantPermissions", permissions=["clipboardReadWrite", "clipboardSanitizedWrite"])
     page.click("[data-tool=curl]")
-    page.until_text("#notice", "Copied for curl")
+    page.until_notice("Copied for curl")
     assert page.run("return navigator.clipboard.readText()") == "curl -f -o ./a.svg %s/photos/a.svg" % NODE
     page.run("Object.defineProperty(navigator, 'clipboard', { value: undefined, configurable: true })")
     # Only what somebody has pressed may copy so.
     page.all("[data-tool=nc]")[0].click()
-    page.until_text("#notice", "Copied for nc")
+    page.until_notice("Copied for nc")
     page.run("delete navigator.clipboard")
     assert page.run("return navigator.clipboard.readText()") == "echo 'GET photos/a.svg' | nc 127.0.0.1 7776 > ./a.svg"
 
