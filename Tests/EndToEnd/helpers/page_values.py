@@ -115,10 +115,12 @@ def film_and_sound(page):
         const context = canvas.getContext("2d");
         const recorder = new MediaRecorder(canvas.captureStream(30), { mimeType: "video/webm" });
         const parts = [];
-        recorder.ondataavailable = ({ data }) => parts.push(data);
+        recorder.ondataavailable = ({ data }) => {
+          // Nothing comes before the first frame, however long that takes.
+          if (data.size > 0 && parts.push(data) === 1) setTimeout(() => recorder.stop(), 1000);
+        };
         const drawing = setInterval(() => { context.fillStyle = `rgb(${performance.now() % 255} 0 0)`; context.fillRect(0, 0, 64, 48); }, 30);
-        recorder.start();
-        setTimeout(() => recorder.stop(), 1000);
+        recorder.start(100);
         return new Promise((resolve) => { recorder.onstop = resolve; }).then(() => {
           clearInterval(drawing);
           return ask("/photos/media/film", { method: "PUT", body: new Blob(parts), fields: { "Content-Type": "video/webm" } });
