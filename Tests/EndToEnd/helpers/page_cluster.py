@@ -166,14 +166,16 @@ def crowd():
 
 def pretend_crowd(page):
     """Has the page believe that there are 50 hosts, of which seven are down."""
-    page.run("""
+    # Not while the real hosts are being asked: their answer would replace these.
+    page.until("the pretended hosts", lambda: page.run("""
+        if (cluster.askedAt) return false;
         const own = { ...cluster.nodes[0], total: 100, free: 50 };
         const nodes = Array.from({ length: 50 }, (_, index) => ({ ...own, node: `host${index + 1}` }));
         for (const index of [9, 19, 29, 39, 44, 47, 49]) nodes[index] = { node: nodes[index].node, error: "STATUS: cannot be reached" };
         const answer = { nodes, availability: { slots: 65536, unreadable: 0, unwritable: 1311 } };
         const ask = askForJSON;
         window.askForJSON = (path, options) => (path === "/?cluster" ? Promise.resolve(answer) : ask(path, options));
-        return refreshCluster();""")
+        return refreshCluster().then(() => true);"""))
 
 
 def moving():
@@ -228,9 +230,12 @@ def press(page, text, key):
     """Goes on by the tabulator to what has that text, and presses a key there."""
     for _ in range(40):
         ActionChains(page.driver).send_keys(Keys.TAB).perform()
-        outline = page.run("return getComputedStyle(document.activeElement).outlineStyle")
-        assert outline != "none" or focused(page) == page.text("body"), focused(page)
-        if focused(page).strip() == text:
+        # All at one moment: the page changes by itself.
+        outline, is_nowhere, shown = page.run("""
+            const found = document.activeElement;
+            return [getComputedStyle(found).outlineStyle, found === document.body, found.innerText];""")
+        assert outline != "none" or is_nowhere, shown
+        if shown.strip() == text:
             ActionChains(page.driver).send_keys(key).perform()
             return
     raise AssertionError("no way leads to " + text)
