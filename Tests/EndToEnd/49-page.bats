@@ -96,11 +96,13 @@ EOF
   for node in 1 2 3; do await_node "$node"; done
   eventually 30 has_layout
   random_file value 1000000
-  for number in $(seq 80); do curl --silent --fail --upload-file value "http://127.0.0.1:$PORT/$number"; done
+  # All go to the new host, so that the page has 80 seconds to tell of it.
+  for number in $(seq 80); do
+    curl --silent --fail --upload-file value "http://127.0.0.1:$PORT/$(key_owned_by 4 "$number-")"
+  done
   for node in 1 2 3; do mv "$CLUSTER/node$node.conf.all" "$CLUSTER/node$node.conf"; done
   start_node 4
-  for node in 1 2 3; do kill -HUP "$(node_pid "$node")"; done
-  look cluster moving
+  look cluster moving "$(node_pid 1)" "$(node_pid 2)" "$(node_pid 3)"
 }
 
 @test "all is reached and done by keys alone" {

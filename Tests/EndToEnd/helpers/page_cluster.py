@@ -178,9 +178,11 @@ def pretend_crowd(page):
         return refreshCluster().then(() => true);"""))
 
 
-def moving():
-    """A host that fills, and how long that still takes."""
+def moving(*nodes):
+    """A host that fills, and how long that still takes. It begins when these nodes read their lists anew."""
     with Browser(NODE + "/") as page:
+        for node in nodes:
+            os.kill(int(node), signal.SIGHUP)
         page.until_text("#hosts", "filling")
         page.until_text("#hosts", "moving")
         page.until_text("#move-progress", "Spreading values over 4 hosts: ")
