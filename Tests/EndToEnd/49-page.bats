@@ -114,6 +114,8 @@ EOF
   local number=0
   start_with_copies
   curl --silent --fail --upload-file "$HELPERS/page.py" "http://127.0.0.1:$PORT/old"
+  # The answer has waited for two copies only.
+  timeout 200 "${KVNODE%/*}/kvctl" status --wait --node 127.0.0.1
   until [[ $(curl --silent "http://127.0.0.1:$PORT/u$number?owners" | jq -c '.owners | sort') == '["node1","node2","node3"]' ]]; do
     number=$((number + 1))
   done
