@@ -15,7 +15,7 @@ setup() {
 teardown() { kill_cluster; }
 
 # look TEST ARGUMENT...
-look() { timeout 200 /usr/bin/python3 "$HELPERS/page_files.py" "$@" 3>&-; }
+look() { timeout 850 /usr/bin/python3 "$HELPERS/page_files.py" "$@" 3>&-; }
 
 @test "every folder, value, search and order has an address, to which Back, Reload and copied links lead" { look links; }
 

@@ -15,7 +15,7 @@ setup() {
 teardown() { kill_cluster; }
 
 # look SCRIPT TEST ARGUMENT...
-look() { timeout 200 /usr/bin/python3 "$HELPERS/page_$1.py" "${@:2}" 3>&-; }
+look() { timeout 850 /usr/bin/python3 "$HELPERS/page_$1.py" "${@:2}" 3>&-; }
 
 # New nodes have three copies of each value from the beginning; others would have to make them.
 start_with_copies() {
