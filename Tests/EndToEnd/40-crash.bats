@@ -191,8 +191,5 @@ values() { printf '%s/node1/values/%s' "$CLUSTER" "$(printf '%s\n' "$1" | md5sum
   done
 }
 
-# stands_still N: with all its threads.
-stands_still() { ! grep -q '^State:\s[^T]' /proc/"$(node_pid "$1")"/task/*/status; }
-
 # Node 2, which is stopped, has not read something yet.
 request_waits() { [[ -n $(ss -Htn state established 'src 127.0.0.2:7776' | awk '$1 > 0') ]]; }

@@ -87,9 +87,6 @@ stops_between_probes() {
   return 1
 }
 
-# stands_still N: with all its threads.
-stands_still() { ! grep -q '^State:\s[^T]' /proc/"$(node_pid "$1")"/task/*/status; }
-
 take_all_inodes() {
   local number=0
   while : 2>/dev/null >"$DISK/filler$number"; do number=$((number + 1)); done

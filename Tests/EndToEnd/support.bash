@@ -88,10 +88,10 @@ del() { echo "DEL $2" | talk "$1"; }
 # url N PATH: by what curl finds that at node N.
 url() { echo "http${KVNODE_TLS:+s}://$(node_address "$1"):$PORT/$2"; }
 
-# raw N FORMAT: sends what printf makes of FORMAT and half-closes.
+# raw N FORMAT: sends what printf makes of FORMAT and half-closes. printf alone would write each line by itself.
 raw() {
   # shellcheck disable=SC2059 # The format is the point: it can hold every byte.
-  printf "$2" | talk "$1" -N
+  printf "$2" | dd bs=64K iflag=fullblock status=none | talk "$1" -N
 }
 
 # talk N NC-ARGUMENT...: what nc does.
@@ -224,6 +224,9 @@ inject() {
   tracer=$!
   eventually 10 is_traced "$pid"
 }
+
+# stands_still N: with all its threads.
+stands_still() { ! grep -q '^State:\s[^T]' /proc/"$(node_pid "$1")"/task/*/status; }
 
 # is_traced PID: with all its threads.
 is_traced() { ! grep -q '^TracerPid:\s0$' /proc/"$1"/task/*/status; }

@@ -21,6 +21,8 @@ import sys
 import time
 
 TIMEOUT_SECONDS = 120
+# The test that is waited for has a limit of its own.
+AWAIT_SECONDS = 900
 BLOCK = bytes(range(256)) * 256
 
 
@@ -45,7 +47,7 @@ def receive(connection, count):
 
 
 def await_file(path):
-    deadline = time.monotonic() + TIMEOUT_SECONDS
+    deadline = time.monotonic() + AWAIT_SECONDS
     while not os.path.exists(path):
         if time.monotonic() > deadline:
             raise socket.timeout()
