@@ -144,7 +144,7 @@ ask_together() {
   works
 }
 
-@test "the owner's host is cut off, connections to it open: an error in about ConnectTimeout=, and it comes back" {
+@test "the owner's host is cut off, connections to it open: an error after ConnectTimeout=, and it comes back" {
   configure 1 limits '[Limits]' ConnectTimeout=3s
   start_both
   works
@@ -156,7 +156,7 @@ ask_together() {
   works_again
 }
 
-@test "the owner's host is cut off in the midst of a PUT: an error in about IdleTimeout=, and nothing is stored" {
+@test "the owner's host is cut off in the midst of a PUT: an error after IdleTimeout=, and nothing is stored" {
   configure all limits '[Limits]' IdleTimeout=15s
   start_both
   start_client putter 10.77.0.1 text="PUT $key\\n" bytes=4000000 await="$PWD/go-on" bytes=50000000 shut read
@@ -172,7 +172,7 @@ ask_together() {
   works_again
 }
 
-@test "the owner's host is cut off in the midst of a GET: a reset in about IdleTimeout=" {
+@test "the owner's host is cut off in the midst of a GET: a reset after IdleTimeout=" {
   configure 1 limits '[Limits]' IdleTimeout=15s
   start_both
   truncate -s 200M large
@@ -204,7 +204,7 @@ EOF
   done
   wait "${trips[@]}"
   cat result* >&2
-  assert_equal '' "$(grep -v '^right$\|^ERROR: ' result*)"
+  assert_equal '' "$(grep -av '^right$\|^ERROR: ' result*)"
   # Loss is a nuisance, no outage.
   (($(grep -cx right result* | awk -F : '{ sum += $2 } END { print sum }') >= 8))
   # The fault was there.
@@ -214,12 +214,18 @@ EOF
 }
 
 round_trip_in_loss() {
-  local each answer
+  local each answer status=0
   each=$(key_owned_by 2 "lossy$1-")
   answer=$(put "$each" value)
   if [[ $answer == "$each" ]]; then
-    get "$each" >got"$1" || true
-    if cmp -s got"$1" value; then answer=right; else answer=$(head -c 200 got"$1"); fi
+    in_here /usr/bin/python3 "$HELPERS/client.py" 10.77.0.1 text="GET $each\\n" read >got"$1" || status=$?
+    if cmp -s got"$1" value; then
+      answer=right
+    elif ((status == 104)) && cmp -s --bytes "$(stat -c %s got"$1")" got"$1" value; then
+      answer='ERROR: reset amid the value'
+    else
+      answer="$(head -c 200 got"$1" | tr -cd '[:print:]') (status $status)"
+    fi
   fi
   echo "$answer" >"result$1"
 }
