@@ -68,8 +68,8 @@ package struct Pump {
         let framing = Framing(isChunked: framesChunks, isFirst: byteCount == 0)
         let result = try move(bytesMax, framing, from: &source, to: sink, &outbox, &sinkError)
         if let sinkError {
-          if heedsSink { return .sinkSpoke }
-          throw .sink(sinkError)
+          _ = try heed(sinkError)
+          return .sinkSpoke
         }
         do throws(BodyError) { try body.advance(result) } catch { throw .source(error) }
         if case .moved(let count) = result {
@@ -131,8 +131,8 @@ package struct Pump {
       try await sink.send((isFirst ? [] : ChunkHead.chunkEnd) + ChunkHead.lastChunk)
       return .quiet
     } catch {
-      if heedsSink, case .failed = error { return .spoke }
-      throw .sink(error)
+      guard case .failed = error else { throw .sink(error) }
+      return try heed(error)
     }
   }
 
@@ -141,8 +141,7 @@ package struct Pump {
       do throws(StreamError) {
         try outbox.flush(on: sink)
       } catch {
-        if heedsSink { return .spoke }
-        throw .sink(error)
+        return try heed(error)
       }
       if outbox.isEmpty { return .quiet }
       if try await waitForSink(sink) == .spoke { return .spoke }
@@ -152,10 +151,10 @@ package struct Pump {
   private func waitForSink(_ sink: borrowing Stream) async throws(PumpError) -> Sink {
     do throws(StreamError) {
       try await sink.wait(heedsSink ? .readableOrWritable : .writable, urgency: .bulk)
-      return heedsSink && sink.hasArrived ? .spoke : .quiet
     } catch {
       throw .sink(error)
     }
+    return heedsSink ? try listen(to: sink) : .quiet
   }
 
   private func waitForSource(
@@ -167,10 +166,21 @@ package struct Pump {
         return .quiet
       }
       try await source.waitReadable(or: sink, urgency: .bulk)
-      return sink.hasArrived ? .spoke : .quiet
     } catch {
       throw .source(.stream(error))
     }
+    return try listen(to: sink)
+  }
+
+  private func listen(to sink: borrowing Stream) throws(PumpError) -> Sink {
+    do throws(StreamError) { return try sink.peek() ? .spoke : .quiet } catch { return try heed(error) }
+  }
+
+  /// A sink that has failed may have answered before; not one that the kernel has given up for its silence.
+  private func heed(_ error: StreamError) throws(PumpError) -> Sink {
+    guard heedsSink else { throw .sink(error) }
+    if case .failed(let cause) = error, cause.isTimeout { throw .sink(.timedOut) }
+    return .spoke
   }
 
   private func check(_ byteCount: Int, isComplete: Bool) throws(PumpError) {

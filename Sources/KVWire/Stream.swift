@@ -256,9 +256,13 @@ import KVLinux
   }
 
   /// Whether something can be read: bytes, the end of the stream or an error.
-  package var hasArrived: Bool {
+  package var hasArrived: Bool { (try? peek()) ?? true }
+
+  /// Like `hasArrived`, but throws the error of a plain connection: the kernel tells that once, and then only an end.
+  package func peek() throws(StreamError) -> Bool {
     if !unread.isEmpty { return true }
-    return session.map { $0.hasArrived() } ?? ((try? socket.peek()) != .wouldBlock)
+    if let session { return session.hasArrived() }
+    do throws(SystemError) { return try socket.peek() != .wouldBlock } catch { throw .failed(error) }
   }
 
   /// Tells the other side that nothing more will come.

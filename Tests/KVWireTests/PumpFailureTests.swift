@@ -186,6 +186,29 @@ import TestSupport
   }
 
   @Test(arguments: PumpVariant.allCases)
+  func aSinkThatTheKernelGivesUpHasTimedOut(variant: PumpVariant) async throws {
+    try await Wire.test {
+      let source = try await Loopback.streams(idleTimeout: .seconds(3600))
+      let sink = try await Loopback.pair()
+      let socket = sink.near.take()
+      // The far end reads nothing, so its window closes.
+      _ = try Loopback.stuff(socket)
+      let to = Stream(socket, idleTimeout: .seconds(3600))
+      to.setAcknowledgementTimeout(.milliseconds(200))
+      var from = source.far.take()
+      var body = BodyReader(.untilEnd)
+      let end: String
+      do throws(PumpError) {
+        end = "\(try await Self.pump(variant.makePool(), heedsSink: true).run(&body, from: &from, to: to))"
+      } catch {
+        if case .sink(.timedOut) = error { end = "timed out" } else { end = "\(error)" }
+      }
+      #expect(end == "timed out")
+      withExtendedLifetime((source.near, sink.far)) {}
+    }
+  }
+
+  @Test(arguments: PumpVariant.allCases)
   func stopsWhenItsTaskIsCancelled(variant: PumpVariant) async throws {
     try await Wire.test {
       let pipes = variant.makePool()
