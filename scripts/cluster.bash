@@ -79,7 +79,7 @@ await_node() {
 # Asks for something that every node answers by itself.
 node_answers() {
   local answer
-  answer=$(echo HELLO | nc -N -w 5 "$(node_address "$1")" "$PORT" 2>/dev/null) && [[ $answer == ERROR:* ]]
+  answer=$(echo HELLO | nc -N -w 30 "$(node_address "$1")" "$PORT" 2>/dev/null) && [[ $answer == ERROR:* ]]
 }
 
 node_is_gone() { process_is_gone "$(node_pid "$1")"; }

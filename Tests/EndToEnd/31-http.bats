@@ -507,7 +507,7 @@ is_allowed() {
   eventually 10 test -e begun
   owner=$(node_pid 4)
   kill -STOP "$owner"
-  eventually 10 is_stopped "$owner"
+  eventually 10 stands_still 4
   touch stopped
   # A second in which nothing may come.
   sleep 1
@@ -518,9 +518,6 @@ is_allowed() {
   eventually 10 is_stored "$other" hello
   kill "$(cat "$BATS_TEST_TMPDIR/waiting.pid")"
 }
-
-# is_stopped PID: with all its threads.
-is_stopped() { ! grep -q '^State:\s[^T]' /proc/"$1"/task/*/status; }
 
 is_stored() { [[ $(curl --silent "$(url 2 "$1")") == "$2" ]]; }
 

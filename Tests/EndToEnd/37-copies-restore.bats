@@ -52,9 +52,6 @@ tell_the_latest() {
 # holds N COUNT: so many files lie among node N's values.
 holds() { (($(find "$CLUSTER/node$1/values" -type f | wc -l) == $2)); }
 
-# stands_still N: every thread of it, also one that was in a system call.
-stands_still() { ! grep -q '^State:\s[^T]' /proc/"$(node_pid "$1")"/task/*/status; }
-
 # back_up N: as a snapshot does. cp fails for a file that the node removes meanwhile, such as its probe.
 back_up() {
   kill -STOP "$(node_pid "$1")"

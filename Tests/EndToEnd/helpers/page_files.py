@@ -248,8 +248,7 @@ def resuming(node, path):
     with Browser(node + "/#values") as page:
         page.until("the page", lambda: page.all("#files"))
         page.all("#files")[0].send_keys(path)
-        while "1 of 1 file uploaded" not in page.text("#uploads-sum"):
-            shown = page.text("#uploads-sum")
+        while "1 of 1 file uploaded" not in (shown := page.text("#uploads-sum")):
             assert "not uploaded" not in shown, page.text("#upload-rows")
             page.until("more of the file", lambda: page.text("#uploads-sum") != shown)
         page.until("no note", lambda: page.run("return localStorage.length") == 0)
