@@ -12,6 +12,7 @@ setup() {
   # These nodes are new, and decide on a list with copies.
   rm -rf "$CLUSTER"/node?
   configure all copies '[Cluster]' 'Replicas=3'
+  be_patient
   for node in "${NODES[@]}"; do launch_node "$node"; done
   for node in "${NODES[@]}"; do await_node "$node"; done
   for node in "${NODES[@]}"; do eventually 30 has_layout "$node"; done
@@ -48,6 +49,15 @@ assert_lists() {
   done
   assert_equal "through node$1: $2" "through node$1: ${found[*]}"
 }
+
+# have_copies COUNT: so many lie on all nodes together. A PUT is answered before the last owner has its value.
+have_copies() {
+  local node
+  (($(for node in "${NODES[@]}"; do ask "$node" '?list&scope=node&format=lines' >status; grep ^value body; done | wc -l) == $1))
+}
+
+# lists N [PREFIX]: enough nodes answer. One that has just started does not count before it has heard from the others.
+lists() { [[ $(ask "$1" "${2-}?list") == 200 ]]; }
 
 # store_keys: keys as they are while all nodes run; change_keys N: through node N, some go, some change, some come.
 store_keys() {
@@ -89,7 +99,7 @@ changed_keys() {
     assert_equal 60 "$("$KVCTL" --node "$(node_address "$node"):$PORT" ls | wc -l)"
   done
   # Three copies lie on four nodes.
-  assert_equal 180 "$(for node in "${NODES[@]}"; do ask "$node" '?list&scope=node&format=lines' >status; grep ^value body; done | wc -l)"
+  eventually 30 have_copies 180
   assert_matches '^ *180 +60 values +all$' "$("$KVCTL" --config "$CLUSTER/node1.conf" du)"
   "$KVCTL" --config "$CLUSTER/node2.conf" get -r '' got 2>told
   assert_equal 60 "$(find got -type f | wc -l)"
@@ -120,11 +130,14 @@ changed_keys() {
   change_keys 4
   start_node 2
   kill_node 3
+  # A listing without keys settles nothing.
+  eventually 30 lists 2 none/
   # The first of these settles it.
   assert_lists 2 "$(changed_keys)" 7
   for node in 1 2 4; do assert_lists "$node" "$(changed_keys)"; done
   start_node 3
   kill_node 4
+  eventually 30 lists 3 none/
   for node in 1 2 3; do assert_lists "$node" "$(changed_keys)"; done
 }
 
@@ -153,6 +166,7 @@ has_all_owners() {
     if has_all_owners "folder/u$number" 1 2 3; then unknown+=("folder/u$number"); fi
   done
   put_text 1 "${unknown[0]}" old
+  eventually 30 have_copies 9
   configure 2 full '[Node]' MinFree=99%
   kill_node 2
   start_node 2
@@ -180,6 +194,7 @@ nothing_undecided() { [[ $(ask 1 'folder/?list') == 200 && $(jq '[.values[] | se
 
 @test "with two of four nodes stopped a listing fails and names them, unless it may be partial" {
   put_text 1 some old
+  eventually 30 have_copies 3
   kill_node 2
   kill_node 3
   for node in 1 4; do
@@ -193,5 +208,3 @@ nothing_undecided() { [[ $(ask 1 'folder/?list') == 200 && $(jq '[.values[] | se
   eventually 30 lists 1
   assert_lists 4 'some=3,text/old'
 }
-
-lists() { [[ $(ask "$1" '?list') == 200 ]]; }
