@@ -12,6 +12,7 @@ KVCTL=${KVCTL:-${KVNODE%/*}/kvctl}
 setup() {
   prepare_test_cluster
   rm -rf "$CLUSTER"/node?
+  be_patient
   local node
   for node in 1 2 3; do
     sed -i "/^node4=/d; 1i [Cluster]\nReplicas=3\n" "$CLUSTER/node$node.conf"
@@ -70,6 +71,9 @@ no_deletions() { has_deletions 1 0 && has_deletions 2 0 && has_deletions 3 0; }
 # file_of N KEY: where its value lies on node N.
 file_of() { find "$CLUSTER/node$1/values" -name "$2"; }
 
+# has_compared N: since its start. It does so once more for each host that was not there yet.
+has_compared() { (($(metric "$1" kvnode_comparisons_total) >= 1)); }
+
 status_text() { "$KVCTL" --config "$CLUSTER/node1.conf" status; }
 
 status_has() { status_text | grep -qE -- "$1"; }
@@ -99,13 +103,16 @@ status_has() { status_text | grep -qE -- "$1"; }
   put_keys 1 41 400 20000
   delete_keys 3 1 40
   local before=60 writer
+  # At full speed the repair could be over before the last kill.
+  configure 2 pace '[Limits]' MoveRate=1M
   for _ in 1 2 3; do
     start_node 2
     # Once something has come.
     eventually 30 has_more_files 2 "$before"
-    before=$(find "$CLUSTER/node2/values" -type f | wc -l)
     kill_node 2
+    before=$(find "$CLUSTER/node2/values" -type f | wc -l)
   done
+  rm "$CLUSTER/node2.conf.d/pace.conf"
   start_node 2
   put_keys 3 300 360 5000 &
   writer=$!
@@ -120,6 +127,8 @@ has_more_files() { (($(find "$CLUSTER/node$1/values" -type f | wc -l) != $2)); }
 @test "a value that a check finds damaged, and one that was cut off, are replaced by another owner's copies" {
   put_keys 1 1 3 500000
   eventually 30 hold_the_same 3
+  # It is the check that is to find it.
+  eventually 30 has_compared 2
   local before
   before=$(tree 1)
   printf X | dd status=none conv=notrunc bs=1 seek=1000 of="$(file_of 2 key1)"
@@ -156,6 +165,8 @@ put_full() {
   put_full "$short"
   put_full "$long"
   eventually 30 hold_the_same 2
+  # A comparison would mend them before the check finds them.
+  eventually 30 has_compared 2
   before=$(tree 1)
   while read -r path; do truncate -s 1000 "$path"; done < <(find "$CLUSTER/node2/values" -type f)
   run "$KVCTL" --config "$CLUSTER/node2.conf" check --repair
@@ -192,8 +203,13 @@ mended() { [[ $(tree "$1") == "$2" ]]; }
     assert_equal "ERROR: GET key1: no such key" "$(get "$node" key1)"
     get "$node" key15 | cmp - "$(file_of 1 key15)"
   done
+  eventually 30 have_forgotten 10
+}
+
+# have_forgotten COUNT: a deletion is counted when all have said that its file is gone.
+have_forgotten() {
   (($(metric 1 kvnode_forgotten_deletions_total) + $(metric 2 kvnode_forgotten_deletions_total) +
-    $(metric 3 kvnode_forgotten_deletions_total) >= 10))
+    $(metric 3 kvnode_forgotten_deletions_total) >= $1))
 }
 
 # was_deleted_before N SECONDS: the files on node N that say that something was deleted are so old.
@@ -221,6 +237,6 @@ was_deleted_before() {
   for node in 1 2 3; do kill_node "$node"; done
   for node in 1 2 3; do launch_node "$node"; done
   for node in 1 2 3; do await_node "$node"; done
-  for node in 1 2 3; do eventually 30 has_metric "$node" kvnode_comparisons_total 1; done
+  for node in 1 2 3; do eventually 30 has_compared "$node"; done
   hold_the_same 0
 }
