@@ -11,6 +11,7 @@ setup() {
   prepare_test_cluster
   # These nodes are new.
   rm -rf "$CLUSTER"/node?
+  be_patient
 }
 
 teardown() {
@@ -71,7 +72,8 @@ lies_where_told() {
   local number owner
   for ((number = 1; number <= $1; number++)); do
     owner=$("$KVCTL" --config "$CLUSTER/node$2.conf" where --json "v$number" | jq -r .owner)
-    assert_equal "$CLUSTER/$owner/values/" "$(find "$CLUSTER"/node?/values -name "v$number" | sed 's|/values/.*|/values/|')"
+    assert_equal "$CLUSTER/$owner/values/" "$(find "$CLUSTER"/node?/values -name "v$number" | sed 's|/values/.*|/values/|')" ||
+      return 1
   done
 }
 
@@ -164,7 +166,7 @@ has_all() {
   for node in 1 2 3 4; do reload "$node"; done
   eventually 30 status_says 1 'most of node1, node2, node3, node4 must list the same hosts'
   eventually 30 status_says 4 'most of node1, node2, node3, node4 must list the same hosts'
-  assert_equal 2 "$(layout_of 1 --json | jq '[.hosts[].wish] | unique | length')"
+  eventually 30 knows_wishes 1 2
   # Half of them are put back to what is in force, which the others are not enough to change.
   for node in 1 2; do list "$node" 1 2 3 4; done
   for node in 1 2; do reload "$node"; done
@@ -173,6 +175,9 @@ has_all() {
   assert_equal 1 "$(status 4 layout)"
   has_all 8 3
 }
+
+# knows_wishes N COUNT: node N has heard of so many different ones.
+knows_wishes() { [[ $(layout_of "$1" --json | jq '[.hosts[].wish] | unique | length') == "$2" ]]; }
 
 @test "a host with another address is the member that it was, and nothing moves" {
   start_listed 1 2 3
@@ -184,6 +189,7 @@ has_all() {
   reload 2
   launch_node 3
   eventually 30 has_all 12 1
+  eventually 30 log_has 2 'configuration reloaded'
   has_all 12 2
   assert_equal 1 "$(status 1 layout)"
   assert_equal 1 "$(curl --silent http://127.0.0.9:7776/?status | jq .layout)"
@@ -277,6 +283,10 @@ has_aside() { (($(find "$CLUSTER/node$1/aside" -type f ! -name '*.key' 2>/dev/nu
   cp -a "$CLUSTER/node2" "$CLUSTER/backup"
   start_node 2
   eventually 30 is_settled 0 1 2 3
+  # Node 1 has to have heard from this process, which it has once it knows of values that came since.
+  store_many 20 1
+  (($(values_on 2) > $(find "$CLUSTER/backup/values" -type f | wc -l))) || return 1
+  eventually 30 knows_values 1 2
   kill_node 2
   kill_node 3
   rm -r "$CLUSTER/node2"
@@ -284,7 +294,7 @@ has_aside() { (($(find "$CLUSTER/node$1/aside" -type f ! -name '*.key' 2>/dev/nu
   start_node 2
   eventually 30 has_status 2 progress "this host's data directory is older than the others remember it, so it has no vote: all of them are being asked for what it has forgotten"
   eventually 30 has_status 1 progress "node2's data directory is older than this host remembers it: it has no vote before all others have told it what it has forgotten"
-  grep -q '^votes withheld$' "$CLUSTER/node2/node"
+  eventually 30 grep -q '^votes withheld$' "$CLUSTER/node2/node"
   # What a later process knows too, whatever it is told.
   kill_node 2
   kill_node 1
@@ -299,6 +309,9 @@ has_aside() { (($(find "$CLUSTER/node$1/aside" -type f ! -name '*.key' 2>/dev/nu
   kill_node 3
   eventually 60 force_third
 }
+
+# knows_values N M: node N has heard how many values lie on node M now.
+knows_values() { [[ $(layout_of "$1" --json | jq ".hosts[] | select(.name == \"node$2\").values") == "$(values_on "$2")" ]]; }
 
 @test "values that one host had before it had others move to them" {
   list 1
