@@ -10,6 +10,9 @@ setup() {
   prepare_test_cluster
   rm -rf "$CLUSTER"/node?
   sed -i '/^\[Peers\]/,$d' "$CLUSTER/node1.conf"
+  be_patient
+  # Uploads stand still for as long as a layout takes.
+  configure all uploads '[Limits]' IdleTimeout=1h
 }
 
 teardown() { kill_cluster; }
@@ -187,6 +190,8 @@ has_refused() {
   start_node 3
   until is_at_rest 1 2 3; do
     for node in 1 2 3; do assert_equal null "$(status "$node" stranded)"; done
+    # They are counted once a second.
+    sleep 0.2
   done
 }
 
