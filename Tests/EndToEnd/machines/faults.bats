@@ -56,8 +56,8 @@ put_on_small_disk() {
   run put_on_small_disk fourth 100
   echo "$output"
   [[ $output == 'ERROR: '*"$(key_of 4 fourth)"* ]]
-  # Nothing of it stays behind to keep the disk full.
-  [ -z "$(on node4 find /var/lib/kvnode/staging -type f)" ]
+  # Nothing of it stays behind to keep the disk full. The probe is the node's own, and comes and goes.
+  [ -z "$(on node4 find /var/lib/kvnode/staging -type f ! -name probe)" ]
   [ -z "$(delete node1 node1 "$(key_of 4 third)")" ]
   [ "$(put_on_small_disk fifth 40)" = "$(key_of 4 fifth)" ]
   has_property node4 MainPID "$pid"

@@ -117,13 +117,16 @@ is_refused() {
 }
 
 @test "a connection from another machine starts the service and is answered" {
-  local attempts=0 key
+  local key state answer
   key=$(key_of 4 woken)
-  # The other nodes tell it how they do, again and again, and wake it too.
-  until leave_sockets_alone node4 && has_property node4 ActiveState inactive; do
-    [ $((++attempts)) -lt 20 ]
-  done
-  [ "$(echo value | put node1 node4 "$key")" = "$key" ]
+  # The other nodes tell it how they do, again and again, and would wake it too.
+  rig sever node4
+  leave_sockets_alone node4
+  state=$(property node4 ActiveState)
+  answer=$(printf 'PUT %s\nvalue\n' "$key" | rig outside timeout 100 nc -N 192.0.2.14 7776) || true
+  rig join node4
+  [ "$state" = inactive ]
+  [ "$answer" = "$key" ]
   has_property node4 ActiveState active
 }
 
@@ -156,12 +159,16 @@ is_refused() {
   [[ $output == *'TriggeredBy:'*kvnode.socket* ]]
 }
 
+# has_logged NODE KEY: a node may answer before it has written its message.
+has_logged() { [ -n "$(journal "$1" KVNODE_KEY="$2")" ]; }
+
 @test "the journal finds a key's messages by field" {
   local key
   key=$(key_of 2 journal)
   # A value shorter than it was said to be: a failure, which is worth a message however little is logged.
   run on node1 sh -c "printf 'PUT $key 100\nshort' | nc -N node2 7776"
   [[ $output == 'ERROR: '* ]]
+  eventually has_logged node2 "$key"
   run journal node2 --output=json KVNODE_KEY="$key"
   echo "$output"
   [[ $output == *'"KVNODE_OP":"PUT"'* ]]

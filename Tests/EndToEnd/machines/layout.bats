@@ -104,7 +104,8 @@ grow() {
   kill_process node2
   install_anew node1
   patiently tells node1 progress 'moving to *: * %'
-  tells node5 progress '*no space: *'
+  # Until it has tried again, it may tell of the host that was just away.
+  patiently tells node5 progress '*no space: *'
   before=$(percent)
   on node5 rm /var/lib/kvnode/ballast
   patiently is_beyond "$before"
