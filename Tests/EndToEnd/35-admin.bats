@@ -263,20 +263,16 @@ all_counted() {
   # An answer shows that /status waits for neither of these.
   configure all hours '[Limits]' IdleTimeout=1h ConnectTimeout=1h
   start_cluster
+  # This leaves a connection in the pool, which was opened with those hours.
+  get 1 "$(key_owned_by 2 key)"
   kill -STOP "$(node_pid 2)"
-  eventually 10 is_stopped "$(node_pid 2)"
-  # This empties the pool. A connection from there keeps the IdleTimeout= that it was opened with, also for /status.
-  kill -HUP "$(node_pid 1)"
-  eventually 10 log_has 1 'configuration reloaded'
+  eventually 10 stands_still 2
   status=$(admin 1 status --max-time 120)
   kill -CONT "$(node_pid 2)"
   assert_equal 200 "$status"
   assert_matches 'node2 .*did not answer in time' "$(jq -r '.nodes[1].error' body)"
   assert_equal '["ok",null,"ok","ok"]' "$(jq -c '[.nodes[].health]' body)"
 }
-
-# is_stopped PID: with all its threads.
-is_stopped() { ! grep -q '^State:\s[^T]' /proc/"$1"/task/*/status; }
 
 @test "the admin port has these pages only, by GET and HEAD, and no key" {
   start_cluster

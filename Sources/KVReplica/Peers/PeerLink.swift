@@ -27,7 +27,9 @@ package struct PeerLink: Sendable {
     if case .failFast(let reason) = peers.watch.verdict(peer) {
       throw failed(.suspect, Failure(.unavailable, "\(subject): \(peer) does not react: \(reason)"))
     }
-    if isRepeatable, let stream = peers.pool.take(peer.address, tls: peers.tls()) {
+    if isRepeatable, var stream = peers.pool.take(peer.address, tls: peers.tls()) {
+      // It may have been opened for a question with less time, or more.
+      stream.idleTimeout = limits.idleTimeout
       return connection(stream, isReused: true)
     }
     return try await connectAnew()
