@@ -200,7 +200,7 @@ written_bytes() { awk '$1 == "write_bytes:" { print $2 }' "/proc/$(node_pid "$1"
 # has_staged N BYTES: node N has at least so many bytes of values in the making.
 has_staged() {
   local bytes
-  bytes=$(find "$CLUSTER/node$1/staging" -type f -printf '%s\n' | awk '{ sum += $1 } END { print sum + 0 }')
+  bytes=$(find "$CLUSTER/node$1/staging" -type f ! -name probe -printf '%s\n' | awk '{ sum += $1 } END { print sum + 0 }')
   ((bytes >= $2))
 }
 
