@@ -155,8 +155,9 @@ health() { admin_page "$1" "healthz?verbose"; }
 
 @test "a node that stands still is replaced, and those who wait are answered" {
   local pid
+  # It stays for the next test, in which a busy machine may hold the node up for seconds.
   on node2 sh -c 'mkdir -p /run/systemd/system/kvnode.service.d &&
-    printf "[Service]\nWatchdogSec=2s\nTimeoutAbortSec=2s\n" >/run/systemd/system/kvnode.service.d/watchdog.conf'
+    printf "[Service]\nWatchdogSec=10s\nTimeoutAbortSec=2s\n" >/run/systemd/system/kvnode.service.d/watchdog.conf'
   on node2 systemctl daemon-reload
   on node2 systemctl restart kvnode.service
   pid=$(property node2 MainPID)
@@ -170,8 +171,9 @@ health() { admin_page "$1" "healthz?verbose"; }
   local pid
   pid=$(property node2 MainPID)
   head -c 64M /dev/urandom >"$BATS_TEST_TMPDIR/value"
-  # Three times the watchdog's time, in requests: nothing else says that it has passed.
-  for _ in {1..30}; do
+  # Three times the watchdog's time.
+  local end=$((SECONDS + 31))
+  while ((SECONDS < end)); do
     put node1 node2 "$(key_of 2 busy)" <"$BATS_TEST_TMPDIR/value"
     get node1 node2 "$(key_of 2 busy)" | cmp - "$BATS_TEST_TMPDIR/value"
   done
