@@ -20,7 +20,7 @@ readonly TEST_PACKAGES=(
   python3-requests python3-selenium rclone restic s3cmd s3fs shellcheck skopeo socat strace testssl.sh util-linux wget
   rsync xxhash zstd
 )
-# Prometheus brings promtool, which judges the metrics; it, the proxies and Docker's registry bring daemons that nobody asked for.
+# Prometheus brings promtool, which judges the metrics; it, the proxies and Docker's registry bring unwanted daemons.
 readonly UNSTARTED_PACKAGES=(docker-registry haproxy nginx prometheus varnish)
 # What building the package and booting machines needs.
 readonly MACHINE_PACKAGES=(lintian man-db mmdebstrap systemd-container)

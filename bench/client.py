@@ -33,7 +33,7 @@ class HTTP:
     def __init__(self, address):
         self.connection = connect(address)
         self.buffer = memoryview(bytearray(BUFFER_BYTES))
-        # What was received of an answer that nobody has asked for yet.
+        # What was received of an answer that the caller has not asked for yet.
         self.rest = b""
 
     def put(self, key, source, length):

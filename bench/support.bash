@@ -83,7 +83,7 @@ use_shared_blocks() {
 }
 
 # enter_network ARGUMENT...: runs the bench with these arguments in a network namespace of its own, where TCP has
-# Linux's usual congestion control, whatever the host's is: BBR paces every packet by a timer, which holds up everybody
+# Linux's usual congestion control, whatever the host's is: BBR paces every packet by a timer, which slows every sender
 # on a loopback. Connections that are accepted go by the route back, and the kernel's own route to 127.0.0.1 names none.
 enter_network() {
   if [[ -n ${BENCH_NETWORK:-} ]]; then return; fi
@@ -252,7 +252,7 @@ row() {
 }
 
 # touch_memory BYTES: a virtual machine gets memory that it has not used for some seconds anew from its host, slowly,
-# and whoever writes first pays; here that is this, and not the node. As far as there is room.
+# and the first process to write pays; here that is this script, and not the node. As far as there is room.
 touch_memory() {
   if [[ -z ${mounted:-} ]]; then return; fi
   head -c "$1" /dev/zero >"$CLUSTER/touched" 2>/dev/null || true

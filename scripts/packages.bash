@@ -69,14 +69,14 @@ as_builder() {
 
 home_of() { getent passwd "$1" | cut -d : -f 6; }
 
-# Sets BUILDER, empty for whoever runs this, and BUILD_PATH: sudo takes away the PATH that leads to a toolchain in a home.
+# Sets BUILDER, empty for the current user, and BUILD_PATH: sudo takes away the PATH that leads to a toolchain in a home.
 find_builder() {
   BUILDER=
   BUILD_PATH=$PATH:${HOME:-/root}/.local/share/swiftly/bin
   if ((EUID != 0)) || [[ ${SUDO_USER:-root} == root ]]; then return 0; fi
   BUILD_PATH=$PATH:$(path_of_login "$SUDO_USER" -l):$(path_of_login "$SUDO_USER" -il)
   BUILD_PATH+=:$(home_of "$SUDO_USER")/.local/share/swiftly/bin
-  # Somebody else's tree is built by root.
+  # If the user who ran sudo cannot write to the tree, root builds it.
   if runuser -u "$SUDO_USER" -- test -w .; then BUILDER=$SUDO_USER; fi
 }
 

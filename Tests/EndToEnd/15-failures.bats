@@ -1,5 +1,5 @@
 # What breaks: owners, relays and clients that die, hang, refuse or disagree. Nothing partial is ever stored, and
-# whoever asked learns of it by an error or a reset.
+# the client learns of the failure by an error or a reset.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 

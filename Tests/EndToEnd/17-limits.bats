@@ -1,4 +1,4 @@
-# More connections than a node takes: whoever comes too late is told so, nothing spins, and service resumes.
+# More connections than a node takes: a client that comes too late gets an error, nothing spins, and service resumes.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 

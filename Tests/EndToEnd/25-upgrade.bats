@@ -114,7 +114,7 @@ clients_have_progressed() {
     END { exit !(clients > 0 && more == clients) }' "$AUDIT/before" "$AUDIT/progress"
 }
 
-# passes FROM TO: what is written through one node is read through the other, whoever owns it.
+# passes FROM TO: what is written through one node is read through the other, whichever node owns it.
 passes() {
   local owner key
   for owner in "${NODES[@]}"; do

@@ -587,7 +587,7 @@ copy_with() {
 
 locked_twice() { [[ $(grep -cs 'LOCK_EX.* = 0' trace) == 2 ]]; }
 
-# Whoever restores a copy by hand, or a node of another version, takes no lock.
+# An operator who restores a copy by hand takes no lock, and neither does a node of another version.
 @test "check: puts back what came in place of the damaged value at the last moment" {
   local key file
   copy_with late
@@ -625,7 +625,7 @@ locked_twice() { [[ $(grep -cs 'LOCK_EX.* = 0' trace) == 2 ]]; }
 }
 
 @test "status: all is well" {
-  # What earlier tests have damaged is a problem until somebody has looked at it.
+  # What earlier tests have damaged counts as a problem until an operator clears the quarantine.
   rm -f "$CLUSTER"/node*/quarantine/*
   tells_of_no_damage() { [[ $(kvctl status) != *quarantine* ]]; }
   eventually 30 tells_of_no_damage

@@ -342,7 +342,7 @@ eof_is_early() { [[ $1 == 18 || $1 == 56 ]]; }
     assert_matches '^HTTP/1.1 20[04] ' \
       "$(raw 1 "$request /$other HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n")"
   done
-  # Nor do they end the connection of whoever asks about no value.
+  # Nor do they end the connection if the request is not about a value.
   for request in 'GET /?list' 'GET /?status' 'GET /?health' 'GET /' 'OPTIONS /' "OPTIONS /$other"; do
     request+=' HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n'
     assert_equal 2 "$(raw 1 "$request$request" | grep -ao 'HTTP/1.1 20[04] ' | wc -l)"
@@ -381,7 +381,7 @@ eof_is_early() { [[ $1 == 18 || $1 == 56 ]]; }
   assert_equal content-type "$(field Access-Control-Allow-Headers)"
   assert_equal 200 "$(http -H 'Origin: https://evil.example.com' "$(url 1 "$other")")"
   assert_equal '' "$(field Access-Control-Allow-Origin)"
-  # A name that somebody else gave this address.
+  # A name that a third party has pointed at this address.
   assert_equal 403 "$(http -H 'Host: evil.example.com:7776' "$(url 1 "$other")")"
   assert_equal 200 "$(http -H 'Host: store.example.com:7776' "$(url 1 "$other")")"
   rm "$CLUSTER/node1.conf.d/http.conf"

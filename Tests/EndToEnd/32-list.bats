@@ -230,7 +230,7 @@ has_attention() { curl --silent "http://127.0.0.$1:7776/?status" | jq -r .attent
     # Also where none of the keys that are asked for would be there.
     assert_equal 503 "$(list "$node" '?list&limit=1')"
   done
-  # Unless whoever asks says so, and then is told whose values may be missing.
+  # Unless the client accepts a partial list; then it is told which hosts' values may be missing.
   assert_equal 200 "$(list 1 '?list&partial=yes')"
   assert_equal '["node3"]' "$(jq -c .missing body)"
   (($(jq '.values | length' body) < 40))

@@ -344,7 +344,7 @@ has_accesses() { (($(accesses "$1") >= $2)); }
   assert_equal '' "$(grep -E '^(outcome|access)' "$CLUSTER/node1.log" || true)"
 }
 
-# Starts nodes 1 and 3, of which the first writes its log to somebody who reads none of it before there is a file `go`;
+# Starts nodes 1 and 3. Node 1 writes its log to a process that reads none of it until there is a file `go`;
 # what is read then goes to the file `log`.
 start_unread() {
   mkfifo pipe

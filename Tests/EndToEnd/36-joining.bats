@@ -167,7 +167,7 @@ some_are_taken() { (($(files_in 2 joining) > 0 && $(files_in 1 values) > 1)); }
   join 1 2
   eventually 300 is_joined 1 2
   for node in 1 2; do assert_equal same "$(get "$node" same)"; done
-  # Whoever answers for a key has the say about its value.
+  # The value of the key's owner wins; the other host's value is refused.
   assert_equal 4 $(($(files_in 1 refused) + $(files_in 2 refused)))
   for number in 1 2 3 4; do assert_equal "$(get 1 "both$number")" "$(get 2 "both$number")"; done
   for node in 1 2; do

@@ -87,7 +87,7 @@ has_all() {
     lie_on 30 123
     has_all 30 "$node"
   done
-  # Nobody has to be given up for that, and who asks for it is told so.
+  # No host has to be given up for that, and kvctl says so to an operator who tries.
   run "$KVCTL" --config "$CLUSTER/node1.conf" layout force --yes --accept-loss node3
   ((status != 0))
   assert_matches 'most copies of each value are left' "$output"

@@ -1,4 +1,4 @@
-# Copies come back by themselves: the owners of a key end with the very same files, whoever was away or was damaged, and
+# Copies come back by themselves: the owners of a key end with the very same files, whichever of them was away or damaged, and
 # what was deleted leaves nothing.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
@@ -144,7 +144,7 @@ has_more_files() { (($(find "$CLUSTER/node$1/values" -type f | wc -l) != $2)); }
   eventually 30 has_metric 2 kvnode_quarantined_files 0
   has_status 2 attention null
   assert_equal 1 "$(grep -c "a damaged value was replaced by another owner's copy" "$CLUSTER/node2.log")"
-  # Whoever reads it gets it, and has it mended.
+  # A client that reads the damaged value gets it whole, and the read triggers the repair.
   truncate -s 1000 "$(file_of 3 key2)"
   curl --silent --fail "http://$(node_address 3):$PORT/key2" | cmp - "$(file_of 1 key2)"
   eventually 30 hold_the_same 3

@@ -225,7 +225,7 @@ trusts() { ! grep -F "node$2 (" "$CLUSTER/node$1.log" | grep ' react' | tail -n 
   get 4 "$key" | cmp - old
   assert_equal 503 "$(status 4 GET --header 'Kvnode-Consistency: majority')"
   assert_equal 503 "$(status 3 GET)"
-  # Of what nobody has it is not known whether there is anything.
+  # If no reachable owner has the key, the node cannot tell whether it exists.
   absent=$(key_owned_by 1 absent)
   assert_equal 503 "$(curl --silent --output answer --write-out '%{http_code}' "$(url 4 "$absent")")"
   # And nothing is written.
@@ -417,7 +417,7 @@ count_up() {
       412 | 503) ;;
       *) return 1 ;;
     esac
-    # Whoever does not know whether it has counted must not count again.
+    # A client that does not know whether its increment was stored must not retry it.
     if has_field 'kvnode-outcome: unknown'; then return 1; fi
   done
 }
@@ -426,7 +426,7 @@ count_up() {
   random_file large 5000000
   store 1 old >/dev/null
   # Found out only at the end: the digest is another value's. At once, so that owners are still busy with some when they hear
-  # that nobody wants them.
+  # that the upload is cancelled.
   for number in {1..16}; do
     store $((number % 4 + 1)) large "$key" --header 'Content-MD5: 1B2M2Y8AsgTpgAmY7PhCfg==' >"status$number" &
     clients[number]=$!

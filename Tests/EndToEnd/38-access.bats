@@ -90,7 +90,7 @@ reloaded_more_than() { (($(grep -c 'configuration reloaded' "$CLUSTER/node$1.log
     assert_equal 401 "$(http '' "$(url "$node" "?list")")"
     assert_equal 401 "$(http '' "$(url "$node" "?status")")"
     assert_equal 401 "$(http '' "$(url "$node" "?layout")")"
-    # Whoever chooses among nodes need not be known.
+    # A client that only chooses among nodes, such as a load balancer, needs no token.
     assert_equal 200 "$(http '' "$(url "$node" "?health")")"
   done
   assert_equal 401 "$(http '' "$(url 1 there)")"

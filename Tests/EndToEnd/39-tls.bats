@@ -197,7 +197,7 @@ has_layout_everywhere() {
   assert_matches 'the certificate expires in [23] days' "$(curl --silent http://127.0.0.1:7777/healthz?verbose)"
   end=$(date -d "$(openssl x509 -in "$certificate" -noout -enddate | cut -d= -f2)" +%s)
   assert_metric 1 kvnode_certificate_expiry_seconds "$end"
-  # Nobody need tell the node.
+  # The node notices the new certificate without a reload.
   make_certificate fourth
   eventually 60 has_subject fourth
 }

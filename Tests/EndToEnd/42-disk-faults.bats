@@ -205,7 +205,7 @@ prepare_injection() {
 # goes_by N VERSION: whether node N has come to a layout that is at least so late.
 goes_by() { (($(curl -sS -m 5 "http://127.0.0.$1:7776/?status" | jq .layout) >= $2)); }
 
-# What a disk has agreed to is written down before anybody is told.
+# A node writes down what it has agreed to before it tells a peer.
 @test "a node on a full disk goes along with another layout" {
   mount_disk 48M
   start_both
@@ -354,7 +354,7 @@ has_name() { cmp -s "$(value_path "$1")" "$2"; }
     fi
     get 2 "$key" >told &
     getter=$!
-    # Whoever does not wait for the sync has answered by then; a GET that is slower proves nothing and does no harm.
+    # A node that does not wait for the sync has answered by then; a GET that is slower proves nothing and does no harm.
     sleep 1
     "$HELPERS/cut_disk.py" "$DISK"
     wait "$changer" "$getter" || true

@@ -1,4 +1,4 @@
-# Networks and peers that fail in every way: whoever asks gets the right error within a bounded time, and once the
+# Networks and peers that fail in every way: the client gets the right error within a bounded time, and once the
 # fault is gone the nodes go on by themselves.
 #
 # Node 1, which is asked, and the clients are in one network namespace, node 2, which owns the key, in another; a
@@ -80,7 +80,7 @@ start_client() {
   echo $! >"$name.pid"
 }
 
-# The other host is as if it had no power: nothing comes in or goes out, and nobody says so.
+# The other host is as if it had no power: packets are dropped in both directions, and the sender gets no error.
 cut_off() {
   in_there nft -f - <<'EOF'
 table inet fault {
@@ -165,7 +165,7 @@ ask_together() {
   touch go-on
   finish_client putter
   assert_matches "^ERROR: PUT $key: node2 " "$(cat putter.out)"
-  # The owner has nobody to tell, and gives up by itself.
+  # The owner cannot reach the relay, and gives up by itself.
   eventually 10 staging_is_empty 2
   mend
   eventually 10 is_absent
@@ -264,7 +264,7 @@ round_trip_in_loss() {
   in_here tc qdisc add dev near root tbf rate 16mbit burst 64k latency 100ms
   assert_equal 201 "$(in_here curl --silent --output answer --write-out '%{http_code}' \
     --upload-file large "http://10.77.0.1:7776/$key")"
-  # Its copy would have been there had anybody waited for it.
+  # Node 2 would have its copy by now if the PUT had waited for it.
   if lies_on 2; then return 1; fi
   for node in 1 3; do in_here curl --silent --fail "http://10.77.0.$node:7776/$key" | cmp - large; done
   in_here tc qdisc del dev near root
@@ -363,7 +363,7 @@ has_moved() {
 @test "the owner's host has rebooted: connections that it knows nothing of any more are replaced without an error" {
   start_both
   works
-  # Its end of them vanishes and tells nobody.
+  # Its end of them vanishes, and no reset reaches the relay.
   cut_off
   in_there ss -K src 10.77.0.2 sport = 7776 >/dev/null
   kill_node 2
@@ -532,7 +532,7 @@ EOF
   start_node 1 nsenter --net="/run/netns/$here" unshare --mount --propagation private \
     sh -c "mount --bind '$PWD/resolv.conf' /etc/resolv.conf && exec \"\$@\"" sh
   fails_with "node2 \\(node2\\.test:7776\\) cannot be reached: cannot resolve 'node2\\.test': no answer within 3\\.0 seconds"
-  # Questions that nobody answers keep no thread from the store.
+  # Unanswered DNS queries take no thread away from the store.
   for _ in {1..30}; do background get "$key" >/dev/null; done
   assert_equal "$own" "$(put "$own" value)"
   get "$own" | cmp - value

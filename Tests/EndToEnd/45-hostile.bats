@@ -100,7 +100,7 @@ refused_slow() { (($(grep -c 'refused: no complete request within' "$CLUSTER/nod
   start_nodes 1 2
   crowd 500 line key
   serves_others 1 2
-  # HeaderTimeout= has passed for all; those that got an error may send on for a while, to nobody.
+  # HeaderTimeout= has passed for all; clients that got an error may send on for a while, and are ignored.
   eventually 10 refused_slow 500
   serves_others 1 2
   end_crowd

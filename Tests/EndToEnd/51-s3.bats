@@ -119,7 +119,7 @@ print(base64.b64encode(zlib.crc32(sys.stdin.buffer.read()).to_bytes(4, "big")).d
   cmp body value
 }
 
-# signed_url PATH: a URL with which anybody may PUT that, signed as AWS's library does it.
+# signed_url PATH: a URL with which any client may PUT that, signed as AWS's library does it.
 signed_url() {
   /usr/bin/python3 -c '
 import sys

@@ -7,7 +7,7 @@ load s3
 
 setup_file() {
   start_copies_for_s3
-  # Whoever makes a tree for the tests makes it once.
+  # The tree is made once, for all tests of this file.
   export TREE=$BATS_FILE_TMPDIR/tree
   make_tree
 }
@@ -42,8 +42,8 @@ teardown() { kill_started; }
   killing 3 /usr/bin/python3 "$HELPERS/s3_client.py" "$ENDPOINT" "$TREE/big"
 }
 
-# presigned OPERATION KEY: an URL with which anybody may do that to an object of the bucket presigned, signed as boto3 does it by
-# default.
+# presigned OPERATION KEY: a URL with which any client may do that to an object of the bucket presigned, signed as boto3 does
+# it by default.
 presigned() {
   /usr/bin/python3 -c '
 import sys

@@ -5,7 +5,8 @@
 readonly SECRET=wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY
 readonly READER_SECRET=another-secret-of-many-letters
 
-# configure_s3 [NAME...]: has all nodes know the access keys, and others that may do all too, with the secret of main. Nobody without one may do anything but what the host's own clients may.
+# configure_s3 [NAME...]: gives all nodes the access keys. Each NAME is a further key that may do everything, with the secret
+# of main. A client without a key may do only what the host's own clients may.
 configure_s3() {
   local tokens=$CLUSTER/tokens secret=$CLUSTER/secret name
   {
@@ -56,7 +57,7 @@ use_s3() {
   export AWS_ACCESS_KEY_ID=main AWS_SECRET_ACCESS_KEY=$SECRET AWS_DEFAULT_REGION=us-east-1
   export AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=/dev/null AWS_EC2_METADATA_DISABLED=true
   export HOME=$BATS_TEST_TMPDIR ENDPOINT=http://127.0.0.2:$PORT
-  # Whoever runs this may have settings for other stores.
+  # The user who runs the tests may have settings for other stores.
   unset AWS_CA_BUNDLE AWS_PROFILE AWS_SESSION_TOKEN
 }
 

@@ -86,7 +86,7 @@ struct MemberSharesTests {
     #expect(rounded(shares.lopsidedness).allSatisfy { $0 == 1 })
   }
 
-  /// Nobody holds two copies of a slot: what one member cannot hold the others do.
+  /// No member holds two copies of a slot: what one member cannot hold the others do.
   @Test func aMemberHoldsNoMoreThanEverything() {
     let shares = shares([1, 1, 1, 1, 4])
     #expect(shares.attainable.map { Double($0) / Double(MemberShares.whole) } == [0.5, 0.5, 0.5, 0.5, 1])

@@ -21,7 +21,7 @@ private let growing = three.changing(to: memberList([1, 2, 3, 4, 5]), proposal: 
       .switching(all, proposal: ballot(4)).finished(proposal: ballot(5))
   }
 
-  /// Nobody has made sure meanwhile that the others have what the one who was away has.
+  /// Such changes do not make sure that the other owners have the values of the member that was away.
   @Test func whoMissesChangesThatMoveNothingKeepsWhatItHas() {
     var layout = three
     for order in [[2, 1, 3], [3, 2, 1], [1, 2, 3]] as [[UInt16]] {
@@ -58,7 +58,7 @@ private let growing = three.changing(to: memberList([1, 2, 3, 4, 5]), proposal: 
     #expect(change.isComplete(at: members(2, 3, 4), absent: members(1)))
   }
 
-  /// Nobody has anything that the only owner lacks, so that its host may be down.
+  /// No other member has anything that the only owner lacks, so its host may be down.
   @Test func theOnlyOwnerOfWhatStaysIsNotWaitedFor() {
     let alone = Layout(first: memberList([1, 2, 3, 4], copies: 1), proposal: .none)
     let growing = alone.changing(to: memberList([1, 2, 3, 4, 5], copies: 1), proposal: ballot(1))

@@ -130,7 +130,7 @@ import Testing
     #expect(survey.next() == .finished)
   }
 
-  /// What was on a disk that is given up nobody waits for.
+  /// The survey does not wait for values on a disk that was given up.
   @Test func theOnlyCopyMayBeGone() {
     let ballot = Ballot(counter: 1, member: Member(1))
     let layout = layout([1], copies: 1, to: [2], copies: 1).losing([Member(1)], proposal: ballot)

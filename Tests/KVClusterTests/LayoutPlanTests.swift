@@ -244,7 +244,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
         == LayoutProgress(text: "b has a new disk: copies are being made, 0 of 256 groups", isWaiting: false))
   }
 
-  /// Somebody who is gone for long keeps nobody from going on.
+  /// A host that has been gone for long does not hold up the others.
   @Test(
     arguments: [([], "waiting for b", true), (["b"], "without b for now", false)] as [([String], String, Bool)])
   func aHostThatIsNotThereIsToldOf(gone: [String], words: String, isWaiting: Bool) throws {
@@ -314,7 +314,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     #expect(list.owners(of: slot, without: [Member(1), Member(2), Member(3)]) == [Member(4), Member(5)])
   }
 
-  /// Where a change leads to hosts that are given up, and comes from where nobody is, it is gone back on.
+  /// If too many of the hosts that a change leads to are given up, it cannot go on, and the operator can cancel it.
   @Test func aChangeToHostsThatAreGivenUpIsImpassable() throws {
     let layout = Layout(first: MemberList(Hosts.list("abc").members, copies: 3), of: Hosts.cluster, proposal: .none)
       .changing(to: MemberList(Hosts.list("ade").members, copies: 3), proposal: ballot)
@@ -358,7 +358,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     #expect(next?.version == 2)
     #expect(next?.current == layout.current)
     #expect(next?.next?.members.map(\.name) == ["a", "b", "c", "d"])
-    // The new one gets a number that nobody has had.
+    // The new member gets a number that no member has had.
     #expect(next?.next?.members.map(\.member.number) == [1, 2, 3, 4])
   }
 
@@ -472,7 +472,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     #expect(end?.current == layout.current)
   }
 
-  /// What has arrived goes back group by group, as it came, and nobody else's say changes.
+  /// What has arrived goes back group by group, as it came, and the other groups keep their owners.
   @Test func whatHasArrivedGoesBackGroupByGroup() throws {
     let layout = Hosts.layout("a")
     let changing = layout.changing(to: Hosts.list("b"), proposal: ballot).moving([3, 4], proposal: ballot)
@@ -609,7 +609,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     #expect(following(next)?.member(of: Hosts.disk("z")) == Member(3))
   }
 
-  /// Nobody goes to where somebody was given up; and who has gone there can turn round.
+  /// A change never turns toward a list with a host that was given up; one that already leads there can be cancelled.
   @Test func aChangeLeadsAwayFromWhoWasGivenUp() throws {
     let lost = Hosts.layout("abc").losing([Member(3)], proposal: ballot)
     let away = lost.changing(to: Hosts.list("ab"), proposal: ballot)
@@ -644,7 +644,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
         == true)
   }
 
-  /// Whoever forces one round after another, or after others, brings nothing about that has the version of something else.
+  /// Different forced layouts never share a version, even if a host forces a round after its own or another host's.
   @Test func noTwoForcedLayoutsAreOfOneVersion() {
     let layout = Hosts.layout("abcde")
     let once = layout.losing([Member(3)], proposal: Ballot(counter: 9, member: Member(2)))
@@ -655,8 +655,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     #expect(Set([once, again, twice, others].map(\.version)).count == 4)
   }
 
-  /// What one of those that are left has accepted may be about to be decided otherwise by those who are given up, who need
-  /// nobody else. So it is not decided without them.
+  /// A remaining host may have accepted one layout while the hosts that are given up, a quorum by themselves, are about
+  /// to decide another. So the accepted layout is not decided as it is without them.
   @Test(arguments: [true, false]) func aForcedRoundOverridesWhatTheLostMayDecideOtherwise(isForced: Bool) throws {
     let layout = Hosts.layout("abc").changing(to: Hosts.list("ab"), proposal: .none)
     let lost: Set<Member> = [Member(2), Member(3)]
@@ -706,7 +706,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
       round.step(.answer(.promised(accepted: ballot, first), from: Hosts.disk("a"))) == [.accept(forced, known.members)]
     )
     #expect(round.step(.answer(.done, from: Hosts.disk("a"))) == [.decided(forced)])
-    // Where nobody is given up, it means that others went on meanwhile.
+    // If no host is given up, the same answer means that other hosts went on meanwhile.
     var ordinary = LayoutRound(at: later, from: known) { _, _ in nil }
     let older = LayoutAnswer.promised(accepted: ballot, first)
     _ = ordinary.step(.answer(older, from: Hosts.disk("a")))

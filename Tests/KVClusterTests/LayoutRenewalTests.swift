@@ -100,7 +100,7 @@ import Testing
     #expect(later.follows(DiskHistory(bootCount: 1, begunAbove: 0, used: 90, accepted: 70)))
   }
 
-  /// Whoever goes on from a number must be able to.
+  /// A node must be able to count on from any number that it reads.
   @Test(arguments: [0, 1, 2]) func refusesNumbersThatNoDiskComesTo(place: Int) {
     var numbers: [UInt64] = [1, 2, 3]
     numbers[place] = 1 << 62 + 1

@@ -71,7 +71,7 @@ private let finished = switched.finished(proposal: ballot(4))
   }
 
   /// Whether a member that went by one layout may keep what it has under another.
-  /// Nobody can have got the say of a sole owner without its own answer, however many changes it has missed.
+  /// No other member can take over from a sole owner without its answer, however many changes it has missed.
   @Test func aSoleOwnerKeepsWhatItHasWhateverItMissed() {
     func change(_ layout: Layout, to numbers: [UInt16]) -> Layout {
       layout.changing(to: memberList(numbers, copies: 1), proposal: ballot(2)).moving(allGroups, proposal: ballot(3))
@@ -83,7 +83,7 @@ private let finished = switched.finished(proposal: ballot(4))
     #expect(alone.view(of: own).owners == members(1))
     #expect(later.view(of: own).owners == members(1))
     #expect(later.keeps(own, at: Member(1), since: alone))
-    // Whoever was not the owner, or is none any more, missed something.
+    // A member that was not the owner, or no longer is, has missed something.
     #expect(!later.keeps(own, at: Member(2), since: alone))
     let gone = change(later, to: [2, 5])
     #expect(!gone.keeps(own, at: Member(1), since: alone))

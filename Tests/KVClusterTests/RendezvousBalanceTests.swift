@@ -44,7 +44,7 @@ struct PlacedSlots {
   }
 }
 
-/// Whether somebody has time for the large clusters too, which take long in a build for debugging.
+/// Whether this run includes the large clusters, which take long in a debug build.
 let isLong = getenv("KVNODE_LONG") != nil
 
 /// Balance and movement, which docs/placement.md has figures for.

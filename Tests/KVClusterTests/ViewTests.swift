@@ -27,8 +27,8 @@ import Testing
     #expect(view.voters == members(1, 2, 3, 4, 5))
   }
 
-  /// What a majority decided before is found by whoever is left of it; so a majority of those who are left is too few while
-  /// there are more.
+  /// A quorum is a majority of all owners, counting those given up, or else all that remain. A majority of the
+  /// remaining owners alone could miss an earlier decision.
   @Test(
     arguments: [
       ([2], [1], false), ([2], [1, 3], true), ([2], [1, 2], false),

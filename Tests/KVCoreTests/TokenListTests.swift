@@ -69,7 +69,7 @@ struct TokenListTests {
     #expect(problems.first?.hasPrefix(start) == true, "\(problems)")
   }
 
-  /// Somebody who puts the token itself into the file is not to find it in the log.
+  /// If an operator puts the token itself into the file, it must not appear in the log.
   @Test func noMessageRepeatsWhatStandsInPlaceOfAHash() {
     for text in ["a=kvnode_secret read", "kvnode_secret", "kvnode_secret=read", "[kvnode_secret]", "secret", "=secret"]
     {

@@ -69,7 +69,7 @@ import Testing
     #expect(throws: SettingError.self) { try NodeAddress(parsing: text) }
   }
 
-  /// Whoever wants one node to be asked encrypted does not want the others to see his token in clear text.
+  /// A user who asks for TLS to one node does not want the token sent to the others in clear text.
   @Test func oneEncryptedNodeMakesAllOthersSo() throws {
     let configuration = try configuration(Self.peers)
     let named = [try NodeAddress(parsing: "https://192.0.2.9"), try NodeAddress(parsing: "http://192.0.2.8")]

@@ -5,7 +5,7 @@ import TestSupport
 
 @testable import KVLinux
 
-/// Files that are closed by somebody else.
+/// Files that are closed on another thread.
 @Suite(.hangLimit) struct FileCloserTests {
   /// What waits still takes its space: so not all may wait, and `finish` is over when none does.
   @Test func aFewFilesWaitAndOthersAreClosedAtOnce() throws {

@@ -128,7 +128,7 @@ import TestSupport
     file.dropCached(0..<8 << 20)
     #expect(!isCached(0))
     #expect(isCached(15 << 20))
-    // Whoever asks for what is not there has the kernel read it, and some more, so each place is asked for once.
+    // Asking for uncached bytes makes the kernel read them, and some more, so each place is asked for once.
     #expect(!areCached(4 << 20..<4 << 20 + 1))
     #expect(!areCached(7 << 20..<9 << 20))
     #expect(areCached(15 << 20..<16 << 20))

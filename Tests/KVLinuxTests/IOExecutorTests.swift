@@ -372,7 +372,7 @@ private final class Order: Sendable {
     }
   }
 
-  /// Fails where whoever pauses goes ahead of who has been woken: with one thread the order is certain.
+  /// Fails if a task that pauses goes ahead of a task that has been woken: with one thread the order is certain.
   @Test func whoIsWokenGoesAheadOfThoseThatPause() async throws {
     let executor = TestExecutor.make(threadCount: 1)
     let order = Order()

@@ -147,7 +147,7 @@ import TestSupport
       let bytes = [UInt8](repeating: 1, count: 1 << 20)
       while try near.send(bytes.span.bytes) != .wouldBlock {}
       #expect(near.unacknowledgedByteCount > 0)
-      // Closed with bytes that nobody has read, it is reset.
+      // Closing the far end with unread bytes resets the connection.
       _ = pair.far.take()
       await waitReadable(near)
       #expect(near.unacknowledgedByteCount == 0)

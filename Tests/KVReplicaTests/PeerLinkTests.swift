@@ -37,7 +37,7 @@ import TestSupport
       let taken = try await link.connect(isRepeatable: true)
       let found = (taken.isReused, taken.stream.isEncrypted)
       #expect(found == (true, isEncrypted))
-      // Nobody listens there for a new one.
+      // The peer does not listen for a new connection.
       await #expect(throws: ExchangeError.self) { _ = try await link.connect(isRepeatable: true) }
     }
   }

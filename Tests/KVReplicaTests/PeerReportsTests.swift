@@ -57,7 +57,7 @@ import Testing
     }
     let layout = Layout(first: MemberList(members, copies: 2), proposal: .none)
     let hosts = hosts()
-    // There is nobody who could.
+    // No peer has answered yet, so none is expected to call.
     #expect(hosts.isFound(in: layout))
     _ = hosts.take(hello(process: 1, boots: 5), isMember: true)
     #expect(!hosts.isFound(in: layout))

@@ -6,15 +6,15 @@ import Testing
 
 @testable import KVReplica
 
-/// Those who want to know the same at the same time find out together, and nobody is told what was asked before he came.
+/// Concurrent reads of a key share one query, and no reader gets the answer to a query sent before it arrived.
 @Suite struct ReadCoalescerTests {
   private let readings = ReadCoalescer()
   private let question: ReadCoalescer.Question
 
   init() throws { question = ReadCoalescer.Question(key: try Key(text: "key"), layoutVersion: 1) }
 
-  /// Has somebody ask while so many others come, and then lets him end, as all after him do. Returns how many have asked, and
-  /// who was told by whom: each who asks finds a holder that is his own.
+  /// Holds the first reader's query until `count` more readers wait, then lets all finish. Returns how many queries
+  /// ran, and which one answered each reader: every query reports its own number as the holder.
   private func run(others count: Int) async -> (askedCount: Int, told: [UInt64]) {
     let asked = Mutex<UInt64>(0)
     let (gate, opener) = AsyncStream.makeStream(of: Void.self)

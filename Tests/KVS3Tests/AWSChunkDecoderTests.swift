@@ -68,7 +68,7 @@ struct AWSChunkDecoderTests {
     #expect(trailers == sent.trailers)
   }
 
-  /// Where nobody has a secret, clients sign all the same.
+  /// Clients sign their chunks even if the node has no secret to check them with.
   @Test(arguments: examples) func withoutASeedSignaturesArePassedOver(sent: Sent) throws {
     var fields: HTTPFields = ["Host": "h", "x-amz-decoded-content-length": "66560"]
     for trailer in sent.trailers { fields.append("x-amz-trailer", trailer.name) }
@@ -102,7 +102,7 @@ struct AWSChunkDecoderTests {
     return try #require(try AWSChunkDecoder(head, .chunks(isSigned: false, hasTrailer: true), nil))
   }
 
-  /// As botocore ends a body, as minio-go does, and with a signature that nobody asked for.
+  /// As botocore ends a body, as minio-go does, and with a signature that the head did not announce.
   @Test(arguments: [
     "3\r\nbar\r\n0\r\nx-amz-checksum-crc32:dv+Mqg==\r\n\r\n",
     "3\r\nbar\r\n0\r\nx-amz-checksum-crc32:dv+Mqg==\n\r\n\r\n",

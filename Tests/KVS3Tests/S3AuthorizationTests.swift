@@ -146,7 +146,7 @@ struct S3AuthorizationTests {
     expect(.signatureDoesNotMatch) { try Example.verify(other) }
   }
 
-  /// Or whoever was given an URL to upload something could copy what he may not read.
+  /// Otherwise a client with a presigned upload URL could copy an object that it may not read.
   @Test func whatS3ObeysMustBeSigned() throws {
     let head = try Example.head(
       "GET \(Example.presigned)", ["Host": "localhost:7776", "X-Amz-Copy-Source": "other/secret"])

@@ -53,7 +53,7 @@ struct S3RequestTests {
     }
   }
 
-  /// Who speaks plain HTTP is told in plain HTTP what is wrong with his query.
+  /// A plain HTTP client is told in plain HTTP what is wrong with its query.
   @Test(arguments: ["a=%ZZ", "x-amz-acl=private", "q=X-Amz-Signature=1&%ZZ"])
   func whatURLsSayIsReadOnlyWhereTheyAreSigned(query: String) throws {
     let head = HTTPRequestHead(method: "GET", target: HTTPTarget(key: Array("k".utf8), query: Array(query.utf8)))

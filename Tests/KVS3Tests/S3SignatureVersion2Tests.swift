@@ -80,7 +80,7 @@ struct S3SignatureVersion2Tests {
     expect(.accessDenied) { try S3Signature(never) }
   }
 
-  /// Or whoever was given an URL to upload something could do other things by it. Names may be encoded.
+  /// Otherwise a client with a presigned upload URL could do other things with it. Names may be encoded.
   @Test func whatS3ObeysIsSigned() throws {
     var deletion = try Self.head(Self.put)
     deletion.method = "DELETE"

@@ -25,7 +25,7 @@ import TestSupport
     return configuration
   }
 
-  /// What whoever sends that is told: nothing where it is served.
+  /// The refusal that a client gets for this request; empty if the request is served.
   private static func refusal(
     of request: String, over pair: (near: Handoff<KVWire.Stream>, far: Handoff<KVWire.Stream>),
     _ configuration: Configuration, by access: AccessControl = AccessControl()
@@ -60,7 +60,7 @@ import TestSupport
     ("Tokens=/t\nAnonymous=none", "AUTH \(text)\nDEL backup/a\n", "403 DEL backup/a: the token backup lacks delete"),
     ("Tokens=/t\nAnonymous=delete", "AUTH \(text)\nDEL backup/a\n", ""),
     ("Tokens=/t\nAnonymous=none", "AUTH \(ended)\nGET a\n", "401 GET a: the token ended was good until 2020-02-29"),
-    // Whoever shows something wrong is not taken for nobody.
+    // A client that shows a wrong token is not treated as anonymous.
     ("Tokens=/t\nAnonymous=all", "AUTH \(text)0\nGET a\n", "401 GET a: the token is not known here"),
     ("Anonymous=read", "AUTH wrong\nGET a\n", ""),
     ("Anonymous=read", "DEL a\n", "403 DEL a: nobody has delete permission"),

@@ -4,7 +4,7 @@ import TestSupport
 
 @testable import KVServer
 
-/// What is HTTP's own on a client's connection: bodies that nobody wants, and what answers carry besides.
+/// What is HTTP's own on a client's connection: bodies that the node does not need, and what answers carry besides.
 @Suite(.hangLimit) struct HTTPServeTests {
   private static let questions = ["GET /?list", "GET /?status", "GET /?health", "OPTIONS /", "OPTIONS /k", "GET /"]
 

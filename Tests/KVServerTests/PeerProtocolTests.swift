@@ -14,7 +14,7 @@ import TestSupport
       + fields.map { $0 + "\r\n" }.joined() + "\r\n"
   }
 
-  /// Runs a test against node1 of two; the other one is a port where nobody may knock.
+  /// Runs a test against node1 of two; the other one is a port that node1 must not connect to.
   private static func run(
     configure: (_ index: Int, inout Limits) -> Void = { _, _ in },
     _ test: @escaping @Sendable (TestNodes, _ fingerprint: String) async throws -> Void

@@ -67,7 +67,7 @@ import TestSupport
     #expect(certificate.context === before)
     let reason = "the old one stays: \(certificates.path("server.pem")): the certificate expired at "
     #expect(certificate.notice?.contains(reason) == true)
-    // Whoever starts with it is told.
+    // A node that starts with the expired certificate reports it.
     #expect(try ServerCertificate(settings, Self.quiet()).notice == "the certificate has expired")
   }
 

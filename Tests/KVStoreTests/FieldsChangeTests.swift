@@ -19,7 +19,7 @@ import TestSupport
     path = fixture.directory.path + "/data/values/12/hashme"
   }
 
-  /// Stores `content`, with a type and the digest of some other bytes, which tells whether anybody has computed it anew.
+  /// Stores `content` with a type and the digest of other bytes, which shows whether the store has computed it anew.
   private func put() async throws -> ValueAttribute {
     var value = try fixture.store.stage(key, byteCount: nil)
     try value.append(Array("content".utf8))
@@ -77,7 +77,7 @@ import TestSupport
     other.valueBytes = 6
     #expect(try await fixture.store.change(try change(of: other, to: [:]), of: key) == nil)
     #expect(try await fixture.store.change(try change(of: before, to: [:], digests: [.md5]), of: key) == nil)
-    // Somebody may keep backups of hard links, which must not change.
+    // An operator may keep backups as hard links, which must not change.
     #expect(link(path, fixture.directory.path + "/backup") == 0)
     #expect(try await fixture.store.change(try change(of: before, to: [:]), of: key) == nil)
     #expect(try fields() == kept)

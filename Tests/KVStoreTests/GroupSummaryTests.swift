@@ -56,8 +56,8 @@ import Testing
     #expect(try fixture.valuePaths() == [])
   }
 
-  /// A directory that has not changed is not gone through again: what somebody does to a file behind the node's back shows
-  /// once it is told of it.
+  /// A directory that has not changed is not scanned again: if another process changes a file, that shows only once the
+  /// store is told of a change.
   @Test func aGroupIsGoneThroughAgainOnlyOnceItHasChanged() async throws {
     let stored = try await fixture.put(key, [1, 2])
     let before = try await digest()
@@ -134,7 +134,7 @@ import Testing
     #expect(try fixture.get(key) == [1, 2, 3])
   }
 
-  /// What was damaged may be of use to somebody where nothing the same has come in its place.
+  /// An operator may still need the damaged value if a different value has replaced it.
   @Test func aDamagedValueThatIsWrittenOverStaysInQuarantine() async throws {
     try await fixture.put(key, [1, 2, 3])
     try await quarantine()

@@ -6,7 +6,7 @@ import TestSupport
 
 @testable import KVStore
 
-/// Values that stay open: nobody may be shown one that is not there any more, whoever has changed it.
+/// Values that stay open: no reader may get one that is gone, whether the node or another process has changed it.
 @Suite struct OpenValuesTests {
   private let key: Key
   private let fixture: StoreFixture
@@ -79,7 +79,7 @@ import TestSupport
     #expect(values.value(of: key) == nil)
   }
 
-  /// Whoever has looked spares others that for a moment, but for what this node changes itself.
+  /// After one reader has checked the file, others skip the check for a moment, unless this node changes the value.
   @Test func whatWasSeenIsTrustedUntilItIsForgotten() async throws {
     try await fixture.put(key, Array("content".utf8))
     let values = OpenValues(countMax: countMax, trust: .seconds(3600))

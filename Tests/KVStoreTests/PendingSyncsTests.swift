@@ -54,7 +54,7 @@ import Testing
     pending.fail(change, reason: "fsync: Input/output error")
     let error = StoreError.unsynced(reason: "fsync: Input/output error")
     await #expect(throws: error) { try await reader.value }
-    // Nor is anybody later.
+    // A later reader gets the error too.
     await #expect(throws: error) { try await openBytes() }
   }
 

@@ -376,7 +376,7 @@ import Testing
     #expect(try fixture.get(key) == nil)
   }
 
-  /// A file that somebody put there gets what it lacks before the disk votes about it.
+  /// A file that another process put there gets what it lacks before the disk votes about it.
   @Test func aFileWithoutAnAttributeIsDescribed() async throws {
     try fixture.directory.write([1, 2], to: "data/values/12/hashme")
     let held = try #require(try await store.held(key))
@@ -507,7 +507,7 @@ import Testing
     let key = key
     #expect(await turns.withLook(at: key) { await turns.withLook(at: key) { true } } == .some(true))
     #expect(await turns.withTurn(of: key) { await turns.withLook(at: key) { true } } == .some(nil))
-    // Whoever waits for those who look goes first.
+    // A writer that waits for readers goes ahead of new readers.
     let (reached, teller) = AsyncStream.makeStream(of: Void.self)
     await turns.withLook(at: key) {
       Task {

@@ -50,7 +50,7 @@ import TestSupport
     #expect(try fixture.get(key) == [])
   }
 
-  /// The paths of the files that this process has open and nobody can open any more.
+  /// The paths of the deleted files that this process still has open.
   private func nameless(in directory: String) async throws -> [String] {
     try Directory(path: "/proc/self/fd").names().compactMap { number in
       var target = [CChar](repeating: 0, count: Int(PATH_MAX))

@@ -123,7 +123,7 @@ import Testing
       #expect(fixture.store.index.needsBuilding)
       try await Self.build(fixture.store)
       #expect(try Self.all(fixture.store, ListRequest(prefix: [])).map(\.name) == [key.bytes])
-      // Closed, but something has changed that nobody told of.
+      // Closed, but after a change that the index has missed.
       fixture.store.index.markStale()
       fixture.store.index.close()
     }

@@ -69,8 +69,8 @@ import Testing
     #expect(try LayoutFile.found(inDataDirectory: directory.path + "/data")?.disk == disk)
   }
 
-  /// What a disk that was put back has promised is not known: it begins above all that it may have, and whoever remembers it
-  /// sees that it has come further.
+  /// What a restored disk has promised is not known: it begins above all that it may have promised, and a peer that
+  /// remembers it sees that it has come further.
   @Test func aDiskThatWasPutBackComesFurtherThanItWas() throws {
     let fixture = try StoreFixture()
     let votes = fixture.store.votes
@@ -153,7 +153,7 @@ import Testing
     #expect(try directory.read("data/node") == Array("kvnode node 1\nboots 1\nhorizon \(stamp.counter)\n".utf8))
   }
 
-  /// Nothing is written without need, least of all by a node that nobody uses.
+  /// Nothing is written without need, least of all by an idle node.
   @Test func theHorizonIsRaisedOnlyNearIt() throws {
     let votes = try StoreFixture().store.votes
     let record = votes.record

@@ -39,7 +39,7 @@ import TestSupport
     try await Loopback.encryptedStreams(client, server, to: host, resuming: earlier)
   }
 
-  /// What whoever shows that certificate is taken for: as a node, and as a client.
+  /// How the server identifies the holder of each certificate: as a node, and as a client.
   @Test(
     arguments: [
       ("second", true, nil), ("person", false, nil), ("client", false, "client"), ("impostor", false, "impostor"),

@@ -17,7 +17,7 @@ final class Disaster {
   /// Where in the history the loss of a key stands.
   private var losses: [(key: Int, place: Int)] = []
   private(set) var isOver = false
-  /// Whether anybody was given up, and not as many left as have to be.
+  /// Whether an order to give up hosts was issued, because too few were left.
   private(set) var hasGivenUp = false
   /// Whether the hosts are gone, and not all is whole again.
   var isUnderWay: Bool { !victims.isEmpty && !world.isWhole }
@@ -28,8 +28,8 @@ final class Disaster {
     self.carryOut = carryOut
   }
 
-  /// Happens, as soon as there is enough that can be lost. Somebody is left in each list that anybody wishes: otherwise the
-  /// others would be a new cluster.
+  /// Happens as soon as there is enough that can be lost. Each list that a host wishes keeps at least one host:
+  /// otherwise the others would be a new cluster.
   func strike() {
     guard let newest = world.newestLayout, world.hosts.allSatisfy({ $0.known != nil }), !world.isCalm else {
       if world.isCalm { isOver = true } else { world.after(20) { [self] in strike() } }
@@ -63,7 +63,7 @@ final class Disaster {
     world.after(world.network.random.ticks(10...80)) { [self] in giveUp() }
   }
 
-  /// Whether a layout that somebody goes by, or has accepted, has most of the key's owners among the victims.
+  /// Whether a layout that a host uses, or has accepted, has most of the key's owners among the victims.
   private func isLost(_ key: Int) -> Bool {
     let lost = Set(victims.map { world.hosts[$0].disk.id })
     let records = world.hosts.map(\.layoutAcceptor.record)

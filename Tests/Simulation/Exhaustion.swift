@@ -147,7 +147,7 @@ struct Exhaustion {
       switch effect {
       case .wantBallot(let above, _):
         moment.attempts[proposer] += 1
-        // Whoever begins no more never tells how it ended.
+        // A proposer that has used up its attempts never reports an outcome.
         guard moment.attempts[proposer] <= attemptsMax[proposer] else {
           moment.results[proposer] = .unknown
           continue

@@ -93,7 +93,7 @@ final class FoundingWorld {
   }
 
   /// A value must lie on the only host of the first layout, or there must be several hosts with values, which then take in
-  /// what others answer for. By a layout for hosts without values nobody would look for it.
+  /// what others answer for. Under a layout for hosts without values, no host would look for it.
   private func check(_ layout: Layout) {
     let disks = Set(founders.filter { holders.contains($0.key) && self.disks[$0.key] == $0.value }.values)
     let members = layout.members.map(\.disk)

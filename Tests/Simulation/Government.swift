@@ -3,7 +3,7 @@ import KVCluster
 /// Who decides about the layout of a world, and how.
 protocol Government: AnyObject {
   func start()
-  /// Whether what is wished is in force, and everybody knows.
+  /// Whether the wished list is in force, and every host knows that.
   var isAtRest: Bool { get }
   /// What is still to be done, where something is.
   var unrest: String? { get }
@@ -11,9 +11,9 @@ protocol Government: AnyObject {
   var copies: Int { get }
   /// What was decided twice.
   var contradiction: String? { get }
-  /// Whether there never will be a layout, so that somebody has to clear the disks.
+  /// Whether there never will be a layout, so that an operator has to clear the disks.
   var isHopeless: Bool { get }
-  /// Whether disks may be lost without anybody to be given up: then two of them stop all changes.
+  /// Whether disks may be lost without their hosts being given up: then two lost disks stop all changes.
   var mayBeStopped: Bool { get }
 }
 

@@ -107,7 +107,7 @@ final class Host {
   /// A layout that is decided: what was missed under the present one is put aside before it is gone by.
   func adopt(_ newer: DecidedLayout) {
     guard newer.version > known?.version ?? 0, mayGo(by: newer.layout) else { return }
-    // Whoever agreed to the first layout was there from the beginning.
+    // A host that agreed to the first layout was there from the beginning.
     let accepted = layoutAcceptor.record.layout
     let isFounder = accepted?.version == 1 && accepted?.cluster == newer.layout.cluster
     let earlier = known?.layout ?? (isFounder ? accepted : nil)
@@ -182,7 +182,7 @@ final class Host {
 
   // MARK: Requests
 
-  /// A question of somebody who goes by a layout. One at a time a key.
+  /// Handles a request that a host has sent under its layout. One at a time for each key.
   func handle(_ inquiry: Inquiry, _ asked: Member) { handle(Asked(inquiry: inquiry, member: asked)) }
 
   /// The same from within.

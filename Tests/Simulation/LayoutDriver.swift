@@ -32,7 +32,7 @@ final class LayoutDriver: Government {
   }
 
   func start() {
-    // Where nobody wishes for anything there is nothing to decide.
+    // If no host ever wishes for a change, there is nothing to decide.
     guard let ticks = world.options.wishTicks else { return }
     for host in world.hosts { tick(host) }
     world.again(ticks) { [self] in wishSomething() }

@@ -100,7 +100,7 @@ struct Options {
   var suspicion = 0.0
   /// Whether the next owners of a moving group are asked to accept a value before the present ones, as nodes do.
   var asksNextFirst = false
-  /// Whether whoever is asked to write has an owner run the round, the first that answers.
+  /// Whether the host that gets a write hands the round over to the first owner that answers.
   var handsOver = false
   /// How many keys an acceptor remembers promises of.
   var promisesMax = Acceptor.promisesMax

@@ -61,7 +61,7 @@ final class PlanDriver: Government {
 
   var mayBeStopped: Bool { disaster?.hasGivenUp != true || leadsToNobody }
 
-  /// Whether a layout that somebody has accepted has a list of which nobody is left: then nobody can be given up either.
+  /// Whether a host has accepted a layout with a list whose hosts are all gone: then no host can be given up either.
   private var leadsToNobody: Bool {
     let disks = Set(world.disks(where: { !$0.isGone }))
     return world.hosts.contains { host in
@@ -105,7 +105,7 @@ final class PlanDriver: Government {
       + world.disks.map { String($0.low) }.joined(separator: " ")
   }
 
-  /// Somebody has accepted a first layout with a disk that is gone, and nobody knows whether it was decided.
+  /// A host has accepted a first layout with a disk that is gone, and no host knows whether it was decided.
   var isHopeless: Bool {
     world.newestLayout == nil && hasAcceptedLostDisk
   }
@@ -124,7 +124,7 @@ final class PlanDriver: Government {
   private func wishSomething() {
     let newest = world.newestLayout
     if let newest, world.isFull(newest), !hasAcceptedLostDisk { world.isWhole = true }
-    // Lists of which nobody is left would be other clusters.
+    // A list with none of the surviving hosts would be another cluster.
     if disaster?.isUnderWay == true { return }
     if world.network.random.chance(world.options.losses) { return loseDisk(newest) }
     world.count(.wishes)

@@ -41,7 +41,7 @@ final class RegisterWorld {
   var bag: [(source: Int, target: Int, message: Message)] = []
   private var acceptances: [Ballot: Acceptance] = [:]
   private var decided: [UInt64: Layout] = [:]
-  /// The ballots of rounds by which somebody was given up: what these bring about overrides what it does not follow.
+  /// The ballots of rounds that gave up a host: their layouts override those that they do not follow.
   private var forced: Set<Ballot> = []
   /// Who votes about the first group's keys, by epoch.
   private var views: [UInt64: View] = [:]
@@ -278,7 +278,7 @@ final class RegisterWorld {
     bag.append((host, proposers[round].host, .answer(round: round, answer, from: disks[host])))
   }
 
-  /// Nobody agrees to a layout that gives up somebody who is there.
+  /// No host agrees to a layout that gives up a host that it can reach.
   private func givesUpTheLiving(_ layout: Layout, _ host: Int) -> Bool {
     let given = layout.lost.subtracting(acceptors[host].record.known?.lost ?? [])
     return layout.members.contains { given.contains($0.member) && isThere($0.disk, for: host) }

@@ -29,8 +29,8 @@ extension RegisterWorld {
     restored.backups[host] = RestoredDisks.Backup(record: acceptors[host].record, counter: counters[host])
   }
 
-  /// A disk is put back to what it once was, one at a time, where somebody remembers that it had come further. What one has
-  /// decided all alone, nobody else can tell.
+  /// Restores a disk from its backup, one at a time, and only if a peer remembers that it had come further. If a host
+  /// has decided something alone, no peer can tell.
   func restore(_ host: Int) {
     guard let backup = restored.backups[host], restored.putBack == nil, !gone.contains(host), !mayDecideAlone,
       rememberer(of: host) != nil

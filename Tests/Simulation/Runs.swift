@@ -111,7 +111,7 @@ final class RoundRun {
     }
   }
 
-  /// Has an owner fetch the bytes that it lacks, from whoever has them.
+  /// Has an owner fetch the bytes that it lacks from any host that has them.
   private func supply(_ upload: UploadID, _ member: Member) {
     guard let target = known.hostIndex(of: member) else { return }
     Fetch(host.world, key, upload, to: target, askedBy: host) { [self] in alive { step(.supplied(member)) } }.start()

@@ -101,7 +101,7 @@ struct SimulatedClient {
     case chosen(Held?)
   }
 
-  /// What happens to somebody who waits for others that read the same.
+  /// What happens to a reader that waits for other readers of the same key.
   enum ReadersTurn {
     case asks
     case told(Decision)
@@ -217,7 +217,7 @@ struct SimulatedClient {
     return owners.filter { $0 == host.index || !world.network.random.chance(world.options.suspicion) }
   }
 
-  /// Has the first of the owners that answers run the round. What one that gives no answer has made of it nobody knows.
+  /// Has the first owner that answers run the round. If an owner does not answer, the outcome there is unknown.
   private func order(
     _ operation: ClientOperation, _ key: Int, _ descriptor: Descriptor, at host: Host, to owners: [Int],
     mayBeWritten: Bool, _ end: @escaping (Round.Outcome, Bool) -> Void

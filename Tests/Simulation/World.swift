@@ -249,7 +249,7 @@ final class World {
   }
 
   /// The bytes of a value rot on one disk. The next disk fails only when all is whole again, and there are enough copies
-  /// besides: of what was never agreed on, the only ones may be lost, and then nobody can settle it.
+  /// besides: otherwise the only copies of an undecided value may be lost, and then no host can settle it.
   private func damageSome() {
     guard let layout = newestLayout else { return }
     let key = someKey
@@ -320,8 +320,8 @@ final class World {
 
   // MARK: The end
 
-  /// Faults end with what the clients do. Then all must come to rest: everybody up, the wished list in force, the owners
-  /// of each key at one; and what a client then gets must fit in with what happened before.
+  /// Faults end with what the clients do. Then all must come to rest: every host up, the wished list in force, the
+  /// owners of each key at one; and what a client then gets must fit in with what happened before.
   private func watch() {
     after(10) { [self] in
       if !isCalm, clientsLeft == 0 || now > Self.faultsUntil { calmDown() }
@@ -378,7 +378,7 @@ final class World {
     return values.contains { $0?.hasBytes == false } ? "an owner of key \(keys[key]) lacks its bytes at the end" : nil
   }
 
-  /// A disk was lost in the midst of the first round. No harm is done where nobody was told anything.
+  /// A disk was lost in the midst of the first round. No harm is done if no client was given a result.
   private func endWithoutLayout() {
     count(.hopelessFoundings)
     end(

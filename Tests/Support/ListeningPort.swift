@@ -24,7 +24,7 @@ import KVWire
     }
   }
 
-  /// Whether nobody is waiting to be accepted.
+  /// Whether no connection is waiting to be accepted.
   package func isIdle() throws -> Bool { try socket.accept() == nil }
 }
 
@@ -33,7 +33,7 @@ import KVWire
   package var near: Wire
   package var far: Wire
 
-  /// A new connection through a port that nobody else uses meanwhile.
+  /// A new connection through a port that no other task uses meanwhile.
   package init(_ port: borrowing ListeningPort) async throws {
     let near = try await Wire.connect(port.number)
     let far = try await port.accept()

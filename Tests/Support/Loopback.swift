@@ -63,7 +63,7 @@ package enum Loopback {
     return (Handoff(near), try await far)
   }
 
-  /// What somebody has connected to, encrypted if that begins so.
+  /// The server's end of a connection, encrypted if the client begins with a TLS handshake.
   package static func accepted(_ stream: Handoff<Stream>, _ context: TLSContext) async throws -> Handoff<Stream> {
     var stream = stream.take()
     try await stream.acceptTLS(context, until: .after(.seconds(60)), by: nil)

@@ -4,7 +4,7 @@ import Glibc
 package enum Rounds {
   private static let wanted = getenv("KVNODE_TEST_ROUNDS").flatMap { Int(String(cString: $0)) }
 
-  /// Whether somebody wants to see more than usual, and has time.
+  /// Whether this is a soak run: `KVNODE_TEST_ROUNDS` sets the number of rounds.
   package static var isSoak: Bool { wanted != nil }
 
   /// The usual number, or `KVNODE_TEST_ROUNDS` for soak runs.

@@ -47,7 +47,7 @@ package final class TemporaryDirectory: Sendable {
     }
   }
 
-  /// Writes a file, as somebody other than the store would.
+  /// Writes a file, as a program other than the store would.
   package func write(_ bytes: [UInt8], to name: String) throws {
     let descriptor = open("\(path)/\(name)", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
     guard descriptor >= 0 else { throw SystemError(call: "open", code: errno) }

@@ -3,8 +3,8 @@ import KVCore
 import KVHTTP
 import KVS3
 
-/// The input is the head of a request, signed or not. The hash functions are no such: whoever signs with them is found out
-/// all the same, and fuzzing is fast.
+/// The input is the head of a request, signed or not. The hash functions are stubs that return zeros: the fuzzer can
+/// still reach the checks behind a valid signature, and it runs fast.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
   let bytes = input(start, count)

@@ -32,7 +32,7 @@ LARGE_BYTES = 128 << 20
 BYTES_MAX = int(os.environ.get("AUDIT_BYTES_MAX", LARGE_BYTES))
 SIZES = [size for size in (1 << 10, 1 << 10, 30_000, 100_000, 300_000, 1 << 20, 5 << 20) if size <= BYTES_MAX]
 LARGE_PAUSE_SECONDS = 3
-# A key with more operations of which nobody knows whether they were done is left alone, so that it can be judged.
+# A key with more operations of unknown outcome than this is left alone, so that its history can still be judged.
 OPEN_MAX = 4
 VERIFY_SECONDS = 120
 CHUNK_BYTES = 1 << 18
@@ -105,7 +105,7 @@ class Connection:
         self.socket.close()
 
     def send(self, parts, half_closes):
-        """Whoever is refused while it sends finds the reason in the answer."""
+        """Ignores a failed send: a client that is refused while it sends finds the reason in the answer."""
         try:
             for part in parts:
                 self.socket.sendall(part)
@@ -397,7 +397,7 @@ class Load:
             return "v%d" % next(self.names)
 
     def store_still_values(self):
-        """Those that nobody writes again, through the first host: not all need belong to the cluster already."""
+        """Stores the values that are never overwritten, through the first host: the others may not have joined yet."""
         for number in range(STILL_KEYS):
             self.history.put(HTTP, self.hosts[0], "still%d.0" % number, self.name(), SIZES[number % len(SIZES)])
 

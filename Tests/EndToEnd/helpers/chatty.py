@@ -2,7 +2,7 @@
 """An owner that says more than it was asked: chatty.py HOST READY
 
 Answers every request on port 7776 as a node does: a GET of a key with `value of ` and the key, or 404 where the key
-begins with `no`. And each time it adds, in the same segment, a whole answer with a value that nobody asked for.
+begins with `no`. And each time it adds, in the same segment, a whole answer with a value that was not requested.
 """
 import socket
 import sys

@@ -22,7 +22,7 @@ main() {
   truncate --size 128M disk
   mkfs.ext4 -q -m 0 disk
   mount -o loop disk node4
-  # Whoever gives up on a source that is only slow costs the owner a transfer.
+  # A host that gives up on a source that is only slow costs the owner a transfer.
   if [[ $event == STOP ]]; then patience=10s; fi
   start_readers_cluster "$PWD" 1 6 Cache=64M MinFree=32M '[Limits]' "ConnectTimeout=$patience"
   head -c "$VALUE_BYTES" /dev/urandom >value

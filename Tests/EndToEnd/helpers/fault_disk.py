@@ -102,7 +102,7 @@ class Server:
     def answer(self, unique, body, error=0):
         try:
             os.write(self.kernel, struct.pack("=IiQ", 16 + len(body), -error, unique) + body)
-        except FileNotFoundError:  # Whoever asked has been killed.
+        except FileNotFoundError:  # The process that made the request has been killed.
             pass
 
     def begin(self, body):

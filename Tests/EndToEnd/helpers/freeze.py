@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """A disk that hangs: freeze.py MOUNT READY
 
-Freezes the file system (FIFREEZE, as fsfreeze(8) does), so that whoever would write waits, makes the file READY, and
+Freezes the file system (FIFREEZE, as fsfreeze(8) does), so that every write blocks, makes the file READY, and
 thaws it when SIGTERM comes or after ten minutes: a frozen file system that is forgotten could never be unmounted.
 """
 import fcntl
@@ -25,7 +25,7 @@ def main():
     try:
         fcntl.ioctl(root, FITHAW, 0)
     except OSError:
-        pass  # Whoever cleared up was quicker.
+        pass  # The test's cleanup has thawed it already.
 
 
 main()

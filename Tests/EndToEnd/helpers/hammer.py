@@ -3,7 +3,7 @@
 
 So many clients, half of them classic and half HTTP, each on a node of its choice, put, read, list and remove values
 and check every byte that comes. Each has keys of its own, whose state it knows; and there are keys that all use, whose
-value may be anybody's but must be somebody's, whole. Prints what was done; fails at the first wrong byte.
+value may come from any client but must be one client's, whole. Prints what was done; fails at the first wrong byte.
 """
 import asyncio
 import hashlib

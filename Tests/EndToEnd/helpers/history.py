@@ -3,7 +3,7 @@
   1. A PUT that was acknowledged reads back identical until it is overwritten or deleted.
   2. A DEL that was acknowledged stays deleted.
   3. A request that was not acknowledged has happened whole or not at all.
-  4. What a GET passes off as a whole value is one that somebody sent.
+  4. What a GET passes off as a whole value is one that a client sent.
 
 Each key has one writer, so that its history is a sequence; readers come in at any time.
 """

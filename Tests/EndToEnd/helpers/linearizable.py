@@ -12,7 +12,7 @@ A line of a history is an operation; times are whole numbers of one clock:
   CALL END KEY delete [existed|absent]
   CALL END KEY swap EXPECTED VALUE done|refused
 
-VALUE and EXPECTED name a value, and - is none. An END of - means that nobody knows whether it was done: then it may
+VALUE and EXPECTED name a value, and - is none. An END of - means that the outcome is unknown: the operation may
 have taken effect at any time since, or never will. What is known not to have been done is not written down. A vector is
 a line "good TITLE" or "bad TITLE" and the history below it.
 

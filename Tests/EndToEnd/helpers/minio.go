@@ -115,7 +115,7 @@ func change(client *minio.Client, content []byte) {
 	demand("both are in it", composed.Size == int64(2*len(content)))
 }
 
-// presign has somebody without a key store and fetch what a URL and a form name.
+// presign has a client without an access key store and fetch what a URL and a form name.
 func presign(client *minio.Client, content []byte) {
 	address, err := client.PresignedPutObject(ctx, bucket, "by URL", time.Minute)
 	check("PresignedPutObject", err)

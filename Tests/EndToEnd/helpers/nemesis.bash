@@ -5,7 +5,7 @@
 # usage: nemesis.bash KVNODE DIRECTORY SECONDS SEED [rollback]
 #
 # Each node is a host in a network namespace of its own, with a disk, a cache and a clock of its own. By chance, one or two at a
-# time: a host hears nobody, or not one other, the cluster is cut in two, each host cannot hear the next (a ring), a node is
+# time: a host hears no peer, or all but one, the cluster is cut in two, each host cannot hear the next (a ring), a node is
 # killed, loses power, is stopped, its clock jumps, its disk is full, or is lost, and the list loses a host or gets it
 # back. Whenever a trouble ends, a host packs its values; all do before the first and after the last.
 #
@@ -193,7 +193,7 @@ end_trouble() {
 told() { curl --silent --max-time 10 "http://$NETWORK.$1:7776/?${3:-status}" | jq --compact-output "$2"; }
 
 # is_quiet VERSION [whole]: all hosts have one list and go by one layout, at least this version, nothing is left to be done,
-# and nobody knows of a key that has fewer copies than it should; or, with whole, looks for some either.
+# and no host knows of a key that has fewer copies than it should. With whole, no host is still looking for such keys.
 is_quiet() {
   local host states=() answer members='.layout, .fingerprint, .progress, .behind'
   if [[ ${2-} == whole ]]; then members+=', .repair'; fi

@@ -47,7 +47,7 @@ def browse(folder):
         page.click(".name", "b.txt")
         page.click("#details-delete")
         page.until_text("#question", "photos/b.txt")
-        # Somebody who asks again at once is not taken for having answered already.
+        # If the user reopens the dialog at once, the earlier answer must not count for the new question.
         page.run("byID('question-no').click(); byID('details-delete').click()")
         assert fetch(b"photos/b.txt")
         page.click("#question-yes")
@@ -95,7 +95,7 @@ def copied(page):
     page.until_notice("Copied for curl")
     assert page.run("return navigator.clipboard.readText()") == "curl -f -o ./a.svg %s/photos/a.svg" % NODE
     page.run("Object.defineProperty(navigator, 'clipboard', { value: undefined, configurable: true })")
-    # Only what somebody has pressed may copy so.
+    # The browser allows this way of copying only after a real click.
     page.all("[data-tool=nc]")[0].click()
     page.until_notice("Copied for nc")
     page.run("delete navigator.clipboard")

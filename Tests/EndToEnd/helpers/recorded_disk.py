@@ -299,7 +299,7 @@ class Rig:
         self.node.kill()
         self.node.await_end()
         run("umount", self.mounted)
-        # Whoever looks through the loop devices keeps this one for a moment. The server ends when it is gone.
+        # A process that scans the loop devices keeps this one open for a moment. The server ends when the device is gone.
         run("umount", "--lazy", self.device)
         os.waitpid(server, 0)
 

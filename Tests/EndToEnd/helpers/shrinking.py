@@ -56,7 +56,7 @@ class Load:
                 content = answer.read()
             finally:
                 connection.close()
-            # After a change in between nobody can tell whether there was a value before.
+            # If the layout changed during the PUT, the node cannot tell whether there was a value before.
             if answer.status in (200, 201):
                 self.stored.append(key)
             else:

@@ -18,7 +18,7 @@ host, authority, key, path, count = sys.argv[1:]
 with open(path, "rb") as file:
     value = file.read()
 context = ssl.create_default_context(cafile=authority)
-# Python takes an end that nobody has announced for one, unless told otherwise.
+# By default Python takes an end without TLS's close_notify for a clean one.
 context.options &= ~ssl.OP_IGNORE_UNEXPECTED_EOF
 all_have_asked = threading.Barrier(int(count))
 problems = []

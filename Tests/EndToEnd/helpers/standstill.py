@@ -2,7 +2,7 @@
 """Stands still where a log should be read: standstill.py FIFO READY GO FILE
 
 Holds the FIFO open for reading, with as little room in it as a pipe can have, makes the file READY, and reads nothing
-until there is a file GO (or for two minutes). Then it copies all that comes to FILE, until nobody writes any more.
+until there is a file GO (or for two minutes). Then it copies all that comes to FILE, until the last writer closes it.
 """
 import fcntl
 import os

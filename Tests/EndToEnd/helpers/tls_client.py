@@ -12,7 +12,7 @@ import sys
 host, authority, request = sys.argv[1:4]
 ending = sys.argv[4] if len(sys.argv) > 4 else "announced"
 context = ssl.create_default_context(cafile=authority)
-# Python takes an end that nobody has announced for one, unless told otherwise.
+# By default Python takes an end without TLS's close_notify for a clean one.
 context.options &= ~ssl.OP_IGNORE_UNEXPECTED_EOF
 raw = socket.create_connection((host, 7776), timeout=60)
 incoming, outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()

@@ -1,9 +1,9 @@
 #!/usr/bin/python3
-"""Many who read small values at the same moment while these are overwritten: together.py HOST ROUNDS KEY...
+"""Many clients read small values at the same moment while these are overwritten: together.py HOST ROUNDS KEY...
 
 In each round every connection to the host asks for one of the keys before the first answer is read. A value's content is the
-number of its version. Nobody may see an older one than was acknowledged before the round, or than he saw himself, nor one
-that was not sent yet. Fails at the first that does; prints how many values were read.
+number of its version. No reader may see a version older than one acknowledged before the round or one it has already seen,
+nor one that was not sent yet. Fails at the first reader that does; prints how many values were read.
 """
 import http.client
 import socket

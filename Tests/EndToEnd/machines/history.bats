@@ -102,7 +102,7 @@ others() {
   for step in 1 2 3 4; do echo "node$(((number + step - 1) % 5 + 1))"; done
 }
 
-# Nothing is left to be done by any host, and nobody knows of a key that has fewer copies than it should. The layout is
+# Nothing is left to be done by any host, and no host knows of a key that has fewer copies than it should. The layout is
 # later than LEAST.
 is_quiet() {
   local node
@@ -110,7 +110,7 @@ is_quiet() {
   for node in "${nodes[@]}"; do tells "$node" behind null || return 1; done
 }
 
-# Nor does anybody look for such keys any more.
+# In addition, no host is still looking for such keys.
 is_whole() {
   local node
   is_quiet || return 1
@@ -156,7 +156,7 @@ start_trouble() {
     oneway) rig deafen "$node" "${next[0]}" ;;
     # Two hosts are cut off from the other three.
     halves) for other in "$node" "${next[0]}"; do rig deafen "$other" "${next[@]:1}"; done ;;
-    # Nobody hears the next.
+    # No host hears the next.
     ring) for other in "${nodes[@]}"; do rig deafen "$other" "$(others "$other" | head -n 1)"; done ;;
     # Up to three days ahead or back.
     clock) set_clock "$node" $(((RANDOM % 2 * 2 - 1) * (RANDOM % 72 + 1) * 3600)) ;;
@@ -332,7 +332,7 @@ copies_agree() {
 # bats test_tags=chance
 @test "three copies: in the end three hosts hold each value, and hold the same" {
   local node
-  # Whoever starts compares what it has with the others.
+  # A node that starts compares its copies with those of its peers.
   for node in "${nodes[@]}"; do on "$node" systemctl restart kvnode.service; done
   patiently copies_agree
 }

@@ -78,7 +78,7 @@ upgrade() {
   [ "$(on "$1" dpkg-query --show kvnode)" = "$(printf 'kvnode\t%s' "$(dpkg-deb --field "$KVNODE_DEB_NEXT" Version)")" ]
 }
 
-# still_values NODE: the names of those that nobody writes again, which lie there.
+# still_values NODE: the names of the values on that host that are never overwritten.
 still_values() {
   on "$1" find /var/lib/kvnode/values -type f -name 'still*' -printf '%f\n' | sort
 }
@@ -91,7 +91,7 @@ all_still_values() {
   done
 }
 
-# Each value is stored through one host, and read and deleted through another: every pair of hosts, whoever owns it.
+# Each value is stored through one host, and read and deleted through another: every pair of hosts, with every owner.
 all_pairs_serve() {
   local from to owner key
   for from in "${nodes[@]}"; do

@@ -51,7 +51,7 @@ struct TestNodes: Sendable {
       configure(index, &configuration.limits)
       let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
       let node = try Node(configuration, version: "test", openFilesMax: 4096, logger: logger, executors: executors)
-      // Nobody looks after a layout here: the nodes go by their lists.
+      // No task maintains a layout here: the nodes use their lists of peers.
       node.parts.replica.layouts.asked(node.current.value, silent: [], older: Set(peers.map(\.name)))
       return node
     }

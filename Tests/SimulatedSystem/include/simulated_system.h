@@ -1,5 +1,5 @@
-// What the system tells a program of time and chance, as a simulation wants it. Whoever links this gets clock_gettime(2) and
-// getrandom(2) from here, the program's libraries too.
+// What the system tells a program of time and chance, as a simulation wants it. A program that links this gets
+// clock_gettime(2) and getrandom(2) from here, and so do its libraries.
 #pragma once
 #include <stdint.h>
 
