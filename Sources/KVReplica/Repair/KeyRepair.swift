@@ -187,10 +187,9 @@ package struct KeyRepair: Sendable {
   /// holding it, it gets nothing from them any more, and the deletion can be forgotten.
   private func forget(_ deletion: Ballot, _ key: Key, _ layout: Layout, _ view: View) async -> Outcome {
     await coordinator.turns.withTurn(of: key) {
-      guard let ballot = await coordinator.store.ballot(above: deletion) else {
+      guard let promises = await promises(above: deletion, key, layout, view) else {
         return .stuck("this node's disk gives no ballot")
       }
-      let promises = await coordinator.answers(to: .prepare(ballot), key, of: view.voters, layout)
       let missing = view.voters.filter { voter in
         guard case .answer(.promised(let testimony), member: voter) = promises[voter] else { return true }
         return testimony.ballot != deletion
@@ -205,5 +204,20 @@ package struct KeyRepair: Sendable {
       }
       return late.isEmpty ? .forgotten : .waiting(for: late)
     } ?? .postponed
+  }
+
+  /// Asks all owners for a promise; nil if there is no ballot. An owner that was killed promises nothing below its horizon, which
+  /// is far ahead of the clocks: so a ballot that is outbid is followed by one above that.
+  private func promises(
+    above deletion: Ballot, _ key: Key, _ layout: Layout, _ view: View
+  ) async -> [Member: Acceptors.Reply]? {
+    var (highest, replies) = (deletion, [Member: Acceptors.Reply]())
+    for _ in 0..<2 {
+      guard let ballot = await coordinator.store.ballot(above: highest) else { return nil }
+      replies = await coordinator.answers(to: .prepare(ballot), key, of: view.voters, layout)
+      for case .answer(.outbid(let promised, _), _) in replies.values { highest = max(highest, promised) }
+      if highest < ballot { break }
+    }
+    return replies
   }
 }
