@@ -43,6 +43,19 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   assert_equal 55 "$(grep -c ': caught in schedule ' <<<"$output")"
 }
 
+@test "control: faults in the nodes' own code come out in the simulation of whole nodes" {
+  if [[ -z ${KVNODE_LONG-} ]]; then skip 'each takes a build: KVNODE_LONG=1'; fi
+  run "$REPOSITORY/scripts/mutate-nodes"
+  echo "$output"
+  assert_equal 0 "$status"
+  assert_equal "$(find "$REPOSITORY/Tests/NodeMutants" -name '*.patch' | wc -l)" "$(grep -c ': caught with seed ' <<<"$output")"
+}
+
+@test "the mutants of the nodes fit today's sources" {
+  cd "$REPOSITORY" || return
+  for mutant in Tests/NodeMutants/*.patch; do patch --dry-run --strip 1 --fuzz 0 <"$mutant"; done
+}
+
 @test "in no order of the requests of two rounds, with a restart, is anybody told what does not hold" {
   run simulate --exhaust
   echo "$output"

@@ -6,6 +6,7 @@ struct Faults: Sendable {
   let network: SimulatedNetwork
   let hosts: [SimulatedHost]
   let administrator: Administrator
+  let workload: Workload
   let setting: Setting
 
   /// Causes faults until that second.
@@ -51,14 +52,25 @@ struct Faults: Sendable {
   }
 
   /// Kills one host after another: the next one when the last is back, and still lacks what it has missed. The list changes twice
-  /// while the second is down.
+  /// while the second is down. The cold keys are written while the first is down, and read while the third is.
   private func killInTurn() async throws {
     for (place, host) in driver.draw({ $0.shuffled(hosts.filter(\.isInstalled)) }).enumerated() {
       let (seconds, rest) = driver.draw { ($0.ticks(2...9), $0.ticks(0...0.5)) }
       try await kill(host, for: seconds) {
-        if place == 1 { for _ in 0..<2 { await administrator.reorder(within: 5) } }
+        switch place {
+        case 0: await useColdKeys(.put)
+        case 1: for _ in 0..<2 { await administrator.reorder(within: 5) }
+        case 2: await useColdKeys(.get)
+        default: break
+        }
       }
       await pause(rest)
+    }
+  }
+
+  private func useColdKeys(_ kind: ClientOperation.Kind) async {
+    for key in Workload.coldKeys {
+      await workload.operate(kind, key, at: driver.draw { $0.pick(hosts.filter(\.isUp)) }.index, isLarge: true)
     }
   }
 }

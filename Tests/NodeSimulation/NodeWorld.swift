@@ -66,7 +66,9 @@ final class NodeWorld: Sendable {
     for host in administrator.members { try host.start() }
     try await readAll(at: administrator.members, within: Self.startSeconds)
     driver.note("serves, with \(setting.copies) copies on \(setting.memberCount) hosts")
-    let faults = Faults(driver: driver, network: network, hosts: hosts, administrator: administrator, setting: setting)
+    let faults = Faults(
+      driver: driver, network: network, hosts: hosts, administrator: administrator, workload: workload, setting: setting
+    )
     try await withThrowingDiscardingTaskGroup { group in
       for _ in 0..<Workload.clientCount {
         group.addTask { await self.workload.run(at: self.hosts, until: Self.faultSeconds) }
@@ -75,9 +77,12 @@ final class NodeWorld: Sendable {
       group.addTask { try await self.administrator.run(until: Self.faultSeconds) }
     }
     driver.note("calm")
+    // A pace below the least that a configuration may ask for is one of the faults.
+    if setting.failsInTurn { for host in hosts { host.take { $0.moveBytesPerSecondMax = nil } } }
     try await readAll(at: administrator.members)
     try await eventually { await self.unsettled() }
     driver.note("settled")
+    await overwriteCachedValue()
     if setting.splitsValues { try await eventually { try await self.problemWithParts() } }
     try await readWithoutSpareCopies()
   }
@@ -118,6 +123,15 @@ final class NodeWorld: Sendable {
       layouts.insert(status.layout)
     }
     return layouts.count == 1 ? nil : "the hosts have the layouts \(layouts.sorted())"
+  }
+
+  /// Leaves an outdated value in every cache, and reads through each host.
+  private func overwriteCachedValue() async {
+    let (key, members) = (Workload.coldKeys.lowerBound, administrator.members.map(\.index))
+    await workload.operate(.put, key, at: members[0], isLarge: true)
+    for host in members { for _ in 0..<3 { await workload.operate(.get, key, at: host) } }
+    await workload.operate(.put, key, at: members[0], isLarge: true)
+    for host in members { await workload.operate(.get, key, at: host) }
   }
 
   /// The parts of the values in force must stay, and all others go.

@@ -3,7 +3,9 @@ import Synchronization
 
 /// What clients ask of the cluster, and the history of what they were told.
 final class Workload: Sendable {
-  static let keyCount = 4
+  /// The clients use the first keys all the time, and each request mends what an owner has missed. The others lie still.
+  static let keyCount = 7
+  static let coldKeys = 4..<keyCount
   static let clientCount = 3
 
   private let driver: Driver
@@ -29,17 +31,21 @@ final class Workload: Sendable {
     while driver.seconds < endSeconds {
       await pause(driver.draw { $0.ticks(0.01...2) })
       let host = driver.draw { $0.pick(hosts).index }
-      let key = driver.draw { $0.below(Self.keyCount) }
+      let key = driver.draw { $0.below(Self.coldKeys.lowerBound) }
       await operate(kind(of: key), key, at: host)
     }
   }
 
-  /// Carries out an operation, and adds it to the history.
+  /// Carries out an operation, and adds it to the history. What it writes is large if that is asked for, or else by chance.
   @discardableResult
-  func operate(_ kind: ClientOperation.Kind, _ key: Int, at host: Int) async -> ClientOperation.Result {
+  func operate(
+    _ kind: ClientOperation.Kind, _ key: Int, at host: Int, isLarge: Bool = false
+  ) async -> ClientOperation.Result {
     let begun = driver.seconds
     let (place, operation) = history.withLock { history in
-      let operation = ClientOperation(key: key, kind: kind, value: history.count + 1, begun: begun)
+      let unused = ((history.last?.value ?? 0) + 1)...
+      let value = unused.first { !isLarge || SimulatedClient.isLarge($0) } ?? 0
+      let operation = ClientOperation(key: key, kind: kind, value: value, begun: begun)
       history.append(operation)
       return (history.count - 1, operation)
     }
