@@ -42,7 +42,12 @@ store() {
 }
 
 # fetch N FILE [KEY]: node N gives the bytes of that file.
-fetch() { curl --silent --fail "$(url "$1" "${3-$key}")" | cmp - "$2"; }
+fetch() {
+  local fetched=$BATS_TEST_TMPDIR/fetched$BASHPID
+  if curl --silent --fail-with-body --output "$fetched" "$(url "$1" "${3-$key}")" && cmp "$fetched" "$2"; then return; fi
+  echo "node$1 gave: $(head -c 200 "$fetched" | tr -cd '[:print:]')" >&2
+  return 1
+}
 
 # status N METHOD [ARGUMENT...]: the status of a request without a body.
 status() { curl --silent --output answer --dump-header head --write-out '%{http_code}' --request "$2" "${@:3}" "$(url "$1")"; }
@@ -250,7 +255,7 @@ trusts() { ! grep -F "node$2 (" "$CLUSTER/node$1.log" | grep ' react' | tail -n 
   store 4 old >/dev/null
   random_file large 20000000
   # Short enough to be sat out, and long enough for the owners that are only busy.
-  configure all limits '[Limits]' ConnectTimeout=5s
+  configure all limits '[Limits]' ConnectTimeout=15s
   for node in "${NODES[@]}"; do kill -HUP "$(node_pid "$node")"; done
   for node in "${NODES[@]}"; do eventually 30 log_has "$node" 'configuration reloaded'; done
   for frozen in 1 3; do
