@@ -4,11 +4,7 @@
 
 load support
 
-setup_file() {
-  prepare_suite_cluster
-  be_patient
-  start_cluster
-}
+setup_file() { start_patient_suite_cluster; }
 
 teardown_file() { kill_cluster; }
 

@@ -37,10 +37,7 @@ reload_with() {
 
 # answers FORMAT LINE: node 1 answers what printf makes of FORMAT with the line, and its LF, alone.
 answers() {
-  # printf writes line by line, and a byte too many is waited for only briefly.
-  # shellcheck disable=SC2059 # The format is the request.
-  printf "$1" >request
-  talk 1 -N <request >answer
+  raw 1 "$1" >answer
   cmp answer <(printf '%s\n' "$2") || assert_equal "$2" "$(cat answer)"
 }
 

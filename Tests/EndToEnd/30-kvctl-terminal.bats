@@ -6,9 +6,7 @@ load support
 load kvctl
 
 setup_file() {
-  prepare_suite_cluster
-  be_patient
-  start_cluster
+  start_patient_suite_cluster
   cd "$BATS_FILE_TMPDIR" || return
   mkdir -p tree/photos/2024 tree/photos/2025
   for name in a photos/2024/b photos/2024/c photos/2025/d photos/e photos-old; do echo text >"tree/$name"; done

@@ -7,9 +7,7 @@ load support
 setup_file() {
   export CLUSTER=$BATS_FILE_TMPDIR/cluster
   configure all limits '[Limits]' MaxValueSize=64M
-  prepare_suite_cluster
-  be_patient
-  start_cluster
+  start_patient_suite_cluster
 }
 
 teardown_file() { kill_cluster; }

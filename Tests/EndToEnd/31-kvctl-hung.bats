@@ -6,11 +6,7 @@
 load support
 load kvctl
 
-setup_file() {
-  prepare_suite_cluster
-  be_patient
-  start_cluster
-}
+setup_file() { start_patient_suite_cluster; }
 
 teardown_file() { kill_cluster; }
 

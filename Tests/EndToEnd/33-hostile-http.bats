@@ -4,11 +4,7 @@
 
 load support
 
-setup_file() {
-  prepare_suite_cluster
-  be_patient
-  start_cluster
-}
+setup_file() { start_patient_suite_cluster; }
 
 teardown_file() { kill_cluster; }
 
@@ -17,26 +13,15 @@ setup() { cd "$BATS_TEST_TMPDIR" || return; }
 teardown() {
   if [[ -e $CLUSTER/node1.conf.d/haste.conf ]]; then
     rm "$CLUSTER/node1.conf.d/haste.conf"
-    reload
+    reload_and_wait 1
   fi
 }
 
 # For one test, node 1 gives a head two seconds.
 be_hasty() {
   configure 1 haste '[Limits]' HeaderTimeout=2s
-  reload
+  reload_and_wait 1
 }
-
-reload() {
-  local count
-  count=$(reloads)
-  kill -HUP "$(node_pid 1)"
-  eventually 10 reloaded_more_than "$count"
-}
-
-reloads() { grep -c 'configuration reloaded' "$CLUSTER/node1.log" || true; }
-
-reloaded_more_than() { (($(reloads) > $1)); }
 
 # hostile GROUP: the cases of helpers/hostile.py, to a key of the node that is asked and to one of another node.
 hostile() {

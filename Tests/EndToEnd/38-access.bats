@@ -39,8 +39,6 @@ reload() {
   done
 }
 
-reloaded_more_than() { (($(grep -c 'configuration reloaded' "$CLUSTER/node$1.log") > $2)); }
-
 @test "a token opens what it allows, by HTTP and classic, through every node, and nothing else" {
   token=$(new_token backup --allow read,write --prefix backup/)
   assert_matches '^kvnode_[0-9a-f]{64}$' "$token"

@@ -26,8 +26,6 @@ reload() {
   eventually 10 reloaded_more_than "$1" "$count"
 }
 
-reloaded_more_than() { (($(grep -c 'configuration reloaded' "$CLUSTER/node$1.log") > $2)); }
-
 health_tells() { [[ $(curl --silent 'http://127.0.0.1:7777/healthz?verbose') == *"$1"* ]]; }
 
 # Every node stores for every owner, and every node reads it.

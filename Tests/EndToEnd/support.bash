@@ -18,6 +18,12 @@ start_suite_cluster() {
   start_cluster
 }
 
+start_patient_suite_cluster() {
+  prepare_suite_cluster
+  be_patient
+  start_cluster
+}
+
 prepare_suite_cluster() {
   export CLUSTER=$BATS_FILE_TMPDIR/cluster
   require_free_ports
@@ -208,6 +214,18 @@ has_staged() {
 staging_is_empty() { [[ -z $(find "$CLUSTER/node$1/staging" -mindepth 1 ! -name probe) ]]; }
 
 log_has() { grep -qF -- "$2" "$CLUSTER/node$1.log"; }
+
+# reload_and_wait N: returns once node N goes by its files as they are now.
+reload_and_wait() {
+  local count
+  count=$(reload_count "$1")
+  kill -HUP "$(node_pid "$1")"
+  eventually 10 reloaded_more_than "$1" "$count"
+}
+
+reload_count() { grep -c 'configuration reloaded' "$CLUSTER/node$1.log" || true; }
+
+reloaded_more_than() { (($(reload_count "$1") > $2)); }
 
 # Node 1 has taken a configuration twice since its start.
 reloaded_twice() { [[ $(grep -c 'configuration reloaded' "$CLUSTER/node1.log") == 2 ]]; }
