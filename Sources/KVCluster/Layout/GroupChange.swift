@@ -39,7 +39,12 @@ package struct GroupChange: Sendable {
   /// Slots of a group that moves are compared even if their own owners stay: the switch counts for the whole group, and an
   /// owner that misses two of them drops its copies, so the others must have what it has. Only a sole owner never does.
   private func isCompared(_ owners: [Member], _ next: [Member]) -> Bool {
-    Set(owners) != Set(next) || comparesAll && next.count > 1
+    !Self.areSame(owners, next) || comparesAll && next.count > 1
+  }
+
+  /// In any order. No member owns a slot twice.
+  private static func areSame(_ owners: [Member], _ others: [Member]) -> Bool {
+    owners.count == others.count && owners.allSatisfy(others.contains)
   }
 
   static func isEnough(_ synced: [Member], of next: [Member], _ layout: Layout) -> Bool {
@@ -55,25 +60,28 @@ package struct GroupChange: Sendable {
       }
     }
     return exampleSlots(of: group, list, next).contains { slot in
-      let owners = list.owners(of: slot, without: layout.lost)
-      let nextOwners = next.owners(of: slot, without: layout.lost)
-      return owners != nextOwners && Set(owners) != Set(nextOwners)
+      !areSame(list.owners(of: slot, without: layout.lost), next.owners(of: slot, without: layout.lost))
     }
   }
 
   /// Slots of a group with all owners that it has by two lists: by ranges, those with the same first owners have the same
   /// others too, and lie side by side, so that a few stand for all.
-  static func exampleSlots(of group: Int, _ list: MemberList, _ next: MemberList?) -> [Slot] {
-    var examples = [Slot(number: group << 8)]
-    while let last = examples.last, let following = following(last, list, next), following.number >> 8 == group {
-      examples.append(following)
-    }
-    return examples
+  static func exampleSlots(of group: Int, _ list: MemberList, _ next: MemberList?) -> some Sequence<Slot> {
+    ExampleSlots(list: list, nextList: next, slot: Slot(number: group << 8))
   }
+}
 
-  /// The next slot that may have other owners by one of two lists.
-  private static func following(_ slot: Slot, _ list: MemberList, _ next: MemberList?) -> Slot? {
-    let following = [list.nextOwned(after: slot), next?.nextOwned(after: slot)].compactMap(\.?.number)
-    return following.min().map { Slot(number: $0) }
+/// The slots of a group, from one on, at which the owners may change by one of two lists.
+private struct ExampleSlots: Sequence, IteratorProtocol {
+  let list: MemberList
+  let nextList: MemberList?
+  var slot: Slot?
+
+  mutating func next() -> Slot? {
+    guard let present = slot else { return nil }
+    let number = Swift.min(
+      list.nextOwned(after: present)?.number ?? .max, nextList?.nextOwned(after: present)?.number ?? .max)
+    slot = number >> 8 == present.group ? Slot(number: number) : nil
+    return present
   }
 }
