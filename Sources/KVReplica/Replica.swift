@@ -65,7 +65,7 @@ package struct Replica: Sendable {
 
   /// Adopts another configuration, and compares its list with those of the other hosts at once.
   package func reloaded() async {
-    await withTaskExecutorPreference(executors.disk) { () async in layouts.reloaded() }
+    await layouts.reloaded()
     await withTaskExecutorPreference(executors.network) { () async in await exchange.tellAll() }
   }
 

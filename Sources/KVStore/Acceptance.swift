@@ -177,21 +177,23 @@ extension Store {
 
   /// Takes a key's file away, durably, if it is still what was accepted at the ballot.
   package func remove(_ key: Key, holding ballot: Ballot, if isCurrent: () -> Bool) async throws(StoreError) {
-    try checkWritable()
-    guard let place = try openPlace(of: key) else { return }
-    let removed = try locks.withLock(for: key) { () throws(StoreError) in
-      guard isCurrent() else { throw .shared }
-      guard try present(in: place).ballot == ballot else { return nil as Replaced? }
-      votes.forget(group: UInt8(place.path.shardNumber))
-      let removed = try replacing(key, in: place, newBytes: nil, StoreError.failed) { () throws(SystemError) in
-        _ = try place.directory.removeFile(place.path.fileName)
+    try await perform { () async throws(StoreError) in
+      try checkWritable()
+      guard let place = try openPlace(of: key) else { return }
+      let removed = try locks.withLock(for: key) { () throws(StoreError) in
+        guard isCurrent() else { throw .shared }
+        guard try present(in: place).ballot == ballot else { return nil as Replaced? }
+        votes.forget(group: UInt8(place.path.shardNumber))
+        let removed = try replacing(key, in: place, newBytes: nil, StoreError.failed) { () throws(SystemError) in
+          _ = try place.directory.removeFile(place.path.fileName)
+        }
+        index.note(key.bytes, nil)
+        return removed
       }
-      index.note(key.bytes, nil)
-      return removed
+      guard let removed else { return }
+      defer { if let file = removed.file { free(file) } }
+      try await syncName(in: place, after: removed.change, StoreError.failed)
+      try pruneDirectories(of: place.path)
     }
-    guard let removed else { return }
-    defer { if let file = removed.file { free(file) } }
-    try await syncName(in: place, after: removed.change, StoreError.failed)
-    try pruneDirectories(of: place.path)
   }
 }

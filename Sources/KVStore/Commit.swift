@@ -71,6 +71,10 @@ extension Store {
   package func delete(
     _ key: Key, if condition: WriteCondition = .none, epoch: UInt64 = 0
   ) async throws(StoreError) -> Bool {
+    try await perform { () async throws(StoreError) in try await removeFile(of: key, if: condition, epoch: epoch) }
+  }
+
+  private func removeFile(of key: Key, if condition: WriteCondition, epoch: UInt64) async throws(StoreError) -> Bool {
     try checkWritable()
     guard let place = try openPlace(of: key) else {
       guard gates.isAlone(key.slot.group, since: epoch) else { throw .shared }
@@ -102,6 +106,7 @@ extension Store {
 
   /// Opens the directory that a key's value would lie in, or nil if it is not there.
   func openPlace(of key: Key) throws(StoreError) -> Place? {
+    assert(threads?.isCurrent ?? true, "a call that may block is made outside the store's threads")
     let path = ValuePath(key: key, slot: key.slot)
     let opened = try StoreError.reading { () throws(SystemError) in
       try layout.directory(at: path.directories[...])

@@ -24,7 +24,11 @@ extension Store {
   }
 
   /// The keys of a group that have a file here, in order of their bytes.
-  package func keys(of group: Int, where isWanted: (Slot) -> Bool) throws(SystemError) -> [Key] {
+  package func keys(of group: Int, where isWanted: (Slot) -> Bool) async throws(SystemError) -> [Key] {
+    try await perform { () throws(SystemError) in try walkKeys(of: group, where: isWanted) }
+  }
+
+  private func walkKeys(of group: Int, where isWanted: (Slot) -> Bool) throws(SystemError) -> [Key] {
     var keys: [Key] = []
     var walk = try Walk(values: layout.values, shard: ValuePath.shards[group])
     while let entry = walk.next() {
@@ -56,17 +60,19 @@ extension Store {
     of group: Int, behind last: Key?, where isWanted: (Slot) -> Bool
   ) throws(StoreError) -> ArraySlice<Key> {
     let keys: [Key]
-    do throws(SystemError) { keys = try self.keys(of: group, where: isWanted) } catch { throw .failed(error) }
+    do throws(SystemError) { keys = try walkKeys(of: group, where: isWanted) } catch { throw .failed(error) }
     return keys.drop { key in last.map { !$0.bytes.lexicographicallyPrecedes(key.bytes) } ?? false }
   }
 
   /// Removes the files of a group that say what was deleted.
   package func forgetDeletions(of group: Int, if isCurrent: () -> Bool) async throws(StoreError) {
-    let keys: [Key]
-    do throws(SystemError) { keys = try self.keys(of: group) { _ in true } } catch { throw .failed(error) }
-    for key in keys {
-      guard let held = try await deletion(of: key), held.descriptor.kind == .deletion else { continue }
-      try await remove(key, holding: held.ballot, if: isCurrent)
+    try await perform { () async throws(StoreError) in
+      let keys: [Key]
+      do throws(SystemError) { keys = try walkKeys(of: group) { _ in true } } catch { throw .failed(error) }
+      for key in keys {
+        guard let held = try await deletion(of: key), held.descriptor.kind == .deletion else { continue }
+        try await remove(key, holding: held.ballot, if: isCurrent)
+      }
     }
   }
 
@@ -119,8 +125,8 @@ extension Store {
   }
 
   /// Takes the bytes of an upload that were set aside back into the staging area, if they are what was recorded of them: what
-  /// the owners of the key have decided need not come from another host then. False if they are not there. On the disk threads.
-  package func recall(_ descriptor: Descriptor, of key: Key) async throws(StoreError) -> Bool {
+  /// the owners of the key have decided need not come from another host then. False if they are not there.
+  func recall(_ descriptor: Descriptor, of key: Key) async throws(StoreError) -> Bool {
     guard descriptor.kind == .value else { return false }
     do throws(SystemError) {
       let name = StoreName.nameAside(ValuePath(key: key, slot: key.slot).fileName, descriptor.upload)

@@ -47,6 +47,10 @@ extension Store {
   /// What a group holds, in short. Its directory is gone through unless that was done since it changed last.
   package func summary(of group: Int) async throws(StoreError) -> GroupSummary {
     if let summary = summaries.summary(of: group, usage) { return summary }
+    return try await perform { () async throws(StoreError) in try await summarize(group) }
+  }
+
+  private func summarize(_ group: Int) async throws(StoreError) -> GroupSummary {
     let glimpse = usage.glimpse(shard: group)
     var summary = GroupSummary()
     // A file that cannot be read is left out, so that the other owners report its key as missing here. The next call tries again.
@@ -83,17 +87,28 @@ extension Store {
     return try await held(file)
   }
 
+  /// The keys of which this disk holds less than another. One that cannot be read counts too: its repair says what is wrong.
+  package func keys(laggingBehind others: [KeyState]) async -> [Key] {
+    await perform {
+      var keys: [Key] = []
+      for other in others where (try? await other.isAhead(of: held(other.key))) ?? true { keys.append(other.key) }
+      return keys
+    }
+  }
+
   /// What a disk holds of the keys of some slots behind one, a page of them, and whether it is the last.
   package func states(
     of group: Int, in slots: SlotSet, behind last: Key?, limit: Int
   ) async throws(StoreError) -> (page: [KeyState], isLast: Bool) {
-    var page: [KeyState] = []
-    for key in try keys(of: group, behind: last, where: { slots.contains($0) }) {
-      guard page.count < limit else { return (page, false) }
-      // What cannot be read is left out, as from the summary.
-      guard let held = (try? await held(key)) ?? nil else { continue }
-      page.append(KeyState(key: key, ballot: held.ballot, hasBytes: held.hasBytes))
+    try await perform { () async throws(StoreError) in
+      var page: [KeyState] = []
+      for key in try keys(of: group, behind: last, where: { slots.contains($0) }) {
+        guard page.count < limit else { return (page, false) }
+        // What cannot be read is left out, as from the summary.
+        guard let held = (try? await held(key)) ?? nil else { continue }
+        page.append(KeyState(key: key, ballot: held.ballot, hasBytes: held.hasBytes))
+      }
+      return (page, true)
     }
-    return (page, true)
   }
 }

@@ -130,8 +130,8 @@ extension Store {
   }
 
   /// Where a key's value lies that waits to be taken, or nil if none does.
-  package func joiningPlace(of key: Key) throws(SystemError) -> (place: Walk.Place, name: String)? {
-    try layout.root.place(of: key, in: StoreName.joining)
+  package func joiningPlace(of key: Key) async throws(SystemError) -> (place: Walk.Place, name: String)? {
+    try await perform { () throws(SystemError) in try layout.root.place(of: key, in: StoreName.joining) }
   }
 
   /// Opens a value that waits; nil if it is there no more, or only says that its key was deleted.

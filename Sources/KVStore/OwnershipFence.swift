@@ -37,7 +37,7 @@ extension Store {
   /// that differ.
   package func set(_ gates: [GroupOwnership]) {
     let isVoting = gates.contains { $0.isShared }
-    if isVoting { prepareToVote() }
+    if isVoting { syncForVotes() }
     self.gates.set(gates)
     passCommits()
     if !isVoting { _ = syncs.set(isVoting: false) }
@@ -45,7 +45,9 @@ extension Store {
 
   /// Makes durable what was stored without that (Durability=relaxed), and all that comes from now on: other hosts are about to rely
   /// on what this disk votes. That may take long, once. After a failure the disk votes no more.
-  package func prepareToVote() {
+  package func prepareToVote() async { await perform { syncForVotes() } }
+
+  private func syncForVotes() {
     // The call that comes second waits for the first.
     preparation.withLock { _ in
       guard syncs.set(isVoting: true) else { return }

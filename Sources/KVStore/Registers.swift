@@ -6,6 +6,7 @@ import KVLinux
 /// The registers of the keys whose values lie on this disk: what it says about them, and does, when nodes vote.
 package final class Registers: Sendable {
   private static let attemptsMax = 3
+  private static let readThreadsMax = 4
 
   private let store: Store
   let turns = KeyLocks()
@@ -16,17 +17,19 @@ package final class Registers: Sendable {
   /// Answers a request about a key, one at a time. `fetch` brings the bytes of an upload from `source` into the staging area;
   /// other requests about the key are answered meanwhile. Nil if the request was made by another layout than the one that
   /// this node uses: `isCurrent` tells, also at the moment at which something is stored. `content` has the bytes that the
-  /// request is about, if they came along. On the disk threads.
+  /// request is about, if they came along.
   package func answer(
     _ request: RegisterRequest, _ key: Key, _ content: SmallContent? = nil,
     isCurrent: @escaping @Sendable () -> Bool, from source: Member?, fetch: (Descriptor) async -> Bool
   ) async -> RegisterAnswer? {
-    // What is not what it should be may still be fetched.
-    let content = content.flatMap { $0.isContent(of: request.descriptor) ? $0 : nil }
-    let answer = await answerInTurn(request, key, content, isCurrent)
-    guard answer == .lacksBytes, let descriptor = request.descriptor, let source else { return answer }
-    return await fetches.answer(descriptor, of: key, from: source, fetch: fetch) {
-      await answerInTurn(request, key, content, isCurrent)
+    await store.perform {
+      // What is not what it should be may still be fetched.
+      let content = content.flatMap { $0.isContent(of: request.descriptor) ? $0 : nil }
+      let answer = await answerInTurn(request, key, content, isCurrent)
+      guard answer == .lacksBytes, let descriptor = request.descriptor, let source else { return answer }
+      return await fetches.answer(descriptor, of: key, from: source, fetch: fetch) {
+        await answerInTurn(request, key, content, isCurrent)
+      }
     }
   }
 
@@ -51,24 +54,44 @@ package final class Registers: Sendable {
 
   /// What is held of a key, where that is to be had at once. Nil if another request is at the key, its value has yet to be read
   /// for what it lacks, or the layout has changed.
-  package func readNow(_ key: Key, isCurrent: () -> Bool) async -> RegisterAnswer? {
+  func readNow(_ key: Key, isCurrent: () -> Bool) async -> RegisterAnswer? {
     await look(.read, key, isCurrent) { key throws(StoreError) in try store.recorded(key) }
   }
 
+  /// The same of several keys, on few threads at a time: other requests want the disk too. `isCurrent` gets a key's index.
+  package func readNow(_ keys: [Key], isCurrent: @escaping @Sendable (Int) -> Bool) async -> [RegisterAnswer?] {
+    await withTaskGroup(of: [(Int, RegisterAnswer?)].self) { group in
+      for first in 0..<min(Self.readThreadsMax, keys.count) {
+        group.addTask(executorPreference: store.threads?.disk) {
+          var answers: [(Int, RegisterAnswer?)] = []
+          for index in stride(from: first, to: keys.count, by: Self.readThreadsMax) {
+            answers.append((index, await self.readNow(keys[index]) { isCurrent(index) }))
+          }
+          return answers
+        }
+      }
+      var all = [RegisterAnswer?](repeating: nil, count: keys.count)
+      for await answers in group { for (index, answer) in answers { all[index] = answer } }
+      return all
+    }
+  }
+
   /// A page of what the disk holds of a group's keys after `last`, and whether it is the last page. Each key is read in its turn,
-  /// so that no vote is reported before it is durable. On the disk threads.
+  /// so that no vote is reported before it is durable.
   package func held(
     of group: Int, behind last: Key?, limit: Int, where isWanted: (Slot) -> Bool
   ) async throws(StoreError) -> (page: [HeldKey], isLast: Bool) {
-    var page: [HeldKey] = []
-    for key in try store.keys(of: group, behind: last, where: isWanted) {
-      guard page.count < limit else { return (try certain(page), false) }
-      // It may have been removed since. Until the page is full others take its place: an empty one would say of no key
-      // that it is not here.
-      guard let held = try await heldInTurn(key) else { continue }
-      page.append(HeldKey(key: key, ballot: held.ballot, descriptor: held.descriptor))
+    try await store.perform { () async throws(StoreError) in
+      var page: [HeldKey] = []
+      for key in try store.keys(of: group, behind: last, where: isWanted) {
+        guard page.count < limit else { return (try certain(page), false) }
+        // It may have been removed since. Until the page is full others take its place: an empty one would say of no key
+        // that it is not here.
+        guard let held = try await heldInTurn(key) else { continue }
+        page.append(HeldKey(key: key, ballot: held.ballot, descriptor: held.descriptor))
+      }
+      return (try certain(page), true)
     }
-    return (try certain(page), true)
   }
 
   /// Returns the page, or fails after a failed sync: files may then look as if they were on the disk.
@@ -77,13 +100,14 @@ package final class Registers: Sendable {
     return page
   }
 
-  /// The ballot of what the disk holds of a key, or up to which it may have forgotten something; nil if it cannot tell. On
-  /// the disk threads.
+  /// The ballot of what the disk holds of a key, or up to which it may have forgotten something; nil if it cannot tell.
   package func heldBallot(of key: Key) async -> Ballot? {
-    do throws(StoreError) {
-      try store.checkWritable()
-      return try await heldInTurn(key)?.ballot ?? store.votes.floor(of: UInt8(key.slot.group))
-    } catch { return nil }
+    await store.perform {
+      do throws(StoreError) {
+        try store.checkWritable()
+        return try await heldInTurn(key)?.ballot ?? store.votes.floor(of: UInt8(key.slot.group))
+      } catch { return nil }
+    }
   }
 
   private func heldInTurn(_ key: Key) async throws(StoreError) -> Held? {
@@ -212,9 +236,11 @@ extension ValueAttribute {
 extension Store {
   /// What the disk holds of a key. A value that came here by other means gets what it lacks.
   package func held(_ key: Key) async throws(StoreError) -> Held? {
-    if case .held(let held) = try recorded(key) { return held }
-    guard let file = try openFile(of: key) else { return nil }
-    return try await held(file)
+    try await perform { () async throws(StoreError) in
+      if case .held(let held) = try recorded(key) { return held }
+      guard let file = try openFile(of: key) else { return nil }
+      return try await held(file)
+    }
   }
 
   /// What is recorded of a key's file.

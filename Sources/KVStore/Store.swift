@@ -7,7 +7,7 @@ import Synchronization
 /// The values that this node keeps, one plain file each. docs/value-format.md specifies the layout.
 ///
 /// A value is staged where no reader sees it and committed by one rename, so that a reader sees the old value
-/// or the new one, whole. Calls that may block on the disk belong on the store's threads (`perform`).
+/// or the new one, whole. `StoreThreads.swift` says where its calls may block.
 package final class Store: Sendable {
   private struct State {
     var stagedCount: UInt = 0
@@ -31,7 +31,7 @@ package final class Store: Sendable {
   /// What readers can see and the disk may not have yet.
   let pendingSyncs = PendingSyncs()
   /// Where calls may block on the disk; nil if the thread that calls may as well wait.
-  package let threads: IOExecutor?
+  let threads: StoreThreads?
   /// What makes changes durable.
   package let syncs: Syncs
   /// How the disk votes about its keys.
@@ -43,6 +43,8 @@ package final class Store: Sendable {
   let gates = OwnershipFence()
   /// Held while the disk gets ready to vote.
   let preparation = Mutex(())
+  /// Held while the file `layout` changes.
+  let layoutChanges = Mutex(())
   /// From which size on a file that has lost its name is freed only when that is durable, and no lock is held.
   let keptOpenBytesMin: Int
   /// What the file system's options cost, in a line; nil if there is nothing to tell.
@@ -54,11 +56,11 @@ package final class Store: Sendable {
   let knownRecords = KnownRecords()
   private let state = Mutex(State())
 
-  /// Opens the data directory, makes what is missing in it and empties `staging/`. Syncs are done on `syncThreads`, or
-  /// where they are asked for if there are none, and so is all else on `threads`. So many small values stay open at most.
+  /// Opens the data directory, makes what is missing in it and empties `staging/`. Without `threads`, calls
+  /// block where they are made. So many small values stay open at most.
   package init(
     path: String, durability: Durability, minimumFree: DiskAmount, stateDirectory: String? = nil,
-    threads: IOExecutor? = nil, syncThreads: IOExecutor? = nil, closer: FileCloser? = nil, keptOpenMax: Int = 128
+    threads: StoreThreads? = nil, closer: FileCloser? = nil, keptOpenMax: Int = 128
   ) throws(StoreOpenError) {
     self.threads = threads
     openValues = OpenValues(countMax: keptOpenMax)
@@ -68,7 +70,7 @@ package final class Store: Sendable {
     self.closer = closer
     self.minimumFree = minimumFree
     let isOrdered = layout.values.syncsInOrder
-    syncs = Syncs(durability, isOrdered: isOrdered, threads: syncThreads)
+    syncs = Syncs(durability, isOrdered: isOrdered, threads: threads?.sync)
     let commitsAsynchronously = layout.values.commitsAsynchronously == true
     keptOpenBytesMin = commitsAsynchronously ? 0 : 1 << 20
     mountNotice =
@@ -81,13 +83,6 @@ package final class Store: Sendable {
 
   /// What the cluster knows the disk by.
   package var disk: DiskID { votes.record.disk ?? DiskID(layout.identifier) }
-
-  /// Does work that may block on the disk.
-  package func perform<Outcome, Failure>(
-    _ work: () async throws(Failure) -> Outcome
-  ) async throws(Failure) -> Outcome {
-    try await withTaskExecutorPreference(threads, operation: work)
-  }
 
   /// A ballot for a value of this node's.
   package func stamp() async throws(SystemError) -> Ballot {
@@ -105,28 +100,32 @@ package final class Store: Sendable {
     }
   }
 
+  /// Takes part in nothing any more that the disk may have promised before it was put back. False if that cannot be written.
+  package func passOver(_ remembered: DiskHistory) async -> Bool {
+    await perform { (try? votes.passOver(remembered)) != nil }
+  }
+
+  /// Notes that the disk's votes do not count. If that cannot be written, the next process is told again.
+  package func withholdVotes() async { await perform { _ = try? votes.withhold() } }
+
   /// Leaves the directory in order: the next start finds what it needs. Nothing is stored after this.
   package func close() throws(SystemError) {
     index.close()
     try votes.close()
   }
 
-  /// Fails if no value of so many bytes can be stored now.
-  package func checkRoom(for byteCount: Int) throws(StoreError) {
+  /// Fails if the disk takes no value of so many bytes, nor will once what was replaced before is gone from it.
+  package func checkRoom(for byteCount: Int) async throws(StoreError) {
     try checkWritable()
-    try checkSpace(for: byteCount)
-  }
-
-  /// The same once what was replaced before takes no space any more. On the disk threads.
-  package func awaitRoom(for byteCount: Int) throws(StoreError) {
-    try checkWritable()
-    try awaitSpace(for: byteCount)
+    if (try? checkSpace(for: byteCount)) != nil { return }
+    try await perform { () throws(StoreError) in try awaitSpace(for: byteCount) }
   }
 
   /// Begins a value. Its length, where known, is reserved on the disk at once, unless it is written at once anyway. It can
   /// be committed as long as this node decides about its group alone, as it has since the epoch.
   package func stage(_ key: Key, byteCount: Int?, epoch: UInt64 = 0) throws(StoreError) -> StagedValue {
-    try awaitRoom(for: byteCount ?? 0)
+    try checkWritable()
+    try awaitSpace(for: byteCount ?? 0)
     let number = state.withLock { state in
       state.stagedCount += 1
       return state.stagedCount
@@ -149,7 +148,22 @@ package final class Store: Sendable {
     return value
   }
 
-  /// `open` that waits until what it finds is durable. On a thread of an executor.
+  /// What is known of the keys' values; nil for one that is absent or cannot be read.
+  package func heads(of keys: [Key]) async -> [ValueHead?] {
+    await perform { keys.map { key in try? open(key)?.head } }
+  }
+
+  /// Fails if a key's file is damaged or cannot be read.
+  package func checkReadable(_ key: Key) async throws(StoreError) {
+    try await perform { () throws(StoreError) in _ = try open(key) }
+  }
+
+  /// A page of the values of the keys that `isOwn` lets through.
+  package func page(_ request: ListRequest, isOwn: (Key) -> Bool) async throws(ValueIndex.Unusable) -> ListPage {
+    try await perform { () throws(ValueIndex.Unusable) in try index.page(request, isOwn: isOwn) }
+  }
+
+  /// `open` that waits until what it finds is durable. Inside a transfer.
   package func openDurable(_ key: Key) async throws(StoreError) -> StoredValue? {
     let value = try open(key)
     try await pendingSyncs.wait(for: key)
@@ -199,8 +213,10 @@ package final class Store: Sendable {
   package func check(_ condition: WriteCondition, _ key: Key) async throws(StoreError) {
     guard !condition.isEmpty else { return }
     do throws(StoreError) {
-      guard let place = try openPlace(of: key) else { return try condition.check(nil) }
-      try check(condition, in: place)
+      try await perform { () throws(StoreError) in
+        guard let place = try openPlace(of: key) else { return try condition.check(nil) }
+        try check(condition, in: place)
+      }
     } catch {
       try await awaitReason(of: error, key)
       throw error

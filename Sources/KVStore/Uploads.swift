@@ -45,8 +45,16 @@ package struct WaitingUploads: Sendable {
 
 /// Bytes that wait in the staging area until the owners of their key have decided about them.
 extension Store {
+  /// Whether the bytes of a descriptor wait to be accepted, if need be once they have been taken back from `aside/`.
+  package func findBytes(of descriptor: Descriptor, _ key: Key) async throws(StoreError) -> Bool {
+    try await perform { () async throws(StoreError) in
+      if try isStaged(descriptor, key) { return true }
+      return (try? await recall(descriptor, of: key)) == true
+    }
+  }
+
   /// Whether the bytes of a descriptor wait to be accepted.
-  package func isStaged(_ descriptor: Descriptor?, _ key: Key) throws(StoreError) -> Bool {
+  func isStaged(_ descriptor: Descriptor?, _ key: Key) throws(StoreError) -> Bool {
     guard let descriptor else { return false }
     if descriptor.valueBytes > SmallContent.bytesMax, let value = try openFieldsUpload(descriptor.upload, of: key),
       value.status.linkCount == 1, value.head.checksum == descriptor.checksum
@@ -65,15 +73,17 @@ extension Store {
   }
 
   /// Removes the bytes of an upload that no round has accepted.
-  package func dropUpload(_ upload: UploadID, of key: Key) {
+  package func dropUpload(_ upload: UploadID, of key: Key) async { await perform { unlink(upload, of: key) } }
+
+  func unlink(_ upload: UploadID, of key: Key) {
     // What cannot be removed now is removed at the next start.
     _ = try? layout.staging.removeFile(StoreName.upload(upload, of: key))
     _ = try? layout.staging.removeFile(FieldsUpload.name(upload, of: key))
   }
 
   /// Whether an upload is the key's value already. False if that cannot be told.
-  package func hasAccepted(_ upload: UploadID, of key: Key) -> Bool {
-    (try? open(key))?.attribute?.upload == upload
+  package func hasAccepted(_ upload: UploadID, of key: Key) async -> Bool {
+    await perform { (try? open(key))?.attribute?.upload == upload }
   }
 
   /// Removes uploads that no round has accepted and whose files have not changed for so long. Returns how many.
@@ -92,8 +102,12 @@ extension Store {
   }
 
   /// The bytes of an upload that waits to be accepted, where they are few.
-  package func smallContent(of descriptor: Descriptor, _ key: Key) throws(StoreError) -> SmallContent? {
+  package func smallContent(of descriptor: Descriptor, _ key: Key) async throws(StoreError) -> SmallContent? {
     guard descriptor.valueBytes <= SmallContent.bytesMax else { return nil }
+    return try await perform { () throws(StoreError) in try readContent(of: descriptor, key) }
+  }
+
+  private func readContent(of descriptor: Descriptor, _ key: Key) throws(StoreError) -> SmallContent? {
     do throws(SystemError) {
       guard let file = try layout.staging.openFile(StoreName.upload(descriptor.upload, of: key)) else { return nil }
       var content: [UInt8] = []
@@ -113,7 +127,27 @@ extension Store {
   }
 
   /// Opens the bytes of an upload, whether they wait to be accepted or are the key's value.
-  package func open(_ upload: UploadID, of key: Key) throws(StoreError) -> StoredValue? {
+  package func openUpload(_ upload: UploadID, of key: Key) async throws(StoreError) -> Handoff<StoredValue>? {
+    try await perform { () throws(StoreError) in
+      guard let value = try open(upload, of: key) else { return nil }
+      return Handoff(value)
+    }
+  }
+
+  /// Opens an upload that no round is to decide about, and takes it out of the staging area. What is open stays readable.
+  package func takeUpload(_ upload: UploadID, of key: Key) async throws(StoreError) -> Handoff<StoredValue>? {
+    try await perform { () async throws(StoreError) in
+      defer { unlink(upload, of: key) }
+      return try await openUpload(upload, of: key)
+    }
+  }
+
+  /// What is known of an upload; nil if its bytes are not here or cannot be read.
+  package func head(of upload: UploadID, _ key: Key) async -> ValueHead? {
+    await perform { try? open(upload, of: key)?.head }
+  }
+
+  func open(_ upload: UploadID, of key: Key) throws(StoreError) -> StoredValue? {
     let staged = try StoreError.reading { () throws(SystemError) in
       try layout.staging.openFile(StoreName.upload(upload, of: key))
     }

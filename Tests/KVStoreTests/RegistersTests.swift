@@ -235,21 +235,21 @@ import Testing
     let (first, second) = (try await seal([1]), try await seal([2]))
     let ballot = try ballot()
     #expect(await ask(.accept(ballot, first)) == .done)
-    #expect(store.hasAccepted(first.upload, of: key))
-    #expect(!store.hasAccepted(second.upload, of: key))
+    #expect(await store.hasAccepted(first.upload, of: key))
+    #expect(await !store.hasAccepted(second.upload, of: key))
   }
 
   @Test func fewBytesAreGivenAlong() async throws {
     let small = try await seal([1, 2, 3])
-    #expect(try store.smallContent(of: small, key) == SmallContent(bytes: [1, 2, 3], fields: ValueFields()))
+    #expect(try await store.smallContent(of: small, key) == SmallContent(bytes: [1, 2, 3], fields: ValueFields()))
     let large = try await seal([UInt8](repeating: 7, count: SmallContent.bytesMax + 1))
-    #expect(try store.smallContent(of: large, key) == nil)
+    #expect(try await store.smallContent(of: large, key) == nil)
   }
 
   @Test func bytesThatComeAlongAreWrittenOnceAndAreTheValue() async throws {
     let fields = try #require(ValueFields(contentType: "text/plain"))
     let descriptor = try await seal([1, 2, 3])
-    store.dropUpload(descriptor.upload, of: key)
+    await store.dropUpload(descriptor.upload, of: key)
     let (first, second) = (try ballot(), try ballot())
     #expect(await ask(.accept(first, descriptor), SmallContent(bytes: [1, 2, 3], fields: fields)) == .done)
     #expect(try fixture.get(key) == [1, 2, 3])
@@ -274,7 +274,7 @@ import Testing
   /// What a round has not decided about must not get its name, and leaves nothing behind.
   @Test func otherBytesThatComeAlongAreNotTaken() async throws {
     let descriptor = try await seal([1, 2, 3])
-    store.dropUpload(descriptor.upload, of: key)
+    await store.dropUpload(descriptor.upload, of: key)
     for bytes: [UInt8] in [[1, 2], [1, 2, 4]] {
       let content = SmallContent(bytes: bytes, fields: ValueFields())
       #expect(await ask(.accept(try ballot(), descriptor), content) == .lacksBytes)
@@ -286,7 +286,7 @@ import Testing
   /// The layout changes at the moment at which the file would get its name.
   @Test func bytesThatComeAlongTooLateAreThrownAway() async throws {
     let descriptor = try await seal([1])
-    store.dropUpload(descriptor.upload, of: key)
+    await store.dropUpload(descriptor.upload, of: key)
     let asked = Mutex(0)
     let isCurrent: @Sendable () -> Bool = {
       asked.withLock { count in
@@ -302,7 +302,7 @@ import Testing
 
   @Test func bytesThatAreMissingAreFetched() async throws {
     let descriptor = try await seal([5])
-    store.dropUpload(descriptor.upload, of: key)
+    await store.dropUpload(descriptor.upload, of: key)
     let ballot = try ballot()
     #expect(await ask(.accept(ballot, descriptor)) == .lacksBytes)
     #expect(try await store.held(key) == nil)
@@ -324,7 +324,7 @@ import Testing
   /// Bytes from elsewhere that are not those that were decided on must not get their name.
   @Test func otherBytesAreNotTakenForThem() async throws {
     let descriptor = try await seal([5])
-    store.dropUpload(descriptor.upload, of: key)
+    await store.dropUpload(descriptor.upload, of: key)
     var value = try store.stage(key, byteCount: nil)
     try value.append([6])
     do throws(StoreError) {

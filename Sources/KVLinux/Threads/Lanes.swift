@@ -33,6 +33,9 @@ package struct Lanes: Sendable {
   /// All of the executors.
   package var executors: [IOExecutor] { lanes.map(\.executor) }
 
+  /// Whether this thread is one of theirs.
+  package var isCurrent: Bool { lanes.contains { $0.executor.isCurrent } }
+
   /// Does work on the lane that has the least.
   package func run<Outcome, Failure>(
     _ work: () async throws(Failure) -> Outcome
@@ -50,5 +53,20 @@ package struct Lanes: Sendable {
     }
     emptiest.taskCount.add(1, ordering: .relaxed)
     return emptiest
+  }
+}
+
+extension Lanes {
+  /// From so many bytes on a value is large.
+  private static let largeBytesMin = 256 << 10
+
+  /// Whether so many bytes, or an unknown number, are better moved on a lane.
+  package static func isForLarge(_ byteCount: Int?) -> Bool { byteCount ?? .max >= largeBytesMin }
+
+  /// Moves so many bytes: on a lane if they are many, and else where the caller is.
+  package func move<Outcome, Failure>(
+    _ byteCount: Int?, _ work: () async throws(Failure) -> Outcome
+  ) async throws(Failure) -> Outcome {
+    Self.isForLarge(byteCount) ? try await run(work) : try await work()
   }
 }

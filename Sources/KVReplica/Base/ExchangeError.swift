@@ -39,8 +39,8 @@ package func stored<Result: ~Copyable>(
   do throws(StoreError) { return try call() } catch { throw .refused(error.failure(request.operation, request.key)) }
 }
 
-/// The same of a call that waits until something is durable.
-package func storedDurably<Result: ~Copyable>(
+/// The same of a call that waits.
+package func stored<Result: ~Copyable>(
   _ request: ValueRequest, _ call: () async throws(StoreError) -> Result
 ) async throws(ExchangeError) -> Result {
   do throws(StoreError) { return try await call() } catch {

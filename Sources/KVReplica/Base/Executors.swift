@@ -32,9 +32,9 @@ package struct Executors: Sendable {
   /// What the store does, where a call may block on a disk.
   package let disk: IOExecutor
   /// Large values on their way in, which may block on the disk too.
-  package let arrivals: Lanes
+  private let arrivals: Lanes
   /// Syncs, which a busy disk holds up for long.
-  package let sync: IOExecutor
+  private let sync: IOExecutor
   /// Frees the space of what was replaced or deleted.
   package let closer: FileCloser
   /// The self-check's own.
@@ -73,26 +73,14 @@ package struct Executors: Sendable {
     (probe, outside) = (disk, disk)
   }
 
+  /// Those that belong to the store.
+  package var ofStore: StoreThreads { StoreThreads(disk: disk, arrivals: arrivals, sync: sync) }
+
   /// The threads that no disk holds up.
   package var lanes: [IOExecutor] { connections.executors + transfers.executors + relays.executors }
 
   /// Ends the waits of requests that have not come yet: the node stops.
   package func interruptWaits() {
     for executor in lanes + arrivals.executors + [network, disk] { executor.interruptWaits() }
-  }
-}
-
-extension Lanes {
-  /// From so many bytes on a value is large.
-  private static let largeBytesMin = 256 << 10
-
-  /// Whether so many bytes, or an unknown number, are better moved on a lane.
-  package static func isForLarge(_ byteCount: Int?) -> Bool { byteCount ?? .max >= largeBytesMin }
-
-  /// Moves so many bytes: on a lane if they are many, and else where the caller is.
-  package func move<Outcome, Failure>(
-    _ byteCount: Int?, _ work: () async throws(Failure) -> Outcome
-  ) async throws(Failure) -> Outcome {
-    Self.isForLarge(byteCount) ? try await run(work) : try await work()
   }
 }

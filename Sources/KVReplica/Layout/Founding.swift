@@ -40,7 +40,7 @@ extension LayoutStore {
   package func awaitFounding() async -> Bool {
     let deadline = Instant.after(Self.patience)
     while store.isHeld {
-      if isPromiseOld { await store.perform { () async in revokePromise() } }
+      if isPromiseOld { await revokePromise() }
       guard Instant.now < deadline,
         await IOExecutor.current.wait(until: .after(Self.pause), interruptible: true) == .timedOut
       else { return false }
@@ -53,8 +53,8 @@ extension LayoutStore {
   }
 
   /// Votes for nothing any more that this host has promised, and stores again.
-  private func revokePromise() {
-    changing.withLock { _ in
+  private func revokePromise() async {
+    await store.changingLayout {
       guard isPromiseOld else { return }
       state.withLock { state in
         state.acceptor.revokePromise()

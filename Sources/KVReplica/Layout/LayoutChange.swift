@@ -6,13 +6,13 @@ import KVStore
 import Logging
 import Synchronization
 
-/// Putting a decided layout in force. On the disk threads.
+/// Putting a decided layout in force.
 extension LayoutStore {
   /// Adopts a layout that was decided, if it is newer. What was missed under the present one is put aside before.
-  func learn(_ layout: Layout) {
+  func learn(_ layout: Layout) async {
     // Before others wait for this change.
-    if layout.groups.indices.contains(where: layout.isShared) { store.prepareToVote() }
-    changing.withLock { _ in
+    if layout.groups.indices.contains(where: layout.isShared) { await store.prepareToVote() }
+    await store.changingLayout {
       var (acceptor, before) = state.withLock { ($0.acceptor, $0.file.record) }
       guard before.known.map({ $0.cluster == layout.cluster }) ?? mayJoin(layout), acceptor.learn(layout) else {
         return
@@ -40,8 +40,8 @@ extension LayoutStore {
   }
 
   /// Takes note of them. Their list may be another at the next start.
-  func noteCompanions() {
-    changing.withLock { _ in
+  func noteCompanions() async {
+    await store.changingLayout {
       let new = newCompanions
       guard !new.isEmpty else { return }
       let (acceptor, before) = state.withLock { state in
@@ -57,9 +57,9 @@ extension LayoutStore {
   }
 
   /// A new configuration may have new addresses.
-  package func reloaded() {
-    settleStanding()
-    changing.withLock { _ in
+  package func reloaded() async {
+    await store.changingLayout {
+      takeStanding()
       let acceptor = state.withLock { $0.acceptor }
       guard let known, let file = write(acceptor) else { return }
       enforce(known, file, acceptor)
@@ -73,8 +73,8 @@ extension LayoutStore {
   }
 
   /// Writes how far the other disks have come, so that the next process recognizes one that was restored from a backup.
-  package func saveHistories() {
-    changing.withLock { _ in
+  package func saveHistories() async {
+    await store.changingLayout {
       let (acceptor, isKnown) = state.withLock { ($0.acceptor, $0.file.record.known != nil) }
       if isKnown, let file = write(acceptor) { state.withLock { $0.file.remembered = file.remembered } }
     }

@@ -58,8 +58,6 @@ package final class LayoutStore: Sendable {
   /// Others that hang do not keep it from voting for longer.
   let introductionEnd = Instant.after(.seconds(10))
   package let heard: PeerReports
-  /// One changes the file at a time.
-  let changing = Mutex(())
 
   /// Reads what the disk has of it, and has the node use that.
   init(_ store: Store, _ current: CurrentCluster, _ stranded: StrandedValues, _ joining: JoiningRecord, logger: Logger)
@@ -90,7 +88,7 @@ package final class LayoutStore: Sendable {
     } else if state.withLock({ $0.isMarkedAlone && $0.companions.hosts.isEmpty }) {
       current.stand(alone: true)
     }
-    settleStanding()
+    takeStanding()
     if file.record.known == nil, let layout = file.record.layout { holdChanges(until: layout) }
   }
 
@@ -187,14 +185,13 @@ package final class LayoutStore: Sendable {
   }
 
   /// Takes note that another host remembers this one's disk as it was later.
-  func notePutBack(_ remembered: DiskHistory) {
+  func notePutBack(_ remembered: DiskHistory) async {
     // An answer may be late: then the disk has come further since.
     let history = store.votes.history(accepted: record.accepted)
     guard remembered.isPossible, !history.follows(remembered), heard.notePutBack(remembered) else { return }
     logger.warning(
       "the data directory is older than other hosts remember it, so its votes do not count until all have been asked")
-    // Where it cannot be written, this process knows, and the next one is told again.
-    _ = try? store.votes.withhold()
+    await store.withholdVotes()
   }
 
   /// Why this disk's word does not count. Before it knows of a layout it has helped to decide nothing that the others need

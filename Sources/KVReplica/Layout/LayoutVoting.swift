@@ -6,22 +6,22 @@ import KVStore
 import Logging
 import Synchronization
 
-/// Voting about it. On the disk threads.
+/// Voting about it.
 extension LayoutStore {
-  package func prepare(_ ballot: Ballot) -> LayoutAnswer? {
-    guard mayVote, known != nil || mayHoldChanges, reach(ballot) else { return nil }
-    return changing.withLock { _ in
+  package func prepare(_ ballot: Ballot) async -> LayoutAnswer? {
+    await store.changingLayout {
+      guard mayVote, known != nil || mayHoldChanges, reach(ballot) else { return nil }
       let answer = state.withLock { $0.acceptor.prepare(ballot) }
       if case .promised = answer, known == nil { holdChanges() }
       return answer
     }
   }
 
-  package func accept(_ ballot: Ballot, _ layout: Layout) -> LayoutAnswer? {
-    guard mayVote, reach(ballot), known.map({ $0.cluster == layout.cluster }) ?? unlisted.isEmpty,
-      !givesUpTheLiving(layout)
-    else { return nil }
-    return changing.withLock { _ in
+  package func accept(_ ballot: Ballot, _ layout: Layout) async -> LayoutAnswer? {
+    await store.changingLayout {
+      guard mayVote, reach(ballot), known.map({ $0.cluster == layout.cluster }) ?? unlisted.isEmpty,
+        !givesUpTheLiving(layout)
+      else { return nil }
       // Nothing counts before it is on the disk.
       var acceptor = state.withLock { $0.acceptor }
       let answer = acceptor.accept(ballot, layout)
@@ -38,16 +38,15 @@ extension LayoutStore {
 
   /// The disk votes again: it has promised the ballot, and others have said what it may have accepted. Where that cannot be
   /// written, it does not, and asks anew.
-  func renew(at ballot: Ballot, accepted: Ballot, _ layout: Layout?, after remembered: DiskHistory) {
-    let isWritten = changing.withLock { _ in
+  func renew(at ballot: Ballot, accepted: Ballot, _ layout: Layout?, after remembered: DiskHistory) async {
+    let isWritten = await store.changingLayout {
       var acceptor = state.withLock { $0.acceptor }
       acceptor.renew(at: ballot, accepted: accepted, layout)
       guard let file = write(acceptor) else { return false }
       state.withLock { ($0.acceptor, $0.file) = (acceptor, file) }
-      return true
+      return (try? store.votes.renew(after: remembered)) != nil
     }
     guard isWritten else { return }
-    do throws(SystemError) { try store.votes.renew(after: remembered) } catch { return }
     heard.noteRenewed()
     logger.notice(
       "the data directory had gone back; all others have been asked for what it had forgotten, and it votes again")

@@ -16,9 +16,9 @@ extension LayoutStore {
   }
 
   /// Moves all values to `aside/` and gives the disk a new id. If that fails midway, or the process ends, it is repeated;
-  /// the disk has no vote until then. On the disk threads.
-  func beginAnew() {
-    changing.withLock { _ in
+  /// the disk has no vote until then.
+  func beginAnew() async {
+    await store.changingLayout {
       guard let known else { return }
       var acceptor = LayoutAcceptor(LayoutAcceptor.Record(), horizon: store.votes.begunAbove)
       _ = acceptor.learn(known)

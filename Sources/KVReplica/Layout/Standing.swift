@@ -26,18 +26,19 @@ extension LayoutStore {
     return servesAlone ? state.withLock { !$0.isMarkedAlone } : !older.isEmpty
   }
 
-  /// Takes note of how this host serves. On the disk threads.
-  func settleStanding() {
-    changing.withLock { _ in
-      guard known == nil else { return }
-      if isLone { current.stand(alone: true) }
-      // An empty host among nodes that know no layout belongs to their cluster.
-      if !older.isEmpty, !servesAlone { current.stand(alone: false) }
-      guard servesAlone, state.withLock({ !$0.isMarkedAlone }) else { return }
-      // Tried again if it fails.
-      do throws(SystemError) { try store.markAlone() } catch { return }
-      state.withLock { $0.isMarkedAlone = true }
-    }
+  /// Takes note of how this host serves.
+  func settleStanding() async { await store.changingLayout { takeStanding() } }
+
+  /// The same within a change of the layout, or before any.
+  func takeStanding() {
+    guard known == nil else { return }
+    if isLone { current.stand(alone: true) }
+    // An empty host among nodes that know no layout belongs to their cluster.
+    if !older.isEmpty, !servesAlone { current.stand(alone: false) }
+    guard servesAlone, state.withLock({ !$0.isMarkedAlone }) else { return }
+    // Tried again if it fails.
+    do throws(SystemError) { try store.markAlone() } catch { return }
+    state.withLock { $0.isMarkedAlone = true }
   }
 
   /// The host has a layout from now on. Called while the layout is changed.

@@ -20,12 +20,12 @@ struct Heartbeat: Sendable {
     repeat {
       await tellAll()
       if Instant.now >= nextSaving, layouts.hasUnsavedHistories {
-        await onDisk { layouts.saveHistories() }
+        await layouts.saveHistories()
         nextSaving = .after(Self.savingInterval)
       }
-      if layouts.isStandingOpen { await onDisk { layouts.settleStanding() } }
-      if !layouts.newCompanions.isEmpty { await onDisk { layouts.noteCompanions() } }
-      if layouts.lacksAddress { await onDisk { layouts.reloaded() } }
+      if layouts.isStandingOpen { await layouts.settleStanding() }
+      if !layouts.newCompanions.isEmpty { await layouts.noteCompanions() }
+      if layouts.lacksAddress { await layouts.reloaded() }
     } while await IOExecutor.current.wait(until: .after(isQuick ? Self.quickPace : Self.pace)) == .timedOut
   }
 
@@ -41,9 +41,5 @@ struct Heartbeat: Sendable {
     layouts.asked(
       cluster, silent: replies.filter { $0.1 == .silence }.map(\.0),
       older: Set(replies.filter { $0.1 == .isOlder }.map(\.0)))
-  }
-
-  private func onDisk(_ call: @Sendable () -> Void) async {
-    await layouts.store.perform { () async in call() }
   }
 }

@@ -22,7 +22,7 @@ struct LayoutProposer: Sendable {
     repeat {
       if case .putBack(let remembered)? = layouts.doubt {
         guard layouts.isFound else { continue }
-        if !isPassedOver || store.votes.begunAbove < remembered.used { isPassedOver = await passOver(remembered) }
+        if !isPassedOver || store.votes.begunAbove < remembered.used { isPassedOver = await store.passOver(remembered) }
         if isPassedOver { highest = max(highest, await renew(after: remembered, above: highest)) }
         continue
       }

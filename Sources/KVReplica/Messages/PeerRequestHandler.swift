@@ -50,11 +50,11 @@ package struct PeerRequestHandler: Sendable {
       }
       return greeting(for: hello, remembered: layouts.take(hello, by: .call))
     case .prepareLayout(let ballot):
-      return await onDisk { layouts.prepare(ballot) }.map { .layout($0, layouts.hello.disk) }
+      return await layouts.prepare(ballot).map { .layout($0, layouts.hello.disk) }
     case .acceptLayout(let ballot, let layout):
-      return await onDisk { layouts.accept(ballot, layout) }.map { .layout($0, layouts.hello.disk) }
+      return await layouts.accept(ballot, layout).map { .layout($0, layouts.hello.disk) }
     case .learnLayout(let layout):
-      await onDisk { layouts.learn(layout) }
+      await layouts.learn(layout)
       return .noted
     case .register(let question):
       return await acceptors.takeFromOther(question)
@@ -102,11 +102,7 @@ package struct PeerRequestHandler: Sendable {
     else {
       return .otherLayout(layouts.known?.version ?? 0)
     }
-    do throws(StoreError) {
-      return try await acceptors.store.perform { () async throws(StoreError) in try await look() }
-    } catch {
-      return nil
-    }
+    return try? await look()
   }
 
   private func held(_ question: HeldQuestion) async -> NodeAnswer? {
@@ -118,11 +114,9 @@ package struct PeerRequestHandler: Sendable {
       return .otherLayout(layouts.known?.version ?? 0)
     }
     do throws(StoreError) {
-      let (page, isLast) = try await acceptors.store.perform { () async throws(StoreError) in
-        try await acceptors.registers.held(of: group, behind: question.behind, limit: NodeAnswer.heldMax) { slot in
-          layout.view(of: slot).nextOwners?.contains(question.member) ?? false
-        }
-      }
+      let (page, isLast) = try await acceptors.registers.held(
+        of: group, behind: question.behind, limit: NodeAnswer.heldMax
+      ) { layout.view(of: $0).nextOwners?.contains(question.member) ?? false }
       return .held(page, isLast: isLast)
     } catch {
       // Anything else passes by itself.
@@ -153,8 +147,8 @@ package struct PeerRequestHandler: Sendable {
     switch await acceptors.peers.reply(to: .hello(layouts.hello), of: peer, cluster) {
     case .answer(.hello(let hello, let layout, let remembered)):
       _ = layouts.take(hello, by: .answer)
-      if let layout { await onDisk { layouts.learn(layout) } }
-      if let remembered { await onDisk { layouts.notePutBack(remembered) } }
+      if let layout { await layouts.learn(layout) }
+      if let remembered { await layouts.notePutBack(remembered) }
       return .heard
     case .notUnderstood: return .isOlder
     case .answer, .silence: return .silence
@@ -167,9 +161,5 @@ package struct PeerRequestHandler: Sendable {
     await cluster.topology.otherStoringPeers.concurrentMap(on: network) { peer in
       (peer.name, await exchange(with: peer, cluster))
     }
-  }
-
-  private func onDisk<Value: Sendable>(_ call: @Sendable () -> Value) async -> Value {
-    await acceptors.store.perform { () async in call() }
   }
 }

@@ -21,9 +21,7 @@ extension PeerRequestHandler {
 
   /// The checksums and fields of the copies on this disk, whether they are current or not.
   func fields(of keys: [Key]) async -> [ValueAnswer] {
-    await acceptors.store.perform {
-      keys.map { key in (try? acceptors.store.open(key)?.head).map { .value(SmallValue($0, [])) } ?? .alone }
-    }
+    await acceptors.store.heads(of: keys).map { head in head.map { .value(SmallValue($0, [])) } ?? .alone }
   }
 }
 

@@ -5,18 +5,6 @@ import KVStore
 
 /// What is done where this host's data directory was put back to an earlier state, so that its votes are older than its word.
 extension LayoutProposer {
-  /// Takes part in nothing any more that the disk may have promised before.
-  func passOver(_ remembered: DiskHistory) async -> Bool {
-    await store.perform { () async in
-      do throws(SystemError) {
-        try store.votes.passOver(remembered)
-        return true
-      } catch {
-        return false
-      }
-    }
-  }
-
   /// Asks all others for what the disk may have forgotten, once. Returns the highest ballot that is known of.
   func renew(after remembered: DiskHistory, above highest: Ballot) async -> Ballot {
     let record = layouts.record
@@ -30,13 +18,11 @@ extension LayoutProposer {
       switch effect {
       case .prepare(let members): ask(.prepareLayout(ballot), members.map(\.name), to: &group)
       case .renewed(let accepted, let layout):
-        await store.perform { () async in
-          // All others have answered, and none of them has forgotten anything.
-          if layouts.isDispensable {
-            layouts.beginAnew()
-          } else {
-            layouts.renew(at: ballot, accepted: accepted, layout, after: remembered)
-          }
+        // All others have answered, and none of them has forgotten anything.
+        if layouts.isDispensable {
+          await layouts.beginAnew()
+        } else {
+          await layouts.renew(at: ballot, accepted: accepted, layout, after: remembered)
         }
         return ballot
       case .failed(let above): return max(above, ballot)

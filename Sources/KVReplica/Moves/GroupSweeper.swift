@@ -46,50 +46,25 @@ struct GroupSweeper: Sendable {
       let view = layout.view(of: slot)
       return !view.isMoving && member.map { !view.hasVoter($0) } ?? true
     }
-    let keys: [Key]
-    do throws(SystemError) {
-      keys = try await acceptors.store.perform { () async throws(SystemError) in
-        try acceptors.store.keys(of: group, where: isForeign)
-      }
-    } catch {
-      return true
-    }
-    if !layout.isShared(group) { await forgetDeletions(of: group, if: isCurrent) }
+    // What cannot be read or removed now is found again after the next change, or start.
+    guard let keys = try? await acceptors.store.keys(of: group, where: isForeign) else { return true }
+    // A sole owner needs no tombstones: no other member votes about the group, and a later owner begins with nothing.
+    if !layout.isShared(group) { try? await acceptors.store.forgetDeletions(of: group, if: isCurrent) }
     var isWhole = true
     for key in keys {
       let word = await word(about: key, layout)
       if case .silence = word { isWhole = false }
       guard case .taken(let ballot) = word else { continue }
-      await acceptors.store.perform {
-        // What cannot be removed now is found again after the next change, or start.
-        do throws(StoreError) { try await acceptors.store.remove(key, holding: ballot, if: isCurrent) } catch { return }
-      }
+      try? await acceptors.store.remove(key, holding: ballot, if: isCurrent)
     }
     return isWhole
-  }
-
-  /// A group of which this node is the sole owner needs no tombstones: no other member votes about it, and
-  /// a later owner begins with nothing.
-  private func forgetDeletions(of group: Int, if isCurrent: @Sendable () -> Bool) async {
-    await acceptors.store.perform {
-      // What cannot be removed now is found again after the next change, or start.
-      do throws(StoreError) { try await acceptors.store.forgetDeletions(of: group, if: isCurrent) } catch { return }
-    }
   }
 
   /// What the key's owners say of what lies here. Only that most of them hold the same, or something later, with its
   /// bytes, says that this can go: what they do not know of was left behind by some other list, and is for a person to
   /// decide about.
   private func word(about key: Key, _ layout: Layout) async -> Word {
-    let held: Held?
-    do throws(StoreError) {
-      held = try await acceptors.store.perform { () async throws(StoreError) in
-        try await acceptors.store.held(key)
-      }
-    } catch {
-      return .notTaken
-    }
-    guard let held else { return .notTaken }
+    guard let held = try? await acceptors.store.held(key) else { return .notTaken }
     var taking = 0
     var silent = 0
     let owners = layout.view(of: key.slot).owners

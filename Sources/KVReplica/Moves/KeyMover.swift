@@ -104,7 +104,6 @@ struct KeyMover: Sendable {
 extension Acceptors {
   /// Removes the bytes of uploads that are no longer needed.
   package func drop(_ uploads: Set<UploadID>, of key: Key) async {
-    if uploads.isEmpty { return }
-    await store.perform { for upload in uploads { store.dropUpload(upload, of: key) } }
+    for upload in uploads { await store.dropUpload(upload, of: key) }
   }
 }

@@ -68,15 +68,13 @@ package struct Acceptors: Sendable {
     if let answer = await registers.answerAtOnce(question.request, question.key, isCurrent: isCurrent) {
       return .register(answer, member)
     }
-    let answer = await store.perform {
-      let source = question.source == member ? nil : question.source
-      return await registers.answer(
-        question.request, question.key, question.content, isCurrent: isCurrent, from: source
-      ) { descriptor in
-        guard let peer = source.flatMap(topology.peer(of:)) else { return false }
-        return await UploadFetch(store: store, peers: peers, cluster: layouts.current.value, peer: peer, pace: nil)
-          .fetch(descriptor, of: question.key)
-      }
+    let source = question.source == member ? nil : question.source
+    let answer = await registers.answer(
+      question.request, question.key, question.content, isCurrent: isCurrent, from: source
+    ) { descriptor in
+      guard let peer = source.flatMap(topology.peer(of:)) else { return false }
+      return await UploadFetch(store: store, peers: peers, cluster: layouts.current.value, peer: peer, pace: nil)
+        .fetch(descriptor, of: question.key)
     }
     guard let answer else { return await refusal(of: question) }
     return .register(answer, member)
@@ -89,7 +87,7 @@ package struct Acceptors: Sendable {
     if case .accept(let ballot, _) = question.request, layouts.mayVote,
       let layout = layouts.known, layout.groups[group].epoch > question.epoch,
       let member = layouts.current.value.topology.ownMember,
-      let held = await store.perform({ await registers.heldBallot(of: question.key) }),
+      let held = await registers.heldBallot(of: question.key),
       held < ballot
     {
       return .register(.outbid(highest: held, accepted: held), member)
@@ -99,46 +97,27 @@ package struct Acceptors: Sendable {
 
   /// What this node holds of a key, where telling it takes no disk.
   package func answerAtOnce(_ question: ReadQuestion) async -> ReadAnswer? {
-    await look(question, by: registers.readAtOnce)
+    guard let member = voter(about: question.key, { isCurrent(question) }) else { return otherLayout }
+    return await registers.readAtOnce(question.key) { isCurrent(question) }.map { .register($0, member) }
   }
 
-  /// What this node holds of several keys. Where that takes the disk, on few threads at a time: another question may wait
-  /// for it as well.
+  /// What this node holds of several keys.
   package func take(_ questions: [ReadQuestion]) async -> [ReadAnswer] {
     var all: [ReadAnswer?] = []
     for question in questions { all.append(await answerAtOnce(question)) }
-    let left = all.indices.filter { all[$0] == nil }
-    await withTaskGroup(of: [(Int, ReadAnswer)].self) { group in
-      for first in 0..<min(Self.readThreadsMax, left.count) {
-        group.addTask(executorPreference: store.threads) {
-          var answers: [(Int, ReadAnswer)] = []
-          for place in stride(from: first, to: left.count, by: Self.readThreadsMax) {
-            answers.append((left[place], await take(questions[left[place]])))
-          }
-          return answers
-        }
-      }
-      for await answers in group { for (index, answer) in answers { all[index] = answer } }
+    let left = questions.enumerated().compactMap { place, question in
+      all[place] == nil ? voter(about: question.key, { isCurrent(question) }).map { (place, question, $0) } : nil
     }
-    return all.map { $0 ?? .busy }
+    let read = left.isEmpty ? [] : await registers.readNow(left.map(\.1.key)) { isCurrent(left[$0].1) }
+    for ((place, _, member), answer) in zip(left, read) { all[place] = answer.map { .register($0, member) } }
+    return zip(all, questions).map { answer, question in answer ?? (isCurrent(question) ? .busy : otherLayout) }
   }
 
-  private static let readThreadsMax = 4
-
-  private func take(_ question: ReadQuestion) async -> ReadAnswer {
-    if let answer = await look(question, by: registers.readNow) { return answer }
-    let isCurrent = layouts.epoch(of: question.key.slot.group) == question.epoch
-    return isCurrent ? .busy : .otherLayout(layouts.known?.version ?? 0)
+  private func isCurrent(_ question: ReadQuestion) -> Bool {
+    layouts.epoch(of: question.key.slot.group) == question.epoch
   }
 
-  private func look(
-    _ question: ReadQuestion, by read: (Key, () -> Bool) async -> RegisterAnswer?
-  ) async -> ReadAnswer? {
-    let group = question.key.slot.group
-    let isCurrent = { layouts.epoch(of: group) == question.epoch }
-    guard let member = voter(about: question.key, isCurrent) else { return .otherLayout(layouts.known?.version ?? 0) }
-    return await read(question.key, isCurrent).map { .register($0, member) }
-  }
+  private var otherLayout: ReadAnswer { .otherLayout(layouts.known?.version ?? 0) }
 
   /// This node's own disk where it has a vote about the key, for coordinators with the same layout.
   private func voter(about key: Key, _ isCurrent: () -> Bool) -> Member? {

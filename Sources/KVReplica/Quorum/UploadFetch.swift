@@ -23,28 +23,24 @@ extension Acceptors {
     _ held: HeldKey, from sources: [Member], _ pace: MovePace
   ) async -> (brought: Brought, source: Member?) {
     let cluster = layouts.current.value
-    return await store.perform {
-      do throws(StoreError) {
-        if let own = try await store.held(held.key) {
-          if own.ballot > held.ballot || own.ballot == held.ballot && own.hasBytes { return (.current, nil) }
-          if own.descriptor.upload == held.descriptor.upload, own.hasBytes { return (.present, nil) }
-        }
-        if try store.isStaged(held.descriptor, held.key) { return (.present, nil) }
-        // What cannot be had so comes from others.
-        if (try? await store.recall(held.descriptor, of: held.key)) == true { return (.present, nil) }
-      } catch { return (.missing, nil) }
-      guard held.descriptor.kind == .value else { return (.present, nil) }
-      for source in sources {
-        guard let peer = cluster.topology.peer(of: source) else { continue }
-        let fetch = UploadFetch(store: store, peers: peers, cluster: cluster, peer: peer, pace: pace)
-        if await fetch.fetch(held.descriptor, of: held.key) { return (.fetched, source) }
+    do throws(StoreError) {
+      if let own = try await store.held(held.key) {
+        if own.ballot > held.ballot || own.ballot == held.ballot && own.hasBytes { return (.current, nil) }
+        if own.descriptor.upload == held.descriptor.upload, own.hasBytes { return (.present, nil) }
       }
-      return (.missing, nil)
+      if try await store.findBytes(of: held.descriptor, held.key) { return (.present, nil) }
+    } catch { return (.missing, nil) }
+    guard held.descriptor.kind == .value else { return (.present, nil) }
+    for source in sources {
+      guard let peer = cluster.topology.peer(of: source) else { continue }
+      let fetch = UploadFetch(store: store, peers: peers, cluster: cluster, peer: peer, pace: pace)
+      if await fetch.fetch(held.descriptor, of: held.key) { return (.fetched, source) }
     }
+    return (.missing, nil)
   }
 }
 
-/// Brings the bytes of an upload from another node into the staging area. On the disk threads.
+/// Brings the bytes of an upload from another node into the staging area.
 package struct UploadFetch: Sendable {
   package let store: Store
   package let peers: PeerClient
@@ -60,16 +56,11 @@ package struct UploadFetch: Sendable {
 
   /// False if they are not to be had, or are not what they should be.
   package func fetch(_ descriptor: KVCluster.Descriptor, of key: Key) async -> Bool {
-    do {
-      try await receive(descriptor, of: key)
-      return true
-    } catch {
-      return false
-    }
+    await store.receiving(from: .cluster) { (try? await receive(descriptor, of: key)) != nil }
   }
 
   /// Fails as a relayed GET would, or as a PUT.
-  package func receive(_ descriptor: KVCluster.Descriptor, of key: Key) async throws(ExchangeError) {
+  private func receive(_ descriptor: KVCluster.Descriptor, of key: Key) async throws(ExchangeError) {
     var request = ValueRequest(.get, key)
     request.options.upload = descriptor.upload
     // First, so that a full disk does not have its source begin the value again and again.

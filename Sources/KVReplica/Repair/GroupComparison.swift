@@ -103,7 +103,7 @@ struct GroupComparison: Sendable {
         summary.isCutShort = true
         return
       }
-      summary.left += await mend(await lacking(page), layout)
+      summary.left += await mend(await repair.coordinator.store.keys(laggingBehind: page), layout)
       guard !isLast, let last = page.last else { return }
       // A page that does not go on is no page of the protocol, and would be asked for again and again.
       guard behind.map({ $0.bytes.lexicographicallyPrecedes(last.key.bytes) }) ?? true else { return }
@@ -115,30 +115,8 @@ struct GroupComparison: Sendable {
     await repair.coordinator.acceptors.peers.ask(question, of: partner, layouts.current.value)
   }
 
-  private func contents(of group: Int) async -> GroupSummary? {
-    do throws(StoreError) {
-      return try await repair.coordinator.store.perform { () async throws(StoreError) in
-        try await repair.coordinator.store.summary(of: group)
-      }
-    } catch {
-      // The store's health tells why.
-      return nil
-    }
-  }
-
-  /// Those of the keys of which this node holds less.
-  private func lacking(_ page: [KeyState]) async -> [Key] {
-    await repair.coordinator.store.perform {
-      var keys: [Key] = []
-      for state in page {
-        // What cannot be read here is looked at too: the repair says what is the matter with it.
-        do throws(StoreError) {
-          if state.isAhead(of: try await repair.coordinator.store.held(state.key)) { keys.append(state.key) }
-        } catch { keys.append(state.key) }
-      }
-      return keys
-    }
-  }
+  /// Nil if the disk does not give it; the store's health tells why.
+  private func contents(of group: Int) async -> GroupSummary? { try? await repair.coordinator.store.summary(of: group) }
 
   /// Repairs keys, a few at a time; how many are left for later.
   private func mend(_ keys: [Key], _ layout: Layout) async -> Int {

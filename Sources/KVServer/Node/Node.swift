@@ -141,7 +141,7 @@ package final class Node: Sendable {
     }
     // It has the record, and that has it.
     parts.joining.setTaker(nil)
-    close()
+    await close()
     logger.info("stopped")
   }
 
@@ -150,8 +150,8 @@ package final class Node: Sendable {
   }
 
   /// Leaves the data directory in order. Nothing is served after this.
-  private func close() {
-    parts.replica.layouts.saveHistories()
+  private func close() async {
+    await parts.replica.layouts.saveHistories()
     do throws(SystemError) { try parts.store.close() } catch {
       // The next start goes on from what was written before.
       logger.warning("the data directory's file 'node' cannot be written: \(error)")

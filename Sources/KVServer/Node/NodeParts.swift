@@ -57,8 +57,7 @@ struct NodeParts: Sendable {
     do throws(StoreOpenError) {
       return try Store(
         path: configuration.dataDirectory, durability: configuration.durability,
-        minimumFree: configuration.minimumFree, stateDirectory: stateDirectory, threads: executors.disk,
-        syncThreads: executors.sync,
+        minimumFree: configuration.minimumFree, stateDirectory: stateDirectory, threads: executors.ofStore,
         closer: executors.closer, keptOpenMax: keptOpenMax)
     } catch {
       throw error.needsAdministrator ? StoreRefusal(description: "\(error)") : error
@@ -69,7 +68,7 @@ struct NodeParts: Sendable {
     let coordinator = replica.coordinator
     let relay = Relay(peers: peers, pipes: pipes, lanes: executors.relays)
     let own = LocalValues(
-      store: store, transfers: executors.transfers, arrivals: executors.arrivals,
+      store: store, transfers: executors.transfers,
       awaitFirstLayout: { [layouts = replica.layouts] in await layouts.awaitFounding() })
     return ValueService(
       current: current, own: own,

@@ -99,8 +99,7 @@ extension WholeValues {
       begun = try await begin(request, partBytes: partBytes, current.value)
       try await begun?.append(&body, &source)
     } catch {
-      // Closing it frees its space, which takes the disk.
-      await files.own.store.perform { _ = file.take() }
+      await files.own.store.close(file)
       _ = try? await begun?.end()
       throw error
     }

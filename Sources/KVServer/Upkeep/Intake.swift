@@ -6,7 +6,7 @@ import KVReplica
 import KVStore
 import KVWire
 
-/// Stores a value of a file as a client would, if its key has none yet. To be used on the disk threads.
+/// Stores a value of a file as a client would, if its key has none yet. Its calls may block on the disk.
 struct Intake: Sendable {
   /// Why trying again is of no use. Status and metrics count them by these words.
   enum Refusal: String, Sendable {

@@ -58,10 +58,8 @@ struct JoiningWorker: Worker {
 
   /// Has the cluster take a key's value now, if one waits. False if it still waits afterwards.
   func takeFirst(_ key: Key) async -> Bool {
-    await store.perform { () async in
-      guard isReady, let found = (try? store.joiningPlace(of: key)) ?? nil else { return true }
-      return await take(key, found.name, in: found.place)
-    }
+    guard isReady, let found = try? await store.joiningPlace(of: key) else { return true }
+    return await store.receiving(from: .cluster) { await take(key, found.name, in: found.place) }
   }
 
   /// Whether there is a cluster to take them, or this host is all there is.
@@ -104,7 +102,7 @@ struct JoiningWorker: Worker {
           obstructed = isDone ? 0 : obstructed + 1
           isWhole = isWhole && isDone
         }
-        tasks.addTask(executorPreference: store.threads) { await take(key, name, in: place) }
+        tasks.addTask { await take(key, name, in: place) }
         running += 1
       }
       for await isDone in tasks { isWhole = isWhole && isDone }

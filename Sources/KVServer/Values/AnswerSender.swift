@@ -32,9 +32,7 @@ struct AnswerSender: Sendable {
       do throws(StreamError) { try await stream.send(bytes) } catch { throw .broken(reason: "\(error)") }
       return bytes.count
     case .file(let file, let offsets):
-      // The file is closed there too: the last to close one that was deleted meanwhile frees its space.
-      try await own.store.perform { () async throws(ExchangeError) in
-        let value = file.take()
+      try await own.store.using(file) { value async throws(ExchangeError) in
         try await own.send(value, offsets, to: stream)
       }
       return offsets.count

@@ -45,7 +45,7 @@ struct CacheFill: Sendable {
       let report = TransferReport(fill: self, host: owner)
       switch await report.ask(.wanted) {
       case .source(let source)?:
-        start { await fetch(from: source, report) }
+        start { await store.receiving(from: .cluster) { await fetch(from: source, report) } }
         return .begun
       case .noted?:
         store.cache.finish(value, as: .abandoned)
@@ -58,7 +58,7 @@ struct CacheFill: Sendable {
   }
 
   private func start(_ work: @escaping @Sendable () async -> CachedValue.Phase) {
-    let isTaken = errands.take(about: nil) { store.cache.finish(value, as: await store.perform(work)) }
+    let isTaken = errands.take(about: nil) { store.cache.finish(value, as: await work()) }
     if !isTaken { store.cache.finish(value, as: .abandoned) }
   }
 

@@ -19,7 +19,9 @@ final class CacheReading: Sendable {
   }
 
   func send(to stream: borrowing Stream, _ own: LocalValues, _ relay: Relay) async throws(ExchangeError) {
-    let end = try await own.store.perform { () async throws(ExchangeError) in try await follow(to: stream, own) }
+    let end = try await own.store.using(file) { file async throws(ExchangeError) in
+      try await follow(file, to: stream, own)
+    }
     if isHit { own.store.cache.countHit(savedBytes: end - offsets.lowerBound) }
     if end == offsets.upperBound { return }
     own.store.cache.distrust(value.key)
@@ -29,9 +31,10 @@ final class CacheReading: Sendable {
     try await relay.pass(relayed, to: stream)
   }
 
-  /// Sends what the file has and gets, and returns up to which offset. On the disk threads.
-  private func follow(to stream: borrowing Stream, _ own: LocalValues) async throws(ExchangeError) -> Int {
-    let file = file.take()
+  /// Sends what the file has and gets, and returns up to which offset.
+  private func follow(
+    _ file: borrowing File, to stream: borrowing Stream, _ own: LocalValues
+  ) async throws(ExchangeError) -> Int {
     var offset = offsets.lowerBound
     while offset < offsets.upperBound {
       let progress = await value.wait(for: stream.idleTimeout) { [offset] in $0.readableBytes > offset }

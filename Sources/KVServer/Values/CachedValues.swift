@@ -117,11 +117,7 @@ final class CachedValues: Sendable {
     let (response, offsets) = try ReadOutcome.answer(to: request, head)
     guard let offsets else { return Answer(response) }
     guard offsets.lowerBound - progress.readableBytes <= Self.aheadBytesMax else { return nil }
-    let opened = await store.perform { () -> Handoff<File>? in
-      guard let file = store.openCacheFile(of: value) else { return nil }
-      return Handoff(file)
-    }
-    guard let opened else {
+    guard let opened = await store.openCacheFile(of: value) else {
       store.cache.distrust(request.key)
       return nil
     }

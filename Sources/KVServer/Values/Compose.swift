@@ -10,9 +10,9 @@ import KVWire
 /// How a value is made of others that lie beside it, without a byte over the network.
 extension LocalValues {
   /// Finds a source that is not here.
-  typealias PartFinder = @Sendable (Composition.Part) async -> Handoff<StoredValue?>
+  typealias PartFinder = @Sendable (Composition.Part) async -> Handoff<StoredValue>?
 
-  /// Makes a value of what the client lists, and keeps it ready for what the owners decide. On the disk threads.
+  /// Makes a value of what the client lists, and keeps it ready for what the owners decide. Inside `Store.receiving`.
   func composeToSeal(
     _ request: ValueRequest, _ limits: Limits, as upload: UploadID, _ push: UploadFanout?, _ find: PartFinder?,
     _ body: inout RequestBody
@@ -28,7 +28,7 @@ extension LocalValues {
       return received
     } catch {
       copies?.giveUp()
-      store.dropUpload(upload, of: request.key)
+      await store.dropUpload(upload, of: request.key)
       throw error
     }
   }
@@ -49,14 +49,14 @@ extension LocalValues {
     return try await seal(&value, fields, request, as: upload)
   }
 
-  /// Makes a value of what the client lists. On the disk threads.
+  /// Makes a value of what the client lists. Inside `Store.receiving`.
   func putComposed(
     _ request: ValueRequest, _ limits: Limits, _ condition: WriteCondition, _ epoch: UInt64,
     _ body: inout RequestBody
   ) async throws(ExchangeError) -> LocalOutcome {
     let composition = try await receiveComposition(request, limits, &body)
     if let answer = try await changeFields(request, composition, condition, epoch) { return .done(answer) }
-    var value = try stage(request, epoch)
+    var value = try await stage(request, epoch)
     let fields = try await compose(composition, request, into: &value, nil, body)
     return try await finishPut(&value, fields, condition, request, epoch)
   }
@@ -119,11 +119,11 @@ extension LocalValues {
   private func source(
     of part: Composition.Part, _ request: ValueRequest, _ find: PartFinder?
   ) async throws(ExchangeError) -> ComposedPart {
-    let present = try await storedDurably(request) { () async throws(StoreError) in
+    let present = try await stored(request) { () async throws(StoreError) in
       try await store.openDurable(part.key)
     }
     if let value = present, let source = ComposedPart(part, of: value) { return source }
-    if let found = await find?(part).take(), let source = ComposedPart(part, of: found) { return source }
+    if let found = await find?(part)?.take(), let source = ComposedPart(part, of: found) { return source }
     throw .refused(.lacking(part, of: request))
   }
 }

@@ -5,7 +5,7 @@ import KVStore
 import KVWire
 
 extension LocalValues {
-  /// Sends those plain bytes of a value. On the disk threads.
+  /// Sends those plain bytes of a value. Inside `Store.using`.
   func send(
     _ value: borrowing StoredValue, _ offsets: Range<Int>, to stream: borrowing Stream
   ) async throws(ExchangeError) {

@@ -5,7 +5,7 @@ import KVStore
 
 /// How a value of unknown length begins as one file, and is handed back if it turns out too large for one.
 extension LocalValues {
-  /// Pauses the body behind as many bytes as one file may have here, if the caller can store the rest in parts. On the disk threads.
+  /// Pauses the body behind as many bytes as one file may have here, if the caller can store the rest in parts.
   func limitToOneFile(_ body: inout RequestBody) {
     guard case .allowed(let splitAboveBytes)? = body.overflow, let space = try? store.space() else { return }
     let (bytes, partBytes) = PartSize.firstFile(
@@ -14,13 +14,13 @@ extension LocalValues {
     body.overflow = .limited(partBytes: partBytes)
   }
 
-  /// Leaves what was received before the pause with the body, and returns the error that leads back to the caller. On the disk threads.
-  func handBack(_ received: ReceivedValue, of request: ValueRequest, to body: inout RequestBody) -> ExchangeError {
+  /// Leaves what was received before the pause with the body, and returns the error that leads back to the caller.
+  func handBack(_ received: ReceivedValue, of request: ValueRequest, to body: inout RequestBody) async -> ExchangeError
+  {
     let descriptor = received.descriptor
-    // What is open stays readable.
-    defer { store.dropUpload(descriptor.upload, of: request.key) }
-    if case .limited(let partBytes)? = body.overflow, let value = try? store.open(descriptor.upload, of: request.key) {
-      body.overflow = .begun(Handoff(value), byteCount: descriptor.valueBytes, partBytes: partBytes)
+    let file = try? await store.takeUpload(descriptor.upload, of: request.key)
+    if case .limited(let partBytes)? = body.overflow, let file {
+      body.overflow = .begun(file, byteCount: descriptor.valueBytes, partBytes: partBytes)
     }
     return .refused(
       Failure(

@@ -81,9 +81,8 @@ extension LocalValues {
   private func answerFromDisk(
     _ opened: consuming StoredValue?, to request: ValueRequest, _ claim: Claim
   ) async throws(ExchangeError) -> Answer? {
-    let handoff = Handoff(opened)
-    return try await store.perform { () async throws(ExchangeError) in
-      guard let value = try await open(request, claim, unless: handoff.take()), claim.admits(value) else { return nil }
+    try await store.using(Handoff(opened)) { opened async throws(ExchangeError) in
+      guard let value = try await open(request, claim, unless: opened), claim.admits(value) else { return nil }
       return try answer(value, to: request, claim)
     }
   }
@@ -95,10 +94,10 @@ extension LocalValues {
     guard claim.mayBePending else {
       return try stored(request) { () throws(StoreError) in try store.open(request.key) }
     }
-    return try await storedDurably(request) { () async throws(StoreError) in try await store.openDurable(request.key) }
+    return try await stored(request) { () async throws(StoreError) in try await store.openDurable(request.key) }
   }
 
-  /// The answer with a value, as far as it is asked for. On the disk threads.
+  /// The answer with a value, as far as it is asked for. Inside `Store.using`.
   func answer(
     _ value: consuming StoredValue, to request: ValueRequest, _ claim: Claim = .own
   ) throws(ExchangeError) -> Answer {

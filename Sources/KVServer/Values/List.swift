@@ -88,9 +88,7 @@ struct Listing: Sendable {
     let deadline = Instant.after(Self.indexWait)
     while true {
       do throws(ValueIndex.Unusable) {
-        var page = try await store.perform { () async throws(ValueIndex.Unusable) in
-          try store.index.page(request) { cluster.topology.owns($0.slot) != request.isStranded }
-        }
+        var page = try await store.page(request) { cluster.topology.owns($0.slot) != request.isStranded }
         if store.index.unreadable.hidesKeys { page.missing = [cluster.configuration.nodeName] }
         return page
       } catch {

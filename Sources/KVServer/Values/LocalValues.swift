@@ -25,8 +25,6 @@ struct LocalValues: Sendable {
   let store: Store
   /// For large values that take no disk.
   let transfers: Lanes
-  /// For large values on their way in, where calls may block on the disk.
-  let arrivals: Lanes
   /// Waits while the hosts agree on the owners of keys; false if that takes too long.
   let awaitFirstLayout: @Sendable () async -> Bool
 
@@ -42,28 +40,12 @@ struct LocalValues: Sendable {
         else { throw error }
         throw .staleLayout(about: request.subject)
       }
-    case .put, .delete: return try await write(request, limits, epoch, &body)
+    case .put:
+      return try await store.receiving(from: request.origin) { () async throws(ExchangeError) in
+        try await put(request, limits, epoch, &body)
+      }
+    case .delete: return try await delete(request, epoch)
     }
-  }
-
-  private func write(
-    _ request: ValueRequest, _ limits: Limits, _ epoch: UInt64, _ body: inout RequestBody
-  ) async throws(ExchangeError) -> LocalOutcome {
-    try await onDisk(for: request) { () async throws(ExchangeError) in
-      if request.operation == .delete { return try await delete(request, epoch) }
-      return try await put(request, limits, epoch, &body)
-    }
-  }
-
-  /// Does work that may block on the disk. What brings a large value stays on one thread: among others that wait with it, each
-  /// piece would go on with another.
-  func onDisk<Outcome>(
-    for request: ValueRequest, _ work: () async throws(ExchangeError) -> Outcome
-  ) async throws(ExchangeError) -> Outcome {
-    guard request.operation == .put, !request.options.isComposed, Lanes.isForLarge(request.valueBytes) else {
-      return try await store.perform(work)
-    }
-    return try await arrivals.run(work)
   }
 
   private func delete(_ request: ValueRequest, _ epoch: UInt64) async throws(ExchangeError) -> LocalOutcome {
@@ -77,4 +59,9 @@ struct LocalValues: Sendable {
     }
     return .done(Answer(.deleted(request.key, existed: existed)))
   }
+}
+
+extension ValueRequest {
+  /// Where the bytes of a PUT come from.
+  var origin: Store.Origin { options.isComposed ? .cluster : .body(byteCount: valueBytes) }
 }

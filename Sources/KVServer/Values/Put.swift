@@ -7,7 +7,7 @@ import KVStore
 import KVWire
 
 extension LocalValues {
-  /// Receives a value and commits it. Where calls may block on the disk.
+  /// Receives a value and commits it. Inside `Store.receiving`.
   func put(
     _ request: ValueRequest, _ limits: Limits, _ epoch: UInt64, _ body: inout RequestBody
   ) async throws(ExchangeError) -> LocalOutcome {
@@ -23,18 +23,18 @@ extension LocalValues {
       throw .refused(error.failure(request.operation, request.key))
     }
     if request.options.isComposed { return try await putComposed(request, limits, condition, epoch, &body) }
-    var value = try stage(request, epoch)
+    var value = try await stage(request, epoch)
     limitToOneFile(&body)
     defer { body.reader.resume() }
     let fields = try await receive(&value, request, size, &body)
-    if body.reader.isPaused { throw handBack(try await seal(&value, fields, request), of: request, to: &body) }
+    if body.reader.isPaused { throw await handBack(try await seal(&value, fields, request), of: request, to: &body) }
     return try await finishPut(&value, fields, condition, request, epoch)
   }
 
   /// Begins a value. This node may commit it alone if it has decided about the key since that epoch.
-  func stage(_ request: ValueRequest, _ epoch: UInt64) throws(ExchangeError) -> StagedValue {
-    var value = try stored(request) { () throws(StoreError) in
-      if let roomBytes = request.options.roomBytes { try store.awaitRoom(for: roomBytes) }
+  func stage(_ request: ValueRequest, _ epoch: UInt64) async throws(ExchangeError) -> StagedValue {
+    var value = try await stored(request) { () async throws(StoreError) in
+      if let roomBytes = request.options.roomBytes { try await store.checkRoom(for: roomBytes) }
       return try store.stage(request.key, byteCount: request.storedBytes, epoch: epoch)
     }
     value.request = request.token
@@ -69,8 +69,8 @@ extension LocalValues {
     }
   }
 
-  /// Receives a value that has other owners too, and keeps it ready for them; `push` brings it to them meanwhile. On
-  /// the disk threads.
+  /// Receives a value that has other owners too, and keeps it ready for them; `push` brings it to them meanwhile. Inside
+  /// `Store.receiving`.
   func receiveToSeal(
     _ request: ValueRequest, _ limits: Limits, as upload: UploadID, _ push: UploadFanout? = nil,
     finding find: PartFinder? = nil, _ body: inout RequestBody
@@ -81,7 +81,7 @@ extension LocalValues {
     let size = ValueSize(of: request, limits: limits)
     try refusing { () throws(Failure) in try size.checkStated() }
     try checkFields(of: request)
-    var value = try stage(request, 0)
+    var value = try await stage(request, 0)
     let receivers = try await push?.begin(request) ?? []
     guard let push, !receivers.isEmpty else {
       let fields = try await receive(&value, request, size, &body)

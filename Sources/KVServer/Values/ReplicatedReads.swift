@@ -97,15 +97,11 @@ extension ReplicatedValues {
       throw .staleLayout(unavailable(request))
     }
     if case .chosen(let held, let holders) = decision { return held.map { ($0, holders) } }
-    if case .unsettled = decision { try await tellDamage(request) }
-    throw .refused(unavailable(request))
-  }
-
-  /// Fails if what lies here is damaged: a reason that says more than that nothing can be decided.
-  private func tellDamage(_ request: ValueRequest) async throws(ExchangeError) {
-    try await own.store.perform { () async throws(ExchangeError) in
-      _ = try stored(request) { () throws(StoreError) in try own.store.open(request.key) }
+    if case .unsettled = decision {
+      // Damage is a reason that says more than that nothing can be decided.
+      try await stored(request) { () async throws(StoreError) in try await own.store.checkReadable(request.key) }
     }
+    throw .refused(unavailable(request))
   }
 
   func unavailable(_ request: ValueRequest) -> Failure {

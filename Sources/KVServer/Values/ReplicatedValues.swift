@@ -52,12 +52,12 @@ struct ReplicatedValues: Sendable {
     }
     let push = push(of: request, as: upload, cluster)
     do throws(ExchangeError) {
-      let received = try await own.onDisk(for: request) { () async throws(ExchangeError) in
+      let received = try await own.store.receiving(from: request.origin) { () async throws(ExchangeError) in
         own.limitToOneFile(&body)
         defer { body.reader.resume() }
         let received = try await own.receiveToSeal(
           request, cluster.limits, as: upload, push, finding: { await find($0) }, &body)
-        if body.reader.isPaused { throw own.handBack(received, of: request, to: &body) }
+        if body.reader.isPaused { throw await own.handBack(received, of: request, to: &body) }
         return received
       }
       let (answer, isNeeded) = try await finishPut(request, received, push, telling: body)
@@ -73,36 +73,23 @@ struct ReplicatedValues: Sendable {
   }
 
   /// Brings the source of a part here that this disk lacks, from an owner that has it.
-  private func find(_ part: Composition.Part) async -> Handoff<StoredValue?> {
+  private func find(_ part: Composition.Part) async -> Handoff<StoredValue>? {
     // Others may wait for the answer, who must not wait for this node's disk.
     let found = await withTaskExecutorPreference(coordinator.network) {
       try? await current.retryingIfStale(current.value) { cluster throws(ExchangeError) in
         try await chosen(ValueRequest(.get, part.key), cluster)
       }
     }
-    guard let chosen = found, chosen.held.descriptor.checksum == part.checksum
-    else { return Handoff(nil) }
+    guard let chosen = found, chosen.held.descriptor.checksum == part.checksum else { return nil }
     defer { coordinator.acceptors.missed.note(part.key) }
     let (cluster, descriptor) = (current.value, chosen.held.descriptor)
     for holder in chosen.holders where holder != cluster.topology.ownMember {
       guard let peer = cluster.topology.peer(of: holder) else { continue }
       let fetch = UploadFetch(store: own.store, peers: relay.peers, cluster: cluster, peer: peer, pace: nil)
       guard await fetch.fetch(descriptor, of: part.key) else { continue }
-      // What is open stays readable.
-      defer { own.store.dropUpload(descriptor.upload, of: part.key) }
-      if let value = try? own.store.open(descriptor.upload, of: part.key) { return Handoff(value) }
+      if let value = try? await own.store.takeUpload(descriptor.upload, of: part.key) { return value }
     }
-    return Handoff(nil)
-  }
-
-  /// Fails if the disk takes no value of so many bytes, nor will once what was replaced before is gone from it.
-  private func checkRoom(for byteCount: Int) async throws(StoreError) {
-    do throws(StoreError) { return try own.store.checkRoom(for: byteCount) } catch {
-      guard case .full = error else { throw error }
-    }
-    try await own.store.perform { () async throws(StoreError) in
-      try own.store.awaitRoom(for: byteCount)
-    }
+    return nil
   }
 
   /// Has another owner take the value where this node's disk takes none: its copy is made when it does. Nil if it does.
@@ -110,7 +97,7 @@ struct ReplicatedValues: Sendable {
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer? {
     do throws(StoreError) {
-      try await checkRoom(for: max(request.storedBytes ?? 0, request.options.roomBytes ?? 0))
+      try await own.store.checkRoom(for: max(request.storedBytes ?? 0, request.options.roomBytes ?? 0))
       return nil
     } catch {
       // The node that relayed it goes to the next owner by itself.
@@ -170,8 +157,8 @@ struct ReplicatedValues: Sendable {
     _ request: ValueRequest, _ received: ReceivedValue, _ push: UploadFanout? = nil,
     telling body: borrowing RequestBody
   ) async throws(ExchangeError) -> (answer: Answer, isNeeded: Bool) {
-    let content = try await own.store.perform { () async throws(ExchangeError) in
-      try stored(request) { () throws(StoreError) in try own.store.smallContent(of: received.descriptor, request.key) }
+    let content = try await stored(request) { () async throws(StoreError) in
+      try await own.store.smallContent(of: received.descriptor, request.key)
     }
     return try await decidePut(request, received, content, isStaged: true, push, telling: body)
   }
@@ -191,23 +178,19 @@ struct ReplicatedValues: Sendable {
     } catch {
       // Where it is decided, or may be, this disk may still be at it.
       if isStaged, case .refused(let failure) = error, failure.outcome != .unknown {
-        await drop(descriptor, of: request.key)
+        await own.store.dropUpload(descriptor.upload, of: request.key)
         supply?.takeBack()
       }
       throw error
     }
     if isStaged, !written.isNew {
-      await drop(descriptor, of: request.key)
+      await own.store.dropUpload(descriptor.upload, of: request.key)
       supply?.takeBack()
     }
     let created = written.existed.map { !$0 }
     let response = Response.stored(
       request.key, checksum: descriptor.checksum, created: created, digests: received.digests)
     return (Answer(response, receivedBytes: descriptor.valueBytes), isNeeded: written.isNew)
-  }
-
-  private func drop(_ descriptor: KVCluster.Descriptor, of key: Key) async {
-    await own.store.perform { own.store.dropUpload(descriptor.upload, of: key) }
   }
 
   private func delete(_ request: ValueRequest) async throws(ExchangeError) -> Answer {

@@ -68,9 +68,9 @@ extension LocalValues {
   fileprivate func send(
     _ descriptor: KVCluster.Descriptor, _ request: ValueRequest, to peer: Peer, by push: UploadFanout
   ) async -> Bool {
-    await store.perform {
-      guard let value = try? store.open(descriptor.upload, of: request.key) else { return false }
-      return await push.store(request, at: peer) { connection throws(ExchangeError) in
+    guard let file = try? await store.openUpload(descriptor.upload, of: request.key) else { return false }
+    return await store.using(file) { value in
+      await push.store(request, at: peer) { connection throws(ExchangeError) in
         try await send(value, 0..<descriptor.valueBytes, to: connection.stream)
       }
     }

@@ -9,27 +9,29 @@ extension LocalValues {
   func serve(
     _ upload: UploadID, _ request: ValueRequest, _ limits: Limits, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
-    try await onDisk(for: request) { () async throws(ExchangeError) in
-      switch request.operation {
-      case .get, .head: return try answer(upload, request)
-      case .put:
-        let descriptor = try await receiveToSeal(request, limits, as: upload, nil, &body).descriptor
-        // An owner that was slow to make a value may have been asked to accept it meanwhile, and have fetched it.
-        if request.options.isComposed, store.hasAccepted(upload, of: request.key) {
-          store.dropUpload(upload, of: request.key)
-        }
-        return Answer(
-          .stored(request.key, checksum: descriptor.checksum, created: true), receivedBytes: descriptor.valueBytes)
-      case .delete:
-        store.dropUpload(upload, of: request.key)
-        return Answer(.deleted(request.key, existed: true))
+    switch request.operation {
+    case .get, .head: return try await answer(upload, request)
+    case .put:
+      let descriptor = try await store.receiving(from: request.origin) { () async throws(ExchangeError) in
+        try await receiveToSeal(request, limits, as: upload, nil, &body).descriptor
       }
+      // An owner that was slow to make a value may have been asked to accept it meanwhile, and have fetched it.
+      if request.options.isComposed, await store.hasAccepted(upload, of: request.key) {
+        await store.dropUpload(upload, of: request.key)
+      }
+      return Answer(
+        .stored(request.key, checksum: descriptor.checksum, created: true), receivedBytes: descriptor.valueBytes)
+    case .delete:
+      await store.dropUpload(upload, of: request.key)
+      return Answer(.deleted(request.key, existed: true))
     }
   }
 
-  private func answer(_ upload: UploadID, _ request: ValueRequest) throws(ExchangeError) -> Answer {
-    let opened = try stored(request) { () throws(StoreError) in try store.open(upload, of: request.key) }
-    guard let value = opened else { throw .refused(.absent(request.operation, request.key)) }
-    return try answer(value, to: request)
+  private func answer(_ upload: UploadID, _ request: ValueRequest) async throws(ExchangeError) -> Answer {
+    let file = try await stored(request) { () async throws(StoreError) in
+      try await store.openUpload(upload, of: request.key)
+    }
+    guard let file else { throw .refused(.absent(request.operation, request.key)) }
+    return try await store.using(file) { value throws(ExchangeError) in try answer(value, to: request) }
   }
 }

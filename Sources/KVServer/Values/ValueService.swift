@@ -162,14 +162,12 @@ final class ValueService: Sendable {
     }
     // The client has spoken to this node, so it is the one that relays.
     let route = cluster.topology.route(request.key.slot, relayedBy: nil, about: request.subject)
-    return try await own.store.perform { () async throws(ExchangeError) in
-      defer { own.store.dropUpload(received.descriptor.upload, of: request.key) }
-      let opened = try stored(request) { () throws(StoreError) in
-        try own.store.open(received.descriptor.upload, of: request.key)
-      }
-      guard case .peer(let owner, let others) = route, let value = opened else {
-        throw .refused(.foundingLasts(request.subject))
-      }
+    let file = try await stored(request) { () async throws(StoreError) in
+      try await own.store.takeUpload(received.descriptor.upload, of: request.key)
+    }
+    guard let file else { throw .refused(.foundingLasts(request.subject)) }
+    return try await own.store.using(file) { value async throws(ExchangeError) in
+      guard case .peer(let owner, let others) = route else { throw .refused(.foundingLasts(request.subject)) }
       return try await relay.handOver(value, of: request, to: [owner] + others, cluster, telling: body)
     }
   }

@@ -85,20 +85,29 @@ extension Store {
   }
 
   /// A value's file for a reader; nil if it is gone or cannot be read.
-  package func openCacheFile(of value: CachedValue) -> File? {
+  package func openCacheFile(of value: CachedValue) async -> Handoff<File>? {
+    await perform {
+      guard let file = cacheFile(of: value) else { return nil }
+      return Handoff(file)
+    }
+  }
+
+  private func cacheFile(of value: CachedValue) -> File? {
     guard let directory = try? layout.root.directory(StoreName.cache) else { return nil }
     return try? directory.openFile(value.name)
   }
 
   /// Reads a value's file and compares it with its checksum. Readers may begin if it is whole.
   package func verify(_ value: CachedValue) async -> CachedValue.Phase {
-    guard let directory = try? layout.root.directory(StoreName.cache),
-      let trailer = CacheTrailer.read(value.name, in: directory), let file = openCacheFile(of: value)
-    else { return .abandoned }
-    file.expectSequentialReading()
-    let found = try? await PlainReader(nil).checksum(of: file, upTo: value.descriptor.valueBytes)
-    guard found == value.descriptor.checksum else { return .damaged }
-    value.begin(trailer.fields)
-    return .complete
+    await perform {
+      guard let directory = try? layout.root.directory(StoreName.cache),
+        let trailer = CacheTrailer.read(value.name, in: directory), let file = cacheFile(of: value)
+      else { return .abandoned }
+      file.expectSequentialReading()
+      let found = try? await PlainReader(nil).checksum(of: file, upTo: value.descriptor.valueBytes)
+      guard found == value.descriptor.checksum else { return .damaged }
+      value.begin(trailer.fields)
+      return .complete
+    }
   }
 }
