@@ -28,6 +28,8 @@ package enum NodeQuestion: Hashable, Sendable {
   case transfer(TransferNote)
   /// Which checksums and fields do your copies of these keys have? Answered by `values` without bytes, and without a vote.
   case fields([Key])
+  /// Delete these keys, as a client would one by one. Answered by `noted` once all are gone.
+  case delete([Key])
 }
 
 /// A question about what is held of a key, which changes nothing: such are put together.
@@ -199,6 +201,9 @@ extension NodeQuestion {
     case .fields(let keys):
       writer.write(UInt8(14))
       writer.write(keys) { $0.write($1.bytes) }
+    case .delete(let keys):
+      writer.write(UInt8(15))
+      writer.write(keys) { $0.write($1.bytes) }
     case .values(let questions):
       writer.write(UInt8(12))
       writer.write(questions) { $1.write(to: &$0) }
@@ -228,12 +233,15 @@ extension NodeQuestion {
     case 11: self = .reads(try ReadQuestion.list(reading: &reader))
     case 12: self = .values(try ReadQuestion.list(reading: &reader))
     case 13: self = .transfer(try TransferNote(reading: &reader))
-    case 14:
-      self = .fields(
-        try reader.list(max: ReadQuestion.countMax) { reader throws(ByteReader.Malformed) in try reader.key() })
+    case 14: self = .fields(try Self.keys(reading: &reader))
+    case 15: self = .delete(try Self.keys(reading: &reader))
     case let other: throw ByteReader.Malformed("the question \(other)")
     }
     try reader.end()
+  }
+
+  private static func keys(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> [Key] {
+    try reader.list(max: ReadQuestion.countMax) { reader throws(ByteReader.Malformed) in try reader.key() }
   }
 }
 

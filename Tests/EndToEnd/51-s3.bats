@@ -401,15 +401,17 @@ tags_by_md5() { [[ $(s3 1 "$1" --upload-file "$2") == 200 && $(field etag) == "\
   assert_matches "<ChecksumCRC32>$(crc32 <value)</ChecksumCRC32>" "$(cat body)"
 }
 
-# How many HEAD requests all nodes have had, from clients and from each other.
-heads() {
-  for node in "${NODES[@]}"; do metric "$node" 'kvnode_requests_total{dialect="http",operation="HEAD",outcome="ok"}'; done |
+# requests OPERATION: how many all nodes have had, from clients and from each other.
+requests() {
+  for node in "${NODES[@]}"; do metric "$node" "kvnode_requests_total{dialect=\"http\",operation=\"$1\",outcome=\"ok\"}"; done |
     awk '{ sum += $1 } END { print sum + 0 }'
 }
 
+has_more_requests() { (($(requests "$1") > $2)); }
+
 has_no_parts() { [[ -z $(find "$CLUSTER"/node?/values -name "*$1*" -size +0) ]]; }
 
-@test "the checksums of parts take no request each, and a completed upload leaves no part" {
+@test "neither the checksums of parts nor their removal take a request each, and a completed upload leaves no part" {
   s3 1 many -X PUT
   s3 1 'many/x?uploads' -X POST -H 'x-amz-checksum-algorithm: CRC32'
   id=$(sed -n 's:.*<UploadId>\(.*\)</UploadId>.*:\1:p' body)
@@ -418,17 +420,22 @@ has_no_parts() { [[ -z $(find "$CLUSTER"/node?/values -name "*$1*" -size +0) ]];
     echo "$part" >value
     assert_equal 200 "$(s3 1 "many/x?partNumber=$part&uploadId=$id" --upload-file value)"
   done
-  before=$(heads)
+  before=$(requests HEAD)
   for node in "${NODES[@]}"; do
     s3 "$node" "many/x?uploadId=$id"
     assert_equal 70 "$(grep -o '<ChecksumCRC32>[^<]*' body | sort -u | wc -l)"
   done
-  (($(heads) - before < 70))
+  (($(requests HEAD) - before < 70))
   last="<PartNumber>70</PartNumber><ETag>$(md5sum value | cut -d ' ' -f 1)</ETag><ChecksumCRC32>$(crc32 <value)</ChecksumCRC32>"
   run ! has_no_parts "$id"
-  assert_equal 200 "$(s3 2 "many/x?uploadId=$id" --data-binary "<CompleteMultipartUpload><Part>$last</Part></CompleteMultipartUpload>")"
+  before=$(requests DEL)
+  # Through a node that does not own them.
+  assert_equal 200 "$(s3 $(($(owner_of many/x) % 4 + 1)) "many/x?uploadId=$id" --data-binary "<CompleteMultipartUpload><Part>$last</Part></CompleteMultipartUpload>")"
   refuses NoSuchUpload 404 3 "many/x?uploadId=$id"
   eventually 20 has_no_parts "$id"
+  # Only the upload's records take one.
+  eventually 20 has_more_requests DEL "$before"
+  (($(requests DEL) - before <= 3))
 }
 
 # uploads BUCKET: how many there are.

@@ -14,9 +14,10 @@ package struct PeerRequestHandler: Sendable {
   let transfers: TransferTracker
 
   /// The answer to a message of the node of that mark. A host that was a node and is none any more is told the layout, and what
-  /// it says of itself counts for nothing.
-  package func answer(_ message: [UInt8], to mark: RelayMark, _ cluster: Cluster) async throws(ExchangeError) -> [UInt8]
-  {
+  /// it says of itself counts for nothing. `delete` deletes keys as clients do.
+  package func answer(
+    _ message: [UInt8], to mark: RelayMark, _ cluster: Cluster, delete: ([Key]) async throws(ExchangeError) -> Void
+  ) async throws(ExchangeError) -> [UInt8] {
     let question: NodeQuestion
     do throws(ByteReader.Malformed) { question = try NodeQuestion(message) } catch {
       throw .refused(Failure(.badRequest, "MESSAGE: it cannot be read: \(error)"))
@@ -29,6 +30,10 @@ package struct PeerRequestHandler: Sendable {
     }
     if question.isAboutValues, let failure = cluster.topology.disagreement(with: mark, about: "MESSAGE") {
       throw .refused(failure)
+    }
+    if case .delete(let keys) = question {
+      try await delete(keys)
+      return NodeAnswer.noted.bytes
     }
     guard let answer = await take(question) else {
       throw .refused(Failure(.unavailable, "MESSAGE: this node cannot vote now"))
@@ -83,6 +88,9 @@ package struct PeerRequestHandler: Sendable {
       return .values(await fields(of: keys))
     case .transfer(let note):
       return await transfers.take(note)
+    case .delete:
+      // It is no vote: the caller has the means for it.
+      return nil
     }
   }
 

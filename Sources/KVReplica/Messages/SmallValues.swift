@@ -26,10 +26,10 @@ extension PeerRequestHandler {
 }
 
 extension NodeQuestion {
-  /// Whether the answer has what clients stored, which no node of another cluster may be given.
+  /// Whether it reads or deletes what clients stored, which no node of another cluster may.
   var isAboutValues: Bool {
     switch self {
-    case .values, .fields: true
+    case .values, .fields, .delete: true
     default: false
     }
   }

@@ -102,7 +102,7 @@ extension NodeQuestion {
   fileprivate var mayTakeLong: Bool {
     switch self {
     case .register(let question): question.request.descriptor != nil
-    case .held, .digests, .states: true
+    case .held, .digests, .states, .delete: true
     default: false
     }
   }

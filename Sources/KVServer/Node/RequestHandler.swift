@@ -40,7 +40,10 @@ final class RequestHandler: Sendable {
     case .node(let request, _): return Answer(await node.answer(request, cluster))
     case .message(let mark):
       let message = try await body.receiveMessage(request, signature)
-      return Answer(.message(try await peerRequests.answer(message, to: mark, cluster)))
+      let reply = try await peerRequests.answer(message, to: mark, cluster) { keys throws(ExchangeError) in
+        try await values.files.deleteEach(keys)
+      }
+      return Answer(.message(reply))
     }
   }
 

@@ -136,10 +136,8 @@ extension S3Gateway {
   func forget(_ upload: S3UploadName, _ cluster: Cluster) async throws(ExchangeError) -> Bool {
     while true {
       let page = try await parts(of: upload, max: S3PartListing.partsMax, cluster)
-      let removals = await forEach(page.parts) { part throws(ExchangeError) in
-        try await values.delete(try Self.key(part.value.key))
-      }
-      for removal in removals { _ = try removal.get() }
+      try await values.files.deleteNeighbours(
+        page.parts.map { part throws(ExchangeError) in try Self.key(part.value.key) })
       if page.isTruncated { continue }
       let wasThere = try await values.delete(try Self.key(upload.name))
       try await values.delete(try Self.key(upload.completion))
