@@ -4,6 +4,9 @@
 # KVNODE is the binary. CLUSTER is a directory; node N has in it its configuration (nodeN.conf and drop-ins), its
 # data (nodeN/), what it wrote (nodeN.log) and its process (nodeN.pid). NODE_START_SECONDS_MAX is how long one may take to
 # serve, where that is more than 30.
+#
+# bats notes the call stack before each command, which takes longer than most commands. `local - && set +T` spares that to all that a
+# function calls; a failure there is reported at the call.
 
 readonly PORT=7776
 readonly NODES=(1 2 3 4)
@@ -44,6 +47,7 @@ write_configurations() {
 
 # start_node N [COMMAND...]: starts a node, as an argument of the command if there is one, and waits until it serves.
 start_node() {
+  local - && set +T
   launch_node "$@"
   await_node "$1"
 }
@@ -59,6 +63,7 @@ launch_node() {
 }
 
 start_cluster() {
+  local - && set +T
   local node
   for node in "${NODES[@]}"; do launch_node "$node"; done
   for node in "${NODES[@]}"; do await_node "$node"; done
@@ -109,6 +114,7 @@ kill_node() {
 }
 
 kill_cluster() {
+  local - && set +T
   local node
   for node in "${NODES[@]}"; do
     if [[ -e $CLUSTER/node$node.pid ]]; then kill_node "$node"; fi
@@ -116,10 +122,15 @@ kill_cluster() {
 }
 
 # The slot of a key: the first two bytes of the MD5 of the key and a LF.
-slot_of() { echo $((16#$(printf '%s\n' "$1" | md5sum | cut -c 1-4))); }
+slot_of() {
+  local sum
+  sum=$(md5sum <<<"$1")
+  echo $((16#${sum:0:4}))
+}
 
 # The number of the node that owns a key, among four.
 owner_of() {
+  local - && set +T
   local slot
   slot=$(slot_of "$1")
   echo $(((slot > 0 ? slot - 1 : 0) / 16384 + 1))
@@ -127,6 +138,7 @@ owner_of() {
 
 # key_owned_by N PREFIX: the first of PREFIX1, PREFIX2, … that node N owns.
 key_owned_by() {
+  local - && set +T
   local number=1
   until [[ $(owner_of "$2$number") == "$1" ]]; do number=$((number + 1)); done
   echo "$2$number"

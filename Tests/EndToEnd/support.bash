@@ -25,6 +25,7 @@ start_patient_suite_cluster() {
 }
 
 prepare_suite_cluster() {
+  local - && set +T
   export CLUSTER=$BATS_FILE_TMPDIR/cluster
   require_free_ports
   found_cluster
@@ -36,6 +37,7 @@ be_patient() { configure all 00-patience '[Limits]' ConnectTimeout=60s HeaderTim
 
 # A cluster of one test: for setup. The nodes are configured and not yet started.
 prepare_test_cluster() {
+  local - && set +T
   CLUSTER=$BATS_TEST_TMPDIR/cluster
   require_free_ports
   found_cluster
@@ -158,6 +160,7 @@ has_metric() { [[ $(metric "$1" "$2") == "$3" ]]; }
 # eventually SECONDS COMMAND...: repeats the command until it succeeds. A machine at rest needs less than the seconds; one that
 # is busy with other work gets several times as long, since only what never comes is a failure.
 eventually() {
+  local - && set +T
   local deadline=$((SECONDS + 4 * $1)) pauses=(0.05 0.05 0.1 0.1 0.2)
   shift
   until "$@"; do
