@@ -1,11 +1,11 @@
 #!/bin/bash
-# Builds kvnode and runs all its tests. The last line says how they went; before it stand a line a step and suite, and
+# Builds kvnode and runs its tests. The last line says how they went; before it stand a line a step and suite, and
 # what failed. All that was written is kept, in a directory that is named, if something failed.
 #
-# usage: [KVNODE_LONG=1] test.sh
+# usage: [KVNODE_LONG=1] test.sh [--all]
 #
-# The long form runs loads and faults for longer, also on five booted machines, upgrades from earlier releases, and
-# repeats more suites with encryption.
+# Tests with the tag `slow` run only with --all. The long form includes them, runs loads and faults for longer, also on five
+# booted machines, upgrades from earlier releases, and repeats more suites with encryption.
 #
 # Needs Debian with a Swift toolchain on PATH, and port 7776 of 127.0.0.1…4 free. What else is missing is installed
 # with apt, as root or through sudo.
@@ -41,8 +41,11 @@ readonly ENCRYPTED_SUITES=(13-errors 34-both-dialects ${KVNODE_LONG:+11-values 1
 export KVNODE_SCRATCH_PATH=${KVNODE_SCRATCH_PATH:-$PWD/.build-package}
 
 passed=0 failed=0 skipped=0 all_passed=0
+# Which tests bats runs.
+selection=(--filter-tags '!slow')
 
 main() {
+  read_arguments "$@"
   require_swift
   export PATH=$BUILD_PATH
   require_packages "${BUILD_PACKAGES[@]}" "${PACKAGE_BUILD_PACKAGES[@]}" "${TEST_PACKAGES[@]}" "${MACHINE_PACKAGES[@]}"
@@ -53,16 +56,29 @@ main() {
   trap 'trap "" TERM; kill 0; exit 130' INT TERM
 
   step "format" check_format
-  # An optimized build keeps only one processor busy for most of its time.
+  # An optimized build keeps only one processor busy for most of its time, and takes longest: the other build gives way to it.
   build_package >"$results/package-build.log" 2>&1 &
   packager=$!
-  step "build" swift build --build-tests -debug-info-format none
+  step "build" nice swift build --build-tests -debug-info-format none
   run_unit_tests
   step "package" unpack_package
   run_suites
   all_passed=$((failed == 0 && passed > 0))
   if ((!all_passed)); then tell_where; fi
   summarize
+}
+
+read_arguments() {
+  if (($# > 1)) || [[ ${1---all} != --all ]]; then
+    echo "test.sh: unknown arguments: $*; usage: [KVNODE_LONG=1] test.sh [--all]" >&2
+    exit 64
+  fi
+  if [[ ${1-} || ${KVNODE_LONG-} ]]; then
+    selection=()
+  else
+    # At its usual level xz takes over a minute for each build of the packages.
+    export DPKG_DEB_COMPRESSOR_LEVEL=0 KVNODE_NODE_SCHEDULES=${KVNODE_NODE_SCHEDULES:-2}
+  fi
 }
 
 # step NAME COMMAND...: a step without which the rest makes no sense.
@@ -155,28 +171,39 @@ PYTHON
 
 # All suites, several at a time.
 run_suites() {
-  local suite client bats=(bats --formatter cat --timing) own_mounts=()
+  local suite own_mounts=()
   if ((EUID == 0)); then own_mounts=(unshare --mount); fi
   echo "== suites"
-  # Without it the test that needs it is skipped; so with clients that Debian does not have.
-  Tests/EndToEnd/helpers/fetch-axe >"$results/axe.log" 2>&1 || true
-  for client in mc s5cmd polars; do
-    Tests/EndToEnd/helpers/fetch-client "$client" >"$results/$client.log" 2>&1 || true
-  done
-  start_suite machines in_session "${own_mounts[@]}" env BATS_FORMATTER=cat Tests/EndToEnd/machines/run
-  for suite in "${LONG_SUITES[@]}"; do start_suite "$suite" apart "${bats[@]}" "Tests/EndToEnd/$suite.bats"; done
-  for suite in "${ENCRYPTED_SUITES[@]}"; do
-    start_suite "encrypted-$suite" apart env KVNODE_TLS=1 "${bats[@]}" "Tests/EndToEnd/$suite.bats"
-  done
+  fetch_clients
+  start_suite machines in_session "${own_mounts[@]}" env BATS_FORMATTER=cat "BATS_OPTIONS=${selection[*]}" \
+    Tests/EndToEnd/machines/run
+  for suite in "${LONG_SUITES[@]}"; do start_file "$suite" "$suite"; done
+  for suite in "${ENCRYPTED_SUITES[@]}"; do start_file "encrypted-$suite" "$suite" KVNODE_TLS=1; done
   for suite in Tests/EndToEnd/*.bats; do
     suite=$(basename "$suite" .bats)
-    if [[ " ${LONG_SUITES[*]} " != *" $suite "* ]]; then
-      start_suite "$suite" apart "${bats[@]}" "Tests/EndToEnd/$suite.bats"
-    fi
+    if [[ " ${LONG_SUITES[*]} " != *" $suite "* ]]; then start_file "$suite" "$suite"; fi
   done
   wait
   for suite in "$results"/*.suite; do count_suite "$suite"; done
   echo "the slowest: $(sort -rn "$results"/*.seconds | head -n 10 | paste -sd , | sed 's/,/, /g')"
+  if ((${#selection[@]} > 0)); then echo "the slow tests were left out: ./test.sh --all runs them too"; fi
+}
+
+# What Debian does not have. A test that needs what cannot be fetched is skipped; an older jq only takes longer.
+fetch_clients() {
+  local client jq
+  Tests/EndToEnd/helpers/fetch-axe >"$results/axe.log" 2>&1 || true
+  for client in mc s5cmd polars; do
+    Tests/EndToEnd/helpers/fetch-client "$client" >"$results/$client.log" 2>&1 || true
+  done
+  if jq=$(Tests/EndToEnd/helpers/fetch-client jq 2>"$results/jq.log"); then PATH=${jq%/*}:$PATH; fi
+}
+
+# start_file NAME SUITE [VARIABLE=VALUE]: runs a file of Tests/EndToEnd, unless all of it is left out.
+start_file() {
+  local file=Tests/EndToEnd/$2.bats
+  if ((${#selection[@]} > 0)) && grep -qx '# bats file_tags=slow' "$file"; then return; fi
+  start_suite "$1" apart env "${@:3}" bats --formatter cat --timing "${selection[@]}" "$file"
 }
 
 # start_suite NAME COMMAND...: runs bats suites once there are not too many running. bats must say which suite it is at.

@@ -55,6 +55,7 @@ round_trip() {
   round_trip like-a-request value
 }
 
+# bats test_tags=slow
 @test "a value of 3 GiB, put and read through a relay" {
   bytes=$((3 << 30))
   free=$(df --output=avail -B1 "$CLUSTER" | tail -n 1)

@@ -53,6 +53,7 @@ absent() {
   done
 }
 
+# bats test_tags=slow
 @test "no key" {
   for operation in PUT GET DEL; do
     answers "$operation\n" "ERROR: $operation needs a key"
@@ -119,6 +120,7 @@ absent() {
   absent "$own"
 }
 
+# bats test_tags=slow
 @test "words too many" {
   answers "PUT $own 5 more\nvalue" "ERROR: PUT $own: unexpected 'more' after the key"
   answers "GET $own 5\n" "ERROR: GET $own: unexpected '5' after the key"
@@ -150,6 +152,7 @@ absent() {
   done
 }
 
+# bats test_tags=slow
 @test "a client that does not finish its line within HeaderTimeout=" {
   shorten HeaderTimeout=500ms
   start_client slow 127.0.0.1 text='GET ke' read

@@ -61,6 +61,7 @@ put_then_get() {
   for number in {1..64}; do get 1 "client-$number" | cmp - "sent$number"; done
 }
 
+# bats test_tags=slow
 @test "64 clients read one value through all nodes while others are put" {
   random_file shared 5000000
   put 1 shared shared
@@ -80,6 +81,7 @@ put_then_get() {
 # How many GETs node 2 has answered one by one.
 single_reads() { metric 2 'kvnode_requests_total{dialect="http",operation="GET",outcome="ok"}' | awk '{ sum += $1 } END { print sum + 0 }'; }
 
+# bats test_tags=slow
 @test "small values that are fetched together are the latest" {
   local keys=() number before
   for number in 1 2 3 4 5; do keys+=("$(key_owned_by 2 "together$number-")"); done
@@ -96,6 +98,7 @@ single_reads() { metric 2 'kvnode_requests_total{dialect="http",operation="GET",
   return 1
 }
 
+# bats test_tags=slow
 @test "of concurrent PUTs of one key one wins whole" {
   for owner in 1 3; do
     key=$(key_owned_by $owner contested)
@@ -115,6 +118,7 @@ single_reads() { metric 2 'kvnode_requests_total{dialect="http",operation="GET",
   done
 }
 
+# bats test_tags=slow
 @test "a reader during overwrites sees only whole values" {
   random_file one 3000000
   random_file two 1500000
@@ -176,6 +180,7 @@ single_reads() { metric 2 'kvnode_requests_total{dialect="http",operation="GET",
   done
 }
 
+# bats test_tags=slow
 @test "long keys that share directories are put and deleted at once" {
   stem=$(printf 'd%.0s' {1..250})
   echo value >value

@@ -196,6 +196,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   (($(stat -c %s getter.out) < 256 << 20))
 }
 
+# bats test_tags=slow
 @test "a client whose own node dies in the midst of its GET sees a reset, not an end" {
   start_cluster
   start_getting 2
@@ -289,6 +290,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   done
 }
 
+# bats test_tags=slow
 @test "a client that is killed in the midst of a GET leaves the nodes serving" {
   start_cluster
   for node in 1 2; do
@@ -351,6 +353,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   done
 }
 
+# bats test_tags=slow
 @test "a node that was restarted at once is not taken for a failure by a relay with an old connection" {
   start_cluster
   random_file value 300000

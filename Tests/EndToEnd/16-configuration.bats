@@ -334,6 +334,7 @@ has_open() { [[ $(readlink /proc/"$(node_pid "$1")"/fd/*) == *"$2"* ]]; }
   for node in "${NODES[@]}"; do assert_equal value "$(raw $node "GET $key\n")"; done
 }
 
+# bats test_tags=slow
 @test "SIGHUP with a bad configuration is refused, and the old one stays in force" {
   found_cluster
   configure 1 limits '[Limits]' MaxValueSize=4
@@ -363,6 +364,7 @@ has_open() { [[ $(readlink /proc/"$(node_pid "$1")"/fd/*) == *"$2"* ]]; }
   assert_metric 1 kvnode_configuration_refusals_total 1
 }
 
+# bats test_tags=slow
 @test "SIGHUP says what takes effect at the next start only" {
   start_node 1
   configure 1 changed '[Node]' Listen= Listen=127.0.0.1:8776 AdminListen=127.0.0.1:8777 DataDirectory=/nowhere \
@@ -460,6 +462,7 @@ has_open() { [[ $(readlink /proc/"$(node_pid "$1")"/fd/*) == *"$2"* ]]; }
   eventually 10 node_is_gone 2
 }
 
+# bats test_tags=slow
 @test "what DrainTimeout= does not suffice for is reset, never ended as if it were whole" {
   found_cluster
   configure all timeouts '[Limits]' DrainTimeout=500ms

@@ -223,6 +223,7 @@ has_ended() { process_is_gone "$(cat "$1.pid")"; }
 # header NAME: of what ask_owner got.
 header() { tr -d '\r' <asker.out | sed -n "1,/^\$/s/^$1: //Ip"; }
 
+# bats test_tags=slow
 @test "an owner that has no place for clients still takes what other nodes relay to it" {
   configure 2 limits '[Limits]' MaxConnections=4
   start_node 2
@@ -238,6 +239,7 @@ header() { tr -d '\r' <asker.out | sed -n "1,/^\$/s/^$1: //Ip"; }
   assert_equal 200 "$(statuses 1 50)"
 }
 
+# bats test_tags=slow
 @test "a moment of too many connections at an owner spoils no relayed request for good" {
   configure 2 limits '[Limits]' MaxConnections=4
   start_node 2
@@ -266,6 +268,7 @@ header() { tr -d '\r' <asker.out | sed -n "1,/^\$/s/^$1: //Ip"; }
   assert_equal 200 "$(statuses 1 50)"
 }
 
+# bats test_tags=slow
 @test "past every limit a client is told in its own dialect which node is full" {
   configure 2 limits '[Limits]' MaxConnections=8
   start_node 2
@@ -283,6 +286,7 @@ header() { tr -d '\r' <asker.out | sed -n "1,/^\$/s/^$1: //Ip"; }
   eventually 20 serves_clients
 }
 
+# bats test_tags=slow
 @test "whoever asks takes the place of a client that is idle after its request, who is told nothing" {
   configure 2 limits '[Limits]' MaxConnections=1
   start_node 2

@@ -29,6 +29,7 @@ disposable() {
   assert_matches $'\n    kvnode is installed\n' "$output"
 }
 
+# bats test_tags=slow
 @test "install.sh --demo reads a value back through another node, and installs no kvnode" {
   run -0 disposable bash -euc 'cp /var/lib/dpkg/status /run; ./install.sh --demo; cmp /var/lib/dpkg/status /run/status'
   assert_matches $'\n    identical\n.*no such key' "$output"

@@ -481,6 +481,7 @@ print("".join("%%%02X" % n for n in urllib.parse.unquote_to_bytes(sys.stdin.read
     echo "${COMPREPLY[@]}"')"
 }
 
+# bats test_tags=slow
 @test "ls: as many pages as there are" {
   # More than a page has room for, with keys as long as they may be.
   /usr/bin/python3 - <<'PYTHON'

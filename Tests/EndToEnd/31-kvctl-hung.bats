@@ -30,6 +30,7 @@ teardown() {
 # in_time COMMAND...: fails if it waits for what a hung host would say, which takes a minute.
 in_time() { timeout 45 "$KVCTL" "$@"; }
 
+# bats test_tags=slow
 @test "every command goes on with the next host if one hangs" {
   local number
   in_time put key value

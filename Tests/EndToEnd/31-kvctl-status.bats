@@ -110,6 +110,7 @@ has_missed() {
     '[.. | objects | select(.heard_seconds_ago)] | (.[] | select(.name == $name).heard_seconds_ago) > 15' >/dev/null
 }
 
+# bats test_tags=slow
 @test "status --wait ends once a replaced disk has all its copies" {
   local number
   mkdir tree

@@ -108,6 +108,7 @@ value_path() { printf 'values/%s/%s' "$(printf '%s\n' "$1" | md5sum | cut -c 1-2
   assert_equal "kvctl: PUT large: the value has more than 1048576 bytes (MaxValueSize=)" "$stderr"
 }
 
+# bats test_tags=slow
 @test "a node that dies during a download leaves what came" {
   start_cluster
   truncate -s 512M sparse

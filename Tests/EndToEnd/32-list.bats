@@ -141,6 +141,7 @@ assert_list() { assert_equal "$3: $2" "$3: $(keys "$1" "$3")"; }
   assert_equal 200 "$(list 1 '?list&limit=100000')"
 }
 
+# bats test_tags=slow
 @test "keys of all bytes and lengths are listed as they stand in a path" {
   start_cluster
   listing odd
@@ -250,11 +251,13 @@ listed_again() { [[ $(list 1 '?list') == 200 ]]; }
   assert_matches 'node1 and node2 have different peer lists' "$(cat body)"
 }
 
+# bats test_tags=slow
 @test "while keys come, go and are replaced, those that stay are listed exactly once" {
   start_cluster
   listing churn 37
 }
 
+# bats test_tags=slow
 @test "a million keys over four nodes, in order and complete, within 128 MiB" {
   local count=1000000 test=parts node peak
   if [[ -w /dev/shm ]]; then

@@ -101,6 +101,7 @@ PYTHON
   assert_equal '' "$answer"
 }
 
+# bats test_tags=slow
 @test "hostile requests between those of others leave these alone" {
   timeout 120 /usr/bin/python3 "$HELPERS/hostile.py" bodies 127.0.0.1 "$(key_owned_by 4 noise-a)" 3>&- &
   first=$!

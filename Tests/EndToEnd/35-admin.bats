@@ -377,6 +377,7 @@ dropped_in_log() {
   sed -n '/log lines were dropped/s/.*lines=\([0-9]*\).*/\1/p' log | awk '{ sum += $1 } END { print sum + 0 }'
 }
 
+# bats test_tags=slow
 @test "a log that nobody reads holds nothing up: lines are dropped, counted, and told of once it is read again" {
   start_unread
   echo hello >value
@@ -394,6 +395,7 @@ dropped_in_log() {
   (($(dropped_in_log) > 0))
 }
 
+# bats test_tags=slow
 @test "a node whose log nobody reads ends on SIGTERM all the same" {
   start_unread
   # Far more than has room.

@@ -128,6 +128,7 @@ end_upload() {
 
 has_layout() { [[ $(status "$1" layout) != null ]]; }
 
+# bats test_tags=slow
 @test "a host with values serves them, and takes more, until the others that it lists are there" {
   local node number
   start_node 1
@@ -180,6 +181,7 @@ has_refused() {
     awk -v count="$1" '/^kvnode_requests_total.*client_error/ { sum += $2 } END { exit sum < count }'
 }
 
+# bats test_tags=slow
 @test "while values move, none is called stranded" {
   local node number
   start_node 1

@@ -82,6 +82,7 @@ is_after() { (($(date +%s) > $1)); }
 
 files_in() { find "$CLUSTER/node$1/$2" -type f 2>/dev/null | wc -l; }
 
+# bats test_tags=slow
 @test "three hosts that ran alone are joined, and each gives what any of them had" {
   local node
   start_alone 1 2 3
@@ -112,6 +113,7 @@ files_in() { find "$CLUSTER/node$1/$2" -type f 2>/dev/null | wc -l; }
   has_tens "1 4" 1 2 3 4
 }
 
+# bats test_tags=slow
 @test "the same where each value has three copies" {
   for node in 1 2 3; do configure "$node" copies '[Cluster]' Replicas=3; done
   start_alone 4
@@ -131,6 +133,7 @@ files_in() { find "$CLUSTER/node$1/$2" -type f 2>/dev/null | wc -l; }
   get 2 large | cmp - large
 }
 
+# bats test_tags=slow
 @test "a node that is killed while its values are taken goes on with the rest" {
   start_alone 1 2
   for number in {1..60}; do
@@ -240,6 +243,7 @@ has_nothing_refused() { [[ $(status "$1" refused) == null ]]; }
   run -64 adopt 2 --replace
 }
 
+# bats test_tags=slow
 @test "a host gives what it had while that is on its way" {
   start_alone 1 2
   for number in {1..40}; do
@@ -259,6 +263,7 @@ has_layout() { [[ $(status "$1" layout) != null ]]; }
 
 has_joining() { [[ $(status "$1" joining) != null ]]; }
 
+# bats test_tags=slow
 @test "a value that the cluster cannot take yet is never said to be absent" {
   local node number answers
   for node in 1 2 3; do configure "$node" full '[Node]' MinFree=99.99%; done

@@ -122,6 +122,7 @@ has_all() {
   assert_equal "ERROR: GET key1: no such key" "$(get 2 key1)"
 }
 
+# bats test_tags=slow
 @test "a host joins, and its values come to it while every node gives them" {
   start_listed 1 2 3
   store_many 60 1
@@ -137,6 +138,7 @@ has_all() {
   for number in $(seq 60); do test -e "$(value_file "key$number" "key$number")"; done
 }
 
+# bats test_tags=slow
 @test "a host leaves, and gives all that it has to the others" {
   start_listed 1 2 3
   store_many 40 1
@@ -196,6 +198,7 @@ knows_wishes() { [[ $(layout_of "$1" --json | jq '[.hosts[].wish] | unique | len
   hold 12 1 2 3
 }
 
+# bats test_tags=slow
 @test "a dead host that is taken out of the list is waited for by name, and its values are refused, not denied" {
   start_listed 1 2 3
   put_values 12
@@ -234,6 +237,7 @@ knows_wishes() { [[ $(layout_of "$1" --json | jq '[.hosts[].wish] | unique | len
 # has_aside NODE COUNT: whether so many values lie aside.
 has_aside() { (($(find "$CLUSTER/node$1/aside" -type f ! -name '*.key' 2>/dev/null | wc -l) == $2)); }
 
+# bats test_tags=slow
 @test "a host that has lost its file layout puts its values aside, whatever is kept with them, and goes by the layout again" {
   local number value key
   start_listed 1 2
@@ -261,6 +265,7 @@ has_aside() { (($(find "$CLUSTER/node$1/aside" -type f ! -name '*.key' 2>/dev/nu
   if log_has 1 'cannot switch to layout'; then return 1; fi
 }
 
+# bats test_tags=slow
 @test "two hosts with copies of one data directory both say so, and neither answers" {
   start_listed 1 2 3
   store_many 5 1
@@ -276,6 +281,7 @@ has_aside() { (($(find "$CLUSTER/node$1/aside" -type f ! -name '*.key' 2>/dev/nu
   assert_matches 'has a copy of the data directory of node3' "$(get 3 key1)"
 }
 
+# bats test_tags=slow
 @test "a data directory that was put back has no vote before all others have said what it has forgotten" {
   start_listed 1 2 3
   store_many 10 1
@@ -313,6 +319,7 @@ has_aside() { (($(find "$CLUSTER/node$1/aside" -type f ! -name '*.key' 2>/dev/nu
 # knows_values N M: node N has heard how many values lie on node M now.
 knows_values() { [[ $(layout_of "$1" --json | jq ".hosts[] | select(.name == \"node$2\").values") == "$(values_on "$2")" ]]; }
 
+# bats test_tags=slow
 @test "values that one host had before it had others move to them" {
   list 1
   sed -i '/^\[Peers\]/d' "$CLUSTER/node1.conf"
@@ -361,6 +368,7 @@ has_served() {
   eventually 30 is_settled 0 1 2
 }
 
+# bats test_tags=slow
 @test "no first layout leaves out a host that may hold values, whatever the list says by now, also after a restart" {
   local node left="no layout yet: node3, which is listed no more, may hold values: list it again until there is a layout"
   has_served 1 2 3
@@ -396,6 +404,7 @@ has_served() {
 # is_noted N: node N's disk has noted whom it has served with.
 is_noted() { grep -q node3 "$CLUSTER/node$1/layout"; }
 
+# bats test_tags=slow
 @test "an acknowledged value outlives changes of the list and kill -9, and counters are exact" {
   local changes=2
   if [[ -n ${KVNODE_LONG:-} ]]; then changes=20; fi
@@ -404,12 +413,14 @@ is_noted() { grep -q node3 "$CLUSTER/node$1/layout"; }
   ((status == 0))
 }
 
+# bats test_tags=slow
 @test "while hosts leave the list and none is down, every small PUT is done, and no answer leaves that open" {
   run /usr/bin/python3 "$HELPERS/shrinking.py" "$KVNODE" "$BATS_TEST_TMPDIR" 1
   echo "$output"
   ((status == 0))
 }
 
+# bats test_tags=slow
 @test "a placement by weight is taken up and left again, and every value stays" {
   local node version
   start_listed 1 2 3
@@ -440,6 +451,7 @@ is_noted() { grep -q node3 "$CLUSTER/node$1/layout"; }
   has_values 60 1 3
 }
 
+# bats test_tags=slow
 @test "a change that is called off goes back, and begins again only once something else was wished" {
   local node
   start_listed 1 2
@@ -481,6 +493,7 @@ is_back() {
 
 not_refused() { [[ $(layout_of "$1" --json | jq 'has("refused")') == false ]]; }
 
+# bats test_tags=slow
 @test "a host that is gone for good is given up, and an empty one takes its place" {
   local kept
   start_listed 1 2 3
@@ -521,6 +534,7 @@ codes() {
   done
 }
 
+# bats test_tags=slow
 @test "the one host that is left gives the others up, and they do not mix in when they come back" {
   local kept
   start_listed 1 2 3
@@ -552,6 +566,7 @@ force_others() { layout_of 1 force --accept-loss node2 --accept-loss node3 --yes
 
 status_counts_stranded() { (($(status "$1" stranded) > 0)); }
 
+# bats test_tags=slow
 @test "one list for all lets one of two hosts go, and it relays afterwards, also when it is started again" {
   start_listed 1 2
   put_values 40
@@ -577,6 +592,7 @@ status_counts_stranded() { (($(status "$1" stranded) > 0)); }
 
 holds_nothing() { (($(values_on "$1") == 0)); }
 
+# bats test_tags=slow
 @test "an order is given by its field alone, and with a meaning" {
   start_listed 1 2
   admin_order() { curl --silent --output "$BATS_TEST_TMPDIR/answer" --write-out '%{http_code}' -X POST "$@"; }

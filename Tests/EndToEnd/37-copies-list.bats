@@ -109,6 +109,7 @@ changed_keys() {
   assert_equal 'k10 k20 k30 k40 k50 k60' "$(jq -r '.prefixes | join(" ")' body)"
 }
 
+# bats test_tags=slow
 @test "with one node stopped a listing is the same, and what that node misses is listed right as soon as it is back" {
   local node
   store_keys
@@ -123,6 +124,7 @@ changed_keys() {
   done
 }
 
+# bats test_tags=slow
 @test "where only one other owner answers beside one that has missed something, what is decided is listed" {
   local node
   store_keys
@@ -141,6 +143,7 @@ changed_keys() {
   for node in 1 2 3; do assert_lists "$node" "$(changed_keys)"; done
 }
 
+# bats test_tags=slow
 @test "a node that stands still does not keep a listing" {
   local node
   store_keys
@@ -157,6 +160,7 @@ has_all_owners() {
   [[ $owners == "$(printf 'node%s ' "${@:2}")" ]]
 }
 
+# bats test_tags=slow
 @test "keys that cannot be decided hide no others, and are marked" {
   local number=0 unknown=() node token
   put_text 1 folder/old old

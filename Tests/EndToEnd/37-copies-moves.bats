@@ -93,6 +93,7 @@ has_all() {
   assert_matches 'most copies of each value are left' "$output"
 }
 
+# bats test_tags=slow
 @test "what has lost two of three copies goes on from the third, and gets new ones" {
   start_three
   store_many 20 2
@@ -130,6 +131,7 @@ is_everywhere() {
   for node in 1 2 3; do [[ $(get "$node" "$1") == "$2" ]] || return 1; done
 }
 
+# bats test_tags=slow
 @test "a host that was down while the order of the list changed twice keeps its values, and no old ones come back" {
   local key
   start_three
@@ -148,6 +150,7 @@ is_everywhere() {
   assert_equal '' "$(find "$CLUSTER/node2" -path '*/aside/*' -type f)"
 }
 
+# bats test_tags=slow
 @test "where a value lies, and what a change would move, is told of all copies" {
   start_three
   store_many 10 2
@@ -161,14 +164,17 @@ is_everywhere() {
   assert_equal '[10,0,20]' "$(jq -c '[.values, .moved_values, ([.hosts[].leaving_values] | add)]' <<<"$output")"
 }
 
+# bats test_tags=slow
 @test "from one copy to three and back under clients, while who gets values is killed" {
   steps 123x1 123x3kill again2 123x1kill
 }
 
+# bats test_tags=slow
 @test "hosts join and leave where there are three copies, under clients, while who gets values is killed" {
   steps 123x3 1234x3kill 234x3kill 2345x3
 }
 
+# bats test_tags=slow
 @test "one disk and then another is lost under clients, while the host that is filled again is killed" {
   steps 123x3 wipe2kill wipe3 wipe1kill
 }

@@ -97,6 +97,7 @@ status_has() { status_text | grep -qE -- "$1"; }
   eventually 90 hold_the_same 50
 }
 
+# bats test_tags=slow
 @test "a host that is killed again and again amid repair gets there, while others write" {
   put_keys 1 1 60 2000
   kill_node 2
@@ -124,6 +125,7 @@ status_has() { status_text | grep -qE -- "$1"; }
 
 has_more_files() { (($(find "$CLUSTER/node$1/values" -type f | wc -l) != $2)); }
 
+# bats test_tags=slow
 @test "a value that a check finds damaged, and one that was cut off, are replaced by another owner's copies" {
   put_keys 1 1 3 500000
   eventually 30 hold_the_same 3
@@ -178,6 +180,7 @@ put_full() {
   if log_has 2 key=unknown; then return 1; fi
 }
 
+# bats test_tags=slow
 @test "damage is found by comparing after a start, and mended while another owner is down" {
   put_keys 1 1 2 5000
   eventually 30 hold_the_same 2
@@ -192,6 +195,7 @@ put_full() {
 
 mended() { [[ $(tree "$1") == "$2" ]]; }
 
+# bats test_tags=slow
 @test "what all hosts hold as deleted is forgotten by all, and what is put again stays" {
   put_keys 1 1 20 1000
   delete_keys 2 1 20
@@ -219,6 +223,7 @@ was_deleted_before() {
   (($(date +%s) - ${newest%.*} > $2))
 }
 
+# bats test_tags=slow
 @test "a host that was away while values were deleted keeps the others from forgetting that, and brings none back" {
   put_keys 1 1 10 1000
   eventually 30 hold_the_same 10

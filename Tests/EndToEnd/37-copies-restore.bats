@@ -93,6 +93,7 @@ have_saved() { put 1 other new && [[ $CLUSTER/node2/layout -nt changed && $CLUST
   tell_the_latest
 }
 
+# bats test_tags=slow
 @test "a disk that is put back to a backup of a minute ago brings nothing back" {
   local number version
   change_after_backup
@@ -118,6 +119,7 @@ have_saved() { put 1 other new && [[ $CLUSTER/node2/layout -nt changed && $CLUST
   tell_the_latest
 }
 
+# bats test_tags=slow
 @test "a copy of a data directory that runs under the same name elsewhere has no vote, and the original goes on" {
   assert_equal key "$(put 1 key old)"
   # From here on nodes hang, and every request is repeated until it succeeds.

@@ -122,6 +122,7 @@ trusts() { ! grep -F "node$2 (" "$CLUSTER/node$1.log" | grep ' react' | tail -n 
   done
 }
 
+# bats test_tags=slow
 @test "a PUT that comes once more by its idempotency key is done once, whichever node is asked" {
   local again=(--header 'Idempotency-Key: "3f1c"' --header 'If-None-Match: *') value
   for value in small old; do
@@ -250,6 +251,7 @@ trusts() { ! grep -F "node$2 (" "$CLUSTER/node$1.log" | grep ' react' | tail -n 
   for node in 3 4; do assert_equal 503 "$(status "$node" GET --header 'Kvnode-Consistency: any')"; done
 }
 
+# bats test_tags=slow
 @test "an owner that hangs is not waited for, neither with values nor with votes" {
   local node
   store 4 old >/dev/null
@@ -287,6 +289,7 @@ start_on_small_disks() {
   start_cluster
 }
 
+# bats test_tags=slow
 @test "a value is replaced again and again where the owners' disks have room for two" {
   start_on_small_disks
   random_file large 16000000
@@ -295,6 +298,7 @@ start_on_small_disks() {
 }
 
 # What is deleted must make room also where not a block is left for the deletion's own record.
+# bats test_tags=slow
 @test "owners whose disks are full to the last block delete, and have their space back" {
   local node
   start_on_small_disks
@@ -320,6 +324,7 @@ start_on_small_disks() {
 
 has_space() { (($(df --block-size=1 --output=avail "$CLUSTER/node$1" | tail -n 1) > 7000000)); }
 
+# bats test_tags=slow
 @test "an owner whose disk is full keeps nothing from being stored" {
   local node full
   for full in 1 3; do
@@ -343,6 +348,7 @@ has_space() { (($(df --block-size=1 --output=avail "$CLUSTER/node$1" | tail -n 1
   done
 }
 
+# bats test_tags=slow
 @test "an owner that comes back with an empty disk keeps no request waiting while it is filled" {
   local node
   store 4 old >/dev/null

@@ -1,5 +1,7 @@
 # Encrypted connections that have nothing to say any more: 10,000, or as many as the limit of open files allows.
 
+# bats file_tags=slow
+
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load support

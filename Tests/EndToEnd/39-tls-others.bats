@@ -64,6 +64,7 @@ PYTHON
   get 4 gone | cmp - value
 }
 
+# bats test_tags=slow
 @test "the classic dialect by openssl s_client, ncat and socat" {
   start_cluster
   random_file value 10000000
@@ -123,6 +124,7 @@ passes_values() {
   passes_values 8443
 }
 
+# bats test_tags=slow
 @test "behind HAProxy that encrypts on both sides, by the guide" {
   require haproxy
   start_cluster
@@ -162,6 +164,7 @@ CONFIGURATION
   done
 }
 
+# bats test_tags=slow
 @test "testssl.sh finds nothing above a remark" {
   require testssl
   start_node 1

@@ -68,6 +68,7 @@ send_as() {
 # claims N: the fields of a request that node N relays.
 claims() { printf '%s\n' -H "Kvnode-Relayed-By: node$1" -H "Kvnode-Peers: $(fingerprint 1)"; }
 
+# bats test_tags=slow
 @test "nodes come to encrypt one by one, and then all must, without a request that fails" {
   random_file value 300000
   start_cluster
@@ -101,6 +102,7 @@ claims() { printf '%s\n' -H "Kvnode-Relayed-By: node$1" -H "Kvnode-Peers: $(fing
   for _ in {1..3}; do get 2 "$own" | cmp - value; done
 }
 
+# bats test_tags=slow
 @test "a reload whose files cannot be used is refused, and nothing goes on in clear text that was not to" {
   use_tls 1 Peers=no
   start_node 1
@@ -181,6 +183,7 @@ claims() { printf '%s\n' -H "Kvnode-Relayed-By: node$1" -H "Kvnode-Peers: $(fing
     "$(get 2 "$own")"
 }
 
+# bats test_tags=slow
 @test "copies, repair and listings go encrypted" {
   for node in "${NODES[@]}"; do use_tls "$node" Peers=required; done
   configure all cluster '[Cluster]' Replicas=3
@@ -215,6 +218,7 @@ nothing_is_missing() {
   for node in "${NODES[@]}"; do has_metric "$node" kvnode_keys_behind 0 || return 1; done
 }
 
+# bats test_tags=slow
 @test "a host that was let go learns that it may go, and is no node any more" {
   # It comes from 127.0.0.1, as all do here.
   make_certificate 4 ours "IP:127.0.0.4,DNS:node4"

@@ -60,6 +60,7 @@ has_subject() { [[ $(subject) == "$1" ]]; }
   done
 }
 
+# bats test_tags=slow
 @test "the classic dialect over TLS: an announced end is one, a connection that is cut off is not" {
   start_cluster
   random_file value 3000000
@@ -141,6 +142,7 @@ except (ssl.SSLEOFError, ConnectionResetError):
   done
 }
 
+# bats test_tags=slow
 @test "copies, and tokens, over TLS" {
   : >"$CLUSTER/tokens"
   head -c 32 /dev/urandom | base64 >"$CLUSTER/secret"
@@ -450,6 +452,7 @@ for attempt in range(20):
 PY
 }
 
+# bats test_tags=slow
 @test "a client that goes away in the midst of changing its keys is let go" {
   start_node 1
   for _ in {1..4}; do timeout 60 /usr/bin/python3 "$HELPERS/tls_key_updates.py" 127.0.0.1 "$certificate"; done

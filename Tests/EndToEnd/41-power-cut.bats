@@ -49,20 +49,24 @@ has_kept() {
   assert_matches "acknowledged=[0-9]{2,} .* unmountable=$2 violations=0" "$report"
 }
 
+# bats test_tags=slow
 @test "whatever a disk's cache loses in a power cut: every acknowledged value is there, and whole" {
   has_kept defaults 0
 }
 
+# bats test_tags=slow
 @test "the same while values are packed, unpacked, read and deleted, and the packer is killed" {
   run alone recorded_disk.py "${KVNODE_RECORDED_CUTS:-100}" full defaults packing
   assert_matches 'unmountable=0 violations=0.packed=[0-9]{2,}' "$output"
 }
 
 # The file system itself may need fsck then.
+# bats test_tags=slow
 @test "the same on an ext4 that commits its journal asynchronously" {
   has_kept data=writeback,journal_async_commit '[0-9]+'
 }
 
+# bats test_tags=slow
 @test "control: with Durability=relaxed a disk's cache does lose something, and the test sees it" {
   run alone recorded_disk.py 10 relaxed defaults
   echo "$output"

@@ -171,6 +171,7 @@ prepare_injection() {
 }
 
 # What it makes anew after a crash does not fit either. A write through a mapping would end it (SIGBUS).
+# bats test_tags=slow
 @test "a node that crashed and starts on a full disk serves what is there, and DEL makes room" {
   mount_disk 48M
   start_both
@@ -244,6 +245,7 @@ goes_by() { (($(curl -sS -m 5 "http://127.0.0.$1:7776/?status" | jq .layout) >= 
   nothing_staged
 }
 
+# bats test_tags=slow
 @test "a value is replaced again and again where the disk has room for two" {
   mount_disk 64M
   start_both
@@ -387,6 +389,7 @@ has_name() { cmp -s "$(value_path "$1")" "$2"; }
   assert_matches 'the store is read-only' "$(cat http.out)"
 }
 
+# bats test_tags=slow
 @test "other calls of a PUT that fail: an error, the old value stays, and the next PUT works; a full disk is tried twice" {
   mount_disk 64M
   start_node 1
@@ -439,6 +442,7 @@ EOF
   assert_equal "ERROR: GET $key: no such key" "$(get 1 "$key")"
 }
 
+# bats test_tags=slow
 @test "a splice that fails in the relay: an error or a reset, never a wrong value, and the next request works" {
   prepare_injection
   random_file value 3000000
@@ -532,6 +536,7 @@ thaw() {
   rm freezer.pid
 }
 
+# bats test_tags=slow
 @test "a disk that hangs: health says so, relays through the node and its admin pages answer, and all goes on after" {
   mount_disk 64M
   start_both
@@ -577,6 +582,7 @@ forget_blocks() { blockdev --flushbufs "$(losetup --associated device --noheadin
 device_is_free() { [[ -z $(losetup --associated device) ]]; }
 
 # Freezing stops writes alone. ext4 keeps long fields in a block besides the file, which is not in memory for as long.
+# bats test_tags=slow
 @test "a disk whose reads hang: GETs wait for it, and all that needs no disk goes on, what was read before too" {
   mount_fault_disk 64M
   start_both
@@ -618,6 +624,7 @@ device_is_free() { [[ -z $(losetup --associated device) ]]; }
   eventually 10 health_is 2 '^ok 200$'
 }
 
+# bats test_tags=slow
 @test "a disk that hangs does not keep the node from finding other nodes by name" {
   mount_disk 64M
   sed -i 's/^node1=127.0.0.1:/node1=localhost:/' "$CLUSTER"/node[12].conf
@@ -664,6 +671,7 @@ all_puts_have_come() { (($(find "$DISK/data/values" "$DISK/data/staging" -type f
 # Drops what the kernel holds of the stored value in memory, so that the next GET is of the disk.
 forget_value() { dd if="$(value_path "$key")" iflag=nocache count=0 status=none; }
 
+# bats test_tags=slow
 @test "beside PUTs that wait for a slow disk's syncs, GETs of what is there and of what is not do not wait" {
   # No sync ends before the injection does: a GET that waited for one would get no answer.
   start_puts_on_slow_disk 3600 0
@@ -733,6 +741,7 @@ forget_value() { dd if="$(value_path "$key")" iflag=nocache count=0 status=none;
   done
 }
 
+# bats test_tags=slow
 @test "a flipped bit is found by kvctl check, named, and taken out of the way with --repair" {
   if [[ ! -x $KVCTL ]]; then skip "there is no $KVCTL"; fi
   start_node 1

@@ -287,6 +287,7 @@ has_moved() {
   [[ $(in_here curl --silent "http://10.77.0.$1:7776/?status" | jq -r '.layout > 1 and .progress == null') == true ]]
 }
 
+# bats test_tags=slow
 @test "a value that comes while its key gets another owner, behind a slow link, is stored, and the key is read meanwhile" {
   local length
   # With two hosts on the list it is the second one's.
@@ -452,6 +453,7 @@ send_away() {
   wait "$stranger" 2>/dev/null || true
 }
 
+# bats test_tags=slow
 @test "in the owner's place something speaks rubbish: an error that says so, or a reset, and never a success" {
   # Several of them never stop by themselves.
   configure 1 limits '[Limits]' IdleTimeout=2s
@@ -519,6 +521,7 @@ EOF
   assert_matches 'counter packets [1-9]' "$(in_there nft list table inet fault)"
 }
 
+# bats test_tags=slow
 @test "a name that cannot be resolved is an error in time; one that no longer can is used as it was known" {
   configure 1 limits '[Limits]' ConnectTimeout=3s
   # The resolver waits for longer than the clients do.

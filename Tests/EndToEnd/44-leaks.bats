@@ -1,6 +1,8 @@
 # After a minute of traffic of every kind, much of it broken off, everything is back where it was: descriptors, pipes,
 # threads, memory, files in staging/. With KVNODE_LONG=1 it is ten minutes.
 
+# bats file_tags=slow
+
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load support

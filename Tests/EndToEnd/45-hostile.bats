@@ -122,6 +122,7 @@ refused_slow() { (($(grep -c 'refused: no complete request within' "$CLUSTER/nod
   eventually 10 has_at_most_connections 1 20
 }
 
+# bats test_tags=slow
 @test "thousands of idle connections, silent and kept alive, cost little and keep nobody out" {
   # Dealt out to as many nodes as it takes.
   most=$(as_many_as "$IDLE_COUNT")
@@ -152,6 +153,7 @@ refused_slow() { (($(grep -c 'refused: no complete request within' "$CLUSTER/nod
   done
 }
 
+# bats test_tags=slow
 @test "idle encrypted connections cost little more, and keep nobody out" {
   mkdir "$CLUSTER/pem"
   make_authority ours
@@ -171,6 +173,7 @@ refused_slow() { (($(grep -c 'refused: no complete request within' "$CLUSTER/nod
   eventually 20 has_at_most_connections 1 20
 }
 
+# bats test_tags=slow
 @test "connections that come and go, thousands of them, leave nothing behind" {
   start_nodes 1 2
   serves_others 1 2
@@ -196,6 +199,7 @@ EOF
   serves_others 1 2
 }
 
+# bats test_tags=slow
 @test "a value that never ends is refused at MaxValueSize= in every way, and nothing of it stays" {
   configure all size '[Limits]' MaxValueSize=16M
   start_nodes 1 2
@@ -216,6 +220,7 @@ EOF
   for node in 1 2; do memory_stays_below $node 100; done
 }
 
+# bats test_tags=slow
 @test "heads and lines of any size are refused at their limit, not kept" {
   start_nodes 1
   head -c 200M /dev/zero | tr '\0' y >endless
@@ -246,6 +251,7 @@ EOF
   serves_others 1 2
 }
 
+# bats test_tags=slow
 @test "thousands of slow readers and writers do not stop a fast one, and hold no memory" {
   count=$(as_many_as "$SLOW_COUNT")
   start_nodes 1 2
@@ -265,6 +271,7 @@ EOF
   done
 }
 
+# bats test_tags=slow
 @test "requests without end on connections that read no answer are not taken in" {
   start_nodes 1 2
   assert_equal "$key" "$(put 1 "$key" value)"
@@ -277,6 +284,7 @@ EOF
 # is_answered URL: with 200. The pipelining clients go on until they are told to leave.
 is_answered() { assert_equal 200 "$(curl --silent --max-time 60 --output got --write-out '%{http_code}' "$1")"; }
 
+# bats test_tags=slow
 @test "clients that pipeline requests without end and read every answer, one a thread, keep nobody out" {
   # A node has so many threads that wait for connections; no request of these clients makes one wait.
   threads=$(nproc)

@@ -1,6 +1,8 @@
 # The parsers under inputs that libFuzzer makes up, ten seconds each: see Fuzzing/run, which goes on for longer.
 # KVNODE_FUZZING_SECONDS says how long instead.
 
+# bats file_tags=slow
+
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load support

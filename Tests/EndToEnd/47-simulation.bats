@@ -36,6 +36,7 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   assert_matches '10000 schedules, 0 violations.*writes done: [0-9]{4,}.*purges: [0-9]{4,}' "$output"
 }
 
+# bats test_tags=slow
 @test "control: every rule that is left out is missed" {
   run simulate --mutants
   echo "$output"
@@ -56,6 +57,7 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   for mutant in Tests/NodeMutants/*.patch; do patch --dry-run --strip 1 --fuzz 0 <"$mutant"; done
 }
 
+# bats test_tags=slow
 @test "in no order of the requests of two rounds, with a restart, is anybody told what does not hold" {
   run simulate --exhaust
   echo "$output"
@@ -63,6 +65,7 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   assert_equal 3 "$(grep -cE ': [0-9]{6,} moments, all right$' <<<"$output")"
 }
 
+# bats test_tags=slow
 @test "control: among all orders is one in which a promise that a restart forgets does harm" {
   run simulate --exhaust --without keepsHorizon
   echo "$output"

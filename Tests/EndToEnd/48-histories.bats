@@ -65,6 +65,7 @@ PYTHON
   assert_matches 'k get b2999' "$output"
 }
 
+# bats test_tags=slow
 @test "what a cluster in peace answers its clients can be explained" {
   start_audit 60
   end_audit
@@ -77,6 +78,7 @@ PYTHON
   done
 }
 
+# bats test_tags=slow
 @test "control: a value that is lost, and one with wrong bytes, are found" {
   start_audit 5
   rm "$(value_file still7.0 still7.0)"
@@ -102,6 +104,7 @@ require_root() {
   fi
 }
 
+# bats test_tags=slow
 @test "with three copies there is an order while hosts are killed, stopped, cut off and taken from the list" {
   require_root
   local seconds=40
@@ -109,6 +112,7 @@ require_root() {
   nemesis "$seconds"
 }
 
+# bats test_tags=slow
 @test "control: that more disks than one are put back to what they were before is found" {
   require_root
   run nemesis 4 rollback

@@ -1,5 +1,7 @@
 # The values on the page, used like files in a file manager, in a real browser (helpers/page_files.py).
 
+# bats file_tags=slow
+
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load support

@@ -29,6 +29,7 @@ has_copies() { [[ $(curl --silent 'http://127.0.0.1:7776/?layout' | jq .current.
 
 has_layout() { curl --silent --fail --output has_layout "http://127.0.0.1:$PORT/?layout"; }
 
+# bats test_tags=slow
 @test "the admin port shows the cluster and when a disk will be full, and leads to the values" {
   # In the last week node 2 has used a fifth of what is free now.
   printf 'kvnode growth 1\n%s 0\n%s %s\n' $((EPOCHSECONDS - 7 * 86400)) $((EPOCHSECONDS - 60)) \
@@ -37,6 +38,7 @@ has_layout() { curl --silent --fail --output has_layout "http://127.0.0.1:$PORT/
   look cluster admin node2
 }
 
+# bats test_tags=slow
 @test "a new cluster says first that it does not serve yet, and which host is missing" {
   rm -rf "$CLUSTER"/node?
   for node in 1 2 4; do launch_node "$node"; done
@@ -46,16 +48,19 @@ has_layout() { curl --silent --fail --output has_layout "http://127.0.0.1:$PORT/
   look cluster admin
 }
 
+# bats test_tags=slow
 @test "of 50 hosts those in trouble come first, and equal problems are one" {
   start_cluster
   look cluster crowd
 }
 
+# bats test_tags=slow
 @test "a host that is killed is an alarm with a remedy, and a node that is killed leads to the others" {
   start_with_copies
   look cluster glance "$(node_pid 3)" "$(node_pid 1)"
 }
 
+# bats test_tags=slow
 @test "a host that hangs, lists that differ and a change that waits are told, each with what to do" {
   # Here a host does hang.
   rm "$CLUSTER"/node?.conf.d/00-patience.conf
@@ -68,6 +73,7 @@ EOF
   look cluster troubles "$(node_pid 3)" "$(node_pid 4)" "$PWD/leave"
 }
 
+# bats test_tags=slow
 @test "a disk that is full, one that has failed and a value that is damaged are told, each with what to do" {
   configure 2 full '[Node]' MinFree=99%
   start_cluster
@@ -82,12 +88,14 @@ EOF
   look cluster disks
 }
 
+# bats test_tags=slow
 @test "with one host down and another full, the page says that uploads fail, and counts each value once" {
   configure 2 full '[Node]' MinFree=99%
   start_with_copies
   look cluster shortage "$(node_pid 3)" "$(node_pid 4)"
 }
 
+# bats test_tags=slow
 @test "a host that is added fills, and how long that takes is told" {
   rm -rf "$CLUSTER"/node?
   configure all slow '[Limits]' MoveRate=1M
@@ -105,11 +113,13 @@ EOF
   look cluster moving "$(node_pid 1)" "$(node_pid 2)" "$(node_pid 3)"
 }
 
+# bats test_tags=slow
 @test "all is reached and done by keys alone" {
   start_cluster
   look cluster keyboard
 }
 
+# bats test_tags=slow
 @test "a key that cannot be decided is marked beside the others" {
   local number=0
   start_with_copies
@@ -127,6 +137,7 @@ EOF
   look values marked "u$number" ''
 }
 
+# bats test_tags=slow
 @test "a host that cannot read a directory of its values is named beside the others" {
   local long
   long=$(printf 'k%.0s' {1..300})
@@ -140,6 +151,7 @@ EOF
   look values marked '' "node$(owner_of "$long")"
 }
 
+# bats test_tags=slow
 @test "what nodes keep for themselves is not shown" {
   configure_s3
   start_cluster
@@ -152,26 +164,31 @@ EOF
   look values browse "$PWD"
 }
 
+# bats test_tags=slow
 @test "files and folders are stored, over what is there only if one says so; cancelled, and tried again" {
   start_cluster
   look values upload "$PWD"
 }
 
+# bats test_tags=slow
 @test "keys of every odd character are shown, fetched by the commands that are copied, and deleted" {
   start_cluster
   look strangers odd "$PWD" "${KVNODE%/*}/kvctl"
 }
 
+# bats test_tags=slow
 @test "nothing runs that stands in keys, types, values and what another node says" {
   start_with_copies
   look strangers hostile "$(node_pid 4)"
 }
 
+# bats test_tags=slow
 @test "a page of another origin changes nothing, and a name that somebody gave this address is refused" {
   start_cluster
   look strangers foreign
 }
 
+# bats test_tags=slow
 @test "it asks for a token, keeps it for the tab alone, and forgets it" {
   kvctl=${KVNODE%/*}/kvctl
   token=$("$kvctl" token new looker --allow all --file "$PWD/tokens")
@@ -180,6 +197,7 @@ EOF
   look strangers token "$token"
 }
 
+# bats test_tags=slow
 @test "100,000 values side by side are listed, sorted and searched" {
   /usr/bin/python3 "$HELPERS/keyspace.py" "$CLUSTER" 100000
   start_cluster
@@ -187,6 +205,7 @@ EOF
   look values many
 }
 
+# bats test_tags=slow
 @test "axe-core objects to nothing, in any view, light and dark, wide and narrow" {
   axe=$("$HELPERS/fetch-axe") || skip 'axe-core cannot be had from PyPI'
   start_cluster

@@ -168,6 +168,7 @@ compose() { http -T list -H 'Kvnode-Compose: yes' "${node[@]}" "${@:3}" "$(url "
   eventually 5 staging_is_empty 1
 }
 
+# bats test_tags=slow
 @test "a part that is damaged is not made into a value that looks whole" {
   random_file part 100000
   store_part 1 "$(at "$own" 1)" part >list
@@ -256,6 +257,7 @@ fetches() { cat "$CLUSTER"/node?.log | grep -F 'op=GET' | grep -cE "key=$own( |$
   assert_equal 1 "$(fetches)"
 }
 
+# bats test_tags=slow
 @test "an owner that is down, is killed in the midst, or hangs keeps no value from being made, and gets it later" {
   start_copies 3000000
   kill_node 3

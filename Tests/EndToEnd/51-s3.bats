@@ -56,6 +56,7 @@ field() { awk -v name="$1:" 'tolower($1) == name { sub(/^[^ ]* /, ""); sub(/\r$/
   assert_matches '<Key>by-nc</Key>.*<Key>by-s3</Key>' "$(cat body)"
 }
 
+# bats test_tags=slow
 @test "a wrong secret, an unknown key, a missing permission and a signature that somebody has changed are told apart" {
   s3 1 access -X PUT
   secret=somebody-elses-secret refuses SignatureDoesNotMatch 403 1 access
@@ -107,6 +108,7 @@ print(base64.b64encode(zlib.crc32(sys.stdin.buffer.read()).to_bytes(4, "big")).d
   sent=UNSIGNED-PAYLOAD refuses NoSuchKey 404 1 chunks/y
 }
 
+# bats test_tags=slow
 @test "a download goes on only where the object is still the same, and is called what its link says" {
   s3 1 links -X PUT
   random_file value 100000
@@ -319,6 +321,7 @@ upload() {
   assert_equal 204 "$(s3 2 "restic/z?uploadId=$id" -X DELETE)"
 }
 
+# bats test_tags=slow
 @test "HEAD heeds a range, through every node" {
   local node
   s3 1 heads -X PUT
@@ -385,6 +388,7 @@ upload() {
 # tags_by_md5 PATH FILE
 tags_by_md5() { [[ $(s3 1 "$1" --upload-file "$2") == 200 && $(field etag) == "\"$(md5sum "$2" | cut -d ' ' -f 1)\"" ]]; }
 
+# bats test_tags=slow
 @test "uploads are listed by groups and pages, and parts with their checksums" {
   s3 1 pages -X PUT
   for key in a/1 a/2 b/1 c; do s3 1 "pages/$key?uploads" -X POST -H 'x-amz-checksum-algorithm: CRC32'; done
@@ -448,6 +452,7 @@ has_no_uploads() { (($(uploads "$1") == 0)); }
 
 has_expired() { (($(for node in "${NODES[@]}"; do metric "$node" kvnode_expired_uploads_total; done | paste -sd+) >= $1)); }
 
+# bats test_tags=slow
 @test "an unfinished upload is given up, with its parts, and so is a resumable one" {
   configure all expiry '[S3]' UploadExpiry=1min
   for node in "${NODES[@]}"; do kill -HUP "$(node_pid "$node")"; done
@@ -467,6 +472,7 @@ has_expired() { (($(for node in "${NODES[@]}"; do metric "$node" kvnode_expired_
   assert_equal '' "$(find "$CLUSTER"/node?/values -size 300000c)"
 }
 
+# bats test_tags=slow
 @test "an upload in parts has a minute or more" {
   configure all expiry '[S3]' UploadExpiry=1min
   run "$KVNODE" --config "$CLUSTER/node1.conf" --check-config
@@ -479,6 +485,7 @@ has_expired() { (($(for node in "${NODES[@]}"; do metric "$node" kvnode_expired_
 
 encrypts() { curl --silent --fail --cacert "$CLUSTER/pem/ours.pem" "https://$(node_address "$1"):$PORT/?health"; }
 
+# bats test_tags=slow
 @test "all of it goes over TLS too" {
   mkdir "$CLUSTER/pem"
   make_authority ours

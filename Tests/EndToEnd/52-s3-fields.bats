@@ -40,6 +40,7 @@ described() {
   for name in "$@"; do sed -n "s/^$name: /$name: /Ip" answer; done
 }
 
+# bats test_tags=slow
 @test "tags and metadata change in place, through every node, and readers go on" {
   start_cluster
   store_large
@@ -86,6 +87,7 @@ described() {
   s3_curl "$ENDPOINT/fields/large" | cmp - value
 }
 
+# bats test_tags=slow
 @test "an owner that is killed has the old tags or the new ones, and all that were acknowledged" {
   start_cluster
   store_large
@@ -114,6 +116,7 @@ described() {
 
 has_acknowledged() { (($(cat acknowledged) >= $1)); }
 
+# bats test_tags=slow
 @test "an object gets its tags although others write it all the time" {
   start_cluster
   s3_curl -X PUT "$ENDPOINT/fields"
@@ -148,6 +151,7 @@ copies_agree() {
   [[ $(copies -exec getfattr --absolute-names --encoding base64 --name user.kvnode.type {} + | grep ^user | uniq -c) =~ ^\ +3\  ]]
 }
 
+# bats test_tags=slow
 @test "with copies the tags change in place too, and an owner that was down gets them" {
   start_with_copies
   local before places node
@@ -168,6 +172,7 @@ copies_agree() {
   for node in "${NODES[@]}"; do s3_curl "$(url "$node" fields/large)" | cmp - value; done
 }
 
+# bats test_tags=slow
 @test "an owner that is killed between the new version and its fields has both after its start" {
   start_with_copies
   local file node

@@ -1,6 +1,8 @@
 # More programs that people have for S3: MinIO's mc, what is built on minio-go, s5cmd, polars and a browser. Against three copies on
 # four nodes, of which one is killed in the midst.
 
+# bats file_tags=slow
+
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load support

@@ -77,6 +77,7 @@ described() {
   assert_equal 'kvnode 1' "$(cat "$CLUSTER/node1/format")"
 }
 
+# bats test_tags=slow
 @test "zstd reads what kvctl packs, and nodes read what zstd packs" {
   start_cluster
   "$HELPERS/seekable.py" "$KVCTL" "$CLUSTER/node1.conf" "$CLUSTER" 42
@@ -189,6 +190,7 @@ PYTHON
   is_packed "$(value_file logs/one logs%2Fone)"
 }
 
+# bats test_tags=slow
 @test "other hosts get plain bytes of a packed value, and a damaged packed copy is mended from packed ones" {
   local node
   start_packed

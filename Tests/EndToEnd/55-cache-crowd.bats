@@ -19,8 +19,10 @@ owner_sends() {
 # On a busy machine the next host may lose patience too.
 @test "a host whose source stands still goes on at the owner" { owner_sends '[34]' STOP; }
 
+# bats test_tags=slow
 @test "a cache gives way amid a transfer, and its client and the next host go on at the owner" { owner_sends '[34]' room; }
 
+# bats test_tags=slow
 @test "twenty hosts get no old byte of a value that is replaced a thousand times" {
   require_free_ports
   run timeout 850 "$HELPERS/replaced.py" "$KVNODE" "$BATS_TEST_TMPDIR"

@@ -129,6 +129,7 @@ flip() { printf 'not so' | dd of="$1" bs=1 seek="$2" conv=notrunc status=none; }
   eventually 30 has_cached 0
 }
 
+# bats test_tags=slow
 @test "the cache outlasts its node, and what is damaged or incomplete in it is thrown away" {
   start
   warm "$key"
@@ -149,6 +150,7 @@ flip() { printf 'not so' | dd of="$1" bs=1 seek="$2" conv=notrunc status=none; }
   has_cached 1
 }
 
+# bats test_tags=slow
 @test "a value that arrives with a wrong checksum is thrown away, and that is told" {
   start
   ask 1 "$key" --upload-file value
@@ -194,6 +196,7 @@ flip() { printf 'not so' | dd of="$1" bs=1 seek="$2" conv=notrunc status=none; }
   ask 2 "$key" | cmp value
 }
 
+# bats test_tags=slow
 @test "a host that gets weight=0 hands its values over, relays and caches; no listing needs it" {
   local node own
   start

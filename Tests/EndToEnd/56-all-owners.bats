@@ -1,5 +1,7 @@
 # kvctl fetches a large value from all its owners at once.
 
+# bats file_tags=slow
+
 load support
 
 arrives_whole() {

@@ -43,6 +43,7 @@ readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
   assert_equal "0 $PART_BYTES $((2 * PART_BYTES))" "$(awk '$1 == "part" && $5 ~ /^node/ { print $2 }' where | paste -sd ' ')"
 }
 
+# bats test_tags=slow
 @test "a value of unknown length is one file up to the limit, and in parts above it, through its owner and through others" {
   local key
   key=$(key_owned_by 1 key)
@@ -60,6 +61,7 @@ readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
   staging_is_empty 1
 }
 
+# bats test_tags=slow
 @test "conditions name a value in parts by the checksum of all its bytes, and its parts go once it is replaced" {
   start_cluster
   echo small >small
@@ -76,6 +78,7 @@ readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
   eventually 30 has_part_files 0
 }
 
+# bats test_tags=slow
 @test "a value that is refused, cut short or not what was stated leaves nothing, and the old one stays" {
   start_cluster
   echo old >old
@@ -104,6 +107,7 @@ readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
   [[ ! -e fetched ]]
 }
 
+# bats test_tags=slow
 @test "parts stay while the hosts with their list cannot be asked, while they are being uploaded, and for their readers" {
   local key other
   key=$(key_owned_by 1 key) other=$(key_owned_by 2 other)
@@ -127,6 +131,7 @@ readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
 # has_swept_beside N KEY: another node than N has removed parts of that key.
 has_swept_beside() { grep -h 'that no value needs' "$CLUSTER"/node[!"$1"].log | grep -qF "$2"; }
 
+# bats test_tags=slow
 @test "kvctl sends parts to all hosts and fetches them from there, and goes on with a download" {
   start_cluster
   "$KVCTL" put key "$LARGE" --config "$CLUSTER/node1.conf"
@@ -143,6 +148,7 @@ has_swept_beside() { grep -h 'that no value needs' "$CLUSTER"/node[!"$1"].log | 
   "$KVCTL" get other --node 127.0.0.4 | cmp - "$LARGE"
 }
 
+# bats test_tags=slow
 @test "clients of S3 store a value in parts at once or in parts of their own, and copy and tag it" {
   local md5 aws=(/usr/bin/aws --endpoint-url "$(url 2 '')")
   export AWS_ACCESS_KEY_ID=any AWS_SECRET_ACCESS_KEY=any AWS_DEFAULT_REGION=us-east-1 AWS_EC2_METADATA_DISABLED=true
@@ -166,6 +172,7 @@ has_swept_beside() { grep -h 'that no value needs' "$CLUSTER"/node[!"$1"].log | 
   eventually 30 has_part_files 9
 }
 
+# bats test_tags=slow
 @test "parts are packed, cached and checked like other values, and put together without kvnode" {
   local node key=film
   configure 4 cache '[Node]' Cache=1G
@@ -201,6 +208,7 @@ has_swept_beside() { grep -h 'that no value needs' "$CLUSTER"/node[!"$1"].log | 
 
 has_layout() { curl --silent "$(url 1 '?cluster')" | jq -e '.nodes | all(.layout and (.progress | not))' >/dev/null; }
 
+# bats test_tags=slow
 @test "a value that no disk takes is stored, read and replaced under readers; in the long form also moved and deleted" {
   if ((EUID != 0)); then skip 'mounting needs root'; fi
   local scale=(160 400 4)

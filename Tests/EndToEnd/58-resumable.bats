@@ -138,6 +138,7 @@ start_cutter() {
   has_part_files 3
 }
 
+# bats test_tags=slow
 @test "kvctl brings a file whole over a link that is cut again and again" {
   local file=$LARGE cut_bytes=30000000
   if [[ ${KVNODE_LONG-} ]]; then
@@ -191,6 +192,7 @@ completes() { state 1 >/dev/null && [[ $(append 1 "$(field Upload-Offset)" "$LAR
 
 has_bytes() { [[ $(state 1) =~ ^204\ ..\ [1-9] ]]; }
 
+# bats test_tags=slow
 @test "the page brings a file whole over such a link" {
   configure all page '[HTTP]' Page=yes
   start_cluster

@@ -2,6 +2,8 @@
 # Eight clients on four machines PUT and GET without pause while nodes restart, reload, are upgraded and crash:
 # no connection is refused, and what was acknowledged reads back.
 
+# bats file_tags=slow
+
 # nodes comes from machines.bash.
 # shellcheck disable=SC2154
 load machines

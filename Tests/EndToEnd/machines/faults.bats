@@ -1,6 +1,8 @@
 #!/usr/bin/env bats
 # A disk that is full, a machine that is cut off.
 
+# bats file_tags=slow
+
 # nodes and here come from machines.bash.
 # shellcheck disable=SC2154
 load machines

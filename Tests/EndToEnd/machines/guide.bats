@@ -2,6 +2,8 @@
 # What the documents tell administrators to type, as it stands there, on hosts as they would have them: three bare machines that
 # become the cluster of the README, and a fourth that serves alone before it joins them. The tests go on from each other.
 
+# bats file_tags=slow
+
 # here comes from machines.bash.
 # shellcheck disable=SC2016,SC2094,SC2154 # Expanded in the machines.
 load machines

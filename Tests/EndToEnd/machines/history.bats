@@ -7,6 +7,8 @@
 # KVNODE_TROUBLE_SECONDS is how long troubles come by chance (600), KVNODE_TROUBLE_SEED which. Where
 # KVNODE_EVIDENCE names a directory, what a failed run leaves is kept in it.
 
+# bats file_tags=slow
+
 # nodes and here come from machines.bash.
 # shellcheck disable=SC2154
 load machines

@@ -2,6 +2,8 @@
 # Hosts are added and removed while clients of both dialects write, read, delete and count through all of them, and
 # while nodes are killed, cut off, installed anew and out of space: what the clients were told has to go together.
 
+# bats file_tags=slow
+
 # nodes and here come from machines.bash.
 # shellcheck disable=SC2154
 load machines

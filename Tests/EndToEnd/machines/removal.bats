@@ -1,6 +1,8 @@
 #!/usr/bin/env bats
 # apt remove and apt purge: the service goes, the values stay.
 
+# bats file_tags=slow
+
 # nodes comes from machines.bash.
 # shellcheck disable=SC2154
 load machines

@@ -1,6 +1,8 @@
 #!/usr/bin/env bats
 # Reload, watchdog, reboot: systemd and the node between themselves.
 
+# bats file_tags=slow
+
 # nodes comes from machines.bash.
 # shellcheck disable=SC2154
 load machines

@@ -4,6 +4,8 @@
 # The old package is built from the last commit before layouts, which takes minutes: with KVNODE_LONG set, or where
 # KVNODE_OLD_DEB names the package, with kvctl's beside it.
 
+# bats file_tags=slow
+
 # nodes and here come from machines.bash.
 # shellcheck disable=SC2154
 load machines
