@@ -16,10 +16,10 @@ package struct StoreThreads: Sendable {
   var isCurrent: Bool { disk.isCurrent || arrivals.isCurrent }
 }
 
-/// The store chooses its threads. An `async` function of it can be called from anywhere.
+/// The store chooses its threads: what requests ask of it is `async`, and changes to them by itself.
 ///
 /// A transfer alternates between a socket and a file, and would change threads for each piece. So it runs as a whole inside
-/// `receiving` or `using`, and only there may it make the calls that block, which are not `async`.
+/// `receiving` or `using`, where it may open, stage and commit files. The store's periodic upkeep is started on `disk`.
 extension Store {
   /// Where the bytes of a file come from.
   package enum Origin: Sendable {

@@ -108,8 +108,14 @@ package struct Acceptors: Sendable {
     let left = questions.enumerated().compactMap { place, question in
       all[place] == nil ? voter(about: question.key, { isCurrent(question) }).map { (place, question, $0) } : nil
     }
-    let read = left.isEmpty ? [] : await registers.readNow(left.map(\.1.key)) { isCurrent(left[$0].1) }
-    for ((place, _, member), answer) in zip(left, read) { all[place] = answer.map { .register($0, member) } }
+    if !left.isEmpty {
+      let read = await registers.readNow(left.map(\.1.key)) { index in
+        // The disk may have lost its vote while the question has waited for a thread.
+        let (_, question, member) = left[index]
+        return voter(about: question.key) { isCurrent(question) } == member
+      }
+      for ((place, _, member), answer) in zip(left, read) { all[place] = answer.map { .register($0, member) } }
+    }
     return zip(all, questions).map { answer, question in answer ?? (isCurrent(question) ? .busy : otherLayout) }
   }
 
