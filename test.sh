@@ -31,7 +31,7 @@ readonly SUITES_AT_ONCE=$((EUID == 0 ? 2 * $(nproc) : 1))
 # What takes long begins early, so that none is left alone at the end.
 readonly LONG_SUITES=(
   36-layout 37-copies-moves 42-disk-faults 37-copies-repair 30-kvctl 45-hostile 49-page 17-limits 16-configuration
-  47-simulation 46-fuzzing 54-packing 57-parts 55-cache 55-cache-crowd
+  47-simulation 46-fuzzing 54-packing 57-parts 55-cache 55-cache-crowd 43-network-faults
 )
 # These set short timeouts: when they do want a processor, they come first.
 readonly PROMPT_SUITES=(13-errors 15-failures 31-kvctl-hung 43-network-faults 44-leaks)
@@ -171,12 +171,15 @@ PYTHON
 
 # All suites, several at a time.
 run_suites() {
-  local suite own_mounts=()
+  local suite own_mounts=() machine_files=()
   if ((EUID == 0)); then own_mounts=(unshare --mount); fi
   echo "== suites"
   fetch_clients
+  for suite in Tests/EndToEnd/machines/*.bats; do
+    if ! is_left_out "$suite"; then machine_files+=("$suite"); fi
+  done
   start_suite machines in_session "${own_mounts[@]}" env BATS_FORMATTER=cat "BATS_OPTIONS=${selection[*]}" \
-    Tests/EndToEnd/machines/run
+    Tests/EndToEnd/machines/run "${machine_files[@]}"
   for suite in "${LONG_SUITES[@]}"; do start_file "$suite" "$suite"; done
   for suite in "${ENCRYPTED_SUITES[@]}"; do start_file "encrypted-$suite" "$suite" KVNODE_TLS=1; done
   for suite in Tests/EndToEnd/*.bats; do
@@ -202,9 +205,12 @@ fetch_clients() {
 # start_file NAME SUITE [VARIABLE=VALUE]: runs a file of Tests/EndToEnd, unless all of it is left out.
 start_file() {
   local file=Tests/EndToEnd/$2.bats
-  if ((${#selection[@]} > 0)) && grep -qx '# bats file_tags=slow' "$file"; then return; fi
+  if is_left_out "$file"; then return; fi
   start_suite "$1" apart env "${@:3}" bats --formatter cat --timing "${selection[@]}" "$file"
 }
+
+# is_left_out FILE: none of its tests is to run. bats would report it as an empty suite, which counts as a failure.
+is_left_out() { ((${#selection[@]} > 0)) && grep -qx '# bats file_tags=slow' "$1"; }
 
 # start_suite NAME COMMAND...: runs bats suites once there are not too many running. bats must say which suite it is at.
 start_suite() {
