@@ -50,7 +50,7 @@ package final class Store: Sendable {
   /// What the file system's options cost, in a line; nil if there is nothing to tell.
   package let mountNotice: String?
   /// Closes large files that have lost their names; nil if the thread that calls may as well wait.
-  private let closer: FileCloser?
+  let closer: FileCloser?
   let openValues: OpenValues
   /// What was read beside the bytes of files.
   let knownRecords = KnownRecords()
@@ -114,13 +114,6 @@ package final class Store: Sendable {
     try votes.close()
   }
 
-  /// Fails if the disk takes no value of so many bytes, nor will once what was replaced before is gone from it.
-  package func checkRoom(for byteCount: Int) async throws(StoreError) {
-    try checkWritable()
-    if (try? checkSpace(for: byteCount)) != nil { return }
-    try await perform { () throws(StoreError) in try awaitSpace(for: byteCount) }
-  }
-
   /// Begins a value. Its length, where known, is reserved on the disk at once, unless it is written at once anyway. It can
   /// be committed as long as this node decides about its group alone, as it has since the epoch.
   package func stage(_ key: Key, byteCount: Int?, epoch: UInt64 = 0) throws(StoreError) -> StagedValue {
@@ -135,78 +128,9 @@ package final class Store: Sendable {
     return value
   }
 
-  /// Opens a key's value for reading, or nil if there is none. An overwritten or deleted value stays
-  /// readable for the requests that have opened it.
-  package func open(_ key: Key) throws(StoreError) -> StoredValue? {
-    let glimpse = knownRecords.glimpse(of: key)
-    guard let place = try openPlace(of: key), let value = try value(in: place) else { return nil }
-    guard knownRecords.isUnchanged(since: glimpse) else {
-      // Fields that have changed meanwhile may not go with the time that was read before them.
-      return try locks.withLock(for: key) { () throws(StoreError) in Handoff(try self.value(in: place)) }.take()
-    }
-    knownRecords.keep(value.record, of: key, since: glimpse)
-    return value
-  }
-
-  /// What is known of the keys' values; nil for one that is absent or cannot be read.
-  package func heads(of keys: [Key]) async -> [ValueHead?] {
-    await perform { keys.map { key in try? open(key)?.head } }
-  }
-
-  /// Fails if a key's file is damaged or cannot be read.
-  package func checkReadable(_ key: Key) async throws(StoreError) {
-    try await perform { () throws(StoreError) in _ = try open(key) }
-  }
-
-  /// A page of the values of the keys that `isOwn` lets through.
-  package func page(_ request: ListRequest, isOwn: (Key) -> Bool) async throws(ValueIndex.Unusable) -> ListPage {
-    try await perform { () throws(ValueIndex.Unusable) in try index.page(request, isOwn: isOwn) }
-  }
-
-  /// `open` that waits until what it finds is durable. Inside a transfer.
-  package func openDurable(_ key: Key) async throws(StoreError) -> StoredValue? {
-    let value = try open(key)
-    try await pendingSyncs.wait(for: key)
-    return value
-  }
-
-  /// Opens a value if that takes no disk I/O and the value is durable. Nil does not mean that there is no value.
-  package func openCached(_ key: Key) -> StoredValue? {
-    guard knownRecords.contains(key) else { return nil }
-    let path = ValuePath(key: key, slot: key.slot)
-    guard let file = layout.values.openCachedFile(path.directories + [path.fileName]),
-      let status = try? file.status(), let record = knownRecords.record(of: key, status), !pendingSyncs.contains(key)
-    else { return nil }
-    return StoredValue(file, record)
-  }
-
   /// Runs a change of a key's file, or of what is recorded beside it. Where a call may block on the disk.
   func changing<Result, Failure>(_ key: Key, _ change: () throws(Failure) -> Result) throws(Failure) -> Result {
     try knownRecords.changing(key) { () throws(Failure) in try openValues.changing(key, change) }
-  }
-
-  /// A small value that was read before, as `keepOpen` has it, and is still the same. Nil says nothing.
-  package func openAgain(_ key: Key) -> OpenValue? { openValues.value(of: key) }
-
-  /// All of a value that has so many bytes at most, where that takes no disk. Nil says nothing.
-  package func readCached(_ key: Key, bytesMax: Int) -> (head: ValueHead, bytes: [UInt8])? {
-    if let kept = openAgain(key) {
-      let (head, offsets) = (kept.prepared.head, 0..<kept.prepared.head.byteCount)
-      guard offsets.count <= bytesMax else { return nil }
-      return (kept.prepared.bytes(offsets) ?? kept.value.cachedBytes(offsets)).map { (head, $0) }
-    }
-    let openedAtNanoseconds = Instant.wallNanoseconds
-    guard let opened = openCached(key), opened.head.byteCount <= bytesMax,
-      let bytes = opened.cachedBytes(0..<opened.head.byteCount)
-    else { return nil }
-    let head = opened.head
-    keepOpen(opened, of: key, openedAt: openedAtNanoseconds)
-    return (head, bytes)
-  }
-
-  /// Keeps what was read for the client that asks for it again, if it is small.
-  package func keepOpen(_ value: consuming StoredValue, of key: Key, openedAt nanoseconds: Int64) {
-    openValues.keep(value, of: key, openedAt: nanoseconds)
   }
 
   /// Fails if a key's value is not as the condition demands: told early, it saves sending a value in vain.
@@ -262,13 +186,6 @@ package final class Store: Sendable {
   /// When another process last packed or unpacked a value, in nanoseconds since 1970; nil if none ever has.
   package var packedAtNanoseconds: Int64? { (try? layout.root.status(of: StoreName.packing))?.modifiedAtNanoseconds }
 
-  /// The space of the file system with the values. What the cache takes counts as free.
-  package func space() throws(SystemError) -> Directory.Space {
-    let space = try layout.values.space()
-    return Directory.Space(
-      freeBytes: min(space.freeBytes + cache.counts.bytes, space.totalBytes), totalBytes: space.totalBytes)
-  }
-
   /// Why the store takes no changes, if it does not.
   package var readOnlyReason: String? { syncs.failedReason }
 
@@ -288,48 +205,6 @@ package final class Store: Sendable {
   /// Fails if nothing can be made durable any more.
   func checkWritable() throws(StoreError) {
     if let reason = readOnlyReason { throw .readOnly(reason: reason) }
-  }
-
-  /// Fails if a value of so many bytes would eat into the reserve.
-  package func checkSpace(for byteCount: Int) throws(StoreError) {
-    let space = try StoreError.reading { () throws(SystemError) in try layout.values.space() }
-    let reserve = minimumFree.bytes(filesystemBytes: space.totalBytes)
-    guard space.freeBytes - byteCount < reserve else { return }
-    let wanted = byteCount == 0 ? "" : ", \(byteCount) more are needed"
-    throw .full(detail: "no space: \(space.freeBytes) bytes are free\(wanted), \(reserve) are reserved (MinFree=)")
-  }
-
-  /// The same once what was replaced before takes none any more, and the cache has given way. On the disk threads.
-  func awaitSpace(for byteCount: Int) throws(StoreError) {
-    do throws(StoreError) { return try checkSpace(for: byteCount) } catch {
-      guard case .full = error else { throw error }
-    }
-    closer?.finish()
-    try makeSpace(for: byteCount)
-  }
-
-  /// Removes cached values until so many bytes fit. A value that would not fit without any costs none.
-  private func makeSpace(for byteCount: Int) throws(StoreError) {
-    while true {
-      do throws(StoreError) { return try checkSpace(for: byteCount) } catch {
-        loadCache()
-        // Under the lock no file is counted out whose space is not yet free.
-        let couldFit = cache.changing.withLock { _ in (try? checkSpace(for: byteCount - cache.counts.bytes)) != nil }
-        guard couldFit || byteCount == 0, shrinkCache() else { return try checkSpace(for: byteCount) }
-      }
-    }
-  }
-
-  /// Runs a call that needs space. If the disk is full, it is repeated once what was replaced before and the cache take none.
-  func freeingSpace<Result>(_ call: () throws(SystemError) -> Result) throws(StoreError) -> Result {
-    try StoreError.writing { () throws(SystemError) in
-      do throws(SystemError) { return try call() } catch {
-        guard error.isDiskFull else { throw error }
-        closer?.finish()
-        while shrinkCache() {}
-        return try call()
-      }
-    }
   }
 
   /// Frees the space of a large file that has lost its name, without a client having to wait for that.
@@ -362,27 +237,5 @@ package final class Store: Sendable {
       if case .damaged = error { state.withLock { $0.damagedCount += 1 } }
       throw error
     }
-  }
-}
-
-/// Locks under which a key's value is looked at and replaced or removed, so that a condition still holds when it is
-/// acted on. Keys share a few locks; each is held for a handful of system calls that wait for no
-/// disk, and for the lock of a directory that a check has.
-final class CommitLocks: Sendable {
-  private final class Lock: Sendable {
-    let mutex = Mutex(())
-  }
-
-  private let locks = (0..<64).map { _ in Lock() }
-
-  /// Waits until every lock that is held now has been released.
-  func passAll() { for lock in locks { lock.mutex.withLock { _ in } } }
-
-  /// Runs the body while no other does for the same key.
-  func withLock<Result, Failure: Error>(
-    for key: Key, _ body: () throws(Failure) -> Result
-  ) throws(Failure) -> Result {
-    let index = Int(UInt(bitPattern: key.hashValue) % UInt(locks.count))
-    return try locks[index].mutex.withLock { _ throws(Failure) in try body() }
   }
 }

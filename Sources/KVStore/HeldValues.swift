@@ -1,0 +1,142 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVLinux
+
+extension Descriptor {
+  init(_ attribute: ValueAttribute) {
+    self.init(
+      upload: attribute.upload, kind: attribute.isDeletion ? .deletion : .value, valueBytes: attribute.valueBytes,
+      committedAtNanoseconds: attribute.committedAtNanoseconds, checksum: attribute.checksum,
+      request: attribute.request)
+  }
+}
+
+extension Held {
+  fileprivate init(_ attribute: ValueAttribute, _ status: File.Status, _ label: PackedLabel?) {
+    self.init(
+      ballot: attribute.ballot, descriptor: Descriptor(attribute),
+      hasBytes: status.byteCount == label?.fileBytes ?? attribute.valueBytes)
+  }
+}
+
+extension ValueAttribute {
+  init(_ held: Held) {
+    self.init(
+      valueBytes: held.descriptor.valueBytes, committedAtNanoseconds: held.descriptor.committedAtNanoseconds,
+      checksum: held.descriptor.checksum, upload: held.descriptor.upload, ballot: held.ballot,
+      isDeletion: held.descriptor.kind == .deletion, request: held.descriptor.request)
+  }
+}
+
+/// What the registers need of the store.
+extension Store {
+  /// What the disk holds of a key. A value that came here by other means gets what it lacks.
+  package func held(_ key: Key) async throws(StoreError) -> Held? {
+    try await perform { () async throws(StoreError) in
+      if case .held(let held) = try recorded(key) { return held }
+      guard let file = try openFile(of: key) else { return nil }
+      return try await held(file)
+    }
+  }
+
+  /// What is recorded of a key's file.
+  enum Recorded {
+    case held(Held?)
+    /// The value came here by other means, and nothing is recorded of it yet.
+    case nothing(File.Status)
+  }
+
+  /// What is recorded of what the disk holds of a key.
+  func recorded(_ key: Key) throws(StoreError) -> Recorded {
+    let glimpse = knownRecords.glimpse(of: key)
+    guard let file = try openFile(of: key) else { return .held(nil) }
+    return try StoreError.reading { () throws(SystemError) in
+      try recorded(file) { knownRecords.keep($0, of: key, since: glimpse) }
+    }
+  }
+
+  /// The same, where telling it takes no disk.
+  func recordedAtOnce(_ key: Key) -> Recorded? {
+    let path = ValuePath(key: key, slot: key.slot)
+    switch layout.values.lookUpCached(path.directories + [path.fileName]) {
+    case .unknown: return nil
+    case .absent:
+      // Where the directory of its group is gone, nothing can be said of any of its keys.
+      guard case .found = layout.values.lookUpCached([path.directories[0]]) else { return nil }
+      return .held(nil)
+    case .found(let file):
+      // What is recorded beside its bytes may have to be read from the disk, unless that was done before.
+      guard let status = try? file.status(), let record = knownRecords.record(of: key, status) else { return nil }
+      return record.attribute.map { .held(Held($0, status, record.label)) }
+    }
+  }
+
+  private func openFile(of key: Key) throws(StoreError) -> File? {
+    guard let place = try openPlace(of: key) else { return nil }
+    return try StoreError.reading { () throws(SystemError) in
+      try place.directory.openFile(place.path.fileName)
+    }
+  }
+
+  /// `keep` gets what need not be read again.
+  private func recorded(
+    _ file: borrowing File, _ keep: (KnownRecords.Record) -> Void = { _ in }
+  ) throws(SystemError) -> Recorded {
+    let status = try file.status()
+    guard status.isRegular else { return .held(nil) }
+    // A mark leads to another file.
+    if let markedName = try Quarantine.markedName(file, status) {
+      return .held(try heldInQuarantine(markedName, file, status))
+    }
+    guard let attribute = try ValueAttribute.read(file) else { return .nothing(status) }
+    let label = try PackedLabel.read(file, status, attribute)
+    keep(KnownRecords.Record(status: status, attribute: attribute, head: nil, label: label))
+    return .held(Held(attribute, status, label))
+  }
+
+  /// What a key's file stands for.
+  func held(_ file: borrowing File) async throws(StoreError) -> Held? {
+    switch try StoreError.reading({ () throws(SystemError) in try recorded(file) }) {
+    case .held(let held): held
+    case .nothing(let status): try await describe(file, status)
+    }
+  }
+
+  /// The vote does not go with the bytes. Where a mark of before does not say what was recorded of them, and an operator has
+  /// taken them out of quarantine, the mark's time stands for it.
+  func heldInQuarantine(
+    _ markedName: [UInt8], _ markFile: borrowing File, _ mark: File.Status
+  ) throws(SystemError) -> Held {
+    let record = try markFile.attribute(StoreName.markedRecordAttribute, bytesMax: ValueAttribute.byteCountMax)
+    if let record, let attribute = try? ValueAttribute(decoding: record) {
+      return Held(ballot: attribute.ballot, descriptor: Descriptor(attribute), hasBytes: false)
+    }
+    let name = String(decoding: markedName, as: UTF8.self)
+    if let file = try layout.quarantine.openFile(name), let attribute = try ValueAttribute.read(file) {
+      return Held(ballot: attribute.ballot, descriptor: Descriptor(attribute), hasBytes: false)
+    }
+    let (upload, ballot) = ValueAttribute.versions(committedAtNanoseconds: mark.modifiedAtNanoseconds)
+    let descriptor = Descriptor(
+      upload: upload, kind: .value, valueBytes: 0, committedAtNanoseconds: mark.modifiedAtNanoseconds,
+      checksum: ValueChecksum(high: 0, low: 0))
+    return Held(ballot: ballot, descriptor: descriptor, hasBytes: false)
+  }
+
+  /// Records beside a file's bytes what a PUT would have.
+  private func describe(_ file: borrowing File, _ status: File.Status) async throws(StoreError) -> Held {
+    let label = try StoreError.reading { () throws(SystemError) in try PackedLabel.read(file, status, nil) }
+    let checksum = if let label { label.checksum } else { try await PlainReader(nil).checksum(of: file) }
+    let (upload, ballot) = ValueAttribute.versions(committedAtNanoseconds: status.modifiedAtNanoseconds)
+    let attribute = ValueAttribute(
+      valueBytes: label?.valueBytes ?? status.byteCount, committedAtNanoseconds: status.modifiedAtNanoseconds,
+      checksum: checksum, upload: upload, ballot: ballot)
+    do throws(SystemError) {
+      try file.setAttribute(ValueAttribute.name, attribute.encoded)
+      try await syncs.sync(file)
+    } catch {
+      throw .failed(error)
+    }
+    return Held(attribute, status, label)
+  }
+}

@@ -1,0 +1,62 @@
+import KVCore
+import KVLinux
+import Synchronization
+
+/// Whether a value fits on the disk, and what gives way to it.
+extension Store {
+  /// Fails if the disk takes no value of so many bytes, nor will once what was replaced before is gone from it.
+  package func checkRoom(for byteCount: Int) async throws(StoreError) {
+    try checkWritable()
+    if (try? checkSpace(for: byteCount)) != nil { return }
+    try await perform { () throws(StoreError) in try awaitSpace(for: byteCount) }
+  }
+
+  /// The space of the file system with the values. What the cache takes counts as free.
+  package func space() throws(SystemError) -> Directory.Space {
+    let space = try layout.values.space()
+    return Directory.Space(
+      freeBytes: min(space.freeBytes + cache.counts.bytes, space.totalBytes), totalBytes: space.totalBytes)
+  }
+
+  /// Fails if a value of so many bytes would eat into the reserve.
+  package func checkSpace(for byteCount: Int) throws(StoreError) {
+    let space = try StoreError.reading { () throws(SystemError) in try layout.values.space() }
+    let reserve = minimumFree.bytes(filesystemBytes: space.totalBytes)
+    guard space.freeBytes - byteCount < reserve else { return }
+    let wanted = byteCount == 0 ? "" : ", \(byteCount) more are needed"
+    throw .full(detail: "no space: \(space.freeBytes) bytes are free\(wanted), \(reserve) are reserved (MinFree=)")
+  }
+
+  /// The same once what was replaced before takes none any more, and the cache has given way. On the disk threads.
+  func awaitSpace(for byteCount: Int) throws(StoreError) {
+    do throws(StoreError) { return try checkSpace(for: byteCount) } catch {
+      guard case .full = error else { throw error }
+    }
+    closer?.finish()
+    try makeSpace(for: byteCount)
+  }
+
+  /// Removes cached values until so many bytes fit. A value that would not fit without any costs none.
+  func makeSpace(for byteCount: Int) throws(StoreError) {
+    while true {
+      do throws(StoreError) { return try checkSpace(for: byteCount) } catch {
+        loadCache()
+        // Under the lock no file is counted out whose space is not yet free.
+        let couldFit = cache.changing.withLock { _ in (try? checkSpace(for: byteCount - cache.counts.bytes)) != nil }
+        guard couldFit || byteCount == 0, shrinkCache() else { return try checkSpace(for: byteCount) }
+      }
+    }
+  }
+
+  /// Runs a call that needs space. If the disk is full, it is repeated once what was replaced before and the cache take none.
+  func freeingSpace<Result>(_ call: () throws(SystemError) -> Result) throws(StoreError) -> Result {
+    try StoreError.writing { () throws(SystemError) in
+      do throws(SystemError) { return try call() } catch {
+        guard error.isDiskFull else { throw error }
+        closer?.finish()
+        while shrinkCache() {}
+        return try call()
+      }
+    }
+  }
+}
