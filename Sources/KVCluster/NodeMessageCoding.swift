@@ -1,0 +1,264 @@
+import KVCore
+import KVHTTP
+
+/// How the messages between nodes are written.
+extension NodeQuestion {
+  /// No question is longer.
+  package static let writtenBytesMax = 2 * Layout.writtenBytesMax
+
+  package var bytes: [UInt8] {
+    var writer = ByteWriter()
+    switch self {
+    case .hello(let hello):
+      writer.write(UInt8(1))
+      hello.write(to: &writer)
+    case .prepareLayout(let ballot):
+      writer.write(UInt8(2))
+      writer.write(ballot)
+    case .acceptLayout(let ballot, let layout):
+      writer.write(UInt8(3))
+      writer.write(ballot)
+      layout.write(to: &writer)
+    case .learnLayout(let layout):
+      writer.write(UInt8(4))
+      layout.write(to: &writer)
+    case .register(let question):
+      writer.write(UInt8(5))
+      question.write(to: &writer)
+    case .held(let question):
+      writer.write(UInt8(6))
+      question.write(to: &writer)
+    case .write(let order):
+      writer.write(UInt8(7))
+      order.write(to: &writer)
+    case .digests(let question):
+      writer.write(UInt8(8))
+      question.write(to: &writer)
+    case .states(let question, let slots, let behind):
+      writer.write(UInt8(9))
+      question.write(to: &writer)
+      slots.write(to: &writer)
+      writer.write(behind) { $0.write($1.bytes) }
+    case .look(let key):
+      writer.write(UInt8(10))
+      writer.write(key.bytes)
+    case .reads(let questions):
+      writer.write(UInt8(11))
+      writer.write(questions) { $1.write(to: &$0) }
+    case .transfer(let note):
+      writer.write(UInt8(13))
+      note.write(to: &writer)
+    case .fields(let keys):
+      writer.write(UInt8(14))
+      writer.write(keys) { $0.write($1.bytes) }
+    case .delete(let keys):
+      writer.write(UInt8(15))
+      writer.write(keys) { $0.write($1.bytes) }
+    case .values(let questions):
+      writer.write(UInt8(12))
+      writer.write(questions) { $1.write(to: &$0) }
+    }
+    return writer.bytes
+  }
+
+  package init(_ bytes: [UInt8]) throws(ByteReader.Malformed) {
+    var reader = ByteReader(bytes)
+    switch try reader.byte() {
+    case 1: self = .hello(try Hello(reading: &reader))
+    case 2: self = .prepareLayout(try reader.ballot())
+    case 3:
+      let ballot = try reader.ballot()
+      self = .acceptLayout(ballot, try Layout(reading: &reader))
+    case 4: self = .learnLayout(try Layout(reading: &reader))
+    case 5: self = .register(try RegisterQuestion(reading: &reader))
+    case 6: self = .held(try HeldQuestion(reading: &reader))
+    case 7: self = .write(try WriteOrder(reading: &reader))
+    case 8: self = .digests(try GroupQuestion(reading: &reader))
+    case 9:
+      let question = try GroupQuestion(reading: &reader)
+      let slots = try SlotSet(reading: &reader)
+      let behind = try reader.optional { reader throws(ByteReader.Malformed) in try reader.key() }
+      self = .states(question, slots, behind: behind)
+    case 10: self = .look(try reader.key())
+    case 11: self = .reads(try ReadQuestion.list(reading: &reader))
+    case 12: self = .values(try ReadQuestion.list(reading: &reader))
+    case 13: self = .transfer(try TransferNote(reading: &reader))
+    case 14: self = .fields(try Self.keys(reading: &reader))
+    case 15: self = .delete(try Self.keys(reading: &reader))
+    case let other: throw ByteReader.Malformed("the question \(other)")
+    }
+    try reader.end()
+  }
+
+  private static func keys(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> [Key] {
+    try reader.list(max: ReadQuestion.countMax) { reader throws(ByteReader.Malformed) in try reader.key() }
+  }
+}
+
+extension NodeAnswer {
+  /// No answer is longer.
+  package static let writtenBytesMax = 4 << 20
+  /// How many keys a page of what is held has at most, so that it is no longer.
+  package static let heldMax = 2000
+
+  package var bytes: [UInt8] {
+    var writer = ByteWriter()
+    switch self {
+    case .hello(let hello, let layout, let remembered):
+      writer.write(UInt8(1))
+      hello.write(to: &writer)
+      writer.write(layout) { $1.write(to: &$0) }
+      writer.write(remembered) { $1.write(to: &$0) }
+    case .layout(let answer, let disk):
+      writer.write(UInt8(2))
+      answer.write(to: &writer)
+      writer.write(disk)
+    case .noted: writer.write(UInt8(3))
+    case .register(let answer, let member):
+      writer.write(UInt8(4))
+      answer.write(to: &writer)
+      writer.write(member.number)
+    case .held(let keys, let isLast):
+      writer.write(UInt8(5))
+      writer.write(keys) { writer, held in
+        writer.write(held.key.bytes)
+        writer.write(held.ballot)
+        held.descriptor.write(to: &writer)
+      }
+      writer.write(isLast)
+    case .otherLayout(let version):
+      writer.write(UInt8(6))
+      writer.write(version)
+    case .written(let report):
+      writer.write(UInt8(7))
+      report.write(to: &writer)
+    case .digests(let digest):
+      writer.write(UInt8(8))
+      writer.write(digest.slots) { $0.write($1) }
+    case .states(let states, let isLast):
+      writer.write(UInt8(9))
+      writer.write(states) { $1.write(to: &$0) }
+      writer.write(isLast)
+    case .reads(let answers):
+      writer.write(UInt8(10))
+      writer.write(answers) { $1.write(to: &$0) }
+    case .source(let source):
+      writer.write(UInt8(12))
+      writer.write(source.host)
+      writer.write(source.depth)
+    case .values(let answers):
+      writer.write(UInt8(11))
+      writer.write(answers) { $1.write(to: &$0) }
+    }
+    return writer.bytes
+  }
+
+  package init(_ bytes: [UInt8]) throws(ByteReader.Malformed) {
+    var reader = ByteReader(bytes)
+    switch try reader.byte() {
+    case 1:
+      let hello = try Hello(reading: &reader)
+      let layout = try reader.optional { reader throws(ByteReader.Malformed) in try Layout(reading: &reader) }
+      self = .hello(
+        hello, layout,
+        try reader.optional { reader throws(ByteReader.Malformed) in try DiskHistory(reading: &reader) })
+    case 2:
+      let answer = try LayoutAnswer(reading: &reader)
+      self = .layout(answer, try reader.disk())
+    case 3: self = .noted
+    case 4:
+      let answer = try RegisterAnswer(reading: &reader)
+      self = .register(answer, Member(try reader.integer16()))
+    case 5:
+      let keys = try reader.list(max: Self.heldMax) { reader throws(ByteReader.Malformed) in
+        let key = try reader.key()
+        let ballot = try reader.ballot()
+        return HeldKey(key: key, ballot: ballot, descriptor: try Descriptor(reading: &reader))
+      }
+      self = .held(keys, isLast: try reader.bool())
+    case 6: self = .otherLayout(try reader.integer64())
+    case 7: self = .written(try WriteReport(reading: &reader))
+    case 8:
+      let slots = try reader.list(max: GroupDigest.slotCount) { reader throws(ByteReader.Malformed) in
+        try reader.integer64()
+      }
+      guard let digest = GroupDigest(slots: slots) else { throw ByteReader.Malformed("\(slots.count) slots") }
+      self = .digests(digest)
+    case 9:
+      let states = try reader.list(max: Self.heldMax) { reader throws(ByteReader.Malformed) in
+        try KeyState(reading: &reader)
+      }
+      self = .states(states, isLast: try reader.bool())
+    case 10: self = .reads(try reader.list(max: ReadQuestion.countMax, ReadAnswer.init(reading:)))
+    case 11: self = .values(try reader.list(max: ReadQuestion.countMax, ValueAnswer.init(reading:)))
+    case 12: self = .source(TransferSource(host: try reader.hostName(), depth: try reader.byte()))
+    case let other: throw ByteReader.Malformed("the answer \(other)")
+    }
+    try reader.end()
+  }
+}
+
+extension ReadQuestion {
+  func write(to writer: inout ByteWriter) {
+    writer.write(epoch)
+    writer.write(key.bytes)
+  }
+
+  static func list(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> [ReadQuestion] {
+    try reader.list(max: countMax) { reader throws(ByteReader.Malformed) in
+      ReadQuestion(epoch: try reader.integer64(), key: try reader.key())
+    }
+  }
+}
+
+extension ValueAnswer {
+  func write(to writer: inout ByteWriter) {
+    guard case .value(let value) = self else { return writer.write(UInt8(2)) }
+    writer.write(UInt8(1))
+    value.content.write(to: &writer)
+    writer.write(value.checksum) { $0.write($1) }
+    writer.write(value.committedAtSeconds)
+  }
+
+  init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
+    switch try reader.byte() {
+    case 1: self = .value(try SmallValue(reading: &reader))
+    case 2: self = .alone
+    case let other: throw ByteReader.Malformed("the answer \(other) for a value")
+    }
+  }
+}
+
+extension SmallValue {
+  fileprivate init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
+    content = try SmallContent(reading: &reader)
+    checksum = try reader.optional { reader throws(ByteReader.Malformed) in try reader.checksum() }
+    committedAtSeconds = try reader.signed64()
+  }
+}
+
+extension ReadAnswer {
+  func write(to writer: inout ByteWriter) {
+    switch self {
+    case .register(let answer, let member):
+      writer.write(UInt8(1))
+      answer.write(to: &writer)
+      writer.write(member.number)
+    case .otherLayout(let version):
+      writer.write(UInt8(2))
+      writer.write(version)
+    case .busy: writer.write(UInt8(3))
+    }
+  }
+
+  init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
+    switch try reader.byte() {
+    case 1:
+      let answer = try RegisterAnswer(reading: &reader)
+      self = .register(answer, Member(try reader.integer16()))
+    case 2: self = .otherLayout(try reader.integer64())
+    case 3: self = .busy
+    case let other: throw ByteReader.Malformed("the answer \(other) about a key")
+    }
+  }
+}
