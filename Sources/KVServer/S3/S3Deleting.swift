@@ -28,7 +28,7 @@ extension S3Gateway {
       return mayDelete ? object : S3DeleteResult(key: object.key, error: S3Error(.accessDenied))
     }
     try await bucket(exchange)
-    let removals = await forEach(objects) { object throws(ExchangeError) in
+    let removals = await objects.requestEach { object throws(ExchangeError) in
       if object.error == nil { try await values.delete(S3Name.object(object.key, in: exchange.bucket)) }
     }
     let results = zip(objects, removals).map { object, removal in

@@ -21,7 +21,7 @@ extension S3Gateway {
       copies += answers
     }
     copies += repeatElement(.alone, count: parts.count - copies.count)
-    let found = await forEach(Array(zip(parts, copies))) { pair throws(ExchangeError) -> S3Checksum? in
+    let found = await Array(zip(parts, copies)).requestEach { pair throws(ExchangeError) -> S3Checksum? in
       let (part, copy) = pair
       if case .value(let copy) = copy, copy.checksum != nil, copy.checksum == part.checksum,
         let checksum = S3Object(copy.head).checksum, checksum.algorithm == algorithm

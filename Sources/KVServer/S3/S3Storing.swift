@@ -27,18 +27,6 @@ extension S3Gateway {
       return false
     }
   }
-
-  /// How many keys of one request are dealt with at a time: each of them mostly waits for a disk.
-  private static let keysAtOnce = 8
-
-  /// Does something about each of them, a few at a time.
-  func forEach<Item: Sendable, Outcome: Sendable>(
-    _ items: [Item], _ work: @escaping @Sendable (Item) async throws(ExchangeError) -> Outcome
-  ) async -> [Result<Outcome, ExchangeError>] {
-    await items.concurrentMap(atOnce: Self.keysAtOnce, on: .current) { item in
-      await Result(of: { () async throws(ExchangeError) in try await work(item) })
-    }
-  }
 }
 
 extension ValueRequest {

@@ -1,13 +1,9 @@
 import KVCluster
 import KVCore
-import KVLinux
 import KVReplica
 
 /// Deletes many values that have the same owners, such as the parts of an upload, without a request for each.
 extension ValueService {
-  /// The disk makes deletions durable together that come together.
-  private static let deletionsAtOnce = 8
-
   /// Deletes keys of one slot. Their first owner is sent them in batches.
   func deleteNeighbours(_ keys: [Key]) async throws(ExchangeError) {
     var rest = keys[...]
@@ -24,9 +20,7 @@ extension ValueService {
 
   /// Deletes keys wherever they are, a few at a time. Fails unless all are gone.
   func deleteEach(_ keys: [Key]) async throws(ExchangeError) {
-    let deletions = await keys.concurrentMap(atOnce: Self.deletionsAtOnce, on: .current) { key in
-      await Result(of: { () async throws(ExchangeError) in try await self.delete(key) })
-    }
+    let deletions = await keys.requestEach { key throws(ExchangeError) in try await self.delete(key) }
     for deletion in deletions { _ = try deletion.get() }
   }
 }

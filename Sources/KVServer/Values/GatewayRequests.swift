@@ -70,6 +70,20 @@ extension ValueAnswering {
   }
 }
 
+extension Array where Element: Sendable {
+  /// How many requests are under way at a time: each of them mostly waits for a disk.
+  private static var requestsAtOnce: Int { 8 }
+
+  /// Makes a request about each of them, a few at a time.
+  func requestEach<Outcome: Sendable>(
+    _ request: @escaping @Sendable (Element) async throws(ExchangeError) -> Outcome
+  ) async -> [Result<Outcome, ExchangeError>] {
+    await concurrentMap(atOnce: Self.requestsAtOnce, on: .current) { item in
+      await Result(of: { () async throws(ExchangeError) in try await request(item) })
+    }
+  }
+}
+
 extension ExchangeError {
   /// What the client is told; nil if nothing can be said to it any more.
   var kind: Failure.Kind? { if case .refused(let failure) = self { failure.kind } else { nil } }
