@@ -22,6 +22,14 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   done
 }
 
+@test "control: a simulation that crashes is a failure" {
+  printf '#!/bin/sh\nexit 132\n' >"$BATS_TEST_TMPDIR/simulate"
+  chmod +x "$BATS_TEST_TMPDIR/simulate"
+  KVNODE_SIMULATIONS=$BATS_TEST_TMPDIR run simulate --first 1 --count 10
+  assert_equal 1 "$status"
+  assert_matches 'seed 1: it or one of the next 9 has crashed with status 132' "$output"
+}
+
 @test "nodes that are killed, cut off, added, removed and given empty disks lose nothing, and say nothing that is not so" {
   run simulate --nodes --first 1 --count "${KVNODE_NODE_SCHEDULES:-12}"
   echo "$output"
