@@ -77,7 +77,7 @@ function hostRow(node, layout, isMeant) {
       element("small", {}, `${bytesText(told.free)} free of ${bytesText(told.total)}${fullText(told)}${cacheText(told)}`)] : "–"),
     cell("Values", told ? [told.counting ? "counting…" : countText(told.values), element("small", {}, bytesText(told.bytes))] : "–"),
     cell("Connections", told && !node.error ? [countText(told.connections), " ",
-      element("button", { type: "button", class: "quiet", onclick: () => showHistoryOf(node.node) }, "Plots")] : "–"),
+      element("button", { type: "button", id: `plots-of-${node.node}`, class: "quiet", onclick: () => showHistoryOf(node.node) }, "Plots")] : "–"),
     cell("Up for", told && !node.error ? spanText(told.uptime) : "–"),
     cell("Layout", told?.layout ? `${told.layout}` : "–"),
     cell("Version", told ? printable(told.version) : "–"));

@@ -204,6 +204,9 @@ def keyboard():
         press(page, "node2", Keys.NULL)
         page.run("return refreshCluster()")
         assert focused(page) == "node2"
+        press(page, "Plots", Keys.NULL)
+        page.run("return refreshCluster()")
+        assert focused(page) == "Plots"
         page.driver.refresh()
         press(page, "Values", Keys.ENTER)
         page.until("the names", lambda: page.names() == ["folder/"])
