@@ -56,14 +56,12 @@ extension LocalValues {
 
   /// The answer with a value that was read again and again. Nothing of it is held when this returns: the last to close a file
   /// that was deleted waits for the disk, and a client may take long.
-  @inline(never)
   private func answerAgain(_ request: ValueRequest, _ claim: Claim) throws(ExchangeError) -> Answer? {
     guard let kept = store.openAgain(request.key) else { return nil }
     return try Self.answerAtOnce(to: request, kept.value, kept.prepared, claim)
   }
 
-  /// Not made part of its caller, which would hold all that it has in hand.
-  @inline(never)
+  /// The answer, if it needs no disk.
   private static func answerAtOnce(
     to request: ValueRequest, _ value: borrowing StoredValue, _ prepared: PreparedValue?, _ claim: Claim
   ) throws(ExchangeError) -> Answer? {
@@ -77,7 +75,6 @@ extension LocalValues {
   }
 
   /// The value goes along, to be closed there: the last to close one that was deleted meanwhile frees its space.
-  @inline(never)
   private func answerFromDisk(
     _ opened: consuming StoredValue?, to request: ValueRequest, _ claim: Claim
   ) async throws(ExchangeError) -> Answer? {
