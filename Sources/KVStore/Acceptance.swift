@@ -26,11 +26,9 @@ extension Store {
     case (.place, .deletion):
       let name = "\(StoreName.upload(held.descriptor.upload, of: key))-deletion"
       defer { _ = try? layout.staging.removeFile(name) }
-      do throws(SystemError) {
+      try freeingSpace { () throws(SystemError) in
         _ = try layout.staging.removeFile(name)
         _ = try layout.staging.createFile(name)
-      } catch {
-        throw StoreError(writing: error)
       }
       return try await rename(name, attribute, to: key, over: before, if: isCurrent)
     case (.place, .value): return try await note(attribute, of: key, over: before, if: isCurrent)

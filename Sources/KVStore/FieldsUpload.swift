@@ -61,8 +61,8 @@ extension Store {
     attribute.committedAtNanoseconds = change.storedAt(replacing: attribute)
     (attribute.upload, attribute.request) = (upload, nil)
     let sealed = FieldsUpload(key: key, attribute: attribute, fields: fields)
-    do throws(SystemError) { _ = try sealed.write(FieldsUpload.name(upload, of: key), in: layout.staging) } catch {
-      throw StoreError(writing: error)
+    try freeingSpace { () throws(SystemError) in
+      _ = try sealed.write(FieldsUpload.name(upload, of: key), in: layout.staging)
     }
     return (Descriptor(attribute), fields)
   }

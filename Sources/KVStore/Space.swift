@@ -48,8 +48,8 @@ extension Store {
     }
   }
 
-  /// Runs a call that needs space. If the disk is full, it is repeated once what was replaced before and the cache take none.
-  func freeingSpace<Result>(_ call: () throws(SystemError) -> Result) throws(StoreError) -> Result {
+  /// Runs a call that needs blocks or an inode. If the disk is full, it is repeated once replaced values and the cache are gone.
+  func freeingSpace<Result: ~Copyable>(_ call: () throws(SystemError) -> Result) throws(StoreError) -> Result {
     try StoreError.writing { () throws(SystemError) in
       do throws(SystemError) { return try call() } catch {
         guard error.isDiskFull else { throw error }

@@ -43,9 +43,7 @@ package struct StagedValue: ~Copyable {
     self.key = key
     self.name = name
     self.store = store
-    file = try StoreError.writing { () throws(SystemError) in
-      try store.layout.staging.createFile(name)
-    }
+    file = try store.freeingSpace { () throws(SystemError) in try store.layout.staging.createFile(name) }
   }
 
   deinit {

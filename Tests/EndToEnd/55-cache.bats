@@ -196,6 +196,22 @@ flip() { printf 'not so' | dd of="$1" bs=1 seek="$2" conv=notrunc status=none; }
   ask 2 "$key" | cmp value
 }
 
+@test "the cache also gives way if the disk has no inode left" {
+  local name number=0
+  if ((EUID != 0)); then skip 'mounting needs root'; fi
+  truncate --size 64M image
+  mkfs.ext4 -q -m 0 -N 400 -d "$CLUSTER/node2" image
+  mount -o loop image "$CLUSTER/node2"
+  configure 2 reserve '[Node]' MinFree=1M Cache=16M
+  start
+  # The node's probe takes an inode for a moment, and may leave one free: the three PUTs at the end need more than that.
+  for name in a b c d e; do warm "$(key_owned_by 1 "$name")"; done
+  has_cached 5
+  while : 2>/dev/null >"$CLUSTER/node2/filler$number"; do number=$((number + 1)); done
+  for name in a b c; do assert_equal 201 "$(code 2 "$(key_owned_by 2 "$name")" --upload-file value)"; done
+  has_cached 0
+}
+
 # bats test_tags=slow
 @test "a host that gets weight=0 hands its values over, relays and caches; no listing needs it" {
   local node own
