@@ -273,6 +273,23 @@ trusts() { ! grep -F "node$2 (" "$CLUSTER/node$1.log" | grep ' react' | tail -n 
   done
 }
 
+has_missed() { (($(metric "$1" "kvnode_relay_failures_total{peer=\"node$2\",failure=\"unreachable\"}") + 0 > 0)); }
+
+@test "owners that were passed over as slow are asked again if the last one is down" {
+  local client
+  store 1 old >/dev/null
+  await_copies old
+  kill_node 3
+  freeze 1
+  freeze 2
+  fetch "$stranger" old &
+  client=$!
+  eventually 30 has_missed "$stranger" 3
+  thaw 1
+  thaw 2
+  wait "$client"
+}
+
 # Starts the cluster anew, each owner with a disk of its own, of 48 MiB.
 start_on_small_disks() {
   local node

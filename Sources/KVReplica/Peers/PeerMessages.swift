@@ -85,7 +85,6 @@ extension PeerClient {
 
   /// How long a node may take to say that it hears.
   private static let hearingTimeout = Duration.seconds(1)
-
 }
 
 extension Failure {

@@ -14,29 +14,21 @@ struct Relay: Sendable {
   /// The threads for large values, on which no small request waits.
   let lanes: Lanes
 
-  /// Asks an owner what the client asks. Others are asked after one that cannot say anything, as long as nothing can have been
-  /// done.
+  /// Asks an owner what the client asks, and others if it fails.
   func serve(
     _ request: ValueRequest, at first: Peer, or others: [Peer], _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     let size = ValueSize(of: request, limits: cluster.limits)
     try refusing { () throws(Failure) in try size.checkStated() }
     if request.operation == .get, let answer = try await answerFromBatch(request, at: first, cluster) { return answer }
-    var (owner, others) = (first, others[...])
+    var attempts = RelayAttempts(request, at: first, or: others, cluster.limits)
     while true {
-      let next = others.popFirst()
-      var progress = Progress.asking
+      var progress = RelayAttempts.Progress.connecting
       do throws(ExchangeError) {
-        return try await serve(
-          request, size, at: owner, Failover(peers, cluster, request.key, next.map { [$0] + others } ?? []), cluster,
-          &body, &progress)
+        return try await serve(request, size, attempts, cluster, &body, &progress)
       } catch {
         guard case .refused(let failure) = error else { throw error }
-        let isUndone = progress == .asking || Self.provesNothingDone(failure.kind, request)
-        guard isUndone, let next, Self.mayOthersDo(failure.kind, request) else {
-          throw .refused(Self.telling(failure, request, progress))
-        }
-        owner = next
+        try refusing { () throws(Failure) in try attempts.goOn(after: failure, progress) }
       }
     }
   }
@@ -52,54 +44,19 @@ struct Relay: Sendable {
     return Answer(response, .bytes(offsets.map { Array(value.content.bytes[$0]) } ?? []))
   }
 
-  /// How far a request has come with an owner.
-  private enum Progress {
-    /// Nothing can have been done.
-    case asking
-    /// The client has begun to send or to receive.
-    case begun
-    /// The owner may do what it was asked to.
-    case ordered
-  }
-
-  /// What is known of a write that an owner did not confirm, where it has said nothing itself.
-  private static func telling(_ failure: Failure, _ request: ValueRequest, _ progress: Progress) -> Failure {
-    guard request.operation == .put || request.operation == .delete, failure.outcome == nil,
-      failure.kind == .unavailable
-    else { return failure }
-    return Failure(failure.kind, failure.message, outcome: progress == .ordered ? .unknown : WriteOutcome.none)
-  }
-
-  /// Whether others may be able to do what one could not.
-  private static func mayOthersDo(_ kind: Failure.Kind, _ request: ValueRequest) -> Bool {
-    switch kind {
-    case .unavailable, .storeFailed, .diskFull: true
-    // A host that has lost its disk is another until it has its values again, under the same name.
-    case .misdirected: true
-    case .notFound: request.options.upload != nil
-    default: false
-    }
-  }
-
-  /// A node that is not the owner says so before anything is done.
-  private static func provesNothingDone(_ kind: Failure.Kind, _ request: ValueRequest) -> Bool {
-    kind == .misdirected && request.operation == .delete
-  }
-
-  /// One that is not the only owner is given less time to answer.
+  /// Asks the owner whose turn it is.
   private func serve(
-    _ request: ValueRequest, _ size: ValueSize, at owner: Peer, _ rest: Failover, _ cluster: Cluster,
-    _ body: inout RequestBody, _ progress: inout Progress
+    _ request: ValueRequest, _ size: ValueSize, _ attempts: RelayAttempts, _ cluster: Cluster,
+    _ body: inout RequestBody, _ progress: inout RelayAttempts.Progress
   ) async throws(ExchangeError) -> Answer {
+    let owner = attempts.owner
     let link = PeerLink(peers: peers, peer: owner, limits: cluster.limits, subject: request.subject)
     var connection = try await link.connect(isRepeatable: request.operation != .delete)
-    if request.operation == .delete { progress = .ordered }
-    if rest.hasOthers, progress == .asking {
-      // An owner asks others itself, and where it does not come to an answer, nor may they.
-      connection.answerTimeout = request.operation == .put ? cluster.limits.connectTimeout * 2 : Self.stallMax
-    }
+    progress = request.operation == .delete ? .ordered : .asked
+    connection.answerTimeout = attempts.answerTimeout
     let head = PeerProtocol.head(request, to: owner, mark: cluster.topology.relayMark)
     var answer = try await link.ask(head, &connection)
+    progress = max(progress, .answered)
     // How much of the client's value has gone, once all of it has.
     var sentBytes = request.operation == .put ? nil : 0
     if request.operation == .put && answer.status == 100 {
@@ -122,7 +79,7 @@ struct Relay: Sendable {
       if failure.isOurs { link.count(.refused) }
       throw .refused(failure)
     }
-    progress = .ordered
+    let rest = Failover(peers, cluster, request.key, attempts.others)
     return self.answer(response, to: request, from: connection, rest, link, receivedBytes: sentBytes ?? 0)
   }
 
@@ -181,7 +138,7 @@ struct Relay: Sendable {
     while true {
       var body = BodyReader(.length(offsets.count))
       var pump = Pump(pipes: pipes, framesChunks: false, heedsSink: false, size: nil)
-      if rest.isToBeHad { pump.stallMax = Self.stallMax }
+      if rest.isToBeHad { pump.stallMax = RelayAttempts.stallMax }
       do throws(PumpError) {
         _ = try await lanes.move(offsets.count) { () async throws(PumpError) in
           try await pump.run(&body, from: &connection.stream, to: sink)
@@ -199,9 +156,6 @@ struct Relay: Sendable {
       }
     }
   }
-
-  /// How long nothing may come of a value before the rest is had from another owner.
-  private static let stallMax = Duration.seconds(1)
 
   private static func failure(_ error: PumpError, _ link: PeerLink) -> ExchangeError {
     switch error {

@@ -1,0 +1,78 @@
+import KVCluster
+import KVCore
+import KVReplica
+
+/// Which owner a relayed request goes to next, and how long that one may take. Another owner is asked only as long as nothing
+/// can have been done.
+struct RelayAttempts {
+  /// How far a request has come with an owner.
+  enum Progress: Comparable {
+    case connecting
+    /// The head has been sent.
+    case asked
+    /// The owner has answered the head. Nothing has been done.
+    case answered
+    /// The client has begun to send.
+    case begun
+    /// The owner may do what it was asked to.
+    case ordered
+  }
+
+  /// How long an owner may be silent before or amid a value that another owner can send.
+  static let stallMax = Duration.seconds(1)
+
+  private(set) var owner: Peer
+  /// The owners that have not been asked yet.
+  private(set) var others: [Peer]
+  private let request: ValueRequest
+  private let connectTimeout: Duration
+  /// The first owner that left a read unanswered within `stallMax`. It may only be slow.
+  private var passedOver: Peer?
+  private var isSecondChance = false
+
+  init(_ request: ValueRequest, at first: Peer, or others: [Peer], _ limits: Limits) {
+    (self.request, owner, self.others, connectTimeout) = (request, first, others, limits.connectTimeout)
+  }
+
+  /// How long the owner has for its first answer; nil for all of `IdleTimeout=`.
+  var answerTimeout: Duration? {
+    guard request.operation != .delete, isSecondChance || !others.isEmpty else { return nil }
+    // An owner asks the others itself, and gives each of them `ConnectTimeout=`.
+    return isSecondChance || request.operation == .put ? connectTimeout * 2 : Self.stallMax
+  }
+
+  /// Turns to the next owner, or throws what the client is told.
+  mutating func goOn(after failure: Failure, _ progress: Progress) throws(Failure) {
+    // A node that is not the owner says so before anything is done.
+    let isUndone = progress <= .answered || (failure.kind == .misdirected && request.operation == .delete)
+    guard isUndone, mayOthersDo(failure.kind) else { throw telling(failure, progress) }
+    if !others.isEmpty {
+      if progress == .asked, request.operation != .put, passedOver == nil { passedOver = owner }
+      owner = others.removeFirst()
+    } else if progress < .answered, let slow = passedOver.take() {
+      // A last owner that does answer has waited for the slow ones itself.
+      (owner, isSecondChance) = (slow, true)
+    } else {
+      throw telling(failure, progress)
+    }
+  }
+
+  /// Whether others may be able to do what one could not.
+  private func mayOthersDo(_ kind: Failure.Kind) -> Bool {
+    switch kind {
+    case .unavailable, .storeFailed, .diskFull: true
+    // A host that has lost its disk is another until it has its values again, under the same name.
+    case .misdirected: true
+    case .notFound: request.options.upload != nil
+    default: false
+    }
+  }
+
+  /// What is known of a write that an owner did not confirm, where it has said nothing itself.
+  private func telling(_ failure: Failure, _ progress: Progress) -> Failure {
+    guard request.operation == .put || request.operation == .delete, failure.outcome == nil,
+      failure.kind == .unavailable
+    else { return failure }
+    return Failure(failure.kind, failure.message, outcome: progress == .ordered ? .unknown : WriteOutcome.none)
+  }
+}
