@@ -290,6 +290,21 @@ has_missed() { (($(metric "$1" "kvnode_relay_failures_total{peer=\"node$2\",fail
   wait "$client"
 }
 
+# has_parts UPLOAD COUNT: on the second and the third owner together.
+has_parts() { (($(find "$CLUSTER"/node[23]/values -name "*$1*" -size +100k | wc -l) == $2)); }
+
+@test "the parts of an S3 upload are removed while their first owner is down" {
+  local object upload part s3=(--silent --show-error --fail --header 'x-amz-content-sha256: UNSIGNED-PAYLOAD')
+  object=$(url "$stranger" "$(key_owned_by 1 bucket/object)")
+  curl "${s3[@]}" --request PUT "$(url "$stranger" bucket)"
+  upload=$(curl "${s3[@]}" --request POST "$object?uploads" | sed -n 's:.*<UploadId>\(.*\)</UploadId>.*:\1:p')
+  kill_node 1
+  for part in 1 2 3; do curl "${s3[@]}" --upload-file old "$object?partNumber=$part&uploadId=$upload"; done
+  has_parts "$upload" 6
+  curl "${s3[@]}" --request DELETE "$object?uploadId=$upload"
+  has_parts "$upload" 0
+}
+
 # Starts the cluster anew, each owner with a disk of its own, of 48 MiB.
 start_on_small_disks() {
   local node
