@@ -160,16 +160,16 @@ final class LayoutDriver: Government {
     let (disks, wish, synced, isCancelling, calledOff) = (world.disks, wish, synced, isCancelling, calledOff)
     let (keySlots, rules) = (world.slots, world.layoutRules)
     let switchesEarly = !world.options.rules.contains(.switchesWhenSynced)
-    let propose: @Sendable (Layout, Ballot) -> Layout? = { layout, ballot in
-      Self.following(
-        layout, ballot, wish, disks, keySlots, rules, isCancelling: isCancelling, calledOff: calledOff,
+    let step: @Sendable (Layout) -> Step? = { layout in
+      Self.step(
+        after: layout, wish, disks, keySlots, rules, isCancelling: isCancelling, calledOff: calledOff,
         isSynced: { switchesEarly || Self.isSynced($0, layout, synced, rules) })
     }
-    guard propose(known, highest) != nil else { return }
+    guard step(known) != nil else { return }
     proposingUntil[host.index] = world.now + 40
     host.ballot(above: highest) { [self] ballot in
       highest = max(highest, ballot)
-      LayoutRun(host, LayoutRound(at: ballot, from: known, propose: propose), ballot) { [self] layout, _ in
+      LayoutRun(host, LayoutRound(at: ballot, from: known) { step($0)?($1) }, ballot) { [self] layout, _ in
         proposingUntil[host.index] = 0
         if let layout { decide(layout, host) }
       }.start()
@@ -189,15 +189,18 @@ final class LayoutDriver: Government {
     if world.options.rearrangements > 0 { world.after(1, at: host) { [self] in advance(host) } }
   }
 
-  private static func following(
-    _ layout: Layout, _ ballot: Ballot, _ wish: Wish, _ disks: [DiskID], _ keySlots: [Slot], _ rules: LayoutRules,
+  /// Makes the layout that is proposed at a ballot. That takes long, and many rounds fail before they need it.
+  private typealias Step = (Ballot) -> Layout
+
+  private static func step(
+    after layout: Layout, _ wish: Wish, _ disks: [DiskID], _ keySlots: [Slot], _ rules: LayoutRules,
     isCancelling: Bool, calledOff: MemberList?, isSynced: (Int) -> Bool
-  ) -> Layout? {
+  ) -> Step? {
     guard let next = layout.next else {
       let list = list(wish, disks, layout)
-      return list == layout.current ? nil : layout.changing(to: list, proposal: ballot)
+      return list == layout.current ? nil : { layout.changing(to: list, proposal: $0) }
     }
-    if next == calledOff, layout.movedGroupCount > 0 { return layout.reversing(proposal: ballot) }
+    if next == calledOff, layout.movedGroupCount > 0 { return { layout.reversing(proposal: $0) } }
     // A change towards a disk that is lost cannot end.
     let isCancelling = isCancelling || next.members.contains { !disks.contains($0.disk) }
     let inUse = keySlots.map(\.group)
@@ -210,17 +213,17 @@ final class LayoutDriver: Government {
       }
     }
     if isCancelling, !moving.isEmpty, moving.count + old.count == layout.groups.count {
-      return layout.cancelling(moving, proposal: ballot)
+      return { layout.cancelling(moving, proposal: $0) }
     }
-    if isCancelling, moving.isEmpty, old.count == layout.groups.count { return layout.finished(proposal: ballot) }
+    if isCancelling, moving.isEmpty, old.count == layout.groups.count { return { layout.finished(proposal: $0) } }
     let arrived = moving.filter { !inUse.contains($0) || isSynced($0) }
-    if !arrived.isEmpty { return layout.switching(arrived, proposal: ballot, rules: rules) }
+    if !arrived.isEmpty { return { layout.switching(arrived, proposal: $0, rules: rules) } }
     // The groups without keys go first, and then one at a time.
     if moving.isEmpty, let group = old.first(where: { inUse.contains($0) }) {
-      return layout.moving(old.filter { !inUse.contains($0) } + [group], proposal: ballot)
+      return { ballot in layout.moving(old.filter { !inUse.contains($0) } + [group], proposal: ballot) }
     }
-    if moving.isEmpty, !old.isEmpty { return layout.moving(old, proposal: ballot) }
-    return moving.isEmpty ? layout.finished(proposal: ballot) : nil
+    if moving.isEmpty, !old.isEmpty { return { layout.moving(old, proposal: $0) } }
+    return moving.isEmpty ? { layout.finished(proposal: $0) } : nil
   }
 
   /// The wished list, in which each disk keeps its number and a new one gets the next.
