@@ -37,6 +37,17 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   assert_matches "${KVNODE_NODE_SCHEDULES:-12} schedules, 0 violations" "$output"
 }
 
+# bats test_tags=slow
+@test "a seed repeats a schedule of whole nodes, whatever else the machine does" {
+  cd "$BATS_TEST_TMPDIR" || return
+  # With parts, which go where there is most room.
+  simulate --nodes --seed 6 >first &
+  simulate --nodes --seed 6 >second
+  wait $!
+  assert_matches 'settled' "$(cat first)"
+  diff first second
+}
+
 @test "no part of a value in force is removed, nor one that a reader needs, and no other is left" {
   run simulate --parts --first 1 --count 10000
   echo "$output"
