@@ -175,23 +175,42 @@ extension Store {
 
   /// Takes a key's file away, durably, if it is still what was accepted at the ballot.
   package func remove(_ key: Key, holding ballot: Ballot, if isCurrent: () -> Bool) async throws(StoreError) {
+    _ = try await takeAway(key, holding: ballot, if: isCurrent) { place throws(SystemError) in
+      _ = try place.directory.removeFile(place.path.fileName)
+    }
+  }
+
+  /// The same, but a value is kept in `aside/`. False if the key had something else by then.
+  package func setAside(_ key: Key, holding ballot: Ballot, if isCurrent: () -> Bool) async throws(StoreError) -> Bool {
+    try await takeAway(key, holding: ballot, if: isCurrent) { place throws(SystemError) in
+      let aside = try layout.makeAside()
+      try place.directory.move(place.path.fileName, of: key, toAside: aside)
+      try aside.sync()
+    }
+  }
+
+  private func takeAway(
+    _ key: Key, holding ballot: Ballot, if isCurrent: () -> Bool,
+    by change: (borrowing Place) throws(SystemError) -> Void
+  ) async throws(StoreError) -> Bool {
     try await perform { () async throws(StoreError) in
       try checkWritable()
-      guard let place = try openPlace(of: key) else { return }
+      guard let place = try openPlace(of: key) else { return false }
       let removed = try locks.withLock(for: key) { () throws(StoreError) in
         guard isCurrent() else { throw .shared }
         guard try present(in: place).ballot == ballot else { return nil as Replaced? }
         votes.forget(group: UInt8(place.path.shardNumber))
         let removed = try replacing(key, in: place, newBytes: nil, StoreError.failed) { () throws(SystemError) in
-          _ = try place.directory.removeFile(place.path.fileName)
+          try change(place)
         }
         index.note(key.bytes, nil)
         return removed
       }
-      guard let removed else { return }
+      guard let removed else { return false }
       defer { if let file = removed.file { free(file) } }
       try await syncName(in: place, after: removed.change, StoreError.failed)
       try pruneDirectories(of: place.path)
+      return true
     }
   }
 }

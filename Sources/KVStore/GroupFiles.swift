@@ -92,25 +92,15 @@ extension Store {
   /// Moves a group's files out of the way, durably: other hosts owned their keys meanwhile, and may have deleted
   /// some. None is lost, and none served. Returns how many there were.
   package func setAside(group: Int, where isMissed: (Slot) -> Bool) throws(SystemError) -> Int {
-    let aside = try layout.root.makeAndOpen(StoreName.aside)
-    try layout.root.sync()
+    let aside = try layout.makeAside()
     var count = 0
     var walk = try Walk(values: layout.values, shard: ValuePath.shards[group])
     while let entry = walk.next() {
       switch entry {
       case .value(let key, let place, let name):
         let slot = key.slot
-        guard slot.group == group, isMissed(slot), let status = try place.directory.status(of: name) else { continue }
-        try changing(key) { () throws(SystemError) in
-          // An outdated deletion is removed. A file that cannot be read may be a value, so it goes to `aside/` too.
-          if (try? place.directory.isDeletion(name, status)) != true {
-            let newName = try StoreName.nameAside(name, status, in: place.directory, aside)
-            try MovedKey.write(key, of: name, in: place.directory, as: newName, in: aside)
-            try place.directory.rename(name, to: newName, in: aside)
-          } else {
-            _ = try place.directory.removeFile(name)
-          }
-        }
+        guard slot.group == group, isMissed(slot), try place.directory.status(of: name) != nil else { continue }
+        try changing(key) { () throws(SystemError) in try place.directory.move(name, of: key, toAside: aside) }
         index.note(key.bytes, nil)
         count += 1
       case .stray: continue
@@ -145,6 +135,26 @@ extension Store {
     } catch {
       throw .failed(error)
     }
+  }
+}
+
+extension DataDirectory {
+  /// Opens `aside/`, which is made durably if it is missing.
+  func makeAside() throws(SystemError) -> Directory {
+    let aside = try root.makeAndOpen(StoreName.aside)
+    try root.sync()
+    return aside
+  }
+}
+
+extension Directory {
+  /// Moves a key's outdated file to `aside/`, or removes it if it is a deletion. A file that cannot be read may be a value.
+  func move(_ name: String, of key: Key, toAside aside: borrowing Directory) throws(SystemError) {
+    guard let status = try status(of: name) else { return }
+    guard (try? isDeletion(name, status)) != true else { return _ = try removeFile(name) }
+    let newName = try StoreName.nameAside(name, status, in: self, aside)
+    try MovedKey.write(key, of: name, in: self, as: newName, in: aside)
+    try rename(name, to: newName, in: aside)
   }
 }
 

@@ -150,6 +150,27 @@ is_everywhere() {
   assert_equal '' "$(find "$CLUSTER/node2" -path '*/aside/*' -type f)"
 }
 
+has_no_values() { [[ $(status "$1" values) == 0 ]]; }
+
+@test "a host that was down while it was removed comes to have no values, also of keys that were deleted meanwhile" {
+  local node version
+  start_three
+  store_many 6 1
+  eventually 30 lie_on 6 123
+  kill_node 3
+  version=$(status 1 layout)
+  # With one copy a deletion leaves nothing behind.
+  for node in 1 2 3; do list "$node" 1 1 2; done
+  for node in 1 2; do reload "$node"; done
+  eventually 60 is_settled "$version" 1 2
+  for key in key5 key6; do assert_equal '' "$(del 1 "$key")"; done
+  start_node 3
+  eventually 15 has_no_values 3
+  assert_equal 'value 5value 6' "$(cat "$CLUSTER"/node3/aside/key*)"
+  assert_equal null "$(status 3 stranded)"
+  has_all 4 3
+}
+
 # bats test_tags=slow
 @test "where a value lies, and what a change would move, is told of all copies" {
   start_three

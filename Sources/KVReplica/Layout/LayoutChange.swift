@@ -95,7 +95,7 @@ extension LayoutStore {
       do throws(SystemError) {
         let count = try store.setAside(group: group, where: Set(missed).contains)
         guard count > 0 else { continue }
-        logger.warning("outdated values were moved to aside/", metadata: ["values": "\(count)"])
+        logSetAside(valueCount: count)
         store.index.markStale()
       } catch {
         note(
@@ -105,6 +105,11 @@ extension LayoutStore {
       }
     }
     return true
+  }
+
+  func logSetAside(valueCount: Int) {
+    guard valueCount > 0 else { return }
+    logger.warning("outdated values were moved to aside/", metadata: ["values": "\(valueCount)"])
   }
 
   /// Takes note of what fails each time that another host asks or tells something, as long as its cause lasts; nil if it has
@@ -132,6 +137,7 @@ extension LayoutStore {
       if state.estimate?.isAbout(layout) != true { state.estimate = MoveEstimate(layout, at: .now) }
       state.estimate?.follow(layout, at: .now)
       state.synced = state.synced.filter { layout.groups[Int($0.group)].epoch == $0.epoch }
+      state.formerLists.follow(layout)
       state.unswept.formUnion(layout.groups.indices.filter { layout.groups[$0].phase == .new })
       if layout.next == nil { state.unswept = Set(0..<Layout.groupCount) }
     }

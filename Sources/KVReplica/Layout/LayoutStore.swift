@@ -42,6 +42,7 @@ package final class LayoutStore: Sendable {
     var unswept: Set<Int> = []
     /// Those of them that are being looked at.
     var sweeping: Set<Int> = []
+    var formerLists = FormerLists()
   }
 
   package let current: CurrentCluster
@@ -238,23 +239,4 @@ package final class LayoutStore: Sendable {
       "a group of values cannot be moved yet, and is tried again: \(trouble)",
       metadata: ["group": "\(ValuePath.shards[group])"])
   }
-
-  /// The groups that may hold what has become others', once.
-  func beginSweep() -> Set<Int> {
-    state.withLock { state in
-      (state.sweeping, state.unswept) = (state.unswept, [])
-      return state.sweeping
-    }
-  }
-
-  /// Those that were begun with have been looked at.
-  func endSweep() { state.withLock { $0.sweeping = [] } }
-
-  /// Whether all of them have been looked at.
-  package var isSwept: Bool {
-    state.withLock { $0.unswept.isEmpty && $0.sweeping.isEmpty || $0.file.record.known == nil }
-  }
-
-  /// Has a group looked at again.
-  func sweepAgain(_ group: Int) { state.withLock { _ = $0.unswept.insert(group) } }
 }

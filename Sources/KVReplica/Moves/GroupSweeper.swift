@@ -13,7 +13,10 @@ struct GroupSweeper: Sendable {
   private enum Word {
     /// Most of them hold what lies here at that ballot, or something later.
     case taken(Ballot)
-    case notTaken
+    /// Most of them hold nothing, or something earlier.
+    case lacked(Held)
+    /// It cannot be read here, or its bytes are damaged there.
+    case doubtful
     case silence
   }
 
@@ -50,34 +53,40 @@ struct GroupSweeper: Sendable {
     guard let keys = try? await acceptors.store.keys(of: group, where: isForeign) else { return true }
     // A sole owner needs no tombstones: no other member votes about the group, and a later owner begins with nothing.
     if !layout.isShared(group) { try? await acceptors.store.forgetDeletions(of: group, if: isCurrent) }
-    var isWhole = true
+    var (isWhole, asideCount) = (true, 0)
     for key in keys {
-      let word = await word(about: key, layout)
-      if case .silence = word { isWhole = false }
-      guard case .taken(let ballot) = word else { continue }
-      try? await acceptors.store.remove(key, holding: ballot, if: isCurrent)
+      switch await word(about: key, layout) {
+      case .taken(let ballot): try? await acceptors.store.remove(key, holding: ballot, if: isCurrent)
+      case .lacked(let held) where layouts.hasOwned(key.slot):
+        let isGone = try? await acceptors.store.setAside(key, holding: held.ballot, if: isCurrent)
+        if isGone == true, held.descriptor.kind == .value { asideCount += 1 }
+      // It was left behind in another way than by a move, and is for a person to decide about.
+      case .lacked, .doubtful: continue
+      case .silence: isWhole = false
+      }
     }
+    layouts.logSetAside(valueCount: asideCount)
     return isWhole
   }
 
   /// What the key's owners say of what lies here. Only that most of them hold the same, or something later, with its
-  /// bytes, says that this can go: what they do not know of was left behind by some other list, and is for a person to
-  /// decide about.
+  /// bytes, says that this can be removed.
   private func word(about key: Key, _ layout: Layout) async -> Word {
-    guard let held = try? await acceptors.store.held(key) else { return .notTaken }
-    var taking = 0
-    var silent = 0
+    guard let held = try? await acceptors.store.held(key) else { return .doubtful }
+    var (taking, silent, isDamaged) = (0, 0, false)
     let owners = layout.view(of: key.slot).owners
     // A host that was given up will not answer.
     for owner in owners where !layout.lost.contains(owner) {
       switch await acceptors.ask(.read, key, of: owner, layout, source: nil) {
-      case .answer(.holds(let testimony), _):
-        if let theirs = testimony.held, theirs.hasBytes, Self.isTaken(held, by: theirs) { taking += 1 }
+      case .answer(.holds(let testimony), let member) where member == owner:
+        guard let theirs = testimony.held, Self.isTaken(held, by: theirs) else { continue }
+        if theirs.hasBytes { taking += 1 } else { isDamaged = true }
       default: silent += 1
       }
       if 2 * taking > owners.count { return .taken(held.ballot) }
     }
-    return 2 * (taking + silent) > owners.count ? .silence : .notTaken
+    if 2 * (taking + silent) > owners.count { return .silence }
+    return isDamaged ? .doubtful : .lacked(held)
   }
 
   /// Where a round about what was there already has come to no owner but this node, the others hold it at an earlier ballot:

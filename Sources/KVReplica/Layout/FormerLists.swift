@@ -1,0 +1,30 @@
+import KVCluster
+import KVCore
+
+/// The lists of the layouts that this process has followed. What a disk had as an owner by one of them was handed over in a move:
+/// if the present owners lack it, it was deleted since, or never decided.
+struct FormerLists: Sendable {
+  /// A value that is not looked at during so many lists stays, and counts as stranded.
+  private static let countMax = 16
+
+  private var lists: [MemberList] = []
+  private var version: UInt64?
+
+  /// Takes note of a layout that comes into force.
+  mutating func follow(_ layout: Layout) {
+    defer { version = layout.version }
+    // Where hosts were given up, moves have ended without them, and a former owner may have the last copy.
+    guard layout.lost.isEmpty, layout.version < (version ?? layout.version) + Layout.forcedVersions else {
+      return lists = []
+    }
+    for list in layout.predecessors + layout.lists where !lists.contains(list) { lists.append(list) }
+    lists = lists.suffix(Self.countMax)
+  }
+
+  /// Whether one of them makes the disk an owner of the slot.
+  func hasOwned(_ slot: Slot, _ disk: DiskID) -> Bool {
+    lists.contains { list in
+      list.members.contains { $0.disk == disk && list.owners(of: slot).contains($0.member) }
+    }
+  }
+}
