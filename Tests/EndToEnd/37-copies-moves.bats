@@ -150,7 +150,7 @@ is_everywhere() {
   assert_equal '' "$(find "$CLUSTER/node2" -path '*/aside/*' -type f)"
 }
 
-has_no_values() { [[ $(status "$1" values) == 0 ]]; }
+has_no_values() { [[ $(told "$1" | jq -c '[.values, .counting]') == '[0,null]' ]]; }
 
 @test "a host that was down while it was removed comes to have no values, also of keys that were deleted meanwhile" {
   local node version

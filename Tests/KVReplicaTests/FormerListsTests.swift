@@ -48,4 +48,18 @@ import Testing
     #expect(!following(start, later).hasOwned(last, Self.disk(2)))
     #expect(!following(start, forced, later).hasOwned(last, Self.disk(2)))
   }
+
+  @Test func aChangeInWhichAHostWasGivenUpDoesNotCountButTheNextOneDoes() {
+    let groups = Array(0..<Layout.groupCount)
+    let moved = start.changing(to: Self.list(1, 3), proposal: .none).moving(groups, proposal: .none)
+      .switching(groups, proposal: .none)
+    let substituted = moved.losing([Member(3)], proposal: .none).substituting(
+      Member(3), by: Self.disk(4), proposal: .none)
+    let goingOn = substituted.acceptingWishes(proposal: .none)
+    let finished = goingOn.finished(proposal: .none)
+    #expect(goingOn.lost.isEmpty)
+    #expect(!following(moved, substituted, goingOn, finished, finished).hasOwned(last, Self.disk(2)))
+    #expect(!following(goingOn, finished).hasOwned(last, Self.disk(2)))
+    #expect(following(goingOn, finished, changed(finished, to: Self.list(1))).hasOwned(last, Self.disk(4)))
+  }
 }

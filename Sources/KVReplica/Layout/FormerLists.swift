@@ -12,12 +12,14 @@ struct FormerLists: Sendable {
 
   /// Takes note of a layout that comes into force.
   mutating func follow(_ layout: Layout) {
-    defer { version = layout.version }
-    // Where hosts were given up, moves have ended without them, and a former owner may have the last copy.
-    guard layout.lost.isEmpty, layout.version < (version ?? layout.version) + Layout.forcedVersions else {
-      return lists = []
-    }
-    for list in layout.predecessors + layout.lists where !lists.contains(list) { lists.append(list) }
+    let before = version
+    version = layout.version
+    // The version jumps when hosts are given up. Moves end without them then, and a former owner may have the last copy.
+    if !layout.lost.isEmpty || layout.version >= (before ?? layout.version) + Layout.forcedVersions { lists = [] }
+    if before == nil, layout.version < Layout.forcedVersions { lists = layout.predecessors }
+    // After that only a change counts that is seen from its beginning.
+    guard layout.lost.isEmpty, !lists.isEmpty || layout.next == nil else { return }
+    for list in layout.lists where !lists.contains(list) { lists.append(list) }
     lists = lists.suffix(Self.countMax)
   }
 

@@ -58,8 +58,11 @@ struct GroupSweeper: Sendable {
       switch await word(about: key, layout) {
       case .taken(let ballot): try? await acceptors.store.remove(key, holding: ballot, if: isCurrent)
       case .lacked(let held) where layouts.hasOwned(key.slot):
-        let isGone = try? await acceptors.store.setAside(key, holding: held.ballot, if: isCurrent)
-        if isGone == true, held.descriptor.kind == .value { asideCount += 1 }
+        if held.descriptor.kind == .deletion {
+          try? await acceptors.store.remove(key, holding: held.ballot, if: isCurrent)
+        } else if (try? await acceptors.store.setAside(key, holding: held.ballot, if: isCurrent)) == true {
+          asideCount += 1
+        }
       // It was left behind in another way than by a move, and is for a person to decide about.
       case .lacked, .doubtful: continue
       case .silence: isWhole = false
