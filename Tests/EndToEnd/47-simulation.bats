@@ -22,6 +22,13 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   done
 }
 
+@test "rare schedules end well: a last read amid many rounds, and the loss of a host that was about to be added" {
+  run -0 simulate --first 1000441766 --count 1
+  assert_matches 'gets answered: 12' "$output"
+  run -0 simulate --first 1000880356 --count 1
+  assert_matches 'layouts stopped by two lost disks: 1' "$output"
+}
+
 @test "control: a simulation that crashes is a failure" {
   printf '#!/bin/sh\nexit 132\n' >"$BATS_TEST_TMPDIR/simulate"
   chmod +x "$BATS_TEST_TMPDIR/simulate"

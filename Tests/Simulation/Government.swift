@@ -15,6 +15,8 @@ protocol Government: AnyObject {
   var isHopeless: Bool { get }
   /// Whether disks may be lost without their hosts being given up: then two lost disks stop all changes.
   var mayBeStopped: Bool { get }
+  /// Whether a host is needed that is gone and cannot be given up, since no layout that is known to be decided has it.
+  var needsNamelessHost: Bool { get }
 }
 
 /// All layouts that were decided, by version.

@@ -42,6 +42,7 @@ final class LayoutDriver: Government {
   var contradiction: String? { decisions.contradiction }
   var isHopeless: Bool { false }
   var mayBeStopped: Bool { true }
+  var needsNamelessHost: Bool { false }
 
   var isAtRest: Bool {
     guard contradiction == nil, let newest = world.newestLayout, newest.next == nil else { return false }

@@ -69,6 +69,16 @@ final class PlanDriver: Government {
     }
   }
 
+  var needsNamelessHost: Bool {
+    guard disaster?.isOver == false, let known = world.newestLayout(where: { !$0.isGone }) else { return false }
+    let left = Set(world.disks(where: { !$0.isGone }))
+    let givenUp = Set(known.members.filter { !left.contains($0.disk) }.map(\.member))
+    return world.hosts.contains { host in
+      guard !host.isGone, let accepted = host.layoutAcceptor.record.layout else { return false }
+      return accepted.version > known.version && !accepted.isQuorum(left, without: givenUp)
+    }
+  }
+
   var isAtRest: Bool { unrest == nil }
 
   var unrest: String? {

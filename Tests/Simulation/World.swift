@@ -334,12 +334,13 @@ final class World {
         }
         if now > calmSince + Self.settlesWithin {
           // A layout that names two lost disks may have been about to be accepted when the second was lost.
-          guard !outlivesDisk(of: nil), layoutDriver.mayBeStopped else { return end(unrest ?? "nothing came to rest") }
+          let isStopped = !outlivesDisk(of: nil) && layoutDriver.mayBeStopped || layoutDriver.needsNamelessHost
+          guard isStopped else { return end(unrest ?? "nothing came to rest") }
           count(.stoppedLayouts)
           return end(nil)
         }
       } else if isCalm {
-        return readAll()
+        return read(Array(keys.indices), tries: 2)
       }
       watch()
     }
@@ -385,16 +386,20 @@ final class World {
       history.allSatisfy { $0.begun < 0 || $0.result == .unknown || $0.result == .nothing } ? nil : "no layout is left")
   }
 
-  private func readAll() {
-    var unread = Set(keys.indices)
-    for key in keys.indices {
+  /// Rounds that began amid the faults may outbid the first try; they have given up before the second.
+  private func read(_ wanted: [Int], tries: Int) {
+    var unread = Set(wanted)
+    for key in wanted {
       SimulatedClient(self).readOnce(key) { [self] in
         guard case .found = $0 else { return }
         unread.remove(key)
         if unread.isEmpty { end(nil) }
       }
     }
-    after(200) { [self] in end(unread.min().map { "key \(keys[$0]) cannot be read at the end" }) }
+    after(200) { [self] in
+      if tries > 1 { return read(unread.sorted(), tries: tries - 1) }
+      end(unread.min().map { "key \(keys[$0]) cannot be read at the end" })
+    }
   }
 
   private func end(_ problem: String?) {
