@@ -17,11 +17,8 @@ struct Failover: Sendable {
     (self.peers, self.cluster, self.key, self.owners) = (peers, cluster, key, owners)
   }
 
-  /// Whether there are other owners.
-  var hasOthers: Bool { !owners.isEmpty }
-
-  /// Whether one of them can be asked for the same value.
-  var isToBeHad: Bool { upload != nil && hasOthers }
+  /// Whether another owner can be asked for the same value.
+  var isToBeHad: Bool { upload != nil && !owners.isEmpty }
 
   /// A connection on which those bytes of the value come next; nil if no owner has them.
   mutating func next(_ offsets: Range<Int>) async -> PeerConnection? {
