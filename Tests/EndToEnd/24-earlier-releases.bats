@@ -4,6 +4,7 @@
 
 load support
 load layout
+load parts
 
 setup() {
   prepare_test_cluster
@@ -50,6 +51,44 @@ is_as_stored() {
   assert_equal 'max-age=60 me' "$(curl --silent --head "$(url 1 page.html)" | tr -d '\r' |
     awk -F ': ' 'tolower($1) == "cache-control" { cache = $2 } tolower($1) == "kvnode-meta-author" { name = $2 }
       END { print cache, name }')"
+}
+
+@test "plain and packed values and values in parts; the unfinished uploads beside them can be completed" {
+  # The uploads are as old as the archive.
+  configure all expiry '[S3]' UploadExpiry=36500d
+  opens e1af79b 1
+  completes_resumable_upload
+  completes_multipart_upload
+}
+
+completes_resumable_upload() {
+  local upload
+  upload=$(cat "$CLUSTER/resumable")
+  yes resumed | head -c 300000 >value
+  assert_equal '204 200000' "$(http --head "$(url 3 "$upload")") $(field Upload-Offset)"
+  bytes_of value 200000 100000 >rest
+  assert_equal 201 "$(http -X PATCH -H 'Content-Type: application/partial-upload' -H 'Upload-Offset: 200000' \
+    -H 'Upload-Complete: ?1' --data-binary @rest "$(url 2 "$upload")")"
+  is_as_stored 1 resumed "$(sha256sum <value | cut -d ' ' -f 1)" text/plain
+}
+
+# It has two parts, and gets a third.
+completes_multipart_upload() {
+  local id number parts=
+  local s3=(--aws-sigv4 aws:amz:us-east-1:s3 --user any:any -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD')
+  id=$(cat "$CLUSTER/multipart")
+  assert_equal 200 "$(http "${s3[@]}" "$(url 1 'bucket?uploads=')")"
+  assert_matches "<UploadId>$id</UploadId>" "$(cat body)"
+  for number in 1 2 3; do
+    yes "part $number" | head -c $((5 << 20)) >"part$number"
+    parts+="<Part><PartNumber>$number</PartNumber><ETag>\"$(md5sum <"part$number" | cut -d ' ' -f 1)\"</ETag></Part>"
+  done
+  assert_equal 200 "$(http "${s3[@]}" -T part3 "$(url 2 "bucket/pieces?partNumber=3&uploadId=$id")")"
+  assert_equal 200 "$(http "${s3[@]}" --data-binary "<CompleteMultipartUpload>$parts</CompleteMultipartUpload>" \
+    "$(url 3 "bucket/pieces?uploadId=$id")")"
+  assert_equal '200 text/plain red' \
+    "$(http "${s3[@]}" "$(url 1 bucket/pieces)") $(field Content-Type) $(field x-amz-meta-colour)"
+  cat part1 part2 part3 | cmp - body
 }
 
 @test "the kvctl of the first release stores, fetches and lists" {
