@@ -2,9 +2,6 @@ import KVCore
 import KVHTTP
 
 extension HTTPTarget {
-  /// The parameters by which a client asks for something other than a value.
-  static let questions = ["cluster", "health", "history", "layout", "list", "owners", "parts", "status"]
-
   /// Whether the query may mean something to kvnode. Other queries are not decoded, since they need not be well-formed.
   var hasKnownParameter: Bool {
     encodedParameters.contains { parameter in

@@ -128,6 +128,9 @@ as_adder() {
   s3cmd mb s3://s3cmd
   killing 1 s3cmd put "$TREE/big" s3://s3cmd/big --multipart-chunk-size-mb=5
   s3cmd ls s3://s3cmd | grep -q '20000000 *s3://s3cmd/big'
+  echo '<CORSConfiguration/>' >cors
+  run ! s3cmd setcors cors s3://s3cmd/big
+  run ! s3cmd delpolicy s3://s3cmd/big
   s3cmd get s3://s3cmd/big back
   cmp back "$TREE/big"
   curl --silent --fail "$(s3cmd signurl s3://s3cmd/big +60)" | cmp - "$TREE/big"

@@ -142,6 +142,24 @@ struct S3RequestTests {
     #expect(error?.code == code)
   }
 
+  @Test(arguments: [
+    "PUT /bbb/k?cors", "DELETE /bbb/k?policy=", "DELETE /bbb/k?acl", "DELETE /bbb?acl", "DELETE /bbb/k?partNumber=1",
+    "DELETE /bbb/k?uploads", "DELETE /bbb/k?uploadId=u&partNumber=1", "PUT /bbb/k?%63ors", "PUT /bbb/k?cors=1",
+    "PUT /bbb/k?upload=00", "DELETE /bbb/k?list", "GET /bbb/k?status", "HEAD /bbb/k?tagging", "GET /?acl",
+    "PUT /bbb/k?unheard-of", "DELETE /bbb?unheard-of=", "PUT /bbb/k?acl&tagging", "DELETE /bbb/k?tagging&uploadId=u",
+  ])
+  func aMisplacedNameInTheQueryIsRefused(line: String) {
+    let error = #expect(throws: S3Error.self) { try Self.request(line) }
+    #expect(error?.code == .invalidRequest)
+  }
+
+  @Test(arguments: ["x-id=PutObject", "id=7&from=mail", "x-amz-meta-empty=&X-Amz-Security-Token=", "content-type="])
+  func anApplicationMayAddItsOwnParameters(query: String) throws {
+    #expect(try Self.request("PUT /bbb/k?\(query)")?.action == .putObject)
+    #expect(try Self.request("DELETE /bbb/k?\(query)")?.action == .deleteObject)
+    #expect(try Self.request("GET /bbb/k?download&\(query)")?.action == Self.request("GET /bbb/k")?.action)
+  }
+
   @Test(arguments: ["abc", "1ab", "a-b.c", String(repeating: "a", count: 63), "1.2.3", "1.2.3.4a"])
   func bucketsMayBeCalledSo(name: String) throws { #expect(try Self.request("PUT /\(name)")?.bucket == name) }
 

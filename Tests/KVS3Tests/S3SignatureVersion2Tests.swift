@@ -51,7 +51,10 @@ struct S3SignatureVersion2Tests {
     let head = try Self.head(line)
     try Self.verify(head)
     expect(.signatureDoesNotMatch) { try Self.verify(head, secret: "another") }
-    expect(.signatureDoesNotMatch) { try Self.verify(Self.head("\(line)&versionId=null")) }
+    // Two of the requests take no further parameter that is signed.
+    let takesNone = line.hasPrefix("POST") || line.hasPrefix("GET /?")
+    let added = line.hasPrefix("GET /bucket?") ? "tagging" : "versionId=null"
+    expect(takesNone ? .invalidRequest : .signatureDoesNotMatch) { try Self.verify(Self.head("\(line)&\(added)")) }
   }
 
   /// The same signatures, for the bucket is signed where the host names it too.

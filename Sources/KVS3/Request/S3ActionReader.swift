@@ -2,22 +2,34 @@ import KVHTTP
 
 /// Finds out what a request is to do, by its method, the names in its query and its fields.
 ///
-/// What S3 has and we have not is an action of its own, so that no client takes an option for obeyed that was not. Parameters
-/// that mean nothing to S3 either are passed over, as S3 does: clients add some for their own logs.
+/// What S3 has and we have not is an action of its own, so that no client takes an option for obeyed that was not.
 struct S3ActionReader {
   let head: HTTPRequestHead
   let query: S3Query
 
-  func service() throws(S3Error) -> S3Action {
+  func action(on target: S3QueryNames.Target) throws(S3Error) -> S3Action {
+    let action =
+      switch target {
+      case .service: try service()
+      case .bucket: try bucket()
+      case .object: try object()
+      }
+    if case .notImplemented = action { return action }
+    try S3QueryNames(head.method, target).check(query)
+    return action
+  }
+
+  private func service() throws(S3Error) -> S3Action {
     switch head.method {
+    case "GET" where query.contains("max-directory-buckets"): .notImplemented("listing directory buckets")
     case "GET": .listBuckets(try S3BucketListing(query))
     case "POST": .notImplemented("requests to other services than S3")
     default: throw S3Error(.methodNotAllowed)
     }
   }
 
-  func bucket() throws(S3Error) -> S3Action {
-    if let name = query.first(of: Self.absentOfBuckets) { return .notImplemented("?\(name) of a bucket") }
+  private func bucket() throws(S3Error) -> S3Action {
+    if let name = query.first(of: S3QueryNames.absentOfBuckets) { return .notImplemented("?\(name) of a bucket") }
     switch head.method {
     case "GET": return try bucketQuestion()
     case "HEAD": return .headBucket
@@ -55,13 +67,8 @@ struct S3ActionReader {
 
   private var setting: S3BucketSetting? { S3BucketSetting.allCases.first { query.contains($0.rawValue) } }
 
-  private static let absentOfBuckets = [
-    "abac", "analytics", "intelligent-tiering", "inventory", "metadataConfiguration", "metadataInventoryTable",
-    "metadataJournalTable", "metadataTable", "metrics", "session",
-  ]
-
-  func object() throws(S3Error) -> S3Action {
-    if let name = query.first(of: Self.absentOfObjects) { return .notImplemented("?\(name) of an object") }
+  private func object() throws(S3Error) -> S3Action {
+    if let name = query.first(of: S3QueryNames.absentOfObjects) { return .notImplemented("?\(name) of an object") }
     if let version = query["versionId"], !version.isEmpty, version != "null" { throw S3Error(.noSuchVersion) }
     if let name = Self.absentFields.first(where: { head.fields.contains(prefix: $0) }) {
       return .notImplemented("what \(name) asks for")
@@ -77,10 +84,6 @@ struct S3ActionReader {
     default: throw S3Error(.methodNotAllowed)
     }
   }
-
-  private static let absentOfObjects = [
-    "annotation", "encryption", "legal-hold", "renameObject", "restore", "retention", "select", "torrent",
-  ]
 
   /// What these ask for would be missed if it were not done.
   private static let absentFields = [

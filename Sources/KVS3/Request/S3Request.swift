@@ -29,8 +29,7 @@ package struct S3Request: Equatable, Sendable {
     (bucket, key) = try Self.resource(head.target, host)
     expectedOwner = head.fields["x-amz-expected-bucket-owner"]
     let reader = S3ActionReader(head: head, query: try S3Query(head.target))
-    action =
-      if bucket == nil { try reader.service() } else if key == nil { try reader.bucket() } else { try reader.object() }
+    action = try reader.action(on: bucket == nil ? .service : key == nil ? .bucket : .object)
   }
 
   /// Whether a head has something that only clients of S3 send.

@@ -1,0 +1,31 @@
+# What S3's clients can get wrong, or ask too much of, on one node.
+
+# shellcheck disable=SC2154 # support.bash and bats set variables.
+
+load support
+load layout
+
+setup() {
+  prepare_test_cluster
+  rm -rf "$CLUSTER"/node?
+  be_patient
+  list_copies 1 1 1
+  configure 1 quiet '[Node]' AccessLog=no
+  cd "$BATS_TEST_TMPDIR" || return
+}
+
+teardown() { kill_cluster; }
+
+# s3 PATH CURL-ARGUMENT...: prints the status of an unsigned request; the answer is in `body`.
+s3() {
+  curl --silent --output body --write-out '%{http_code}' -H 'x-amz-date: 20260101T000000Z' "${@:2}" \
+    "http://127.0.0.1:$PORT/$1"
+}
+
+@test "no query of botocore's model does anything with a method or target that it does not belong to" {
+  start_node 1
+  /usr/bin/python3 "$HELPERS/s3_queries.py" 127.0.0.1 "$PORT"
+  assert_equal 400 "$(s3 'full/key?cors' -X PUT --data-binary '<CORSConfiguration/>')"
+  assert_matches "the query 'cors' has no meaning in a PUT of an object; nothing was done" "$(sed "s/&apos;/'/g" body)"
+  assert_equal value "$(get 1 full/key)"
+}
