@@ -29,3 +29,25 @@ s3() {
   assert_matches "the query 'cors' has no meaning in a PUT of an object; nothing was done" "$(sed "s/&apos;/'/g" body)"
   assert_equal value "$(get 1 full/key)"
 }
+
+bucket_names() { grep -o '<Name>[^<]*' body | cut -c 7-; }
+
+@test "ListBuckets has all buckets, also if they fill several pages of the store" {
+  local token
+  seq -f 'bucket-%056.0f' 7500 >names
+  /usr/bin/python3 - "$CLUSTER/node1/values" <<'END'
+import hashlib, pathlib, sys
+for name in pathlib.Path("names").read_text().split():
+    shard = pathlib.Path(sys.argv[1], hashlib.md5(f"\0kvnode/bucket/{name}\n".encode()).hexdigest()[:2])
+    shard.mkdir(parents=True, exist_ok=True)
+    (shard / f"%00kvnode%2Fbucket%2F{name}").touch()
+END
+  start_node 1
+  eventually 60 curl --silent --fail "http://127.0.0.1:$PORT/?list"
+  assert_equal 200 "$(s3 '')"
+  bucket_names | cmp - names
+  assert_equal 200 "$(s3 '?max-buckets=7499')"
+  token=$(sed -n 's:.*<ContinuationToken>\(.*\)</ContinuationToken>.*:\1:p' body)
+  assert_equal 200 "$(s3 '' --get --data-urlencode "continuation-token=$token" --data max-buckets=7499)"
+  assert_equal "$(tail -n 1 names)" "$(bucket_names)"
+}

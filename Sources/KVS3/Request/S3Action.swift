@@ -54,7 +54,10 @@ package enum S3Action: Equatable, Sendable {
 
 /// The buckets that are asked for.
 package struct S3BucketListing: Equatable, Sendable {
+  /// The most that a client may ask for on one page.
   package static let bucketsMax = 10_000
+  /// The most that an answer has if the client asks for no pages.
+  package static let unpagedBucketsMax = 100_000
 
   package let prefix: String
   /// The name that the page before ended with.

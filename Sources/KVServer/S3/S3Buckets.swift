@@ -30,14 +30,26 @@ extension S3Gateway {
     var request = ListRequest(prefix: S3Name.buckets + listing.prefix.utf8)
     if let after = listing.after { request.from = S3Name.buckets + after.utf8 + [0] }
     request.limit = S3BucketListing.bucketsMax
-    let page = try await page(request, exchange.cluster)
-    for case .value(let value) in page.entries {
-      let name = String(decoding: value.key.dropFirst(S3Name.buckets.count), as: UTF8.self)
-      let need = Need(.list, keys: Array("\(name)/".utf8))
-      if !self.access.permits(need, to: exchange.caller, at: client, access) { continue }
-      buckets.append((name, value.modifiedAt))
+    let shownMax = listing.max ?? S3BucketListing.unpagedBucketsMax
+    // A page may end before its limit, and the caller may be allowed to see none of its buckets.
+    while buckets.count <= shownMax {
+      let page = try await page(request, exchange.cluster)
+      for case .value(let value) in page.entries {
+        let name = String(decoding: value.key.dropFirst(S3Name.buckets.count), as: UTF8.self)
+        let need = Need(.list, keys: Array("\(name)/".utf8))
+        if self.access.permits(need, to: exchange.caller, at: client, access) {
+          buckets.append((name, value.modifiedAt))
+        }
+      }
+      guard let next = page.next else { break }
+      request.from = next
     }
-    let shown = listing.max.map { Array(buckets.prefix($0)) } ?? buckets
+    // A client that asks for no pages would take the first for all.
+    guard listing.max != nil || buckets.count <= shownMax else {
+      throw ExchangeError(
+        S3Error(.invalidRequest, "there are more than \(shownMax) buckets: list them with max-buckets"))
+    }
+    let shown = Array(buckets.prefix(shownMax))
     let next = shown.count < buckets.count ? shown.last?.name : nil
     return .xml(listing.document(shown, owner: exchange.owner, next: next))
   }
