@@ -101,7 +101,11 @@ package enum ReadOutcome {
   /// The response by the request's conditions and range (RFC 9110 sections 13.2.2 and 14.2).
   package static func response(to request: ValueRequest, _ head: ValueHead, now: HTTPDate) -> Response {
     // They are about the whole value, for which the node that was asked needs all of the list.
-    if head.fields.isPartList { return .value(head) }
+    head.isPartList ? .value(head) : response(to: request, plain: head, now: now)
+  }
+
+  /// The same for a value that is known to be no list of parts, whatever its label.
+  package static func response(to request: ValueRequest, plain head: ValueHead, now: HTTPDate) -> Response {
     let state = request.preconditions.isEmpty ? head.state : head.stateWithTags
     switch request.preconditions.evaluate(state, for: request.operation) {
     case .notModified: return .notModified(head)

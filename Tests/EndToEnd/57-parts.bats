@@ -43,6 +43,33 @@ readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
   assert_equal "0 $PART_BYTES $((2 * PART_BYTES))" "$(awk '$1 == "part" && $5 ~ /^node/ { print $2 }' where | paste -sd ' ')"
 }
 
+@test "a value that a release without parts stored with the Content-Type of lists is served as it is" {
+  local key node label="application/vnd.kvnode.parts; length=5000; checksum=${LARGE_TAG:6:32}"
+  local -A types=([alike]=application/vnd.kvnode.partsy [labelled]=$label [long]=$label [listlike]=$label)
+  random_file alike 300
+  random_file labelled 60
+  random_file long 2000000
+  echo 'kvnode parts 1 damaged' >listlike
+  start_cluster
+  for key in "${!types[@]}"; do put 1 "$key" "$key"; done
+  kill_cluster
+  for key in "${!types[@]}"; do setfattr -n user.kvnode.type -v "${types[$key]}" "$(value_file "$key" "$key")"; done
+  start_cluster
+  for key in alike labelled long; do
+    for node in "$(owner_of "$key")" $(($(owner_of "$key") % 4 + 1)); do
+      get "$node" "$key" | cmp - "$key"
+      assert_equal 206 "$(http -r 10-19 "$(url "$node" "$key")")"
+      bytes_of "$key" 10 10 | cmp - body
+      assert_equal 200 "$(http --head "$(url "$node" "$key")")"
+      assert_equal "$(stat -c %s "$key") $(tag_of "$key") ${types[$key]}" "$(field Content-Length) $(field ETag) $(field Content-Type)"
+      assert_equal 304 "$(http -H "If-None-Match: $(tag_of "$key")" "$(url "$node" "$key")")"
+    done
+    assert_equal "$(stat -c %s "$key")" "$(curl --silent "$(url 1 "$key?list")" | jq '.values[0].size')"
+    assert_equal 204 "$(http -X DELETE -H "If-Match: $(tag_of "$key")" "$(url 1 "$key")")"
+  done
+  assert_equal 500 "$(http "$(url 1 listlike)")"
+}
+
 # bats test_tags=slow
 @test "a value of unknown length is one file up to the limit, and in parts above it, through its owner and through others" {
   local key

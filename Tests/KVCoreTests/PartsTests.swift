@@ -79,6 +79,22 @@ import Testing
     #expect(ListPage(entries: [.value(entry)], next: nil).withWholeValues.entries == [.value(whole)])
   }
 
+  @Test(arguments: [[], [1], [1, 1, 1], [1 << 30, 1 << 30, 7], [Int](repeating: 1 << 30, count: PartList.partsMax)])
+  func everyListCountsAsOneInListings(partBytes: [Int]) {
+    let upload = UploadHandle.random()
+    var parts: [ValuePart] = []
+    for byteCount in partBytes {
+      let start = parts.last?.offsets.upperBound ?? 0
+      parts.append(ValuePart(PartName(upload, number: 1), offsets: start..<start + byteCount, checksum: checksum))
+    }
+    let list = PartList(upload, parts)
+    let label = PartListLabel(byteCount: list.byteCount, checksum: checksum, contentType: nil)
+    let entry = ListedValue(
+      key: [1], byteCount: list.written.count, checksum: nil, modifiedAt: .fixture, contentType: label.text)
+    let whole = ListedValue(key: [1], byteCount: list.byteCount, checksum: checksum, modifiedAt: .fixture)
+    #expect(ListPage(entries: [.value(entry)], next: nil).withWholeValues.entries == [.value(whole)])
+  }
+
   @Test(arguments: ["If-Match", "If-None-Match"]) func conditionsNameTheListWhereTheyNameTheValue(field: String) throws
   {
     let list = ValueChecksum(high: 1, low: 2)

@@ -84,7 +84,8 @@ package struct PartList: Equatable, Sendable {
   package static let partsMax = 10_000
   /// The most bytes that a list has.
   package static let writtenBytesMax = 1 << 20
-  private static let opening = "kvnode parts 1 "
+  private static let magic = "kvnode parts "
+  private static let opening = "\(magic)1 "
 
   package let upload: UploadHandle
   /// In order, from offset 0 on and without a gap.
@@ -99,6 +100,17 @@ package struct PartList: Equatable, Sendable {
   package var written: [UInt8] {
     let lines = parts.map { "\($0.name.digits) \($0.offsets.count) \($0.checksum)\n" }
     return Array(("\(Self.opening)\(upload)\n" + lines.joined()).utf8)
+  }
+
+  /// Whether a text begins like a list, also one of a later version.
+  package static func begins(_ text: [UInt8]) -> Bool { text.starts(with: magic.utf8) }
+
+  /// Whether the list of a value of that length can have so many bytes. Listings know no more of its content.
+  static func mayHave(writtenBytes: Int, valueBytes: Int) -> Bool {
+    // A part's line has 47 bytes beside the digits of its length.
+    let (linesBytes, lineBytes) = (writtenBytes - opening.utf8.count - 25, 48...47 + "\(valueBytes)".utf8.count)
+    let partCount = min(linesBytes / lineBytes.lowerBound, partsMax)
+    return linesBytes >= 0 && linesBytes <= partCount * lineBytes.upperBound
   }
 
   /// Nil unless the text is a list, whole.

@@ -39,8 +39,11 @@ package struct PartListLabel: Equatable, Sendable {
 }
 
 extension ValueFields {
-  /// Whether the value is the list of another one's parts.
-  package var isPartList: Bool { contentType?.utf8.starts(with: PartListLabel.mediaType.utf8) ?? false }
+  /// Whether the Content-Type begins like a label. Releases without parts let clients store such values.
+  package var hasReservedType: Bool { contentType?.utf8.starts(with: PartListLabel.mediaType.utf8) ?? false }
+
+  /// Whether the value is labelled as the list of another one's parts. Only its content proves that it is one.
+  package var isPartList: Bool { hasReservedType && PartListLabel(parsing: contentType) != nil }
 
   /// The fields of the list of a value that has these fields. Fails if they do not fit beside the label.
   package func ofList(
@@ -67,9 +70,13 @@ extension ValueFields {
 }
 
 extension ValueHead {
+  /// Whether the value has the label of a list, and is not too long to be one.
+  package var isPartList: Bool { fields.isPartList && byteCount <= PartList.writtenBytesMax }
+
   /// The head of the value that this is the list of; nil if it is no list, or its label cannot be read.
   package var whole: ValueHead? {
-    guard let label = PartListLabel(parsing: fields.contentType), let fields = fields.ofWhole(label) else { return nil }
+    guard isPartList, let label = PartListLabel(parsing: fields.contentType), let fields = fields.ofWhole(label)
+    else { return nil }
     var whole = ValueHead(byteCount: label.byteCount, checksum: label.checksum, modifiedAt: modifiedAt, fields: fields)
     whole.consistency = consistency
     return whole
@@ -86,7 +93,8 @@ extension ListPage {
 
   private static func whole(_ entry: ListEntry) -> ListEntry {
     guard case .value(let list) = entry, list.contentType?.utf8.starts(with: PartListLabel.mediaType.utf8) == true,
-      let label = PartListLabel(parsing: list.contentType)
+      let label = PartListLabel(parsing: list.contentType),
+      PartList.mayHave(writtenBytes: list.byteCount, valueBytes: label.byteCount)
     else { return entry }
     var value = ListedValue(
       key: list.key, byteCount: label.byteCount, checksum: label.checksum, modifiedAt: list.modifiedAt,

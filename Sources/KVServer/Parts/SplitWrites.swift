@@ -191,7 +191,9 @@ extension PartUpload {
 extension ValueRequest {
   /// Fails if a client's value would be taken for a list.
   func checkType() throws(ExchangeError) {
-    guard options.fields.isPartList else { return }
+    // A host that joins brings the values that an earlier release stored, with their times.
+    let isBrought = options.storedAtNanoseconds != nil
+    guard isBrought ? options.fields.isPartList : options.fields.hasReservedType else { return }
     throw .refused(
       Failure(.badRequest, "\(subject): the Content-Type \(PartListLabel.mediaType) is the nodes' own: use another"))
   }

@@ -48,15 +48,22 @@ final class WholeValues: ValueAnswering {
     let isSmall =
       request.valueBytes ?? .max <= min(cluster.configuration.cluster.splitAboveBytes, PartSize.splitBytesMin)
     return !isSmall || !request.preconditions.isEmpty || options.isComposed || options.roomBytes != nil
-      || options.fields.isPartList
+      || options.fields.hasReservedType
   }
 
-  /// Answers a GET or HEAD by the list that its key holds.
+  /// Answers a GET or HEAD of a key whose value is labelled as a list.
   private func read(_ request: ValueRequest, listedIn answer: Answer) async throws(ExchangeError) -> Answer {
     guard case .value(let head) = answer.response, let whole = head.whole else { throw Self.damaged(request) }
+    let content =
+      request.operation == .get ? try await content(of: answer, request) : try? await content(of: head, request)
+    if case .plain(let bytes) = content {
+      let response = ReadOutcome.response(to: request, plain: head, now: .now)
+      if case .failure(let failure) = response { throw .refused(failure) }
+      guard request.operation == .get, case .value(let sent) = response else { return Answer(response) }
+      return Answer(response, .bytes(Array(bytes[sent.offsets])))
+    }
     let (response, offsets) = try ReadOutcome.answer(to: request, whole)
-    guard let offsets, !offsets.isEmpty else { return Answer(response) }
-    let list = try await partList(in: answer, request)
+    guard let offsets, !offsets.isEmpty, case .list(let list) = content else { return Answer(response) }
     return Answer(response, .parts(try await PartsReading(offsets, of: list, about: request.subject, files)))
   }
 
@@ -69,21 +76,40 @@ final class WholeValues: ValueAnswering {
     guard let answer = try await files.answerIfPresent(request), case .value(let head) = answer.response else {
       return nil
     }
-    if answer.isPartList { return (try await partList(in: answer, request), head) }
+    if answer.isPartList, case .list(let list) = try await content(of: answer, request) { return (list, head) }
     guard head.checksum == nil, head.byteCount <= PartList.writtenBytesMax else { return nil }
     throw .refused(Failure(.storeFailed, "\(request.subject): its file has no attributes, and may be a list of parts"))
   }
 
-  private func partList(in answer: Answer, _ request: ValueRequest) async throws(ExchangeError) -> PartList {
+  /// The content of a value that is labelled as a list.
+  private enum Content {
+    case list(PartList)
+    /// A client's own bytes, which a release without parts stored with that Content-Type.
+    case plain([UInt8])
+  }
+
+  /// The content that belongs to the answer to a HEAD; nil if the key has been written since.
+  private func content(of head: ValueHead, _ request: ValueRequest) async throws(ExchangeError) -> Content? {
+    var get = ValueRequest(.get, request.key)
+    (get.consistency, get.options.range) = (request.consistency, "bytes=0-0")
+    let answer = try await files.answer(get)
+    guard answer.isPartList, case .value(let present) = answer.response, present.checksum == head.checksum
+    else { return nil }
+    return try await content(of: answer, request)
+  }
+
+  private func content(of answer: Answer, _ request: ValueRequest) async throws(ExchangeError) -> Content {
     guard case .value(let head) = answer.response,
       let bytes = try await files.bytes(of: answer, max: PartList.writtenBytesMax, about: request.subject)
     else { throw Self.damaged(request) }
     // Unlike the bytes of other values, these decide which parts are read and kept.
     let checksum = Checksum()
     bytes.withBytes { checksum.update($0) }
-    guard checksum.value == head.checksum, let list = PartList(parsing: bytes), list.byteCount == head.whole?.byteCount
+    guard checksum.value == head.checksum else { throw Self.damaged(request) }
+    guard PartList.begins(bytes) else { return .plain(bytes) }
+    guard let list = PartList(parsing: bytes), list.byteCount == head.whole?.byteCount
     else { throw Self.damaged(request) }
-    return list
+    return .list(list)
   }
 
   private static func damaged(_ request: ValueRequest) -> ExchangeError {
@@ -92,5 +118,5 @@ final class WholeValues: ValueAnswering {
 }
 
 extension Answer {
-  fileprivate var isPartList: Bool { if case .value(let head) = response { head.fields.isPartList } else { false } }
+  fileprivate var isPartList: Bool { if case .value(let head) = response { head.isPartList } else { false } }
 }
