@@ -51,3 +51,27 @@ END
   assert_equal 200 "$(s3 '' --get --data-urlencode "continuation-token=$token" --data max-buckets=7499)"
   assert_equal "$(tail -n 1 names)" "$(bucket_names)"
 }
+
+# unfinished COUNT COMMAND...
+unfinished() { /usr/bin/python3 "$HELPERS/s3_unfinished.py" 127.0.0.1 "$PORT" "$@"; }
+
+@test "unfinished documents share one limit, and small requests are served beside them" {
+  local document='<Delete><Object><Key>key</Key></Object></Delete>'
+  start_node 1
+  assert_equal 200 "$(s3 bucket -X PUT)"
+  unfinished 200 sh -c "cat /proc/$(node_pid 1)/status >status &&
+    curl --silent --fail -o body -H 'x-amz-date: x' --data-binary '$document' http://127.0.0.1:$PORT/bucket?delete" >answers
+  assert_equal '100:16 503:184' "$(cat answers)"
+  (($(awk '$1 == "VmHWM:" { print int($2 / 1024) }' status) < 200))
+  eventually 30 has_metric 1 kvnode_client_memory_bytes 0
+  assert_equal 100:1 "$(unfinished 1 true)"
+}
+
+@test "DeleteObjects is refused before its document if the client may delete nothing in the bucket" {
+  configure 1 access '[Access]' 'Anonymous=read:bucket/ delete:other/'
+  start_node 1
+  assert_equal 403:1 "$(unfinished 1 true)"
+  configure 1 access '[Access]' 'Anonymous=delete:bucket/some/'
+  reload_and_wait 1
+  assert_equal 100:1 "$(unfinished 1 true)"
+}

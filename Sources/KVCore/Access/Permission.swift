@@ -146,6 +146,13 @@ package struct Grants: Sendable, Equatable, CustomStringConvertible {
     grants.contains { $0.permissions.contains(need.permission) && need.keys.starts(with: $0.prefix) }
   }
 
+  /// Whether one of them allows it for at least one key with the prefix.
+  package func permitAny(_ permission: Permission, below prefix: [UInt8]) -> Bool {
+    grants.contains {
+      $0.permissions.contains(permission) && (prefix.starts(with: $0.prefix) || $0.prefix.starts(with: prefix))
+    }
+  }
+
   /// The text that reads back as these.
   package var description: String {
     grants.isEmpty ? "none" : grants.map(\.text).joined(separator: " ")

@@ -10,14 +10,15 @@ package struct ControlCharacters {
 
   package init(_ document: [UInt8]) {
     self.document = document
-    let found = Self.found(in: document)
     // One that the document does not have.
     let marks = (0xF0000...0xF00FF).lazy.compactMap(Unicode.Scalar.init(_:))
-    guard !found.isEmpty, let mark = marks.first(where: { !document.contains(Array("\($0)".utf8)) }) else { return }
+    guard Self.first(in: document, from: 0) != nil,
+      let mark = marks.first(where: { !document.contains(Array("\($0)".utf8)) })
+    else { return }
     self.mark = mark
     var replaced: [UInt8] = []
     var end = 0
-    for (range, character) in found {
+    while let (range, character) = Self.first(in: document, from: end) {
       replaced += document[end..<range.lowerBound] + "\(mark)".utf8 + [character + Self.shift]
       end = range.upperBound
     }
@@ -43,21 +44,15 @@ package struct ControlCharacters {
   /// What makes a letter or the like of a control character.
   private static let shift: UInt8 = 0x40
 
-  /// Where they are: themselves, or references to them such as `&#1;` and `&#x1F;`.
-  private static func found(in document: [UInt8]) -> [(Range<Int>, UInt8)] {
-    var found: [(Range<Int>, UInt8)] = []
-    var offset = 0
-    while offset < document.count {
-      if isRefused(document[offset]) {
-        found.append((offset..<offset + 1, document[offset]))
-      } else if document[offset] == UInt8(ascii: "&"), let (character, end) = reference(in: document, at: offset) {
-        found.append((offset..<end, character))
-        offset = end
-        continue
+  /// Where the next one is: itself, or a reference to it such as `&#1;` or `&#x1F;`.
+  private static func first(in document: [UInt8], from start: Int) -> (Range<Int>, UInt8)? {
+    for offset in start..<document.count {
+      if isRefused(document[offset]) { return (offset..<offset + 1, document[offset]) }
+      if document[offset] == UInt8(ascii: "&"), let (character, end) = reference(in: document, at: offset) {
+        return (offset..<end, character)
       }
-      offset += 1
     }
-    return found
+    return nil
   }
 
   private static func isRefused(_ byte: UInt8) -> Bool {

@@ -93,6 +93,10 @@ struct MetricsPage: Sendable {
     text.single(
       "kvnode_peer_connections", .gauge, "Connections of other nodes being served.", Double(counts.peers))
     text.single(
+      "kvnode_client_memory_bytes", .gauge,
+      "Memory held by clients' large documents and unread answers; more are refused at 64 MiB.",
+      Double(admission.memory.heldBytes))
+    text.single(
       "kvnode_copied_for_want_of_pipe_total", .counter, "Times that bytes were copied because no pipe was available.",
       Double(pipes.refusedCount))
     text.single(

@@ -188,6 +188,17 @@ final class AccessControl: Sendable {
       || Self.refusal(of: need, "", caller, access.anonymousGrants(isOwnHost: client.isOnOwnHost), access) == nil
   }
 
+  /// Refuses a client that may do that with none of the keys that begin so.
+  func checkAny(
+    _ need: Need, _ subject: String, from caller: Caller, at client: borrowing Client, _ access: Access
+  ) throws(ExchangeError) {
+    guard access.isGuarded else { return }
+    let anonymous = access.anonymousGrants(isOwnHost: client.isOnOwnHost)
+    let held = if case .holder(let token) = caller { [token.grants, access.anonymous ?? .none] } else { [anonymous] }
+    if held.contains(where: { $0.permitAny(need.permission, below: need.keys) }) { return }
+    if let failure = Self.refusal(of: need, subject, caller, anonymous, access) { throw .refused(failure) }
+  }
+
   /// Whether a client that may do that must not change what is there.
   func allowsOnlyCreating(
     _ need: Need, to caller: Caller, at client: borrowing Client, _ cluster: Cluster

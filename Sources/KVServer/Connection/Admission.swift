@@ -13,6 +13,8 @@ final class Admission: Sendable {
     let peersMax: Int
   }
 
+  /// What the clients' requests may hold in memory.
+  let memory = MemoryBudget()
   fileprivate let table = Mutex(ConnectionTable())
 
   /// How many connections are being served: of clients, and of peers.
@@ -154,6 +156,9 @@ struct Place: ~Copyable, Sendable {
     self.number = number
     self.interrupter = interrupter
   }
+
+  /// What the clients' requests may hold in memory.
+  var memory: MemoryBudget { admission.memory }
 
   /// Whether its first request has yet to show if there is room for it.
   var isUndecided: Bool { admission.table.withLock { $0.entries[number].role == .undecided } }

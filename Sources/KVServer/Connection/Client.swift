@@ -128,6 +128,7 @@ struct Client: ~Copyable {
   /// Says that the request is another node's or a client's own. False if there are too many of them: then the next
   /// answer is the last.
   mutating func isAdmitted(asPeer isPeer: Bool) -> Bool {
+    if !isPeer { body.memory = MemoryShare(of: place.memory) }
     if place.settle(asPeer: isPeer) { return true }
     life.closeAfterAnswer()
     return false

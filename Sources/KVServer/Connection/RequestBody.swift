@@ -34,6 +34,8 @@ struct RequestBody: ~Copyable {
   var overflow: Overflow?
   /// What the answer carries besides, also if it is a failure.
   var answerFields: HTTPFields?
+  /// What the request holds in memory, until it is answered.
+  var memory = MemoryShare()
 
   /// The body that comes on a stream.
   init(_ stream: consuming Stream, _ framing: BodyFraming = .none) {
@@ -85,8 +87,15 @@ struct RequestBody: ~Copyable {
   nonisolated(nonsending) mutating func receiveText(about subject: String, bytesMax: Int) async throws(ExchangeError)
     -> [UInt8]
   {
+    var tooLarge: ExchangeError {
+      .refused(Failure(.tooLarge, "\(subject): it has more than \(Counted(bytesMax, "byte"))"))
+    }
+    guard reader.announcedBytes <= bytesMax else { throw tooLarge }
+    // A body of known length gets all its room or none, so that many at once do not each fail halfway.
+    try memory.grow(to: reader.announcedBytes)
     try await invite()
     var text: [UInt8] = []
+    text.reserveCapacity(reader.announcedBytes)
     while !reader.isComplete {
       let moved: Int?
       do throws(BodyError) {
@@ -94,9 +103,8 @@ struct RequestBody: ~Copyable {
       } catch {
         throw ExchangeError(error, receiving: subject)
       }
-      guard text.count <= bytesMax else {
-        throw .refused(Failure(.tooLarge, "\(subject): it has more than \(Counted(bytesMax, "byte"))"))
-      }
+      guard text.count <= bytesMax else { throw tooLarge }
+      try memory.grow(to: text.capacity)
       if moved == nil { try await waitForText(about: subject) }
     }
     return text

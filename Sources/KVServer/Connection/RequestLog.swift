@@ -28,6 +28,7 @@ struct RequestLog: Sendable {
     } catch {
       outcome = await end(error, about, of: &client)
     }
+    client.body.memory = MemoryShare()
     let record = RequestRecord(
       operation: about.operation, dialect: client.dialect ?? .classic, outcome: outcome, peer: about.peer,
       traffic: traffic, seconds: Instant.now.seconds(since: started), isForeground: about.isForeground)

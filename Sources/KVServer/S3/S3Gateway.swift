@@ -52,6 +52,12 @@ struct S3Gateway: Sendable {
   func allowed(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError) -> S3Exchange {
     try await access.check(
       exchange.needs, exchange.subject, from: exchange.caller, at: client, exchange.cluster)
+    if exchange.request.action == .deleteObjects {
+      // The keys are in a document, which is not worth receiving if none of them can be deleted.
+      let need = Need(.delete, keys: Array("\(exchange.bucket)/".utf8))
+      try access.checkAny(
+        need, exchange.subject, from: exchange.caller, at: client, exchange.cluster.configuration.access)
+    }
     var exchange = exchange
     for need in exchange.needs
     where access.allowsOnlyCreating(need, to: exchange.caller, at: client, exchange.cluster) {

@@ -14,6 +14,19 @@ struct Answer: Sendable {
   init(_ response: Response, _ value: ValueSource = .bytes([]), receivedBytes: Int = 0) {
     (self.response, self.value, self.receivedBytes) = (response, value, receivedBytes)
   }
+
+  /// About how much memory it holds until the client has read it. Small values are left out: reads must go on whatever other
+  /// clients hold.
+  var heldBytes: Int {
+    if case .parts(let reading) = value { return reading.listBytes }
+    // A text is held a second time behind its head.
+    return switch response {
+    case .json(let bytes), .message(let bytes), .written(_, let bytes): 2 * bytes.count
+    case .document(let bytes, _): bytes.count
+    case .text(let text): 2 * text.utf8.count
+    case .stored, .value, .notModified, .rangeNotSatisfiable, .deleted, .methods, .failure: 0
+    }
+  }
 }
 
 /// Where the bytes of a value come from.

@@ -13,6 +13,7 @@ struct AnswerSender: Sendable {
   nonisolated(nonsending) func send(
     _ answer: Answer, to client: inout Client
   ) async throws(ExchangeError) -> Traffic {
+    try client.body.memory.grow(to: answer.heldBytes)
     guard case .bytes(let bytes) = answer.value else { return try await sendLarge(answer, to: &client) }
     try await client.answer(answer.response, value: bytes)
     return Traffic(receivedBytes: answer.receivedBytes, sentBytes: bytes.count)

@@ -20,6 +20,9 @@ final class PartsReading: Sendable {
     (self.offsets, self.values, self.subject, self.parts) = (offsets, values, subject, parts)
   }
 
+  /// How much memory the list of the parts takes.
+  var listBytes: Int { parts.capacity * MemoryLayout<ValuePart>.stride }
+
   /// Sends them, once.
   func send(to stream: borrowing Stream, by sender: AnswerSender) async throws(ExchangeError) {
     _ = try await sender.send(first, to: stream)
