@@ -120,6 +120,7 @@ package struct Adoption: ~Copyable, Sendable {
         throw .full(call: "write")
       }
       try Self.copy(source, from: sharedTo, to: file)
+      try Self.describe(file, storedAtNanoseconds: status.modifiedAtNanoseconds)
       try file.setModified(atNanoseconds: status.modifiedAtNanoseconds)
       try file.give(toOwnerOf: root)
       try file.sync()
@@ -151,6 +152,27 @@ package struct Adoption: ~Copyable, Sendable {
       if count == 0 { return }
       offset += count
     }
+  }
+
+  /// Records a file's length and checksum. Without them its content would decide what it is, and a file that looks like a packed
+  /// value or a list of parts would be taken for one.
+  private static func describe(_ file: borrowing File, storedAtNanoseconds: Int64) throws(SystemError) {
+    let checksum = Checksum()
+    var byteCount = 0
+    while true {
+      let count = try ThreadBuffer.withBytes { bytes throws(SystemError) in
+        let count = try file.read(into: &bytes, at: byteCount)
+        checksum.update(bytes.bytes.extracting(first: count))
+        return count
+      }
+      if count == 0 { break }
+      byteCount += count
+    }
+    let (upload, ballot) = ValueAttribute.versions(committedAtNanoseconds: storedAtNanoseconds)
+    let attribute = ValueAttribute(
+      valueBytes: byteCount, committedAtNanoseconds: storedAtNanoseconds, checksum: checksum.value, upload: upload,
+      ballot: ballot)
+    try file.setAttribute(ValueAttribute.name, attribute.encoded)
   }
 
   /// Renames a file into `joining/`.

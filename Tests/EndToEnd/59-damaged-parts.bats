@@ -1,0 +1,63 @@
+# Values in parts that lose a part or their attributes: what reports it, and what stores them again.
+
+# shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
+
+load support
+load layout
+load parts
+load kvctl
+
+setup() {
+  prepare_splitting_cluster
+  key=$(key_owned_by 1 films/film)
+  mkdir source
+  film=source/${key#films/}
+  yes "$key" | head -c $((PART_BYTES + 1000)) >"$film"
+}
+
+teardown() { kill_cluster; }
+
+store_film() { curl --silent --show-error --fail --upload-file "$film" "$(url 2 "$key")"; }
+
+# Sets `part` to the file of a part that is not on the host of the list, and `host` to its node. No host gets both parts.
+choose_part() {
+  part=$(part_files | grep -v /node1/ | head -n 1)
+  host=$(grep -oP '/node\K\d(?=/values)' <<<"$part")
+}
+
+# on N ARGUMENT...: kvctl on the host of node N.
+on() { "$KVCTL" "${@:2}" --config "$CLUSTER/node$1.conf"; }
+
+# quarantine N FILE: the file rots, and a check finds it.
+quarantine() {
+  printf rot | dd of="$2" bs=1 seek=500 conv=notrunc status=none
+  ends_with 3 on "$1" check --repair
+}
+
+# is_listed_as_damaged true|false KEY
+is_listed_as_damaged() {
+  [[ $(curl --silent --fail "$(url 3 "$2?list")" | jq '.values[0].damaged == true') == "$1" ]]
+}
+
+is_mended() {
+  gives 3 "$key" "$film"
+  is_listed_as_damaged false "$key"
+  eventually 20 has_metric 1 kvnode_incomplete_values 0
+  kvctl check
+}
+
+@test "adopt stores a file as it is, also if it looks like a packed value or a list of parts" {
+  local name packed
+  packed=$(key_owned_by 1 packed)
+  start_cluster
+  put 1 "$packed" <(head -c 100000 "$film")
+  kvctl compress --older-than 0
+  mkdir files
+  for name in "$(key_owned_by 1 kept/packed)" "$(key_owned_by 2 kept/packed)"; do
+    cp "$(value_file "$packed" "$packed")" "files/${name#kept/}"
+    (($(stat -c %s "files/${name#kept/}") < 100000))
+  done
+  printf 'kvnode parts 1 %024d\n%012d 5 %032d\n' 1 2 3 >files/list
+  kvctl adopt files kept
+  for name in files/*; do gives 3 "kept/${name#files/}" "$name"; done
+}
