@@ -131,7 +131,12 @@ extension Store {
     let attribute = ValueAttribute(
       valueBytes: label?.valueBytes ?? status.byteCount, committedAtNanoseconds: status.modifiedAtNanoseconds,
       checksum: checksum, upload: upload, ballot: ballot)
+    let recovered = try ValueFields.recovered(from: file, status, label)
     do throws(SystemError) {
+      // First: with its attribute, a file is no longer looked at for whether it is a list.
+      if let recovered, try ValueFields.read(file) == nil {
+        try file.setAttribute(ValueFields.attributeName, recovered.encoded)
+      }
       try file.setAttribute(ValueAttribute.name, attribute.encoded)
       try await syncs.sync(file)
     } catch {

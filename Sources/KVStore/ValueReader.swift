@@ -59,7 +59,7 @@ package struct StoredValue: ~Copyable, Sendable {
   ) throws(StoreError) -> KnownRecords.Record {
     let attribute: ValueAttribute?
     let label: PackedLabel?
-    let fields: ValueFields?
+    var fields: ValueFields?
     let markedName: [UInt8]?
     do throws(SystemError) {
       markedName = try Quarantine.markedName(file, status)
@@ -73,6 +73,7 @@ package struct StoredValue: ~Copyable, Sendable {
     if let fileBytes = label?.fileBytes ?? attribute?.valueBytes, fileBytes != status.byteCount {
       throw .damaged(detail: "the file has \(status.byteCount) of \(fileBytes) bytes")
     }
+    if attribute == nil, fields == nil { fields = try ValueFields.recovered(from: file, status, label) }
     let modifiedAtNanoseconds = attribute?.committedAtNanoseconds ?? status.modifiedAtNanoseconds
     let head = ValueHead(
       byteCount: label?.valueBytes ?? status.byteCount, checksum: attribute?.checksum ?? label?.checksum,

@@ -61,3 +61,52 @@ is_mended() {
   kvctl adopt files kept
   for name in files/*; do gives 3 "kept/${name#files/}" "$name"; done
 }
+
+# lose_attributes N: its data directory is replaced by a copy without extended attributes.
+lose_attributes() {
+  kill_node "$1"
+  rsync -a "$CLUSTER/node$1/" copy/
+  rm -r "$CLUSTER/node$1"
+  mv copy "$CLUSTER/node$1"
+  start_node "$1"
+}
+
+# Returns once the hosts have swept what no value needs.
+await_sweep() {
+  local before
+  before=$(part_files | wc -l)
+  curl --silent --show-error --fail --upload-file "$film" "$(url 2 decoy)"
+  del 2 decoy
+  eventually 30 has_part_files "$before"
+}
+
+@test "a value in parts is served from directories that were copied without attributes, and keeps its parts" {
+  configure 4 cache '[Node]' Cache=100M
+  start_cluster
+  store_film
+  lose_attributes 1
+  assert_equal "200 $((PART_BYTES + 1000)) " "$(http --head "$(url 2 "$key")") $(field Content-Length) $(field ETag)"
+  gives 2 "$key" "$film"
+  # A host with a cache has the owner record a checksum of the list, as a move does.
+  gives 4 "$key" "$film"
+  getfattr --absolute-names -n user.kvnode "$(value_file "$key" "${key/\//%2F}")"
+  await_sweep
+  choose_part
+  lose_attributes "$host"
+  kvctl get "$key" | cmp - "$film"
+  assert_equal $((PART_BYTES + 1000)) "$(curl --silent "$(url 3 'films/?list')" | jq '.values[0].size')"
+  kvctl check
+}
+
+# bats test_tags=slow
+@test "parts stay if an earlier release has taken their list for a client's value" {
+  start_cluster
+  store_film
+  kill_node 1
+  setfattr -x user.kvnode.type "$(value_file "$key" "${key/\//%2F}")"
+  start_node 1
+  await_sweep
+  has_part_files 2
+  del 1 "$key"
+  eventually 30 has_part_files 0
+}

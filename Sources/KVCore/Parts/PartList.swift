@@ -77,6 +77,11 @@ package struct ValuePart: Equatable, Sendable {
   package init(_ name: PartName, offsets: Range<Int>, checksum: ValueChecksum) {
     (self.name, self.offsets, self.checksum) = (name, offsets, checksum)
   }
+
+  /// Whether a head is that of this part. Of a file that was copied without attributes, only the length is known.
+  package func isDescribed(by head: ValueHead) -> Bool {
+    head.byteCount == offsets.count && (head.checksum ?? checksum) == checksum
+  }
 }
 
 /// What a key holds in place of a value that is stored in parts. docs/value-format.md specifies it.

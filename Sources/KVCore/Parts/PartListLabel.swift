@@ -7,13 +7,16 @@ package struct PartListLabel: Equatable, Sendable {
   package static let mediaType = "application/vnd.kvnode.parts"
   /// The field of a list with the digests of the whole value. Repr-Digest would be checked against the list's own bytes.
   static let digestField = "\(ValueFields.ownPrefix)Kvnode-Digest"
+  /// What is written for none, as earlier releases need a checksum.
+  private static let noChecksum = ValueChecksum(high: 0, low: 0)
 
   /// Of the whole value.
   package let byteCount: Int
-  package let checksum: ValueChecksum
+  /// Nil if it was lost with the attributes of the list's file.
+  package let checksum: ValueChecksum?
   package let contentType: String?
 
-  package init(byteCount: Int, checksum: ValueChecksum, contentType: String?) {
+  package init(byteCount: Int, checksum: ValueChecksum?, contentType: String?) {
     (self.byteCount, self.checksum, self.contentType) = (byteCount, checksum, contentType)
   }
 
@@ -25,7 +28,7 @@ package struct PartListLabel: Equatable, Sendable {
     else { return nil }
     let contentType = words.count > 3 ? Self.value(" type=", words[3]) : nil
     guard words.count == 3 || contentType != nil else { return nil }
-    self.init(byteCount: byteCount, checksum: checksum, contentType: contentType)
+    self.init(byteCount: byteCount, checksum: checksum == Self.noChecksum ? nil : checksum, contentType: contentType)
   }
 
   private static func value(_ name: String, _ word: Substring) -> String? {
@@ -34,7 +37,8 @@ package struct PartListLabel: Equatable, Sendable {
 
   /// The Content-Type.
   package var text: String {
-    "\(Self.mediaType); length=\(byteCount); checksum=\(checksum)" + (contentType.map { "; type=\($0)" } ?? "")
+    "\(Self.mediaType); length=\(byteCount); checksum=\(checksum ?? Self.noChecksum)"
+      + (contentType.map { "; type=\($0)" } ?? "")
   }
 }
 
@@ -44,6 +48,14 @@ extension ValueFields {
 
   /// Whether the value is labelled as the list of another one's parts. Only its content proves that it is one.
   package var isPartList: Bool { hasReservedType && PartListLabel(parsing: contentType) != nil }
+
+  /// The key of the value that a part with these fields belongs to.
+  package var valueKey: Key? {
+    guard let text = others[PartName.keyField], let bytes = try? PercentCoding.decode(Array(text.utf8).span) else {
+      return nil
+    }
+    return try? Key(bytes)
+  }
 
   /// The fields of the list of a value that has these fields. Fails if they do not fit beside the label.
   package func ofList(

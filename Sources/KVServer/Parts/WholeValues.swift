@@ -105,7 +105,7 @@ final class WholeValues: ValueAnswering {
     // Unlike the bytes of other values, these decide which parts are read and kept.
     let checksum = Checksum()
     bytes.withBytes { checksum.update($0) }
-    guard checksum.value == head.checksum else { throw Self.damaged(request) }
+    guard head.checksum == nil || checksum.value == head.checksum else { throw Self.damaged(request) }
     guard PartList.begins(bytes) else { return .plain(bytes) }
     guard let list = PartList(parsing: bytes), list.byteCount == head.whole?.byteCount
     else { throw Self.damaged(request) }

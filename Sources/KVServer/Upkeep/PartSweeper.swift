@@ -1,6 +1,5 @@
 import KVCluster
 import KVCore
-import KVHTTP
 import KVLinux
 import KVReplica
 import Logging
@@ -48,10 +47,7 @@ struct PartSweeper: Worker {
   /// The key that the parts name; nil if none of the first can be read.
   private func key(of parts: [PartName]) async -> Key? {
     for part in parts.prefix(3) {
-      guard let text = try? await values.files.head(part.key)?.fields.others[PartName.keyField],
-        let bytes = try? PercentCoding.decode(Array(text.utf8).span)
-      else { continue }
-      return try? Key(bytes)
+      if let key = try? await values.files.head(part.key)?.fields.valueKey { return key }
     }
     return nil
   }
@@ -63,8 +59,23 @@ struct PartSweeper: Worker {
     case .record:
       let recordKey = UploadRecord.key(of: upload, at: key.slot)
       return .record(try await PartUpload(recordedAt: recordKey, values.files, values.hosts)?.record)
-    case .key: return .key(try await values.partList(of: key)?.list)
+    case .key:
+      if let list = try await values.partList(of: key)?.list { return .key(list) }
+      return .key(try await unlabelledList(of: key))
     }
+  }
+
+  /// The list that a key holds as if it were a client's value. An earlier release makes that of a list whose file was copied
+  /// without attributes. The parts are then all that is left of the value.
+  private func unlabelledList(of key: Key) async throws(ExchangeError) -> PartList? {
+    guard let head = try await values.files.head(key, consistency: .majority),
+      (1...PartList.writtenBytesMax).contains(head.byteCount)
+    else { return nil }
+    var get = ValueRequest(.get, key)
+    (get.consistency, get.options.range) = (.majority, "bytes=0-\(PartList.writtenBytesMax - 1)")
+    guard let answer = try await values.files.answerIfPresent(get) else { return nil }
+    return try await values.files.bytes(of: answer, max: PartList.writtenBytesMax, about: get.subject)
+      .flatMap(PartList.init(parsing:))
   }
 }
 

@@ -51,7 +51,7 @@ final class PartsReading: Sendable {
       guard case .refused(let failure) = error else { throw error }
       throw .refused(Failure(failure.kind, "\(what) cannot be read: \(failure.message)"))
     }
-    guard let answer, case .value(let head) = answer.response, head.offsets == inPart, head.checksum == part.checksum
+    guard let answer, case .value(let head) = answer.response, head.offsets == inPart, part.isDescribed(by: head)
     else { throw .refused(Failure(.storeFailed, "\(what) is missing; kvctl where names its hosts")) }
     return answer.value
   }
