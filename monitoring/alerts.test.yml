@@ -9,6 +9,7 @@ tests:
       - {series: 'kvnode_healthy{job="kvnode",instance="node1"}', values: '1x60'}
       - {series: 'kvnode_store_read_only{job="kvnode",instance="node1"}', values: '0x60'}
       - {series: 'kvnode_quarantined_files{job="kvnode",instance="node1"}', values: '0x60'}
+      - {series: 'kvnode_incomplete_values{job="kvnode",instance="node1"}', values: '0x60'}
       - {series: 'kvnode_damaged_values_total{job="kvnode",instance="node1"}', values: '0x60'}
       - {series: 'kvnode_peer_up{job="kvnode",instance="node1",peer="node2"}', values: '1x60'}
       - {series: 'kvnode_peer_list_info{job="kvnode",instance="node1",fingerprint="aa"}', values: '1x60'}
@@ -33,6 +34,7 @@ tests:
       - {series: 'kvnode_healthy{job="kvnode",instance="node1"}', values: '0x60'}
       - {series: 'kvnode_store_read_only{job="kvnode",instance="node1"}', values: '1x60'}
       - {series: 'kvnode_quarantined_files{job="kvnode",instance="node1"}', values: '2x60'}
+      - {series: 'kvnode_incomplete_values{job="kvnode",instance="node1"}', values: '1x60'}
       - {series: 'kvnode_damaged_values_total{job="kvnode",instance="node1"}', values: '0+1x60'}
       - {series: 'kvnode_peer_up{job="kvnode",instance="node1",peer="node2"}', values: '0x60'}
       - {series: 'kvnode_peer_list_info{job="kvnode",instance="node1",fingerprint="aa"}', values: '1x60'}
@@ -49,7 +51,7 @@ tests:
       - {series: 'kvnode_last_check_time_seconds{job="kvnode",instance="node1"}', values: '-2000000x60'}
       - {series: 'kvnode_last_check_exit_status{job="kvnode",instance="node1"}', values: '3x60'}
     promql_expr_test:
-      - {expr: 'count(count by (alertname) (ALERTS{alertstate="firing"}))', eval_time: 59m, exp_samples: [{labels: '{}', value: 16}]}
+      - {expr: 'count(count by (alertname) (ALERTS{alertstate="firing"}))', eval_time: 59m, exp_samples: [{labels: '{}', value: 17}]}
     alert_rule_test:
       - alertname: KvnodePeerListsDiffer
         eval_time: 30m

@@ -25,6 +25,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Damaged values in quarantine/ on {{ $labels.instance }}: {{ $value }}."
+      - alert: KvnodeIncompleteValues
+        expr: kvnode_incomplete_values > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Values that lack a part: {{ $value }}. kvctl check on {{ $labels.instance }} names them."
       - alert: KvnodeDamageFound
         expr: increase(kvnode_damaged_values_total[15m]) > 0
         labels: {severity: critical}

@@ -28,6 +28,19 @@ package struct ListedValue: Equatable, Sendable {
   }
 }
 
+extension ListedValue {
+  /// The type that marks an entry. Earlier releases pass it on, and would refuse a further word in a line.
+  private static let damagedType = "application/vnd.kvnode.damaged"
+
+  /// The entry of a value that is known to be damaged. It has no checksum, so that no client takes it for its source.
+  package init(damaged key: [UInt8], byteCount: Int, modifiedAt: HTTPDate) {
+    self.init(key: key, byteCount: byteCount, checksum: nil, modifiedAt: modifiedAt, contentType: Self.damagedType)
+  }
+
+  /// Whether a GET is known to fail until the key is stored again. What a client has stored with that type has a checksum.
+  package var isDamaged: Bool { checksum == nil && contentType == Self.damagedType }
+}
+
 /// An entry of a listing.
 package enum ListEntry: Equatable, Sendable {
   case value(ListedValue)
@@ -106,6 +119,7 @@ package struct ListPage: Equatable, Sendable {
         if let checksum = value.checksum { text += ",\"etag\":\"\(checksum.entityTag)\"" }
         if let tag = value.tag { text += ",\"tag\":\(JSONText.quoted(tag))" }
         text += ",\"type\":\(JSONText.quoted(value.contentType ?? ValueFields.standardContentType))"
+        if value.isDamaged { text += ",\"damaged\":true" }
         text += value.isUndecided ? ",\"undecided\":true}" : "}"
       }
     }

@@ -57,7 +57,8 @@ extension Store {
         return ListedValue(key: key.bytes, value.head)
       } catch {
         if case .failed(let error) = error { throw error }
-        return ListedValue(key, status)
+        let modifiedAt = HTTPDate(nanosecondsSince1970: status.modifiedAtNanoseconds)
+        return ListedValue(damaged: key.bytes, byteCount: status.byteCount, modifiedAt: modifiedAt)
       }
     } catch {
       unreadable.add(place.path + [name], error, hidesKeys: false)

@@ -125,6 +125,24 @@ package struct Quarantine: ~Copyable, Sendable {
   }
 }
 
+extension Store {
+  /// Whether a mark is in the place of a key's value.
+  package func isQuarantined(_ key: Key) async -> Bool {
+    await perform {
+      guard let place = try? openPlace(of: key), let file = try? place.directory.openFile(place.path.fileName) else {
+        return false
+      }
+      return (try? Quarantine.markedName(file, file.status())) != nil
+    }
+  }
+
+  /// The fields of a file in quarantine; nil if it has none, or they cannot be read.
+  package func fields(ofQuarantined name: String) -> ValueFields? {
+    guard let file = try? layout.quarantine.openFile(name) else { return nil }
+    return try? ValueFields.read(file)
+  }
+}
+
 extension Directory {
   /// Has a value's file change places with another. False if the name leads to another file by now. Under the exclusive lock.
   func exchange(

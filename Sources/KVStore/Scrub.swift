@@ -117,7 +117,10 @@ package struct Scrub: ~Copyable, Sendable {
       if status.byteCount == 0, try ValueAttribute.read(file)?.isDeletion == true { return nil }
       let fault = try await fault(of: file, status, &progress)
       progress.summary.values += 1
-      guard let fault else { return nil }
+      guard let fault else {
+        if ValueFields.isPartList(file, status) { progress.summary.lists += 1 }
+        return nil
+      }
       return settle(fault, key, path, in: directory, file, inode: status.inode).map { .damaged($0) }
     } catch  where error.isDiskFault {
       guard !isReplaced(name, in: directory, inode: inode) else { return nil }

@@ -24,6 +24,8 @@ package struct ScrubFinding: Equatable, Sendable {
     case packing
     /// The disk does not give the bytes.
     case unreadable(SystemError)
+    /// The file is a list of parts, and the one at that offset of the value is missing or damaged.
+    case part(offset: Int)
 
     /// The fault in words.
     package var description: String {
@@ -33,6 +35,7 @@ package struct ScrubFinding: Equatable, Sendable {
         "it has \(Counted(foundBytes, "byte")), recorded were \(recordedBytes)"
       case .packing: "it cannot be unpacked"
       case .unreadable(let error): "it cannot be read: \(error)"
+      case .part(let offset): "its part at byte \(offset) is missing or damaged"
       }
     }
   }
@@ -70,7 +73,9 @@ package struct ScrubSummary: Equatable, Sendable {
   package var quarantined = 0
   /// How many were found damaged earlier, moved away, and have not been stored anew or deleted since.
   package var lost = 0
-  /// How many have no recorded checksum, so that nothing can be said of them.
+  /// How many of the intact ones are lists of parts, which may lie on other hosts.
+  package var lists = 0
+  /// How many have no recorded checksum, or parts that could not be asked for, so that nothing can be said of them.
   package var unverified = 0
   /// How many files lie among the values that no PUT would have named so. kvnode does not serve them.
   package var strays = 0

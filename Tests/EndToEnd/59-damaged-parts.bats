@@ -46,6 +46,80 @@ is_mended() {
   kvctl check
 }
 
+@test "a check finds a list that lacks a part, listings and status report it, and sync stores the value again" {
+  start_cluster
+  store_film
+  kvctl check
+  choose_part
+  rm "$part"
+  ends_with 3 kvctl check
+  assert_matches "^damaged: values/../films%2F[^ ]* \(key $key\): its part at byte [0-9]+ is missing or damaged" "$output"
+  ends_with 1 kvctl status
+  assert_matches 'node1: 1 value in parts lacks a part' "$output"
+  ends_with 0 kvctl ls -l films/
+  assert_matches "^ +0!  [^ ]+  $key$" "$output"
+  assert_matches '1 value is damaged' "$stderr"
+  kvctl sync source kv:films
+  is_mended
+  kvctl status
+}
+
+# bats test_tags=slow
+@test "a part that was lost with a disk is noticed without a check, and put -r stores the value again" {
+  start_cluster
+  store_film
+  choose_part
+  kill_node "$host"
+  # What cannot be asked for is not damaged.
+  ends_with 0 kvctl check
+  assert_matches 'the parts of 1 value are not verified: not all hosts answer' "$stderr"
+  rm "$part"
+  start_node "$host"
+  eventually 30 is_listed_as_damaged true "$key"
+  kill_node 1
+  ends_with 0 kvctl check
+  assert_matches 'the parts of 1 value are not verified: no node serves' "$stderr"
+  start_node 1
+  eventually 30 is_listed_as_damaged true "$key"
+  kvctl put -r source films
+  is_mended
+}
+
+# bats test_tags=slow
+@test "a GET that finds a part missing has the value marked" {
+  start_cluster
+  store_film
+  # The passes after the start are over.
+  kvctl check
+  rm "$(part_files | xargs ls -S | tail -n 1)"
+  run ! gives 3 "$key" "$film"
+  eventually 30 is_listed_as_damaged true "$key"
+}
+
+# bats test_tags=slow
+@test "adopt stores a value again that lacks a part or was quarantined, and no other in its place unless it is told to" {
+  local same other
+  same=$(key_owned_by 2 films/same) other=$(key_owned_by 1 films/other)
+  random_file "source/${same#films/}" 2000
+  random_file newer 2000
+  start_cluster
+  store_film
+  kvctl adopt source films
+  put 1 "$other" newer
+  choose_part
+  rm "$part"
+  quarantine 2 "$(value_file "$same" "${same/\//%2F}")"
+  quarantine 1 "$(value_file "$other" "${other/\//%2F}")"
+  eventually 30 is_listed_as_damaged true "$same"
+  echo older >"source/${other#films/}"
+  ends_with 5 kvctl adopt source films
+  assert_matches "'$other': the cluster has a damaged value that may be another" "$stderr"
+  gives 3 "$same" "source/${same#films/}"
+  kvctl adopt --replace "$other"
+  gives 3 "$other" "source/${other#films/}"
+  is_mended
+}
+
 @test "adopt stores a file as it is, also if it looks like a packed value or a list of parts" {
   local name packed
   packed=$(key_owned_by 1 packed)

@@ -129,7 +129,7 @@ function troubles(node, copies, availability) {
 /** What a host itself reports: its severity, the text, and what to do. */
 function attention({ attention: detail }) {
   const known = [
-    [/quarantine/, "critical", ["has damaged values.", "have damaged values."],
+    [/quarantine|lacks? a part/, "critical", ["has damaged values.", "have damaged values."],
       "Upload the value again, from its source or a backup, and check the disk.", "damage"],
     [/configuration refused/, "warning", ["has an invalid configuration and still uses the one before.", "have invalid configurations and still use the ones before."],
       "Run kvnode --check-config there, correct the file and reload.", "list"],

@@ -84,12 +84,15 @@ function rowElement(row, index) {
   return element("tr", { "data-row": index, "data-key": isFolder ? undefined : id, "aria-rowindex": index + 2,
     class: [isFolder && "folder", id === details.key && "open"].filter(Boolean).join(" ") || undefined },
   element("td", { class: "tick" }, tick(row, index, name, tabindex)),
-  element("th", { scope: "row" }, link, row.undecided && undecidedMark()),
+  element("th", { scope: "row" }, link, row.undecided && undecidedMark(), row.damaged && damagedMark()),
   isFolder ? [element("td"), element("td"), element("td", { "data-label": "Type" }, "folder")] : valueCells(row));
 }
 
 const undecidedMark = () => [" ", element("span", { class: "state busy",
   title: "Too few of the hosts with copies answer to tell which version is valid." }, "undecided")];
+
+const damagedMark = () => [" ", element("span", { class: "state bad",
+  title: "It cannot be read. Upload it again, or delete it." }, "damaged")];
 
 const valueCells = ({ size, time, type }) => [
   element("td", { "data-label": "Size", class: "number" }, bytesText(size)),

@@ -137,6 +137,9 @@ struct MetricsPage: Sendable {
     text.single(
       "kvnode_quarantined_files", .gauge, "Damaged values in quarantine/.",
       Double(store.quarantinedCount))
+    text.single(
+      "kvnode_incomplete_values", .gauge, "Values in parts whose list is here, and that are known to lack a part.",
+      Double(notices.incomplete.count))
     if let stranded = stranded.last {
       text.begin(
         "kvnode_stranded_values", .gauge, "Stranded values: stored here, while another node answers for their keys.")

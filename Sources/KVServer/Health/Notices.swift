@@ -10,6 +10,7 @@ struct Notices: Sendable {
   let stranded: StrandedValues
   /// What the host stored before it belonged to a cluster.
   var joining = JoiningRecord()
+  var incomplete = IncompleteValues()
   /// What there is to know of the certificate.
   var certificate: @Sendable () -> String? = { nil }
   /// Which hosts refuse this one, and why.
@@ -31,6 +32,7 @@ struct Notices: Sendable {
     }
     if let mount = store.mountNotice { lines.append(mount) }
     if let progress = progress(), progress.isWaiting { lines.append(progress.text) }
+    if let text = incomplete.notice { lines.append(text) }
     if store.quarantinedCount > 0 { lines.append(Self.damaged(store.quarantinedCount)) }
     if let text = store.index.unreadable.text { lines.append(text) }
     lines += joining.lines

@@ -27,6 +27,7 @@ struct NodeParts: Sendable {
   let joining = JoiningRecord()
   private let startedAt = Instant.now
   private let stranded = StrandedValues()
+  private let incomplete = IncompleteValues()
   private let growth = GrowthRecord()
   private let lastCheck: LastCheck
   private let history: History
@@ -75,13 +76,14 @@ struct NodeParts: Sendable {
       shared: ReplicatedValues(
         own: own, coordinator: coordinator, writes: replica.writes, current: current, relay: relay),
       relay: relay, cached: CachedValues(coordinator: coordinator, relay: relay, health: health, logger: logger),
-      listing: Listing(store: store, peers: peers, network: executors.network, decisions: coordinator),
+      listing: Listing(
+        store: store, peers: peers, network: executors.network, decisions: coordinator, incomplete: incomplete),
       peerRequests: replica.peerRequests)
   }
 
   func makeNotices() -> Notices {
     Notices(
-      configuration: configurationRecord, store: store, stranded: stranded, joining: joining,
+      configuration: configurationRecord, store: store, stranded: stranded, joining: joining, incomplete: incomplete,
       certificate: { [certificate] in certificate.notice },
       refusals: { [current, peers] in
         current.value.topology.otherPeers.compactMap { peer in
@@ -137,7 +139,9 @@ struct NodeParts: Sendable {
     return [
       (
         disk,
-        QuarantineWatch(store: store, lastCheck: lastCheck, logger: logger, pace: pace, damaged: { missed.note($0) })
+        QuarantineWatch(
+          store: store, lastCheck: lastCheck, incomplete: incomplete, logger: logger, pace: pace,
+          damaged: { missed.note($0) })
       ),
       (
         disk,
@@ -158,6 +162,7 @@ struct NodeParts: Sendable {
       (network, PeerProbe(peers: peers, current: current, network: network)),
       (network, HistoryKeeper(history: history, metrics: metrics)),
       (network, ExpiredUploads(s3: s3, current: current, metrics: metrics, logger: logger)),
+      (network, PartListCheck(values: s3.values, layouts: replica.layouts, peers: peers, logger: logger)),
       (network, PartSweeper(values: s3.values, logger: logger)),
     ]
   }

@@ -33,7 +33,10 @@ final class RequestHandler: Sendable {
     switch request {
     case .value(let request): return try await values.answer(request, route, cluster, &body)
     case .upload(let request): return try await uploads.answer(request, cluster, &body)
-    case .node(.parts(let key), _): return try await parts(of: key)
+    case .node(.parts(let key), let mark):
+      // A node asks only to report that it has seen one of the parts fail.
+      if mark != nil { values.files.listing.incomplete.suspect(key, by: .peer) }
+      return try await parts(of: key)
     case .list(let request):
       let page = try await values.list(request, cluster).written(as: request.format)
       return Answer(request.format == .lines ? .text(String(decoding: page, as: UTF8.self)) : .json(page))

@@ -64,7 +64,8 @@ final class WholeValues: ValueAnswering {
     }
     let (response, offsets) = try ReadOutcome.answer(to: request, whole)
     guard let offsets, !offsets.isEmpty, case .list(let list) = content else { return Answer(response) }
-    return Answer(response, .parts(try await PartsReading(offsets, of: list, about: request.subject, files)))
+    let reading = try await PartsReading(offsets, of: list, listedAt: request.key, about: request.subject, files)
+    return Answer(response, .parts(reading))
   }
 
   /// The list that a key holds, and its head; nil if it holds none. Fails if that is not certain.

@@ -11,6 +11,7 @@ struct Intake: Sendable {
   /// Why trying again is of no use. Status and metrics count them by these words.
   enum Refusal: String, Sendable {
     case isOccupied = "the cluster has another value"
+    case isOccupiedByDamage = "the cluster has a damaged value that may be another"
     case isDamaged = "damaged"
     case isUnreadable = "the disk does not give it"
     case isTooLarge = "larger than MaxValueSize="
@@ -59,16 +60,18 @@ struct Intake: Sendable {
 
   private func take(_ key: Key, _ value: borrowing StoredValue) async -> Outcome {
     do throws(ExchangeError) {
-      if let outcome = try await put(key, value) { return outcome }
+      if let outcome = try await put(key, value, if: try await condition(key, value)) { return outcome }
       return try await compare(key, value)
     } catch {
       return Self.outcome(error)
     }
   }
 
-  /// Has the cluster store the value. Nil if the key has one.
-  private func put(_ key: Key, _ value: borrowing StoredValue) async throws(ExchangeError) -> Outcome? {
-    let request = try await request(key, value)
+  /// Has the cluster store the value. Nil if the conditions do not hold.
+  func put(_ key: Key, _ value: borrowing StoredValue, if conditions: HTTPFields) async throws(ExchangeError)
+    -> Outcome?
+  {
+    let request = try request(key, value, if: conditions)
     var refusal: Refusal?
     do throws(ExchangeError) {
       _ = try await values.put(request) { sink throws(ExchangeError) in
@@ -96,7 +99,12 @@ struct Intake: Sendable {
     } catch {
       throw .refused(Failure(.storeFailed, "\(error)"))
     }
-    guard let checksum = try await values.head(key)?.checksum else { return isFree }
+    let present: ValueHead?
+    do throws(ExchangeError) { present = try await values.head(key) } catch {
+      guard error.kind == .storeFailed else { throw error }
+      return Self.isDamaged
+    }
+    guard let checksum = present?.checksum else { return isFree }
     let tag = "\"\(checksum.entityTag)\""
     do throws(SystemError) {
       try value.file.setAttribute(StoreName.replacedAttribute, Array(tag.utf8))
@@ -111,22 +119,34 @@ struct Intake: Sendable {
 
   /// What there is already may be the same, from an earlier attempt.
   private func compare(_ key: Key, _ value: borrowing StoredValue) async throws(ExchangeError) -> Outcome {
-    guard let present = try await values.head(key) else {
+    let found: ValueHead?
+    do throws(ExchangeError) { found = try await values.head(key) } catch {
+      guard error.kind == .storeFailed else { throw error }
+      guard let own = Self.checksum(of: value) else { return .refused(.isUnreadable) }
+      return try await mend(key, from: value, own)
+    }
+    guard let present = found else {
       // It may have been replaced, by an attempt of before, and then deleted.
       let replaced = try? value.file.attribute(StoreName.replacedAttribute, bytesMax: Self.tagBytesMax)
       return (replaced ?? nil) == nil ? .obstructed("'\(key)' was deleted just now") : .refused(.isLate)
     }
     guard present.byteCount == value.head.byteCount else { return .refused(.isOccupied) }
+    guard let own = Self.checksum(of: value) else { return .refused(.isUnreadable) }
+    return present.checksum == own ? try await complete(key, from: value, own) : .refused(.isOccupied)
+  }
+
+  /// What was recorded, or else that of the bytes; nil if the disk does not give them.
+  private static func checksum(of value: borrowing StoredValue) -> ValueChecksum? {
+    if let attribute = value.attribute { return attribute.checksum }
     let reader = PlainReader(value.label)
     let checksum = Checksum()
     var offset = 0
-    while value.attribute == nil, offset < value.head.byteCount {
-      guard let piece = Self.piece(of: value, by: reader, at: offset) else { return .refused(.isUnreadable) }
+    while offset < value.head.byteCount {
+      guard let piece = Self.piece(of: value, by: reader, at: offset) else { return nil }
       piece.withBytes { checksum.update($0) }
       offset += piece.count
     }
-    let own = if let attribute = value.attribute { attribute.checksum } else { checksum.value }
-    return present.checksum == own ? .taken : .refused(.isOccupied)
+    return checksum.value
   }
 
   private static func outcome(_ error: ExchangeError) -> Outcome {
@@ -142,14 +162,15 @@ struct Intake: Sendable {
   }
 
   /// The request for the value as it was stored: with its time, what is kept beside it, and the digests that were wanted.
-  private func request(_ key: Key, _ value: borrowing StoredValue) async throws(ExchangeError) -> ValueRequest {
+  private func request(_ key: Key, _ value: borrowing StoredValue, if conditions: HTTPFields) throws(ExchangeError)
+    -> ValueRequest
+  {
     let byteCount = value.head.byteCount
     var request = ValueRequest(.put, key)
     (request.body, request.valueBytes) = (.length(byteCount), byteCount)
     request.options.storedAtNanoseconds = max(value.storedAtNanoseconds, 0)
     var kept: HTTPFields = [:]
     value.head.fields.append(to: &kept)
-    let conditions = try await condition(key, value)
     do throws(HTTPSyntaxError) {
       request.preconditions = try Preconditions(conditions, now: .now)
       let digests = (try? StatedDigest.parse([ValueFields.digestName: value.head.fields.digests ?? ""])) ?? []

@@ -16,6 +16,7 @@ struct QuarantineWatch: Worker {
 
   let store: Store
   let lastCheck: LastCheck
+  let incomplete: IncompleteValues
   let logger: Logger
   let pace: Duration
   /// Called for each damaged value: others may have them undamaged.
@@ -30,11 +31,13 @@ struct QuarantineWatch: Worker {
   private var earliestRecount = Instant.now
 
   init(
-    store: Store, lastCheck: LastCheck, logger: Logger, pace: Duration, damaged: @escaping @Sendable (Key) -> Void
+    store: Store, lastCheck: LastCheck, incomplete: IncompleteValues, logger: Logger, pace: Duration,
+    damaged: @escaping @Sendable (Key) -> Void
   ) {
     self.damaged = damaged
     self.store = store
     self.lastCheck = lastCheck
+    self.incomplete = incomplete
     self.logger = logger
     self.pace = pace
   }
@@ -88,6 +91,7 @@ struct QuarantineWatch: Worker {
     guard let key = key(of: name) else { return }
     store.usage.noteChange(shard: key.slot.group)
     damaged(key)
+    if key.isPart, let valueKey = store.fields(ofQuarantined: name)?.valueKey { incomplete.suspect(valueKey, by: .own) }
   }
 
   private func tell(_ names: [String]) {

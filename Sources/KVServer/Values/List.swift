@@ -15,6 +15,7 @@ struct Listing: Sendable {
   let peers: any PeerQuestions
   let network: IOExecutor
   let decisions: any KeyDecisions
+  var incomplete = IncompleteValues()
 
   /// The page that is asked for.
   func page(_ request: ListRequest, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
@@ -88,7 +89,8 @@ struct Listing: Sendable {
     let deadline = Instant.after(Self.indexWait)
     while true {
       do throws(ValueIndex.Unusable) {
-        var page = try await store.page(request) { cluster.topology.owns($0.slot) != request.isStranded }
+        var page = incomplete.marking(
+          try await store.page(request) { cluster.topology.owns($0.slot) != request.isStranded })
         if store.index.unreadable.hidesKeys { page.missing = [cluster.configuration.nodeName] }
         return page
       } catch {

@@ -8,16 +8,21 @@ final class PartsReading: Sendable {
   let offsets: Range<Int>
   private let values: ValueService
   private let subject: String
+  /// The key that holds the list, if one does yet.
+  private let key: Key?
   private let parts: [ValuePart]
   private let first: ValueSource
 
   /// Fails if the first part cannot be had: then the client can still be told why. The offsets are not empty.
-  init(_ offsets: Range<Int>, of list: PartList, about subject: String, _ values: ValueService)
+  init(
+    _ offsets: Range<Int>, of list: PartList, listedAt key: Key? = nil, about subject: String, _ values: ValueService
+  )
     async throws(ExchangeError)
   {
     let parts = list.parts.filter { $0.offsets.overlaps(offsets) }
-    first = try await Self.open(parts[0], offsets, subject, values)
+    first = try await Self.open(parts[0], offsets, key, subject, values)
     (self.offsets, self.values, self.subject, self.parts) = (offsets, values, subject, parts)
+    self.key = key
   }
 
   /// How much memory the list of the parts takes.
@@ -28,7 +33,7 @@ final class PartsReading: Sendable {
     _ = try await sender.send(first, to: stream)
     for part in parts.dropFirst() {
       let source: ValueSource
-      do throws(ExchangeError) { source = try await Self.open(part, offsets, subject, values) } catch {
+      do throws(ExchangeError) { source = try await Self.open(part, offsets, key, subject, values) } catch {
         guard case .refused(let failure) = error else { throw error }
         throw .broken(reason: failure.message)
       }
@@ -37,7 +42,7 @@ final class PartsReading: Sendable {
   }
 
   private static func open(
-    _ part: ValuePart, _ offsets: Range<Int>, _ subject: String, _ values: ValueService
+    _ part: ValuePart, _ offsets: Range<Int>, _ key: Key?, _ subject: String, _ values: ValueService
   ) async throws(ExchangeError) -> ValueSource {
     let (wanted, start) = (part.offsets.clamped(to: offsets), part.offsets.lowerBound)
     let inPart = wanted.lowerBound - start..<wanted.upperBound - start
@@ -49,10 +54,14 @@ final class PartsReading: Sendable {
     let answer: Answer?
     do throws(ExchangeError) { answer = try await values.answerIfPresent(request) } catch {
       guard case .refused(let failure) = error else { throw error }
+      if let key, failure.kind == .storeFailed { values.listing.incomplete.suspect(key, by: .own) }
       throw .refused(Failure(failure.kind, "\(what) cannot be read: \(failure.message)"))
     }
     guard let answer, case .value(let head) = answer.response, head.offsets == inPart, part.isDescribed(by: head)
-    else { throw .refused(Failure(.storeFailed, "\(what) is missing; kvctl where names its hosts")) }
+    else {
+      if let key { values.listing.incomplete.suspect(key, by: .own) }
+      throw .refused(Failure(.storeFailed, "\(what) is missing; kvctl where names its hosts"))
+    }
     return answer.value
   }
 }

@@ -10,7 +10,7 @@ struct Check: ParsableCommand {
     abstract: "Read the values on this host's disk and compare them with their checksums.",
     discussion: """
       To be run on the node's host, as root or as the node's user; the node may be running. Ends with 3 if a value is \
-      damaged, or was found damaged earlier and has not been stored again or deleted since.
+      damaged or lacks a part, or was found damaged earlier and has not been stored again or deleted since.
       """)
 
   @Flag(help: "Move damaged values to quarantine/ in the data directory; then a GET of their keys is an error.")
@@ -51,14 +51,14 @@ struct Check: ParsableCommand {
     }
     let output = try StandardOutput()
     var events: [ScrubEvent] = []
-    let summary: ScrubSummary
-    do throws(CancellationError) {
-      summary = try await scrub.run { event in
-        if isJSON { events.append(event) } else { Process.writeOutput(CheckText.line(event)) }
-      }
-    } catch {
+    func tell(_ event: ScrubEvent) {
+      if isJSON { events.append(event) } else { Process.writeOutput(CheckText.line(event)) }
+    }
+    var summary: ScrubSummary
+    do throws(CancellationError) { summary = try await scrub.run(tell) } catch {
       throw CommandError(.failure, "CHECK: cancelled")
     }
+    if summary.lists > 0 { await checkParts(path, &summary, tell) }
     let stranded = stranded(path, configuration)
     let text =
       isJSON ? CheckText.json(summary, events, stranded) : CheckText.summary(summary) + CheckText.line(stranded)
@@ -66,6 +66,26 @@ struct Check: ParsableCommand {
     // Where no reader takes the text, the status tells all the same.
     if let (status, message) = CheckText.verdict(summary) { throw CommandError(status, "CHECK: \(message)") }
     try written.get()
+  }
+
+  /// Has the node look for the parts of the lists on this disk.
+  private static func checkParts(_ path: String, _ summary: inout ScrubSummary, _ tell: (ScrubEvent) -> Void) async {
+    var (unverifiedCount, reason) = (summary.lists, "")
+    do throws(PartsReport.Unavailable) {
+      let report = try await PartsReport.request(inDataDirectory: path, within: .seconds(300 + summary.lists))
+      for gap in report.gaps.sorted(by: { $0.key.bytes.lexicographicallyPrecedes($1.key.bytes) }) {
+        let place = ValuePath(key: gap.key, slot: gap.key.slot)
+        let file = ([StoreName.values] + place.directories + [place.fileName]).joined(separator: "/")
+        tell(.damaged(ScrubFinding(key: gap.key, path: file, fault: .part(offset: gap.offset))))
+      }
+      summary.damaged += report.gaps.count + report.furtherCount
+      (unverifiedCount, reason) = (report.unansweredCount, "not all hosts answer (kvctl status)")
+    } catch {
+      reason = "\(error)"
+    }
+    guard unverifiedCount > 0 else { return }
+    summary.unverified += unverifiedCount
+    Process.writeError("kvctl: warning: the parts of \(Quantity.values(unverifiedCount)) are not verified: \(reason)\n")
   }
 
   /// The values that others answer for: by the layout that the disk uses, or by the peer list as long as it has none;

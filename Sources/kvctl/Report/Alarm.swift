@@ -103,6 +103,7 @@ extension ClusterReport {
   private static func remedy(for text: String) -> String {
     let sameList = "Make [Peers] the same on every host: kvctl layout shows whose list differs."
     let remedies = [
+      (" a part (", "Store the values again from their source or a backup: kvctl sync sends just these."),
       ("quarantine", "Store the value again from its source or a backup, and look at the disk."),
       ("configuration refused", "Run kvnode --check-config there, correct the file and reload."),
       ("no space", makingSpace),

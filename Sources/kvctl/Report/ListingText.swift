@@ -24,6 +24,7 @@ struct ListingText: Sendable {
   private var count = 0
   private var byteCount = 0
   private var undecidedCount = 0
+  private var damagedCount = 0
 
   init(style: Style, isLong: Bool) {
     self.style = style
@@ -46,9 +47,18 @@ struct ListingText: Sendable {
 
   /// What is to be said beside the listing; nil if all is well.
   var warning: String? {
-    guard undecidedCount > 0 else { return nil }
-    return "warning: \(Counted(undecidedCount, "key is", "keys are")) undecided (? after the size in ls -l):"
-      + " too few of the hosts with copies answer, and get fails until they do"
+    var texts: [String] = []
+    if undecidedCount > 0 {
+      texts.append(
+        "\(Counted(undecidedCount, "key is", "keys are")) undecided (? after the size in ls -l):"
+          + " too few of the hosts with copies answer, and get fails until they do")
+    }
+    if damagedCount > 0 {
+      texts.append(
+        "\(Counted(damagedCount, "value is", "values are")) damaged (! after the size in ls -l):"
+          + " get fails until the key is stored again")
+    }
+    return texts.isEmpty ? nil : "warning: \(texts.joined(separator: "; "))"
   }
 
   /// What came on a page, values and groups in the order of their keys.
@@ -77,6 +87,7 @@ struct ListingText: Sendable {
     count += 1
     byteCount += value.byteCount ?? 0
     undecidedCount += value.isUndecided ? 1 : 0
+    damagedCount += value.isDamaged ? 1 : 0
     let encoded = String(decoding: PercentCoding.encode(value.key), as: UTF8.self)
     let figures = isLong ? figures(value) : ""
     switch style {
@@ -91,7 +102,7 @@ struct ListingText: Sendable {
 
   private func figures(_ value: ListedValue) -> String {
     let known = value.byteCount.map { isForPeople ? Quantity.bytes($0) : "\($0)" }
-    let size = (known ?? "") + (known == nil || value.isUndecided ? "?" : "")
+    let size = (known ?? "") + (known == nil || value.isUndecided ? "?" : value.isDamaged ? "!" : "")
     let time = value.time ?? "?"
     let before = String(repeating: " ", count: max(Self.sizeCharacters - size.count, 0))
     return "\(before)\(size)  \(time)\(String(repeating: " ", count: max(Self.timeCharacters - time.count, 0)))  "
@@ -104,6 +115,7 @@ struct ListingText: Sendable {
     if let entityTag = value.entityTag { entityTag.add(to: &object) }
     if let time = value.time { object.add("modified", time) }
     if value.isUndecided { object.add("undecided", true) }
+    if value.isDamaged { object.add("damaged", true) }
     return object.description
   }
 }

@@ -11,6 +11,8 @@ struct ListedValue: Equatable, Sendable {
   var time: String?
   /// Whether too few of the key's hosts answer to decide what its value is. A GET fails until they do.
   var isUndecided = false
+  /// Whether the value is known to be damaged. A GET fails until it is stored again.
+  var isDamaged = false
 }
 
 extension ListedValue {
@@ -18,7 +20,7 @@ extension ListedValue {
     self.init(
       key: value.key, byteCount: value.byteCount,
       entityTag: value.checksum.flatMap { EntityTag(argument: $0.entityTag) }, time: value.modifiedAt.timestamp,
-      isUndecided: value.isUndecided)
+      isUndecided: value.isUndecided, isDamaged: value.isDamaged)
   }
 }
 

@@ -1,0 +1,90 @@
+import KVCore
+import KVStore
+import Synchronization
+
+/// The values that are known to lack a part, of those whose lists are on this host; and the keys that are suspected of it.
+///
+/// It is in memory: `PartListCheck` finds all of them again after a start.
+final class IncompleteValues: Sendable {
+  /// What is known of one.
+  struct Finding: Equatable, Sendable {
+    /// The checksum of the list, if one is recorded. Every upload has another list.
+    let list: ValueChecksum?
+    /// Where the first part begins that is missing or damaged.
+    let offset: Int
+  }
+
+  /// Where a suspicion comes from.
+  enum Source: Sendable {
+    /// This host has seen the part fail, and the key's owners are still to be told.
+    case own
+    case peer
+  }
+
+  static let suspectsMax = 1000
+
+  private struct State {
+    var findings: [Key: Finding] = [:]
+    var suspects: [Key: Source] = [:]
+  }
+
+  private let state = Mutex(State())
+
+  /// All that are known.
+  var findings: [Key: Finding] { state.withLock { $0.findings } }
+
+  /// How many are known.
+  var count: Int { state.withLock { $0.findings.count } }
+
+  /// What is known of a key.
+  func finding(of key: Key) -> Finding? { state.withLock { $0.findings[key] } }
+
+  /// Notes that a key's value lacks a part. False if there is no room for another one.
+  func add(_ finding: Finding, of key: Key) -> Bool {
+    state.withLock { state in
+      guard state.findings.count < PartsReport.gapsMax || state.findings[key] != nil else { return false }
+      state.findings[key] = finding
+      return true
+    }
+  }
+
+  /// Notes that a key's value is whole, or no longer here.
+  func remove(_ key: Key) { state.withLock { $0.findings[key] = nil } }
+
+  /// Has a key's parts looked for soon. If too many wait, it is left to the next check.
+  func suspect(_ key: Key, by source: Source) {
+    state.withLock { state in
+      guard state.suspects.count < Self.suspectsMax, state.suspects[key] != .own else { return }
+      state.suspects[key] = source
+    }
+  }
+
+  /// The keys that have been suspected since the last call.
+  func takeSuspects() -> [Key: Source] {
+    state.withLock { state in
+      defer { state.suspects = [:] }
+      return state.suspects
+    }
+  }
+
+  /// A page of this host's own values, with those marked that lack a part.
+  func marking(_ page: ListPage) -> ListPage {
+    guard count > 0 else { return page }
+    let entries = page.entries.map { entry -> ListEntry in
+      // The index has no checksum of a list that came without attributes, even once one is recorded.
+      guard case .value(let value) = entry, let key = try? Key(value.key), let finding = finding(of: key),
+        value.checksum == nil || value.checksum == finding.list
+      else { return entry }
+      return .value(ListedValue(damaged: value.key, byteCount: 0, modifiedAt: value.modifiedAt))
+    }
+    return ListPage(entries: entries, next: page.next)
+  }
+
+  /// What an administrator is told; nil if all are whole.
+  var notice: String? {
+    let count = count
+    guard count > 0 else { return nil }
+    let values = Counted(count, "value in parts lacks", "values in parts lack")
+    return "\(count < PartsReport.gapsMax ? "" : "at least ")\(values) a part (kvctl check names the keys)"
+  }
+}

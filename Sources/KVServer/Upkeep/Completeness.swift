@@ -1,0 +1,49 @@
+import KVCore
+import KVReplica
+
+/// Whether all parts of a key's value are there.
+enum Completeness: Equatable, Sendable {
+  /// They are; or the key has no value in parts.
+  case complete
+  case incomplete(IncompleteValues.Finding)
+  /// None is known to be missing, but not all could be asked for.
+  case unanswered
+}
+
+extension WholeValues {
+  /// So many parts are asked for before the answers are looked at.
+  private static let partsAtOnce = 64
+
+  /// Asks the owners of each part for its head. No byte of a part is read: the check of its own host does that.
+  func completeness(of key: Key) async -> Completeness {
+    do throws(ExchangeError) {
+      guard let (list, head) = try await partList(of: key) else { return .complete }
+      var isAnswered = true
+      for start in stride(from: 0, to: list.parts.count, by: Self.partsAtOnce) {
+        let parts = Array(list.parts[start...].prefix(Self.partsAtOnce))
+        let answers = await parts.requestEach { [files] part throws(ExchangeError) in try await files.has(part) }
+        let found = answers.map { try? $0.get() }
+        isAnswered = isAnswered && !found.contains(nil)
+        guard let place = found.firstIndex(of: false) else { continue }
+        // The parts of a value that has been replaced meanwhile are rightly gone.
+        guard try await partList(of: key)?.list == list else { return .complete }
+        return .incomplete(IncompleteValues.Finding(list: head.checksum, offset: parts[place].offsets.lowerBound))
+      }
+      return isAnswered ? .complete : .unanswered
+    } catch {
+      return .unanswered
+    }
+  }
+}
+
+extension ValueService {
+  /// Whether a GET would find the part. Fails if its owners do not say.
+  fileprivate func has(_ part: ValuePart) async throws(ExchangeError) -> Bool {
+    do throws(ExchangeError) {
+      return try await head(part.name.key, consistency: .majority).map(part.isDescribed(by:)) ?? false
+    } catch {
+      guard error.kind == .storeFailed else { throw error }
+      return false
+    }
+  }
+}

@@ -1,0 +1,45 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVReplica
+import KVStore
+
+/// Files whose keys have a value already, which cannot be read. The file takes its place if it has the bytes that were stored.
+extension Intake {
+  /// The condition that a key's file is damaged: its owner takes such a file for older than all others.
+  static let isDamaged: HTTPFields = ["If-Unmodified-Since": "Thu, 01 Jan 1970 00:00:00 GMT"]
+
+  /// Stores the value again if the cluster has the same one in parts, and one of them is missing.
+  func complete(
+    _ key: Key, from value: borrowing StoredValue, _ checksum: ValueChecksum
+  ) async throws(ExchangeError) -> Outcome {
+    switch await values.completeness(of: key) {
+    case .complete: return .taken
+    case .unanswered: return .obstructed("not all hosts with parts of '\(key)' answer")
+    case .incomplete: return try await replace(key, by: value, if: ["If-Match": "\"\(checksum.entityTag)\""])
+    }
+  }
+
+  /// Stores the value in place of a damaged file, if that was recorded with the same checksum.
+  func mend(
+    _ key: Key, from value: borrowing StoredValue, _ checksum: ValueChecksum
+  ) async throws(ExchangeError) -> Outcome {
+    guard let held = await recorded(key) else { return .obstructed("'\(key)' cannot be read in the cluster") }
+    guard held.descriptor.checksum == checksum else { return .refused(.isOccupiedByDamage) }
+    return try await replace(key, by: value, if: Self.isDamaged)
+  }
+
+  private func replace(
+    _ key: Key, by value: borrowing StoredValue, if conditions: HTTPFields
+  ) async throws(ExchangeError) -> Outcome {
+    try await put(key, value, if: conditions) ?? .obstructed("'\(key)' cannot be read, or was written just now")
+  }
+
+  /// What the key's owners have recorded of its value. That outlasts the bytes.
+  private func recorded(_ key: Key) async -> Held? {
+    let (cluster, coordinator) = (current.value, values.files.shared.coordinator)
+    guard let layout = cluster.topology.layout else { return try? await coordinator.store.held(key) }
+    guard case .chosen(let held, _, _)? = try? await coordinator.read(key, layout, cluster) else { return nil }
+    return held
+  }
+}

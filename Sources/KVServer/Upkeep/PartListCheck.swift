@@ -1,0 +1,168 @@
+import KVCluster
+import KVCore
+import KVDialect
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVStore
+import Logging
+
+/// The search for values that lack a part, among those whose lists are on this host.
+///
+/// It goes through all lists only if parts may have been lost: after this node or another has started, perhaps on a restored
+/// disk; after the layout has changed, perhaps by giving up a host; and if `kvctl check` asks. A single list is looked at if
+/// a host has seen one of its parts fail.
+struct PartListCheck: Worker {
+  /// While something is missing or unanswered, the pause before the next pass grows between these.
+  private static let retryPauses = Duration.seconds(5)...Duration.seconds(6 * 3600)
+  /// How many findings are compared with the disk in one step.
+  private static let reviewedMax = 256
+
+  /// What parts are lost with.
+  private struct Circumstances: Equatable {
+    let layoutVersion: UInt64?
+    let processes: Set<UInt64>
+  }
+
+  let values: WholeValues
+  let layouts: LayoutStore
+  let peers: any PeerQuestions
+  let logger: Logger
+  let pace = Duration.seconds(1)
+  private var checkedIn: Circumstances?
+  private var retryAt: Instant?
+  private var retryPause = Self.retryPauses.lowerBound
+  /// Passes that no check has asked for take a tenth of the time at most.
+  private var earliestPass = Instant.now
+  /// Suspected keys whose owners could not be told.
+  private var untold: Set<Key> = []
+  private var unreviewed: [Key] = []
+  private var trouble = RepeatedError()
+
+  init(values: WholeValues, layouts: LayoutStore, peers: any PeerQuestions, logger: Logger) {
+    (self.values, self.layouts, self.peers, self.logger) = (values, layouts, peers, logger)
+  }
+
+  private var store: Store { layouts.store }
+  private var incomplete: IncompleteValues { values.files.listing.incomplete }
+
+  mutating func step() async {
+    await forgetReplaced()
+    for (key, source) in incomplete.takeSuspects() { await examine(key, source) }
+    let isRequested = await store.isPartsReportRequested()
+    let layout = values.current.value.topology.layout
+    let now = Circumstances(layoutVersion: layout?.version, processes: layouts.heard.processes)
+    // While values move, the layout changes all the time.
+    let hasChanged = now != checkedIn && (layout?.next == nil || checkedIn == nil)
+    let isDue = hasChanged || retryAt.map { $0 <= .now } == true
+    guard isRequested || isDue && Instant.now >= earliestPass else { return }
+    if hasChanged { (checkedIn, retryPause) = (now, Self.retryPauses.lowerBound) }
+    guard let report = await pass(), isRequested else { return }
+    do throws(SystemError) { try await store.publish(report) } catch {
+      let text = "kvctl check cannot be told which values lack a part: \(error)"
+      if trouble.note(text, at: .now) { logger.warning("\(text)") }
+    }
+  }
+
+  // MARK: All lists
+
+  /// Nil if the lists cannot be found now.
+  private mutating func pass() async -> PartsReport? {
+    let start = Instant.now
+    for key in untold where await tellOwners(of: key) { untold.remove(key) }
+    let report = try? await checkLists(PartsReport(begunAt: start))
+    earliestPass = .after(Instant.now.since(start) * 9)
+    retryAt = nil
+    if report != PartsReport(begunAt: start) || !untold.isEmpty {
+      retryAt = .after(retryPause)
+      retryPause = min(retryPause * 2, Self.retryPauses.upperBound)
+    }
+    return report
+  }
+
+  private func checkLists(_ empty: PartsReport) async throws(ExchangeError) -> PartsReport {
+    var (report, request) = (empty, ListRequest(prefix: []))
+    request.isOwnOnly = true
+    while true {
+      guard !Task.isCancelled else { throw .broken(reason: "the node stops") }
+      let page = try await values.files.list(request, values.current.value)
+      for case .value(let value) in page.entries {
+        guard value.isDamaged || PartListLabel(parsing: value.contentType) != nil, let key = try? Key(value.key),
+          !value.isDamaged || incomplete.finding(of: key) != nil
+        else { continue }
+        switch await check(key) {
+        case .complete: break
+        case .incomplete: report.furtherCount += incomplete.finding(of: key) == nil ? 1 : 0
+        case .unanswered: report.unansweredCount += incomplete.finding(of: key) == nil ? 1 : 0
+        }
+      }
+      guard let next = page.next else { break }
+      request.from = next
+    }
+    report.gaps = incomplete.findings.map { PartsReport.Gap(key: $0.key, offset: $0.value.offset) }
+    return report
+  }
+
+  // MARK: One list
+
+  /// Looks for the parts of a key's value, and notes what is found.
+  private func check(_ key: Key) async -> Completeness {
+    let completeness = await values.completeness(of: key)
+    switch completeness {
+    case .complete: incomplete.remove(key)
+    case .unanswered: break
+    case .incomplete(let finding):
+      guard incomplete.finding(of: key) != finding, incomplete.add(finding, of: key) else { break }
+      logger.error(
+        "a value lacks a part: store it again, or delete it",
+        metadata: ["key": "\(key)", "offset": "\(finding.offset)"])
+    }
+    return completeness
+  }
+
+  private mutating func examine(_ key: Key, _ source: IncompleteValues.Source) async {
+    var isDone = true
+    if values.current.value.topology.owns(key.slot), incomplete.finding(of: key) == nil {
+      isDone = await check(key) == .complete
+    }
+    if source == .own, await !tellOwners(of: key) {
+      if untold.count < IncompleteValues.suspectsMax { untold.insert(key) }
+      isDone = false
+    }
+    guard !isDone else { return }
+    retryPause = Self.retryPauses.lowerBound
+    retryAt = min(retryAt ?? .after(retryPause), .after(retryPause))
+  }
+
+  /// Has the other owners of a key suspect it. False if one cannot be reached.
+  private func tellOwners(of key: Key) async -> Bool {
+    let cluster = values.current.value
+    let topology = cluster.topology
+    var isTold = true
+    for peer in topology.ownerNames(of: key.slot).filter({ $0 != topology.nodeName }).compactMap(topology.peer(named:))
+    {
+      let head = HTTPRequestHead(
+        method: "GET", target: HTTPTarget(key: key.bytes, query: Array("parts".utf8)),
+        fields: PeerProtocol.fields(to: peer, mark: topology.relayMark))
+      let question = PeerQuestion(subject: "PARTS", head: head, answerBytesMax: PartList.writtenBytesMax)
+      do throws(ExchangeError) { _ = try await peers.ask(question, of: peer, cluster.limits) } catch {
+        if error.kind == nil || error.kind == .unavailable { isTold = false }
+      }
+    }
+    return isTold
+  }
+
+  /// Forgets findings about lists that were replaced, deleted or moved away. It takes no other host.
+  private mutating func forgetReplaced() async {
+    if unreviewed.isEmpty { unreviewed = Array(incomplete.findings.keys) }
+    let keys = Array(unreviewed.suffix(Self.reviewedMax))
+    guard !keys.isEmpty else { return }
+    unreviewed.removeLast(keys.count)
+    for (key, head) in zip(keys, await store.heads(of: keys)) {
+      guard let finding = incomplete.finding(of: key), head == nil || head?.checksum != finding.list else { continue }
+      incomplete.remove(key)
+      // It may be the same list, of which a checksum has been recorded since.
+      if head?.isPartList == true { incomplete.suspect(key, by: .peer) }
+    }
+  }
+}

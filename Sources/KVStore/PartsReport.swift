@@ -1,0 +1,123 @@
+import KVCore
+import KVLinux
+
+/// What a node has found of the parts that the lists on its disk name.
+///
+/// `kvctl check` reads one disk, and the weekly check has neither a network nor a token. So it asks its node through two files in
+/// `staging/`: the empty file `check` is the request, and `check-report` the answer.
+package struct PartsReport: Equatable, Sendable {
+  /// A value that lacks a part.
+  package struct Gap: Equatable, Sendable {
+    package let key: Key
+    /// Where in the value the first part begins that is missing or damaged.
+    package let offset: Int
+
+    package init(key: Key, offset: Int) { (self.key, self.offset) = (key, offset) }
+  }
+
+  /// How many values a node names at most.
+  package static let gapsMax = 20_000
+  private static let version: UInt8 = 1
+  private static let bytesMax = 64 + gapsMax * (Key.bytesMax + 16)
+  private static let requestName = "check"
+  private static let name = "check-report"
+
+  /// When the node began to look. The report says nothing of what was lost later.
+  package let begunAt: Instant
+  package var gaps: [Gap] = []
+  /// How many values lack a part beyond those that are named.
+  package var furtherCount = 0
+  /// Of how many values a part could not be asked for.
+  package var unansweredCount = 0
+
+  /// Nothing has been found yet.
+  package init(begunAt: Instant) { self.begunAt = begunAt }
+
+  var written: [UInt8] {
+    var writer = ByteWriter()
+    writer.write(Self.version)
+    writer.write(begunAt.nanoseconds)
+    writer.write(UInt64(furtherCount))
+    writer.write(UInt64(unansweredCount))
+    writer.write(gaps) { writer, gap in
+      writer.write(gap.key.bytes)
+      writer.write(UInt64(gap.offset))
+    }
+    return writer.bytes
+  }
+
+  init(parsing bytes: [UInt8]) throws(ByteReader.Malformed) {
+    var reader = ByteReader(bytes)
+    guard try reader.byte() == Self.version else { throw ByteReader.Malformed("another version") }
+    begunAt = Instant(nanoseconds: try reader.signed64())
+    furtherCount = Int(try reader.count())
+    unansweredCount = Int(try reader.count())
+    gaps = try reader.list(max: Self.gapsMax) { reader throws(ByteReader.Malformed) in
+      guard let key = try? Key(try reader.bytes(max: Key.bytesMax)) else { throw ByteReader.Malformed("no key") }
+      return Gap(key: key, offset: Int(try reader.count()))
+    }
+    try reader.end()
+  }
+}
+
+/// The side of `kvctl check`.
+extension PartsReport {
+  /// Why there is no report.
+  package struct Unavailable: Error, CustomStringConvertible {
+    package let description: String
+  }
+
+  private static let pause = Duration.milliseconds(100)
+
+  /// Has the node that serves a data directory look for the parts of its lists now.
+  package static func request(inDataDirectory path: String, within patience: Duration) async throws(Unavailable)
+    -> PartsReport
+  {
+    let start = Instant.now
+    do throws(SystemError) {
+      let root = try Directory(path: path)
+      // A node holds an exclusive lock on its data directory.
+      while try root.withSharedLock(waiting: false, {}) == nil {
+        let staging = try root.existing(StoreName.staging)
+        if let report = try read(in: staging), (start...Instant.now).contains(report.begunAt) { return report }
+        // A node that restarts forgets the request, and one that was at work already removes it.
+        if try staging.status(of: requestName) == nil {
+          do throws(SystemError) { _ = try staging.createFile(requestName) } catch {
+            guard try staging.status(of: requestName) != nil else { throw error }
+          }
+        }
+        guard Instant.now.since(start) < patience, await IOExecutor.current.wait(until: .after(pause)) == .timedOut
+        else { throw .busy(call: "waiting for the node") }
+      }
+    } catch {
+      throw Unavailable(description: "\(path)/\(StoreName.staging)/\(requestName): \(error)")
+    }
+    throw Unavailable(description: "no node serves \(path)")
+  }
+
+  private static func read(in staging: borrowing Directory) throws(SystemError) -> PartsReport? {
+    try staging.contents(of: name, bytesMax: bytesMax).flatMap { try? PartsReport(parsing: $0) }
+  }
+
+  fileprivate static func isRequested(in staging: borrowing Directory) -> Bool {
+    (try? staging.status(of: requestName)) != nil
+  }
+
+  fileprivate func answer(in staging: borrowing Directory) throws(SystemError) {
+    defer { _ = try? staging.removeFile(Self.requestName) }
+    try staging.replaceFile(Self.name, by: "\(Self.name).new", written)
+  }
+}
+
+/// The side of the node.
+extension Store {
+  /// Whether a check waits for a report.
+  package func isPartsReportRequested() async -> Bool {
+    await perform { PartsReport.isRequested(in: layout.staging) }
+  }
+
+  /// Answers the checks that wait.
+  package func publish(_ report: PartsReport) async throws(SystemError) {
+    try await perform { () throws(SystemError) in try report.answer(in: layout.staging) }
+  }
+}
