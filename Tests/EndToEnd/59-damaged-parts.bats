@@ -136,6 +136,75 @@ is_mended() {
   for name in files/*; do gives 3 "kept/${name#files/}" "$name"; done
 }
 
+# leaves N: node N is taken from the list, and its values move to the others.
+leaves() {
+  local version node others=()
+  version=$(status 1 layout)
+  for node in "${NODES[@]}"; do
+    if ((node != $1)); then others+=("$node"); fi
+  done
+  for node in "${NODES[@]}"; do
+    list_copies "$node" 1 "${others[@]}"
+    reload "$node"
+  done
+  eventually 60 is_settled "$version" "${others[@]}"
+}
+
+@test "a quarantined part has its value marked, and does not keep its host from leaving" {
+  start_cluster
+  store_film
+  kvctl check
+  choose_part
+  quarantine "$host" "$part"
+  eventually 30 is_listed_as_damaged true "$key"
+  leaves "$host"
+  eventually 30 is_listed_as_damaged true "$key"
+  [[ -n $(find "$CLUSTER/node$host/quarantine" -size +0) ]]
+}
+
+# bats test_tags=slow
+@test "nor does the mark of a deleted value's part, or of an upload's record, whose file is gone from quarantine" {
+  local record
+  start_cluster
+  store_film
+  choose_part
+  http -X POST -H 'Upload-Complete: ?0' --data-binary unfinished "$(url 1 "$(key_owned_by "$host" upload)")"
+  record=$(find "$CLUSTER/node$host/values" -name '*%2Fopen%2F*')
+  kill_node "$host"
+  echo rot >>"$record"
+  quarantine "$host" "$part"
+  rm "$CLUSTER/node$host"/quarantine/*
+  del 1 "$key"
+  start_node "$host"
+  leaves "$host"
+  has_no_records
+}
+
+# bats test_tags=slow
+@test "with three copies a part stays while a host that is down may have the last intact copy" {
+  local node files=()
+  rm -rf "$CLUSTER"/node?
+  for node in 1 2 3; do list_copies "$node" 3 1 2 3; done
+  for node in 1 2 3; do launch_node "$node"; done
+  eventually 120 is_settled 0 1 2 3
+  store_film
+  eventually 60 has_part_files 6
+  kill_cluster
+  mapfile -t files < <(part_files | xargs ls -S | tail -n 3 | sort)
+  for node in 1 2; do
+    quarantine "$node" "${files[node - 1]}"
+    start_node "$node"
+  done
+  # A node that keeps the part says nothing. By then it has had several turns.
+  eventually 30 has_run_for 2 12
+  start_node 3
+  eventually 120 has_part_files 6
+  gives 1 "$key" "$film"
+  on 2 check
+}
+
+has_run_for() { (($(status "$1" uptime) >= $2)); }
+
 # lose_attributes N: its data directory is replaced by a copy without extended attributes.
 lose_attributes() {
   kill_node "$1"
