@@ -59,7 +59,7 @@ package struct Replica: Sendable {
         pace: MovePace(current, metrics) { metrics.countMoved(byteCount: $0) },
         metrics: metrics), peerRequests: peerRequests,
       network: executors.network)
-    sweeper = GroupSweeper(layouts: layouts, acceptors: acceptors)
+    sweeper = GroupSweeper(layouts: layouts, acceptors: acceptors, stranded: stranded)
     repair = RepairLoop(coordinator, current, metrics, executors, logger)
   }
 

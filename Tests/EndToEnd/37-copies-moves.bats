@@ -68,6 +68,39 @@ has_all() {
   for number in $(seq "$1"); do assert_equal "value $number" "$(get "$2" "key$number")" || return 1; done
 }
 
+# bats test_tags=slow
+@test "a host whose disk fails to remove what has moved away ends the change, and removes it once the disk works" {
+  cd "$BATS_TEST_TMPDIR"
+  list 1 1 1
+  start_node 1
+  store_many 30 1
+  inject 1 unlinkat:error=EIO "$(dirname "$(find "$CLUSTER/node1/values" -name "$(moving_key)")")"
+  for node in 1 2; do list "$node" 1 1 2; done
+  start_node 2
+  reload 1
+  eventually 60 is_settled 1 1 2
+  eventually 30 log_has 1 'cannot be removed, which is tried again'
+  eventually 30 has_stranded
+  assert_equal 12 "$(copies_of "$(moving_key)")"
+  end_injection
+  eventually 60 has_none_stranded
+  assert_equal 2 "$(copies_of "$(moving_key)")"
+  has_all 30 1
+}
+
+# One of store_many's keys that the second of two hosts owns.
+moving_key() {
+  local number
+  for number in $(seq 30); do
+    if [[ $(echo "key$number" | md5sum) == [9a-f]* ]]; then break; fi
+  done
+  echo "key$number"
+}
+
+has_stranded() { [[ $(metric 1 'kvnode_stranded_values{owner="node2"}') ]]; }
+
+has_none_stranded() { ! has_stranded; }
+
 @test "one host with values becomes three with a copy each, and one disk after the other is lost without any loss" {
   list 1 1
   start_node 1

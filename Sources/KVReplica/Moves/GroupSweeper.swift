@@ -8,6 +8,8 @@ struct GroupSweeper: Sendable {
   private static let pace = Duration.milliseconds(500)
   /// How long after owners gave no answer they are asked again.
   private static let retryPause = Duration.seconds(10)
+  /// After a disk error the pause is doubled up to this: the error may last, and each sweep walks the group.
+  private static let failurePauseMax = Duration.seconds(300)
 
   /// What its owners say of a key that lies here.
   private enum Word {
@@ -15,33 +17,73 @@ struct GroupSweeper: Sendable {
     case taken(Ballot)
     /// Most of them hold nothing, or something earlier.
     case lacked(Held)
-    /// It cannot be read here, or its bytes are damaged there.
+    /// It is gone here, or its bytes are damaged there.
     case doubtful
     case silence
   }
 
+  /// What came of sweeping a group.
+  private struct Outcome {
+    var isAnswered = true
+    /// The first error of this disk.
+    var failure: StoreError?
+
+    /// Makes one change. If it fails, the others are still made.
+    mutating func attempt(_ change: () async throws(StoreError) -> Void) async {
+      do throws(StoreError) { try await change() } catch { failure = failure ?? error }
+    }
+  }
+
+  /// The groups in which the disk has failed. They do not count as unswept, or one bad file would keep a change of the list
+  /// from ending.
+  private struct Failures {
+    var groups: Set<Int> = []
+    var pause = GroupSweeper.retryPause
+    var due = Instant.now
+    var logged = RepeatedError()
+  }
+
   package let layouts: LayoutStore
   package let acceptors: Acceptors
+  package let stranded: StrandedValues
 
   /// Goes on until the task is cancelled.
   package func run() async {
     var pause = Self.pace
+    var failures = Failures()
     while await IOExecutor.current.wait(until: .after(pause)) == .timedOut {
       pause = Self.pace
       guard let layout = layouts.known else { continue }
-      for group in layouts.beginSweep().sorted() {
-        let isPresent = !Task.isCancelled && layouts.known?.version == layout.version
-        let isSwept = isPresent ? await sweep(group, layout) : false
-        if isSwept { continue }
+      let retried = Instant.now >= failures.due ? failures.groups : []
+      failures.groups.subtract(retried)
+      if !retried.isEmpty { failures.pause = min(failures.pause * 2, Self.failurePauseMax) }
+      for group in layouts.beginSweep().union(retried).sorted() {
+        guard !Task.isCancelled, layouts.known?.version == layout.version else {
+          layouts.sweepAgain(group)
+          continue
+        }
+        let outcome = await sweep(group, layout)
+        if let failure = outcome.failure { note(failure, in: group, &failures) }
+        if outcome.isAnswered { continue }
         layouts.sweepAgain(group)
-        if isPresent { pause = Self.retryPause }
+        pause = Self.retryPause
       }
       layouts.endSweep()
+      if !retried.isEmpty { stranded.countAgain() }
+      if failures.groups.isEmpty { failures = Failures() }
     }
   }
 
-  /// False if it is to be done again.
-  private func sweep(_ group: Int, _ layout: Layout) async -> Bool {
+  private func note(_ failure: StoreError, in group: Int, _ failures: inout Failures) {
+    failures.groups.insert(group)
+    failures.due = .after(failures.pause)
+    // The layout has changed, which is no fault.
+    if case .shared = failure { return }
+    let text = "values that have moved to other hosts cannot be removed, which is tried again: \(failure.reason)"
+    if failures.logged.note(text, at: .now) { layouts.logger.warning("\(text)") }
+  }
+
+  private func sweep(_ group: Int, _ layout: Layout) async -> Outcome {
     let member = layouts.current.value.topology.ownMember
     let epoch = layout.groups[group].epoch
     let isCurrent: @Sendable () -> Bool = { layouts.epoch(of: group) == epoch }
@@ -49,33 +91,42 @@ struct GroupSweeper: Sendable {
       let view = layout.view(of: slot)
       return !view.isMoving && member.map { !view.hasVoter($0) } ?? true
     }
-    // What cannot be read or removed now is found again after the next change, or start.
-    guard let keys = try? await acceptors.store.keys(of: group, where: isForeign) else { return true }
+    let store = acceptors.store
+    let keys: [Key]
+    do throws(SystemError) { keys = try await store.keys(of: group, where: isForeign) } catch {
+      return Outcome(failure: .failed(error))
+    }
+    var (outcome, asideCount) = (Outcome(), 0)
     // A sole owner needs no tombstones: no other member votes about the group, and a later owner begins with nothing.
-    if !layout.isShared(group) { try? await acceptors.store.forgetDeletions(of: group, if: isCurrent) }
-    var (isWhole, asideCount) = (true, 0)
+    if !layout.isShared(group) {
+      await outcome.attempt { () async throws(StoreError) in try await store.forgetDeletions(of: group, if: isCurrent) }
+    }
+    var isAnswered = true
     for key in keys {
-      switch await word(about: key, layout) {
-      case .taken(let ballot): try? await acceptors.store.remove(key, holding: ballot, if: isCurrent)
-      case .lacked(let held) where layouts.hasOwned(key.slot):
-        if held.descriptor.kind == .deletion {
-          try? await acceptors.store.remove(key, holding: held.ballot, if: isCurrent)
-        } else if (try? await acceptors.store.setAside(key, holding: held.ballot, if: isCurrent)) == true {
-          asideCount += 1
+      await outcome.attempt { () async throws(StoreError) in
+        switch try await word(about: key, layout) {
+        case .taken(let ballot): try await store.remove(key, holding: ballot, if: isCurrent)
+        case .lacked(let held) where layouts.hasOwned(key.slot):
+          if held.descriptor.kind == .deletion {
+            try await store.remove(key, holding: held.ballot, if: isCurrent)
+          } else if try await store.setAside(key, holding: held.ballot, if: isCurrent) {
+            asideCount += 1
+          }
+        // It was left behind in another way than by a move, and is for a person to decide about.
+        case .lacked, .doubtful: break
+        case .silence: isAnswered = false
         }
-      // It was left behind in another way than by a move, and is for a person to decide about.
-      case .lacked, .doubtful: continue
-      case .silence: isWhole = false
       }
     }
     layouts.logSetAside(valueCount: asideCount)
-    return isWhole
+    outcome.isAnswered = isAnswered
+    return outcome
   }
 
   /// What the key's owners say of what lies here. Only that most of them hold the same, or something later, with its
   /// bytes, says that this can be removed.
-  private func word(about key: Key, _ layout: Layout) async -> Word {
-    guard let held = try? await acceptors.store.held(key) else { return .doubtful }
+  private func word(about key: Key, _ layout: Layout) async throws(StoreError) -> Word {
+    guard let held = try await acceptors.store.held(key) else { return .doubtful }
     var (taking, silent, isDamaged) = (0, 0, false)
     let owners = layout.view(of: key.slot).owners
     // A host that was given up will not answer.

@@ -40,7 +40,7 @@ struct StrandedWatch: Worker {
       return
     }
     let version = topology.layout.map { "layout \($0.version)" } ?? (topology.isAlone ? "alone" : topology.fingerprint)
-    let list = "\(topology.nodeName) \(version)"
+    let list = "\(topology.nodeName) \(version) \(stranded.generation)"
     guard list != countedFor else { return }
     // A node on its own owns all there is.
     if current.value.configuration.peers.isEmpty || topology.isAlone {
