@@ -231,3 +231,16 @@ flip() { printf 'not so' | dd of="$1" bs=1 seek="$2" conv=notrunc status=none; }
   kill_node 2
   assert_equal 2 "$(ask 1 '?list' | jq '.keys | length')"
 }
+
+# bats test_tags=slow
+@test "a cached file that the disk fails to remove is removed once the disk works" {
+  start
+  warm "$key"
+  eventually 10 has_cached 1
+  inject 2 unlinkat:error=EIO "$CLUSTER/node2/cache"
+  ask 1 "$key" -X DELETE
+  assert_equal 404 "$(code 2 "$key")"
+  eventually 30 grep -q INJECTED injected
+  end_injection
+  eventually 30 has_cached 0
+}

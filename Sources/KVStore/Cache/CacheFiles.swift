@@ -23,7 +23,7 @@ extension Store {
         if let trailer = CacheTrailer.read(name, in: directory), let status = try? directory.status(of: name) {
           found.append((CachedValue(trailer.key, trailer.descriptor, name: name), status.modifiedAtNanoseconds))
         } else {
-          _ = try? directory.removeFile(name)
+          removeCacheFile(name)
         }
       }
       cache.load(found.sorted { $0.writtenAtNanoseconds < $1.writtenAtNanoseconds }.map(\.value))
@@ -32,13 +32,20 @@ extension Store {
 
   /// Removes outdated files, and others until the cache has that size. Readers under way go on.
   package func trimCache(to size: DiskAmount) {
-    cache.changing.withLock { _ in trimCache(toBytes: cacheCapacity(size)) }
+    cache.changing.withLock { _ in
+      for name in cache.unremoved.withLock({ exchange(&$0, with: []) }) { removeCacheFile(name) }
+      trimCache(toBytes: cacheCapacity(size))
+    }
   }
 
   private func trimCache(toBytes bytesMax: Int) {
-    // What cannot be removed now is found again at the next start.
-    while let value = cache.evict(toBytes: bytesMax, sparingFills: true) {
-      _ = try? layout.root.directory(StoreName.cache)?.removeFile(value.name)
+    while let value = cache.evict(toBytes: bytesMax, sparingFills: true) { removeCacheFile(value.name) }
+  }
+
+  /// What cannot be removed now is tried again when the cache is next trimmed to its size.
+  private func removeCacheFile(_ name: String) {
+    do throws(SystemError) { _ = try layout.root.directory(StoreName.cache)?.removeFile(name) } catch {
+      cache.unremoved.withLock { if $0.count < ValueCache.countMax { $0.append(name) } }
     }
   }
 
@@ -50,9 +57,8 @@ extension Store {
       guard let value = cache.evict(toBytes: 0, sparingFills: false) else { return false }
       // A write after the file is emptied would leave zeros for readers to find.
       value.output.withLock { $0 = nil }
-      guard let directory = try? layout.root.directory(StoreName.cache) else { return true }
-      try? directory.emptyFile(value.name)
-      _ = try? directory.removeFile(value.name)
+      try? layout.root.directory(StoreName.cache)?.emptyFile(value.name)
+      removeCacheFile(value.name)
       return true
     }
   }

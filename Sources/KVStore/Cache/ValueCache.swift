@@ -10,7 +10,7 @@ import Synchronization
 package final class ValueCache: Sendable {
   /// Smaller values cost little more than the question whether they are current.
   package static let valueBytesMin = 64 << 10
-  private static let countMax = 16 << 10
+  static let countMax = 16 << 10
   /// How many values are fetched or verified at a time.
   private static let fillsMax = 16
   /// How long a file is trusted after it was verified: as long as a stored value between two checks.
@@ -57,6 +57,8 @@ package final class ValueCache: Sendable {
   private let state = Mutex(State())
   /// Held while files are made, removed or taken in.
   let changing = Mutex(())
+  /// The names of files that have left the table and could not be removed; at most `countMax`.
+  let unremoved = Mutex<[String]>([])
 
   package var counts: Counts { state.withLock { $0.counts } }
 
