@@ -81,7 +81,16 @@ enum LogSink {
 enum LogLine {
   /// The metadata in the order of their names, a space before each.
   static func fields(_ metadata: Logger.Metadata) -> String {
-    metadata.sorted { $0.key < $1.key }.map { " \($0.key)=\($0.value)" }.joined()
+    metadata.sorted { $0.key < $1.key }.map { " \($0.key)=\(text(of: $0.value, named: $0.key))" }.joined()
+  }
+
+  /// Clients choose keys, and so the names of files. One that could be read as several fields stands in double quotes.
+  private static func text(of value: Logger.Metadata.Value, named name: String) -> String {
+    let text = "\(value)"
+    let isAmbiguous = text.unicodeScalars.contains { $0.properties.isWhitespace || $0 == "=" || $0 == "\"" }
+    guard name == "key" || name == "file", isAmbiguous else { return text }
+    // Backslashes and control characters are written the same way already.
+    return "\"\(text.unicodeScalars.map { $0 == "\"" ? "\\x22" : String($0) }.joined())\""
   }
 
   /// The message, then its metadata in the order of their names.
