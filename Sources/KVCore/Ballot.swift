@@ -1,3 +1,5 @@
+import KVHTTP
+
 /// The number that a layout gives to one disk, and never again to another. Votes are counted by it: what a host is called
 /// says nothing about what its disk remembers.
 package struct Member: Hashable, Comparable, Sendable {
@@ -47,4 +49,16 @@ package struct UploadID: Hashable, Sendable {
     self.member = member
     self.counter = counter
   }
+
+  /// Reads `text`.
+  package init?(_ text: String) {
+    let words = text.split(separator: " ")
+    guard words.count == 2, let member = Int(decimalDigits: String(words[0])).flatMap(UInt16.init(exactly:)),
+      let counter = Int(decimalDigits: String(words[1])).map(UInt64.init)
+    else { return nil }
+    self.init(member: Member(member), counter: counter)
+  }
+
+  /// As a field names it: the member's number and the counter.
+  package var text: String { "\(member.number) \(counter)" }
 }

@@ -202,6 +202,10 @@ package struct RequestOptions: Equatable, Sendable {
   package var storedAtNanoseconds: Int64?
   /// How much room the owners must have, if that is more than the length or the length is not known. None of it is reserved.
   package var roomBytes: Int?
+  /// Whether the node reads for itself: no cache answers, and the answer names the value's version.
+  package var isInternal = false
+  /// Whether a reader has received wrong bytes of the version that `upload` names, so that this host is to verify its copy.
+  package var isSuspect = false
 
   /// None of them.
   package init() {}

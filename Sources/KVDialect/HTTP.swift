@@ -58,7 +58,9 @@ package enum HTTPDialect {
     if case .length(let byteCount) = request.body { request.valueBytes = byteCount }
     request.relayed = try PeerProtocol.mark(head.fields)
     // Most requests have no options, and it takes a while to find out that there are none.
-    if let upload = try PeerProtocol.upload(head.fields, of: request) { request.options.upload = upload }
+    if let upload = try PeerProtocol.upload(head.fields, of: request) {
+      (request.options.upload, request.options.isSuspect) = (upload, head.fields[PeerProtocol.verifyField] == "yes")
+    }
     if operation == .get, let range = head.fields["Range"] { request.options.range = range }
     request.consistency = try PeerProtocol.consistency(head.fields, of: request)
     do throws(HTTPSyntaxError) {
@@ -205,7 +207,7 @@ package enum HTTPDialect {
     var fields = HTTPFields()
     fields.append("Content-Length", "\(value.offsets.count)")
     fields.append(contentsOf: value.description(now: now))
-    if let upload = value.upload { fields.append(PeerProtocol.uploadField, PeerProtocol.text(upload)) }
+    if let upload = value.upload { fields.append(PeerProtocol.uploadField, upload.text) }
     guard let range = value.range else { return HTTPResponseHead(status: 200, fields: fields) }
     fields.append("Content-Range", ContentRange.format(range, of: value.byteCount))
     return HTTPResponseHead(status: 206, fields: fields)

@@ -11,6 +11,8 @@ package enum PeerProtocol {
   package static let layoutField = "Kvnode-Layout"
   /// The upload whose bytes are asked for: a member's number and a counter.
   package static let uploadField = "Kvnode-Upload"
+  /// `yes` if the host is to verify its copy of that upload.
+  package static let verifyField = "Kvnode-Verify"
   /// The length that a classic client stated for a value sent in chunks: the owner reserves space by it.
   package static let valueBytesField = "Kvnode-Value-Length"
   /// `yes` where the body of a PUT is the list of what the value is to be made of.
@@ -33,7 +35,8 @@ package enum PeerProtocol {
     fields.append(contentsOf: conditions(of: request, mark))
     if let range = request.options.range { fields.append("Range", range) }
     if request.consistency == .any { fields.append(ReadConsistency.fieldName, ReadConsistency.any.rawValue) }
-    if let upload = request.options.upload { fields.append(uploadField, text(upload)) }
+    if let upload = request.options.upload { fields.append(uploadField, upload.text) }
+    if request.options.isSuspect { fields.append(verifyField, "yes") }
     if request.operation == .put { appendBody(of: request, to: &fields) }
     return HTTPRequestHead(
       method: request.operation.method, target: HTTPTarget(key: request.key.bytes), fields: fields)
@@ -81,7 +84,7 @@ package enum PeerProtocol {
   /// The upload whose bytes another node asks for, brings, or takes back.
   static func upload(_ fields: HTTPFields, of request: ValueRequest) throws(Failure) -> UploadID? {
     guard let text = fields[uploadField] else { return nil }
-    guard request.relayed != nil, let upload = upload(text) else {
+    guard request.relayed != nil, let upload = UploadID(text) else {
       throw Failure(.badRequest, "\(request.subject): \(uploadField) is for nodes that move a value")
     }
     return upload
@@ -99,17 +102,6 @@ package enum PeerProtocol {
         .badRequest, "\(request.subject): \(ReadConsistency.fieldName): any is for reading; nothing was done")
     }
     return consistency
-  }
-
-  /// An upload as a field names it: a member's number and a counter.
-  static func text(_ upload: UploadID) -> String { "\(upload.member.number) \(upload.counter)" }
-
-  private static func upload(_ text: String) -> UploadID? {
-    let words = text.split(separator: " ")
-    guard words.count == 2, let member = Int(decimalDigits: String(words[0])).flatMap(UInt16.init(exactly:)),
-      let counter = Int(decimalDigits: String(words[1])).map(UInt64.init)
-    else { return nil }
-    return UploadID(member: Member(member), counter: counter)
   }
 
   /// Whether a PUT says that its body is a list.
@@ -207,7 +199,7 @@ package enum PeerProtocol {
       throw .bad("a value without Last-Modified")
     }
     let kept = try ValueFields(ofStored: fields)
-    let upload = fields[uploadField].flatMap(upload)
+    let upload = fields[uploadField].flatMap(UploadID.init)
     let consistency =
       fields[ReadConsistency.fieldName] == ReadConsistency.any.rawValue ? ReadConsistency.any : .majority
     let contentLength = try fields.contentLength()

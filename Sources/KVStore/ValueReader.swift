@@ -30,6 +30,13 @@ package struct StoredValue: ~Copyable, Sendable {
     self.file = file
   }
 
+  /// The same value with a descriptor of its own.
+  package func duplicate() throws(StoreError) -> StoredValue {
+    guard let value = StoredValue(try StoreError.reading { () throws(SystemError) in try file.duplicate() }, record)
+    else { preconditionFailure("the record of an open value has its head") }
+    return value
+  }
+
   /// Makes it another version of the same bytes. The file does not change.
   mutating func describe(as attribute: ValueAttribute, _ fields: ValueFields) {
     self.attribute = attribute

@@ -2,9 +2,9 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// Follows a message's body through a stream, by whatever framing it has. It never waits and moves nothing itself: it
-/// says how many bytes are the body's, and is told how many were moved.
-package struct BodyReader {
+/// Follows a message's body through a stream, by whatever framing it has. It moves nothing itself: it says how many bytes are the
+/// body's, and is told how many were moved.
+package struct BodyReader: Sendable {
   /// What the next bytes are.
   package enum Step: Equatable, Sendable {
     /// The body's, as far as they have come: at most so many may be moved.
@@ -15,7 +15,19 @@ package struct BodyReader {
     case complete
   }
 
+  /// What comes next of a body that this process supplies.
+  package enum Supply {
+    case bytes(ArraySlice<UInt8>)
+    case end
+    /// The body breaks off.
+    case failed
+  }
+
+  /// Safe to send, since a supplied body is only lent `inout` for one call, and so stays with the task that supplies it.
+  private struct Supplier: @unchecked Sendable { let next: () async -> Supply }
+
   private enum State {
+    case supplied(Supplier)
     case length(remaining: Int)
     case untilEnd
     case exactly(remaining: Int)
@@ -43,6 +55,29 @@ package struct BodyReader {
       }
   }
 
+  /// Begins a body that `next` supplies. Its stream has no socket, and only holds the piece that is being moved. The reader
+  /// must not leave the calling task.
+  package init(suppliedBy next: @escaping () async -> Supply) { state = .supplied(Supplier(next: next)) }
+
+  /// Whether this process supplies the bytes.
+  package var isSupplied: Bool { if case .supplied = state { true } else { false } }
+
+  /// Waits until there is more of the body, by default within the stream's idle limit.
+  nonisolated(nonsending) package mutating func wait(
+    in stream: inout Stream, until deadline: Instant? = nil
+  ) async throws(BodyError) {
+    guard case .supplied(let supplier) = state else {
+      do throws(StreamError) { return try await stream.wait(.readable, until: deadline, urgency: .bulk) } catch {
+        throw .stream(error)
+      }
+    }
+    switch await supplier.next() {
+    case .bytes(let bytes): stream.unread = bytes
+    case .end: state = .complete
+    case .failed: throw .brokenOff
+    }
+  }
+
   /// Whether the next byte of the stream belongs to another message, or the reader is paused.
   package var isComplete: Bool {
     if case .complete = state { true } else { isPaused }
@@ -58,7 +93,7 @@ package struct BodyReader {
   package var announcedBytes: Int {
     switch state {
     case .length(let remaining), .exactly(let remaining): max(remaining, 0)
-    case .untilEnd, .chunked, .complete: 0
+    case .untilEnd, .chunked, .supplied, .complete: 0
     }
   }
 
@@ -89,6 +124,7 @@ package struct BodyReader {
   private mutating func nextByFraming(in stream: inout Stream) throws(BodyError) -> Step {
     switch state {
     case .complete: return .complete
+    case .supplied: return stream.unread.isEmpty ? .wouldBlock : .data(bytesMax: stream.unread.count)
     case .untilEnd: return .data(bytesMax: .max)
     case .length(let remaining): return .data(bytesMax: remaining)
     case .exactly(let remaining):
@@ -113,7 +149,7 @@ package struct BodyReader {
     case (.moved(let count), .chunked(var decoder)):
       decoder.advance(dataBytes: count)
       state = .chunked(decoder)
-    case (.moved, .untilEnd): return
+    case (.moved, .untilEnd), (.moved, .supplied): return
     case (.moved(let count), .exactly(let remaining)): state = .exactly(remaining: remaining - count)
     case (.moved, .complete): preconditionFailure("bytes of another message were moved")
     }

@@ -145,7 +145,7 @@ package struct Fan {
           try await flush(byteCount, since: began)
         }
         return byteCount
-      case .wouldBlock: try await wait(for: source)
+      case .wouldBlock: try await wait(for: &body, in: &source)
       case .data(let bytesMax):
         for sink in sinks { sink.heed() }
         let result = try move(bytesMax, from: &source, at: byteCount, tap)
@@ -155,7 +155,7 @@ package struct Fan {
           try await flush(byteCount, since: began)
           await turn.moved(count)
         } else if result == .wouldBlock {
-          try await wait(for: source)
+          try await wait(for: &body, in: &source)
         }
       }
     }
@@ -233,12 +233,8 @@ package struct Fan {
     guard countLeft >= countMin else { throw .tooFew }
   }
 
-  private func wait(for source: borrowing Stream) async throws(Failure) {
-    do throws(StreamError) {
-      try await source.wait(.readable, urgency: .bulk)
-    } catch {
-      throw .source(.stream(error))
-    }
+  private func wait(for body: inout BodyReader, in source: inout Stream) async throws(Failure) {
+    do throws(BodyError) { try await body.wait(in: &source) } catch { throw .source(error) }
   }
 }
 

@@ -62,7 +62,7 @@ package struct Pump {
         if framesChunks, try await sendLastChunk(to: sink, isFirst: byteCount == 0) == .spoke { return .sinkSpoke }
         return .complete(byteCount: byteCount)
       case .wouldBlock:
-        if try await waitForSource(source, orSink: sink) == .spoke { return .sinkSpoke }
+        if try await wait(for: &body, in: &source, orSink: sink) == .spoke { return .sinkSpoke }
       case .data(let bytesMax):
         var sinkError: StreamError?
         let framing = Framing(isChunked: framesChunks, isFirst: byteCount == 0)
@@ -79,7 +79,7 @@ package struct Pump {
           if !outbox.isEmpty, try await flush(&outbox, to: sink) == .spoke { return .sinkSpoke }
           await turn.moved(count)
         } else if result == .wouldBlock {
-          if try await waitForSource(source, orSink: sink) == .spoke { return .sinkSpoke }
+          if try await wait(for: &body, in: &source, orSink: sink) == .spoke { return .sinkSpoke }
         }
       }
     }
@@ -157,16 +157,16 @@ package struct Pump {
     return heedsSink ? try listen(to: sink) : .quiet
   }
 
-  private func waitForSource(
-    _ source: borrowing Stream, orSink sink: borrowing Stream
+  private func wait(
+    for body: inout BodyReader, in source: inout Stream, orSink sink: borrowing Stream
   ) async throws(PumpError) -> Sink {
-    do throws(StreamError) {
-      guard heedsSink else {
-        try await source.wait(.readable, until: stallMax.map { .after($0) }, urgency: .bulk)
-        return .quiet
+    guard heedsSink, !body.isSupplied else {
+      do throws(BodyError) { try await body.wait(in: &source, until: stallMax.map { .after($0) }) } catch {
+        throw .source(error)
       }
-      try await source.waitReadable(or: sink, urgency: .bulk)
-    } catch {
+      return heedsSink ? try listen(to: sink) : .quiet
+    }
+    do throws(StreamError) { try await source.waitReadable(or: sink, urgency: .bulk) } catch {
       throw .source(.stream(error))
     }
     return try listen(to: sink)

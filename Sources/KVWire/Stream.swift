@@ -14,7 +14,7 @@ import KVLinux
   /// Until when more bytes are waited for although none need come. A wait for them then ends as if some had.
   var silenceEnd: Instant?
   /// Bytes received beyond what has been used, oldest first.
-  package private(set) var unread: ArraySlice<UInt8> = []
+  package internal(set) var unread: ArraySlice<UInt8> = []
 
   /// A stream over a connected socket.
   package init(_ socket: consuming Socket, idleTimeout: Duration) {

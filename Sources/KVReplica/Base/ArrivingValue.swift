@@ -21,11 +21,13 @@ extension StagedValue {
   }
 }
 
-extension Stream {
+extension BodyReader {
   /// Waits until more of a body has arrived.
-  package func waitForBody(about request: ValueRequest, within timeout: Duration? = nil) async throws(ExchangeError) {
-    do throws(StreamError) { try await wait(.readable, until: timeout.map { .after($0) }, urgency: .bulk) } catch {
-      throw ExchangeError(.stream(error), receiving: request.subject)
+  package mutating func wait(
+    in stream: inout Stream, about subject: @autoclosure () -> String, within timeout: Duration? = nil
+  ) async throws(ExchangeError) {
+    do throws(BodyError) { try await wait(in: &stream, until: timeout.map { .after($0) }) } catch {
+      throw ExchangeError(error, receiving: subject())
     }
   }
 }

@@ -80,7 +80,7 @@ package struct UploadFetch: Sendable {
     var turn = TimeSlice()
     while !body.isComplete {
       guard let count = try staged.append(from: &body, &connection.stream, about: request) else {
-        try await connection.stream.waitForBody(about: request)
+        try await body.wait(in: &connection.stream, about: request.subject)
         continue
       }
       await turn.moved(count)

@@ -51,9 +51,12 @@ struct RequestBody: ~Copyable {
     isInvited = true
     guard awaitsContinue else { return }
     awaitsContinue = false
-    do throws(StreamError) { try await stream.send(HTTPDialect.continueHead) } catch {
-      throw .broken(reason: "\(error)")
-    }
+    try await sendInterim(HTTPDialect.continueHead)
+  }
+
+  /// Sends the head of an interim answer.
+  nonisolated(nonsending) func sendInterim(_ head: [UInt8]) async throws(ExchangeError) {
+    do throws(StreamError) { try await stream.send(head) } catch { throw .broken(reason: "\(error)") }
   }
 
   /// Tells a client that its answer will take a while.
@@ -63,7 +66,7 @@ struct RequestBody: ~Copyable {
 
   /// `sendProgress` for exchanges.
   nonisolated(nonsending) func tellProgress() async throws(ExchangeError) {
-    do throws(StreamError) { try await sendProgress() } catch { throw .broken(reason: "\(error)") }
+    if hearsProgress { try await sendInterim(HTTPDialect.progressHead) }
   }
 
   /// Reads a body that must turn out to be empty: some proxies announce one with every request.
@@ -110,7 +113,8 @@ struct RequestBody: ~Copyable {
     return text
   }
 
-  nonisolated(nonsending) private func waitForText(about subject: String) async throws(ExchangeError) {
+  nonisolated(nonsending) private mutating func waitForText(about subject: String) async throws(ExchangeError) {
+    if reader.isSupplied { return try await reader.wait(in: &stream, about: subject) }
     do throws(StreamError) { try await stream.wait(.readable) } catch {
       throw ExchangeError(.stream(error), receiving: subject)
     }
@@ -140,7 +144,7 @@ struct RequestBody: ~Copyable {
       } catch {
         throw ExchangeError(error, receiving: request.subject)
       }
-      try await stream.waitForBody(about: request, within: timeout)
+      try await reader.wait(in: &stream, about: request.subject, within: timeout)
     }
   }
 
@@ -154,7 +158,7 @@ struct RequestBody: ~Copyable {
         throw ExchangeError(error, receiving: request.subject)
       }
       guard step == .wouldBlock else { return step != .complete }
-      try await stream.waitForBody(about: request)
+      try await reader.wait(in: &stream, about: request.subject)
     }
   }
 }

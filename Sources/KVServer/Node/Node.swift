@@ -50,7 +50,7 @@ package final class Node: Sendable {
     let info = parts.makeInfo(notices)
     let (values, sender) = (WholeValues(files: files, hosts: info.all), files.sender)
     let log = RequestLog(metrics: parts.metrics, current: parts.current, logger: logger)
-    s3 = S3Gateway(values: values, sender: sender, access: parts.access, lanes: parts.executors.relays, record: log)
+    s3 = S3Gateway(values: values, sender: sender, access: parts.access, record: log)
     server = ConnectionServer(
       requests: RequestHandler(current: parts.current, values: values, node: info, peerRequests: files.peerRequests),
       sender: sender, record: log, access: parts.access, certificate: parts.certificate, s3: s3)

@@ -63,13 +63,10 @@ extension PartUpload {
   }
 
   private func readSums(of list: PartList, _ request: ValueRequest) async throws(ExchangeError) -> WholeDigests.Sums {
-    guard list.byteCount > 0 else { return try WholeDigests(request).finish() }
-    let reading = try await PartsReading(0..<list.byteCount, of: list, about: subject, values)
-    return try await values.relay.lanes.run { () async throws(ExchangeError) in
-      try await values.pipe(.parts(reading), list.byteCount, about: subject) { body throws(ExchangeError) in
+    try await values.relay.lanes.run { () async throws(ExchangeError) in
+      try await values.withBody(of: list.parts.map(SourceFile.init), about: subject) { body throws(ExchangeError) in
         let digests = WholeDigests(request)
         var turn = TimeSlice()
-        try await body.invite()
         while !body.reader.isComplete {
           let piece = try await body.receivePiece(about: request)
           digests.update(piece)
@@ -83,9 +80,17 @@ extension PartUpload {
   /// Has the key's owners make one file of the parts, which lie beside it.
   mutating func commitFile(_ request: ValueRequest) async throws(ExchangeError) -> Response {
     try await change { $0.phase = .composing }
-    var request = request
-    request.options.isComposed = true
-    return try await values.write(request, bytes: Composition(of: record.parts).written).response
+    var composed = request
+    composed.options.isComposed = true
+    do throws(ExchangeError) {
+      return try await values.write(composed, bytes: Composition(of: record.parts).written).response
+    } catch {
+      guard error.isOfDamagedSource else { throw error }
+    }
+    let streamed = request.streaming(record.offset)
+    return try await values.withBody(of: record.parts.map(SourceFile.init), about: subject) {
+      body throws(ExchangeError) in try await values.write(streamed, &body).response
+    }
   }
 }
 

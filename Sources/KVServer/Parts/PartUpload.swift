@@ -36,7 +36,7 @@ struct PartUpload: Sendable {
     guard let answer = try await values.answerIfPresent(request), case .value(let head) = answer.response else {
       return nil
     }
-    let bytes = try await values.bytes(of: answer, max: UploadRecord.writtenBytesMax, about: request.subject)
+    let bytes = try await values.bytes(of: answer, to: request, max: UploadRecord.writtenBytesMax)
     guard let record = try? UploadRecord(parsing: bytes ?? []), let checksum = head.checksum else {
       throw .refused(Failure(.storeFailed, "\(request.subject): the record of the upload is damaged"))
     }

@@ -127,15 +127,14 @@ extension PartUpload {
     /// Where the part may extend to.
     let offsets: Range<Int>
     let size: ValueSize
-    /// Whether the owners have asked for the bytes.
-    var hasBegun = false
+    /// When the owners asked for the first bytes.
+    var begunAt: Instant?
     var byteCount = 0
-    var checksum: ValueChecksum?
     /// Why the client's body has ended early, if the part is kept all the same.
     var interruption: ExchangeError?
 
     func mayGoElsewhere(after error: ExchangeError) -> Bool {
-      !hasBegun && (error.kind == .diskFull || error.kind == .unavailable)
+      begunAt == nil && (error.kind == .diskFull || error.kind == .unavailable)
     }
   }
 
@@ -146,22 +145,22 @@ extension PartUpload {
     request.body = .chunked
     request.options.roomBytes = roomBytes
     if record.byteCount != nil, !source.keepsFragments { request.valueBytes = passage.offsets.count }
+    let checksum = Checksum()
     let response: Response
     do throws(ExchangeError) {
-      response = try await values.put(request) { sink throws(ExchangeError) in
-        passage.hasBegun = true
-        try await values.relay.lanes.run { () async throws(ExchangeError) in
-          try await Self.pass(&body, to: sink, &passage, source)
-        }
+      response = try await values.put(request) { () async throws(ExchangeError) in
+        let piece = try await Self.nextPiece(of: &body, &passage, source)
+        piece?.withBytes { checksum.update($0) }
+        return piece?[...]
       }
     } catch {
       throw told(error)
     }
-    guard case .stored(_, let checksum?, _, _) = response, checksum == passage.checksum else {
+    guard case .stored(_, checksum.value, _, _) = response else {
       throw .refused(Failure(.storeFailed, "\(subject): a part has arrived at its host with a wrong checksum"))
     }
     let start = passage.offsets.lowerBound
-    return ValuePart(name, offsets: start..<start + passage.byteCount, checksum: checksum)
+    return ValuePart(name, offsets: start..<start + passage.byteCount, checksum: checksum.value)
   }
 
   private func partRequest(_ name: PartName) throws(ExchangeError) -> ValueRequest {
@@ -173,39 +172,33 @@ extension PartUpload {
     return request
   }
 
-  private static func pass(
-    _ body: inout RequestBody, to sink: borrowing Stream, _ passage: inout Passage, _ source: PartSource
-  ) async throws(ExchangeError) {
-    let checksum = Checksum()
-    let (size, deadline) = (passage.size, Instant.after(fragmentTimeMax))
-    var turn = TimeSlice()
-    while passage.byteCount < passage.offsets.count, !body.reader.isComplete {
-      let mayEnd = source.keepsFragments && passage.byteCount > 0
-      if mayEnd, Instant.now > deadline { break }
-      let piece: [UInt8]
-      do throws(ExchangeError) {
-        piece = try await body.receivePiece(
-          about: source.request, bytesMax: passage.offsets.count - passage.byteCount, within: mayEnd ? silenceMax : nil)
-      } catch {
-        guard mayEnd else { throw error }
-        if error.kind != .timedOut { passage.interruption = error }
-        break
-      }
-      if piece.isEmpty { continue }
-      passage.byteCount += piece.count
-      try refusing { () throws(Failure) in try size.check(passage.offsets.lowerBound + passage.byteCount) }
-      piece.withBytes { checksum.update($0) }
-      source.digests?.update(piece)
-      try await sink.sendBody(ChunkHead.encoded(byteCount: piece.count))
-      try await sink.sendBody(piece)
-      try await sink.sendBody(ChunkHead.chunkEnd)
-      await turn.moved(piece.count)
+  /// The next bytes of a part, which may be none; nil at its end.
+  private static func nextPiece(
+    of body: inout RequestBody, _ passage: inout Passage, _ source: PartSource
+  ) async throws(ExchangeError) -> [UInt8]? {
+    let (size, begunAt) = (passage.size, passage.begunAt ?? .now)
+    passage.begunAt = begunAt
+    let missingBytes = passage.offsets.count - passage.byteCount
+    let mayEnd = source.keepsFragments && passage.byteCount > 0
+    if missingBytes == 0 || mayEnd && Instant.now.since(begunAt) > fragmentTimeMax { return nil }
+    guard !body.reader.isComplete else {
+      let end = passage.offsets.lowerBound + passage.byteCount
+      if !source.keepsFragments { try refusing { () throws(Failure) in try size.checkComplete(end) } }
+      return nil
     }
-    if !source.keepsFragments, passage.byteCount < passage.offsets.count {
-      try refusing { () throws(Failure) in try size.checkComplete(passage.offsets.lowerBound + passage.byteCount) }
+    let piece: [UInt8]
+    do throws(ExchangeError) {
+      piece = try await body.receivePiece(
+        about: source.request, bytesMax: missingBytes, within: mayEnd ? silenceMax : nil)
+    } catch {
+      guard mayEnd else { throw error }
+      if error.kind != .timedOut { passage.interruption = error }
+      return nil
     }
-    passage.checksum = checksum.value
-    try await sink.sendBody(ChunkHead.lastChunk)
+    passage.byteCount += piece.count
+    try refusing { () throws(Failure) in try size.check(passage.offsets.lowerBound + passage.byteCount) }
+    source.digests?.update(piece)
+    return piece
   }
 
   // MARK: Fragments

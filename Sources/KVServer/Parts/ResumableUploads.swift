@@ -63,7 +63,7 @@ final class ResumableUploads: Sendable {
     announced.append("Location", "?\(ResumableRequest.parameter)=\(upload.record.handle)")
     if let version = request.interopVersion {
       announced.append(Field.interopVersion, "\(version)")
-      try await body.stream.sendBody(HTTPResponseHead(status: 104, fields: announced).encoded())
+      try await body.sendInterim(HTTPResponseHead(status: 104, fields: announced).encoded())
     }
     let answer = try await append(at: 0, to: &upload, request, &body)
     guard !request.isLast else { return answer }

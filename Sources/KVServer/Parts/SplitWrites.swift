@@ -105,75 +105,17 @@ extension WholeValues {
     }
     guard let upload = begun else { preconditionFailure("the upload has begun") }
     let response = try await body.keepInformed(if: request.relayed != nil) { [files] () async throws(ExchangeError) in
-      let copied = try await files.pipe(.file(file, 0..<fileBytes), fileBytes, about: request.subject) { bytes in
-        var (upload, source) = (upload, PartSource(request: request, offset: 0))
-        do throws(ExchangeError) { try await upload.append(&bytes, &source) } catch { return (upload, Optional(error)) }
-        return (upload, nil)
-      }
-      var upload = copied.0
-      if let error = copied.1 { return try await upload.ended(with: .failure(error)) }
-      let outcome = await Result(of: { () async throws(ExchangeError) in try await upload.commitList(request, nil) })
+      var upload = upload
+      let outcome = await Result(of: { () async throws(ExchangeError) in
+        var first = PartSource(request: request, offset: 0)
+        try await files.withBody(of: file, about: request.subject) { bytes throws(ExchangeError) in
+          try await upload.append(&bytes, &first)
+        }
+        return try await upload.commitList(request, nil)
+      })
       return try await upload.ended(with: outcome)
     }
     return Answer(response, receivedBytes: source.offset)
-  }
-
-  // MARK: Values made of others
-
-  /// The owners make a value of files that they have. One that is too large for that, or made of values in parts, is streamed through
-  /// this node.
-  private func compose(
-    _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
-  ) async throws(ExchangeError) -> Answer {
-    guard request.relayed == nil else { return try await files.answer(request, &body) }
-    let text = try await body.receiveText(about: request.subject, bytesMax: Composition.writtenBytesMax)
-    guard let composition = try? Composition(parsing: text) else { return try await files.write(request, bytes: text) }
-    let itself = composition.parts.count == 1 && composition.parts[0].key == request.key ? composition.parts[0] : nil
-    let maySplit = itself == nil && PartSpread.isPossible(in: cluster)
-    if maySplit, composition.byteCount > cluster.configuration.cluster.splitAboveBytes {
-      return try await stream(composition, request)
-    }
-    do throws(ExchangeError) { return try await files.write(request, bytes: text) } catch {
-      if let itself, error.kind == .conflict, let answer = try await relabel(itself, request) { return answer }
-      let lacksRoom = error.kind == .diskFull && maySplit && composition.byteCount > PartSize.splitBytesMin
-      guard lacksRoom || error.kind == .conflict && itself == nil else { throw error }
-      return try await stream(composition, request)
-    }
-  }
-
-  private func stream(_ composition: Composition, _ composed: ValueRequest) async throws(ExchangeError) -> Answer {
-    var request = composed
-    request.options.isComposed = false
-    (request.body, request.valueBytes) = (.length(composition.byteCount), composition.byteCount)
-    let response = try await put(request) { sink throws(ExchangeError) in
-      for part in composition.parts {
-        var get = ValueRequest(.get, part.key)
-        get.options.range = "bytes=\(part.offsets.lowerBound)-\(part.offsets.upperBound - 1)"
-        guard let answer = try await answerIfPresent(get), case .value(let head) = answer.response,
-          head.checksum == part.checksum, head.offsets == part.offsets
-        else { throw .refused(.lacking(part, of: composed)) }
-        try await files.sender.feed(answer.value, to: sink, about: composed.subject)
-      }
-    }
-    return Answer(response)
-  }
-
-  /// Keeps other fields with a value in parts, if it is that one: the same list is stored anew. Nil if it is another.
-  private func relabel(_ whole: Composition.Part, _ request: ValueRequest) async throws(ExchangeError) -> Answer? {
-    guard let (list, head) = try await partList(of: request.key), let present = head.whole,
-      present.checksum == whole.checksum, whole.offsets == 0..<present.byteCount
-    else { return nil }
-    guard request.preconditions.evaluate(present.state, for: .put) == .proceed else {
-      throw .refused(StoreError.preconditionFailed.failure(.put, request.key))
-    }
-    let sums = WholeDigests.Sums(checksum: whole.checksum, digests: present.fields.digests)
-    var put = ValueRequest(.put, request.key)
-    // Only while this very list is in force are its parts certain to be there.
-    put.preconditions = Preconditions(holding: head.checksum)
-    put.options.storedAtNanoseconds = request.options.storedAtNanoseconds
-    put.options.fields = try request.listFields(byteCount: present.byteCount, sums)
-    _ = try await files.answer(put, bytes: list.written)
-    return Answer(.stored(request.key, checksum: sums.checksum, created: false, digests: sums.digests))
   }
 }
 

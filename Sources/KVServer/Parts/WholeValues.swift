@@ -101,12 +101,8 @@ final class WholeValues: ValueAnswering {
 
   private func content(of answer: Answer, _ request: ValueRequest) async throws(ExchangeError) -> Content {
     guard case .value(let head) = answer.response,
-      let bytes = try await files.bytes(of: answer, max: PartList.writtenBytesMax, about: request.subject)
+      let bytes = try await files.bytes(of: answer, to: request, max: PartList.writtenBytesMax)
     else { throw Self.damaged(request) }
-    // Unlike the bytes of other values, these decide which parts are read and kept.
-    let checksum = Checksum()
-    bytes.withBytes { checksum.update($0) }
-    guard head.checksum == nil || checksum.value == head.checksum else { throw Self.damaged(request) }
     guard PartList.begins(bytes) else { return .plain(bytes) }
     guard let list = PartList(parsing: bytes), list.byteCount == head.whole?.byteCount
     else { throw Self.damaged(request) }

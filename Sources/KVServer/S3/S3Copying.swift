@@ -3,7 +3,6 @@ import KVDialect
 import KVHTTP
 import KVReplica
 import KVS3
-import KVWire
 
 /// Objects and parts made out of other objects: the bytes go from owner to owner, through this node.
 extension S3Gateway {
@@ -84,31 +83,26 @@ extension S3Gateway {
   func transfer(
     _ key: Key, _ source: ValueHead, _ new: S3Transfer, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> ValueHead {
-    let byteCount = new.range?.count ?? source.byteCount
-    var request = try ValueRequest(
+    let request = try ValueRequest(
       storing: new.key, new.kept, new.properties, if: new.conditions,
       wanted: exchange.kept(new.checksum, hasMD5: source.fields.md5 != nil))
-    (request.body, request.valueBytes) = (.length(byteCount), byteCount)
-    _ = try await values.put(request) { sink throws(ExchangeError) in
-      try await send(key, source, new.range, to: sink, exchange)
-    }
-    guard let made = try await values.head(new.key) else { throw ExchangeError(S3Error(.noSuchKey)) }
-    return made
-  }
-
-  /// Sends the bytes of a value, if it is still the same.
-  private func send(
-    _ key: Key, _ value: ValueHead, _ range: ClosedRange<Int>?, to sink: borrowing Stream, _ exchange: S3Exchange
-  ) async throws(ExchangeError) {
-    var request = ValueRequest(.get, key)
-    var conditions: HTTPFields = [:]
-    conditions.demand(value)
-    request.preconditions = try Preconditions(s3: conditions)
-    request.options.range = range.map { "bytes=\($0.lowerBound)-\($0.upperBound)" }
-    guard let answer = try? await values.answer(request), case .value = answer.response else {
+    let offsets = new.range.map { Range($0) } ?? 0..<source.byteCount
+    do throws(ExchangeError) {
+      let files = try await values.sources(offsets, of: key, source.checksum, for: request)
+      return try await stored(by: request, try await values.copy(files, as: request))
+    } catch {
+      guard error.kind == .conflict else { throw error }
       throw ExchangeError(S3Error(.preconditionFailed, "the source was replaced meanwhile"))
     }
-    try await sender.feed(answer.value, to: sink, about: exchange.subject)
+  }
+
+  /// The head of the value that a request has stored. Another client may have replaced it since, or deleted it.
+  func stored(by request: ValueRequest, _ response: Response) async throws(ExchangeError) -> ValueHead {
+    guard case .stored(_, let checksum, _, let digests) = response else { throw .broken(reason: "nothing was stored") }
+    let present = try? await values.head(request.key)
+    let fields = request.options.fields.with((try? StatedDigest.parse([ValueFields.digestName: digests ?? ""])) ?? [])
+    let storedAt = present.flatMap { $0.checksum == checksum ? $0.modifiedAt : nil } ?? .now
+    return ValueHead(byteCount: request.valueBytes ?? 0, checksum: checksum, modifiedAt: storedAt, fields: fields)
   }
 }
 

@@ -15,8 +15,6 @@ struct S3Gateway: Sendable {
   let values: WholeValues
   let sender: AnswerSender
   let access: AccessControl
-  /// The threads for large values, on which no small request waits.
-  let lanes: Lanes
   let record: RequestLog
 
   /// A client that is admitted and has access is answered, and all is recorded.

@@ -78,9 +78,7 @@ extension S3Gateway {
       request.options.storedAtNanoseconds = Int64(max(object.modifiedAt.secondsSince1970, 0)) * 1_000_000_000
     }
     let whole = Composition([Composition.Part(of: exchange.key, checksum, 0..<object.byteCount)])
-    _ = try await values.answer(request, bytes: whole.written)
-    guard let made = try await values.head(exchange.key) else { throw ExchangeError(S3Error(.noSuchKey)) }
-    return made
+    return try await stored(by: request, try await values.answer(request, bytes: whole.written).response)
   }
 }
 

@@ -1,5 +1,4 @@
 import KVCore
-import KVDialect
 import KVHTTP
 import KVLinux
 import KVReplica
@@ -26,31 +25,23 @@ extension S3Gateway {
     var request = request
     // The end is said by itself, so that nothing is whole before it has been checked.
     (request.body, request.valueBytes) = (.chunked, wrapped.valueBytes)
-    return try await values.put(request) { sink throws(ExchangeError) in
-      try await body.invite()
-      try await lanes.move(wrapped.valueBytes) { () async throws(ExchangeError) in
-        try await pass(&wrapped, from: &body, to: sink, request)
+    var hasBegun = false
+    return try await values.put(request) { () async throws(ExchangeError) in
+      var piece: [UInt8] = []
+      if !hasBegun {
+        hasBegun = true
+        try await body.invite()
+      } else if body.reader.isComplete {
+        try refusing { () throws(S3Error) in try wrapped.check() }
+        return nil
+      } else {
+        piece = try await body.receivePiece(about: request)
       }
-    }
-  }
-
-  /// Passes on all that belongs to the value, and its end only if all was right.
-  private func pass<Body: S3WrappedBody & ~Copyable>(
-    _ wrapped: inout Body, from body: inout RequestBody, to sink: borrowing Stream, _ request: ValueRequest
-  ) async throws(ExchangeError) {
-    var turn = TimeSlice()
-    var piece: [UInt8] = []
-    while true {
       var value: [UInt8] = []
       do throws(S3Error) { try wrapped.take(piece, &value) } catch { throw ExchangeError(error) }
-      if !value.isEmpty {
-        try await sink.sendBody(ChunkHead.encoded(byteCount: value.count) + value + ChunkHead.chunkEnd)
-      }
-      if body.reader.isComplete { break }
-      piece = try await body.receivePiece(about: request)
-      await turn.moved(piece.count)
+      // A body can have any amount of bytes that are not the value's.
+      if value.isEmpty, IOExecutor.turnIsOver { await IOExecutor.pause() }
+      return value[...]
     }
-    try refusing { () throws(S3Error) in try wrapped.check() }
-    try await sink.sendBody(ChunkHead.lastChunk)
   }
 }

@@ -4,7 +4,6 @@ import KVHTTP
 import KVLinux
 import KVReplica
 import KVStore
-import KVWire
 
 /// Stores a value of a file as a client would, if its key has none yet. Its calls may block on the disk.
 struct Intake: Sendable {
@@ -32,7 +31,7 @@ struct Intake: Sendable {
     case obstructed(String)
   }
 
-  /// What is sent at a time.
+  /// What is read at a time.
   private static let pieceBytes = 64 << 10
 
   let current: CurrentCluster
@@ -72,15 +71,19 @@ struct Intake: Sendable {
     -> Outcome?
   {
     let request = try request(key, value, if: conditions)
-    var refusal: Refusal?
+    let file = try stored(request) { () throws(StoreError) in try value.duplicate() }
+    let bytes = VerifiedBytes(of: file, about: request.subject, values.files.own.store)
     do throws(ExchangeError) {
-      _ = try await values.put(request) { sink throws(ExchangeError) in
-        refusal = try await send(value, of: key, to: sink)
-        if refusal != nil { throw .broken(reason: "the value cannot be read") }
+      _ = try await bytes.closing { () async throws(ExchangeError) in
+        try await values.put(request) { () async throws(ExchangeError) in
+          let piece = try await bytes.next()
+          if let piece, !isAwaited(key) { await pace.moved(piece.count) }
+          return piece
+        }
       }
       return .taken
     } catch {
-      if let refusal { return .refused(refusal) }
+      if let fault = bytes.fault { return .refused(fault == .wrongBytes ? .isDamaged : .isUnreadable) }
       guard case .refused(let failure) = error, failure.kind == .preconditionFailed else { throw error }
       return nil
     }
@@ -180,26 +183,6 @@ struct Intake: Sendable {
       throw .refused(Failure(error))
     }
     return request
-  }
-
-  /// Sends the bytes. The last of them go only once all were found to be those that were stored; else says what is wrong.
-  private func send(
-    _ value: borrowing StoredValue, of key: Key, to sink: borrowing Stream
-  ) async throws(ExchangeError) -> Refusal? {
-    let reader = PlainReader(value.label)
-    let checksum = Checksum()
-    var (offset, last): (Int, [UInt8]) = (0, [])
-    while offset < value.head.byteCount {
-      guard let piece = Self.piece(of: value, by: reader, at: offset) else { return .isUnreadable }
-      piece.withBytes { checksum.update($0) }
-      offset += piece.count
-      if !last.isEmpty { try await sink.sendBody(last) }
-      last = piece
-      if !isAwaited(key) { await pace.moved(piece.count) }
-    }
-    if let attribute = value.attribute, attribute.checksum != checksum.value { return .isDamaged }
-    if !last.isEmpty { try await sink.sendBody(last) }
-    return nil
   }
 
   /// The next bytes, or nil if the disk does not give them.

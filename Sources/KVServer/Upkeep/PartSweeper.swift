@@ -72,9 +72,9 @@ struct PartSweeper: Worker {
       (1...PartList.writtenBytesMax).contains(head.byteCount)
     else { return nil }
     var get = ValueRequest(.get, key)
-    (get.consistency, get.options.range) = (.majority, "bytes=0-\(PartList.writtenBytesMax - 1)")
+    (get.consistency, get.options.isInternal) = (.majority, true)
     guard let answer = try await values.files.answerIfPresent(get) else { return nil }
-    return try await values.files.bytes(of: answer, max: PartList.writtenBytesMax, about: get.subject)
+    return try await values.files.bytes(of: answer, to: get, max: PartList.writtenBytesMax)
       .flatMap(PartList.init(parsing:))
   }
 }

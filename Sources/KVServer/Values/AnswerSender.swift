@@ -48,11 +48,4 @@ struct AnswerSender: Sendable {
       return reading.offsets.count
     }
   }
-
-  /// Sends the bytes of a value to another task of this node. If that fails, the client can still be told.
-  func feed(_ value: ValueSource, to sink: borrowing Stream, about subject: String) async throws(ExchangeError) {
-    do throws(ExchangeError) { _ = try await send(value, to: sink) } catch {
-      throw .refused(Failure(.unavailable, "\(subject): the source cannot be read to its end"))
-    }
-  }
 }

@@ -113,6 +113,8 @@ final class CachedValues: Sendable {
       throw .refused(Failure(.storeFailed, "\(request.subject): the value has arrived with a wrong checksum"))
     }
     guard var head = progress.head, progress.phase == .filling || progress.phase == .complete else { return nil }
+    // The node reads a list for itself.
+    if head.fields.isPartList { return nil }
     head.consistency = consistency
     let (response, offsets) = try ReadOutcome.answer(to: request, head)
     guard let offsets else { return Answer(response) }

@@ -106,8 +106,9 @@ extension LocalValues {
     for part in composition.parts {
       var source = try await source(of: part, request, find)
       while !source.isComplete {
-        let count = try stored(request) { () throws(StoreError) in
-          try source.move(into: &value, of: byteCount) { digests.update($0) }
+        let count: Int
+        do throws(StoreError) { count = try source.move(into: &value, of: byteCount) { digests.update($0) } } catch {
+          throw .refused(Failure(composing: request, error))
         }
         await turn.moved(count)
         try await progress.tell(body)
@@ -119,8 +120,9 @@ extension LocalValues {
   private func source(
     of part: Composition.Part, _ request: ValueRequest, _ find: PartFinder?
   ) async throws(ExchangeError) -> ComposedPart {
-    let present = try await stored(request) { () async throws(StoreError) in
-      try await store.openDurable(part.key)
+    let present: StoredValue?
+    do throws(StoreError) { present = try await store.openDurable(part.key) } catch {
+      throw .refused(Failure(composing: request, error))
     }
     if let value = present, let source = ComposedPart(part, of: value) { return source }
     if let found = await find?(part)?.take(), let source = ComposedPart(part, of: found) { return source }
@@ -128,7 +130,30 @@ extension LocalValues {
   }
 }
 
+extension ExchangeError {
+  /// Whether an owner could not make a value of its own files, which other owners may have intact. Nothing was stored.
+  var isOfDamagedSource: Bool {
+    guard case .refused(let failure) = self else { return false }
+    return failure.kind == .storeFailed && failure.outcome == WriteOutcome.none
+  }
+}
+
+extension ValueRequest {
+  /// The same PUT with the bytes themselves as its body, in place of the list of what they are made of.
+  func streaming(_ byteCount: Int) -> ValueRequest {
+    var request = self
+    (request.options.isComposed, request.body, request.valueBytes) = (false, .length(byteCount), byteCount)
+    return request
+  }
+}
+
 extension Failure {
+  /// The disk fails before a value is complete.
+  fileprivate init(composing request: ValueRequest, _ error: StoreError) {
+    let failure = error.failure(request.operation, request.key)
+    self.init(failure.kind, failure.message, outcome: WriteOutcome.none)
+  }
+
   /// A value cannot be made of what was listed.
   static func lacking(_ part: Composition.Part, of request: ValueRequest) -> Failure {
     let wanted = "\(part.checksum.entityTag) with so many bytes"

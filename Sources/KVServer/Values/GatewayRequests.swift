@@ -1,10 +1,8 @@
 import KVCluster
 import KVCore
-import KVDialect
 import KVHTTP
 import KVLinux
 import KVReplica
-import KVWire
 
 /// Carries out the node's own requests, such as a gateway's. They are neither counted nor asked for their permission, since what the
 /// client sent was.
@@ -24,10 +22,10 @@ extension ValueService: ValueAnswering {
 }
 
 extension ValueAnswering {
-  /// What there is under a key, less its bytes; nil if there is nothing. Without a consistency the node's setting holds.
+  /// What there is under a key, with its version and less its bytes; nil if there is nothing. Without a consistency the node's setting holds.
   func head(_ key: Key, consistency: ReadConsistency? = nil) async throws(ExchangeError) -> ValueHead? {
     var request = ValueRequest(.head, key)
-    request.consistency = consistency
+    (request.consistency, request.options.isInternal) = (consistency, true)
     guard case .value(let head)? = try await answerIfPresent(request)?.response else { return nil }
     return head
   }
@@ -58,15 +56,9 @@ extension ValueAnswering {
     return try await answer(request, &body)
   }
 
-  /// Stores a value that `write` puts together, framed as the request says. It is called once the owners want the value. Nothing is
-  /// stored if it fails.
-  func put(
-    _ request: ValueRequest, writing write: (borrowing Stream) async throws(ExchangeError) -> Void
-  ) async throws(ExchangeError) -> Response {
-    let pipe = BodyPipe(request.body, about: request.subject, current.value.limits)
-    return try await pipe.run(writing: write) { body throws(ExchangeError) in
-      try await answer(request, &body).response
-    }
+  /// Stores the value that `next` supplies, once the owners want it. Nothing is stored if it fails.
+  func put(_ request: ValueRequest, from next: RequestBody.Supplier) async throws(ExchangeError) -> Response {
+    try await RequestBody.supplied(by: next) { body throws(ExchangeError) in try await answer(request, &body).response }
   }
 }
 

@@ -104,18 +104,22 @@ extension LocalValues {
     return Answer(response, .bytes(try stored(request) { () throws(StoreError) in try value.bytes(offsets) }))
   }
 
-  /// The response, and which bytes of the value follow it. Where others have copies, a node that passes it on is told which
-  /// it is.
+  /// The response, and which bytes of the value follow it. Only nodes are told the version: one that passes on a copy can have
+  /// the rest from another owner, and one that has asked for the head can make a write depend on it.
   private static func response(
     to request: ValueRequest, _ value: borrowing StoredValue, _ head: ValueHead, _ claim: Claim
   ) throws(ExchangeError) -> (Response, Range<Int>?) {
     var head = head
-    if case .copy = claim {
-      head.consistency = claim.consistency
-      if request.relayed != nil { head.upload = value.attribute?.upload }
-    }
+    var namesVersion = request.operation == .head
+    if case .copy = claim { (head.consistency, namesVersion) = (claim.consistency, true) }
+    if namesVersion, request.isOfNode { head.upload = value.attribute?.upload }
     return try ReadOutcome.answer(to: request, head)
   }
+}
+
+extension ValueRequest {
+  /// Whether the answer goes to a node, this one or another, and not to a client.
+  var isOfNode: Bool { relayed != nil || options.isInternal }
 }
 
 extension ReadOutcome {

@@ -8,14 +8,14 @@ final class PartsReading: Sendable {
   let offsets: Range<Int>
   private let values: ValueService
   private let subject: String
-  /// The key that holds the list, if one does yet.
-  private let key: Key?
+  /// The key that holds the list.
+  private let key: Key
   private let parts: [ValuePart]
   private let first: ValueSource
 
   /// Fails if the first part cannot be had: then the client can still be told why. The offsets are not empty.
   init(
-    _ offsets: Range<Int>, of list: PartList, listedAt key: Key? = nil, about subject: String, _ values: ValueService
+    _ offsets: Range<Int>, of list: PartList, listedAt key: Key, about subject: String, _ values: ValueService
   )
     async throws(ExchangeError)
   {
@@ -42,7 +42,7 @@ final class PartsReading: Sendable {
   }
 
   private static func open(
-    _ part: ValuePart, _ offsets: Range<Int>, _ key: Key?, _ subject: String, _ values: ValueService
+    _ part: ValuePart, _ offsets: Range<Int>, _ key: Key, _ subject: String, _ values: ValueService
   ) async throws(ExchangeError) -> ValueSource {
     let (wanted, start) = (part.offsets.clamped(to: offsets), part.offsets.lowerBound)
     let inPart = wanted.lowerBound - start..<wanted.upperBound - start
@@ -54,12 +54,12 @@ final class PartsReading: Sendable {
     let answer: Answer?
     do throws(ExchangeError) { answer = try await values.answerIfPresent(request) } catch {
       guard case .refused(let failure) = error else { throw error }
-      if let key, failure.kind == .storeFailed { values.listing.incomplete.suspect(key, by: .own) }
+      if failure.kind == .storeFailed { values.listing.incomplete.suspect(key, by: .own) }
       throw .refused(Failure(failure.kind, "\(what) cannot be read: \(failure.message)"))
     }
     guard let answer, case .value(let head) = answer.response, head.offsets == inPart, part.isDescribed(by: head)
     else {
-      if let key { values.listing.incomplete.suspect(key, by: .own) }
+      values.listing.incomplete.suspect(key, by: .own)
       throw .refused(Failure(.storeFailed, "\(what) is missing; kvctl where names its hosts"))
     }
     return answer.value
@@ -69,21 +69,4 @@ final class PartsReading: Sendable {
 extension ValueService {
   /// Sends what this service answers with.
   var sender: AnswerSender { AnswerSender(own: own, relay: relay) }
-
-  /// The bytes of an answer with a small value; nil if it has more than so many.
-  func bytes(of answer: Answer, max bytesMax: Int, about subject: String) async throws(ExchangeError) -> [UInt8]? {
-    guard case .value(let head) = answer.response, head.offsets.count <= bytesMax else { return nil }
-    if case .bytes(let bytes) = answer.value { return bytes }
-    return try await pipe(answer.value, head.offsets.count, about: subject) { body throws(ExchangeError) in
-      try await body.receiveText(about: subject, bytesMax: bytesMax)
-    }
-  }
-
-  /// Has the bytes of a value read like the body of a request.
-  func pipe<Outcome: Sendable>(
-    _ source: ValueSource, _ byteCount: Int, about subject: String, to read: @escaping BodyPipe.Reader<Outcome>
-  ) async throws(ExchangeError) -> Outcome {
-    try await BodyPipe(.length(byteCount), about: subject, current.value.limits).run(
-      writing: { sink throws(ExchangeError) in try await sender.feed(source, to: sink, about: subject) }, reading: read)
-  }
 }

@@ -184,7 +184,7 @@ extension LocalValues {
       }
       if let failure { throw .refused(failure) }
       guard let count = moved else {
-        try await body.stream.waitForBody(about: request)
+        try await body.reader.wait(in: &body.stream, about: request.subject)
         continue
       }
       byteCount += count

@@ -113,13 +113,17 @@ struct Relay: Sendable {
     _ response: Response, to request: ValueRequest, from connection: consuming PeerConnection, _ rest: Failover,
     _ link: PeerLink, receivedBytes: Int
   ) -> Answer {
-    guard request.operation == .get, case .value(var head) = response else {
+    guard case .value(var head) = response else {
       link.release(connection)
       return Answer(response, receivedBytes: receivedBytes)
     }
     var rest = rest
     rest.upload = head.upload ?? request.options.upload
-    if request.relayed == nil { head.upload = nil }
+    if !request.isOfNode { head.upload = nil }
+    guard request.operation == .get else {
+      link.release(connection)
+      return Answer(.value(head))
+    }
     peers.forecast.note(byteCount: head.byteCount, from: link.peer.name)
     guard head.offsets.count <= connection.stream.unread.count else {
       return Answer(.value(head), .peer(RelayedValue(connection, head.offsets, rest, link)))
@@ -175,9 +179,9 @@ struct Relay: Sendable {
 final class RelayedValue: Sendable {
   /// What is sent of it.
   let offsets: Range<Int>
-  fileprivate let connection: Handoff<PeerConnection>
-  fileprivate let rest: Failover
-  fileprivate let link: PeerLink
+  let connection: Handoff<PeerConnection>
+  let rest: Failover
+  let link: PeerLink
   private let ending = Mutex<(@Sendable () -> Void)?>(nil)
 
   init(

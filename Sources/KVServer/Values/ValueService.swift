@@ -17,6 +17,8 @@ final class ValueService: Sendable {
   let cached: CachedValues
   let listing: Listing
   let peerRequests: PeerRequestHandler
+  let verifiedBlocks = VerifiedBlocks()
+  private let suspects: Suspects
 
   init(
     current: CurrentCluster, own: LocalValues, shared: ReplicatedValues, relay: Relay, cached: CachedValues,
@@ -25,6 +27,7 @@ final class ValueService: Sendable {
   ) {
     (self.current, self.own, self.shared, self.relay) = (current, own, shared, relay)
     (self.cached, self.listing, self.peerRequests) = (cached, listing, peerRequests)
+    suspects = Suspects(own.store, shared.coordinator.errands)
   }
 
   /// Carries out a request about a value.
@@ -44,8 +47,10 @@ final class ValueService: Sendable {
   private func answer(
     _ upload: UploadID, _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
+    if request.options.isSuspect { suspects.verify(upload, of: request.key) }
     do throws(ExchangeError) { return try await own.serve(upload, request, cluster.limits, &body) } catch {
-      guard request.operation.isRead, let answer = try await cached.answerWithPresent(request, .majority, cluster)
+      guard request.operation.isRead, !request.options.isInternal,
+        let answer = try await cached.answerWithPresent(request, .majority, cluster)
       else { throw error }
       return answer
     }
@@ -141,7 +146,8 @@ final class ValueService: Sendable {
       case .done(let answer): return answer
       case .shared(let received): return try await finishPut(request, received, telling: body)
       }
-    case .peer(let owner, let others) where request.operation.isRead && cluster.configuration.hasCache:
+    case .peer(let owner, let others)
+    where request.operation.isRead && cluster.configuration.hasCache && !request.options.isInternal:
       return try await cached.read(request, of: [owner] + others, cluster, &body)
     case .peer(let owner, let others):
       return try await relay.serve(request, at: owner, or: others, cluster, &body)
@@ -166,9 +172,29 @@ final class ValueService: Sendable {
       try await own.store.takeUpload(received.descriptor.upload, of: request.key)
     }
     guard let file else { throw .refused(.foundingLasts(request.subject)) }
-    return try await own.store.using(file) { value async throws(ExchangeError) in
+    let byteCount = received.descriptor.valueBytes
+    let response = try await body.keepInformed(if: request.relayed != nil) {
+      () async throws(ExchangeError) in try await self.handOver(file, byteCount, of: request, route, cluster)
+    }
+    return Answer(response, receivedBytes: byteCount)
+  }
+
+  /// Brings a value that a client has sent here to a host that answers for its key by now.
+  private func handOver(
+    _ file: Handoff<StoredValue>, _ byteCount: Int, of received: ValueRequest, _ route: Topology.Route,
+    _ cluster: Cluster
+  ) async throws(ExchangeError) -> Response {
+    var request = received.streaming(byteCount)
+    request.relayed = nil
+    return try await withBody(of: file, about: request.subject) { body throws(ExchangeError) in
       guard case .peer(let owner, let others) = route else { throw .refused(.foundingLasts(request.subject)) }
-      return try await relay.handOver(value, of: request, to: [owner] + others, cluster, telling: body)
+      do throws(ExchangeError) {
+        return try await relay.serve(request, at: owner, or: others, cluster, &body).response
+      } catch {
+        // The request cannot begin again by a newer layout, as the client's bytes have been read.
+        guard case .refused(let failure) = error, failure.kind == .misdirected else { throw error }
+        throw .refused(Failure(.unavailable, failure.message, outcome: WriteOutcome.none))
+      }
     }
   }
 

@@ -1,0 +1,82 @@
+import KVCore
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVStore
+
+/// Values that are made of other values.
+extension WholeValues {
+  /// The owners make a value of files that they have. One that is too large for that, or whose sources are in parts, elsewhere or
+  /// damaged, is streamed through this node.
+  func compose(
+    _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer {
+    guard request.relayed == nil else { return try await files.answer(request, &body) }
+    let text = try await body.receiveText(about: request.subject, bytesMax: Composition.writtenBytesMax)
+    guard let composition = try? Composition(parsing: text) else { return try await files.write(request, bytes: text) }
+    let itself = composition.parts.count == 1 && composition.parts[0].key == request.key ? composition.parts[0] : nil
+    let maySplit = itself == nil && PartSpread.isPossible(in: cluster)
+    if maySplit, composition.byteCount > cluster.configuration.cluster.splitAboveBytes {
+      return try await stream(composition, request)
+    }
+    do throws(ExchangeError) { return try await files.write(request, bytes: text) } catch {
+      if let itself, error.kind == .conflict, let answer = try await relabel(itself, request) { return answer }
+      let lacksRoom = error.kind == .diskFull && maySplit && composition.byteCount > PartSize.splitBytesMin
+      guard lacksRoom || error.isOfDamagedSource || error.kind == .conflict && itself == nil else { throw error }
+      return try await stream(composition, request)
+    }
+  }
+
+  /// The files that hold some bytes of a key's value. Fails with 409 unless the value has that checksum.
+  func sources(
+    _ offsets: Range<Int>, of key: Key, _ checksum: ValueChecksum?, for request: ValueRequest
+  ) async throws(ExchangeError) -> [SourceFile] {
+    var head = try await files.head(key, consistency: .majority)
+    var all = head.map { [(file: SourceFile(key, $0.checksum, byteCount: $0.byteCount), start: 0)] } ?? []
+    if head?.whole != nil, let (list, listHead) = try await partList(of: key) {
+      (head, all) = (listHead.whole, list.parts.map { (SourceFile($0), $0.offsets.lowerBound) })
+    }
+    guard let head, head.checksum == checksum, offsets.upperBound <= head.byteCount else {
+      throw .refused(Failure(.conflict, "\(request.subject): its source '\(key)' is not there, or has been replaced"))
+    }
+    return all.map { file, start in
+      var file = file
+      file.offsets = (offsets.lowerBound - start..<offsets.upperBound - start).clamped(to: file.offsets)
+      return file
+    }
+  }
+
+  /// Stores the bytes of those files as a value.
+  func copy(_ sources: [SourceFile], as request: ValueRequest) async throws(ExchangeError) -> Response {
+    let request = request.streaming(sources.reduce(0) { $0 + $1.offsets.count })
+    return try await files.withBody(of: sources, about: request.subject) { body throws(ExchangeError) in
+      try await answer(request, &body).response
+    }
+  }
+
+  private func stream(_ composition: Composition, _ request: ValueRequest) async throws(ExchangeError) -> Answer {
+    let found = await composition.parts.requestEach { part throws(ExchangeError) in
+      try await self.sources(part.offsets, of: part.key, part.checksum, for: request)
+    }
+    let sources = try found.map { sources throws(ExchangeError) in try sources.get() }
+    return Answer(try await copy(Array(sources.joined()), as: request))
+  }
+
+  /// Keeps other fields with a value in parts, if it is that one: the same list is stored again. Nil if it is another.
+  private func relabel(_ whole: Composition.Part, _ request: ValueRequest) async throws(ExchangeError) -> Answer? {
+    guard let (list, head) = try await partList(of: request.key), let present = head.whole,
+      present.checksum == whole.checksum, whole.offsets == 0..<present.byteCount
+    else { return nil }
+    guard request.preconditions.evaluate(present.state, for: .put) == .proceed else {
+      throw .refused(StoreError.preconditionFailed.failure(.put, request.key))
+    }
+    let sums = WholeDigests.Sums(checksum: whole.checksum, digests: present.fields.digests)
+    var put = ValueRequest(.put, request.key)
+    // Only while this very list is in force are its parts certain to be there.
+    put.preconditions = Preconditions(holding: head.checksum)
+    put.options.storedAtNanoseconds = request.options.storedAtNanoseconds
+    put.options.fields = try request.listFields(byteCount: present.byteCount, sums)
+    _ = try await files.answer(put, bytes: list.written)
+    return Answer(.stored(request.key, checksum: sums.checksum, created: false, digests: sums.digests))
+  }
+}

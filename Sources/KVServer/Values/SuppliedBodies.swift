@@ -1,0 +1,123 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVStore
+import KVWire
+
+/// Bodies that no client sends: the node supplies them, piece by piece, as the handler asks for them.
+extension RequestBody {
+  /// Gives the next bytes of a body, or nil at its end.
+  typealias Supplier = () async throws(ExchangeError) -> ArraySlice<UInt8>?
+
+  /// Lends `use` the body that `next` supplies. If `next` throws, the body breaks off and that error is the result.
+  static func supplied<Outcome>(
+    by next: Supplier, to use: (inout RequestBody) async throws(ExchangeError) -> Outcome
+  ) async throws(ExchangeError) -> Outcome {
+    var failure: ExchangeError?
+    let outcome = await withoutActuallyEscaping(next) { next in
+      var body = RequestBody(of: [])
+      body.reader = BodyReader { () async -> BodyReader.Supply in
+        do throws(ExchangeError) { return try await next().map { .bytes($0) } ?? .end } catch {
+          failure = error
+          return .failed
+        }
+      }
+      return await Result(of: { () async throws(ExchangeError) in try await use(&body) })
+    }
+    if let failure { throw failure }
+    return try outcome.get()
+  }
+}
+
+/// Stored bytes as a body. These are the only ways for the node to read values for itself, and all of them verify.
+extension ValueService {
+  /// How often a reading begins again because a copy of a source was damaged.
+  private static let readingsMax = 32
+
+  /// Lends `use` the bytes of stored files. If a copy is damaged, its owner is told, and `use` is called again with another.
+  func withBody<Outcome>(
+    of files: [SourceFile], about subject: String, _ use: (inout RequestBody) async throws(ExchangeError) -> Outcome
+  ) async throws(ExchangeError) -> Outcome {
+    var (damages, readingCount): ([Key: SourceReading.Damage], Int) = ([:], 0)
+    while true {
+      readingCount += 1
+      let reading = SourceReading(files, avoiding: damages, about: subject, self)
+      let outcome = await Result(of: { () async throws(ExchangeError) in
+        try await RequestBody.supplied(by: reading.next, to: use)
+      })
+      await reading.close()
+      guard let key = reading.damaged, readingCount < Self.readingsMax else { return try outcome.get() }
+      damages[key]?.failureCount += 1
+      if damages[key] == nil { damages[key] = SourceReading.Damage(version: await reportDamage(of: key)) }
+    }
+  }
+
+  /// Lends `use` the bytes of a file in `staging/` that this node has just received.
+  func withBody<Outcome>(
+    of file: Handoff<StoredValue>, about subject: String,
+    _ use: (inout RequestBody) async throws(ExchangeError) -> Outcome
+  ) async throws(ExchangeError) -> Outcome {
+    let bytes = VerifiedBytes(of: file.take(), about: "\(subject): what was received", own.store)
+    return try await bytes.closing { () async throws(ExchangeError) in
+      try await RequestBody.supplied(by: bytes.next, to: use)
+    }
+  }
+
+  /// The bytes of an answer with a whole, small value; nil if it has more than so many.
+  func bytes(of answer: Answer, to request: ValueRequest, max bytesMax: Int) async throws(ExchangeError) -> [UInt8]? {
+    guard case .value(let head) = answer.response, head.byteCount <= bytesMax else { return nil }
+    let bytes = VerifiedBytes(of: answer.value, head, about: "\(request.subject): the stored value", own.store)
+    do throws(ExchangeError) {
+      return try await bytes.closing { () async throws(ExchangeError) in
+        var all: [UInt8] = []
+        while let piece = try await bytes.next() { all += piece }
+        return all
+      }
+    } catch {
+      if bytes.fault == .wrongBytes { await reportDamage(of: request.key) }
+      throw error
+    }
+  }
+
+  /// Asks one host about the version that a request names, whether or not that host would answer for the key.
+  func answer(_ request: ValueRequest, at host: String) async throws(ExchangeError) -> Answer {
+    let cluster = current.value
+    guard host != cluster.configuration.nodeName, let peer = cluster.topology.peer(named: host) else {
+      return try await answer(request)
+    }
+    var body = RequestBody(of: [])
+    return try await relay.serve(request, at: peer, or: [], cluster, &body)
+  }
+
+  /// Has each owner verify its copy: a reader cannot tell which of them sent the wrong bytes. An owner that misses this finds out at
+  /// its next check. Returns the value's version.
+  @discardableResult
+  private func reportDamage(of key: Key) async -> UploadID? {
+    var request = ValueRequest(.head, key)
+    guard let version = try? await head(key)?.upload else { return nil }
+    (request.options.upload, request.options.isSuspect) = (version, true)
+    _ = await current.value.topology.ownerNames(of: key.slot).requestEach { [request] owner throws(ExchangeError) in
+      try await self.answer(request, at: owner)
+    }
+    return version
+  }
+}
+
+/// The values on this host that are being verified because a reader has received wrong bytes.
+final class Suspects: Sendable {
+  private let store: Store
+  private let errands: Errands
+  private let turns = KeyLocks()
+
+  init(_ store: Store, _ errands: Errands) { (self.store, self.errands) = (store, errands) }
+
+  /// Has a version read, and moved to quarantine if it is damaged. `QuarantineWatch` then logs that and starts the repair.
+  func verify(_ version: UploadID, of key: Key) {
+    // What cannot be verified now is left to the next check.
+    _ = errands.take(about: nil) { [store, turns] in
+      _ = await turns.withTurn(of: key) { try? await store.verify(version, of: key) }
+    }
+  }
+}

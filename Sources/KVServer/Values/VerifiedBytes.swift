@@ -1,0 +1,168 @@
+import KVCore
+import KVLinux
+import KVReplica
+import KVStore
+import KVWire
+
+/// The bytes of a `ValueSource` for this node's own use. The last of them is given out only once all have been verified, so a
+/// value that is made of them is never complete, and never gets a checksum, unless they are the bytes that were stored.
+final class VerifiedBytes {
+  /// Why the bytes are not those that were stored.
+  enum Fault { case wrongBytes, unreadable }
+
+  /// Set before `next` throws, if this copy of the value is at fault.
+  private(set) var fault: Fault?
+  private let pieces: SourcePieces
+  private let blocks: BlockChecksums
+  private let wanted: Range<Int>
+  private let subject: String
+  /// What is still to be read.
+  private var rest: Range<Int>
+  private var checksum = Checksum()
+
+  /// The `wanted` bytes of a source that has all the blocks which they touch.
+  init(
+    _ wanted: Range<Int>, of source: ValueSource, _ blocks: BlockChecksums, about subject: String, _ store: Store
+  ) {
+    (self.wanted, self.blocks, self.subject, rest) = (wanted, blocks, subject, blocks.covering(wanted))
+    pieces = SourcePieces(source, store)
+  }
+
+  /// All bytes of a source that has the whole value.
+  convenience init(of source: ValueSource, _ head: ValueHead, about subject: String, _ store: Store) {
+    let whole = BlockChecksums(whole: head.checksum, byteCount: head.byteCount)
+    self.init(0..<head.byteCount, of: source, whole, about: subject, store)
+  }
+
+  /// All bytes of a file here.
+  convenience init(of value: consuming StoredValue, about subject: String, _ store: Store) {
+    let head = value.head
+    self.init(of: .file(Handoff(value), head.offsets), head, about: subject, store)
+  }
+
+  /// The next bytes; nil at the end.
+  func next() async throws(ExchangeError) -> ArraySlice<UInt8>? {
+    var found: ArraySlice<UInt8> = []
+    while !rest.isEmpty, found.isEmpty || rest.lowerBound >= wanted.upperBound {
+      let start = rest.lowerBound
+      let piece = try await read(start..<blocks.end(ofBlockAt: start))
+      let kept = wanted.clamped(to: start..<rest.lowerBound)
+      if !kept.isEmpty { found = piece.dropFirst(kept.lowerBound - start).prefix(kept.count) }
+    }
+    return found.isEmpty ? nil : found
+  }
+
+  /// To be called last: a file is closed on the store's threads.
+  func close() async { await pieces.close() }
+
+  /// Runs work that reads the bytes, and then `close`.
+  func closing<Outcome>(_ work: () async throws(ExchangeError) -> Outcome) async throws(ExchangeError) -> Outcome {
+    let outcome = await Result(of: work)
+    await close()
+    return try outcome.get()
+  }
+
+  /// Reads the first of the remaining bytes of a block, and verifies the block if they are its last.
+  private func read(_ offsets: Range<Int>) async throws(ExchangeError) -> ArraySlice<UInt8> {
+    let piece: ArraySlice<UInt8>
+    do throws(SourcePieces.Failure) { piece = try await pieces.next(offsets, of: rest) } catch {
+      switch error {
+      case .store(.damaged(let detail)): throw failed(.wrongBytes, "is damaged: \(detail)")
+      case .store(let error): throw failed(.unreadable, "cannot be read: \(error.reason)")
+      case .brokenOff: throw failed(.unreadable, "cannot be read to its end", as: .unavailable)
+      }
+    }
+    piece.withBytes { checksum.update($0) }
+    rest = rest.dropFirst(piece.count)
+    guard piece.count == offsets.count else { return piece }
+    guard blocks.checksum(ofBlockAt: offsets.lowerBound) ?? checksum.value == checksum.value else {
+      throw failed(.wrongBytes, "is damaged: it has not the bytes that were stored")
+    }
+    checksum = Checksum()
+    return piece
+  }
+
+  private func failed(_ fault: Fault, _ reason: String, as kind: Failure.Kind = .storeFailed) -> ExchangeError {
+    self.fault = fault
+    return .refused(Failure(kind, "\(subject) \(reason)", outcome: WriteOutcome.none))
+  }
+}
+
+/// The bytes of a source as they are, piece by piece.
+private final class SourcePieces {
+  enum Failure: Error {
+    case store(StoreError)
+    case brokenOff
+  }
+
+  private static let fileBytesMax = 1 << 20
+  private static let peerBytesMax = 256 << 10
+
+  private let store: Store
+  private var bytes: ArraySlice<UInt8> = []
+  private var file: Handoff<StoredValue>?
+  private var reader: PlainReader?
+  private var peer: (connection: Handoff<PeerConnection>, rest: Failover, link: PeerLink?)?
+
+  init(_ source: ValueSource, _ store: Store) {
+    self.store = store
+    switch source {
+    case .bytes(let all): bytes = all[...]
+    case .file(let opened, _): file = opened
+    case .peer(let value): peer = (value.connection, value.rest, value.link)
+    // Only clients are answered with these.
+    case .cache, .parts: break
+    }
+  }
+
+  /// The first of those bytes, at least one. `rest` are all that the source has yet to give.
+  func next(_ offsets: Range<Int>, of rest: Range<Int>) async throws(Failure) -> ArraySlice<UInt8> {
+    if let file { return try await read(offsets.prefix(Self.fileBytesMax), of: file) }
+    if peer != nil { return try await receive(min(offsets.count, Self.peerBytesMax), of: rest) }
+    guard bytes.count >= offsets.count else { throw .brokenOff }
+    defer { bytes = bytes.dropFirst(offsets.count) }
+    return bytes.prefix(offsets.count)
+  }
+
+  func close() async {
+    if let file = file.take() { await store.close(file) }
+    peer = nil
+  }
+
+  private func read(_ offsets: Range<Int>, of opened: Handoff<StoredValue>) async throws(Failure) -> ArraySlice<UInt8> {
+    let piece = await store.using(opened) { value in
+      if reader == nil { value.file.expectSequentialReading() }
+      let reader = reader ?? PlainReader(value.label)
+      let piece: Result<[UInt8], StoreError>
+      do throws(StoreError) { piece = .success(try reader.bytes(value.file, offsets)) } catch {
+        piece = .failure(error)
+      }
+      (self.reader, file) = (reader, Handoff(value))
+      return piece
+    }
+    return try piece.mapError(Failure.store).get()[...]
+  }
+
+  /// If the host fails or falls silent, the rest comes from another that has the same version.
+  private func receive(_ bytesMax: Int, of rest: Range<Int>) async throws(Failure) -> ArraySlice<UInt8> {
+    while var (handed, others, link) = peer.take() {
+      var connection = handed.take()
+      let deadline = others.isToBeHad ? Instant.after(RelayAttempts.stallMax) : nil
+      if connection.stream.unread.isEmpty { _ = try? await connection.stream.fill(bytesMax: bytesMax, until: deadline) }
+      let piece = connection.stream.takeUnread(bytesMax)
+      if piece.isEmpty {
+        link?.count(.broken)
+        guard let next = await others.next(rest) else { break }
+        (handed, link) = (Handoff(next), nil)
+      } else if piece.count == rest.count {
+        link?.release(connection)
+        return piece
+      } else {
+        handed = Handoff(connection)
+      }
+      peer = (handed, others, link)
+      if !piece.isEmpty { return piece }
+    }
+    throw .brokenOff
+  }
+}

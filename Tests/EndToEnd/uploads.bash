@@ -1,0 +1,57 @@
+# shellcheck shell=bash disable=SC2034
+# What the suites about uploads in parts and about copies share. To be loaded after support.bash and parts.bash.
+
+# start_three_copies [SETTING...]: four nodes with three copies of each value, those settings of [Cluster], and a bucket.
+start_three_copies() {
+  local node
+  cd "$BATS_TEST_TMPDIR" || return
+  CLUSTER=$PWD/cluster
+  require_free_ports
+  write_configurations
+  configure all copies '[Cluster]' Replicas=3 SplitAbove=64M "$@"
+  be_patient
+  start_cluster
+  for node in "${NODES[@]}"; do eventually 60 is_settled "$node"; done
+  assert_equal 200 "$(s3 1 bucket -X PUT)"
+}
+
+is_settled() { curl --silent "$(url "$1" '?status')" | jq -e '.layout and (.progress | not)' >/dev/null; }
+
+# s3 N PATH CURL-ARGUMENT...: prints the status; the answer is in `body`.
+s3() { http --max-time 200 -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "${@:3}" "$(url "$1" "$2")" || true; }
+
+# begin_upload OBJECT [FILE...]: sends the files as its parts. Sets `upload`, and writes the `document` that completes it.
+begin_upload() {
+  local file number=0
+  assert_equal 200 "$(s3 1 "bucket/$1?uploads" -X POST)"
+  upload=$(sed -n 's:.*<UploadId>\(.*\)</UploadId>.*:\1:p' body)
+  : >listed
+  for file in "${@:2}"; do
+    number=$((number + 1))
+    assert_equal 200 "$(s3 1 "bucket/$1?partNumber=$number&uploadId=$upload" --upload-file "$file")"
+    list_part "$number" "$(field ETag)"
+  done
+}
+
+# list_part NUMBER ETAG: adds a part to the `document`.
+list_part() {
+  echo "<Part><PartNumber>$1</PartNumber><ETag>$2</ETag></Part>" >>listed
+  echo "<CompleteMultipartUpload>$(cat listed)</CompleteMultipartUpload>" >document
+}
+
+# complete N OBJECT CURL-ARGUMENT...: prints the outcome.
+complete() { outcome "$1" "bucket/$2?uploadId=$upload" --data-binary @document "${@:3}"; }
+
+# outcome N PATH CURL-ARGUMENT...: `done`, S3's error code, or the status if there is no answer. A slow request is 200 in any case.
+outcome() {
+  local status code
+  : >body
+  status=$(s3 "$@")
+  code=$(sed -n 's:.*<Code>\(.*\)</Code>.*:\1:p' body)
+  if [[ -z $code ]] && grep -q 'Result>' body; then echo 'done'; else echo "${code:-$status}"; fi
+}
+
+# copies_of PATTERN: the files with bytes, on all hosts, whose names match.
+copies_of() { find "$CLUSTER"/node?/values -name "$1" -size +0 | sort; }
+
+has_copies() { (($(copies_of "$1" | wc -l) == $2)); }
