@@ -207,6 +207,12 @@ ssize_t clinux_list_attributes(int file, char *names, size_t bytes) { return fli
 
 int clinux_create_unnamed(int directory) { return openat(directory, ".", O_TMPFILE | O_RDWR | O_CLOEXEC, 0640); }
 
+uint64_t clinux_created_at(int directory, const char *name) {
+  struct statx status;
+  if (statx(directory, name, 0, STATX_BTIME, &status) < 0 || !(status.stx_mask & STATX_BTIME)) return 0;
+  return (uint64_t)status.stx_btime.tv_sec * 1000000000 + status.stx_btime.tv_nsec;
+}
+
 int clinux_set_attribute(int file, const char *name, const void *value, size_t bytes) {
   return fsetxattr(file, name, value, bytes, 0);
 }

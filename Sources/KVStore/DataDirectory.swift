@@ -16,6 +16,8 @@ package struct DataDirectory: ~Copyable, Sendable {
   package let quarantine: Directory
   /// What the store is called.
   package let identifier: StoreIdentifier
+  /// What the host remembers of the store; nil without a state directory.
+  let memory: StoreMemory?
 
   /// Opens the data directory for this process alone, makes what is missing in it and empties `staging/`.
   ///
@@ -24,7 +26,7 @@ package struct DataDirectory: ~Copyable, Sendable {
     let root = try openRoot(path)
     let memory = stateDirectory.map { StoreMemory(statePath: $0, dataPath: path) }
     let found = try StoreIdentifier.read(in: root, path)
-    if let memory { try memory.check(hasFormat: try hasFormat(root, path), found) }
+    if let memory { try memory.check(root, hasFormat: try hasFormat(root, path), found) }
     try settleFormat(path, root)
     let identifier = if let found { found } else { try newIdentifier(in: root, path) }
     if let memory { try memory.remember(identifier) }
@@ -32,7 +34,7 @@ package struct DataDirectory: ~Copyable, Sendable {
     let staging = try subdirectory(StoreName.staging, of: root, path)
     let quarantine = try subdirectory(StoreName.quarantine, of: root, path)
     let layout = DataDirectory(
-      root: root, values: values, staging: staging, quarantine: quarantine, identifier: identifier)
+      root: root, values: values, staging: staging, quarantine: quarantine, identifier: identifier, memory: memory)
     try layout.prepare(path)
     try layout.checkAttributes(path)
     return layout
@@ -164,7 +166,12 @@ package enum StoreOpenError: Error, Sendable, CustomStringConvertible {
   case vanished(path: String, StoreIdentifier, marker: String)
   /// There is another store than before.
   case replaced(path: String, found: StoreIdentifier?, StoreIdentifier, marker: String)
+  /// The store is from before what the host last served.
+  case older(path: String, marker: String)
+  /// The store was copied, usually to another file system.
+  case copied(path: String, marker: String)
   case unknownMarker(String, found: String)
+  case unknownProgress(String, found: String)
   case stateUnusable(path: String, SystemError)
 
   /// Whether only an administrator can mend it, or tell what is right, so that trying again is of no use.
@@ -174,7 +181,7 @@ package enum StoreOpenError: Error, Sendable, CustomStringConvertible {
     // These pass: the other process ends.
     case .inUse, .beingRepaired, .beingPacked: false
     case .noStore, .unknownFormat, .withoutAttributes, .unknownIdentifier, .unknownNode, .vanished, .replaced,
-      .unknownMarker:
+      .older, .copied, .unknownMarker, .unknownProgress:
       true
     }
   }
@@ -201,6 +208,14 @@ package enum StoreOpenError: Error, Sendable, CustomStringConvertible {
     case .replaced(let path, let found, let known, let marker):
       "data directory \(path): holds the store \(found?.description ?? "without an id"), but had the store \(known):"
         + " mount the right disk, or remove \(marker) to serve this one"
+    case .older(let path, let marker):
+      "data directory \(path): holds an older state of its store than this host has served: mount the right disk, or, if"
+        + " you have restored a backup, remove \(marker)"
+    case .copied(let path, let marker):
+      "data directory \(path): lies on another file system than before, or is a copy: mount the right disk, or, if you"
+        + " have moved or restored it, remove \(marker)"
+    case .unknownProgress(let file, let found):
+      "\(file): says '\(found)', which this version did not write; remove it to serve the store as it is"
     case .unknownMarker(let marker, let found):
       "\(marker): says '\(found)', expected a store's id and its directory; remove it to serve whichever store is there"
     case .stateUnusable(let path, let error): "state directory \(path): \(error)"

@@ -65,7 +65,7 @@ package final class Store: Sendable {
     self.threads = threads
     openValues = OpenValues(countMax: keptOpenMax)
     layout = try DataDirectory.open(path: path, stateDirectory: stateDirectory)
-    votes = try Votes(in: layout.root, path: path)
+    votes = try Votes(in: layout.root, path: path, memory: layout.memory)
     index = ValueIndex(in: layout.root, path: path)
     self.closer = closer
     self.minimumFree = minimumFree

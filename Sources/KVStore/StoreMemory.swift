@@ -1,6 +1,7 @@
 import KVCore
 import KVHTTP
 import KVLinux
+import Synchronization
 
 /// What a data directory's store is called, for ever: 32 hexadecimal digits, chosen when the store is made.
 package struct StoreIdentifier: Equatable, Sendable, CustomStringConvertible {
@@ -43,54 +44,92 @@ package struct StoreIdentifier: Equatable, Sendable, CustomStringConvertible {
   }
 }
 
-/// Remembers, in a directory that does not lie on the data disk, which store a data directory had. A disk that is not
-/// mounted leaves an empty directory in its place, which must not be taken for a new store.
-struct StoreMemory {
-  private static let name = "store"
-  private static let newName = "store.new"
-  private static let bytesMax = 2048
+/// Remembers, in a directory that does not lie on the data disk, which store a data directory had and how far it had come. A
+/// disk that is not mounted leaves an empty directory or an old copy in its place, which must not be served.
+///
+/// The administrator confirms any change by removing one file, the marker. The progress counts only beside it.
+final class StoreMemory: Sendable {
+  private static let markerName = "store"
+  private static let progressName = "progress"
+  private static let markerBytesMax = 2048
 
   private let statePath: String
   private let dataPath: String
+  /// The progress that this process has written last.
+  private let written = Mutex<StoreProgress?>(nil)
 
   init(statePath: String, dataPath: String) {
     self.statePath = statePath
     self.dataPath = dataPath
   }
 
-  /// Fails if another store, or none, lies where one was. What was remembered of another directory says nothing of
-  /// this one: the operator has set `DataDirectory=` anew.
-  func check(hasFormat: Bool, _ found: StoreIdentifier?) throws(StoreOpenError) {
-    guard let known = try remembered(), known != found else { return }
-    let marker = "\(statePath)/\(Self.name)"
-    guard hasFormat || found != nil else { throw .vanished(path: dataPath, known, marker: marker) }
-    throw .replaced(path: dataPath, found: found, known, marker: marker)
+  private var markerPath: String { "\(statePath)/\(Self.markerName)" }
+
+  /// Fails unless the directory holds the store that the host served last, as the host left it. If `DataDirectory=` was
+  /// changed, any other store or copy is accepted, but no older state of the same store.
+  func check(_ root: borrowing Directory, hasFormat: Bool, _ found: StoreIdentifier?) throws(StoreOpenError) {
+    guard let (known, isSamePath) = try marker() else { return }
+    guard known == found else {
+      guard isSamePath else { return }
+      guard hasFormat || found != nil else { throw .vanished(path: dataPath, known, marker: markerPath) }
+      throw .replaced(path: dataPath, found: found, known, marker: markerPath)
+    }
+    // Earlier releases wrote none.
+    guard let progress = try progress() else { return }
+    if progress.isAhead(of: try NodeRecord.read(in: root, dataPath)) {
+      throw .older(path: dataPath, marker: markerPath)
+    }
+    if isSamePath, progress.isOfOtherCopy(than: root.createdAtNanoseconds(of: StoreName.identifier)) {
+      throw .copied(path: dataPath, marker: markerPath)
+    }
   }
 
   /// Remembers the store, durably.
   func remember(_ identifier: StoreIdentifier) throws(StoreOpenError) {
-    guard try remembered() != identifier else { return }
+    if case (identifier, true)? = try marker() { return }
     do throws(SystemError) {
-      try Directory(path: statePath).replaceFile(
-        Self.name, by: Self.newName, Array("\(identifier) \(dataPath)\n".utf8))
+      let state = try Directory(path: statePath)
+      if try state.removeFile(Self.progressName) { try state.sync() }
+      try state.replaceFile(Self.markerName, by: "\(Self.markerName).new", Array("\(identifier) \(dataPath)\n".utf8))
     } catch {
       throw .stateUnusable(path: statePath, error)
     }
   }
 
-  /// The store that the data directory had, if that is known.
-  private func remembered() throws(StoreOpenError) -> StoreIdentifier? {
-    let text: [UInt8]?
+  /// Remembers how far the store has come, if that has changed. The data directory must have it durably already: otherwise
+  /// a power cut would look like a restore.
+  func remember(_ progress: StoreProgress) throws(SystemError) {
+    try written.withLock { written throws(SystemError) in
+      guard written != progress, written?.isClosed != true else { return }
+      try Directory(path: statePath).replaceFile(
+        Self.progressName, by: "\(Self.progressName).new", Array(progress.text.utf8), spareBytes: 4096)
+      written = progress
+    }
+  }
+
+  /// The store that the host served last, and whether that was in this data directory; nil if none is remembered.
+  private func marker() throws(StoreOpenError) -> (StoreIdentifier, isSamePath: Bool)? {
+    guard let text = try contents(of: Self.markerName, bytesMax: Self.markerBytesMax) else { return nil }
+    let parts = text.split(separator: UInt8(ascii: " "), maxSplits: 1)
+    guard parts.count == 2, text.last == UInt8(ascii: "\n"), let identifier = StoreIdentifier(parts[0]) else {
+      throw .unknownMarker(markerPath, found: PrintableText.escape(text))
+    }
+    return (identifier, parts[1].dropLast().elementsEqual(dataPath.utf8))
+  }
+
+  private func progress() throws(StoreOpenError) -> StoreProgress? {
+    guard let text = try contents(of: Self.progressName, bytesMax: StoreProgress.bytesMax) else { return nil }
+    guard let progress = StoreProgress(text) else {
+      throw .unknownProgress("\(statePath)/\(Self.progressName)", found: PrintableText.escape(text))
+    }
+    return progress
+  }
+
+  private func contents(of name: String, bytesMax: Int) throws(StoreOpenError) -> [UInt8]? {
     do throws(SystemError) {
-      text = try Directory(path: statePath, making: true).contents(of: Self.name, bytesMax: Self.bytesMax)
+      return try Directory(path: statePath, making: true).contents(of: name, bytesMax: bytesMax)
     } catch {
       throw .stateUnusable(path: statePath, error)
     }
-    guard let text else { return nil }
-    let parts = text.split(separator: UInt8(ascii: " "), maxSplits: 1)
-    guard parts.count == 2, text.last == UInt8(ascii: "\n"), let identifier = StoreIdentifier(parts[0]) else {
-      throw .unknownMarker("\(statePath)/\(Self.name)", found: PrintableText.escape(text))
-    }
-    return parts[1].dropLast().elementsEqual(dataPath.utf8) ? identifier : nil
   }
 }

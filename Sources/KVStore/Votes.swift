@@ -22,6 +22,7 @@ package final class Votes: Sendable {
   }
 
   private let root: Directory
+  private let memory: StoreMemory?
   private let provisional = Member(.random(in: 0x8000...(.max)))
   private let member = Mutex(Member(0))
   private let state: Mutex<State>
@@ -29,7 +30,8 @@ package final class Votes: Sendable {
   private let writing = Mutex(())
 
   /// Takes up what the last process has left, and counts this start. On the disk threads, as all that may write the file.
-  init(in root: borrowing Directory, path: String) throws(StoreOpenError) {
+  init(in root: borrowing Directory, path: String, memory: StoreMemory? = nil) throws(StoreOpenError) {
+    self.memory = memory
     let found = try NodeRecord.read(in: root, path)
     let horizon = found?.horizon ?? 0
     let record = NodeRecord(
@@ -49,6 +51,8 @@ package final class Votes: Sendable {
       State(
         record: record, acceptor: acceptor, floors: Floors(horizon: horizon), usedAtRaise: horizon,
         begunAbove: horizon))
+    // A full system disk must not keep the node from starting. `HorizonKeeper` tries again, and logs a failure.
+    try? rememberProgress()
   }
 
   /// In no round at or below this does the disk take part: what was written of it at the start.
@@ -223,6 +227,18 @@ package final class Votes: Sendable {
   /// Writes what was used at most, so that the next process need not skip anything. Nothing is used after this.
   package func close() throws(SystemError) {
     try write { $0.record.horizon = $0.acceptor.highest }
+    // If this fails, the progress that was written before is still true.
+    try? rememberProgress(isClosed: true)
+  }
+
+  /// Writes to the state directory, if there is one, how far the disk has come.
+  package func rememberProgress(isClosed: Bool = false) throws(SystemError) {
+    guard let memory else { return }
+    let history = history()
+    try memory.remember(
+      StoreProgress(
+        bootCount: history.bootCount, used: isClosed ? record.horizon : history.used,
+        createdAtNanoseconds: root.createdAtNanoseconds(of: StoreName.identifier), isClosed: isClosed))
   }
 
   private func raiseHorizon() throws(SystemError) {

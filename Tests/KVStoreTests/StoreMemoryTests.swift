@@ -82,6 +82,73 @@ import TestSupport
     #expect(try text("state/store") == "\(try text("data/id").dropLast()) \(dataPath)\n")
   }
 
+  private func isOlder(_ refusal: String?) -> Bool { refusal?.contains("holds an older state of its store") == true }
+
+  @Test func anEarlierStartIsRefusedUntilTheMarkerIsRemoved() throws {
+    #expect(open() == nil)
+    let earlier = try directory.read("data/node")
+    #expect(open() == nil)
+    #expect(open() == nil)
+    try directory.write(earlier, to: "data/node")
+    #expect(isOlder(open()))
+    #expect(isOlder(open()))
+    try Process.remove(marker)
+    #expect(open() == nil)
+    #expect(open() == nil)
+  }
+
+  /// A node on its own counts only its starts, and may run for years.
+  @Test(arguments: [false, true]) func anEarlierStateOfTheSameProcessIsRefused(isClosed: Bool) throws {
+    let earlier: [UInt8]
+    do {
+      let store = try Store(path: dataPath, durability: .relaxed, minimumFree: .bytes(0), stateDirectory: statePath)
+      earlier = try directory.read("data/node")
+      if isClosed {
+        try store.close()
+      } else {
+        try store.votes.reach(store.votes.record.horizon + 1)
+        try store.votes.rememberProgress()
+      }
+    }
+    let last = try directory.read("data/node")
+    try directory.write(earlier, to: "data/node")
+    #expect(isOlder(open()))
+    try directory.write(last, to: "data/node")
+    #expect(open() == nil)
+  }
+
+  @Test func aStoreThatWasLeftBehindInAnotherDirectoryIsRefused() throws {
+    #expect(open() == nil)
+    _ = try Directory(path: "\(directory.path)/other", making: true)
+    for name in ["id", "format", "node"] {
+      try directory.write(try directory.read("data/\(name)"), to: "other/\(name)")
+    }
+    #expect(open("other") == nil)
+    #expect(isOlder(open()))
+  }
+
+  /// Earlier releases write no progress, neither before an upgrade nor after a downgrade.
+  @Test func startsThatWereNotRememberedAreNoAlarm() throws {
+    #expect(open() == nil)
+    _ = try Store(path: dataPath, durability: .relaxed, minimumFree: .bytes(0))
+    #expect(open() == nil)
+    try Process.remove("\(statePath)/progress")
+    #expect(open() == nil)
+  }
+
+  @Test func progressThatCannotBeWrittenStopsNothing() throws {
+    _ = try Directory(path: statePath, making: true).makeDirectory("progress.new")
+    #expect(open() == nil)
+    #expect(open() == nil)
+  }
+
+  @Test(arguments: ["", "kvnode progress 2\nboots 1\nused 0\ncreated 0\n", "kvnode progress 1\nboots 1\nused 0\n"])
+  func progressThatCannotBeReadIsRefused(content: String) throws {
+    #expect(open() == nil)
+    try directory.write(Array(content.utf8), to: "state/progress")
+    #expect(open()?.hasPrefix("\(statePath)/progress: says '") == true)
+  }
+
   @Test func anotherDataDirectoryIsRememberedInstead() throws {
     #expect(open() == nil)
     #expect(open("other") == nil)

@@ -58,6 +58,8 @@ ssize_t clinux_get_attribute(int file, const char *name, void *value, size_t byt
 ssize_t clinux_list_attributes(int file, char *names, size_t bytes);
 // Makes a file without a name in the file system of a directory (O_TMPFILE).
 int clinux_create_unnamed(int directory);
+// When a file was created, in nanoseconds since 1970, or 0 where the file system does not tell.
+uint64_t clinux_created_at(int directory, const char *name);
 int clinux_set_attribute(int file, const char *name, const void *value, size_t bytes);
 // To be freed by the caller. With _FORTIFY_SOURCE, Swift cannot import realpath(3) itself.
 char *clinux_real_path(const char *path);

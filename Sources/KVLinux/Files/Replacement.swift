@@ -8,6 +8,9 @@ extension Directory {
     File(owning: FileDescriptor(owning: try systemCall("openat") { clinux_create_unnamed(descriptor.number) }))
   }
 
+  /// When a file was created, in nanoseconds since 1970; 0 if that is not known (statx(2)). No copy can keep this time.
+  package func createdAtNanoseconds(of name: String) -> UInt64 { clinux_created_at(descriptor.number, name) }
+
   /// Cuts a file off at its beginning, which frees its space although others have it open.
   package func emptyFile(_ name: String) throws(SystemError) {
     let flags = O_WRONLY | O_TRUNC | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY

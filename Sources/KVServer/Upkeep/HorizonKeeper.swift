@@ -2,8 +2,8 @@ import KVLinux
 import KVStore
 import Logging
 
-/// Raises the horizon of the disk's votes in good time, so that no request has to wait for it, and has the disk say how far its
-/// votes have come, so that a copy of it from before is known for one.
+/// Raises the horizon of the disk's votes in good time, so that no request has to wait for it. Also has the disk and the state
+/// directory record how far the votes have come, so that an earlier copy of the disk is recognized.
 struct HorizonKeeper: Worker {
   let votes: Votes
   let logger: Logger
@@ -16,14 +16,15 @@ struct HorizonKeeper: Worker {
   }
 
   mutating func step() async {
+    var file = "the data directory's file 'node'"
     do throws(SystemError) {
       try votes.keepAhead()
       try votes.noteVotes()
+      file = "the state directory's file 'progress'"
+      try votes.rememberProgress()
       hasFailed = false
     } catch {
-      if !hasFailed {
-        logger.warning("the data directory's file 'node' cannot be written, and is tried again: \(error)")
-      }
+      if !hasFailed { logger.warning("\(file) cannot be written, and is tried again: \(error)") }
       hasFailed = true
     }
   }
