@@ -294,6 +294,17 @@ private func askToAccept(_ counter: UInt64, _ descriptor: Descriptor) -> [Round.
     #expect(play.last == [])
   }
 
+  /// Two owners were restored from different backups, and the third has the newest value.
+  @Test func aRepairWaitsForTheOwnerOfWhatItHasSeen() {
+    var play = Play(.certainty(ofAtLeast: ballot(6)))
+    play.begin(9)
+    play.promise(1, held(4, value(1)))
+    play.promise(2, held(5, value(2)))
+    #expect(play.last == [])
+    play.promise(3, held(6, value(3)))
+    #expect(play.last == askToAccept(9, value(3)))
+  }
+
   @Test func aRoundWhoseOwnersAreOthersEndsAndKnowsWhetherItTried() {
     var play = Play(write(2))
     play.begin(5)

@@ -13,6 +13,8 @@ package struct Round: Sendable {
     package let write: Descriptor?
     /// Whether it may be written over what is there; nil stands for nothing, never for a deletion.
     package let condition: @Sendable (Descriptor?) -> Bool
+    /// A ballot that an owner is known to hold. The round waits for that owner's promise even if it has a quorum.
+    private(set) var awaited = Ballot.none
 
     package init(write: Descriptor?, if condition: @escaping @Sendable (Descriptor?) -> Bool = { _ in true }) {
       self.write = write
@@ -21,6 +23,14 @@ package struct Round: Sendable {
 
     /// What is there is made certain.
     package static let certainty = Purpose(write: nil)
+
+    /// The same, if an owner was seen to hold something at that ballot. A quorum of disks that were restored from backups
+    /// would otherwise replace it with an older value.
+    package static func certainty(ofAtLeast ballot: Ballot) -> Purpose {
+      var purpose = certainty
+      purpose.awaited = ballot
+      return purpose
+    }
   }
 
   package enum Event: Hashable, Sendable {
@@ -163,7 +173,8 @@ package struct Round: Sendable {
     var (promises, others) = (promises, others)
     if case .promised(let testimony) = answer { promises.set(member, testimony) } else { others.insert(member) }
     state = .preparing(ballot, promises: promises, others: others)
-    if promises.isQuorum(of: view) { return decide(ballot, promises) }
+    let hasAwaited = promises.highest?.ballot ?? .none >= purpose.awaited
+    if promises.isQuorum(of: view), hasAwaited { return decide(ballot, promises) }
     return promises.count + others.count >= view.voters.count ? again() : []
   }
 

@@ -160,11 +160,11 @@ package struct KeyRepair: Sendable {
       let missed = HeldKey(key: key, ballot: highest.ballot, descriptor: highest.descriptor)
       if let obstacle = await bring(missed, from: holders, own, &fetched), holders.isEmpty { return obstacle }
     }
-    return await decide(key, layout)
+    return await decide(key, layout, atLeast: highest.ballot)
   }
 
-  private func decide(_ key: Key, _ layout: Layout) async -> String? {
-    switch await coordinator.run(.certainty, key, layout).outcome {
+  private func decide(_ key: Key, _ layout: Layout, atLeast ballot: Ballot = .none) async -> String? {
+    switch await coordinator.run(.certainty(ofAtLeast: ballot), key, layout).outcome {
     case .chosen:
       record.countMended()
       return nil
