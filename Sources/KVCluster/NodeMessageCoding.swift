@@ -15,6 +15,9 @@ extension NodeQuestion {
     case .prepareLayout(let ballot):
       writer.write(UInt8(2))
       writer.write(ballot)
+    case .renewLayout(let question):
+      writer.write(UInt8(16))
+      question.write(to: &writer)
     case .acceptLayout(let ballot, let layout):
       writer.write(UInt8(3))
       writer.write(ballot)
@@ -85,6 +88,7 @@ extension NodeQuestion {
     case 13: self = .transfer(try TransferNote(reading: &reader))
     case 14: self = .fields(try Self.keys(reading: &reader))
     case 15: self = .delete(try Self.keys(reading: &reader))
+    case 16: self = .renewLayout(try RenewalQuestion(reading: &reader))
     case let other: throw ByteReader.Malformed("the question \(other)")
     }
     try reader.end()

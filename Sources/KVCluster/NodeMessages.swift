@@ -6,6 +6,8 @@ package enum NodeQuestion: Hashable, Sendable {
   /// How do you do? This is how I do.
   case hello(Hello)
   case prepareLayout(Ballot)
+  /// The same between two disks that were restored from backups. Any other disk refuses it.
+  case renewLayout(RenewalQuestion)
   case acceptLayout(Ballot, Layout)
   /// This was decided.
   case learnLayout(Layout)

@@ -298,14 +298,14 @@ has_aside() { (($(find "$CLUSTER/node$1/aside" -type f ! -name '*.key' 2>/dev/nu
   rm -r "$CLUSTER/node2"
   mv "$CLUSTER/backup" "$CLUSTER/node2"
   start_node 2
-  eventually 30 has_status 2 progress "this host's data directory is older than the others remember it, so it has no vote: all of them are being asked for what it has forgotten"
-  eventually 30 has_status 1 progress "node2's data directory is older than this host remembers it: it has no vote before all others have told it what it has forgotten"
+  eventually 30 has_status 2 progress "this host was restored from a backup and waits for node3: start it, or, if its disk is gone for good, run on node2: kvctl layout force --accept-loss node3"
+  eventually 30 has_status 1 progress "node2 was restored from a backup and has no vote yet: kvctl status on node2 says what it waits for"
   eventually 30 grep -q '^votes withheld$' "$CLUSTER/node2/node"
   # What a later process knows too, whatever it is told.
   kill_node 2
   kill_node 1
   start_node 2
-  eventually 30 has_status 2 progress "this host's data directory is older than the others remember it, so it has no vote: all of them are being asked for what it has forgotten"
+  eventually 30 has_status 2 progress "this host was restored from a backup and waits for node1, node3: start them, or, if their disks are gone for good, run on node2: kvctl layout force --accept-loss node1 --accept-loss node3"
   start_node 1
   start_node 3
   eventually 30 is_settled 0 1 2 3

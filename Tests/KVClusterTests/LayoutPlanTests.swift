@@ -1004,6 +1004,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
           addresses: [HostAddress(name: "b", address: "192.0.2.1:7776")], unlisted: ["c", "d"])),
       .prepareLayout(ballot), .acceptLayout(ballot, changing), .learnLayout(Hosts.layout("a")),
       .learnLayout(drawn),
+      .renewLayout(
+        RenewalQuestion(ballot: ballot, disk: Hosts.disk("a"), givenUp: [Hosts.disk("b"), Hosts.disk("c")])),
       .held(HeldQuestion(version: 1, epoch: 2, group: 3, behind: nil, member: Member(4), source: Member(5))),
       .held(HeldQuestion(version: 1, epoch: 2, group: 3, behind: key, member: Member(4), source: Member(5))),
       .register(

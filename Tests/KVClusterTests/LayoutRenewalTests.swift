@@ -53,6 +53,15 @@ import Testing
     #expect(renewal.step(promise(7, first, from: 2)).count == 1)
   }
 
+  /// With one copy the earlier disk may only be unmounted, and giving it up is for the administrator.
+  @Test(arguments: [(1, ["2", "3"]), (3, ["2"])])
+  func doesWithoutAReplacedDiskOnlyIfThereAreCopies(copies: Int, names: [String]) {
+    let first = Layout(first: MemberList(list(1...3).members, copies: copies), proposal: .none)
+    let hello = Hello(name: "3", disk: disk(9), wish: first.current.wish)
+    var renewal = LayoutRenewal(at: Self.ballot, of: disk(1), known: [first], heard: [hello])
+    #expect(asked(renewal.start()) == names)
+  }
+
   @Test func failsWhereOneIsSilentOrHasPromisedMore() {
     let first = layout(1...3)
     let higher = Ballot(counter: 101, member: Member(2))

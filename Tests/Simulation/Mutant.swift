@@ -56,6 +56,13 @@ struct Mutant {
     self.schedulesMax = schedulesMax
   }
 
+  private init(recovery name: String, _ rule: LayoutRules, within schedulesMax: UInt64) {
+    self.name = name
+    first = 1
+    worlds = .recoveries(LayoutRules.all.subtracting(rule))
+    self.schedulesMax = schedulesMax
+  }
+
   private init(parts name: String, _ rule: PartRules, within schedulesMax: UInt64) {
     self.name = name
     first = 1
@@ -112,6 +119,10 @@ struct Mutant {
     Mutant("overridesFound", .overridesFound, within: 1000),
     Mutant("renewsVotes", .renewsVotes, within: 3000),
     Mutant("renewsFromAll", .renewsFromAll, within: 20_000),
+    Mutant(recovery: "renewsTogether", .renewsTogether, within: 500),
+    Mutant(recovery: "skipsReplacedDisks", .skipsReplacedDisks, within: 500),
+    Mutant(recovery: "keepsNeededBackups", .keepsNeededBackups, within: 500),
+    Mutant(recovery: "renewsAtKnown", .renewsAtKnown, within: 500),
     Mutant(parts: "keepsUnfinishedUploads", .keepsUnfinishedUploads, within: 1000),
     Mutant(parts: "asksRecordFirst", .asksRecordFirst, within: 5000),
     Mutant(parts: "keepsWhenUnsure", .keepsWhenUnsure, within: 1000),
@@ -130,6 +141,8 @@ enum Worlds {
   case registers(LayoutRules)
   /// The round about the first layout alone.
   case foundings(LayoutRules)
+  /// Clusters that are restored from backups.
+  case recoveries(LayoutRules)
   /// The removal of parts alone.
   case parts(PartRules)
 
@@ -138,6 +151,8 @@ enum Worlds {
       self = .registers(.all)
     } else if name == "firstRound" {
       self = .foundings(.all)
+    } else if name == "recovery" {
+      self = .recoveries(.all)
     } else if name == "parts" {
       self = .parts(.all)
     } else if let setting = Options.Setting(rawValue: name) {
@@ -147,5 +162,5 @@ enum Worlds {
     }
   }
 
-  static let names = Options.Setting.allCases.map(\.rawValue) + ["register", "firstRound", "parts"]
+  static let names = Options.Setting.allCases.map(\.rawValue) + ["register", "firstRound", "recovery", "parts"]
 }

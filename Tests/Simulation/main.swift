@@ -44,6 +44,9 @@ func simulate(_ worlds: Worlds, _ seeds: Range<UInt64>, printsHistory: Bool, unt
     case .clusters(.all, .all, nil) where seed % 8 == 0:
       let world = RegisterWorld(seed: seed, rules: .all)
       report.add(world.run(), world.counts, seed: seed)
+    case .clusters(.all, .all, nil) where seed % 64 == 12:
+      let world = RecoveryWorld(seed: seed, rules: .all)
+      report.add(world.run(), world.counts, seed: seed)
     case .clusters(.all, .all, nil) where seed % 8 == 4 && Options.Setting.rare[seed % 256] == nil:
       let world = FoundingWorld(seed: seed, rules: .all)
       report.add(world.run(), world.counts, seed: seed)
@@ -54,6 +57,9 @@ func simulate(_ worlds: Worlds, _ seeds: Range<UInt64>, printsHistory: Bool, unt
       if printsHistory { world.printHistory() }
     case .foundings(let rules):
       let world = FoundingWorld(seed: seed, rules: rules)
+      report.add(world.run(), world.counts, seed: seed)
+    case .recoveries(let rules):
+      let world = RecoveryWorld(seed: seed, rules: rules)
       report.add(world.run(), world.counts, seed: seed)
     case .parts(let rules):
       let world = PartsWorld(seed: seed, rules: rules)

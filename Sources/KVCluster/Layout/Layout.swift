@@ -198,12 +198,13 @@ package struct Layout: Hashable, Sendable {
       lost: lost.isEmpty ? [] : lost.intersection(owners + (nextOwners ?? [])))
   }
 
-  /// Whether the owners of all slots of a member are enough to decide without it: then nothing is lost with its disk.
-  package func canSpare(_ member: Member) -> Bool {
+  /// Whether the owners of all slots of a member are enough to decide without it and without the others: then nothing is lost
+  /// with its disk.
+  package func canSpare(_ member: Member, along others: Set<Member> = []) -> Bool {
     groups.indices.allSatisfy { group in
-      LayoutPlan.slots(of: group).allSatisfy { slot in
+      GroupChange.exampleSlots(of: group, current, next).allSatisfy { slot in
         let view = view(of: slot)
-        return !view.hasVoter(member) || view.isQuorum { $0 != member }
+        return !view.hasVoter(member) || view.isQuorum { $0 != member && !others.contains($0) }
       }
     }
   }

@@ -27,8 +27,9 @@ package enum LayoutOrder: Hashable, Sendable {
   }
 
   /// The order to give up hosts. What they hold is lost, so no host is given up of whom there is a sign of life.
+  /// `isRestored` says that this host was restored from a backup and has no vote: then its copies do not count as left.
   package static func givingUp(
-    _ names: [String], of layout: Layout, heard: [Hello], own: Hello
+    _ names: [String], of layout: Layout, heard: [Hello], own: Hello, isRestored: Bool = false
   ) throws(Void) -> LayoutOrder {
     var lost: Set<Member> = []
     for name in names {
@@ -43,7 +44,7 @@ package enum LayoutOrder: Hashable, Sendable {
       throw Void("nobody would be left")
     }
     // Without need nothing is done that could lose what a few have missed.
-    guard !layout.outlives(gone) else { throw Void(noLossOfCopies) }
+    guard isRestored || !layout.outlives(gone) else { throw Void(noLossOfCopies) }
     return .giveUp(lost)
   }
 

@@ -40,13 +40,16 @@ package struct LayoutAcceptor: Sendable {
   }
 
   /// Votes again after having been put back to an earlier state. All others have promised it the ballot, so that it may
-  /// propose what was accepted last, and accept that itself; where no member has accepted anything, what is decided.
-  package mutating func renew(at ballot: Ballot, accepted: Ballot, _ layout: Layout?) {
-    guard ballot >= promise else { return }
+  /// propose what was accepted last, and accept that itself. If all that accepted the layout in force have forgotten it, that is
+  /// proposed instead. Returns false if the disk has promised a higher ballot meanwhile.
+  package mutating func renew(at ballot: Ballot, accepted: Ballot, _ layout: Layout?) -> Bool {
+    guard ballot >= promise else { return false }
     promise = ballot
     let last = accepted > record.accepted ? layout : record.layout
-    record.layout = last ?? record.known
+    let isOutdated = rules.contains(.renewsAtKnown) && last?.version ?? 0 <= record.known?.version ?? 0
+    record.layout = isOutdated ? record.known : last ?? record.known
     record.accepted = ballot
+    return true
   }
 
   package mutating func prepare(_ ballot: Ballot) -> LayoutAnswer {
@@ -116,4 +119,12 @@ package struct LayoutRules: OptionSet, Hashable, Sendable {
   package static let countsOnlyMoves = LayoutRules(rawValue: 1 << 14)
   /// Before a group switches, its next owners compare all its slots, also those whose owners stay.
   package static let comparesWholeGroups = LayoutRules(rawValue: 1 << 15)
+  /// Restored disks answer each other's questions about the layout.
+  package static let renewsTogether = LayoutRules(rawValue: 1 << 16)
+  /// If values have copies, a restored disk does not wait for a disk whose host has another one.
+  package static let skipsReplacedDisks = LayoutRules(rawValue: 1 << 17)
+  /// A restored disk keeps its values unless the disks that have kept their votes are a quorum for all of them.
+  package static let keepsNeededBackups = LayoutRules(rawValue: 1 << 18)
+  /// A restored disk accepts the layout in force, if no disk remembers having accepted a later one.
+  package static let renewsAtKnown = LayoutRules(rawValue: 1 << 19)
 }

@@ -2,7 +2,7 @@ import KVCore
 
 /// How a disk that was put back to an earlier state gets its vote about the layout again. All others promise it a ballot, so
 /// that nothing below that is decided any more, and tell what they have accepted: whatever the disk has helped to decide, one
-/// of them has accepted too.
+/// of them has accepted too. If others were restored as well, that holds for all that any disk still has.
 package struct LayoutRenewal: Sendable {
   package enum Effect: Hashable, Sendable {
     case prepare([LayoutMember])
@@ -15,6 +15,8 @@ package struct LayoutRenewal: Sendable {
   private let ballot: Ballot
   private let own: DiskID
   private let rules: LayoutRules
+  private let lostVotes: LostVotes
+  private let heard: [Hello]
   /// The layouts whose members must have promised.
   private var scope: [Layout]
   private var promised: Set<DiskID> = []
@@ -23,7 +25,12 @@ package struct LayoutRenewal: Sendable {
 
   /// A round at a ballot above all that the disk may have promised; `known` is the layout that it uses, and what it has
   /// accepted besides. Only what is later than the former can still be decided: a member that an earlier one names may be gone.
-  package init(at ballot: Ballot, of own: DiskID, known: [Layout], rules: LayoutRules = .all) {
+  /// `heard` is what hosts have reported lately.
+  package init(
+    at ballot: Ballot, of own: DiskID, known: [Layout], lostVotes: LostVotes = LostVotes(), heard: [Hello] = [],
+    rules: LayoutRules = .all
+  ) {
+    (self.lostVotes, self.heard) = (lostVotes, heard)
     (self.ballot, self.own, self.rules) = (ballot, own, rules)
     scope = known.enumerated().filter { $0.offset == 0 || $0.element.version > known[0].version }.map(\.element)
   }
@@ -54,6 +61,7 @@ package struct LayoutRenewal: Sendable {
     var seen: Set<DiskID> = [own]
     return scope.flatMap(\.members).filter {
       seen.insert($0.disk).inserted && !lost.contains($0.member) && !promised.contains($0.disk)
+        && !lostVotes.isGone($0, of: scope[0], heard: heard)
     }
   }
 

@@ -27,6 +27,12 @@ package struct LayoutReport: Hashable, Sendable {
   /// How a change gets on, or what it waits for.
   package let progress: String?
 
+  /// How `progress` begins while the host waits for its vote after a restore.
+  package static let restoredPrefix = "this host was restored from a backup and waits for "
+
+  /// Whether it does.
+  package var isRestored: Bool { progress?.hasPrefix(Self.restoredPrefix) ?? false }
+
   package init(node: String, layout: Layout?, addresses: [HostAddress], hosts: [Host], progress: String?) {
     (self.node, self.layout, self.addresses) = (node, layout, addresses)
     (self.hosts, self.progress) = (hosts, progress)

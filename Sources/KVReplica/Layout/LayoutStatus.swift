@@ -33,18 +33,13 @@ extension LayoutStore {
         text:
           "the other hosts do not reach this one at the address that they have for it, so it has no vote: is this a copy "
           + "of its data directory?", isWaiting: true)
-    case .putBack:
-      return LayoutProgress(
-        text:
-          "this host's data directory is older than the others remember it, so it has no vote: all of them are being "
-          + "asked for what it has forgotten", isWaiting: true)
+    case .putBack: return LayoutProgress(text: LayoutReport.restoredPrefix + awaitedAfterRestore, isWaiting: true)
     case nil: break
     }
     if let name = heard.putBackNames.first {
       return LayoutProgress(
-        text:
-          "\(name)'s data directory is older than this host remembers it: it has no vote before all others have told "
-          + "it what it has forgotten", isWaiting: true)
+        text: "\(name) was restored from a backup and has no vote yet: kvctl status on \(name) says what it waits for",
+        isWaiting: true)
     }
     if let obstacle = state.withLock({ $0.obstacle.text }) { return LayoutProgress(text: obstacle, isWaiting: true) }
     if known == nil, current.value.configuration.onlyRelays(current.value.configuration.nodeName) {
@@ -52,7 +47,11 @@ extension LayoutStore {
     }
     guard current.value.configuration.peers.count > 1 || known != nil || !unlisted.isEmpty,
       var progress = plan.progress
-    else { return nil }
+    else {
+      guard needsComparison else { return nil }
+      let name = current.value.configuration.nodeName
+      return LayoutProgress(text: "\(name) was restored from a backup and compares its copies", isWaiting: false)
+    }
     guard !progress.isWaiting || isCompared else {
       return LayoutProgress(text: "the other hosts are being asked for their lists", isWaiting: false)
     }
@@ -66,6 +65,31 @@ extension LayoutStore {
       progress.isWaiting = true
     }
     return progress
+  }
+
+  /// The silent hosts without whose answers a restored disk does not get its vote.
+  var missingAfterRestore: [String] {
+    guard let known else { return [] }
+    let (lostVotes, hellos) = (heard.lostVotes, hellos)
+    let missing = known.members.filter { member in
+      !hellos.contains { $0.disk == member.disk } && !lostVotes.isGone(member, of: known, heard: hellos)
+    }
+    return Set(missing.map(\.name)).sorted()
+  }
+
+  /// What a restored disk waits for, and what to do about it.
+  private var awaitedAfterRestore: String {
+    let names = missingAfterRestore
+    guard !names.isEmpty else { return "the answers of the other hosts" }
+    return names.joined(separator: ", ")
+      + (names.count == 1 ? ": start it, or, if its disk is" : ": start them, or, if their disks are")
+      + " gone for good, run on \(current.value.configuration.nodeName): kvctl layout force"
+      + names.map { " --accept-loss \($0)" }.joined()
+  }
+
+  /// Whether this disk has copies from a backup that it has not compared with the other owners' yet.
+  var needsComparison: Bool {
+    state.withLock { $0.needsComparison } && known.map { $0.hasCopies && $0.member(of: ownDisk) != nil } == true
   }
 
   /// Whether the other hosts have been asked since this one started or its list changed. Until then their lists only seem to

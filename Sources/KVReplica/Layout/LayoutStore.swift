@@ -43,6 +43,8 @@ package final class LayoutStore: Sendable {
     /// Those of them that are being looked at.
     var sweeping: Set<Int> = []
     var formerLists = FormerLists()
+    /// Whether the disk has kept the values of a backup, and has not compared them with the other owners' yet.
+    var needsComparison = false
   }
 
   package let current: CurrentCluster
@@ -202,6 +204,12 @@ package final class LayoutStore: Sendable {
     if case .putBack? = doubt, known == nil { return nil }
     return doubt
   }
+
+  /// Whether the disk was restored from a backup, and has no vote yet.
+  var isRestored: Bool { if case .putBack? = doubt { true } else { false } }
+
+  /// What all hosts have reported lately, this one included.
+  var hellos: [Hello] { heard.lately() + [hello] }
 
   /// Whether the others have been asked, and not all were silent.
   private var hasHeard: Bool {

@@ -17,6 +17,14 @@ extension LayoutStore {
     }
   }
 
+  /// A restored disk's promise to another one; nil from any other disk.
+  func prepare(for question: RenewalQuestion) async -> LayoutAnswer? {
+    await store.changingLayout {
+      guard isRestored, isFound, heard.withLostVotes({ $0.take(question) }), reach(question.ballot) else { return nil }
+      return state.withLock { $0.acceptor.prepare(question.ballot) }
+    }
+  }
+
   package func accept(_ ballot: Ballot, _ layout: Layout) async -> LayoutAnswer? {
     await store.changingLayout {
       guard mayVote, reach(ballot), known.map({ $0.cluster == layout.cluster }) ?? unlisted.isEmpty,
@@ -36,20 +44,21 @@ extension LayoutStore {
   /// What this disk knows of the layout, decided or not.
   package var record: LayoutAcceptor.Record { state.withLock { $0.file.record } }
 
-  /// The disk votes again: it has promised the ballot, and others have said what it may have accepted. Where that cannot be
-  /// written, it does not, and asks anew.
-  func renew(at ballot: Ballot, accepted: Ballot, _ layout: Layout?, after remembered: DiskHistory) async {
-    let isWritten = await store.changingLayout {
+  /// The disk votes again, with the values of its backup: others have promised the ballot and said what it may have accepted.
+  /// If it has promised a higher ballot meanwhile, or cannot write, it does not, and asks again.
+  func renew(at ballot: Ballot, accepted: Ballot, _ layout: Layout?) async {
+    await store.changingLayout {
       var acceptor = state.withLock { $0.acceptor }
-      acceptor.renew(at: ballot, accepted: accepted, layout)
-      guard let file = write(acceptor) else { return false }
+      guard case .putBack(let remembered)? = doubt, acceptor.renew(at: ballot, accepted: accepted, layout),
+        let file = write(acceptor)
+      else { return }
       state.withLock { ($0.acceptor, $0.file) = (acceptor, file) }
-      return (try? store.votes.renew(after: remembered)) != nil
+      guard (try? store.votes.renew(after: remembered)) != nil else { return }
+      state.withLock { $0.needsComparison = true }
+      heard.noteRenewed()
+      logger.warning(
+        "the data directory was restored from a backup; the cluster needs its values, so it votes with them")
     }
-    guard isWritten else { return }
-    heard.noteRenewed()
-    logger.notice(
-      "the data directory had gone back; all others have been asked for what it had forgotten, and it votes again")
   }
 
   /// Whether a layout gives up a host that is alive.

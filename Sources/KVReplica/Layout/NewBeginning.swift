@@ -4,17 +4,11 @@ import KVLinux
 import KVStore
 import Logging
 
-/// Rejoining with a disk that was restored from a backup, if values have several copies.
+/// Rejoining with a disk that was restored from a backup, if the other owners of its keys are a quorum (`LostVotes`).
 ///
 /// The disk may hold values that were deleted since, and the other owners forget deletions after a while. So it rejoins as a
 /// new, empty disk, and gets the current values from them.
 extension LayoutStore {
-  /// Whether the other owners of all that this disk holds are enough without it.
-  var isDispensable: Bool {
-    guard let known, let member = known.member(of: ownDisk) else { return false }
-    return known.canSpare(member)
-  }
-
   /// Moves all values to `aside/` and gives the disk a new id. If that fails midway, or the process ends, it is repeated;
   /// the disk has no vote until then.
   func beginAnew() async {

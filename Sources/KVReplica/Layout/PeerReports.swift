@@ -69,6 +69,7 @@ package final class PeerReports: Sendable {
   /// Every request asks for it, so it has a lock of its own.
   private let twin = Mutex<Heard?>(nil)
   private let ownPutBack: Mutex<DiskHistory?>
+  private let otherLostVotes = Mutex(LostVotes())
 
   /// `isWithheld` says that an earlier process has been told already that the disk was put back.
   init(ownDisk: DiskID, remembered: [RememberedDisk], isWithheld: Bool) {
@@ -194,5 +195,15 @@ package final class PeerReports: Sendable {
   }
 
   /// The disk has its votes again.
-  func noteRenewed() { ownPutBack.withLock { $0 = nil } }
+  func noteRenewed() {
+    ownPutBack.withLock { $0 = nil }
+    withLostVotes { $0 = LostVotes() }
+  }
+
+  /// The other disks that have lost their votes, as far as this one has found out since it lost its own.
+  var lostVotes: LostVotes { withLostVotes { $0 } }
+
+  func withLostVotes<Result: Sendable>(_ change: (inout LostVotes) -> Result) -> Result {
+    otherLostVotes.withLock { change(&$0) }
+  }
 }

@@ -26,10 +26,15 @@ package struct LayoutOrders: Sendable {
       case .force:
         guard !names.isEmpty else { throw LayoutOrder.Void("nobody is named who is to be given up") }
         order = try .givingUp(
-          names, of: layout, heard: layouts.heard.lately(within: LayoutStore.signOfLife), own: layouts.hello)
+          names, of: layout, heard: layouts.heard.lately(within: LayoutStore.signOfLife), own: layouts.hello,
+          isRestored: layouts.isRestored)
       }
     } catch {
       throw Failure(.badRequest, "LAYOUT: \(error)")
+    }
+    if layouts.isRestored {
+      let disks = layout.members.filter { order.lost.contains($0.member) }.map(\.disk)
+      layouts.heard.withLostVotes { $0.giveUp(Set(disks)) }
     }
     guard await proposer.carryOut(order) else {
       throw Failure(.unavailable, "LAYOUT: too few of the hosts that have to agree have answered; try again")

@@ -23,7 +23,8 @@ struct LayoutProposer: Sendable {
       if case .putBack(let remembered)? = layouts.doubt {
         guard layouts.isFound else { continue }
         if !isPassedOver || store.votes.begunAbove < remembered.used { isPassedOver = await store.passOver(remembered) }
-        if isPassedOver { highest = max(highest, await renew(after: remembered, above: highest)) }
+        if isPassedOver { highest = max(highest, await renew(above: highest)) }
+        await backOffFromRenewal()
         continue
       }
       isPassedOver = false
@@ -51,6 +52,8 @@ struct LayoutProposer: Sendable {
       guard Instant.now < deadline,
         await IOExecutor.current.wait(until: .after(.milliseconds(Int.random(in: 1...50)))) == .timedOut
       else { return false }
+      // The round would outbid the one by which this disk gets its vote.
+      if layouts.isRestored { continue }
       highest = max(
         highest,
         await decide(known, above: highest, without: order.lost) { layout, ballot in order.following(layout, ballot) })
@@ -172,7 +175,7 @@ struct LayoutProposer: Sendable {
     return .timedOut
   }
 
-  private func answer(to question: NodeQuestion, of name: String, _ cluster: Cluster) async -> NodeAnswer? {
+  func answer(to question: NodeQuestion, of name: String, _ cluster: Cluster) async -> NodeAnswer? {
     if name == cluster.configuration.nodeName { return await peerRequests.take(question) }
     guard let peer = cluster.topology.peer(named: name) else { return nil }
     return await peers.ask(question, of: peer, cluster)

@@ -56,6 +56,8 @@ package struct PeerRequestHandler: Sendable {
       return greeting(for: hello, remembered: layouts.take(hello, by: .call))
     case .prepareLayout(let ballot):
       return await layouts.prepare(ballot).map { .layout($0, layouts.hello.disk) }
+    case .renewLayout(let question):
+      return await layouts.prepare(for: question).map { .layout($0, layouts.hello.disk) }
     case .acceptLayout(let ballot, let layout):
       return await layouts.accept(ballot, layout).map { .layout($0, layouts.hello.disk) }
     case .learnLayout(let layout):

@@ -3,31 +3,65 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// What is done where this host's data directory was put back to an earlier state, so that its votes are older than its word.
+/// How a disk that was restored from a backup gets its vote again.
 extension LayoutProposer {
+  private static let renewalPauseMillisecondsMax = 1000
+
   /// Asks all others for what the disk may have forgotten, once. Returns the highest ballot that is known of.
-  func renew(after remembered: DiskHistory, above highest: Ballot) async -> Ballot {
+  func renew(above highest: Ballot) async -> Ballot {
     let record = layouts.record
     // A disk that knows of no layout has nothing to vote about.
-    guard let known = record.known, let ballot = await store.ballot(above: highest) else {
+    guard let known = record.known, layouts.missingAfterRestore.isEmpty, let ballot = await store.ballot(above: highest)
+    else {
       return highest
     }
+    let (lostVotes, heard) = (layouts.heard.lostVotes, layouts.hellos)
+    let question = RenewalQuestion(ballot: ballot, disk: layouts.ownDisk, givenUp: lostVotes.givenUp)
     var renewal = LayoutRenewal(
-      at: ballot, of: layouts.hello.disk, known: [known] + [record.layout].compactMap { $0 == known ? nil : $0 })
+      at: ballot, of: question.disk, known: [known] + [record.layout].compactMap { $0 == known ? nil : $0 },
+      lostVotes: lostVotes, heard: heard)
     return await carry(ballot, { _ in renewal.start() }, { renewal.step($0) }) { effect, group in
       switch effect {
-      case .prepare(let members): ask(.prepareLayout(ballot), members.map(\.name), to: &group)
+      case .prepare(let members):
+        for name in Set(members.map(\.name)).sorted() {
+          group.addTask(executorPreference: network) { await promise(for: question, of: name) }
+        }
       case .renewed(let accepted, let layout):
-        // All others have answered, and none of them has forgotten anything.
-        if layouts.isDispensable {
+        // A layout that was learned meanwhile may have members that were not asked.
+        guard layouts.known?.members == known.members else { return ballot }
+        if layouts.heard.lostVotes.canSpare(question.disk, in: layouts.known ?? known, heard: heard) {
           await layouts.beginAnew()
         } else {
-          await layouts.renew(at: ballot, accepted: accepted, layout, after: remembered)
+          await layouts.renew(at: ballot, accepted: accepted, layout)
         }
         return ballot
       case .failed(let above): return max(above, ballot)
       }
       return nil
     }
+  }
+
+  /// Waits after a round that has not renewed the vote, so that restored disks do not outbid each other in step.
+  func backOffFromRenewal() async {
+    guard layouts.isRestored else { return }
+    _ = await IOExecutor.current.wait(
+      until: .after(.milliseconds(Int.random(in: 0...Self.renewalPauseMillisecondsMax))))
+  }
+
+  /// Asks a host for its promise. The ordinary question comes first, since earlier releases know no other; a host that refuses
+  /// it may have been restored too.
+  private func promise(for question: RenewalQuestion, of name: String) async -> LayoutRound.Event {
+    let cluster = layouts.current.value
+    // The host may know a later layout than any backup has accepted.
+    await peerRequests.catchUp(with: name, cluster)
+    if case .layout(let answer, let disk)? = await answer(to: .prepareLayout(question.ballot), of: name, cluster) {
+      // A restored disk that does not know it yet would pass for one that has kept its votes.
+      return layouts.heard.hasForgotten(disk) ? .timedOut : .answer(answer, from: disk)
+    }
+    guard case .layout(let answer, let disk)? = await answer(to: .renewLayout(question), of: name, cluster) else {
+      return .timedOut
+    }
+    layouts.heard.withLostVotes { $0.noteRestored(disk) }
+    return .answer(answer, from: disk)
   }
 }

@@ -21,6 +21,8 @@ package struct RepairLoop: Sendable {
   /// How long after a comparison the next one begins, and how long after one that was cut short.
   private static let comparisonPause = Duration.seconds(600)
   private static let retryPause = Duration.seconds(60)
+  /// The same after a restore, when other owners may get their votes a moment later.
+  private static let restoredRetryPause = Duration.seconds(2)
 
   package let layouts: LayoutStore
   package let record: RepairStatus
@@ -96,6 +98,7 @@ package struct RepairLoop: Sendable {
 
   private func compare() async {
     var due = Instant.now
+    var dueAfterRestore = Instant.now
     var version: UInt64?
     var silentBefore: Set<Member> = []
     while await IOExecutor.current.wait(until: .after(Self.pace)) == .timedOut {
@@ -106,7 +109,8 @@ package struct RepairLoop: Sendable {
       let returned = silentBefore.subtracting(silent)
       silentBefore = silent
       let isNew = layout.version != version && layout.next == nil
-      let isDue = isNew || Instant.now >= due
+      let isAfterRestore = layouts.needsComparison && layout.next == nil && Instant.now >= dueAfterRestore
+      let isDue = isNew || isAfterRestore || Instant.now >= due
       guard isDue || !returned.isEmpty else { continue }
       if layout.next == nil { version = layout.version }
       let summary = await comparison.pass(with: isDue ? nil : returned)
@@ -115,6 +119,10 @@ package struct RepairLoop: Sendable {
       if isDue { due = .after(Self.comparisonPause) }
       if summary.isCutShort { due = min(due, .after(Self.retryPause)) }
       if isDue, summary.leftOut.isEmpty, !summary.isCutShort { record.queue.withBacklog { $0.compared() } }
+      if isAfterRestore {
+        layouts.state.withLock { $0.needsComparison = summary.isCutShort }
+        dueAfterRestore = .after(Self.restoredRetryPause)
+      }
       tell(summary)
     }
   }

@@ -143,8 +143,11 @@ struct LayoutCommand: ParsableCommand {
         try Runtime.run { () async throws(CommandError) in
           let (report, layout) = try await LayoutQuestion.layout(Nodes(ownOnly: configuration, manner: manner))
           let gone = layout.lost.union(layout.members.filter { lost.contains($0.name) }.map(\.member))
-          guard !layout.outlives(gone) else {
+          guard report.isRestored || !layout.outlives(gone) else {
             throw CommandError(.failure, "LAYOUT: \(LayoutOrder.noLossOfCopies)")
+          }
+          if report.isRestored {
+            try StandardOutput().write("what was stored after the backup of this host may be lost too\n")
           }
           try StandardOutput().write(
             layout.hasCopies ? LayoutText.lossOfCopies(gone, layout) : LayoutText.loss(of: lost, report, layout))
