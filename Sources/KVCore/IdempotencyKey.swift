@@ -29,6 +29,9 @@ package struct IdempotencyKey: Equatable, Sendable {
     return IdempotencyKey(text: Hexadecimal.digits(numbers.flatMap { BigEndian.bytes(Int64(bitPattern: $0)) }))
   }
 
+  /// That of the value which an upload becomes.
+  package init(_ upload: UploadHandle) { text = upload.description }
+
   private init(text: String) { self.text = text }
 
   /// The key in a request's fields, or nil if none is there.

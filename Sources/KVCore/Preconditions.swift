@@ -2,6 +2,9 @@ import KVHTTP
 
 /// Under which conditions a request is to be carried out (RFC 9110 section 13), as the client's fields say it.
 package struct Preconditions: Equatable, Sendable {
+  /// The field by which a node narrows If-Match to one version. Earlier releases ignore it, and compare the checksum alone.
+  package static let versionField = "Kvnode-If-Version"
+
   /// What the conditions come to.
   package enum Outcome: Equatable, Sendable {
     case proceed
@@ -26,6 +29,7 @@ package struct Preconditions: Equatable, Sendable {
 
   private struct Conditions: Equatable, Sendable {
     var ifMatch: EntityTagList?
+    var ifVersion: UploadID?
     var ifNoneMatch: EntityTagList?
     var ifUnmodifiedSince: HTTPDate?
     var ifModifiedSince: HTTPDate?
@@ -60,6 +64,12 @@ package struct Preconditions: Equatable, Sendable {
     var read = Conditions()
     read.ignoresUnreadable = ignoresUnreadable
     read.ifMatch = try read.take("If-Match", fields, EntityTagList.parse)
+    if read.ifMatch != nil {
+      read.ifVersion = try read.take(Self.versionField, fields) { values throws(HTTPSyntaxError) in
+        guard values.count == 1, let version = UploadID(values[0]) else { throw .bad("expected two numbers") }
+        return version
+      }
+    }
     read.ifUnmodifiedSince = try read.take("If-Unmodified-Since", fields) { values throws(HTTPSyntaxError) in
       try Self.date(values, now)
     }
@@ -76,14 +86,24 @@ package struct Preconditions: Equatable, Sendable {
     if !read.fields.isEmpty { stated = .conditions(read) }
   }
 
-  /// The condition that a key holds the value with that checksum, or none.
-  package init(holding checksum: ValueChecksum?) {
+  /// The condition that a key holds the value with that checksum, or none. With a version, the same bytes stored again are another value.
+  package init(holding checksum: ValueChecksum?, version: UploadID? = nil) {
     guard let tag = checksum?.entityTag else {
+      self.init()
       demandAbsence()
       return
     }
-    stated = .conditions(Conditions(ifMatch: EntityTagList(strong: tag), fields: ["If-Match": "\"\(tag)\""]))
+    self.init(matching: tag, version)
   }
+
+  private init(matching tag: String, _ version: UploadID?) {
+    var fields: HTTPFields = ["If-Match": "\"\(tag)\""]
+    if let version { fields.append(Self.versionField, version.text) }
+    stated = .conditions(Conditions(ifMatch: EntityTagList(strong: tag), ifVersion: version, fields: fields))
+  }
+
+  /// A condition that holds for no value, nor for its absence.
+  package static let never = Preconditions(matching: "never", nil)
 
   /// Whether there is any condition.
   package var isEmpty: Bool { stated == nil }
@@ -138,6 +158,7 @@ package struct Preconditions: Equatable, Sendable {
     guard case .conditions(let stated) = stated else { return .proceed }
     if let ifMatch = stated.ifMatch {
       if !ifMatch.matchesStrongly(state) { return .failed }
+      if let wanted = stated.ifVersion, let present = state?.version, present != wanted { return .failed }
     } else if let ifUnmodifiedSince = stated.ifUnmodifiedSince, let state, ifUnmodifiedSince < state.modifiedAt {
       return .failed
     }
@@ -185,10 +206,13 @@ package struct ValueState: Equatable, Sendable {
   package let modifiedAt: HTTPDate
   /// Another tag that names the value where it is read. What the owners decide together about a write knows no such.
   package var otherTag: String?
+  /// Which write has stored the value, if that is known.
+  package var version: UploadID?
 
   /// The state of a value.
-  package init(checksum: ValueChecksum?, modifiedAt: HTTPDate) {
+  package init(checksum: ValueChecksum?, modifiedAt: HTTPDate, version: UploadID? = nil) {
     self.checksum = checksum
+    self.version = version
     self.modifiedAt = modifiedAt
   }
 

@@ -42,7 +42,7 @@ package struct ValueHead: Equatable, Sendable {
   package let modifiedAt: HTTPDate
   /// What is kept beside it.
   package let fields: ValueFields
-  /// With which upload it came: told to nodes that pass it on, which can have the rest from another owner of the key.
+  /// Its version: with which upload it came. Only nodes are told.
   package var upload: UploadID?
   /// What it was answered from: `any` where too few of the owners could be asked whether it is still the value.
   package var consistency = ReadConsistency.majority
@@ -61,7 +61,7 @@ package struct ValueHead: Equatable, Sendable {
   package var offsets: Range<Int> { range ?? 0..<byteCount }
 
   /// What conditions are compared with.
-  package var state: ValueState { ValueState(checksum: checksum, modifiedAt: modifiedAt) }
+  package var state: ValueState { ValueState(checksum: checksum, modifiedAt: modifiedAt, version: upload) }
 
   /// Puts together what all answers tell, for a value that many are expected to read.
   package mutating func prepare(now: HTTPDate) { if modifiedAt <= now { prepared = description(now: now) } }

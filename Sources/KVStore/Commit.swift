@@ -175,7 +175,7 @@ extension Store {
   func check(_ condition: WriteCondition, in place: borrowing Place) throws(StoreError) {
     guard !condition.isEmpty, try repeated(condition.request, in: place) == nil else { return }
     do throws(StoreError) {
-      try condition.check(try value(in: place)?.head.state)
+      try condition.check(try value(in: place)?.state)
     } catch {
       // What is there is not what was stored, so that no tag names it; it can still be replaced or removed.
       guard case .damaged = error else { throw error }

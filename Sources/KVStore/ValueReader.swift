@@ -43,6 +43,9 @@ package struct StoredValue: ~Copyable, Sendable {
     head = ValueHead(Descriptor(attribute), fields)
   }
 
+  /// What the conditions of a write are compared with.
+  var state: ValueState { ValueState(checksum: head.checksum, modifiedAt: head.modifiedAt, version: attribute?.upload) }
+
   /// When it was stored, in nanoseconds since 1970.
   package var storedAtNanoseconds: Int64 { attribute?.committedAtNanoseconds ?? status.modifiedAtNanoseconds }
 

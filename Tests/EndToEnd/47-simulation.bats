@@ -62,12 +62,19 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   assert_matches '10000 schedules, 0 violations.*writes done: [0-9]{4,}.*purges: [0-9]{4,}' "$output"
 }
 
+@test "an upload is stored at most once, and no success is answered for one that was not" {
+  run simulate --completions --first 1 --count 20000
+  echo "$output"
+  assert_equal 0 "$status"
+  assert_matches '20000 schedules, 0 violations.*writes done: [0-9]{4,}' "$output"
+}
+
 # bats test_tags=slow
 @test "control: every rule that is left out is missed" {
   run simulate --mutants
   echo "$output"
   assert_equal 0 "$status"
-  assert_equal 59 "$(grep -c ': caught in schedule ' <<<"$output")"
+  assert_equal 65 "$(grep -c ': caught in schedule ' <<<"$output")"
 }
 
 @test "control: faults in the nodes' own code come out in the simulation of whole nodes" {

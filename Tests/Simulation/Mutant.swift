@@ -70,6 +70,13 @@ struct Mutant {
     self.schedulesMax = schedulesMax
   }
 
+  private init(completion name: String, _ rule: CompletionRules, within schedulesMax: UInt64) {
+    self.name = name
+    first = 1
+    worlds = .completions(CompletionRules.all.subtracting(rule))
+    self.schedulesMax = schedulesMax
+  }
+
   static let all = [
     Mutant("readsOnlyChosen", .readsOnlyChosen, .contended, within: 500),
     Mutant("refusesOnlyOnChosen", .refusesOnlyOnChosen, .contended, within: 500),
@@ -130,6 +137,12 @@ struct Mutant {
     Mutant(parts: "forgetsWhenNeeded", .forgetsWhenNeeded, within: 5000),
     Mutant(parts: "sparesListedParts", .sparesListedParts, within: 1000),
     Mutant(parts: "comparesNames", .comparesNames, within: 1000),
+    Mutant(completion: "provesSuccess", .provesSuccess, within: 1000),
+    Mutant(completion: "keepsFence", .keepsFence, within: 1000),
+    Mutant(completion: "withdrawsOnlyItself", .withdrawsOnlyItself, within: 1000),
+    Mutant(completion: "excludesOthers", .excludesOthers, within: 1000),
+    Mutant(completion: "keepsUnknown", .keepsUnknown, within: 1000),
+    Mutant(completion: "comparesVersions", .comparesVersions, within: 1000),
   ]
 }
 
@@ -145,6 +158,8 @@ enum Worlds {
   case recoveries(LayoutRules)
   /// The removal of parts alone.
   case parts(PartRules)
+  /// The completion of one upload alone.
+  case completions(CompletionRules)
 
   init?(named name: String) {
     if name == "register" {
@@ -155,6 +170,8 @@ enum Worlds {
       self = .recoveries(.all)
     } else if name == "parts" {
       self = .parts(.all)
+    } else if name == "completions" {
+      self = .completions(.all)
     } else if let setting = Options.Setting(rawValue: name) {
       self = .clusters(.all, .all, setting)
     } else {
@@ -162,5 +179,6 @@ enum Worlds {
     }
   }
 
-  static let names = Options.Setting.allCases.map(\.rawValue) + ["register", "firstRound", "recovery", "parts"]
+  static let names =
+    Options.Setting.allCases.map(\.rawValue) + ["register", "firstRound", "recovery", "parts", "completions"]
 }

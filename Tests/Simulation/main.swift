@@ -61,6 +61,9 @@ func simulate(_ worlds: Worlds, _ seeds: Range<UInt64>, printsHistory: Bool, unt
     case .recoveries(let rules):
       let world = RecoveryWorld(seed: seed, rules: rules)
       report.add(world.run(), world.counts, seed: seed)
+    case .completions(let rules):
+      let world = CompletionWorld(seed: seed, rules: rules)
+      report.add(world.run(), world.counts, seed: seed)
     case .parts(let rules):
       let world = PartsWorld(seed: seed, rules: rules)
       report.add(world.run(), world.counts, seed: seed)

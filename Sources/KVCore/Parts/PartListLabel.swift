@@ -90,7 +90,7 @@ extension ValueHead {
     guard isPartList, let label = PartListLabel(parsing: fields.contentType), let fields = fields.ofWhole(label)
     else { return nil }
     var whole = ValueHead(byteCount: label.byteCount, checksum: label.checksum, modifiedAt: modifiedAt, fields: fields)
-    whole.consistency = consistency
+    (whole.consistency, whole.upload) = (consistency, upload)
     return whole
   }
 }

@@ -7,7 +7,7 @@ package struct UploadRecord: Equatable, Sendable {
   package enum Phase: UInt8, Sendable {
     /// Parts are being added.
     case open
-    /// The owners of the key may be making one file of the parts.
+    /// A request has begun to complete it. The owners of the key may be making one file of the parts.
     case composing
     /// The list of the parts may be in force, or about to be.
     case listing
@@ -31,8 +31,8 @@ package struct UploadRecord: Equatable, Sendable {
   /// The length of the value, once it is known.
   package var byteCount: Int?
   package var phase = Phase.open
-  /// The condition that the key holds what it did before the first attempt to store the value, as lines.
-  package var unchangedCondition: [UInt8] = []
+  /// `attempts` as they are stored.
+  var attemptLines: [UInt8] = []
   /// What the client is told of the stored value.
   package var checksum: ValueChecksum?
   package var digests: String?
@@ -80,6 +80,14 @@ package struct UploadRecord: Equatable, Sendable {
     parts.insert(part, at: parts.firstIndex { $0.offsets.lowerBound > part.offsets.lowerBound } ?? parts.endIndex)
   }
 
+  /// The record once the value is stored. It goes on naming the parts only if no list can name them.
+  package func completed(_ checksum: ValueChecksum?, _ digests: String?) -> UploadRecord {
+    var next = self
+    (next.phase, next.byteCount, next.checksum, next.digests) = (.complete, offset, checksum, digests)
+    (next.attemptLines, next.parts) = ([], phase == .listing ? [] : parts)
+    return next
+  }
+
   /// The bytes.
   package var written: [UInt8] {
     var writer = ByteWriter()
@@ -90,7 +98,7 @@ package struct UploadRecord: Equatable, Sendable {
     writer.write(terms)
     writer.write(byteCount) { $0.write(UInt64($1)) }
     writer.write(phase.rawValue)
-    writer.write(unchangedCondition)
+    writer.write(attemptLines)
     writer.write(checksum) { $0.write($1) }
     writer.write(digests) { $0.write($1) }
     writer.write(parts) { writer, part in
@@ -114,7 +122,7 @@ package struct UploadRecord: Equatable, Sendable {
     byteCount = try reader.optional { reader throws(Malformed) in Int(try reader.count()) }
     guard let phase = Phase(rawValue: try reader.byte()) else { throw Malformed("an unknown phase") }
     self.phase = phase
-    unchangedCondition = try reader.bytes(max: HTTPHeadLimits.headBytesMax)
+    attemptLines = try reader.bytes(max: HTTPHeadLimits.headBytesMax)
     checksum = try reader.optional { reader throws(Malformed) in try reader.checksum() }
     digests = try reader.optional { reader throws(Malformed) in try reader.text(max: ValueFields.attributeBytesMax) }
     parts = try reader.list(max: PartList.partsMax) { reader throws(Malformed) in

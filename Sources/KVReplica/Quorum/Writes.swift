@@ -126,7 +126,7 @@ extension WriteCondition {
     let state = present.map { descriptor in
       ValueState(
         checksum: descriptor.checksum,
-        modifiedAt: HTTPDate(nanosecondsSince1970: descriptor.committedAtNanoseconds))
+        modifiedAt: HTTPDate(nanosecondsSince1970: descriptor.committedAtNanoseconds), version: descriptor.upload)
     }
     do throws(StoreError) {
       try check(state)

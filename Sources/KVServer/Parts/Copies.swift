@@ -73,7 +73,7 @@ extension WholeValues {
     let sums = WholeDigests.Sums(checksum: whole.checksum, digests: present.fields.digests)
     var put = ValueRequest(.put, request.key)
     // Only while this very list is in force are its parts certain to be there.
-    put.preconditions = Preconditions(holding: head.checksum)
+    put.preconditions = Preconditions(holding: head.checksum, version: head.upload)
     put.options.storedAtNanoseconds = request.options.storedAtNanoseconds
     put.options.fields = try request.listFields(byteCount: present.byteCount, sums)
     _ = try await files.answer(put, bytes: list.written)

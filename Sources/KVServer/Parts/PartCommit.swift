@@ -78,8 +78,7 @@ extension PartUpload {
   }
 
   /// Has the key's owners make one file of the parts, which lie beside it.
-  mutating func commitFile(_ request: ValueRequest) async throws(ExchangeError) -> Response {
-    try await change { $0.phase = .composing }
+  func commitFile(_ request: ValueRequest) async throws(ExchangeError) -> Response {
     var composed = request
     composed.options.isComposed = true
     do throws(ExchangeError) {

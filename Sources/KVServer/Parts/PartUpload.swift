@@ -4,8 +4,8 @@ import KVHTTP
 import KVLinux
 import KVReplica
 
-/// An upload in parts, as one request knows it. Each change of its record is a compare-and-swap, so of two requests that go on with
-/// the same upload one fails with 409.
+/// An upload in parts of any kind, as one request knows it. Each change of its record is a compare-and-swap, so of two requests that
+/// go on with the same upload one fails with 409.
 struct PartUpload: Sendable {
   /// An upload of hours is not given up for one answer that got lost.
   private static let saveAttemptsMax = 3
@@ -13,10 +13,13 @@ struct PartUpload: Sendable {
 
   let values: ValueService
   let hosts: ClusterStatus
+  let address: UploadAddress
   private(set) var record: UploadRecord
+  /// What is kept beside the record.
+  private(set) var fields: ValueFields
   /// The checksum of the record as it is stored; nil before it is.
   private var stored: ValueChecksum?
-  /// When the record was last changed, as far as this request has read it.
+  /// When the record was last written, as far as this request has read it.
   private(set) var changedAt = HTTPDate.now
   /// Nil until a part has to lie elsewhere than beside the key.
   var spread: PartSpread?
@@ -24,33 +27,46 @@ struct PartUpload: Sendable {
   var subject: String { "PUT \(record.key)" }
 
   /// Stores the record of a new upload. No part may be stored before, since only the record keeps it.
-  init(beginning record: UploadRecord, _ values: ValueService, _ hosts: ClusterStatus) async throws(ExchangeError) {
-    (self.values, self.hosts, self.record) = (values, hosts, record)
+  init(
+    beginning record: UploadRecord, keeping fields: ValueFields = ValueFields(), _ values: WholeValues
+  ) async throws(ExchangeError) {
+    (self.values, hosts, self.record, self.fields) = (values.files, values.hosts, record, fields)
+    address = UploadAddress(record.handle, of: record.key)
     try await save(record)
   }
 
-  /// Reads the record that is stored under a key; nil if there is none.
-  init?(recordedAt key: Key, _ values: ValueService, _ hosts: ClusterStatus) async throws(ExchangeError) {
+  /// Reads the record of an upload; nil if there is none.
+  init?(at address: UploadAddress, _ values: WholeValues) async throws(ExchangeError) {
+    try await self.init(recordedAt: address.recordKey, address, values.files, values.hosts)
+  }
+
+  /// Reads the record that is stored under a key; nil if there is none. Only that of a multipart upload needs the address.
+  init?(
+    recordedAt key: Key, _ address: UploadAddress?, _ values: ValueService, _ hosts: ClusterStatus
+  ) async throws(ExchangeError) {
     var request = ValueRequest(.get, key)
-    request.consistency = .majority
+    (request.consistency, request.options.isInternal) = (.majority, true)
     guard let answer = try await values.answerIfPresent(request), case .value(let head) = answer.response else {
       return nil
     }
     let bytes = try await values.bytes(of: answer, to: request, max: UploadRecord.writtenBytesMax)
-    guard let record = try? UploadRecord(parsing: bytes ?? []), let checksum = head.checksum else {
+    var found = try? UploadRecord(parsing: bytes ?? [])
+    if let address, address.isMultipart, bytes == [] {
+      found = UploadRecord(address.handle, of: address.key, partBytes: 1, byteCount: nil)
+    }
+    guard let record = found, let checksum = head.checksum else {
       throw .refused(Failure(.storeFailed, "\(request.subject): the record of the upload is damaged"))
     }
     (self.values, self.hosts, self.record, stored) = (values, hosts, record, checksum)
+    (self.address, fields) = (address ?? UploadAddress(record.handle, of: record.key), head.fields)
     changedAt = head.modifiedAt
   }
 
-  private var recordKey: Key { UploadRecord.key(of: record.handle, at: record.key.slot) }
-
   /// Replaces the record, unless another request has changed or removed it.
   mutating func save(_ next: UploadRecord) async throws(ExchangeError) {
-    var request = ValueRequest(.put, recordKey)
+    var request = ValueRequest(.put, address.recordKey)
     request.preconditions = Preconditions(holding: stored)
-    request.options.idempotencyKey = .random()
+    (request.options.fields, request.options.idempotencyKey) = (fields, .random())
     for attempt in 1... {
       do throws(ExchangeError) {
         let answer = try await values.answer(request, bytes: next.written)
@@ -63,10 +79,13 @@ struct PartUpload: Sendable {
     }
   }
 
-  /// Takes up what other requests have made of the record.
-  mutating func reload() async throws(ExchangeError) {
-    guard let present = try await PartUpload(recordedAt: recordKey, values, hosts) else { throw .refused(overtaken) }
+  /// Takes up what other requests have made of the record. False if the upload has ended without a value, or its record is gone.
+  mutating func reload() async throws(ExchangeError) -> Bool {
+    guard let present = try await PartUpload(recordedAt: address.recordKey, address, values, hosts) else {
+      return false
+    }
     (record, stored) = (present.record, present.stored)
+    return true
   }
 
   /// Saves a changed record, and then removes the parts that it names no more.
@@ -84,7 +103,7 @@ struct PartUpload: Sendable {
   func end() async throws(ExchangeError) -> Bool {
     let wasThere: Bool
     do throws(ExchangeError) {
-      wasThere = try await values.delete(recordKey, if: Preconditions(holding: stored))
+      wasThere = try await values.delete(address.recordKey, if: Preconditions(holding: stored))
     } catch {
       throw told(error)
     }
@@ -92,8 +111,8 @@ struct PartUpload: Sendable {
     return wasThere
   }
 
-  /// What cannot be removed now is left to `PartSweeper`.
-  private func remove(_ parts: [ValuePart]) async {
+  /// What cannot be removed now is left to `UploadCollector`.
+  func remove(_ parts: [ValuePart]) async {
     _ = await parts.concurrentMap(atOnce: Self.removalsAtOnce, on: .current) { [values] part in
       (try? await values.delete(part.name.key)) ?? false
     }

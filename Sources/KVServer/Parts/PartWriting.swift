@@ -55,7 +55,7 @@ extension PartUpload {
       do throws(ExchangeError) { return try await change { $0.add(part) } } catch {
         guard retries, error.kind == .conflict, attempt < Self.conflictsMax else { throw error }
       }
-      try await reload()
+      guard try await reload() else { break }
       // A repeated save can fail on its own first attempt.
       if record.parts.contains(part) { return }
     }

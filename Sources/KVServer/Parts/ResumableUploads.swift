@@ -79,7 +79,7 @@ final class ResumableUploads: Sendable {
     record.terms = put.terms
     _ = try refusing { () throws(Failure) in try ValueRequest(put.key, terms: record.terms, now: .now) }
     if put.valueBytes ?? 0 > cluster.configuration.cluster.splitAboveBytes { try put.checkListFields() }
-    return try await PartUpload(beginning: record, values.files, values.hosts)
+    return try await PartUpload(beginning: record, values)
   }
 
   private func load(
@@ -88,7 +88,7 @@ final class ResumableUploads: Sendable {
     // The turn may be a completion's, which takes as long as the value is large.
     let upload = try await body.keepInformed(if: request.interopVersion != nil) { () async throws(ExchangeError) in
       try await self.inTurn(handle, request) { [values = self.values] () async throws(ExchangeError) in
-        try await PartUpload(recordedAt: UploadRecord.key(of: handle, at: request.key.slot), values.files, values.hosts)
+        try await PartUpload(at: UploadAddress(handle, of: request.key), values)
       }
     }
     guard let upload, upload.record.key == request.key else {
@@ -190,7 +190,7 @@ final class ResumableUploads: Sendable {
     return Answer(.written(HTTPResponseHead(status: 204, fields: told), []), receivedBytes: stretch.count)
   }
 
-  /// Stores the value, also if the client leaves meanwhile. An upload that is refused for good is removed.
+  /// Stores the value, also if the client leaves meanwhile. An upload that is refused for good is removed, unless it is in doubt.
   private func complete(
     _ upload: PartUpload, _ put: ValueRequest, _ digests: WholeDigests?, _ request: ResumableRequest,
     _ body: inout RequestBody
@@ -213,7 +213,9 @@ final class ResumableUploads: Sendable {
     } catch {
       guard case .refused(let failure) = error, !failure.isOurs, failure.kind != .conflict else { throw error }
       var upload = upload
-      if (try? await upload.reload()) != nil, upload.record.phase != .complete { _ = try? await upload.end() }
+      if (try? await upload.reload()) == true, upload.record.phase != .complete, upload.record.attempts.isEmpty {
+        _ = try? await upload.end()
+      }
       body.answerFields = completed
       throw error
     }

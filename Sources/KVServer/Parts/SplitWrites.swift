@@ -68,7 +68,7 @@ extension WholeValues {
     try request.checkListFields()
     let spread = try await PartSpread(for: request, hosts, cluster)
     let record = UploadRecord(.random(), of: request.key, partBytes: partBytes, byteCount: request.valueBytes)
-    var upload = try await PartUpload(beginning: record, files, hosts)
+    var upload = try await PartUpload(beginning: record, self)
     upload.spread = spread
     return upload
   }

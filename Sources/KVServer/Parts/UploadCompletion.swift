@@ -1,72 +1,101 @@
+import KVCluster
 import KVCore
 import KVHTTP
 import KVLinux
 import KVReplica
 
-/// The end of a resumable upload, which a client repeats until it has an answer.
-extension PartUpload {
-  /// Stores the value once, however often it is called: as one file if that can be, and else as the list of the parts.
-  mutating func complete(_ put: ValueRequest, _ sums: WholeDigests.Sums?) async throws(ExchangeError) -> Response {
-    if record.phase == .complete {
-      return .stored(record.key, checksum: record.checksum, created: nil, digests: record.digests)
-    }
-    var put = put
-    // An earlier attempt may have stored the value. The owners recognise it while it is in force; a later value must stay.
-    if put.options.idempotencyKey == nil {
-      put.options.idempotencyKey = try? IdempotencyKey(parsing: record.handle.description)
-    }
-    let isFenced = record.phase != .open && !record.unchangedCondition.isEmpty
-    if record.phase == .open { try await recordWhatIsReplaced(by: put) }
-    if isFenced {
-      put.preconditions = (try? Preconditions(lines: record.unchangedCondition, now: .now)) ?? Preconditions()
-    }
-    let response: Response
-    do throws(ExchangeError) { response = try await commit(put, sums) } catch {
-      guard isFenced, error.kind == .preconditionFailed else { throw error }
-      let reason =
-        "an earlier request may have completed the upload, and the key has been written since; upload it anew"
-      throw .refused(Failure(.preconditionFailed, "\(subject): \(reason)"))
-    }
-    guard case .stored(_, let checksum, _, let digests) = response else { return response }
-    // The value is stored whatever becomes of this.
-    try? await change { record in
-      (record.phase, record.checksum, record.digests, record.parts) = (.complete, checksum, digests, [])
-    }
-    return response
-  }
+/// What differs between the kinds of upload when one is completed.
+protocol UploadKind {
+  /// Whether the client has stated conditions with this very request.
+  var restatesConditions: Bool { get }
 
-  private mutating func recordWhatIsReplaced(by put: ValueRequest) async throws(ExchangeError) {
-    var condition = Preconditions()
+  /// What the key's value means for the upload. Throws if the client is refused without an attempt.
+  mutating func finding(_ present: KeyState) throws(ExchangeError) -> Completion.Finding
+
+  /// Stores the value under those conditions and with that idempotency key, unless the client has one of its own.
+  mutating func store(
+    _ upload: inout PartUpload, if conditions: Preconditions, as key: IdempotencyKey
+  ) async throws(ExchangeError)
+
+  /// What the client is told if an earlier request may have stored the value.
+  var doubt: ExchangeError { get }
+}
+
+/// What a key holds.
+struct KeyState: Sendable {
+  /// As clients see it.
+  let value: ValueHead?
+  /// Why the value cannot be read. It can be replaced all the same.
+  let damage: Failure?
+
+  /// The condition that the key still holds this; nil if no condition names it.
+  var fence: Preconditions? {
+    guard let value else { return damage == nil ? Preconditions(holding: nil) : nil }
+    return value.checksum.map { Preconditions(holding: $0, version: value.upload) }
+  }
+}
+
+extension ValueService {
+  /// What a majority of its owners say of a key.
+  func state(of key: Key) async throws(ExchangeError) -> KeyState {
     do throws(ExchangeError) {
-      let present = try await values.head(record.key, consistency: .majority)
-      // It takes the place of the client's conditions, so these must hold for what it names.
-      if present == nil || present?.checksum != nil,
-        put.preconditions.evaluate((present?.whole ?? present)?.state, for: .put) == .proceed
-      {
-        condition = Preconditions(holding: present?.checksum)
-      }
+      let head = try await head(key, consistency: .majority)
+      return KeyState(value: head?.whole ?? head, damage: nil)
     } catch {
-      // No condition names a damaged value.
-      guard error.kind == .storeFailed else { throw told(error) }
+      guard case .refused(let failure) = error else { throw error }
+      if failure.kind == .storeFailed { return KeyState(value: nil, damage: failure) }
+      throw .refused(Failure(failure.kind, failure.message, outcome: WriteOutcome.none))
     }
-    try await change { record in (record.unchangedCondition, record.byteCount) = (condition.lines, put.valueBytes) }
+  }
+}
+
+/// The end of an upload, which a client repeats until it has an answer. `Completion` has the rules.
+extension PartUpload {
+  /// Returns once it is proved that the value was stored, by this request or an earlier one. Otherwise the parts stay.
+  mutating func complete(_ kind: inout some UploadKind, after earlier: CompletionAttempts? = nil)
+    async throws(ExchangeError)
+  {
+    var completion = Completion(
+      name: .random(in: 1 ... .max), after: earlier ?? record.attempts, restates: kind.restatesConditions)
+    var failure = ExchangeError.refused(overtaken)
+    while true {
+      switch completion.step {
+      case .look: completion.found(try kind.finding(try await values.state(of: record.key)))
+      case .save(let attempts): completion.saved(try await save(attempts))
+      case .write(let conditions):
+        do throws(ExchangeError) {
+          try await kind.store(&self, if: conditions, as: IdempotencyKey(record.handle))
+          completion.wrote(.stored)
+        } catch {
+          failure = error
+          completion.wrote(Completion.Written(error))
+        }
+      case .end(.stored): return
+      case .end(.failed): throw failure
+      case .end(.inDoubt): throw kind.doubt
+      case .end(.overtaken): throw .refused(overtaken)
+      }
+    }
   }
 
-  private mutating func commit(_ put: ValueRequest, _ sums: WholeDigests.Sums?) async throws(ExchangeError) -> Response
-  {
-    if record.phase != .listing, isBesideKey, isOneFile(record.offset) {
-      do throws(ExchangeError) { return try await commitFile(put) } catch {
-        // The parts are there, and can be the value without further room.
-        guard error.kind == .diskFull, PartSpread.isPossible(in: values.current.value),
-          record.offset > PartSize.splitBytesMin
-        else { throw error }
-      }
+  private mutating func save(_ attempts: CompletionAttempts) async throws(ExchangeError) -> Completion.Record {
+    let before = record
+    do throws(ExchangeError) { try await change { $0.attempts = attempts } } catch {
+      guard error.kind == .conflict else { throw error }
+      guard try await reload() else { return .gone }
     }
-    // Only the versions of the hosts matter now.
-    if spread == nil { _ = try await PartSpread(for: ValueRequest(.put, record.key), hosts, values.current.value) }
-    if record.phase != .listing {
-      for offset in stride(from: 0, to: record.offset, by: record.partBytes) { try await join(at: offset) }
+    if record.phase == .complete { return .complete }
+    // The request may know a checksum of the bytes. Only while an upload is open can others replace them.
+    return before.phase != .open || record.parts == before.parts ? .open(record.attempts) : .gone
+  }
+}
+
+extension Completion.Written {
+  fileprivate init(_ error: ExchangeError) {
+    guard case .refused(let failure) = error, failure.isFinal else {
+      self = .unknown
+      return
     }
-    return try await commitList(put, sums)
+    self = failure.kind == .preconditionFailed ? .refused : .failed
   }
 }

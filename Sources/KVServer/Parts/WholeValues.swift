@@ -71,7 +71,7 @@ final class WholeValues: ValueAnswering {
   /// The list that a key holds, and its head; nil if it holds none. Fails if that is not certain.
   func partList(of key: Key) async throws(ExchangeError) -> (list: PartList, head: ValueHead)? {
     var request = ValueRequest(.get, key)
-    request.consistency = .majority
+    (request.consistency, request.options.isInternal) = (.majority, true)
     // A list is sent whole whatever the range, and of any other value one byte is enough.
     request.options.range = "bytes=0-0"
     guard let answer = try await files.answerIfPresent(request), case .value(let head) = answer.response else {

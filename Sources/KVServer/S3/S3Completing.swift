@@ -1,3 +1,4 @@
+import KVCluster
 import KVCore
 import KVDialect
 import KVHTTP
@@ -5,17 +6,21 @@ import KVLinux
 import KVReplica
 import KVS3
 
-/// The end of an upload in parts: the owners of the object make it out of the parts, which lie beside each other on them.
+/// The end of a multipart upload: the owners of the object make it out of the parts, which lie beside each other on them.
 extension S3Gateway {
-  /// How often a completion begins anew because the object's key is being written by others.
-  private static let completionAttemptsMax = 16
-
   func completeUpload(
     _ id: String, _ exchange: S3Exchange, _ document: [UInt8], _ location: String
   ) async throws(ExchangeError) -> Response {
     let wanted = try refusing { () throws(S3Error) in try S3Completion(try XMLDocument.s3(document)) }
-    let object = try await completed(wanted, id, exchange)
-    // The object is made, whatever becomes of this: `forgetCompleted` tries again.
+    let object: S3Object
+    do throws(ExchangeError) { object = try await complete(wanted, id, exchange) } catch {
+      // Another request may have completed the upload, and removed its record or its parts.
+      guard case .refused = error, let present = try? await values.files.state(of: exchange.key),
+        let made = S3Object(present, madeBy: id)
+      else { throw error }
+      object = made
+    }
+    // The object is stored whatever becomes of this.
     _ = try? await values.delete(try Self.key(exchange.upload(id).name))
     let result = S3CompleteResult(
       location: location, bucket: exchange.bucket,
@@ -23,44 +28,44 @@ extension S3Gateway {
     return .xml(result.document)
   }
 
-  /// Removes the parts once the client has its answer. What cannot be removed expires like an unfinished upload.
-  func forgetCompleted(_ upload: S3UploadName) async { _ = try? await forget(upload, values.current.value) }
-
-  /// The object that the upload has become, by this request or an earlier one.
-  private func completed(
-    _ wanted: S3Completion, _ id: String, _ exchange: S3Exchange
-  ) async throws(ExchangeError) -> S3Object {
-    for _ in 0..<Self.completionAttemptsMax {
-      let begun = try await completionBegun(id, exchange)
-      if let object = try begun.object(exchange) { return object }
-      do throws(ExchangeError) {
-        if let object = try await complete(wanted, begun, exchange) { return object }
-      } catch {
-        // Another request may have removed the parts while this one was about to use them.
-        guard case .refused = error, let object = try await completionBegun(id, exchange).object(exchange) else {
-          throw error
-        }
-        return object
-      }
-    }
-    throw ExchangeError(S3Error(.slowDown, "the object is being written by others"))
+  /// Removes the parts once the client has its answer. What cannot be removed now is left to `UploadCollector`.
+  func forgetCompleted(_ name: S3UploadName) async {
+    if let address = name.address { try? await values.files.deleteAll(below: address.partPrefix) }
   }
 
-  /// Makes the object if its key still holds what it did; nil if it has been written meanwhile.
   private func complete(
-    _ wanted: S3Completion, _ begun: S3CompletionBegun, _ exchange: S3Exchange
-  ) async throws(ExchangeError) -> S3Object? {
-    let upload = try await self.upload(begun.id, exchange)
-    let present = try await allParts(of: exchange.upload(begun.id), exchange.cluster)
-    let parts = try refusing { () throws(S3Error) in
-      let parts = try Self.chosen(wanted, of: present)
-      let byteCount = parts.reduce(0) { $0 + $1.byteCount }
-      if let stated = exchange.head.fields["x-amz-mp-object-size"], Int(stated) != byteCount {
-        throw S3Error(.invalidRequest, "x-amz-mp-object-size: the parts have \(byteCount) bytes together")
-      }
-      return parts
+    _ wanted: S3Completion, _ id: String, _ exchange: S3Exchange
+  ) async throws(ExchangeError) -> S3Object {
+    let name = exchange.upload(id)
+    guard let address = name.address, var upload = try await PartUpload(at: address, values) else {
+      throw await noSuchUpload(exchange)
     }
-    return try await compose(parts, wanted, upload, begun, exchange)
+    let present = try await allParts(of: name, exchange.cluster)
+    let parts = try refusing { () throws(S3Error) in try Self.chosen(wanted, of: present, exchange.head) }
+    var kind = try await kind(of: upload, id, parts, wanted, exchange)
+    let wasBegunEarlier = upload.record.attempts.isEmpty && present.first?.number == 0
+    do throws(ExchangeError) {
+      try await upload.complete(&kind, after: wasBegunEarlier ? try await earlierAttempt(name) : nil)
+    } catch {
+      guard case .refused(upload.overtaken) = error else { throw error }
+      throw await overtaken(id, exchange)
+    }
+    guard let object = kind.object else { throw await noSuchUpload(exchange) }
+    return object
+  }
+
+  private func overtaken(_ id: String, _ exchange: S3Exchange) async -> ExchangeError {
+    do throws(ExchangeError) { _ = try await upload(id, exchange) } catch { return error }
+    return ExchangeError(S3Error(.slowDown, "other requests are completing the upload"))
+  }
+
+  /// An earlier release recorded its attempt as part 0, with the checksum and the second of what the key held.
+  private func earlierAttempt(_ name: S3UploadName) async throws(ExchangeError) -> CompletionAttempts? {
+    guard let record = try await values.head(try Self.key(name.part(0)), consistency: .majority) else { return nil }
+    let present = try await values.files.state(of: name.object)
+    let text = present.value.map { "\($0.checksum?.entityTag ?? ""),\($0.modifiedAt.secondsSince1970)" } ?? "nothing"
+    let fence = S3Properties(record.fields).replaced == text ? present.fence : nil
+    return CompletionAttempts(unknownUnder: fence ?? .never)
   }
 
   private func allParts(
@@ -68,7 +73,7 @@ extension S3Gateway {
   ) async throws(ExchangeError) -> [(number: Int, value: ListedValue)] {
     var all: [(number: Int, value: ListedValue)] = []
     while true {
-      let page = try await parts(of: upload, after: all.last?.number ?? 0, max: S3Completion.partsMax, cluster)
+      let page = try await parts(of: upload, after: all.last?.number ?? -1, max: S3Completion.partsMax, cluster)
       all += page.parts
       if !page.isTruncated || page.parts.isEmpty { return all }
     }
@@ -76,32 +81,34 @@ extension S3Gateway {
 
   /// The parts that the client names, if they have come as it says.
   private static func chosen(
-    _ wanted: S3Completion, of present: [(number: Int, value: ListedValue)]
+    _ wanted: S3Completion, of present: [(number: Int, value: ListedValue)], _ head: HTTPRequestHead
   ) throws(S3Error) -> [ListedValue] {
     let found = Dictionary(present) { first, _ in first }
     var parts: [ListedValue] = []
     for part in wanted.parts {
-      guard let value = found[part.number], value.s3Tag == part.tag else {
+      guard part.number > 0, let value = found[part.number], value.checksum != nil, value.s3Tag == part.tag else {
         throw S3Error(.invalidPart, "part \(part.number) has not come, or has another tag")
       }
       parts.append(value)
     }
     guard parts.dropLast().allSatisfy({ $0.byteCount >= partBytesMin }) else { throw S3Error(.entityTooSmall) }
+    let byteCount = parts.reduce(0) { $0 + $1.byteCount }
+    if let stated = head.fields["x-amz-mp-object-size"], Int(stated) != byteCount {
+      throw S3Error(.invalidRequest, "x-amz-mp-object-size: the parts have \(byteCount) bytes together")
+    }
     return parts
   }
 
   /// All parts but the last have so many bytes, as S3 demands.
   private static let partBytesMin = 5 << 20
 
-  /// Has the object made, and returns what it has become; nil if its key has been written meanwhile.
-  private func compose(
-    _ parts: [ListedValue], _ wanted: S3Completion, _ upload: ValueHead, _ begun: S3CompletionBegun,
-    _ exchange: S3Exchange
-  ) async throws(ExchangeError) -> S3Object? {
-    let conditions = try S3Condition(exchange.head).fields(given: begun.present)
+  /// The object that is to be made of the parts.
+  private func kind(
+    of upload: PartUpload, _ id: String, _ parts: [ListedValue], _ wanted: S3Completion, _ exchange: S3Exchange
+  ) async throws(ExchangeError) -> MultipartKind {
     let known = S3Properties(upload.fields)
     var properties = known
-    properties.uploadID = begun.id
+    properties.uploadID = id
     properties.tag = Self.tag(of: parts)
     (properties.partCount, properties.partSizes) = (parts.count, parts.map(\.byteCount))
     var digests: [StatedDigest.Algorithm] = []
@@ -121,27 +128,22 @@ extension S3Gateway {
     }
     var kept: HTTPFields = [:]
     upload.fields.append(to: &kept)
-    var request = try ValueRequest(storing: exchange.key, kept, properties, if: conditions, wanted: digests)
+    var request = try ValueRequest(storing: exchange.key, kept, properties, wanted: digests)
     request.options.isComposed = true
     if let stated { request.options.digests = [stated] }
-    if !begun.isRecorded, try await !record(properties, begun, exchange) { return nil }
-    do throws(ExchangeError) { _ = try await values.answer(request, bytes: Self.sources(parts)) } catch {
-      guard case .refused(let failure) = error else { throw error }
-      if try await isOvertaken(failure, begun, exchange) { return nil }
-      if stated != nil, failure.kind == .badRequest { throw ExchangeError(S3Error(.badDigest, failure.message)) }
-      throw error
-    }
-    // It may have been replaced already.
-    let made = try await values.head(exchange.key).map { S3Object($0) }
-    return made?.properties.uploadID == begun.id ? made : S3Object(properties, digests: nil, nil)
+    return MultipartKind(
+      values: values, id: id, request: request, sources: try Self.sources(parts), properties: properties,
+      condition: S3Condition(exchange.head))
   }
 
-  /// The values that another is to be made of, as the store wants them. Empty ones add nothing.
-  private static func sources(_ parts: [ListedValue]) -> [UInt8] {
-    parts.filter { $0.byteCount > 0 }.flatMap { part in
-      PercentCoding.encode(part.key)
-        + " \(part.checksum?.entityTag ?? "-") 0-\(part.byteCount - 1)\n".utf8
+  /// The values that another is to be made of. Empty ones add nothing.
+  private static func sources(_ parts: [ListedValue]) throws(ExchangeError) -> Composition {
+    var sources: [Composition.Part] = []
+    for part in parts where part.byteCount > 0 {
+      guard let checksum = part.checksum else { preconditionFailure("a part without a checksum is not chosen") }
+      sources.append(Composition.Part(of: try key(part.key), checksum, 0..<part.byteCount))
     }
+    return Composition(sources)
   }
 
   /// That of an object in parts: the MD5 of the parts' MD5s, and how many there are. A part without one has another checksum.

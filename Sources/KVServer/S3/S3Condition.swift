@@ -22,22 +22,22 @@ struct S3Condition {
     if ifMatch == nil, ifNoneMatch.map({ $0 == "*" }) ?? true {
       return ifNoneMatch == nil ? [:] : ["If-None-Match": "*"]
     }
-    return try fields(given: S3KeyState(value: try await values.head(key), damage: nil))
+    return try fields(given: KeyState(value: try await values.head(key), damage: nil))
   }
 
-  /// The fields of a request that writes only what is still in that state, or why it must not be made.
-  func fields(given present: S3KeyState) throws(ExchangeError) -> HTTPFields {
-    if isEmpty { return present.condition }
+  /// The fields of a request that writes only over the bytes of that state, if the client has conditions; or why it must not be made.
+  func fields(given present: KeyState) throws(ExchangeError) -> HTTPFields {
+    if isEmpty { return [:] }
     if let damage = present.damage { throw .refused(damage) }
     guard let value = present.value else {
       // S3 says so where it would otherwise be a condition that does not hold.
       if ifMatch != nil { throw ExchangeError(S3Error(.noSuchKey)) }
-      return present.condition
+      return ["If-None-Match": "*"]
     }
     let tag = S3Object(value).tag
     if let ifMatch, !Self.names(ifMatch, tag) { throw ExchangeError(S3Error(.preconditionFailed)) }
     if let ifNoneMatch, Self.names(ifNoneMatch, tag) { throw ExchangeError(S3Error(.preconditionFailed)) }
-    return present.condition
+    return ["If-Match": value.checksum.map { "\"\($0.entityTag)\"" } ?? "*"]
   }
 
   private static func names(_ condition: String, _ tag: String) -> Bool {

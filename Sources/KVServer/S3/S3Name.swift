@@ -49,7 +49,7 @@ struct S3UploadName: Sendable {
   /// Those of the uploads of a bucket begin so, in the order of the objects' keys.
   static func all(in bucket: String) -> [UInt8] { all + "\(bucket)/".utf8 }
 
-  /// The upload itself: an empty value, with the fields that the object will have.
+  /// Its record, with the fields that the object will have.
   var name: [UInt8] { Self.all(in: bucket) + objectKey + [Self.separator] + id.utf8 }
 
   /// The first name that comes behind all uploads of the object.
@@ -69,9 +69,18 @@ struct S3UploadName: Sendable {
     return parts + String(repeating: "0", count: max(0, Self.partDigits - digits.count)).utf8 + digits.utf8
   }
 
-  /// The record of a completion that has begun: no part has the number 0. What lies here when the upload is gone expires with
-  /// the parts.
-  var completion: [UInt8] { part(0) }
+  /// Where its record and its parts are; nil if there can be no such upload.
+  var address: UploadAddress? {
+    guard isPossible, let handle = UploadHandle(Array(id.utf8.suffix(Self.handleDigits))[...]),
+      let record = try? Key(name)
+    else { return nil }
+    return UploadAddress(handle: handle, key: object, recordKey: record, partPrefix: parts, isMultipart: true)
+  }
+
+  /// When it began: its identifier starts with the milliseconds since 1970.
+  var begunAt: HTTPDate? {
+    Int(id.prefix(16), radix: 16).map { HTTPDate(secondsSince1970: $0 / 1000) }
+  }
 
   /// Whether there can be an upload of that identifier, which a client says.
   var isPossible: Bool {
@@ -84,4 +93,5 @@ struct S3UploadName: Sendable {
   }
 
   private static let partDigits = 5
+  private static let handleDigits = 24
 }

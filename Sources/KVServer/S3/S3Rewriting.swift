@@ -83,9 +83,10 @@ extension S3Gateway {
 }
 
 extension HTTPFields {
-  /// Has a change made only if a value is still the same: what another client has stored meanwhile stays.
+  /// Has a change made only if a value is still that version: what another client has stored meanwhile stays.
   mutating func demand(_ value: ValueHead) {
-    guard !contains("If-Match"), let checksum = value.checksum else { return }
-    append("If-Match", "\"\(checksum.entityTag)\"")
+    guard let checksum = value.checksum else { return }
+    if !contains("If-Match") { append("If-Match", "\"\(checksum.entityTag)\"") }
+    if let version = value.upload { replace(Preconditions.versionField, by: version.text) }
   }
 }

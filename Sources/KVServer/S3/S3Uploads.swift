@@ -4,8 +4,8 @@ import KVLinux
 import KVReplica
 import KVS3
 
-/// Uploads of objects in parts, from their beginning to their end. An upload that has begun is an empty value, with which
-/// lies what the object will have.
+/// Uploads of objects in parts, from their beginning to their end. The record of an upload has the fields that
+/// the object will have.
 extension S3Gateway {
   func createUpload(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
     // By time, so that those of one object are in the order in which they began.
@@ -40,8 +40,13 @@ extension S3Gateway {
   func upload(_ id: String, _ exchange: S3Exchange) async throws(ExchangeError) -> ValueHead {
     let name = exchange.upload(id)
     if name.isPossible, let upload = try await head(name.name) { return upload }
-    try await bucket(exchange)
-    throw ExchangeError(S3Error(.noSuchUpload))
+    throw await noSuchUpload(exchange)
+  }
+
+  /// Why an upload is not found: there may be no bucket.
+  func noSuchUpload(_ exchange: S3Exchange) async -> ExchangeError {
+    do throws(ExchangeError) { try await bucket(exchange) } catch { return error }
+    return ExchangeError(S3Error(.noSuchUpload))
   }
 
   /// A token that can only add must not change or end an upload that another token has begun.
@@ -72,7 +77,7 @@ extension S3Gateway {
     let entries = page.entries.prefix(listing.max)
     let uploads = entries.compactMap { entry -> S3Upload? in
       guard case .value(let value) = entry, let name = S3UploadName(parsing: value.key) else { return nil }
-      return S3Upload(key: name.objectKey, id: name.id, begun: value.modifiedAt, owner: owner)
+      return S3Upload(key: name.objectKey, id: name.id, begun: name.begunAt ?? value.modifiedAt, owner: owner)
     }
     let prefixes = entries.compactMap { entry -> [UInt8]? in
       if case .group(let name) = entry { Array(name.dropFirst(all.count)) } else { nil }
@@ -95,7 +100,8 @@ extension S3Gateway {
       of: exchange.upload(listing.uploadID), after: listing.afterPart, max: listing.max, exchange.cluster)
     let properties = S3Properties(begun.fields)
     let details = S3Upload(
-      key: exchange.objectKey, id: listing.uploadID, begun: begun.modifiedAt, owner: exchange.owner(properties),
+      key: exchange.objectKey, id: listing.uploadID,
+      begun: exchange.upload(listing.uploadID).begunAt ?? begun.modifiedAt, owner: exchange.owner(properties),
       checksum: properties.checksum.map { ($0.algorithm, $0.kind) })
     var known = [S3Checksum?](repeating: nil, count: page.parts.count)
     if let algorithm = properties.checksum?.algorithm {
@@ -126,22 +132,15 @@ extension S3Gateway {
 
   func abortUpload(_ id: String, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
     _ = try await upload(id, exchange)
-    try await forget(exchange.upload(id), exchange.cluster)
+    try await forget(exchange.upload(id))
     return .written(HTTPResponseHead(status: 204), [])
   }
 
-  /// Removes an upload: its parts, then its own record, by which the parts are found, and last the record of its completion, by
-  /// which a repeated completion is recognised. False if another request has removed it.
+  /// Removes an upload. The record goes first: a completion that is refused for a missing part must find that it has ended.
   @discardableResult
-  func forget(_ upload: S3UploadName, _ cluster: Cluster) async throws(ExchangeError) -> Bool {
-    while true {
-      let page = try await parts(of: upload, max: S3PartListing.partsMax, cluster)
-      try await values.files.deleteNeighbours(
-        page.parts.map { part throws(ExchangeError) in try Self.key(part.value.key) })
-      if page.isTruncated { continue }
-      let wasThere = try await values.delete(try Self.key(upload.name))
-      try await values.delete(try Self.key(upload.completion))
-      return wasThere
-    }
+  func forget(_ upload: S3UploadName) async throws(ExchangeError) -> Bool {
+    let wasThere = try await values.delete(try Self.key(upload.name))
+    try await values.files.deleteAll(below: upload.parts)
+    return wasThere
   }
 }

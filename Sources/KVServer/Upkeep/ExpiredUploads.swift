@@ -16,7 +16,7 @@ struct ExpiredUploads: Worker {
   mutating func step() async {
     let cluster = current.value
     await forEachExpired(S3UploadName.all, cluster) { name in
-      guard let upload = S3UploadName(parsing: name), (try? await s3.forget(upload, cluster)) == true else { return }
+      guard let upload = S3UploadName(parsing: name), (try? await s3.forget(upload)) == true else { return }
       count(upload.object)
     }
     await forEachExpired(S3UploadName.allParts, cluster) { name in
@@ -29,7 +29,7 @@ struct ExpiredUploads: Worker {
 
   private func endUpload(recordedAt key: Key) async {
     // The copy that was listed may be out of date.
-    guard let upload = try? await PartUpload(recordedAt: key, s3.values.files, s3.values.hosts),
+    guard let upload = try? await PartUpload(recordedAt: key, nil, s3.values.files, s3.values.hosts),
       isExpired(upload.changedAt, current.value),
       (try? await upload.end()) == true, upload.record.phase != .complete
     else { return }

@@ -58,7 +58,7 @@ struct PartSweeper: Worker {
     switch question {
     case .record:
       let recordKey = UploadRecord.key(of: upload, at: key.slot)
-      return .record(try await PartUpload(recordedAt: recordKey, values.files, values.hosts)?.record)
+      return .record(try await PartUpload(recordedAt: recordKey, nil, values.files, values.hosts)?.record)
     case .key:
       if let list = try await values.partList(of: key)?.list { return .key(list) }
       return .key(try await unlabelledList(of: key))

@@ -4,8 +4,20 @@ import KVReplica
 
 /// Deletes many values that have the same owners, such as the parts of an upload, without a request for each.
 extension ValueService {
+  /// Deletes all keys with a prefix. Fails unless all that were listed are gone.
+  func deleteAll(below prefix: [UInt8]) async throws(ExchangeError) {
+    var request = ListRequest(prefix: prefix)
+    while true {
+      let page = try await list(request, current.value)
+      let keys = page.entries.compactMap { if case .value(let value) = $0 { try? Key(value.key) } else { nil } }
+      if keys.first?.namedSlot == nil { try await deleteEach(keys) } else { try await deleteNeighbours(keys) }
+      guard let next = page.next else { return }
+      request.from = next
+    }
+  }
+
   /// Deletes keys of one slot. Their first owner is sent them in batches.
-  func deleteNeighbours(_ keys: [Key]) async throws(ExchangeError) {
+  private func deleteNeighbours(_ keys: [Key]) async throws(ExchangeError) {
     var rest = keys[...]
     while let slot = rest.first?.slot {
       let (cluster, batch) = (current.value, Array(rest.prefix(ReadQuestion.countMax)))

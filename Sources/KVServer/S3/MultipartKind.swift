@@ -1,0 +1,55 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVReplica
+import KVS3
+
+/// How a multipart upload becomes an object.
+struct MultipartKind: UploadKind {
+  let values: WholeValues
+  let id: String
+  let request: ValueRequest
+  let sources: Composition
+  let properties: S3Properties
+  let condition: S3Condition
+  /// The object, once it is known to have been made.
+  var object: S3Object?
+
+  var restatesConditions: Bool { !condition.isEmpty }
+
+  mutating func finding(_ present: KeyState) throws(ExchangeError) -> Completion.Finding {
+    object = S3Object(present, madeBy: id)
+    if object != nil { return .result }
+    return .other(fence: present.fence, conditions: try Preconditions(s3: try condition.fields(given: present)))
+  }
+
+  mutating func store(
+    _ upload: inout PartUpload, if conditions: Preconditions, as key: IdempotencyKey
+  ) async throws(ExchangeError) {
+    var request = request
+    (request.preconditions, request.options.idempotencyKey) = (conditions, key)
+    let response: Response
+    do throws(ExchangeError) { response = try await values.answer(request, bytes: sources.written).response } catch {
+      guard case .refused(let failure) = error, failure.kind == .badRequest, !request.options.digests.isEmpty else {
+        throw error
+      }
+      throw ExchangeError(S3Error(.badDigest, failure.message))
+    }
+    guard case .stored(_, let checksum, _, let digests) = response else { throw .broken(reason: "nothing was stored") }
+    object = S3Object(properties, digests: digests, checksum)
+  }
+
+  var doubt: ExchangeError {
+    let reason = "an earlier request may have completed the upload, and the object has been written or deleted since"
+    return ExchangeError(
+      S3Error(.operationAborted, "\(reason); to store it all the same, repeat with If-Match or If-None-Match"))
+  }
+}
+
+extension S3Object {
+  /// Nil unless that upload has made the key's value.
+  init?(_ present: KeyState, madeBy upload: String) {
+    guard let value = present.value, S3Properties(value.fields).uploadID == upload else { return nil }
+    self.init(value)
+  }
+}

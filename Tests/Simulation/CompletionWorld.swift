@@ -1,0 +1,119 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import SimulationSupport
+
+/// One upload that several requests complete, while other clients write and delete its key.
+///
+/// The key and the record are registers, as in `PartsWorld`. Requests die at any step, answers get lost, and a write may take effect
+/// long after its request has gone. Other clients store only two different values, so that the same bytes come again.
+final class CompletionWorld {
+  private static let faultsUntil = 100.0
+  private static let uploadBytes = ValueChecksum(high: 0, low: 0)
+
+  private(set) var counts = Counts()
+  private let rules: CompletionRules
+  private var random: Randomness
+  private var agenda = Agenda()
+  private var now = 0.0
+  private var verdict: String?
+  private var value: ValueState?
+  private var versionCount: UInt64 = 0
+  private var attempts = CompletionAttempts()
+  private var isComplete = false
+  /// Whether the upload was stored, and each time over no value. Absence has no version, so that this can happen twice.
+  private var wasStoredOverNothing: Bool?
+  private var nameCount: UInt64 = 0
+
+  init(seed: UInt64, rules: CompletionRules) {
+    (self.rules, random) = (rules, Randomness(seed: seed))
+  }
+
+  /// Whether the world went well; nil, or what went wrong.
+  func run() -> String? {
+    if random.chance(0.8) { store(otherBytes()) }
+    for _ in 0..<random.pick([1, 2, 4]) { after(random.ticks(0...Self.faultsUntil / 2)) { self.begin() } }
+    for _ in 0..<random.pick([1, 4, 16]) { after(random.ticks(0...Self.faultsUntil)) { self.writeOther() } }
+    while verdict == nil, let (time, event) = agenda.next(), case .any(let body) = event {
+      now = time
+      body()
+    }
+    agenda = Agenda()
+    return verdict
+  }
+
+  private func after(_ delay: Double, _ body: @escaping () -> Void) { agenda.add(.any(body), at: now + delay) }
+
+  private func fails(_ probability: Double) -> Bool { now < Self.faultsUntil && random.chance(probability) }
+
+  private func soon(_ body: @escaping () -> Void) { after(random.ticks(fails(0.1) ? 0...40 : 0...3), body) }
+
+  private func otherBytes() -> ValueChecksum { ValueChecksum(high: 1, low: UInt64(random.below(2))) }
+
+  private func writeOther() { if random.chance(0.2) { value = nil } else { store(otherBytes()) } }
+
+  private func store(_ checksum: ValueChecksum) {
+    versionCount += 1
+    let version = UploadID(member: Member(1), counter: versionCount)
+    value = ValueState(checksum: checksum, modifiedAt: HTTPDate(secondsSince1970: 0), version: version)
+  }
+
+  private func begin() {
+    guard !isComplete else { return }
+    nameCount += 1
+    counts[.operations] += 1
+    drive(Completion(name: nameCount, after: attempts, restates: false, rules: rules), knowing: attempts)
+  }
+
+  /// Carries out the next step of a request, which has last seen those attempts in the record.
+  private func drive(_ completion: Completion, knowing known: CompletionAttempts) {
+    if fails(0.05) { return counts[.kills] += 1 }
+    soon { [self] in
+      var (completion, known) = (completion, known)
+      switch completion.step {
+      case .look: completion.found(finding())
+      case .save(let next):
+        if attempts == known { attempts = next }
+        known = attempts
+        completion.saved(isComplete ? .complete : .open(attempts))
+      case .write(let conditions):
+        let isHeard = !fails(0.3)
+        if !isHeard { after(random.ticks(0...40)) { [self] in _ = write(if: conditions) } }
+        completion.wrote(isHeard ? write(if: conditions) : .unknown)
+      case .end(let outcome): return end(outcome)
+      }
+      drive(completion, knowing: known)
+    }
+  }
+
+  private func finding() -> Completion.Finding {
+    // Only objects of S3 say which upload has made them.
+    if value?.checksum == Self.uploadBytes, random.chance(0.5) { return .result }
+    let version = rules.contains(.comparesVersions) ? value?.version : nil
+    let fence = Preconditions(holding: value?.checksum, version: version)
+    return .other(fence: fails(0.05) ? nil : fence, conditions: Preconditions())
+  }
+
+  private func write(if conditions: Preconditions) -> Completion.Written {
+    // The owners recognise the idempotency key.
+    if value?.checksum == Self.uploadBytes { return .stored }
+    if fails(0.05) { return .failed }
+    guard conditions.evaluate(value, for: .put) == .proceed else { return .refused }
+    if let wasStoredOverNothing, !wasStoredOverNothing || value != nil { verdict = "the value was stored twice" }
+    wasStoredOverNothing = value == nil
+    store(Self.uploadBytes)
+    counts[.writes] += 1
+    return .stored
+  }
+
+  private func end(_ outcome: Completion.Outcome) {
+    if outcome == .stored {
+      if wasStoredOverNothing == nil { verdict = "success was answered for a value that was never stored" }
+      if !fails(0.2) { isComplete = true }
+    } else if outcome == .inDoubt, nameCount == 1 {
+      verdict = "the only request is in doubt about itself"
+    } else if now < Self.faultsUntil {
+      soon { [self] in begin() }
+    }
+  }
+}
