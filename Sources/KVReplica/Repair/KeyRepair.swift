@@ -74,6 +74,9 @@ package struct KeyRepair: Sendable {
           await teach(held, key, to: behind, layout)
           toldOthers = true
         }
+      // Restored owners get their votes one after the other, and the last one may have the newest value.
+      case .unsettled where !reading.silent.isEmpty && acceptors.layouts.needsComparison:
+        return .waiting(for: reading.silent)
       case .unsettled:
         if let failure = await settle(key, layout, own, reading, isFirst: attempt == 1, &fetched) { trouble = failure }
       case .unavailable: return .waiting(for: reading.silent)
