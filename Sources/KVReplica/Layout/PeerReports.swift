@@ -165,6 +165,9 @@ package final class PeerReports: Sendable {
   /// All that was ever heard, the latest word first.
   package var all: [Heard] { state.withLock { $0.heard.values.sorted { $0.at > $1.at } } }
 
+  /// The processes that were heard of last. They change if a host restarts.
+  package var processes: Set<UInt64> { state.withLock { Set($0.heard.values.map(\.hello.process)) } }
+
   /// Hosts that were heard of lately and have forgotten votes.
   var putBackNames: [String] {
     let now = Instant.now
