@@ -69,13 +69,15 @@ extension PartsReport {
 
   private static let pause = Duration.milliseconds(100)
 
-  /// Has the node that serves a data directory look for the parts of its lists now.
+  /// Has the node that serves a data directory take note of `quarantine/` and look for the parts of its lists now.
   package static func request(inDataDirectory path: String, within patience: Duration) async throws(Unavailable)
     -> PartsReport
   {
     let start = Instant.now
     do throws(SystemError) {
       let root = try Directory(path: path)
+      // A check that runs beside this one asks again.
+      defer { for name in [requestName, name] { _ = try? root.existing(StoreName.staging).removeFile(name) } }
       // A node holds an exclusive lock on its data directory.
       while try root.withSharedLock(waiting: false, {}) == nil {
         let staging = try root.existing(StoreName.staging)

@@ -1,4 +1,5 @@
 import KVCore
+import KVHTTP
 import KVLinux
 
 /// The directory that damaged values are moved to. docs/value-format.md specifies its names.
@@ -127,19 +128,33 @@ package struct Quarantine: ~Copyable, Sendable {
 
 extension Store {
   /// Whether a mark is in the place of a key's value.
-  package func isQuarantined(_ key: Key) async -> Bool {
-    await perform {
-      guard let place = try? openPlace(of: key), let file = try? place.directory.openFile(place.path.fileName) else {
-        return false
-      }
-      return (try? Quarantine.markedName(file, file.status())) != nil
-    }
+  package func isQuarantined(_ key: Key) async -> Bool { await perform { mark(of: key) != nil } }
+
+  private func mark(of key: Key) -> File.Status? {
+    guard let place = try? openPlace(of: key), let file = try? place.directory.openFile(place.path.fileName),
+      let status = try? file.status(), (try? Quarantine.markedName(file, status)) != nil
+    else { return nil }
+    return status
   }
 
-  /// The fields of a file in quarantine; nil if it has none, or they cannot be read.
-  package func fields(ofQuarantined name: String) -> ValueFields? {
-    guard let file = try? layout.quarantine.openFile(name) else { return nil }
-    return try? ValueFields.read(file)
+  /// Has listings show the value of a file in quarantine as damaged, without waiting until the index is rebuilt. If the file is a
+  /// part, returns the key of its value.
+  package func noteQuarantined(_ name: String) -> Key? {
+    guard let key = try? MovedKey.read(of: name, in: layout.quarantine) else { return nil }
+    locks.withLock(for: key) {
+      guard let mark = mark(of: key) else { return }
+      let modifiedAt = HTTPDate(nanosecondsSince1970: mark.modifiedAtNanoseconds)
+      index.note(key.bytes, ListedValue(damaged: key.bytes, byteCount: 0, modifiedAt: modifiedAt))
+    }
+    guard key.isPart, let file = try? layout.quarantine.openFile(name) else { return nil }
+    return try? ValueFields.read(file)?.valueKey
+  }
+
+  /// The same for all files in quarantine.
+  package func noteAllQuarantined() async -> [Key] {
+    await perform {
+      ((try? layout.quarantine.names()) ?? []).filter { !MovedKey.isOwnFile($0) }.compactMap(noteQuarantined)
+    }
   }
 }
 

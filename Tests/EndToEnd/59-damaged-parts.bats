@@ -110,7 +110,7 @@ is_mended() {
   rm "$part"
   quarantine 2 "$(value_file "$same" "${same/\//%2F}")"
   quarantine 1 "$(value_file "$other" "${other/\//%2F}")"
-  eventually 30 is_listed_as_damaged true "$same"
+  is_listed_as_damaged true "$same"
   echo older >"source/${other#films/}"
   ends_with 5 kvctl adopt source films
   assert_matches "'$other': the cluster has a damaged value that may be another" "$stderr"
@@ -156,7 +156,7 @@ leaves() {
   kvctl check
   choose_part
   quarantine "$host" "$part"
-  eventually 30 is_listed_as_damaged true "$key"
+  is_listed_as_damaged true "$key"
   leaves "$host"
   eventually 30 is_listed_as_damaged true "$key"
   [[ -n $(find "$CLUSTER/node$host/quarantine" -size +0) ]]

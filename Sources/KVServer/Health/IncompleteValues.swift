@@ -1,5 +1,6 @@
 import KVCore
 import KVStore
+import Logging
 import Synchronization
 
 /// The values that are known to lack a part, of those whose lists are on this host; and the keys that are suspected of it.
@@ -14,21 +15,17 @@ final class IncompleteValues: Sendable {
     let offset: Int
   }
 
-  /// Where a suspicion comes from.
-  enum Source: Sendable {
-    /// This host has seen the part fail, and the key's owners are still to be told.
-    case own
-    case peer
-  }
-
   static let suspectsMax = 1000
 
   private struct State {
     var findings: [Key: Finding] = [:]
-    var suspects: [Key: Source] = [:]
+    var suspects: Set<Key> = []
   }
 
   private let state = Mutex(State())
+  private let logger: Logger?
+
+  init(logger: Logger? = nil) { self.logger = logger }
 
   /// All that are known.
   var findings: [Key: Finding] { state.withLock { $0.findings } }
@@ -39,30 +36,29 @@ final class IncompleteValues: Sendable {
   /// What is known of a key.
   func finding(of key: Key) -> Finding? { state.withLock { $0.findings[key] } }
 
-  /// Notes that a key's value lacks a part. False if there is no room for another one.
-  func add(_ finding: Finding, of key: Key) -> Bool {
-    state.withLock { state in
+  /// Notes that a key's value lacks a part, if there is room for another one.
+  func add(_ finding: Finding, of key: Key) {
+    let isNew = state.withLock { state in
       guard state.findings.count < PartsReport.gapsMax || state.findings[key] != nil else { return false }
-      state.findings[key] = finding
-      return true
+      return state.findings.updateValue(finding, forKey: key) != finding
     }
+    guard isNew else { return }
+    logger?.error(
+      "a value lacks a part: store it again, or delete it", metadata: ["key": "\(key)", "offset": "\(finding.offset)"])
   }
 
   /// Notes that a key's value is whole, or no longer here.
   func remove(_ key: Key) { state.withLock { $0.findings[key] = nil } }
 
   /// Has a key's parts looked for soon. If too many wait, it is left to the next check.
-  func suspect(_ key: Key, by source: Source) {
-    state.withLock { state in
-      guard state.suspects.count < Self.suspectsMax, state.suspects[key] != .own else { return }
-      state.suspects[key] = source
-    }
+  func suspect(_ key: Key) {
+    state.withLock { if $0.suspects.count < Self.suspectsMax { $0.suspects.insert(key) } }
   }
 
   /// The keys that have been suspected since the last call.
-  func takeSuspects() -> [Key: Source] {
+  func takeSuspects() -> Set<Key> {
     state.withLock { state in
-      defer { state.suspects = [:] }
+      defer { state.suspects = [] }
       return state.suspects
     }
   }

@@ -27,7 +27,7 @@ struct NodeParts: Sendable {
   let joining = JoiningRecord()
   private let startedAt = Instant.now
   private let stranded = StrandedValues()
-  private let incomplete = IncompleteValues()
+  private let incomplete: IncompleteValues
   private let growth = GrowthRecord()
   private let lastCheck: LastCheck
   private let history: History
@@ -50,6 +50,7 @@ struct NodeParts: Sendable {
     replica = try Replica(store, current, stranded, joining, peers, metrics, executors, logger)
     lastCheck = LastCheck(stateDirectory: stateDirectory)
     history = History(metrics)
+    incomplete = IncompleteValues(logger: logger)
   }
 
   private static func store(

@@ -35,7 +35,7 @@ final class RequestHandler: Sendable {
     case .upload(let request): return try await uploads.answer(request, cluster, &body)
     case .node(.parts(let key), let mark):
       // A node asks only to report that it has seen one of the parts fail.
-      if mark != nil { values.files.listing.incomplete.suspect(key, by: .peer) }
+      if mark != nil { try await values.examineForPeer(key) }
       return try await parts(of: key)
     case .list(let request):
       let page = try await values.list(request, cluster).written(as: request.format)

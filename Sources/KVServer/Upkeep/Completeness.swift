@@ -14,8 +14,25 @@ extension WholeValues {
   /// So many parts are asked for before the answers are looked at.
   private static let partsAtOnce = 64
 
+  /// Looks for the parts of a key's value, and notes what is found if this host has the list.
+  func examine(_ key: Key) async -> Completeness {
+    let (completeness, incomplete) = (await completeness(of: key), files.listing.incomplete)
+    switch completeness {
+    case .complete: incomplete.remove(key)
+    case .incomplete(let finding): if current.value.topology.owns(key.slot) { incomplete.add(finding, of: key) }
+    case .unanswered: break
+    }
+    return completeness
+  }
+
+  /// The same for a host that has seen one of the parts fail. Fails if that host is to ask again.
+  func examineForPeer(_ key: Key) async throws(ExchangeError) {
+    guard files.listing.incomplete.finding(of: key) == nil, await examine(key) == .unanswered else { return }
+    throw .refused(Failure(.unavailable, "PARTS \(key): not all hosts with its parts answer"))
+  }
+
   /// Asks the owners of each part for its head. No byte of a part is read: the check of its own host does that.
-  func completeness(of key: Key) async -> Completeness {
+  private func completeness(of key: Key) async -> Completeness {
     do throws(ExchangeError) {
       guard let (list, head) = try await partList(of: key) else { return .complete }
       var isAnswered = true

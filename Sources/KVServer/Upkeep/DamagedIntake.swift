@@ -13,7 +13,7 @@ extension Intake {
   func complete(
     _ key: Key, from value: borrowing StoredValue, _ checksum: ValueChecksum
   ) async throws(ExchangeError) -> Outcome {
-    switch await values.completeness(of: key) {
+    switch await values.examine(key) {
     case .complete: return .taken
     case .unanswered: return .obstructed("not all hosts with parts of '\(key)' answer")
     case .incomplete: return try await replace(key, by: value, if: ["If-Match": "\"\(checksum.entityTag)\""])

@@ -48,8 +48,10 @@ struct PartListCheck: Worker {
 
   mutating func step() async {
     await forgetReplaced()
-    for (key, source) in incomplete.takeSuspects() { await examine(key, source) }
-    let isRequested = await store.isPartsReportRequested()
+    let (start, isRequested) = (Instant.now, await store.isPartsReportRequested())
+    // Once a check has ended, listings show what it has moved to quarantine.
+    let quarantined = isRequested ? await store.noteAllQuarantined() : []
+    for key in incomplete.takeSuspects().union(quarantined) { await examine(key) }
     let layout = values.current.value.topology.layout
     let now = Circumstances(layoutVersion: layout?.version, processes: layouts.heard.processes)
     // While values move, the layout changes all the time.
@@ -57,7 +59,7 @@ struct PartListCheck: Worker {
     let isDue = hasChanged || retryAt.map { $0 <= .now } == true
     guard isRequested || isDue && Instant.now >= earliestPass else { return }
     if hasChanged { (checkedIn, retryPause) = (now, Self.retryPauses.lowerBound) }
-    guard let report = await pass(), isRequested else { return }
+    guard let report = await pass(since: start), isRequested else { return }
     do throws(SystemError) { try await store.publish(report) } catch {
       let text = "kvctl check cannot be told which values lack a part: \(error)"
       if trouble.note(text, at: .now) { logger.warning("\(text)") }
@@ -67,8 +69,7 @@ struct PartListCheck: Worker {
   // MARK: All lists
 
   /// Nil if the lists cannot be found now.
-  private mutating func pass() async -> PartsReport? {
-    let start = Instant.now
+  private mutating func pass(since start: Instant) async -> PartsReport? {
     for key in untold where await tellOwners(of: key) { untold.remove(key) }
     let report = try? await checkLists(PartsReport(begunAt: start))
     earliestPass = .after(Instant.now.since(start) * 9)
@@ -90,7 +91,7 @@ struct PartListCheck: Worker {
         guard value.isDamaged || PartListLabel(parsing: value.contentType) != nil, let key = try? Key(value.key),
           !value.isDamaged || incomplete.finding(of: key) != nil
         else { continue }
-        switch await check(key) {
+        switch await values.examine(key) {
         case .complete: break
         case .incomplete: report.furtherCount += incomplete.finding(of: key) == nil ? 1 : 0
         case .unanswered: report.unansweredCount += incomplete.finding(of: key) == nil ? 1 : 0
@@ -105,27 +106,12 @@ struct PartListCheck: Worker {
 
   // MARK: One list
 
-  /// Looks for the parts of a key's value, and notes what is found.
-  private func check(_ key: Key) async -> Completeness {
-    let completeness = await values.completeness(of: key)
-    switch completeness {
-    case .complete: incomplete.remove(key)
-    case .unanswered: break
-    case .incomplete(let finding):
-      guard incomplete.finding(of: key) != finding, incomplete.add(finding, of: key) else { break }
-      logger.error(
-        "a value lacks a part: store it again, or delete it",
-        metadata: ["key": "\(key)", "offset": "\(finding.offset)"])
-    }
-    return completeness
-  }
-
-  private mutating func examine(_ key: Key, _ source: IncompleteValues.Source) async {
+  private mutating func examine(_ key: Key) async {
     var isDone = true
     if values.current.value.topology.owns(key.slot), incomplete.finding(of: key) == nil {
-      isDone = await check(key) == .complete
+      isDone = await values.examine(key) == .complete
     }
-    if source == .own, await !tellOwners(of: key) {
+    if await !tellOwners(of: key) {
       if untold.count < IncompleteValues.suspectsMax { untold.insert(key) }
       isDone = false
     }
@@ -134,7 +120,7 @@ struct PartListCheck: Worker {
     retryAt = min(retryAt ?? .after(retryPause), .after(retryPause))
   }
 
-  /// Has the other owners of a key suspect it. False if one cannot be reached.
+  /// Has the other owners of a key look for its parts. False if one cannot do so now.
   private func tellOwners(of key: Key) async -> Bool {
     let cluster = values.current.value
     let topology = cluster.topology
@@ -162,7 +148,7 @@ struct PartListCheck: Worker {
       guard let finding = incomplete.finding(of: key), head == nil || head?.checksum != finding.list else { continue }
       incomplete.remove(key)
       // It may be the same list, of which a checksum has been recorded since.
-      if head?.isPartList == true { incomplete.suspect(key, by: .peer) }
+      if head?.isPartList == true { incomplete.suspect(key) }
     }
   }
 }

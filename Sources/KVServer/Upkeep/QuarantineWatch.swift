@@ -91,7 +91,7 @@ struct QuarantineWatch: Worker {
     guard let key = key(of: name) else { return }
     store.usage.noteChange(shard: key.slot.group)
     damaged(key)
-    if key.isPart, let valueKey = store.fields(ofQuarantined: name)?.valueKey { incomplete.suspect(valueKey, by: .own) }
+    if let valueKey = store.noteQuarantined(name) { incomplete.suspect(valueKey) }
   }
 
   private func tell(_ names: [String]) {

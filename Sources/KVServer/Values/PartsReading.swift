@@ -54,12 +54,12 @@ final class PartsReading: Sendable {
     let answer: Answer?
     do throws(ExchangeError) { answer = try await values.answerIfPresent(request) } catch {
       guard case .refused(let failure) = error else { throw error }
-      if failure.kind == .storeFailed { values.listing.incomplete.suspect(key, by: .own) }
+      if failure.kind == .storeFailed { values.listing.incomplete.suspect(key) }
       throw .refused(Failure(failure.kind, "\(what) cannot be read: \(failure.message)"))
     }
     guard let answer, case .value(let head) = answer.response, head.offsets == inPart, part.isDescribed(by: head)
     else {
-      values.listing.incomplete.suspect(key, by: .own)
+      values.listing.incomplete.suspect(key)
       throw .refused(Failure(.storeFailed, "\(what) is missing; kvctl where names its hosts"))
     }
     return answer.value

@@ -58,7 +58,12 @@ struct Check: ParsableCommand {
     do throws(CancellationError) { summary = try await scrub.run(tell) } catch {
       throw CommandError(.failure, "CHECK: cancelled")
     }
-    if summary.lists > 0 { await checkParts(path, &summary, tell) }
+    if summary.lists > 0 {
+      await checkParts(path, &summary, tell)
+    } else if summary.quarantined > 0 {
+      // A sync that follows must not find these values unchanged. If the node does not answer, it notices by itself.
+      _ = try? await PartsReport.request(inDataDirectory: path, within: .seconds(10))
+    }
     let stranded = stranded(path, configuration)
     let text =
       isJSON ? CheckText.json(summary, events, stranded) : CheckText.summary(summary) + CheckText.line(stranded)
