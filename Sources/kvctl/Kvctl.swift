@@ -19,7 +19,7 @@ struct Kvctl: ParsableCommand {
     subcommands: [
       Put.self, Get.self, Cat.self, Sync.self, Copy.self, Move.self, Delete.self, Stat.self, List.self, DiskUsage.self,
       Where.self, Status.self, LayoutCommand.self, TokenCommand.self, CertificateCommand.self, Check.self, Adopt.self,
-      Compress.self, Bench.self, CompleteKeys.self,
+      Compress.self, SnapshotCommand.self, Bench.self, CompleteKeys.self,
     ])
 
   @OptionGroup var nodeOptions: NodeOptions

@@ -97,6 +97,7 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
 
 @test "disks.md: backup and restore" {
   typed node4 docs/disks.md '## Backup'
+  typed node4 docs/disks.md 'Once that has ended'
   on node4 sh -c 'systemctl stop kvnode; rm -rf /var/lib/kvnode/*'
   typed node4 docs/disks.md '### One copy'
   [ "$(on node4 kvctl cat backup/monday.tar)" = cat ]

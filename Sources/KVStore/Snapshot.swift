@@ -1,0 +1,162 @@
+import KVCluster
+import KVCore
+import KVLinux
+
+/// A copy of a data directory that does not change, made of hard links while the node runs.
+///
+/// A program that copies the live directory reads a file's attributes and its bytes at different moments, and may pair those of
+/// two versions. It also copies a list and its parts at different moments, on different hosts. So a snapshot takes two steps:
+/// `begin` links all values, and `finish`, once every host has begun, adds the parts that have come since. Each list was in force
+/// at its host's first step, so its parts were stored before any second step, and stay for `PartRetention=`.
+package struct Snapshot: ~Copyable, Sendable {
+  /// Why a snapshot cannot be made, in one line.
+  package struct Failure: Error, CustomStringConvertible {
+    package let description: String
+  }
+
+  /// The directory of a finished one, in the data directory.
+  package static let name = "snapshot"
+  private static let begunName = "snapshot.new"
+  /// How often a file is opened again because it was replaced before it got its link.
+  private static let attemptsMax = 100
+  private static let copiedBytesMax = 16 << 20
+  /// Values may be on their way from the first of these to the others. Quarantine is for the marks among the values.
+  private static let linkedNames = [
+    StoreName.joining, StoreName.refused, StoreName.aside, StoreName.values, StoreName.quarantine,
+  ]
+
+  private let root: Directory
+  private let path: String
+
+  /// Opens a data directory, as `DataDirectory=` names it.
+  package init(dataDirectory path: String) throws(StoreOpenError) {
+    let root = try StoreOpenError.naming(path) { () throws(SystemError) in try Directory(path: path) }
+    try DataDirectory.checkFormat(of: root, path)
+    self.root = root
+    self.path = path
+  }
+
+  /// Links all values, in place of any earlier snapshot. Returns how many files they are.
+  package borrowing func begin() throws(Failure) -> Int {
+    guard try layout(in: root)?.next == nil else { throw Self.moved }
+    return try naming { () throws(SystemError) in
+      for name in [Self.name, Self.begunName] { try Self.remove(name, in: root) }
+      let target = try make(Self.begunName, in: root)
+      // These come first: the disk must not seem to have come further than its values.
+      for name in [StoreName.identifier, StoreName.node, StoreName.layout, StoreName.alone, StoreName.growth] {
+        try copy(name, to: target)
+      }
+      var count = 0
+      for name in Self.linkedNames { count += try link(name, in: root, to: target, [name]) { _ in true } }
+      // It comes last, as it may have changed to allow packed files, and shows that this step is complete.
+      try copy(StoreName.format, to: target)
+      try root.syncFileSystem()
+      return count
+    }
+  }
+
+  /// Adds the parts that have come since `begin`, and gives the snapshot its name. Returns how many they are.
+  package borrowing func finish(partRetention: Duration) throws(Failure) -> Int {
+    guard let target = try naming({ () throws(SystemError) in try root.directory(Self.begunName) }),
+      (try? target.status(of: StoreName.format)) != nil, let first = try? target.status(of: StoreName.identifier)
+    else {
+      throw Failure(description: "\(path) has no snapshot to finish: run kvctl snapshot begin on every host first")
+    }
+    let count = try naming { () throws(SystemError) in
+      try link(StoreName.values, in: root, to: target, [StoreName.values]) {
+        ValuePath.key(names: [$0])?.isPart == true
+      }
+    }
+    guard .nanoseconds(Instant.wallNanoseconds - first.modifiedAtNanoseconds) < partRetention else {
+      throw Failure(
+        description:
+          "the snapshot was begun longer ago than PartRetention=, and may lack parts: begin again on every host")
+    }
+    guard try layout(in: root)?.version == layout(in: target)?.version else { throw Self.moved }
+    try naming { () throws(SystemError) in
+      try copy(StoreName.format, to: target)
+      try root.syncFileSystem()
+      try root.rename(Self.begunName, to: Self.name, in: root)
+      try root.sync()
+    }
+    return count
+  }
+
+  /// A value could leave one host before its snapshot, and reach the other after that one's.
+  private static let moved = Failure(
+    description: "the list of hosts is changing, so a snapshot may lack values: begin again after kvctl status --wait")
+
+  private borrowing func layout(in directory: borrowing Directory) throws(Failure) -> Layout? {
+    do throws(LayoutFile.Unusable) { return try LayoutFile.read(in: directory, path).record.known } catch {
+      throw Failure(description: "\(error)")
+    }
+  }
+
+  private borrowing func naming<Result: ~Copyable>(_ calls: () throws(SystemError) -> Result) throws(Failure) -> Result
+  {
+    try translatingError({ Failure(description: "data directory \(path): \($0)") }, calls)
+  }
+
+  // MARK: Files
+
+  private borrowing func make(_ name: String, in parent: borrowing Directory) throws(SystemError) -> Directory {
+    let directory = try parent.makeAndOpen(name)
+    try directory.give(toOwnerOf: root)
+    return directory
+  }
+
+  /// The node writes these files in place, so a link would not keep them as they are.
+  private borrowing func copy(_ name: String, to target: borrowing Directory) throws(SystemError) {
+    guard let bytes = try root.contents(of: name, bytesMax: Self.copiedBytesMax) else { return }
+    try target.replaceFile(name, by: "\(name).new", bytes)
+    try target.openFile(name)?.give(toOwnerOf: root)
+  }
+
+  /// Links the files below a directory that are wanted and have no link yet. Returns how many they are.
+  private borrowing func link(
+    _ name: String, in parent: borrowing Directory, to targetParent: borrowing Directory, _ path: [String],
+    where isWanted: (String) -> Bool
+  ) throws(SystemError) -> Int {
+    guard let source = try parent.directory(name) else { return 0 }
+    let target = try make(name, in: targetParent)
+    // On btrfs a name that is replaced while the directory is read may be skipped. Twice in a row it hardly is.
+    let names = Set(try source.names()).union(try source.names())
+    var count = 0
+    for name in names {
+      if try source.status(of: name)?.isDirectory == true {
+        count += try link(name, in: source, to: target, path + [name], where: isWanted)
+      } else if isWanted(name), try target.status(of: name) == nil {
+        do throws(SystemError) { count += try Self.link(name, in: source, to: target) ? 1 : 0 } catch {
+          throw error.naming(path + [name])
+        }
+      }
+    }
+    return count
+  }
+
+  /// False if the key has been deleted, or the name is not that of a regular file.
+  private static func link(
+    _ name: String, in source: borrowing Directory, to target: borrowing Directory
+  ) throws(SystemError) -> Bool {
+    for _ in 0..<attemptsMax {
+      guard try source.status(of: name)?.isRegular == true, let file = try source.openFile(name) else { return false }
+      do throws(SystemError) {
+        try target.link(file, as: name)
+        return true
+      } catch {
+        guard error.isAbsent else { throw error }
+      }
+    }
+    throw .absent(call: "linkat")
+  }
+
+  private static func remove(_ name: String, in parent: borrowing Directory) throws(SystemError) {
+    guard try parent.status(of: name)?.isDirectory == true, let directory = try parent.directory(name) else {
+      return _ = try parent.removeFile(name)
+    }
+    // First, so that what is left after a kill is not taken for a store.
+    _ = try directory.removeFile(StoreName.format)
+    for inner in try directory.names() { try remove(inner, in: directory) }
+    _ = try parent.removeDirectory(name)
+  }
+}

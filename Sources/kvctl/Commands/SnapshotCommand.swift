@@ -1,0 +1,58 @@
+import ArgumentParser
+import KVCore
+import KVLinux
+import KVStore
+
+/// `kvctl snapshot`.
+struct SnapshotCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "snapshot",
+    abstract: "Make a copy of this host's data directory that does not change, for a backup.",
+    discussion: """
+      To be run on the node's host, as root or as the node's user; the node may be running. Run begin on every host, and \
+      once that has ended on all of them, run finish on every host. Then snapshot/ in the data directory holds hard links to \
+      the values: copy it with its extended attributes, and remove it.
+      """)
+
+  /// The two steps.
+  enum Step: String, CaseIterable, ExpressibleByArgument {
+    case begin, finish
+  }
+
+  @Argument(help: "begin links all values; finish adds the parts that lists on other hosts may name.")
+  var step: Step
+
+  @OptionGroup var dataDirectoryOption: DataDirectoryOption
+  @OptionGroup var configurationOption: ConfigurationOption
+  @OptionGroup(visibility: .private) var nodeOption: NodeOption
+  @OptionGroup(visibility: .private) var progress: ProgressOption
+
+  func validate() throws {
+    guard nodeOption.nodes.isEmpty else {
+      throw ValidationError("snapshot is about this host's disk: it does not take --node")
+    }
+  }
+
+  func run() throws {
+    try ending { () throws(CommandError) in
+      let configuration = try configurationOption.load()
+      let path = dataDirectoryOption.dataDirectory ?? configuration.dataDirectory
+      let snapshot = try translatingError({ (error: StoreOpenError) in CommandError(.failure, "\(error)") }) {
+        () throws(StoreOpenError) in try Snapshot(dataDirectory: path)
+      }
+      let text: String
+      do throws(Snapshot.Failure) {
+        switch step {
+        case .begin:
+          text = "linked \(Counted(try snapshot.begin(), "file")); once all hosts have begun, run kvctl snapshot finish"
+        case .finish:
+          let count = try snapshot.finish(partRetention: configuration.cluster.partRetention)
+          text = "added \(Counted(count, "part")); copy \(path)/\(Snapshot.name)/, then remove it"
+        }
+      } catch {
+        throw CommandError(.failure, "SNAPSHOT: \(error)")
+      }
+      try StandardOutput().write("\(text)\n")
+    }
+  }
+}
