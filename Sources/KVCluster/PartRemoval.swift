@@ -9,7 +9,7 @@ package struct PartRules: OptionSet, Hashable, Sendable {
   /// All of them.
   package static let all = PartRules(rawValue: .max)
 
-  /// The parts of an upload stay as long as its record is there and not complete.
+  /// The parts of an upload stay as long as its record says that it is unfinished.
   package static let keepsUnfinishedUploads = PartRules(rawValue: 1 << 0)
   /// The record is read before the key: in the other order, an upload that ends between the two reads is found in neither.
   package static let asksRecordFirst = PartRules(rawValue: 1 << 1)
@@ -26,10 +26,13 @@ package struct PartRules: OptionSet, Hashable, Sendable {
 }
 
 extension UploadRecord {
-  /// The parts that can go at once when this very record has been removed.
-  package func disposableParts(rules: PartRules = .all) -> [ValuePart] {
-    phase == .listing && rules.contains(.sparesListedParts) ? [] : parts
+  /// Whether a list of the upload's parts may be in force, may have been, or may yet be.
+  package func mayBeListed(rules: PartRules = .all) -> Bool {
+    (phase == .listing || phase == .complete && parts.isEmpty) && rules.contains(.sparesListedParts)
   }
+
+  /// The parts that can go at once when this very record has ended its upload.
+  package func disposableParts(rules: PartRules = .all) -> [ValuePart] { mayBeListed(rules: rules) ? [] : parts }
 }
 
 /// The questions by which a host finds out which parts of one upload are still needed.
@@ -50,11 +53,13 @@ package struct PartInquiry: Sendable {
   private var questions: [Question]
   private var needsAll = false
   private var listed: Set<PartName> = []
+  /// Whether a part that is not needed may have been in a list. Otherwise it can go at once.
+  package private(set) var mayHaveReaders: Bool
 
-  /// Nothing has been asked yet.
-  package init(about upload: UploadHandle, rules: PartRules = .all) {
-    (self.upload, self.rules) = (upload, rules)
-    questions = rules.contains(.asksRecordFirst) ? [.record, .key] : [.key, .record]
+  /// Nothing has been asked yet. No list ever names the parts of S3's uploads.
+  package init(about upload: UploadHandle, mayBeListed: Bool = true, rules: PartRules = .all) {
+    (self.upload, self.rules, mayHaveReaders) = (upload, rules, mayBeListed)
+    questions = !mayBeListed ? [.record] : rules.contains(.asksRecordFirst) ? [.record, .key] : [.key, .record]
   }
 
   /// What to ask once the last question has its reply; nil if it is decided.
@@ -65,7 +70,8 @@ package struct PartInquiry: Sendable {
     questions.removeFirst()
     switch reply {
     case .record(let record):
-      needsAll = record != nil && record?.phase != .complete && rules.contains(.keepsUnfinishedUploads)
+      needsAll = record?.isUnfinished == true && rules.contains(.keepsUnfinishedUploads)
+      if record?.mayBeListed(rules: rules) == false { mayHaveReaders = false }
     case .key(let list?) where list.upload == upload:
       listed = Set(list.parts.map(\.name))
       needsAll = !rules.contains(.comparesNames)
@@ -74,8 +80,8 @@ package struct PartInquiry: Sendable {
     }
   }
 
-  /// Whether a part must stay.
-  package func needs(_ part: PartName) -> Bool { question != nil || needsAll || listed.contains(part) }
+  /// Whether a part must stay. One of S3's has no name.
+  package func needs(_ part: PartName?) -> Bool { question != nil || needsAll || part.map(listed.contains) == true }
 }
 
 /// Since when a host's parts have not been needed. It is in memory and by the monotonic clock, so a restart only keeps them longer.

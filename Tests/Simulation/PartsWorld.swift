@@ -115,11 +115,17 @@ final class PartsWorld {
     }
   }
 
-  /// Removes the record if it is still that one, and then the parts that can go at once.
+  /// Ends the upload if its record is still that one. The record of a cancelled one goes after the parts.
   private func end(_ record: UploadRecord) {
     guard records[record.handle]?.record == record else { return }
-    records[record.handle] = nil
-    for part in record.disposableParts(rules: rules) { soon { [self] in parts.removeAll { $0 == part.name } } }
+    guard !record.mayBeListed(rules: rules) else { return records[record.handle] = nil }
+    records[record.handle] = (record.cancelled, now)
+    if fails(0.3) { return counts[.kills] += 1 }
+    let found = parts.filter { $0.upload == record.handle }
+    soon { [self] in
+      parts.removeAll(where: found.contains)
+      soon { [self] in records[record.handle] = nil }
+    }
   }
 
   private func cancelSome() {
@@ -157,7 +163,9 @@ final class PartsWorld {
     inquire(PartInquiry(about: group[0].upload, rules: rules), about: group[0].upload) { [self] inquiry in
       let instant = Instant(nanoseconds: Int64(now * 1e9))
       for part in group where !inquiry.needs(part) {
-        guard unneeded[host].isDue(part, at: instant, after: .seconds(Self.retention)) else { continue }
+        guard !inquiry.mayHaveReaders || unneeded[host].isDue(part, at: instant, after: .seconds(Self.retention)) else {
+          continue
+        }
         counts[.purges] += 1
         soon { [self] in parts.removeAll { $0 == part } }
       }

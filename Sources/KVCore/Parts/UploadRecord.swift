@@ -13,6 +13,8 @@ package struct UploadRecord: Equatable, Sendable {
     case listing
     /// The value was stored. The record stays for a client that has missed the answer.
     case complete
+    /// It has ended without a value. The record stays until the parts are gone.
+    case cancelled
   }
 
   /// How many fragments of one part there may be before they are joined.
@@ -78,6 +80,16 @@ package struct UploadRecord: Equatable, Sendable {
   package mutating func add(_ part: ValuePart) {
     parts.removeAll { $0.offsets.overlaps(part.offsets) }
     parts.insert(part, at: parts.firstIndex { $0.offsets.lowerBound > part.offsets.lowerBound } ?? parts.endIndex)
+  }
+
+  /// Whether a request may still store the value.
+  package var isUnfinished: Bool { phase != .complete && phase != .cancelled }
+
+  /// The record once the upload has ended without a value.
+  package var cancelled: UploadRecord {
+    var next = self
+    next.phase = .cancelled
+    return next
   }
 
   /// The record once the value is stored. It goes on naming the parts only if no list can name them.

@@ -162,10 +162,9 @@ struct NodeParts: Sendable {
       (network, IdleConnections(pool: peers.pool, pace: pace)),
       (network, PeerProbe(peers: peers, current: current, network: network)),
       (network, HistoryKeeper(history: history, metrics: metrics)),
-      (network, ExpiredUploads(s3: s3, current: current, metrics: metrics, logger: logger)),
       (network, PartListCheck(values: s3.values, layouts: replica.layouts, peers: peers, logger: logger)),
       (network, LostParts(values: s3.values.files, acceptors: replica.coordinator.acceptors, logger: logger)),
-      (network, PartSweeper(values: s3.values, logger: logger)),
+      (network, UploadCollector(values: s3.values, metrics: metrics, logger: logger)),
     ]
   }
 }

@@ -16,7 +16,7 @@ struct PartUpload: Sendable {
   let address: UploadAddress
   private(set) var record: UploadRecord
   /// What is kept beside the record.
-  private(set) var fields: ValueFields
+  let fields: ValueFields
   /// The checksum of the record as it is stored; nil before it is.
   private var stored: ValueChecksum?
   /// When the record was last written, as far as this request has read it.
@@ -63,10 +63,10 @@ struct PartUpload: Sendable {
   }
 
   /// Replaces the record, unless another request has changed or removed it.
-  mutating func save(_ next: UploadRecord) async throws(ExchangeError) {
+  mutating func save(_ next: UploadRecord, keeping fields: ValueFields? = nil) async throws(ExchangeError) {
     var request = ValueRequest(.put, address.recordKey)
     request.preconditions = Preconditions(holding: stored)
-    (request.options.fields, request.options.idempotencyKey) = (fields, .random())
+    (request.options.fields, request.options.idempotencyKey) = (fields ?? self.fields, .random())
     for attempt in 1... {
       do throws(ExchangeError) {
         let answer = try await values.answer(request, bytes: next.written)
@@ -79,13 +79,13 @@ struct PartUpload: Sendable {
     }
   }
 
-  /// Takes up what other requests have made of the record. False if the upload has ended without a value, or its record is gone.
+  /// Takes up what other requests have made of the record. False if it is gone, or the upload was cancelled.
   mutating func reload() async throws(ExchangeError) -> Bool {
     guard let present = try await PartUpload(recordedAt: address.recordKey, address, values, hosts) else {
       return false
     }
     (record, stored) = (present.record, present.stored)
-    return true
+    return record.phase != .cancelled
   }
 
   /// Saves a changed record, and then removes the parts that it names no more.
@@ -98,17 +98,11 @@ struct PartUpload: Sendable {
     await remove(dropped)
   }
 
-  /// Removes the record, and the parts that no list can name. False if another request has removed it.
-  @discardableResult
-  func end() async throws(ExchangeError) -> Bool {
-    let wasThere: Bool
+  /// Removes the record, unless another request has changed it. False if it was gone.
+  func removeRecord() async throws(ExchangeError) -> Bool {
     do throws(ExchangeError) {
-      wasThere = try await values.delete(address.recordKey, if: Preconditions(holding: stored))
-    } catch {
-      throw told(error)
-    }
-    if wasThere { await remove(record.disposableParts()) }
-    return wasThere
+      return try await values.delete(address.recordKey, if: Preconditions(holding: stored))
+    } catch { throw told(error) }
   }
 
   /// What cannot be removed now is left to `UploadCollector`.

@@ -42,8 +42,11 @@ extension PartUpload {
     }
     var passage = Passage(offsets: start..<record.stretch(at: start).upperBound, size: size)
     let part = try await place(&passage, &body, source)
-    // If this fails, the record may name the part all the same. So only the sweeper may remove it.
-    try await add(part, retries: source.isSideBySide)
+    do throws(ExchangeError) { try await add(part, retries: source.isSideBySide) } catch {
+      // After any other failure the record may yet come to name the part.
+      if error.kind == .conflict { await removeUnlessAdded(part) }
+      throw error
+    }
     source.offset = part.offsets.upperBound
     if source.keepsFragments, isToBeJoined(at: start) { try await join(at: start) }
     if let interruption = passage.interruption { throw interruption }
@@ -165,8 +168,7 @@ extension PartUpload {
 
   private func partRequest(_ name: PartName) throws(ExchangeError) -> ValueRequest {
     var request = ValueRequest(.put, name.key)
-    let key = String(decoding: PercentCoding.encode(record.key.bytes), as: UTF8.self)
-    do throws(HTTPSyntaxError) { request.options.fields = try ValueFields([PartName.keyField: key]) } catch {
+    do throws(HTTPSyntaxError) { request.options.fields = try ValueFields(HTTPFields(ofPartOf: record.key)) } catch {
       throw .refused(Failure(error))
     }
     return request
@@ -224,6 +226,13 @@ extension PartUpload {
     guard case .stored(_, let checksum?, _, _)? = answer?.response else { return }
     let joined = ValuePart(name, offsets: first.offsets.lowerBound..<last.offsets.upperBound, checksum: checksum)
     try await change { $0.add(joined) }
+  }
+}
+
+extension HTTPFields {
+  /// What is kept with a part of a key's value, so that its upload can be found.
+  init(ofPartOf key: KVCore.Key) {
+    self = [PartName.keyField: String(decoding: PercentCoding.encode(key.bytes), as: UTF8.self)]
   }
 }
 

@@ -31,7 +31,7 @@ final class ResumableUploads: Sendable {
       if request.isWholePart { return try await addWholePart(at: offset, to: &upload, request, &body) }
       return try await append(at: offset, to: &upload, request, &body)
     case .cancel(let handle):
-      let upload = try await load(handle, request, telling: body)
+      var upload = try await load(handle, request, telling: body)
       // The record keeps the parts for a commit that is still on its way.
       guard upload.record.phase != .listing else {
         throw .refused(Failure(.conflict, "\(request.subject): the upload is being completed: repeat its last request"))
@@ -91,7 +91,7 @@ final class ResumableUploads: Sendable {
         try await PartUpload(at: UploadAddress(handle, of: request.key), values)
       }
     }
-    guard let upload, upload.record.key == request.key else {
+    guard let upload, upload.record.key == request.key, upload.record.phase != .cancelled else {
       throw .refused(Failure(.notFound, "\(request.subject): no such upload; it may have expired (UploadExpiry=)"))
     }
     return upload
@@ -214,7 +214,7 @@ final class ResumableUploads: Sendable {
       guard case .refused(let failure) = error, !failure.isOurs, failure.kind != .conflict else { throw error }
       var upload = upload
       if (try? await upload.reload()) == true, upload.record.phase != .complete, upload.record.attempts.isEmpty {
-        _ = try? await upload.end()
+        _ = try? await upload.end(isRefused: true)
       }
       body.answerFields = completed
       throw error

@@ -45,14 +45,14 @@ extension WholeValues {
     var upload = try await begin(request, partBytes: partBytes(of: request, cluster), cluster)
     let digests = WholeDigests(request)
     var source = PartSource(request: request, offset: 0, digests: digests)
-    let outcome = await Result(of: { () async throws(ExchangeError) in
+    let response = try await upload.run(self) { upload throws(ExchangeError) in
       try await upload.append(&body, &source)
       try refusing { () throws(Failure) in
         try ValueSize(of: request, limits: cluster.limits).checkComplete(source.offset)
       }
       return try await upload.commitList(request, try digests.finish())
-    })
-    return Answer(try await upload.ended(with: outcome), receivedBytes: source.offset)
+    }
+    return Answer(response, receivedBytes: source.offset)
   }
 
   /// The size of the parts of a PUT's value.
@@ -68,7 +68,7 @@ extension WholeValues {
     try request.checkListFields()
     let spread = try await PartSpread(for: request, hosts, cluster)
     let record = UploadRecord(.random(), of: request.key, partBytes: partBytes, byteCount: request.valueBytes)
-    var upload = try await PartUpload(beginning: record, self)
+    var upload = try await PartUpload(beginning: record, keeping: UploadLease.fields, self)
     upload.spread = spread
     return upload
   }
@@ -94,39 +94,55 @@ extension WholeValues {
     _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     var source = PartSource(request: request, offset: fileBytes)
-    var begun: PartUpload?
-    do throws(ExchangeError) {
-      begun = try await begin(request, partBytes: partBytes, current.value)
-      try await begun?.append(&body, &source)
-    } catch {
-      await files.own.store.close(file)
-      _ = try? await begun?.end()
-      throw error
-    }
-    guard let upload = begun else { preconditionFailure("the upload has begun") }
-    let response = try await body.keepInformed(if: request.relayed != nil) { [files] () async throws(ExchangeError) in
-      var upload = upload
-      let outcome = await Result(of: { () async throws(ExchangeError) in
-        var first = PartSource(request: request, offset: 0)
-        try await files.withBody(of: file, about: request.subject) { bytes throws(ExchangeError) in
-          try await upload.append(&bytes, &first)
+    var unread: Handoff<StoredValue>? = file
+    let outcome = await Result(of: { () async throws(ExchangeError) in
+      var upload = try await begin(request, partBytes: partBytes, current.value)
+      return try await upload.run(self) { upload throws(ExchangeError) in
+        try await upload.append(&body, &source)
+        unread = nil
+        let committed = try await body.keepInformed(if: request.relayed != nil) { [upload] in
+          await self.commit(upload, request, beginningWith: file)
         }
-        return try await upload.commitList(request, nil)
-      })
-      return try await upload.ended(with: outcome)
-    }
-    return Answer(response, receivedBytes: source.offset)
+        upload = committed.upload
+        return try committed.outcome.get()
+      }
+    })
+    if let unread { await files.own.store.close(unread) }
+    return Answer(try outcome.get(), receivedBytes: source.offset)
+  }
+
+  /// Adds the file's bytes at offset 0 and stores the list. The upload is returned in any case, since it is still to be ended.
+  private func commit(
+    _ upload: PartUpload, _ request: ValueRequest, beginningWith file: Handoff<StoredValue>
+  ) async -> (upload: PartUpload, outcome: Result<Response, ExchangeError>) {
+    var (upload, source) = (upload, PartSource(request: request, offset: 0))
+    let outcome = await Result(of: { () async throws(ExchangeError) in
+      try await files.withBody(of: file, about: request.subject) { bytes throws(ExchangeError) in
+        try await upload.append(&bytes, &source)
+      }
+      return try await upload.commitList(request, nil)
+    })
+    return (upload, outcome)
   }
 }
 
 extension PartUpload {
-  /// Ends an upload that one request has brought all of. If its commit may still take effect, the record keeps the parts until it expires.
-  fileprivate func ended(with outcome: Result<Response, ExchangeError>) async throws(ExchangeError) -> Response {
-    if case .failure(let error) = outcome, record.phase == .listing {
+  /// Runs an upload that one request brings all of, and ends it. If its commit may still take effect, the record keeps the parts.
+  fileprivate mutating func run(
+    _ values: WholeValues, _ work: (inout PartUpload) async throws(ExchangeError) -> Response
+  ) async throws(ExchangeError) -> Response {
+    let outcome = await Result(of: { () async throws(ExchangeError) in
+      try await UploadLease.holding(address, values) { () async throws(ExchangeError) in try await work(&self) }
+    })
+    guard case .failure(let error) = outcome else {
+      _ = try? await end()
+      return try outcome.get()
+    }
+    if record.phase == .listing {
       guard case .refused(let failure) = error, failure.isFinal else { throw error }
     }
-    _ = try? await end()
-    return try outcome.get()
+    _ = try? await end(isRefused: true)
+    throw error
   }
 }
 

@@ -28,11 +28,6 @@ extension S3Gateway {
     return .xml(result.document)
   }
 
-  /// Removes the parts once the client has its answer. What cannot be removed now is left to `UploadCollector`.
-  func forgetCompleted(_ name: S3UploadName) async {
-    if let address = name.address { try? await values.files.deleteAll(below: address.partPrefix) }
-  }
-
   private func complete(
     _ wanted: S3Completion, _ id: String, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> S3Object {

@@ -47,7 +47,7 @@ extension S3Gateway {
       throw ExchangeError(S3Error(.invalidRange, "the source has \(Counted(source.byteCount, "byte"))"))
     }
     var new = S3Transfer(to: try Self.key(exchange.upload(upload).part(number)))
-    new.range = copy.range
+    (new.range, new.kept) = (copy.range, HTTPFields(ofPartOf: exchange.key))
     new.checksum = S3Properties(begun.fields).checksum?.algorithm
     let made = try await transfer(S3Name.object(copy.key, in: copy.bucket), source, new, exchange)
     return .xml(S3CopyResult(made).document(isPart: true))

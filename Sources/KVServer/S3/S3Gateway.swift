@@ -34,7 +34,7 @@ struct S3Gateway: Sendable {
       }
     }
     // On the connection's task, so that MaxConnections= bounds it and a node that stops waits for it.
-    if let completed { await forgetCompleted(completed) }
+    if let completed { await removeParts(of: completed) }
   }
 
   /// A client that guesses at secrets is told no faster than one that guesses at tokens.

@@ -10,10 +10,7 @@ extension S3Gateway {
     let page = try await request.page { request throws(ExchangeError) in
       try await values.list(request, cluster)
     }
-    guard page.missing.isEmpty else {
-      let names = page.missing.joined(separator: ", ")
-      throw .refused(Failure(.unavailable, "LIST: \(names) cannot read all values (kvctl status)"))
-    }
+    guard page.missing.isEmpty else { throw .refused(.unlisted(by: page.missing)) }
     return page
   }
 

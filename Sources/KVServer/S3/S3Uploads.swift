@@ -132,15 +132,14 @@ extension S3Gateway {
 
   func abortUpload(_ id: String, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
     _ = try await upload(id, exchange)
-    try await forget(exchange.upload(id))
+    // Whatever a completion has made of the record. One that then lacks a part finds that the upload has ended.
+    try await values.delete(try Self.key(exchange.upload(id).name))
+    await removeParts(of: exchange.upload(id))
     return .written(HTTPResponseHead(status: 204), [])
   }
 
-  /// Removes an upload. The record goes first: a completion that is refused for a missing part must find that it has ended.
-  @discardableResult
-  func forget(_ upload: S3UploadName) async throws(ExchangeError) -> Bool {
-    let wasThere = try await values.delete(try Self.key(upload.name))
-    try await values.files.deleteAll(below: upload.parts)
-    return wasThere
+  /// Removes the parts of an upload that has ended. What cannot be removed now is left to `UploadCollector`.
+  func removeParts(of upload: S3UploadName) async {
+    if upload.isPossible { try? await values.files.deleteAll(below: upload.parts) }
   }
 }

@@ -25,7 +25,7 @@ extension S3Gateway {
     let begun = try await self.upload(upload, exchange)
     let key = try Self.key(exchange.upload(upload).part(number))
     let wanted = S3Properties(begun.fields).checksum?.algorithm
-    return try await put(key, [:], S3Properties(), [:], exchange, wanted: wanted) {
+    return try await put(key, HTTPFields(ofPartOf: exchange.key), S3Properties(), [:], exchange, wanted: wanted) {
       request, checksum throws(ExchangeError) in
       // The object's length is known only at the end. Judged by the parts so far, one that is too large for its owners goes elsewhere.
       var request = request

@@ -37,7 +37,7 @@ struct LostParts: Worker {
     (quarantinedCount, isUnfinished) = (store.quarantinedCount, false)
     // Records lie among the keys that name their slot, as S3's parts do.
     for prefix in [PartName.prefix, S3UploadName.allParts] {
-      await values.forEachOwn(below: prefix) { value in
+      try? await values.forEach(below: prefix, isOwnOnly: true) { value in
         guard let key = try? Key(value.key), key.isPart || UploadRecord.isStored(under: key),
           await store.isQuarantined(key)
         else { return }

@@ -2,18 +2,43 @@ import KVCluster
 import KVCore
 import KVReplica
 
-/// Deletes many values that have the same owners, such as the parts of an upload, without a request for each.
+extension Failure {
+  /// A listing would be short.
+  static func unlisted(by hosts: [String]) -> Failure {
+    Failure(.unavailable, "LIST: \(hosts.joined(separator: ", ")) cannot read all values (kvctl status)")
+  }
+}
+
+/// Work on many of the nodes' own keys, such as the parts of an upload.
 extension ValueService {
-  /// Deletes all keys with a prefix. Fails unless all that were listed are gone.
+  /// Deletes all keys with a prefix. Fails unless all are gone.
   func deleteAll(below prefix: [UInt8]) async throws(ExchangeError) {
-    var request = ListRequest(prefix: prefix)
+    try await forEachPage(below: prefix, isOwnOnly: false) { values throws(ExchangeError) in
+      let keys = values.compactMap { try? Key($0.key) }
+      if keys.first?.namedSlot == nil { try await deleteEach(keys) } else { try await deleteNeighbours(keys) }
+    }
+  }
+
+  /// Goes through the values whose keys begin so, on this host or in the cluster. Fails unless all can be listed.
+  func forEach(
+    below prefix: [UInt8], isOwnOnly: Bool, _ visit: (ListedValue) async -> Void
+  ) async throws(ExchangeError) {
+    try await forEachPage(below: prefix, isOwnOnly: isOwnOnly) { for value in $0 { await visit(value) } }
+  }
+
+  private func forEachPage(
+    below prefix: [UInt8], isOwnOnly: Bool, _ visit: ([ListedValue]) async throws(ExchangeError) -> Void
+  ) async throws(ExchangeError) {
+    var (request, missing) = (ListRequest(prefix: prefix), Set<String>())
+    request.isOwnOnly = isOwnOnly
     while true {
       let page = try await list(request, current.value)
-      let keys = page.entries.compactMap { if case .value(let value) = $0 { try? Key(value.key) } else { nil } }
-      if keys.first?.namedSlot == nil { try await deleteEach(keys) } else { try await deleteNeighbours(keys) }
-      guard let next = page.next else { return }
+      try await visit(page.entries.compactMap { if case .value(let value) = $0 { value } else { nil } })
+      missing.formUnion(page.missing)
+      guard let next = page.next else { break }
       request.from = next
     }
+    guard missing.isEmpty || isOwnOnly else { throw .refused(.unlisted(by: missing.sorted())) }
   }
 
   /// Deletes keys of one slot. Their first owner is sent them in batches.

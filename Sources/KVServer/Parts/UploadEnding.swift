@@ -1,0 +1,76 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVReplica
+
+/// The record of an upload that only one request can go on with counts only while that request renews it. So the space comes back
+/// although the request's node was killed.
+enum UploadLease {
+  /// How long a record must have stayed as it is before its upload is given up.
+  static let duration = Duration.seconds(45)
+  /// The Content-Type of such a record: listings show it.
+  static let contentType = "application/vnd.kvnode.lease"
+  static let fields = ValueFields(contentType: contentType) ?? ValueFields()
+  private static let renewalPause = Duration.seconds(10)
+
+  /// Runs the work, and renews the record meanwhile.
+  static func holding<Outcome>(
+    _ address: UploadAddress, _ values: WholeValues, _ work: () async throws(ExchangeError) -> Outcome
+  ) async throws(ExchangeError) -> Outcome {
+    let end = Mailbox<Void>()
+    async let renewing: Void = renew(address, values, until: end)
+    let outcome = await Result(of: work)
+    end.put(())
+    await renewing
+    return try outcome.get()
+  }
+
+  /// The same bytes are stored again, which does not disturb the request's own compare-and-swap.
+  private static func renew(_ address: UploadAddress, _ values: WholeValues, until end: Mailbox<Void>) async {
+    while case .timedOut = await end.next(until: .after(renewalPause)) {
+      guard var upload = try? await PartUpload(at: address, values), upload.record.phase != .cancelled else { continue }
+      try? await upload.save(upload.record)
+    }
+  }
+}
+
+/// How an upload of any kind ends.
+extension PartUpload {
+  /// Removes the record, and the parts that no list can name. False if another request has ended the upload. `isRefused` says that
+  /// every attempt to store the value is known to have failed.
+  @discardableResult
+  mutating func end(isRefused: Bool = false) async throws(ExchangeError) -> Bool {
+    guard !address.isMultipart, record.phase != .complete, isRefused || !record.mayBeListed() else {
+      return try await endAtOnce()
+    }
+    // Without a record, parts would be kept for the readers of a list. So it stays until they are gone, and says that there was none.
+    let isFirst = record.phase != .cancelled
+    do throws(ExchangeError) {
+      if isFirst { try await save(record.cancelled, keeping: UploadLease.fields) }
+    } catch {
+      guard error.kind == .diskFull else { throw error }
+      return try await endAtOnce()
+    }
+    await remove(record.parts)
+    // The record does not name a part that was stored just before its node was killed.
+    if (try? await values.deleteAll(below: address.partPrefix)) != nil { _ = try? await removeRecord() }
+    return isFirst
+  }
+
+  private func endAtOnce() async throws(ExchangeError) -> Bool {
+    guard try await removeRecord() else { return false }
+    await remove(record.disposableParts())
+    // What cannot be removed now is left to `UploadCollector`.
+    if address.isMultipart { try? await values.deleteAll(below: address.partPrefix) }
+    return true
+  }
+
+  /// Removes a part that could not be added, if the record shows that it was not.
+  func removeUnlessAdded(_ part: ValuePart) async {
+    var present = self
+    guard let isThere = try? await present.reload(),
+      !isThere || present.record.phase != .complete && !present.record.parts.contains(part)
+    else { return }
+    await remove([part])
+  }
+}

@@ -1,0 +1,108 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVLinux
+import KVReplica
+import Logging
+
+/// Frees what uploads of all kinds leave on this host. It gives up uploads that have expired or whose request is gone, removes parts
+/// that no client can use, and those of replaced values after `PartRetention=`. What it cannot do now, it tries again.
+struct UploadCollector: Worker {
+  private static let recordPause = Duration.seconds(15)
+  private static let partPauseMax = Duration.seconds(300)
+  /// How many leases are watched at a time. Each belongs to a connection.
+  private static let leasesMax = 100_000
+
+  private let survey: UploadSurvey
+  private let metrics: Metrics
+  private let logger: Logger
+  private var unneeded = UnneededParts()
+  /// Since when each leased record has stayed as it is, by the monotonic clock: another host's time of day does not matter.
+  private var leases: [Key: (renewedAt: HTTPDate, since: Instant)] = [:]
+  private var partsSweptAt: Instant?
+
+  init(values: WholeValues, metrics: Metrics, logger: Logger) {
+    (survey, self.metrics, self.logger) = (UploadSurvey(values: values, isOwnOnly: true), metrics, logger)
+  }
+
+  var pace: Duration { min(partPause, Self.recordPause) }
+
+  private var values: WholeValues { survey.values }
+  private var configuration: Configuration { values.current.value.configuration }
+  private var partPause: Duration { min(max(configuration.cluster.partRetention / 24, .seconds(1)), Self.partPauseMax) }
+
+  mutating func step() async {
+    await sweepRecords()
+    if let partsSweptAt, Instant.now.since(partsSweptAt) < partPause { return }
+    partsSweptAt = .now
+    unneeded.beginSweep()
+    let survey = survey
+    try? await survey.forEachGroup { await sweep($0) }
+  }
+
+  private mutating func sweepRecords() async {
+    let (watched, files) = (leases, values.files)
+    leases = [:]
+    for prefix in [S3UploadName.all, S3UploadName.allParts] {
+      try? await files.forEach(below: prefix, isOwnOnly: true) { value in
+        let address = S3UploadName(parsing: value.key)?.address
+        guard let key = try? Key(value.key), address != nil || UploadRecord.isStored(under: key) else { return }
+        let isAbandoned = hasLapsed(value, key, watched[key])
+        // The copy that was listed may be out of date.
+        guard isAbandoned || isExpired(value.modifiedAt),
+          let upload = try? await PartUpload(recordedAt: key, address, files, values.hosts),
+          upload.changedAt == value.modifiedAt
+        else { return }
+        await giveUp(upload)
+      }
+    }
+  }
+
+  private mutating func hasLapsed(
+    _ record: ListedValue, _ key: Key, _ watched: (renewedAt: HTTPDate, since: Instant)?
+  ) -> Bool {
+    guard record.contentType == UploadLease.contentType, leases.count < Self.leasesMax else { return false }
+    let since = watched.flatMap { $0.renewedAt == record.modifiedAt ? $0.since : nil } ?? .now
+    leases[key] = (record.modifiedAt, since)
+    return Instant.now.since(since) >= UploadLease.duration
+  }
+
+  private func giveUp(_ upload: PartUpload) async {
+    let (key, hasExpired) = (upload.record.key, isExpired(upload.changedAt))
+    if !hasExpired, upload.record.mayBeListed() {
+      // A host that is down may have accepted the list, and bring it into force when it returns.
+      guard (try? await survey.list(of: key))?.upload == upload.record.handle else { return }
+    }
+    guard (try? await survey.giveUp(upload)) == true else { return }
+    guard hasExpired else {
+      return logger.info("an upload in parts is given up, as its request has ended", metadata: ["key": "\(key)"])
+    }
+    metrics.countExpiredUpload()
+    logger.info("an unfinished upload is given up (UploadExpiry=)", metadata: ["key": "\(key)"])
+  }
+
+  private mutating func sweep(_ group: UploadSurvey.Group) async {
+    let retention = configuration.cluster.partRetention
+    var removedCount = 0
+    for (key, listed, use) in group.parts {
+      let isDue =
+        switch use {
+        case .none: true
+        case .retained: PartName(key: key.bytes).map { unneeded.isDue($0, at: .now, after: retention) } ?? false
+        // An upload of S3 is older than its parts, so it has expired too.
+        case .unfinished: group.key == nil && isExpired(listed.modifiedAt)
+        case .needed: false
+        }
+      if isDue, (try? await values.files.delete(key)) == true { removedCount += 1 }
+    }
+    guard removedCount > 0, let key = group.key else { return }
+    logger.info("removed \(Counted(removedCount, "part")) that no value needs", metadata: ["key": "\(key)"])
+  }
+
+  private func isExpired(_ date: HTTPDate) -> Bool { date.age > configuration.s3.uploadExpiry }
+}
+
+extension HTTPDate {
+  /// How long ago it was, by this host's clock.
+  var age: Duration { .seconds(HTTPDate.now.secondsSince1970 - secondsSince1970) }
+}

@@ -1,0 +1,133 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVLinux
+import KVReplica
+
+/// Finds the parts of uploads of all kinds, and what each is still needed for. Each part names its upload and its key, so that takes
+/// two reads for each upload. `PartRules` says why the answer is safe to act on.
+struct UploadSurvey: Sendable {
+  /// What a part is there for.
+  enum Use {
+    /// Its upload can go on.
+    case unfinished
+    /// The value in force has it, or that cannot be found out.
+    case needed
+    /// A reader may still need it: its value was replaced or deleted.
+    case retained
+    /// No client can use it.
+    case none
+  }
+
+  /// The parts of one upload.
+  struct Group {
+    let parts: [(key: Key, listed: ListedValue, use: Use)]
+    /// What their value is stored under; nil if they do not say, as S3's parts of earlier releases.
+    let key: Key?
+    /// Nil if it has no record.
+    let upload: PartUpload?
+  }
+
+  let values: WholeValues
+  /// Whether the parts on this host are meant, or all in the cluster.
+  let isOwnOnly: Bool
+
+  /// Goes through the uploads whose keys begin with the prefix. Fails if the parts cannot be listed.
+  func forEachGroup(below keyPrefix: [UInt8] = [], _ visit: (Group) async -> Void) async throws(ExchangeError) {
+    var parts: [(key: Key, listed: ListedValue)] = []
+    func flush() async {
+      if !parts.isEmpty, let group = await group(of: parts, below: keyPrefix) { await visit(group) }
+      parts = []
+    }
+    for prefix in [PartName.prefix, S3UploadName.allParts] {
+      try await values.files.forEach(below: prefix, isOwnOnly: isOwnOnly) { value in
+        guard let key = try? Key(value.key), !UploadRecord.isStored(under: key) else { return }
+        // The parts of an upload follow each other.
+        if key.folder != parts.last?.key.folder || parts.count >= PartList.partsMax { await flush() }
+        parts.append((key, value))
+      }
+    }
+    await flush()
+  }
+
+  /// Ends an upload that no request goes on with. False if that was not done, or another request has done it.
+  func giveUp(_ upload: PartUpload) async throws(ExchangeError) -> Bool {
+    var upload = upload
+    // A record that was restored from a backup may be older than the list.
+    guard upload.address.isMultipart || upload.record.phase == .complete else {
+      let isListed = try await list(of: upload.record.key)?.upload == upload.record.handle
+      if isListed { _ = try await upload.removeRecord() }
+      return isListed ? false : try await upload.end()
+    }
+    return try await upload.end() && upload.record.phase != .complete
+  }
+
+  private func group(of parts: [(key: Key, listed: ListedValue)], below keyPrefix: [UInt8]) async -> Group? {
+    let key = await valueKey(of: parts.map(\.key))
+    guard (key?.bytes ?? []).starts(with: keyPrefix) else { return nil }
+    let first = parts[0].key
+    guard let key, let address = UploadAddress(ofPart: first, key) else {
+      return Group(
+        parts: parts.map { ($0.key, $0.listed, first.isPart ? .needed : .unfinished) }, key: nil, upload: nil)
+    }
+    var (inquiry, upload) = (PartInquiry(about: address.handle, mayBeListed: !address.isMultipart), PartUpload?.none)
+    while let question = inquiry.question {
+      do throws(ExchangeError) {
+        if question == .record { upload = try await PartUpload(at: address, values) }
+        inquiry.take(question == .record ? .record(upload?.record) : .key(try await list(of: key)))
+      } catch {
+        inquiry.take(.unknown)
+      }
+    }
+    let judged = parts.map { part, listed -> (Key, ListedValue, Use) in
+      if upload?.record.isUnfinished == true { return (part, listed, .unfinished) }
+      if inquiry.needs(PartName(key: part.bytes)) { return (part, listed, .needed) }
+      return (part, listed, inquiry.mayHaveReaders ? .retained : .none)
+    }
+    return Group(parts: judged, key: key, upload: upload)
+  }
+
+  /// The key that the parts name; nil if none of the first can be read.
+  private func valueKey(of parts: [Key]) async -> Key? {
+    for part in parts.prefix(3) {
+      if let key = try? await values.files.head(part)?.fields.valueKey { return key }
+    }
+    return nil
+  }
+
+  /// The list of parts that a key holds, whatever its label says.
+  func list(of key: Key) async throws(ExchangeError) -> PartList? {
+    if let list = try await values.partList(of: key)?.list { return list }
+    // An earlier release takes a list whose file was copied without attributes for a client's value. The parts are then all that is
+    // left of the real one.
+    guard let head = try await values.files.head(key, consistency: .majority),
+      (1...PartList.writtenBytesMax).contains(head.byteCount)
+    else { return nil }
+    var get = ValueRequest(.get, key)
+    (get.consistency, get.options.isInternal) = (.majority, true)
+    guard let answer = try await values.files.answerIfPresent(get) else { return nil }
+    return try await values.files.bytes(of: answer, to: get, max: PartList.writtenBytesMax)
+      .flatMap(PartList.init(parsing:))
+  }
+}
+
+extension Key {
+  /// Its bytes up to the last slash.
+  fileprivate var folder: ArraySlice<UInt8> { bytes[..<(bytes.lastIndex(of: HTTPByte.slash) ?? 0)] }
+}
+
+extension UploadAddress {
+  /// That of the upload to which a part of a key's value belongs.
+  fileprivate init?(ofPart part: Key, _ key: Key) {
+    if let name = PartName(key: part.bytes) {
+      self.init(name.upload, of: key)
+      return
+    }
+    let path = key.bytes.split(separator: HTTPByte.slash, maxSplits: 1, omittingEmptySubsequences: false)
+    guard path.count == 2, let id = part.folder.split(separator: HTTPByte.slash).last else { return nil }
+    let name = S3UploadName(
+      String(decoding: id, as: UTF8.self), of: Array(path[1]), in: String(decoding: path[0], as: UTF8.self))
+    guard let address = name.address, part.bytes.starts(with: address.partPrefix) else { return nil }
+    self = address
+  }
+}
