@@ -107,6 +107,8 @@ package enum NodeRequest: Equatable, Sendable {
   case owners(of: Key)
   /// The list of the parts of a key's value.
   case parts(of: Key)
+  /// The space that uploads take beside the values.
+  case leftovers(LeftoversRequest)
   /// Something to show in a query, by which a browser fetches the key's value without a token.
   case pass(to: Key)
   /// Whether it does well, for a balancer that chooses among nodes.
@@ -129,6 +131,7 @@ package enum NodeRequest: Equatable, Sendable {
     case .layout: "LAYOUT"
     case .owners: "OWNERS"
     case .parts: "PARTS"
+    case .leftovers: "LEFTOVERS"
     case .pass: "PASS"
     case .health: "HEALTH"
     case .welcome: "WELCOME"

@@ -27,7 +27,7 @@ package enum HTTPDialect {
       return .value(try valueRequest(head, now: now))
     }
     let query = try translatingError(Failure.init) { () throws(HTTPSyntaxError) in try HTTPQuery(head.target.query) }
-    if let request = NodeRequest(head, query) {
+    if let request = try LeftoversRequest(head, query).map(NodeRequest.leftovers) ?? NodeRequest(head, query) {
       return try withoutBody(.node(request, relayed: try PeerProtocol.mark(head.fields)), head)
     }
     if let mark = try PeerProtocol.messageMark(head, query) {

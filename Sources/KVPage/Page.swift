@@ -15,7 +15,8 @@ package struct Page: Sendable {
     PackageResources.plots_js, PackageResources.values_js, PackageResources.listing_js, PackageResources.search_js,
     PackageResources.keyboard_js, PackageResources.preview_js, PackageResources.commands_js,
     PackageResources.details_js, PackageResources.dialogs_js, PackageResources.jobs_js, PackageResources.moves_js,
-    PackageResources.resumable_js, PackageResources.uploads_js, PackageResources.drops_js, PackageResources.page_js,
+    PackageResources.leftovers_js, PackageResources.resumable_js, PackageResources.uploads_js,
+    PackageResources.drops_js, PackageResources.page_js,
   ]
 
   /// Puts the files together. `digest` is SHA-256.

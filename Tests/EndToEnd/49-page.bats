@@ -159,6 +159,13 @@ EOF
   look values reserved
 }
 
+# bats test_tags=slow
+@test "the space of unfinished uploads and retained parts is shown, and freed" {
+  configure all parts '[Cluster]' SplitAbove=64M
+  start_cluster
+  look values leftovers
+}
+
 @test "values are browsed, searched, sorted, looked into, downloaded and deleted" {
   start_cluster
   look values browse "$PWD"

@@ -41,6 +41,7 @@ extension Request {
       .node(.page, _):
       Need(.status)
     case .node(.pass(let key), _), .node(.parts(let key), _): Need(.read, keys: key.bytes)
+    case .node(.leftovers(let request), _): Need(request.frees ? .delete : .list, keys: request.prefix)
     case .node(.health, _), .node(.welcome, _), .node(.methods, _), .node(.methodsOfNode, _), .message: nil
     }
   }

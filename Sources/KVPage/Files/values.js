@@ -40,6 +40,7 @@ async function loadValues(count = 1) {
   Object.assign(values, { entries: [], folders: [], next: undefined, error: undefined });
   forgetSearched();
   await loadMore(count, true);
+  showLeftovers();
   if (values.search && !values.loading) searchBelow();
 }
 

@@ -37,6 +37,11 @@ final class RequestHandler: Sendable {
       // A node asks only to report that it has seen one of the parts fail.
       if mark != nil { try await values.examineForPeer(key) }
       return try await parts(of: key)
+    case .node(.leftovers(let request), _):
+      let leftovers = try await body.keepInformed(if: true) { [values] () async throws(ExchangeError) in
+        try await values.leftovers(request)
+      }
+      return Answer(.json(leftovers.json.bytes))
     case .list(let request):
       let page = try await values.list(request, cluster).written(as: request.format)
       return Answer(request.format == .lines ? .text(String(decoding: page, as: UTF8.self)) : .json(page))

@@ -25,6 +25,7 @@ struct NodeInfo: Sendable {
     case .owners(let key): return .json(Self.owners(of: key, cluster.topology).bytes)
     case .pass(let key), .parts(let key):
       return .failure(Failure(.badRequest, "\(request.name) \(key): the port for clients gives them"))
+    case .leftovers: return .failure(Failure(.badRequest, "\(request.name): the port for clients answers that"))
     case .methods: return .methods
     case .welcome: return .text(Self.welcome(own.version))
     case .page: return .document(page.text(values: .here), page.fields)

@@ -8,7 +8,10 @@ struct DiskUsage: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "du",
     abstract: "Add up the sizes of values, grouped by the keys up to the next slash.",
-    discussion: "The last line is the total of all values whose keys begin with the prefix.",
+    discussion: """
+      The last line is the total of all values whose keys begin with the prefix. If unfinished uploads or retained parts \
+      take space besides, a line on standard error says how much; kvctl purge frees it.
+      """,
     helpNames: .long)
 
   @OptionGroup var prefix: PrefixArgument
@@ -41,11 +44,28 @@ struct DiskUsage: ParsableCommand {
           for value in page.values { try show(usage.add(value)) }
         }
         try show(usage.endGroup())
-        guard isJSON else { return try output.write(usage.line(usage.total)) }
+        if !isJSON { try output.write(usage.line(usage.total)) }
+        let leftovers = await Self.leftovers(below: query.prefix, nodes)
+        guard isJSON else {
+          if let leftovers { Process.writeError("besides: \(leftovers.text); kvctl purge frees the space\n") }
+          return
+        }
         var object = usage.total.json
         if showsGroups { object.add("groups", groups) }
+        if let leftovers { object.add("leftovers", leftovers.json) }
         try output.write("\(object)\n")
       }
+    }
+  }
+
+  /// Nil if there are none, or they cannot be counted: the sums of the values are right all the same.
+  private static func leftovers(below prefix: [UInt8], _ nodes: Nodes) async -> Leftovers? {
+    do throws(CommandError) {
+      let found = try await LeftoversRequest(below: prefix, frees: false, idleSeconds: 0).answerIfKnown(nodes)
+      return found?.isEmpty == false ? found : nil
+    } catch {
+      Process.writeError("kvctl: unfinished uploads and retained parts are not counted: \(error.message)\n")
+      return nil
     }
   }
 }

@@ -264,5 +264,18 @@ def reserved():
         page.until("the keys", lambda: page.names() == ["bucket/object"])
 
 
+def leftovers() -> None:
+    """What an unfinished upload and a replaced value in parts take is shown, and the retained parts are freed."""
+    assert exchange("PUT", b"unfinished", bytes(2048), {"Upload-Complete": "?0"})[0] == 201
+    store(b"film", bytes((64 << 20) + 1))
+    store(b"film")
+    with Browser(NODE + "/#values") as page:
+        page.until_text("#leftovers", "1 unfinished upload (2.00 KiB) and 2 retained parts (64.0 MiB).")
+        page.click("#free-leftovers")
+        page.click("#question-yes")
+        page.until_text("#leftovers", "Beside the values: 1 unfinished upload (2.00 KiB).")
+    assert fetch(b"film") == b"value"
+
+
 if __name__ == "__main__":
     globals()[sys.argv[1]](*sys.argv[2:])

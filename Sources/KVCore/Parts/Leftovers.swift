@@ -1,0 +1,52 @@
+/// A question for the space that uploads take beside the values, or the order to free it. docs/large-values.md specifies it.
+package struct LeftoversRequest: Equatable, Sendable {
+  /// The parameter of the query that names it.
+  package static let parameter = "leftovers"
+
+  /// What the keys of the uploads begin with.
+  package let prefix: [UInt8]
+  /// Whether the space is to be freed.
+  package let frees: Bool
+  /// Unfinished uploads are left out unless nothing has been added to them for so long.
+  package let idleSeconds: Int
+
+  package init(below prefix: [UInt8], frees: Bool, idleSeconds: Int) {
+    (self.prefix, self.frees, self.idleSeconds) = (prefix, frees, idleSeconds)
+  }
+}
+
+/// The space that uploads take beside the values, counted for one copy.
+package struct Leftovers: Equatable, Sendable {
+  /// The most bytes that the JSON has.
+  package static let writtenBytesMax = 4096
+
+  /// Uploads that can still be completed, and have parts.
+  package var unfinishedUploads = 0
+  package var unfinishedBytes = 0
+  /// Parts that no value has any more.
+  package var retainedParts = 0
+  package var retainedBytes = 0
+
+  /// None.
+  package init() {}
+
+  /// Reads `json`; nil if the text is something else.
+  package init?(parsing text: [UInt8]) {
+    guard let object = try? FlatJSONObject(parsing: text), let uploads = object.integer("unfinished_uploads"),
+      let uploadBytes = object.integer("unfinished_bytes"), let parts = object.integer("retained_parts"),
+      let partBytes = object.integer("retained_bytes")
+    else { return nil }
+    (unfinishedUploads, unfinishedBytes, retainedParts, retainedBytes) = (uploads, uploadBytes, parts, partBytes)
+  }
+
+  package var isEmpty: Bool { self == Leftovers() }
+
+  package var json: JSONObject {
+    var object = JSONObject()
+    object.add("unfinished_uploads", unfinishedUploads)
+    object.add("unfinished_bytes", unfinishedBytes)
+    object.add("retained_parts", retainedParts)
+    object.add("retained_bytes", retainedBytes)
+    return object
+  }
+}

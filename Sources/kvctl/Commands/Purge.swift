@@ -1,0 +1,88 @@
+import ArgumentParser
+import KVCore
+import KVDialect
+import KVHTTP
+import KVLinux
+
+/// `kvctl purge`.
+struct Purge: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "purge", abstract: "Free the space of unfinished uploads and of retained parts.",
+    discussion: """
+      It gives up uploads to which nothing has been added for a while, and removes the parts of values that were replaced \
+      or deleted. Downloads of such values that are still running fail. No current value is touched. It says how much \
+      that is, and asks first. If standard input is not a terminal, it needs --yes.
+      """)
+
+  @OptionGroup var prefix: PrefixArgument
+
+  @Option(
+    help: ArgumentHelp(
+      "Give up only uploads that have been idle for so long, such as 0, 10min or 2d.", valueName: "time"))
+  var idle = "1h"
+
+  @Flag(help: "Do not ask first.")
+  var yes = false
+
+  @Flag(help: "Show what would be freed, and do nothing.")
+  var dryRun = false
+
+  @OptionGroup var nodeOptions: NodeOptions
+  @OptionGroup(visibility: .private) var progress: ProgressOption
+  @OptionGroup var json: JSONOption
+
+  func run() throws {
+    try ending { () throws(CommandError) in
+      let (prefix, idleSeconds) = (try prefix.parse(), try idleSeconds())
+      let (asks, dryRun, isJSON) = (!yes && !dryRun, dryRun, json.isOn)
+      guard !asks || Terminal.isStandardInput else {
+        throw CommandError(.usage, "PURGE: standard input is not a terminal, so add --yes; nothing was freed")
+      }
+      let nodes = try nodeOptions.load()
+      try Runtime.run { () async throws(CommandError) in
+        if asks {
+          let found = try await LeftoversRequest(below: prefix, frees: false, idleSeconds: idleSeconds).answer(nodes)
+          if !found.isEmpty { try Confirmation.ask("free \(found.text)?", orElse: "nothing was freed") }
+        }
+        let freed = try await LeftoversRequest(below: prefix, frees: !dryRun, idleSeconds: idleSeconds).answer(nodes)
+        try StandardOutput().write(isJSON ? "\(freed.json)\n" : "\(dryRun ? "would free" : "freed") \(freed.text)\n")
+      }
+    }
+  }
+
+  private func idleSeconds() throws(CommandError) -> Int {
+    do throws(SettingError) { return Int(try TimeSpan(parsing: idle).duration.components.seconds) } catch {
+      throw CommandError(.usage, "--idle \(PrintableText.escape(Array(idle.utf8))): expected \(error.expected)")
+    }
+  }
+}
+
+extension LeftoversRequest {
+  /// What the first node that can be reached answers.
+  func answer(_ nodes: Nodes) async throws(CommandError) -> Leftovers {
+    guard let leftovers = try await answerIfKnown(nodes) else {
+      throw CommandError(.failure, "LEFTOVERS: the host that was asked runs an earlier release; upgrade it")
+    }
+    return leftovers
+  }
+
+  /// The same; nil if the node is of a release that does not know the request.
+  func answerIfKnown(_ nodes: Nodes) async throws(CommandError) -> Leftovers? {
+    let connection = try await NodeConnection.open(nodes.candidates, nodes.configuration.limits, subject: "LEFTOVERS")
+    let answer = try await connection.ask(head)
+    if [400, 404, 405].contains(answer.status) { return nil }
+    guard answer.status == 200 else { throw try await connection.failure(answer, method: head.method) }
+    return Leftovers(parsing: try await connection.receiveText(answer, bytesMax: Leftovers.writtenBytesMax))
+  }
+}
+
+extension Leftovers {
+  /// For people.
+  var text: String {
+    let kinds = [
+      (unfinishedUploads, "unfinished upload", unfinishedBytes), (retainedParts, "retained part", retainedBytes),
+    ]
+    let texts = kinds.filter { $0.0 > 0 }.map { "\(Counted($0, $1)) (\(Quantity.bytes($2)))" }
+    return texts.isEmpty ? "nothing" : texts.joined(separator: " and ")
+  }
+}

@@ -1,0 +1,98 @@
+# The space of uploads comes back however they end, and what they take meanwhile can be seen and freed. PartRetention= is a day.
+
+# shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
+
+load support
+load parts
+load uploads
+
+setup_file() { make_large_value; }
+
+teardown() { kill_cluster; }
+
+kvctl() { "$KVCTL" --config "$CLUSTER/node1.conf" "$@"; }
+
+# send_beginning N KEY: sends more than one part of a PUT, and leaves it open on the descriptor `sending`.
+send_beginning() {
+  exec {sending}<>"/dev/tcp/$(node_address "$1")/$PORT"
+  printf 'PUT /%s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %s\r\n\r\n' "$2" "$LARGE_BYTES" >&"$sending"
+  head -c $((PART_BYTES + 1000)) "$LARGE" >&"$sending"
+}
+
+# leftovers: the four figures.
+leftovers() { curl --silent --fail "$(url 2 '?leftovers')" | jq -r '[.[]] | join(" ")'; }
+
+@test "du shows unfinished uploads and retained parts, and purge frees them and nothing else" {
+  prepare_splitting_cluster
+  configure all parts '[Cluster]' SplitAbove=64M
+  start_cluster
+  random_file piece 300000
+  assert_equal 200 "$(s3 1 bucket -X PUT)"
+  head -c $((PART_BYTES + 1)) "$LARGE" >value
+  for _ in 1 2; do curl --silent --fail -T value "$(url 1 films/kept)"; done
+  begin_upload object piece
+  assert_equal 201 "$(http -T piece -H 'Upload-Complete: ?0' "$(url 1 films/resumable)")"
+  resumable=films/resumable$(field Location)
+  assert_equal "2 600000 2 $((PART_BYTES + 1))" "$(leftovers)"
+  run --separate-stderr kvctl du --summarize
+  assert_matches "^ *$((PART_BYTES + 1))  1 value  all$" "$output"
+  assert_matches '2 unfinished uploads \(586 KiB\) and 2 retained parts \(64 MiB\); kvctl purge' "$stderr"
+  assert_equal '1 0' "$(kvctl du --json bucket/ | jq -r '.leftovers | "\(.unfinished_uploads) \(.retained_parts)"')"
+  run -64 kvctl purge
+  run -64 kvctl purge --yes --idle soon
+  assert_equal 'would free 2 retained parts (64 MiB)' "$(kvctl purge --dry-run)"
+  assert_equal 'freed 1 unfinished upload (293 KiB)' "$(kvctl purge --yes --idle 0 bucket/)"
+  assert_equal NoSuchUpload "$(complete 1 object)"
+  assert_equal 'freed 2 retained parts (64 MiB)' "$(kvctl purge --yes)"
+  assert_equal 204 "$(http --head "$(url 1 "$resumable")")"
+  assert_equal 1 "$(kvctl purge --yes --idle 0 --json | jq .unfinished_uploads)"
+  assert_equal 404 "$(http --head "$(url 1 "$resumable")")"
+  assert_equal '0 0 0 0' "$(leftovers)"
+  has_part_files 2
+  has_copies '%00kvnode%2Fat%2F*' 0
+  gives 3 films/kept value
+}
+
+@test "the parts of S3 go that a killed node has left behind a completion, and those of an open upload stay" {
+  start_three_copies
+  random_file piece 300000
+  begin_upload open piece
+  local open=$upload node
+  begin_upload completed piece
+  eventually 20 has_copies "*$upload%2F00001" 3
+  # As if the node had been killed once the upload had ended.
+  for node in "${NODES[@]}"; do
+    http -X DELETE -H 'Kvnode-Relayed-By: node1' -H "Kvnode-Peers: $(fingerprint 1)" \
+      "$(url "$node" "%00kvnode/upload/bucket/completed%00$upload")"
+  done
+  configure all sweeps '[Cluster]' PartRetention=1s
+  for node in "${NODES[@]}"; do reload_and_wait "$node"; done
+  eventually 60 has_copies "*$upload%2F00001" 0
+  has_copies "*$open%2F00001" 3
+}
+
+# bats test_tags=slow
+@test "a PUT in parts frees its space soon after its node was killed, and a slow one keeps it" {
+  start_three_copies
+  send_beginning 2 slow
+  local slow=$sending
+  eventually 60 has_part_files 3
+  send_beginning 1 killed
+  eventually 60 has_part_files 6
+  kill_node 1
+  exec {sending}>&-
+  start_node 1
+  local offset=$((PART_BYTES + 1000))
+  trickle() {
+    bytes_of "$LARGE" "$offset" 1 >&"$slow"
+    offset=$((offset + 1))
+    has_part_files 3
+  }
+  # The slow one is older, and would have been given up first.
+  eventually 100 trickle
+  tail -c "+$((offset + 1))" "$LARGE" >&"$slow"
+  read -r answer <&"$slow"
+  assert_matches ' 201 ' "$answer"
+  gives 3 slow "$LARGE"
+  eventually 20 has_no_records
+}
