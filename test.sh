@@ -15,10 +15,10 @@ cd "$(dirname "${BASH_SOURCE[0]}")"
 source scripts/packages.bash
 
 readonly TEST_PACKAGES=(
-  attr awscli bats chromium chromium-driver curl dnsutils duplicity e2fsprogs golang-github-minio-minio-go-v7-dev
+  attr awscli bats chromium chromium-driver curl dnsutils duplicity e2fsprogs fish golang-github-minio-minio-go-v7-dev
   golang-go iproute2 jq mount ncat netcat-openbsd netcat-traditional nftables procps python3 python3-boto3 python3-pip
   python3-requests python3-selenium rclone restic s3cmd s3fs shellcheck skopeo socat strace testssl.sh util-linux wget
-  rsync xxhash zstd
+  rsync xxhash zsh zstd
 )
 # Prometheus brings promtool, which judges the metrics; it, the proxies and Docker's registry bring unwanted daemons.
 readonly UNSTARTED_PACKAGES=(docker-registry haproxy nginx prometheus varnish)

@@ -15,21 +15,26 @@ struct CompleteKeys: ParsableCommand {
 
   @OptionGroup var nodeOptions: NodeOptions
 
-  func run() throws { for text in Self.candidates(word, nodeOptions) { Process.writeOutput("\(text)\n") } }
+  func run() throws {
+    let keys = Self.candidates(Array(word.utf8), nodeOptions)
+    for text in keys.compactMap(KeyCompletion.literal) { Process.writeOutput("\(text)\n") }
+  }
 
   /// What a shell may offer: keys, and beginnings of keys up to the next slash where several have the same.
-  static func candidates(_ word: String, _ nodeOptions: NodeOptions) -> [String] {
+  static func candidates(_ word: [UInt8], _ nodeOptions: NodeOptions) -> [[UInt8]] {
     let offered = Offered()
     try? Runtime.run { () async throws(CommandError) in
       let nodes = try nodeOptions.load()
       let executor = IOExecutor.current
       await withTaskGroup(of: Void.self) { group in
         group.addTask(executorPreference: executor) {
-          var query = ListRequest(prefix: Array(word.utf8))
+          var query = ListRequest(prefix: word)
           query.delimiter = [KeyCompletion.delimiter]
           let listing = KeyListing(query, nodes, valuesMax: KeyCompletion.keysMax, mayLack: true)
-          guard let page = try? await listing.next() else { return }
-          offered.set(KeyCompletion.candidates(word: word, page))
+          // A page may end early, or be empty where much was deleted.
+          while !Task.isCancelled, let page = try? await listing.next() {
+            if offered.add(page.values.map(\.key) + page.prefixes) >= KeyCompletion.keysMax { return }
+          }
         }
         group.addTask(executorPreference: executor) {
           _ = await executor.wait(until: .after(KeyCompletion.timeMax))
@@ -38,47 +43,72 @@ struct CompleteKeys: ParsableCommand {
         group.cancelAll()
       }
     }
-    return offered.texts
+    return KeyCompletion.candidates(word: word, offered.keys)
   }
 
   private final class Offered: Sendable {
-    private let stored = Mutex<[String]>([])
+    private let stored = Mutex<[[UInt8]]>([])
 
-    var texts: [String] { stored.withLock { $0 } }
+    var keys: [[UInt8]] { stored.withLock { $0 } }
 
-    func set(_ texts: [String]) { stored.withLock { $0 = texts } }
+    /// Returns how many there are now.
+    func add(_ keys: [[UInt8]]) -> Int {
+      stored.withLock { stored in
+        stored += keys
+        return stored.count
+      }
+    }
   }
 }
 
-/// What is offered of a page of keys.
+/// What is offered of the keys that were listed.
 enum KeyCompletion {
   /// A person waits no longer for a shell.
   static let timeMax = Duration.seconds(2)
   /// A shell shows no more.
   static let keysMax = 500
   static let delimiter = UInt8(ascii: "/")
+  /// The environment variable in which `CompletionScript`'s functions pass the word, after a colon: the word may be empty.
+  static let wordVariable = "KVCTL_COMPLETING"
 
-  /// The keys of a page that can be typed, those with another slash as one.
-  static func candidates(word: String, _ page: KeyListing.Part) -> [String] {
-    let wordBytes = word.utf8.count
-    var texts: Set<String> = []
-    for key in page.values.map(\.key) + page.prefixes {
-      let slash = key.dropFirst(wordBytes).dropLast().firstIndex(of: delimiter)
-      let offered = slash.map { Array(key[...$0]) } ?? key
-      let text = PrintableText.escape(offered)
-      // What had to be escaped would be another key.
-      if text.utf8.elementsEqual(offered) { texts.insert(text) }
+  /// The keys in order, those with another slash as one.
+  static func candidates(word: [UInt8], _ keys: [[UInt8]]) -> [[UInt8]] {
+    let offered = keys.map { key in
+      key.dropFirst(word.count).dropLast().firstIndex(of: delimiter).map { Array(key[...$0]) } ?? key
     }
-    return texts.sorted()
+    return Set(offered).sorted { $0.lexicographicallyPrecedes($1) }
+  }
+
+  /// The key as text; nil if it has bytes that cannot be typed.
+  static func literal(_ key: [UInt8]) -> String? {
+    let isPrintable = key.split(separator: UInt8(ascii: "\\")).allSatisfy {
+      PrintableText.escape(Array($0)).utf8.elementsEqual($0)
+    }
+    return isPrintable ? String(decoding: key, as: UTF8.self) : nil
+  }
+
+  /// Whether no shell gives any of its characters a meaning.
+  static func isInert(_ text: String) -> Bool {
+    text.utf8.allSatisfy { $0 >= 0x80 || HTTPByte.isUnreserved($0) || "/%+,".utf8.contains($0) } && !text.hasPrefix("~")
   }
 }
 
 extension CompletionKind {
   /// Keys of the cluster.
   static var keys: CompletionKind {
-    .custom { words, _, word in
-      guard !word.hasPrefix("-") else { return [] }
-      return CompleteKeys.candidates(word, (try? NodeOptions.parse(Self.nodeWords(in: words))) ?? NodeOptions())
+    .custom { words, index, rawWord in
+      let unquoted = Process.environment(KeyCompletion.wordVariable).map { String($0.unicodeScalars.dropFirst()) }
+      let word = unquoted ?? rawWord
+      let options = words.prefix { $0 != "--" }
+      let isEncoded = options.contains("-e") || options.contains("--encoded")
+      // Before a --, a key such as -r would be taken for the option.
+      let isAllowed = { (text: String) in text.utf8.first != UInt8(ascii: "-") || options.count < index }
+      let typed = Array(word.utf8)
+      guard isAllowed(word), let prefix = isEncoded ? try? PercentCoding.decode(typed.span) : typed else { return [] }
+      let keys = CompleteKeys.candidates(prefix, (try? NodeOptions.parse(Self.nodeWords(in: words))) ?? NodeOptions())
+      let texts = keys.compactMap { KeyCompletion.literal(isEncoded ? PercentCoding.encode($0) : $0) }.filter(isAllowed)
+      // A script that was saved from an earlier release evaluates what it is offered.
+      return unquoted == nil ? texts.filter(KeyCompletion.isInert) : texts
     }
   }
 
