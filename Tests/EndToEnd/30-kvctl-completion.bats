@@ -69,3 +69,9 @@ kvctl_script() { "$KVCTL" --generate-completion-script "$1"; }
     "$(KVCTL_COMPLETING=: "$KVCTL" ---completion get -- positional@0 2 0 kvctl get '')"
   assert_equal -r "$(KVCTL_COMPLETING=:- "$KVCTL" ---completion get -- positional@0 3 0 kvctl get -- -)"
 }
+
+@test "stat prints no control character of a Content-Type" {
+  curl --silent --fail -T /dev/null -H $'Content-Type: a/b\x9b2J\xc2\x9b' "$(url 1 stat-type)"
+  assert_equal 'type      a/b\x9b2J\xc2\x9b' "$("$KVCTL" stat stat-type | grep ^type)"
+  assert_matches '"type":"a/b\\u009b2JÂ\\u009b"' "$("$KVCTL" stat stat-type --json)"
+}

@@ -34,7 +34,7 @@ struct Stat: ParsableCommand {
     bytes     \(value.byteCount.map(String.init) ?? "unknown")
     etag      \(value.entityTag?.digits ?? "none, the value is unverified")
     modified  \(value.modified ?? "unknown")
-    type      \(value.contentType ?? "unknown")
+    type      \(value.contentType.map { PrintableText.escape(HTTPFields.bytes($0)) } ?? "unknown")
     slot      \(key.slot.number)
     owner     \(owner.map(\.description) ?? "unknown: the node goes by no layout, and there are no [Peers] in the configuration")
 
