@@ -57,6 +57,9 @@ extension NodeQuestion {
     case .delete(let keys):
       writer.write(UInt8(15))
       writer.write(keys) { $0.write($1.bytes) }
+    case .uploads(let uploads):
+      writer.write(UInt8(17))
+      writer.write(uploads) { $0.write($1) }
     case .values(let questions):
       writer.write(UInt8(12))
       writer.write(questions) { $1.write(to: &$0) }
@@ -89,6 +92,7 @@ extension NodeQuestion {
     case 14: self = .fields(try Self.keys(reading: &reader))
     case 15: self = .delete(try Self.keys(reading: &reader))
     case 16: self = .renewLayout(try RenewalQuestion(reading: &reader))
+    case 17: self = .uploads(try UploadID.list(reading: &reader))
     case let other: throw ByteReader.Malformed("the question \(other)")
     }
     try reader.end()
@@ -150,6 +154,9 @@ extension NodeAnswer {
       writer.write(UInt8(12))
       writer.write(source.host)
       writer.write(source.depth)
+    case .uploads(let uploads):
+      writer.write(UInt8(13))
+      writer.write(uploads) { $0.write($1) }
     case .values(let answers):
       writer.write(UInt8(11))
       writer.write(answers) { $1.write(to: &$0) }
@@ -196,9 +203,19 @@ extension NodeAnswer {
     case 10: self = .reads(try reader.list(max: ReadQuestion.countMax, ReadAnswer.init(reading:)))
     case 11: self = .values(try reader.list(max: ReadQuestion.countMax, ValueAnswer.init(reading:)))
     case 12: self = .source(TransferSource(host: try reader.hostName(), depth: try reader.byte()))
+    case 13: self = .uploads(try UploadID.list(reading: &reader))
     case let other: throw ByteReader.Malformed("the answer \(other)")
     }
     try reader.end()
+  }
+}
+
+extension UploadID {
+  /// How many a message has at most.
+  package static let listedMax = 4096
+
+  fileprivate static func list(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> [UploadID] {
+    try reader.list(max: listedMax) { reader throws(ByteReader.Malformed) in try reader.upload() }
   }
 }
 

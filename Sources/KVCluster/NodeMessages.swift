@@ -32,6 +32,8 @@ package enum NodeQuestion: Hashable, Sendable {
   case fields([Key])
   /// Delete these keys, as a client would one by one. Answered by `noted` once all are gone.
   case delete([Key])
+  /// Which of these uploads of yours is a request still at work on?
+  case uploads([UploadID])
 }
 
 /// A question about what is held of a key, which changes nothing: such are put together.
@@ -149,6 +151,8 @@ package enum NodeAnswer: Hashable, Sendable {
   case values([ValueAnswer])
   /// Where to fill a cache from.
   case source(TransferSource)
+  /// Those of the uploads that are in progress.
+  case uploads([UploadID])
   /// The peer uses another layout, of that version.
   case otherLayout(UInt64)
 }

@@ -27,6 +27,7 @@ package struct Replica: Sendable {
   private let proposer: LayoutProposer
   private let mover: GroupMover
   private let sweeper: GroupSweeper
+  private let uploadSweeper: UploadSweeper
   private let executors: Executors
 
   package init(
@@ -60,6 +61,7 @@ package struct Replica: Sendable {
         metrics: metrics), peerRequests: peerRequests,
       network: executors.network)
     sweeper = GroupSweeper(layouts: layouts, acceptors: acceptors, stranded: stranded)
+    uploadSweeper = UploadSweeper(store: store, peers: peers, current: current, network: executors.network)
     repair = RepairLoop(coordinator, current, metrics, executors, logger)
   }
 
@@ -77,6 +79,7 @@ package struct Replica: Sendable {
       group.addTask(executorPreference: executors.network) { [proposer] in await proposer.run() }
       group.addTask(executorPreference: executors.network) { [mover] in await mover.run() }
       group.addTask(executorPreference: executors.network) { [sweeper] in await sweeper.run() }
+      group.addTask(executorPreference: executors.disk) { [uploadSweeper] in await uploadSweeper.run() }
       group.addTask(executorPreference: executors.network) { [repair] in await repair.run() }
     }
   }

@@ -130,7 +130,9 @@ extension Store {
       guard (try? await PlainReader(label).checksum(of: file)) == descriptor.checksum else { return false }
       try MovedKey.remove(of: name, in: aside)
       try file.removeAttribute(StoreName.quarantinedKeyAttribute)
-      try aside.rename(name, to: StoreName.upload(descriptor.upload, of: key), in: layout.staging)
+      let stagedName = StoreName.upload(descriptor.upload, of: key)
+      try aside.rename(name, to: stagedName, in: layout.staging)
+      uploadUses.recalled.withLock { _ = $0.insert(stagedName) }
       return true
     } catch {
       throw .failed(error)

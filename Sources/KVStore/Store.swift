@@ -28,6 +28,8 @@ package final class Store: Sendable {
   package let cache = ValueCache()
   /// What there is, in order.
   package let index: ValueIndex
+  /// Why bytes in the staging area are still needed.
+  package let uploadUses = UploadUses()
   /// What readers can see and the disk may not have yet.
   let pendingSyncs = PendingSyncs()
   /// Where calls may block on the disk; nil if the thread that calls may as well wait.

@@ -11,35 +11,12 @@ extension StoreName {
   static func upload(_ upload: UploadID, of key: Key) -> String {
     "\(uploadPrefix)\(upload.member.number)-\(upload.counter)-\(Hexadecimal.digits(Array(MD5.digest(key.bytes).prefix(8))))"
   }
-}
 
-/// Since when uploads have been waiting, by a clock that nothing sets: the times of their files are the wall clock's, which may
-/// jump.
-package struct WaitingUploads: Sendable {
-  /// What tells that a file has changed.
-  struct File: Equatable {
-    let inode: UInt
-    let changedAtNanoseconds: Int64
-
-    init(_ status: KVLinux.File.Status) {
-      (inode, changedAtNanoseconds) = (status.inode, status.changedAtNanoseconds)
-    }
-  }
-
-  /// As many as there are files.
-  private var seen: [String: (file: File, since: Instant)] = [:]
-
-  package init() {}
-
-  /// Takes note of the files that there are now. Those that have been the same for so long.
-  fileprivate mutating func look(at files: [String: File], _ now: Instant, unchangedFor age: Duration) -> [String] {
-    let before = seen
-    seen = [:]
-    for (name, file) in files {
-      let earlier = before[name].flatMap { $0.file == file ? $0.since : nil }
-      seen[name] = (file, earlier ?? now)
-    }
-    return seen.filter { now.since($0.value.since) >= age }.map(\.key)
+  /// The upload in such a name.
+  static func upload(in name: String) -> UploadID? {
+    let words = name.dropFirst(uploadPrefix.count).split(separator: "-")
+    guard words.count > 2, let member = UInt16(words[0]), let counter = UInt64(words[1]) else { return nil }
+    return UploadID(member: Member(member), counter: counter)
   }
 }
 
@@ -76,7 +53,7 @@ extension Store {
   package func dropUpload(_ upload: UploadID, of key: Key) async { await perform { unlink(upload, of: key) } }
 
   func unlink(_ upload: UploadID, of key: Key) {
-    // What cannot be removed now is removed at the next start.
+    // What cannot be removed now is removed when its lease ends (`WaitingUploads`).
     _ = try? layout.staging.removeFile(StoreName.upload(upload, of: key))
     _ = try? layout.staging.removeFile(FieldsUpload.name(upload, of: key))
   }
@@ -84,21 +61,6 @@ extension Store {
   /// Whether an upload is the key's value already. False if that cannot be told.
   package func hasAccepted(_ upload: UploadID, of key: Key) async -> Bool {
     await perform { (try? open(key))?.attribute?.upload == upload }
-  }
-
-  /// Removes uploads that no round has accepted and whose files have not changed for so long. Returns how many.
-  package func removeUploads(
-    unchangedFor age: Duration, _ seen: inout WaitingUploads, at now: Instant
-  ) throws(SystemError) -> Int {
-    var files: [String: WaitingUploads.File] = [:]
-    for name in try layout.staging.names() where name.hasPrefix(StoreName.uploadPrefix) {
-      files[name] = try layout.staging.status(of: name).map(WaitingUploads.File.init)
-    }
-    var count = 0
-    for name in seen.look(at: files, now, unchangedFor: age) {
-      if try layout.staging.removeFile(name) { count += 1 }
-    }
-    return count
   }
 
   /// The bytes of an upload that waits to be accepted, where they are few.

@@ -486,3 +486,23 @@ count_up() {
   assert_equal 78 "$status"
   assert_matches 'copies.conf:2: Replicas=5: expected at most 4, for there are 4 nodes' "$output"
 }
+
+has_upload() { [[ $(find "$CLUSTER/node$1/staging" -name 'upload-*' -size +1) ]]; }
+
+# bats test_tags=slow
+@test "staged bytes stay while their PUT is in progress, and go within minutes once it is over or its node is killed" {
+  local over=$CLUSTER/node2/staging/upload-1-5-0000000000000000
+  assert_equal 201 "$(store 1 old)"
+  await_copies old
+  inject 1 fsetxattr:delay_enter=800000000
+  curl --silent --upload-file new "$(url 1)" 3>&- &
+  for node in 2 3; do eventually 30 has_upload "$node"; done
+  # It is younger than the PUT's bytes, and no request knows of it.
+  touch "$over"
+  eventually 60 test ! -e "$over"
+  for node in 2 3; do has_upload "$node"; done
+  kill -KILL "$(node_pid 1)"
+  end_injection
+  for node in 2 3; do eventually 60 staging_is_empty "$node"; done
+  fetch 2 old
+}

@@ -211,7 +211,8 @@ import Testing
     var waiting = WaitingUploads()
     let start = Instant.now
     func remove(after seconds: Int) throws -> Int {
-      try store.removeUploads(unchangedFor: .seconds(60), &waiting, at: start.advanced(by: .seconds(seconds)))
+      try store.look(for: &waiting, at: start.advanced(by: .seconds(seconds)))
+      return store.removeExpired(waiting, at: start.advanced(by: .seconds(seconds)))
     }
     let descriptor = try await seal([1, 2, 3])
     #expect(try remove(after: 0) == 0)
@@ -229,6 +230,34 @@ import Testing
     #expect(try remove(after: 200) == 0)
     #expect(try remove(after: 300) == 0)
     _ = consume value
+  }
+
+  @Test func anUploadStaysWhileItIsNeededButNotForEver() async throws {
+    var waiting = WaitingUploads()
+    let start = Instant.now
+    let (needed, dropped, accepted) = (try await seal([1]), try await seal([2]), try await seal([3]))
+    #expect(await ask(.accept(try #require(await store.ballot(above: .none)), accepted)) == .done)
+    for (seconds, removedCount) in [(0, 0), (59, 0), (60, 1), (7200, 0), (86_400, 1)] {
+      let now = start.advanced(by: .seconds(seconds))
+      try store.look(for: &waiting, at: now)
+      if seconds == 59 { #expect(waiting.uploads(seenBefore: now) == [needed.upload, dropped.upload]) }
+      waiting.renew([needed.upload], at: now)
+      #expect(store.removeExpired(waiting, at: now) == removedCount, "\(seconds)")
+      if seconds == 7200 { #expect(try store.isStaged(needed, key)) }
+    }
+    #expect(try fixture.get(key) == [3])
+  }
+
+  @Test func bytesThatWereTakenBackFromAsideOutlastALease() async throws {
+    let (descriptor, ballot) = (try await seal([1]), try #require(await store.ballot(above: .none)))
+    #expect(await ask(.accept(ballot, descriptor)) == .done)
+    #expect(try await store.setAside(key, holding: ballot) { true })
+    #expect(try await store.findBytes(of: descriptor, key))
+    var waiting = WaitingUploads()
+    for now in [Instant.now, .after(.seconds(3600))] {
+      try store.look(for: &waiting, at: now)
+      #expect(store.removeExpired(waiting, at: now) == 0)
+    }
   }
 
   @Test func anUploadThatWasAcceptedIsToldFromOneThatWaits() async throws {

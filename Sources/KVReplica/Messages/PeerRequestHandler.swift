@@ -88,6 +88,8 @@ package struct PeerRequestHandler: Sendable {
       return .values(smallValues(questions))
     case .fields(let keys):
       return .values(await fields(of: keys))
+    case .uploads(let uploads):
+      return .uploads(acceptors.store.uploadUses.inProgress(of: uploads))
     case .transfer(let note):
       return await transfers.take(note)
     case .delete:

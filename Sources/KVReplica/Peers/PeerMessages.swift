@@ -21,6 +21,21 @@ extension PeerClient {
     return await ask(question, of: peer, cluster)
   }
 
+  /// Those of a member's uploads that it may still have a round decide about. A host that does not answer has none, and one of a
+  /// release that cannot tell has all.
+  func inProgress(_ uploads: [UploadID], of member: Member, _ cluster: Cluster) async -> [UploadID] {
+    guard let peer = cluster.topology.peer(of: member) else { return [] }
+    var found: [UploadID] = []
+    for start in stride(from: 0, to: uploads.count, by: UploadID.listedMax) {
+      switch await reply(to: .uploads(Array(uploads[start...].prefix(UploadID.listedMax))), of: peer, cluster) {
+      case .answer(.uploads(let named)): found += named
+      case .notUnderstood: return uploads
+      case .answer, .silence: return found
+      }
+    }
+    return found
+  }
+
   func reply(to question: NodeQuestion, of peer: Peer, _ cluster: Cluster) async -> NodeReply {
     let body = question.bytes
     let head = messageHead(body, to: peer, cluster)
@@ -37,6 +52,8 @@ extension PeerClient {
     } catch {
       guard case .refused(let failure) = error else { return .silence }
       if let refusal = failure.accessRefusal { watch.answered(peer, refusal: refusal) }
+      // A release that knows messages, but not this one, cannot read it.
+      if case .uploads = question, failure.kind == .badRequest { return .notUnderstood }
       return failure.kind == .methodNotAllowed ? .notUnderstood : .silence
     }
     do throws(ByteReader.Malformed) { return .answer(try NodeAnswer(answer)) } catch {

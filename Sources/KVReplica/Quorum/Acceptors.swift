@@ -41,7 +41,8 @@ package struct Acceptors: Sendable {
     switch answer {
     case .register(let answer, let member): return .answer(answer, member: member)
     case .otherLayout(let version): return version > layout.version ? .staleLayout : .aside
-    case .hello, .layout, .noted, .held, .written, .digests, .states, .reads, .values, .source, nil: return .silence
+    case .hello, .layout, .noted, .held, .written, .digests, .states, .reads, .values, .source, .uploads, nil:
+      return .silence
     }
   }
 

@@ -2,19 +2,19 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// Throws away the bytes of uploads that no round has decided about and none will: the node that brought them is gone.
+/// A worker that removes staged bytes after `WaitingUploads.ageMax`, without asking any other host.
 struct StaleUploads: Worker {
-  /// A large value may be copied to new owners for hours before a round decides about it. The staging area is emptied at each start.
-  private static let ageMax = Duration.seconds(24 * 3600)
-
   let store: Store
-  let pace = Duration.seconds(60)
+  let pace = Duration.seconds(600)
   private var waiting = WaitingUploads()
 
   init(store: Store) { self.store = store }
 
   mutating func step() async {
-    // What cannot be removed now is tried again; the store's health tells of a disk that fails.
-    _ = try? store.removeUploads(unchangedFor: Self.ageMax, &waiting, at: .now)
+    let now = Instant.now
+    // It is tried again; the store's health reports a disk that fails.
+    guard (try? store.look(for: &waiting, at: now)) != nil else { return }
+    waiting.renew(waiting.uploads(seenBefore: now), at: now)
+    _ = store.removeExpired(waiting, at: now)
   }
 }

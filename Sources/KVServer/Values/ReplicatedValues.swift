@@ -50,6 +50,8 @@ struct ReplicatedValues: Sendable {
       let (received, content) = try await own.receiveToSend(request, cluster.limits, as: upload, &body)
       return try await decidePut(request, received, content, isStaged: false, telling: body).answer
     }
+    own.store.uploadUses.begin(upload)
+    defer { own.store.uploadUses.end(upload) }
     let push = push(of: request, as: upload, cluster)
     do throws(ExchangeError) {
       let received = try await own.store.receiving(from: request.origin) { () async throws(ExchangeError) in
@@ -64,7 +66,7 @@ struct ReplicatedValues: Sendable {
       if !isNeeded, let push { _ = coordinator.errands.take(about: nil) { await push.takeBack(request) } }
       return answer
     } catch {
-      // No round needs the bytes any more. Where it is not known whether the value was stored, they may be all there is of it.
+      // No round needs the bytes any more. If the outcome is unknown, a round may still be at work: `UploadSweeper` removes them.
       if let push, case .refused(let failure) = error, failure.outcome != .unknown {
         _ = coordinator.errands.take(about: nil) { await push.takeBack(request) }
       }
@@ -157,6 +159,8 @@ struct ReplicatedValues: Sendable {
     _ request: ValueRequest, _ received: ReceivedValue, _ push: UploadFanout? = nil,
     telling body: borrowing RequestBody
   ) async throws(ExchangeError) -> (answer: Answer, isNeeded: Bool) {
+    own.store.uploadUses.begin(received.descriptor.upload)
+    defer { own.store.uploadUses.end(received.descriptor.upload) }
     let content = try await stored(request) { () async throws(StoreError) in
       try await own.store.smallContent(of: received.descriptor, request.key)
     }
