@@ -154,7 +154,6 @@ struct NodeParts: Sendable {
       (disk, joiningWorker),
       (disk, HorizonKeeper(votes: store.votes, logger: logger)),
       (disk, GrowthKeeper(store: store, record: growth)),
-      (disk, StaleUploads(store: store)),
       (disk, CacheKeeper(store: store, current: current, pace: pace)),
       // Listings wait for it.
       (disk, IndexKeeper(store: store, logger: logger, pace: .seconds(1))),
