@@ -54,7 +54,12 @@ struct Kvctl: ParsableCommand {
     // A command has told why.
     if error is ExitCode { exit(withError: error) }
     let status = exitCode(for: error)
-    if status.isSuccess, Invocation.asksForText(arguments) { exit(withError: error) }
+    if status.isSuccess, Invocation.asksForText(arguments) {
+      let asksForScript = arguments.contains { $0.hasPrefix("--generate-completion-script") }
+      guard asksForScript, let script = CompletionScript.replacing(message(for: error)) else { exit(withError: error) }
+      Process.writeOutput("\(script)\n")
+      exit()
+    }
     guard status == .validationFailure || status.isSuccess else { exit(withError: error) }
     let reason = status.isSuccess ? "no command is named" : message(for: error)
     refuse(Invocation.complaint(arguments, reason: reason), command)

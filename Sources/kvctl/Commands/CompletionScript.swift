@@ -1,6 +1,3 @@
-import ArgumentParser
-import KVLinux
-
 /// The completion scripts: ArgumentParser's, with other functions for keys.
 ///
 /// Any client chooses keys, and ArgumentParser's scripts trust what they are offered. Bash's passes it to `compgen -W`, which runs
@@ -143,19 +140,4 @@ enum CompletionScript {
         command $tokens[1] $argv $tokens 2>/dev/null
     end
     """#
-}
-
-extension Kvctl {
-  /// Takes the place of ArgumentParser's function, which prints its texts and ends the process.
-  static func exit(withError error: any Error) -> Never {
-    guard exitCode(for: error).isSuccess, let script = CompletionScript.replacing(message(for: error)) else {
-      exitAsArgumentParser(withError: error)
-    }
-    Process.writeOutput("\(script)\n")
-    Process.exit(0)
-  }
-}
-
-extension ParsableArguments {
-  fileprivate static func exitAsArgumentParser(withError error: any Error) -> Never { exit(withError: error) }
 }
