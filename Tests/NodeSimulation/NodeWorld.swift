@@ -34,7 +34,7 @@ final class NodeWorld: Sendable {
     let closer = try FileCloser()
     let setting = driver.draw { Setting(seed: seed, &$0) }
     (self.driver, self.threads, self.network, self.setting) = (driver, threads, network, setting)
-    client = SimulatedClient(network: network)
+    client = SimulatedClient(network: network, resumesUploads: setting.splitsValues)
     hosts = (0..<setting.hostCount).map { index in
       SimulatedHost(index, setting.configuration(ofHost: index), in: directory, driver, network, closer, logger(driver))
     }

@@ -12,6 +12,8 @@ struct SimulatedClient: Sendable {
   private static let largeBytes = 70_000
 
   let network: SimulatedNetwork
+  /// Whether every other large value is sent as a resumable upload, and completed by a second request.
+  let resumesUploads: Bool
 
   /// Carries out an operation at a host.
   func result(of operation: ClientOperation, at host: Int) async -> ClientOperation.Result {
@@ -44,7 +46,17 @@ struct SimulatedClient: Sendable {
   }
 
   private func ask(_ operation: ClientOperation, _ host: Int) async throws -> ClientOperation.Result {
-    let (line, body) = request(operation)
+    var (line, body) = request(operation)
+    if resumesUploads, line.hasPrefix("PUT"), operation.value % 4 == 0 {
+      guard var stream = await connect(to: host),
+        let head = try? await send("\(line)Upload-Complete: ?0\r\nUpload-Length: \(body.count)\r\n", body, &stream)
+      else { return .nothing }
+      guard head.status == 201, let location = head.fields["Location"] else {
+        return head.status == 412 ? .refused : .nothing
+      }
+      line = "PATCH /\(Self.name(ofKey: operation.key))\(location) HTTP/1.1\r\n"
+      (line, body) = ("\(line)Upload-Offset: \(body.count)\r\nUpload-Complete: ?1\r\n", [])
+    }
     guard var stream = await connect(to: host) else { return .nothing }
     guard let head = try await send(line, body, &stream) else { return .unknown }
     let isRead = if case .get = operation.kind { true } else { false }
