@@ -40,7 +40,8 @@ leftovers() { curl --silent --fail "$(url 2 '?leftovers')" | jq -r '[.[]] | join
   assert_equal '1 0' "$(kvctl du --json bucket/ | jq -r '.leftovers | "\(.unfinished_uploads) \(.retained_parts)"')"
   run -64 kvctl purge
   run -64 kvctl purge --yes --idle soon
-  assert_equal 'would free 2 retained parts (64 MiB)' "$(kvctl purge --dry-run)"
+  PATH=${KVCTL%/*}:$PATH KVNODE_CONFIG=$CLUSTER/node1.conf example docs/large-values.md 'No listing shows parts'
+  assert_equal $'would free 2 retained parts (64 MiB)\nfreed nothing' "$(cat printed)"
   assert_equal 'freed 1 unfinished upload (293 KiB)' "$(kvctl purge --yes --idle 0 bucket/)"
   assert_equal NoSuchUpload "$(complete 1 object)"
   assert_equal 'freed 2 retained parts (64 MiB)' "$(kvctl purge --yes)"
