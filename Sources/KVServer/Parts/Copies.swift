@@ -64,7 +64,9 @@ extension WholeValues {
 
   /// Keeps other fields with a value in parts, if it is that one: the same list is stored again. Nil if it is another.
   private func relabel(_ whole: Composition.Part, _ request: ValueRequest) async throws(ExchangeError) -> Answer? {
-    guard let (list, head) = try await partList(of: request.key), let present = head.whole,
+    // Only the answer to a HEAD always names the version.
+    guard let head = try await files.head(request.key, consistency: .majority), let present = head.whole,
+      let (list, listHead) = try await partList(of: request.key), listHead.checksum == head.checksum,
       present.checksum == whole.checksum, whole.offsets == 0..<present.byteCount
     else { return nil }
     guard request.preconditions.evaluate(present.state, for: .put) == .proceed else {

@@ -27,11 +27,13 @@ final class SourceReading {
   struct Damage {
     /// Nil if its owners do not say: then no other copy can be asked for.
     let version: UploadID?
+    /// What the client is told if no other copy can be read; nil if the first had wrong bytes.
+    let error: ExchangeError?
     var failureCount = 1
   }
 
-  /// The file of which a copy has turned out to be damaged.
-  private(set) var damaged: Key?
+  /// The file of which a copy has turned out to be damaged or unreadable.
+  private(set) var damaged: (key: Key, fault: VerifiedBytes.Fault)?
   private let values: ValueService
   private let subject: String
   private let damages: [Key: Damage]
@@ -55,7 +57,7 @@ final class SourceReading {
   /// To be called last.
   func close() async {
     guard let (key, bytes) = open.take() else { return }
-    if bytes.fault != nil { damaged = key }
+    if let fault = bytes.fault { damaged = (key, fault) }
     await bytes.close()
   }
 
@@ -117,7 +119,7 @@ final class SourceReading {
       if let answer = try? await values.answer(request, at: owner) { return answer }
     }
     let message = "\(subject): no intact copy of its source '\(request.key)' is available; store that again"
-    throw .refused(Failure(.storeFailed, message, outcome: WriteOutcome.none))
+    throw damage.error ?? .refused(Failure(.storeFailed, message, outcome: WriteOutcome.none))
   }
 }
 

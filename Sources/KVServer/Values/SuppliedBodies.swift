@@ -48,9 +48,14 @@ extension ValueService {
         try await RequestBody.supplied(by: reading.next, to: use)
       })
       await reading.close()
-      guard let key = reading.damaged, readingCount < Self.readingsMax else { return try outcome.get() }
+      guard case .failure(let error) = outcome, let (key, fault) = reading.damaged, readingCount < Self.readingsMax
+      else {
+        return try outcome.get()
+      }
       damages[key]?.failureCount += 1
-      if damages[key] == nil { damages[key] = SourceReading.Damage(version: await reportDamage(of: key)) }
+      guard damages[key] == nil else { continue }
+      damages[key] = SourceReading.Damage(
+        version: await reportDamage(of: key), error: fault == .wrongBytes ? nil : error)
     }
   }
 
