@@ -100,6 +100,15 @@ has_its_part() { [[ $(s3 1 "bucket/$1?uploadId=$upload") == 200 ]] && grep -q '<
   run ! grep '<UploadId>' body
 }
 
+@test "an upload whose node died once the object was made ends without the client" {
+  configure 1 sweeps '[Cluster]' PartRetention=1s
+  begin_upload object parts
+  die_at unlinkat:upload object
+  eventually 30 has_copies "*$upload*" 0
+  assert_equal 'done' "$(complete 1 object)"
+  gives 1 bucket/object parts
+}
+
 @test "a completion replaces what another client stores while the object is being made" {
   local completion
   random_file large 2000000

@@ -75,6 +75,8 @@ leftovers() { curl --silent --fail "$(url 2 '?leftovers')" | jq -r '[.[]] | join
 # bats test_tags=slow
 @test "a PUT in parts frees its space soon after its node was killed, and a slow one keeps it" {
   start_three_copies
+  # The type that marks the records of such PUTs.
+  assert_equal 200 "$(s3 1 'bucket/typed?uploads' -X POST -H 'Content-Type: application/vnd.kvnode.lease')"
   send_beginning 2 slow
   local slow=$sending
   eventually 60 has_part_files 3
@@ -96,4 +98,22 @@ leftovers() { curl --silent --fail "$(url 2 '?leftovers')" | jq -r '[.[]] | join
   assert_matches ' 201 ' "$answer"
   gives 3 slow "$LARGE"
   eventually 20 has_no_records
+  assert_equal 200 "$(s3 1 'bucket?uploads')"
+  grep -F '<Key>typed</Key>' body
+}
+
+# bats test_tags=slow
+@test "an upload is not given up while an owner of its key is down, which may have its list" {
+  start_three_copies
+  random_file piece 300000
+  assert_equal 201 "$(http -T piece -H 'Upload-Complete: ?0' "$(url 1 key)")"
+  eventually 20 has_part_files 3
+  local down up
+  read -r down up < <(curl --silent "$(url 1 'key?owners')" | jq -r '.owners[:2] | map(.[4:]) | join(" ")')
+  kill_node "$down"
+  assert_equal 503 "$(http -X DELETE "$(url "$up" '?leftovers&idle=0')")"
+  has_part_files 3
+  start_node "$down"
+  eventually 60 kvctl purge --yes --idle 0
+  eventually 20 has_part_files 0
 }

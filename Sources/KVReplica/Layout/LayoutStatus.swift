@@ -88,7 +88,7 @@ extension LayoutStore {
   }
 
   /// Whether this disk has copies from a backup that it has not compared with the other owners' yet.
-  var needsComparison: Bool {
+  package var needsComparison: Bool {
     state.withLock { $0.needsComparison } && known.map { $0.hasCopies && $0.member(of: ownDisk) != nil } == true
   }
 

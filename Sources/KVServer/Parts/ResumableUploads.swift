@@ -32,11 +32,8 @@ final class ResumableUploads: Sendable {
       return try await append(at: offset, to: &upload, request, &body)
     case .cancel(let handle):
       var upload = try await load(handle, request, telling: body)
-      // The record keeps the parts for a commit that is still on its way.
-      guard upload.record.phase != .listing else {
-        throw .refused(Failure(.conflict, "\(request.subject): the upload is being completed: repeat its last request"))
-      }
-      try await upload.end()
+      // A list may be in force, or on its way.
+      if upload.record.phase == .listing { try await values.giveUp(upload) } else { try await upload.end() }
       return Answer(.deleted(request.key, existed: true))
     }
   }
@@ -214,7 +211,8 @@ final class ResumableUploads: Sendable {
       guard case .refused(let failure) = error, !failure.isOurs, failure.kind != .conflict else { throw error }
       var upload = upload
       if (try? await upload.reload()) == true, upload.record.phase != .complete, upload.record.attempts.isEmpty {
-        _ = try? await upload.end(isRefused: true)
+        _ =
+          upload.record.phase == .listing ? try? await values.giveUp(upload, isRefused: true) : try? await upload.end()
       }
       body.answerFields = completed
       throw error

@@ -34,6 +34,44 @@ enum UploadLease {
   }
 }
 
+extension WholeValues {
+  /// Ends an upload that another request may have completed. False if it was not unfinished, or another request has ended it.
+  ///
+  /// The record alone does not prove that no list names the parts: it may come from an older backup than the list, and an earlier
+  /// release did not note each attempt in it.
+  @discardableResult
+  func giveUp(_ upload: PartUpload, isRefused: Bool = false) async throws(ExchangeError) -> Bool {
+    var upload = upload
+    let (key, isUnfinished) = (upload.record.key, upload.record.isUnfinished)
+    if isUnfinished, !upload.address.isMultipart {
+      guard await files.shared.coordinator.acceptors.isUnanimous(about: key) else {
+        let reason = "the upload stays until all hosts with copies of its key answer, and agree (kvctl status)"
+        throw .refused(Failure(.unavailable, "\(upload.subject): \(reason)", outcome: WriteOutcome.none))
+      }
+      if try await anyList(of: key)?.upload == upload.record.handle {
+        _ = try await upload.removeRecord()
+        return false
+      }
+    }
+    return try await upload.end(isRefused: isRefused) && isUnfinished
+  }
+
+  /// The list of parts that a key holds, whatever its label says.
+  func anyList(of key: Key) async throws(ExchangeError) -> PartList? {
+    if let list = try await partList(of: key)?.list { return list }
+    // An earlier release takes a list whose file was copied without attributes for a client's value. The parts are then all that is
+    // left of the real one.
+    guard let head = try await files.head(key, consistency: .majority),
+      (1...PartList.writtenBytesMax).contains(head.byteCount)
+    else { return nil }
+    var get = ValueRequest(.get, key)
+    (get.consistency, get.options.isInternal) = (.majority, true)
+    guard let answer = try await files.answerIfPresent(get) else { return nil }
+    return try await files.bytes(of: answer, to: get, max: PartList.writtenBytesMax)
+      .flatMap(PartList.init(parsing:))
+  }
+}
+
 /// How an upload of any kind ends.
 extension PartUpload {
   /// Removes the record, and the parts that no list can name. False if another request has ended the upload. `isRefused` says that

@@ -12,7 +12,7 @@ extension WholeValues {
     try await survey.forEachGroup(below: request.prefix) { group in
       do throws(ExchangeError) {
         try await countRetained(group, request, &sum)
-        try await countUnfinished(group, request, survey, &sum)
+        try await countUnfinished(group, request, &sum)
       } catch {
         // A request that goes on with the upload just now keeps it.
         if error.kind != .conflict { failure = failure ?? error }
@@ -32,15 +32,16 @@ extension WholeValues {
   }
 
   private func countUnfinished(
-    _ group: UploadSurvey.Group, _ request: LeftoversRequest, _ survey: UploadSurvey, _ sum: inout Leftovers
+    _ group: UploadSurvey.Group, _ request: LeftoversRequest, _ sum: inout Leftovers
   ) async throws(ExchangeError) {
     let parts = group.parts.filter { $0.use == .unfinished }
     guard let addedAt = parts.map(\.listed.modifiedAt).max() else { return }
     let idleTime = max(addedAt, group.upload?.changedAt ?? addedAt).age
     guard request.idleSeconds == 0 || idleTime >= .seconds(request.idleSeconds) else { return }
     if request.frees, let upload = group.upload {
-      // Its list may be about to come into force.
-      guard !upload.record.mayBeListed(), try await survey.giveUp(upload) else { return }
+      // If its list was being stored, the parts become retained ones. A request that is still at that keeps them.
+      let isListing = upload.record.mayBeListed()
+      guard !isListing || idleTime >= UploadLease.duration, try await giveUp(upload), !isListing else { return }
     } else if request.frees {
       try await files.deleteEach(parts.map(\.key))
     }

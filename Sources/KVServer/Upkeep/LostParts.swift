@@ -38,31 +38,29 @@ struct LostParts: Worker {
     // Records lie among the keys that name their slot, as S3's parts do.
     for prefix in [PartName.prefix, S3UploadName.allParts] {
       try? await values.forEach(below: prefix, isOwnOnly: true) { value in
-        guard let key = try? Key(value.key), key.isPart || UploadRecord.isStored(under: key),
-          await store.isQuarantined(key)
-        else { return }
+        guard let key = try? Key(value.key), await store.isQuarantined(key) else { return }
         if await !remove(key) { isUnfinished = true }
       }
     }
     notBefore = .after(max(Self.retryPause, Instant.now.since(start) * 9))
   }
 
+  /// Deletes a key of which no owner has the bytes. A majority is not enough: the last intact copy may be on a host that is down.
   /// False if the key stays.
   private func remove(_ key: Key) async -> Bool {
-    guard await isLost(key), (try? await values.delete(key)) != nil else { return false }
-    logger.warning("deleted a key of the nodes' own, as no intact copy is left", metadata: ["key": "\(key)"])
-    return true
-  }
-
-  /// Whether every owner says that it has no bytes of the key. A majority is not enough: the last intact copy may be on a host
-  /// that is down.
-  private func isLost(_ key: Key) async -> Bool {
-    guard let layout = values.current.value.topology.layout else { return false }
-    for voter in layout.view(of: key.slot).voters {
-      guard case .answer(.holds(let testimony), voter) = await acceptors.ask(.read, key, of: voter, layout, source: nil)
-      else { return false }
-      if let held = testimony.held, held.descriptor.kind == .value, held.hasBytes { return false }
+    guard let held = await acceptors.holdings(of: key)?.compactMap({ $0?.descriptor.kind == .value ? $0 : nil }),
+      !held.contains(where: \.hasBytes)
+    else { return false }
+    // A client of S3 may send the part again meanwhile. Owners that vote know the version; a sole one only that it is damaged.
+    let lost = held.max { $0.ballot < $1.ballot }?.descriptor
+    let conditions = [
+      lost.map { Preconditions(holding: $0.checksum, version: $0.upload) },
+      try? Preconditions(Intake.isDamaged, now: .now),
+    ]
+    for case let condition? in conditions where (try? await values.delete(key, if: condition)) != nil {
+      logger.warning("deleted a key of the nodes' own, as no intact copy is left", metadata: ["key": "\(key)"])
+      return true
     }
-    return true
+    return false
   }
 }

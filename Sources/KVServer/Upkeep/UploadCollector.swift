@@ -3,6 +3,7 @@ import KVCore
 import KVHTTP
 import KVLinux
 import KVReplica
+import KVS3
 import Logging
 
 /// Frees what uploads of all kinds leave on this host. It gives up uploads that have expired or whose request is gone, removes parts
@@ -32,6 +33,8 @@ struct UploadCollector: Worker {
   private var partPause: Duration { min(max(configuration.cluster.partRetention / 24, .seconds(1)), Self.partPauseMax) }
 
   mutating func step() async {
+    // After a restore, a majority may have an older state than the latest backup.
+    guard !values.files.peerRequests.layouts.needsComparison else { return }
     await sweepRecords()
     if let partsSweptAt, Instant.now.since(partsSweptAt) < partPause { return }
     partsSweptAt = .now
@@ -45,9 +48,12 @@ struct UploadCollector: Worker {
     leases = [:]
     for prefix in [S3UploadName.all, S3UploadName.allParts] {
       try? await files.forEach(below: prefix, isOwnOnly: true) { value in
-        let address = S3UploadName(parsing: value.key)?.address
+        let name = S3UploadName(parsing: value.key)
+        let address = name?.address
         guard let key = try? Key(value.key), address != nil || UploadRecord.isStored(under: key) else { return }
-        let isAbandoned = hasLapsed(value, key, watched[key])
+        // The Content-Type of a multipart upload is the client's.
+        let isAbandoned = address == nil && hasLapsed(value, key, watched[key])
+        if let name, await isCompleted(name, value) { _ = try? await files.delete(key) }
         // The copy that was listed may be out of date.
         guard isAbandoned || isExpired(value.modifiedAt),
           let upload = try? await PartUpload(recordedAt: key, address, files, values.hosts),
@@ -56,6 +62,12 @@ struct UploadCollector: Worker {
         await giveUp(upload)
       }
     }
+  }
+
+  /// Whether a node has made an upload's object, and was killed before it removed the record.
+  private func isCompleted(_ name: S3UploadName, _ record: ListedValue) async -> Bool {
+    guard record.byteCount > 0, let present = try? await values.files.state(of: name.object) else { return false }
+    return S3Object(present, madeBy: name.id) != nil
   }
 
   private mutating func hasLapsed(
@@ -69,11 +81,7 @@ struct UploadCollector: Worker {
 
   private func giveUp(_ upload: PartUpload) async {
     let (key, hasExpired) = (upload.record.key, isExpired(upload.changedAt))
-    if !hasExpired, upload.record.mayBeListed() {
-      // A host that is down may have accepted the list, and bring it into force when it returns.
-      guard (try? await survey.list(of: key))?.upload == upload.record.handle else { return }
-    }
-    guard (try? await survey.giveUp(upload)) == true else { return }
+    guard (try? await values.giveUp(upload)) == true else { return }
     guard hasExpired else {
       return logger.info("an upload in parts is given up, as its request has ended", metadata: ["key": "\(key)"])
     }

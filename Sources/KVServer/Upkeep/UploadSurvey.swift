@@ -50,18 +50,6 @@ struct UploadSurvey: Sendable {
     await flush()
   }
 
-  /// Ends an upload that no request goes on with. False if that was not done, or another request has done it.
-  func giveUp(_ upload: PartUpload) async throws(ExchangeError) -> Bool {
-    var upload = upload
-    // A record that was restored from a backup may be older than the list.
-    guard upload.address.isMultipart || upload.record.phase == .complete else {
-      let isListed = try await list(of: upload.record.key)?.upload == upload.record.handle
-      if isListed { _ = try await upload.removeRecord() }
-      return isListed ? false : try await upload.end()
-    }
-    return try await upload.end() && upload.record.phase != .complete
-  }
-
   private func group(of parts: [(key: Key, listed: ListedValue)], below keyPrefix: [UInt8]) async -> Group? {
     let key = await valueKey(of: parts.map(\.key))
     guard (key?.bytes ?? []).starts(with: keyPrefix) else { return nil }
@@ -74,7 +62,7 @@ struct UploadSurvey: Sendable {
     while let question = inquiry.question {
       do throws(ExchangeError) {
         if question == .record { upload = try await PartUpload(at: address, values) }
-        inquiry.take(question == .record ? .record(upload?.record) : .key(try await list(of: key)))
+        inquiry.take(question == .record ? .record(upload?.record) : .key(try await values.anyList(of: key)))
       } catch {
         inquiry.take(.unknown)
       }
@@ -93,21 +81,6 @@ struct UploadSurvey: Sendable {
       if let key = try? await values.files.head(part)?.fields.valueKey { return key }
     }
     return nil
-  }
-
-  /// The list of parts that a key holds, whatever its label says.
-  func list(of key: Key) async throws(ExchangeError) -> PartList? {
-    if let list = try await values.partList(of: key)?.list { return list }
-    // An earlier release takes a list whose file was copied without attributes for a client's value. The parts are then all that is
-    // left of the real one.
-    guard let head = try await values.files.head(key, consistency: .majority),
-      (1...PartList.writtenBytesMax).contains(head.byteCount)
-    else { return nil }
-    var get = ValueRequest(.get, key)
-    (get.consistency, get.options.isInternal) = (.majority, true)
-    guard let answer = try await values.files.answerIfPresent(get) else { return nil }
-    return try await values.files.bytes(of: answer, to: get, max: PartList.writtenBytesMax)
-      .flatMap(PartList.init(parsing:))
   }
 }
 
