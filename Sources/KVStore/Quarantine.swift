@@ -115,6 +115,8 @@ package struct Quarantine: ~Copyable, Sendable {
       do throws(SystemError) {
         try mark.setAttribute(StoreName.markAttribute, Array(name.utf8))
         if let record { try mark.setAttribute(StoreName.markedRecordAttribute, record) }
+        // Its user can make hard links only to files of its own.
+        try? mark.give(toOwnerOf: directory)
         try mark.sync()
       } catch {
         _ = try? directory.removeFile(name)

@@ -21,7 +21,7 @@ package struct RepairLoop: Sendable {
   /// How long after a comparison the next one begins, and how long after one that was cut short.
   private static let comparisonPause = Duration.seconds(600)
   private static let retryPause = Duration.seconds(60)
-  /// The same after a restore, when other owners may get their votes a moment later.
+  /// The same at first after a restore, when other owners may get their votes a moment later.
   private static let restoredRetryPause = Duration.seconds(2)
 
   package let layouts: LayoutStore
@@ -98,7 +98,7 @@ package struct RepairLoop: Sendable {
 
   private func compare() async {
     var due = Instant.now
-    var dueAfterRestore = Instant.now
+    var (dueAfterRestore, pauseAfterRestore) = (Instant.now, Self.restoredRetryPause)
     var version: UInt64?
     var silentBefore: Set<Member> = []
     while await IOExecutor.current.wait(until: .after(Self.pace)) == .timedOut {
@@ -121,7 +121,8 @@ package struct RepairLoop: Sendable {
       if isDue, summary.leftOut.isEmpty, !summary.isCutShort { record.queue.withBacklog { $0.compared() } }
       if isAfterRestore {
         layouts.state.withLock { $0.needsComparison = summary.isCutShort }
-        dueAfterRestore = .after(Self.restoredRetryPause)
+        dueAfterRestore = .after(pauseAfterRestore)
+        pauseAfterRestore = summary.isCutShort ? min(pauseAfterRestore * 2, Self.retryPause) : Self.restoredRetryPause
       }
       tell(summary)
     }

@@ -57,7 +57,8 @@ struct PartListCheck: Worker {
     // While values move, the layout changes all the time.
     let hasChanged = now != checkedIn && (layout?.next == nil || checkedIn == nil)
     let isDue = hasChanged || retryAt.map { $0 <= .now } == true
-    guard isRequested || isDue && Instant.now >= earliestPass else { return }
+    // After a restore, a read may confirm an older list than the latest backup has.
+    guard isRequested || isDue && Instant.now >= earliestPass && !layouts.needsComparison else { return }
     if hasChanged { (checkedIn, retryPause) = (now, Self.retryPauses.lowerBound) }
     guard let report = await pass(since: start), isRequested else { return }
     do throws(SystemError) { try await store.publish(report) } catch {
