@@ -518,7 +518,7 @@ EOF
   # An empty directory would not be taken for the member's. One that is older has no vote, and serves what it has.
   cp -a "$FOUNDED/node2" "$DISK/data"
   start_disk_node
-  eventually 60 health_is 2 "^ok.this host's data directory is older than the others remember it, .* 200$"
+  eventually 60 health_is 2 "^ok.this host was restored from a backup and waits for .* 200$"
   assert_equal "$key" "$(put 1 "$key" value)"
 }
 

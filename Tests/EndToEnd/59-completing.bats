@@ -1,5 +1,6 @@
 # Completions, resumed uploads and copies race with PUTs, conditional PUTs and DELETEs of the same keys, with three copies.
 
+# bats file_tags=slow
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load support
@@ -36,7 +37,6 @@ has_stored_since() {
   (($(find "$CLUSTER"/node?/values -name 'bucket%2Fsource*' -newer "$1" 2>/dev/null | wc -l) >= 3)) || process_is_gone "$clients"
 }
 
-# bats test_tags=slow
 @test "every answer is explained by an order in which each upload is stored once, under kills" {
   local seconds=30
   if [[ ${KVNODE_LONG-} ]]; then seconds=120; fi
