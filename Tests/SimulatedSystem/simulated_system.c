@@ -2,6 +2,7 @@
 #include "simulated_system.h"
 
 #include <errno.h>
+#include <linux/openat2.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <sys/syscall.h>
@@ -65,6 +66,17 @@ static long enter_kernel(long number, const long arguments[6]) {
 #endif
 }
 
+// With RESOLVE_CACHED the kernel gives up whenever any process on the machine mounts something meanwhile. Here every file counts as
+// cached, and no absence does, as on tmpfs.
+static long open_as_if_cached(long arguments[6]) {
+  struct open_how how = *(const struct open_how *)arguments[2];
+  int is_cached = (how.resolve & RESOLVE_CACHED) != 0;
+  how.resolve &= ~(uint64_t)RESOLVE_CACHED;
+  arguments[2] = (long)&how;
+  long result = enter_kernel(SYS_openat2, arguments);
+  return is_cached && result == -ENOENT ? -EAGAIN : result;
+}
+
 // The Swift runtime asks for chance in this way.
 long syscall(long number, ...) {
   long arguments[6];
@@ -77,7 +89,7 @@ long syscall(long number, ...) {
     for (long index = 0; index < arguments[1]; index++) bytes[index] = (unsigned char)draw();
     return arguments[1];
   }
-  long result = enter_kernel(number, arguments);
+  long result = number == SYS_openat2 ? open_as_if_cached(arguments) : enter_kernel(number, arguments);
   if (result >= 0 || result < -4095) return result;
   errno = (int)-result;
   return -1;
