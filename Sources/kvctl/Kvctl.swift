@@ -10,10 +10,9 @@ struct Kvctl: ParsableCommand {
     commandName: "kvctl",
     abstract: "Store, fetch and manage values in a kvnode cluster.",
     discussion: """
-      Exit status: 0 success; 1 a failure without a status of its own; 2 no such key; 3 checksum mismatch; \
-      4 a node is unreachable or cannot serve; 5 the condition of --if-match or --no-clobber does not hold; \
-      64 wrong usage; 78 the configuration cannot be used; 130 stopped by a signal, such as Ctrl-C. \
-      If several values fail for different reasons, it is 1.
+      Exit status: 0 success; 1 other failure; 2 no such key; 3 checksum mismatch; 4 a host is unreachable or \
+      unavailable; 5 the condition of --if-match or --no-clobber was not met; 64 wrong usage; 78 invalid \
+      configuration; 130 stopped by a signal, such as Ctrl-C. If several values fail for different reasons, it is 1.
       """,
     version: Version.current,
     subcommands: [

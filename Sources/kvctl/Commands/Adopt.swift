@@ -7,7 +7,7 @@ import KVStore
 struct Adopt: ParsableCommand {
   static let configuration = CommandConfiguration(
     abstract:
-      "Decide about values that a cluster has not taken from this host, or have it take the files of a directory.",
+      "Import a directory, or resolve conflicts after joining a cluster.",
     usage: """
       kvctl adopt [<options>]
       kvctl adopt [<options>] --replace <key> ... | --all
@@ -16,17 +16,21 @@ struct Adopt: ParsableCommand {
       kvctl adopt [<options>] <directory> <prefix>
       """,
     discussion: """
-      To be run on the node's host, as root or as the node's user, while the node runs. When a host that ran alone joins a \
-      cluster, its values are taken into the cluster. Those that the cluster does not take, such as for another value \
-      under the same key, stay on the host. Without arguments, they are listed. With a directory and a prefix, the node \
-      stores each file below the directory: the file a/b as the key prefix/a/b, with its time, and without overwriting \
-      anything. What is there already is listed afterwards, with the others.
+      Run it on the node's host, as root or as the node's user, while the node is running.
+
+      When a host that ran alone joins a cluster, its values are imported. A value that cannot be imported, for \
+      example because the key already has another value, stays on the host. Without arguments, adopt lists these \
+      values.
+
+      With a directory and a prefix, the node imports every file below the directory: the file a/b becomes the key \
+      prefix/a/b and keeps its modification time. Nothing is overwritten. If a key already has another value, the file \
+      is added to the list of conflicts.
       """)
 
   @Argument(help: "The keys; or a directory and a prefix.", completion: .directory)
   var arguments: [String] = []
 
-  @Flag(help: "Store the values in place of those that the cluster has.")
+  @Flag(help: "Overwrite the cluster's values with those of this host.")
   var replace = false
 
   @Option(help: ArgumentHelp("Store the values under PREFIX/KEY.", valueName: "prefix"))
@@ -35,7 +39,7 @@ struct Adopt: ParsableCommand {
   @Flag(help: "Remove the values from this host.")
   var remove = false
 
-  @Flag(help: "Do it with all values that the cluster has not taken.")
+  @Flag(help: "Apply to all values that were not imported.")
   var all = false
 
   @Flag(help: "Do not ask before --remove --all.")

@@ -30,8 +30,8 @@ struct ConfigurationOption: ParsableArguments {
   @Option(
     help: ArgumentHelp(
       """
-      Read the peers from FILE and FILE.d/*.conf (default: KVNODE_CONFIG in the environment, or \
-      \(ConfigurationFiles.standardPath), unless --node or KVNODE_NODES is given).
+      Read the configuration from FILE and FILE.d/*.conf (default: KVNODE_CONFIG, else \
+      \(ConfigurationFiles.standardPath); not read if --node or KVNODE_NODES names the hosts).
       """,
       valueName: "file"),
     completion: .file())
@@ -56,8 +56,8 @@ struct NodeOption: ParsableArguments {
     name: .customLong("node"),
     help: ArgumentHelp(
       """
-      Ask this node, which asks the others; https:// before it encrypts. May be repeated: the next one is asked if one \
-      cannot be reached.
+      Send requests to this host, which forwards them if needed. Prefix it with https:// for TLS. Repeat the option to \
+      name hosts to fail over to.
       """,
       valueName: "host:port"),
     transform: { try NodeAddress(parsing: $0) })
@@ -74,7 +74,7 @@ struct TokenOption: ParsableArguments {
     name: .customLong("token-file"),
     help: ArgumentHelp(
       """
-      Show the token in FILE, which nobody else may read (default: KVNODE_TOKEN_FILE, or the token itself in \
+      Read the token from FILE, which must be private to its owner (default: KVNODE_TOKEN_FILE, else the token in \
       KVNODE_TOKEN).
       """,
       valueName: "file"),
@@ -129,8 +129,8 @@ struct MannerOptions: ParsableArguments {
     name: .customLong("ca"),
     help: ArgumentHelp(
       """
-      Encrypt, and trust the authorities whose certificates FILE has, in PEM (default: KVNODE_CA in the environment; \
-      nodes with https:// are otherwise asked by those that the system trusts).
+      Use TLS, and trust the certificate authorities in this PEM file (default: KVNODE_CA, else the system's \
+      authorities for hosts named with https://).
       """,
       valueName: "file"),
     completion: .file())
@@ -140,8 +140,8 @@ struct MannerOptions: ParsableArguments {
     name: .customLong("cert"),
     help: ArgumentHelp(
       """
-      Encrypt, and show the certificate that FILE has, in PEM, which stands for the token of its name (default: \
-      KVNODE_CERT in the environment).
+      Use TLS, and authenticate with the client certificate in this PEM file instead of a token (default: \
+      KVNODE_CERT).
       """,
       valueName: "file"),
     completion: .file())
@@ -150,7 +150,7 @@ struct MannerOptions: ParsableArguments {
   @Option(
     name: .customLong("key"),
     help: ArgumentHelp(
-      "The certificate's key, in PEM, which others may not read (default: KVNODE_KEY in the environment).",
+      "The private key of --cert, in a PEM file that is private to its owner (default: KVNODE_KEY).",
       valueName: "file"),
     completion: .file())
   var key: String?
@@ -224,7 +224,7 @@ struct NodeOptions: ParsableArguments {
 struct ContentTypeOption: ParsableArguments {
   @Option(
     name: .customLong("content-type"),
-    help: ArgumentHelp("The Content-Type of what is stored, for HTTP clients.", valueName: "type"))
+    help: ArgumentHelp("The Content-Type to store with the value.", valueName: "type"))
   var text: String?
 
   /// The type, or nil if none is named.

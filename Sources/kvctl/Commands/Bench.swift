@@ -6,10 +6,10 @@ import Synchronization
 /// `kvctl bench`.
 struct Bench: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Measure throughput and latency with test values, which are deleted at the end.",
+    abstract: "Measure throughput and latency.",
     discussion: """
-      Every value is compared with its checksum. The first error or Ctrl-C ends the bench; both clean up. \
-      The keys begin with kvctl-bench-.
+      It stores and fetches test values whose keys begin with kvctl-bench-, and verifies every checksum. The first \
+      error or Ctrl-C stops it. The test values are deleted at the end, also after an error or Ctrl-C.
       """)
 
   @Option(
@@ -26,13 +26,13 @@ struct Bench: ParsableCommand {
     transform: { try TimeSpan(parsing: $0) })
   var duration: TimeSpan?
 
-  @Option(help: ArgumentHelp("How many operations to do at most.", valueName: "count"))
+  @Option(help: ArgumentHelp("Stop after this many operations.", valueName: "count"))
   var count: Int?
 
   @Option(help: ArgumentHelp("The ratio of PUTs to GETs.", valueName: "put/get"))
   var mix = BenchMix(puts: 1, gets: 1)
 
-  @Option(help: ArgumentHelp("How many keys to use (default: as --concurrency).", valueName: "count"))
+  @Option(help: ArgumentHelp("How many keys to use (default: the same as --concurrency).", valueName: "count"))
   var keys: Int?
 
   @OptionGroup var nodeOptions: NodeOptions

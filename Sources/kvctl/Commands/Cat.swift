@@ -7,8 +7,8 @@ struct Cat: ParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Write values to standard output, one after the other.",
     discussion: """
-      Each value is compared with its checksum at its end. The first failure ends the command. A value that broke off is \
-      continued where it stopped, if it is retried and is still the same.
+      Each value's checksum is verified after its last byte. The first failure stops the command. With --retries, an \
+      interrupted download resumes where it stopped, unless the value has changed.
       """)
 
   @Argument(help: "The keys.", completion: .keys)

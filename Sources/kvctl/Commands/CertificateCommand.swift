@@ -5,16 +5,17 @@ import KVLinux
 /// `kvctl cert`.
 struct CertificateCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "cert", abstract: "Make certificates for those who have no authority.",
+    commandName: "cert", abstract: "Create a certificate authority and certificates for hosts or clients.",
     subcommands: [Init.self, Client.self])
 
   /// `kvctl cert init`.
   struct Init: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Make a small authority, and a certificate for each host of [Peers].",
+      abstract: "Create a certificate authority, and a certificate for each host in [Peers].",
       discussion: """
-        DIRECTORY then has authority.pem, which nodes and clients are to trust, its key, which is to be locked away, and \
-        NAME.pem and NAME.key for each host. What is there already stays, so that it can be run again for a new host.
+        It writes authority.pem, authority.key, and NAME.pem and NAME.key for each host. Hosts and clients must trust \
+        authority.pem; keep authority.key secret. Existing files are kept, so you can run it again after adding a \
+        host.
         """)
 
     @OptionGroup var making: MakingOptions
@@ -40,10 +41,11 @@ struct CertificateCommand: ParsableCommand {
   /// `kvctl cert client`.
   struct Client: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Make a certificate for each of some clients, to be shown in a token's place.",
+      abstract: "Create client certificates, which clients use instead of tokens.",
       discussion: """
-        DIRECTORY then has clients.pem, which nodes are to know as ClientAuthorities=, its key, which is to be locked away, \
-        and NAME.pem and NAME.key. What is there already stays. What a client may do, the token of its name says.
+        It writes clients.pem, clients.key, and NAME.pem and NAME.key for each client. Name clients.pem in \
+        ClientAuthorities= on every host; keep clients.key secret. Existing files are kept. A certificate has the \
+        permissions of the token with the same name.
         """)
 
     @OptionGroup var making: MakingOptions
@@ -70,10 +72,10 @@ struct CertificateCommand: ParsableCommand {
     /// How long an authority is good, and so the longest that what it gives can be.
     private static let authorityDays = 3650
 
-    @Argument(help: "Where the files are written; made where it is missing.", completion: .directory)
+    @Argument(help: "The directory for the files; it is created if needed.", completion: .directory)
     var directory: String
 
-    @Option(help: ArgumentHelp("How long the certificates are good.", valueName: "days"))
+    @Option(help: ArgumentHelp("How many days the certificates are valid.", valueName: "days"))
     var days = 825
 
     func validate() throws {

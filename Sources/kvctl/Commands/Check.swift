@@ -7,13 +7,17 @@ import KVStore
 /// `kvctl check`.
 struct Check: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Read the values on this host's disk and compare them with their checksums.",
+    abstract: "Verify the checksums of the values on this host's disk.",
     discussion: """
-      To be run on the node's host, as root or as the node's user; the node may be running. Ends with 3 if a value is \
-      damaged or lacks a part, or was found damaged earlier and has not been stored again or deleted since.
+      Run it on the node's host, as root or as the node's user; the node may be running. The exit status is 3 if a \
+      value is damaged or lacks a part. It is also 3 if a value was quarantined earlier and has not been overwritten \
+      or deleted since.
       """)
 
-  @Flag(help: "Move damaged values to quarantine/ in the data directory; then a GET of their keys is an error.")
+  @Flag(
+    help: """
+      Move damaged values to quarantine/ in the data directory. Without another copy, a GET of such a key then fails.
+      """)
   var repair = false
 
   @OptionGroup var rateOption: RateOption

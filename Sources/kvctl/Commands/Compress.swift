@@ -6,34 +6,35 @@ import KVStore
 /// `kvctl compress`.
 struct Compress: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Pack the values on this host's disk that have come to rest, with zstd.",
+    abstract: "Compress older values on this host's disk with zstd.",
     discussion: """
-      To be run on the node's host, as root or as the node's user; the node may be running. A value is packed if that saves \
-      at least an eighth. Clients and other hosts get the plain bytes as before. It can be interrupted at any time. Ends with 3 \
-      if a value is damaged, and with 1 if one is left for want of room or because of an error.
+      Run it on the node's host, as root or as the node's user; the node may be running. A value is packed (compressed \
+      in place) if that saves at least an eighth of its size. Clients and other hosts still get the original bytes. It \
+      is safe to interrupt. The exit status is 3 if a value is damaged, and 1 if a value was skipped for lack of space \
+      or because of an error.
       """)
 
   private static let ageDefault = Duration.seconds(86_400)
 
-  @Flag(help: "Say what would be saved, by prefix, from samples; change nothing.")
+  @Flag(help: "Estimate the savings for each prefix from samples; change nothing.")
   var dryRun = false
 
-  @Flag(help: "Unpack the values again.")
+  @Flag(help: "Unpack packed values.")
   var undo = false
 
   @Option(
     help: ArgumentHelp(
-      "Pack values that were stored longer ago than this, such as 30d (default: 1d).", valueName: "time"),
+      "Pack only values older than this, such as 30d (default: 1d).", valueName: "time"),
     transform: { try TimeSpan(parsing: $0) })
   var olderThan: TimeSpan?
 
-  @Option(help: "Only values whose keys begin with this.")
+  @Option(help: "Only values whose keys begin with this prefix.")
   var prefix = ""
 
   @Flag(name: [.customShort("e"), .customLong("encoded")], help: "The prefix is percent-encoded, as in a URL.")
   var isEncoded = false
 
-  @Flag(help: "Do nothing unless the configuration has Compression=zstd, as the weekly timer does.")
+  @Flag(help: "Do nothing unless Compression=zstd is set. The weekly timer uses this.")
   var ifConfigured = false
 
   @OptionGroup var rateOption: RateOption

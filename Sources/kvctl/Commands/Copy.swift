@@ -6,7 +6,7 @@ import KVLinux
 struct Copy: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "cp", abstract: "Copy a value to another key.",
-    discussion: "The bytes pass through this host, and are compared with their checksum before they are stored.")
+    discussion: "The bytes pass through this machine. They are stored only if their checksum is correct.")
 
   @OptionGroup var arguments: CopyArguments
 
@@ -18,8 +18,8 @@ struct Move: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "mv", abstract: "Move a value to another key.",
     discussion: """
-      The value is copied, and then the old key is deleted, if its value is still the one that was copied. If it is not, \
-      both keys stay, and the command ends with 5.
+      It copies the value and then deletes the old key. If the old key was overwritten in the meantime, both keys are \
+      kept and the exit status is 5.
       """)
 
   @OptionGroup var arguments: CopyArguments
@@ -40,7 +40,7 @@ struct CopyArguments: ParsableArguments {
 
   @Flag(
     name: [.customShort("n"), .customLong("no-clobber"), .customLong("if-absent")],
-    help: "Copy only if the target key has no value.")
+    help: "Copy only if the target key does not exist.")
   var ifAbsent = false
 
   @OptionGroup var retryOptions: RetryOptions

@@ -14,9 +14,9 @@ struct Delete: ParsableCommand {
       kvctl del -r [<options>] --all
       """,
     discussion: """
-      With -r, all values below a prefix are deleted: those whose keys begin with the prefix and a slash. It says how \
-      many they are, and asks first. If standard input is not a terminal, it needs --yes. Every value of the cluster is \
-      deleted with --all only, never because a prefix is empty.
+      With -r, it deletes all values whose keys begin with the prefix and a slash. It first shows how many there are \
+      and asks for confirmation; if standard input is not a terminal, --yes is required. An empty prefix is refused: \
+      use --all to delete every value in the cluster.
       """,
     aliases: ["rm", "delete"])
 
@@ -27,26 +27,28 @@ struct Delete: ParsableCommand {
   var isEncoded = false
 
   @Option(
-    help: ArgumentHelp("Delete the keys in this file, one per line, or - for standard input.", valueName: "file"),
+    help: ArgumentHelp("Read the keys from this file, one per line; - is standard input.", valueName: "file"),
     completion: .file())
   var from: String?
 
-  @Flag(name: [.customShort("0"), .customLong("null")], help: "Each key of --from ends with a NUL byte.")
+  @Flag(
+    name: [.customShort("0"), .customLong("null")],
+    help: "With --from, each key ends with a NUL byte instead of a newline.")
   var endsInNull = false
 
   @Flag(name: [.customShort("r"), .customLong("recursive")], help: "Delete all values below a prefix.")
   var isRecursive = false
 
-  @Flag(help: "With -r and without a prefix, delete every value of the cluster.")
+  @Flag(help: "With -r and no prefix, delete every value in the cluster.")
   var all = false
 
-  @Flag(help: "Do not ask before -r deletes.")
+  @Flag(help: "With -r, do not ask for confirmation.")
   var yes = false
 
-  @Flag(help: "Show what would be deleted, and do nothing.")
+  @Flag(help: "Show what would be deleted; change nothing.")
   var dryRun = false
 
-  @Option(help: ArgumentHelp("Delete only if the key has the value with this entity tag.", valueName: "etag"))
+  @Option(help: ArgumentHelp("Delete only if the current value has this ETag.", valueName: "etag"))
   var ifMatch: EntityTag?
 
   @OptionGroup var manyOptions: ManyOptions

@@ -7,10 +7,10 @@ import KVLinux
 struct DiskUsage: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "du",
-    abstract: "Add up the sizes of values, grouped by the keys up to the next slash.",
+    abstract: "Show the total size of the values under each prefix.",
     discussion: """
-      The last line is the total of all values whose keys begin with the prefix. If unfinished uploads or retained parts \
-      take space besides, a line on standard error says how much; kvctl purge frees it.
+      Keys are grouped up to the next slash after the prefix. The last line is the total. If unfinished uploads or \
+      parts of old values use additional space, a line on standard error reports how much; kvctl purge frees it.
       """,
     helpNames: .long)
 

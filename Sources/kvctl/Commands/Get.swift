@@ -11,10 +11,13 @@ struct Get: ParsableCommand {
       kvctl get -r [<options>] <prefix> <directory>
       """,
     discussion: """
-      With --output, the value is written to FILE.part, which is renamed to FILE when it is complete and its checksum \
-      is right. An interrupted download continues where it stopped, if the value is still the same. \
-      With -r, the key prefix/a/b becomes the file a/b below the directory; a file that already has the value is not \
-      fetched again. Values that are no text are not written to a terminal, unless it is named by -o -.
+      With --output, the value is written to FILE.part, which is renamed to FILE once it is complete and verified. \
+      Running the command again resumes an interrupted download, unless the value has changed.
+
+      With -r, the key prefix/a/b becomes the file a/b in the directory. Files that are already up to date are \
+      skipped.
+
+      A binary value is written to a terminal only with -o -.
       """,
     aliases: ["download"])
 

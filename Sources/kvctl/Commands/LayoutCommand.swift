@@ -7,14 +7,14 @@ import KVLinux
 struct LayoutCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "layout",
-    abstract: "Show who is in the cluster and stores what, and look ahead at changes of that.",
+    abstract: "Show the cluster's hosts, and plan, cancel or force a change of hosts.",
     subcommands: [Show.self, Plan.self, Cancel.self, Force.self], defaultSubcommand: Show.self)
 
   /// `kvctl layout show`.
   struct Show: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Show the layout in force, the one that values move to, and who wishes what.",
-      discussion: "A node tells it as it knows it; the next one is asked if one cannot be reached.")
+      abstract: "Show the hosts and their shares, any change in progress, and hosts whose configuration differs.",
+      discussion: "The answer comes from the first host that can be reached.")
 
     @OptionGroup var nodeOptions: NodeOptions
     @OptionGroup(visibility: .private) var progress: ProgressOption
@@ -35,13 +35,13 @@ struct LayoutCommand: ParsableCommand {
   /// `kvctl layout plan`.
   struct Plan: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Say what would move if all hosts had this configuration file.",
+      abstract: "Show how much data would move if all hosts had this configuration file.",
       discussion: """
-        Goes through the keys of the whole cluster, and changes nothing. Of FILE (and FILE.d/*.conf) only [Peers] and \
-        [Cluster] count.
+        It lists all keys in the cluster and changes nothing. Only [Peers] and [Cluster] of FILE and FILE.d/*.conf are \
+        used.
         """)
 
-    @Argument(help: "The configuration file that is thought of.", completion: .file())
+    @Argument(help: "The planned configuration file.", completion: .file())
     var file: String
 
     @OptionGroup var nodeOptions: NodeOptions
@@ -84,10 +84,10 @@ struct LayoutCommand: ParsableCommand {
   /// `kvctl layout cancel`.
   struct Cancel: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Go back on the change under way, whatever the files of the hosts say.",
+      abstract: "Cancel the change of hosts that is in progress, regardless of the hosts' configuration.",
       discussion: """
-        To be run on a host of the cluster. What has moved moves back. The change does not begin again before the hosts' \
-        files have asked for something else.
+        Run it on a host of the cluster. Values that have already moved are moved back. The same change does not start \
+        again until a majority of the hosts have been configured differently.
         """)
 
     @OptionGroup var configurationOption: ConfigurationOption
@@ -111,18 +111,18 @@ struct LayoutCommand: ParsableCommand {
   /// `kvctl layout force`.
   struct Force: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Do without hosts that are gone for good, and without what only they stored.",
+      abstract: "Give up hosts that are permanently lost, and the values that only they stored.",
       discussion: """
-        To be run on a host of the cluster that is left, when a disk or a host with its disk is lost for ever. Says what is \
-        lost, and asks before it does anything. A host that was given up must not be started again with its old data.
+        Run it on a surviving host after a disk or a whole host is permanently lost. It shows what will be lost and \
+        asks for confirmation. Never start a host that was given up with its old data.
         """)
 
     @Option(
-      name: .customLong("accept-loss"), help: ArgumentHelp("The host that is gone. May be repeated.", valueName: "host")
+      name: .customLong("accept-loss"), help: ArgumentHelp("The lost host. May be repeated.", valueName: "host")
     )
     var lost: [String] = []
 
-    @Flag(help: "Do not ask.")
+    @Flag(help: "Do not ask for confirmation.")
     var yes = false
 
     @OptionGroup var configurationOption: ConfigurationOption

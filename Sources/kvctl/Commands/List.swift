@@ -8,20 +8,20 @@ import KVLinux
 struct List: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "ls",
-    abstract: "List keys in byte order, over the whole cluster.",
+    abstract: "List the keys in the cluster, in byte order.",
     discussion: """
-      Control characters, backslashes and bytes that are not UTF-8 are written \\xNN; use --null or --encoded for keys \
-      that a program reads. A terminal gets one level, with a slash behind what several keys begin with; -r, and a pipe, \
-      get all keys.
+      On a terminal it lists one level, and shows common prefixes with a trailing slash. With -r, or in a pipe, it \
+      lists all keys. Control characters, backslashes and bytes that are not UTF-8 are printed as \\xNN; in scripts, \
+      use --null or --encoded.
       """,
     helpNames: .long, aliases: ["list"])
 
   @OptionGroup var prefix: PrefixArgument
 
-  @Flag(name: [.customShort("r"), .customLong("recursive")], help: "List all keys on a terminal too, not one level.")
+  @Flag(name: [.customShort("r"), .customLong("recursive")], help: "List all keys, even on a terminal.")
   var isRecursive = false
 
-  @Option(help: ArgumentHelp("Begin with this key, whether or not it exists.", valueName: "key"))
+  @Option(help: ArgumentHelp("Start at this key, which need not exist.", valueName: "key"))
   var start: String?
 
   @Option(name: .customLong("limit"), help: ArgumentHelp("List at most this many keys.", valueName: "count"))
@@ -39,7 +39,7 @@ struct List: ParsableCommand {
   @Flag(name: [.customShort("0"), .customLong("null")], help: "End each key with a NUL byte, and escape nothing.")
   var endsInNull = false
 
-  @Flag(help: "If nodes cannot be reached, list the values of the others, name the missing nodes, and end with 4.")
+  @Flag(help: "If hosts are down, list the keys of the other hosts, name the missing hosts, and exit with 4.")
   var partial = false
 
   @OptionGroup var nodeOptions: NodeOptions

@@ -7,24 +7,24 @@ import KVLinux
 /// `kvctl purge`.
 struct Purge: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "purge", abstract: "Free the space of unfinished uploads and of retained parts.",
+    commandName: "purge", abstract: "Free the space used by unfinished uploads and by parts of old values.",
     discussion: """
-      It gives up uploads to which nothing has been added for a while, and removes the parts of values that were replaced \
-      or deleted. Downloads of such values that are still running fail. No current value is touched. It says how much \
-      that is, and asks first. If standard input is not a terminal, it needs --yes.
+      It aborts idle uploads and deletes the parts of values that were overwritten or deleted. Downloads of those old \
+      values that are still running will fail. Current values are not affected. It first shows how much it would free \
+      and asks for confirmation; if standard input is not a terminal, --yes is required.
       """)
 
   @OptionGroup var prefix: PrefixArgument
 
   @Option(
     help: ArgumentHelp(
-      "Give up only uploads that have been idle for so long, such as 0, 10min or 2d.", valueName: "time"))
+      "Abort only uploads that have been idle for this long, such as 0, 10min or 2d.", valueName: "time"))
   var idle = "1h"
 
-  @Flag(help: "Do not ask first.")
+  @Flag(help: "Do not ask for confirmation.")
   var yes = false
 
-  @Flag(help: "Show what would be freed, and do nothing.")
+  @Flag(help: "Show what would be freed; change nothing.")
   var dryRun = false
 
   @OptionGroup var nodeOptions: NodeOptions

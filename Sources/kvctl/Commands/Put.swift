@@ -13,18 +13,20 @@ struct Put: ParsableCommand {
       kvctl put -r [<options>] <directory> <prefix>
       """,
     discussion: """
-      The stored value is compared with what was sent, by checksum. With -r, the file a/b below the directory becomes \
-      the key prefix/a/b; a value that is already stored is not sent again. Without --content-type the name says the type, such as \
-      image/jpeg for .jpg, so that browsers show the value.
+      The checksum of the stored value is compared with that of the bytes sent. Without --content-type, the type \
+      follows from the extension, such as image/jpeg for .jpg, so that browsers can display the value.
+
+      With -r, the file a/b in the directory becomes the key prefix/a/b. Values that are already up to date are \
+      skipped.
       """,
     aliases: ["upload"])
 
   @OptionGroup var keyArgument: KeyArgument
 
-  @Argument(help: "The file with the value, or - for standard input; with -r, the prefix.", completion: .file())
+  @Argument(help: "The file to store, or - for standard input; with -r, the prefix.", completion: .file())
   var file: String?
 
-  @Argument(help: "With several files, the others, and the prefix for their keys.", completion: .file())
+  @Argument(help: "More files, followed by the prefix for their keys.", completion: .file())
   var more: [String] = []
 
   @Flag(name: [.customShort("r"), .customLong("recursive")], help: "Store all files below a directory.")
@@ -32,12 +34,12 @@ struct Put: ParsableCommand {
 
   @OptionGroup var contentType: ContentTypeOption
 
-  @Option(help: ArgumentHelp("Store only if the key has the value with this entity tag.", valueName: "etag"))
+  @Option(help: ArgumentHelp("Store only if the current value has this ETag.", valueName: "etag"))
   var ifMatch: EntityTag?
 
   @Flag(
     name: [.customShort("n"), .customLong("no-clobber"), .customLong("if-absent")],
-    help: "Store only if the key has no value; with -r, keep all values that are there.")
+    help: "Store only if the key does not exist; with -r, skip existing keys.")
   var ifAbsent = false
 
   @OptionGroup var manyOptions: ManyOptions

@@ -7,11 +7,11 @@ import KVStore
 struct SnapshotCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "snapshot",
-    abstract: "Make a copy of this host's data directory that does not change, for a backup.",
+    abstract: "Take a snapshot of this host's data directory for a backup.",
     discussion: """
-      To be run on the node's host, as root or as the node's user; the node may be running. Run begin on every host, and \
-      once that has ended on all of them, run finish on every host. Then snapshot/ in the data directory holds hard links to \
-      the values: copy it with its extended attributes, and remove it.
+      Run it on the node's host, as root or as the node's user; the node may be running. First run begin on every \
+      host. When it has completed on all of them, run finish on every host. The snapshot is then snapshot/ in the data \
+      directory, and consists of hard links to the values. Copy it with its extended attributes, then remove it.
       """)
 
   /// The two steps.
@@ -19,7 +19,7 @@ struct SnapshotCommand: ParsableCommand {
     case begin, finish
   }
 
-  @Argument(help: "begin links all values; finish adds the parts that lists on other hosts may name.")
+  @Argument(help: "begin links all values; finish adds the parts of large values that were stored since.")
   var step: Step
 
   @OptionGroup var dataDirectoryOption: DataDirectoryOption

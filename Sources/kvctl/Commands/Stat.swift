@@ -6,7 +6,7 @@ import KVLinux
 /// `kvctl stat`.
 struct Stat: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Show size, entity tag, time, type and owner of a value, without fetching it.")
+    abstract: "Show a value's size, ETag, time, type and owner without fetching it.")
 
   @OptionGroup var keyArgument: KeyArgument
   @OptionGroup var nodeOptions: NodeOptions

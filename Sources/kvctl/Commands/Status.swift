@@ -5,20 +5,20 @@ import KVLinux
 /// `kvctl status`.
 struct Status: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Show how all hosts of the cluster are, and what is wrong with it.",
+    abstract: "Show the state of all hosts, and any problems.",
     discussion: """
-      A terminal gets what is wrong first, with its effect and what to do; a pipe gets a table with all figures. \
-      Ends with 4 if a host does not answer, and with 1 if one is not healthy or hosts disagree.
+      On a terminal, problems come first, each with its effect and what to do. In a pipe, it prints a table with all \
+      figures. The exit status is 4 if a host does not answer, and 1 if a host is unhealthy or the hosts disagree.
       """)
 
   private static let watchPeriod = Duration.seconds(2)
   /// The cursor goes to the upper left corner, and what is below it is erased (ECMA-48 CUP, ED).
   private static let screenStart = "\u{1B}[H\u{1B}[J"
 
-  @Flag(help: "Show it again every 2 seconds, until Ctrl-C.")
+  @Flag(help: "Refresh every 2 seconds, until Ctrl-C.")
   var watch = false
 
-  @Flag(help: "Wait until all hosts answer, all copies are where they belong and nothing moves; then end with 0.")
+  @Flag(help: "Wait until all hosts answer, all copies are in place and no values are moving; then exit with 0.")
   var wait = false
 
   @OptionGroup var nodeOptions: NodeOptions

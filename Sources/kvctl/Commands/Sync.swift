@@ -5,33 +5,35 @@ import KVLinux
 /// `kvctl sync`.
 struct Sync: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Make the values below a prefix the same as the files below a directory, or the reverse.",
+    abstract: "Synchronize a directory to a prefix, or a prefix to a directory.",
     usage: """
       kvctl sync [<options>] <directory> kv:<prefix>
       kvctl sync [<options>] kv:<prefix> <directory>
       """,
     discussion: """
-      The target is made the same as the source. What has the same size and checksum is not copied. The file a/b below \
-      the directory is the key prefix/a/b. Only bytes are compared and copied, not what is stored beside them. Write a \
-      directory whose name begins with kv: as ./kv:….
+      It makes the target match the source. The file a/b in the directory corresponds to the key prefix/a/b. Files and \
+      values with the same size and checksum are skipped. Only the bytes are compared and copied, not the metadata. If \
+      the name of the directory begins with kv:, write it as ./kv:….
       """)
 
-  @Argument(help: "What to copy from: a directory, or kv: and a prefix.", completion: .directory)
+  @Argument(help: "The source: a directory, or kv:PREFIX.", completion: .directory)
   var source: String
 
-  @Argument(help: "What to copy to: the other of the two.", completion: .directory)
+  @Argument(help: "The target: kv:PREFIX, or a directory.", completion: .directory)
   var target: String
 
-  @Flag(help: "Delete from the target what the source does not have.")
+  @Flag(help: "Delete everything in the target that is not in the source.")
   var delete = false
 
   @Flag(
     help: ArgumentHelp(
-      "Let --delete go on with an empty prefix, which means all keys, although directory and cluster have no file in common."
+      """
+      Allow --delete with an empty prefix (all keys) even if the directory and the cluster have no file in common.
+      """
     ))
   var all = false
 
-  @Flag(help: "Show what would be done, and do nothing.")
+  @Flag(help: "Show what would be done; change nothing.")
   var dryRun = false
 
   @Flag(name: [.customShort("e"), .customLong("encoded")], help: "The prefix is percent-encoded, as in a URL.")

@@ -6,39 +6,44 @@ import KVLinux
 /// `kvctl token`.
 struct TokenCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "token", abstract: "Give somebody access to values.", subcommands: [New.self])
+    commandName: "token", abstract: "Create access tokens and S3 access keys.", subcommands: [New.self])
 
   /// `kvctl token new`.
   struct New: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Make a token, print it once, and add its hash to the tokens' file.",
+      abstract: "Create a token, print it once, and add its hash to the tokens file.",
       discussion: """
-        Each node reads the file that Tokens= in [Access] names: let all of them have the new line, and reload them. To \
-        withdraw a token, take its line out again.
+        Each host reads its own tokens file, named by Tokens= in [Access]. Copy the new line to every host and reload \
+        kvnode there. To revoke a token, remove its line on every host and reload.
         """)
 
-    @Argument(help: "Who is to have it: 1 to \(NodeName.bytesMax) letters, digits, '.', '_' or '-'.")
+    @Argument(help: "The token's name: 1 to \(NodeName.bytesMax) letters, digits, '.', '_' or '-'.")
     var name: String
 
-    @Option(help: ArgumentHelp("What it allows: read, create, write, delete, list, status or all.", valueName: "list"))
+    @Option(
+      help: ArgumentHelp(
+        "Permissions, separated by commas: read, create, write, delete, list, status or all.", valueName: "list"))
     var allow: String
 
     @Option(
       name: .customLong("prefix"),
       help: ArgumentHelp(
-        "Only for keys that begin so, percent-encoded as in a URL. May be repeated.", valueName: "prefix"))
+        "Limit the token to keys with this prefix, percent-encoded as in a URL. May be repeated.", valueName: "prefix"))
     var prefixes: [String] = []
 
-    @Option(help: ArgumentHelp("The last day, in UTC, on which it is good, such as 2027-06-30.", valueName: "day"))
+    @Option(help: ArgumentHelp("The last day (UTC) on which the token is valid, such as 2027-06-30.", valueName: "day"))
     var until: String?
 
-    @Option(help: ArgumentHelp("The tokens' file (default: Tokens= of the configuration).", valueName: "file"))
+    @Option(help: ArgumentHelp("The tokens file (default: Tokens= of the configuration).", valueName: "file"))
     var file: String?
 
     @Flag(
       name: .customLong("s3"),
       help:
-        "For clients of S3 too: the access key is the name, the secret is the token, which the file then has itself.")
+        """
+        Make it an S3 access key too: the name is the key ID, and the token is the secret. The tokens file then \
+        contains the secret itself.
+        """)
     var signsS3 = false
 
     @OptionGroup var configurationOption: ConfigurationOption

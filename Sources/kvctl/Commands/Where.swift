@@ -8,16 +8,18 @@ import KVStore
 /// `kvctl where`.
 struct Where: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Show where the value of a key is stored: slot, owner and path.",
+    abstract: "Show which hosts store a key, and the path of its file.",
     discussion: """
-      The value need not exist. The nodes are asked for the layout that they go by; where none of them answers, or they \
-      have none yet, the owner is the one by the peer list. Where there are copies, the hosts that have the others follow, in \
-      the order in which they are asked. The path is below the DataDirectory= of this configuration. \
-      Of a value in parts, that file is the list; each part follows with its offset, length, name and hosts. \
-      With --find, all nodes are asked for a stranded value of the key: one on a node that does not answer for it.
+      The key need not exist. The owner comes from the running cluster, or from [Peers] if no host answers or the \
+      hosts have not agreed yet. With several copies, the other hosts follow in the order in which they are asked. The \
+      path uses DataDirectory= of the local configuration.
+
+      For a value in parts, that file is the list of parts. Each part follows with its offset, length, name and hosts.
+
+      A stranded value is stored on a host that does not own its key, so no GET finds it.
       """)
 
-  @Flag(help: "Ask all nodes for stranded values of the key, which no GET finds.")
+  @Flag(help: "Search all hosts for stranded values of the key.")
   var find = false
 
   @OptionGroup var keyArgument: KeyArgument

@@ -26,7 +26,9 @@ struct ManyOptions: ParsableArguments {
 struct RetryOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
-      "How often to retry when a node cannot serve now (default: \(Retries.manyDefault) for many values, 0 for one).",
+      """
+      How many times to retry if a host is unavailable (default: \(Retries.manyDefault) for many values, 0 for one).
+      """,
       valueName: "count"))
   var retries: Int?
 
