@@ -59,7 +59,7 @@ assert_list() { assert_equal "$3: $2" "$3: $(keys "$1" "$3")"; }
   dd if=/dev/zero of="$index" bs=4096 seek=2 count=$(($(stat -c %s "$index") / 4096 - 2)) conv=notrunc status=none
   assert_equal 200 "$(list 1 '?list&scope=node')"
   cmp body expected
-  eventually 10 log_has 1 'the index has failed, and is made anew'
+  eventually 10 log_has 1 'the index has failed, and is being rebuilt'
 }
 
 @test "no keys, some keys, a prefix, a first key, a limit, groups, and where the next page goes on" {

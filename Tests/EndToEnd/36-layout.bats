@@ -299,7 +299,7 @@ has_aside() { (($(find "$CLUSTER/node$1/aside" -type f ! -name '*.key' 2>/dev/nu
   mv "$CLUSTER/backup" "$CLUSTER/node2"
   start_node 2
   eventually 30 has_status 2 progress "this host was restored from a backup and waits for node3: start it, or, if its disk is gone for good, run on node2: kvctl layout force --accept-loss node3"
-  eventually 30 has_status 1 progress "node2 was restored from a backup and has no vote yet: kvctl status on node2 says what it waits for"
+  eventually 30 has_status 1 progress "node2 was restored from a backup and has not rejoined yet: kvctl status on node2 shows what it waits for"
   eventually 30 grep -q '^votes withheld$' "$CLUSTER/node2/node"
   # What a later process knows too, whatever it is told.
   kill_node 2
@@ -356,8 +356,8 @@ has_served() {
   list 1 1 2
   start_elder 2
   start_node 1
-  eventually 30 has_status 1 progress "no layout yet: node2 is of an older version that knows none; until it is upgraded, all hosts go by their lists"
-  assert_matches 'node2 is of an older version' "$("$KVCTL" --config "$CLUSTER/node1.conf" layout 2>&1)"
+  eventually 30 has_status 1 progress "no layout yet: node2 runs 0.1.0 and must be upgraded; until then each host uses its own list"
+  assert_matches 'node2 runs 0.1.0 and must be upgraded' "$("$KVCTL" --config "$CLUSTER/node1.conf" layout 2>&1)"
   number=1
   until [[ $(get 1 "key$number") == *'no such key' ]]; do number=$((number + 1)); done
   kill_node 2
@@ -375,7 +375,7 @@ has_served() {
   for node in 1 2; do list "$node" 1 2 3; done
   start_elder 3
   for node in 1 2; do start_node "$node"; done
-  for node in 1 2; do eventually 30 status_says "$node" 'node3 is of an older version'; done
+  for node in 1 2; do eventually 30 status_says "$node" 'node3 runs 0.1.0 and must be upgraded'; done
   for node in 1 2; do eventually 30 is_noted "$node"; done
   for node in 1 2; do list "$node" 1 2; done
   for node in 1 2; do reload "$node"; done

@@ -319,7 +319,7 @@ sys.stdin.read()
   chmod 640 token
   run kvctl --token-file token cat key
   assert_equal 78 "$status"
-  assert_equal "kvctl: token: others may read or write the token: expected what chmod 600 leaves" "$output"
+  assert_equal "kvctl: others can read or write the token in token; run chmod 600 token" "$output"
 }
 
 @test "kvctl token new writes only what a node will read" {
@@ -342,7 +342,7 @@ sys.stdin.read()
   done
   chmod g+w "$tokens"
   run --separate-stderr kvctl token new two --allow read
-  assert_equal "78 kvctl: $tokens: a node refuses it: expected what chmod go-w leaves" "$status $stderr"
+  assert_equal "78 kvctl: others can write $tokens, so nodes refuse it; run chmod go-w $tokens" "$status $stderr"
   chmod g-w "$tokens"
   cmp before "$tokens"
   # Many at once each get their line.
@@ -374,7 +374,7 @@ sys.stdin.read()
 
 @test "a token for S3 stands in the file itself, which others must not read" {
   run --separate-stderr new_token one --allow read --s3
-  assert_equal "78 kvctl: $tokens: a secret for S3 would be readable for all: expected what chmod g-w,o-rwx leaves" "$status $(cat told)"
+  assert_equal "78 kvctl: others could read the S3 secret in $tokens; run chmod g-w,o-rwx $tokens" "$status $(cat told)"
   chmod 640 "$tokens"
   new_token one --allow read --s3 >token
   assert_equal "one=sha256:$(tr -d '\n' <token | sha256sum | cut -d ' ' -f 1) s3:$(cat token) read" "$(cat "$tokens")"

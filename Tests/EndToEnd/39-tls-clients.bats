@@ -75,7 +75,7 @@ url() { echo "https://127.0.0.$1:7776/$2"; }
   chmod 640 "$CLUSTER/pem/backup.key"
   run "$KVCTL" --node 127.0.0.2 --ca "$CLUSTER/pem/hosts.pem" --cert "$CLUSTER/pem/backup.pem" \
     --key "$CLUSTER/pem/backup.key" cat key1
-  assert_matches "backup.key: others may read or write the key" "$output"
+  assert_matches "others can read or write the key in .*backup.key; run chmod 600" "$output"
   run "$KVCTL" --node 127.0.0.2 --cert "$CLUSTER/pem/backup.pem" cat key1
   assert_matches '--cert and --key need each other' "$output"
 }

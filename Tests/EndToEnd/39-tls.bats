@@ -190,9 +190,9 @@ has_layout_everywhere() {
   assert_equal 2 "$(grep -c '^HTTP/1.1 200' answers)"
   echo nonsense >"$certificate"
   kill -HUP "$(node_pid 1)"
-  eventually 10 grep -q 'the certificate cannot be read anew, and the old one stays' "$CLUSTER/node1.log"
+  eventually 10 grep -q 'the certificate cannot be reloaded, and the old one stays' "$CLUSTER/node1.log"
   assert_equal second "$(subject)"
-  assert_matches 'the certificate cannot be read anew, and the old one stays: ' "$(curl --silent http://127.0.0.1:7777/healthz?verbose)"
+  assert_matches 'the certificate cannot be reloaded, and the old one stays: ' "$(curl --silent http://127.0.0.1:7777/healthz?verbose)"
   make_certificate third -days 3
   kill -HUP "$(node_pid 1)"
   eventually 10 has_subject third

@@ -78,11 +78,11 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
   @Test(
     arguments: [
-      ("c", "b", "c is of an older version that knows none; until it is upgraded, all hosts go by their lists"),
-      ("bc", "", "b, c are of an older version that knows none; until they are upgraded, all hosts go by their lists"),
+      ("c", "b", "c runs 0.1.0 and must be upgraded; until then each host uses its own list"),
+      ("bc", "", "b, c run 0.1.0 and must be upgraded; until then each host uses its own list"),
       (
         "b", "",
-        "no answer from c; b is of an older version that knows none; until it is upgraded, all hosts go by their lists"
+        "no answer from c; b runs 0.1.0 and must be upgraded; until then each host uses its own list"
       ),
       // It has been upgraded meanwhile.
       ("b", "b", "no answer from c"),

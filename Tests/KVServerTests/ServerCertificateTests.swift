@@ -51,7 +51,7 @@ import TestSupport
     try certificates.write(Array("nonsense".utf8), "server.pem")
     await certificate.step()
     #expect(certificate.context === before)
-    #expect(certificate.notice?.hasPrefix("the certificate cannot be read anew, and the old one stays: ") == true)
+    #expect(certificate.notice?.hasPrefix("the certificate cannot be reloaded, and the old one stays: ") == true)
     try certificates.make("hosts", [("server", [.name("server")])])
     await certificate.step()
     #expect(certificate.context !== before)

@@ -96,10 +96,8 @@ package struct LayoutPlan: Sendable {
 
   private func age(_ names: [String]) -> String? {
     guard !names.isEmpty else { return nil }
-    return Self.listing(names)
-      + (names.count == 1
-        ? " is of an older version that knows none; until it is upgraded, all hosts go by their lists"
-        : " are of an older version that knows none; until they are upgraded, all hosts go by their lists")
+    let verb = names.count == 1 ? "runs" : "run"
+    return "\(Self.listing(names)) \(verb) 0.1.0 and must be upgraded; until then each host uses its own list"
   }
 
   /// Two hosts with one disk's id have the copy of one data directory.

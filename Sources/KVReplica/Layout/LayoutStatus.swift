@@ -31,19 +31,20 @@ extension LayoutStore {
     case _ where !isFound:
       return LayoutProgress(
         text:
-          "the other hosts do not reach this one at the address that they have for it, so it has no vote: is this a copy "
+          "the other hosts do not reach this one at the address that they have for it, so they ignore it: is this a copy "
           + "of its data directory?", isWaiting: true)
     case .putBack: return LayoutProgress(text: LayoutReport.restoredPrefix + awaitedAfterRestore, isWaiting: true)
     case nil: break
     }
     if let name = heard.putBackNames.first {
       return LayoutProgress(
-        text: "\(name) was restored from a backup and has no vote yet: kvctl status on \(name) says what it waits for",
+        text:
+          "\(name) was restored from a backup and has not rejoined yet: kvctl status on \(name) shows what it waits for",
         isWaiting: true)
     }
     if let obstacle = state.withLock({ $0.obstacle.text }) { return LayoutProgress(text: obstacle, isWaiting: true) }
     if known == nil, current.value.configuration.onlyRelays(current.value.configuration.nodeName) {
-      return LayoutProgress(text: "no layout yet: the hosts that store values have not told of one", isWaiting: true)
+      return LayoutProgress(text: "no layout yet: the hosts that store values have not reported one", isWaiting: true)
     }
     guard current.value.configuration.peers.count > 1 || known != nil || !unlisted.isEmpty,
       var progress = plan.progress

@@ -93,7 +93,7 @@ struct GroupMover: Sendable {
       case .take(let findings): try await take(findings, layout)
       // The newer layout soon reaches both hosts.
       case .stuck where isOutdated: throw .staleLayout
-      case .stuck(let silent): throw .blocked("no word of what they have from \(names(silent, layout))")
+      case .stuck(let silent): throw .blocked("cannot get the list of keys from \(names(silent, layout))")
       case .finished: return
       }
     }

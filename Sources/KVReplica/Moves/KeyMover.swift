@@ -42,7 +42,7 @@ struct KeyMover: Sendable {
       try checkSpace(for: known.held)
       decision = try await settle(key, layout)
     }
-    throw .blocked("the bytes of '\(key)' are not to be had")
+    throw .blocked("no intact copy of '\(key)' is available")
   }
 
   /// Has the disk here learn what is decided; its bytes come before: a client that wants to write the key meanwhile does not wait

@@ -140,7 +140,7 @@ package struct KeyRepair: Sendable {
     do throws(StoreError) { try acceptors.store.checkSpace(for: missed.descriptor.valueBytes) } catch {
       return error.reason
     }
-    return "its bytes are not to be had"
+    return "no intact copy is available"
   }
 
   private func teach(_ held: Held, _ key: Key, to behind: [Member], _ layout: Layout) async {

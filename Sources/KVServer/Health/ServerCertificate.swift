@@ -49,7 +49,7 @@ final class ServerCertificate: Worker {
   /// What an administrator has to know of it; nil if all is well.
   var notice: String? {
     if let problem = state.withLock({ $0.problem }) {
-      return "the certificate cannot be read anew, and the old one stays: \(problem)"
+      return "the certificate cannot be reloaded, and the old one stays: \(problem)"
     }
     return noticeOfEnd
   }
@@ -84,7 +84,7 @@ final class ServerCertificate: Worker {
     let (settings, seen) = state.withLock { ($0.settings, $0.seen) }
     if Self.look(settings) != seen, (try? read(settings, isReload: false)) == true, let end = expiresAtSeconds {
       logger.info(
-        "the certificate was read anew", metadata: ["expires": "\(HTTPDate(secondsSince1970: end).timestamp)"])
+        "the certificate was reloaded", metadata: ["expires": "\(HTTPDate(secondsSince1970: end).timestamp)"])
     }
     tellOfEnd()
   }
@@ -121,7 +121,7 @@ final class ServerCertificate: Worker {
         return true
       }
       guard isInForce else { throw error }
-      logger.error("the certificate cannot be read anew, and the old one stays", metadata: ["reason": "\(error)"])
+      logger.error("the certificate cannot be reloaded, and the old one stays", metadata: ["reason": "\(error)"])
       return false
     }
   }

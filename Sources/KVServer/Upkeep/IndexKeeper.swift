@@ -38,7 +38,7 @@ struct IndexKeeper: Worker {
     guard now >= due || store.index.needsBuilding, now >= notBefore else { return }
     let failure = store.index.failure
     do throws(SystemError) {
-      if let failure { logger.warning("the index has failed, and is made anew: \(failure)") }
+      if let failure { logger.warning("the index has failed, and is being rebuilt: \(failure)") }
       try await store.buildIndex()
       due = .after(Self.ageMax)
       if failure != nil { notBefore = .after(Self.retryPause) }

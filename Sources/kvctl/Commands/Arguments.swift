@@ -111,7 +111,7 @@ enum SecretFile {
     let status = try CommandError.naming(path) { () throws(SystemError) in try file.status() }
     guard !status.isOpenToOthers else {
       throw CommandError(
-        .configuration, "\(path): others may read or write the \(secret): expected what chmod 600 leaves")
+        .configuration, "others can read or write the \(secret) in \(path); run chmod 600 \(ShellWord(path))")
     }
     return file
   }

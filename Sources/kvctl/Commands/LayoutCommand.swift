@@ -161,7 +161,7 @@ struct LayoutCommand: ParsableCommand {
 
     private static func isConfirmed(_ lost: [String]) -> Bool {
       guard Terminal.isStandardInput else {
-        Process.writeError("kvctl: --yes is needed where nobody can be asked\n")
+        Process.writeError("kvctl: standard input is not a terminal: --yes is needed\n")
         return false
       }
       Process.writeError("To go on, type the names again: ")

@@ -36,7 +36,7 @@ struct Stat: ParsableCommand {
     modified  \(value.modified ?? "unknown")
     type      \(value.contentType.map { PrintableText.escape(HTTPFields.bytes($0)) } ?? "unknown")
     slot      \(key.slot.number)
-    owner     \(owner.map(\.description) ?? "unknown: the node goes by no layout, and there are no [Peers] in the configuration")
+    owner     \(owner.map(\.description) ?? "unknown: the node has no layout yet, and there are no [Peers] in the configuration")
 
     """
   }

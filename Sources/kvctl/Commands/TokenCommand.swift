@@ -148,11 +148,12 @@ struct TokensFile {
       (try file.contents(bytesMax: Self.bytesMax + 1), try file.status())
     }
     guard !status.isWritableByOthers else {
-      throw CommandError(.configuration, "\(path): a node refuses it: expected what chmod go-w leaves")
+      throw CommandError(
+        .configuration, "others can write \(path), so nodes refuse it; run chmod go-w \(ShellWord(path))")
     }
     guard token.signingSecret == nil || !status.isReadableByAll else {
       throw CommandError(
-        .configuration, "\(path): a secret for S3 would be readable for all: expected what chmod g-w,o-rwx leaves")
+        .configuration, "others could read the S3 secret in \(path); run chmod g-w,o-rwx \(ShellWord(path))")
     }
     let ending = contents.last.map { $0 == UInt8(ascii: "\n") } ?? true ? "" : "\n"
     let line = Array("\(ending)\(token.line)\n".utf8)

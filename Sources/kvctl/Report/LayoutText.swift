@@ -17,7 +17,7 @@ enum LayoutText {
         text += "\n\(layout.movedGroupCount) of \(layout.groups.count) groups have arrived, \(moving) are moving\n"
       }
     } else {
-      text += "\(report.node) goes by no layout\n"
+      text += "\(report.node) has no layout yet\n"
     }
     if let progress = report.progress { text += "\nprogress: \(progress)\n" }
     return text + wishes(report)
