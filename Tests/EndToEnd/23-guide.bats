@@ -1,8 +1,9 @@
 # What the documents tell users to type, as it stands there. 18-documentation sees to it that no example is left out.
 
-# shellcheck disable=SC2016,SC2030,SC2031 # Backticks of Markdown, and every test is a subshell.
+# shellcheck disable=SC2016,SC2030,SC2031,SC2154 # Backticks of Markdown, every test is a subshell, and s3.bash sets variables.
 
 load support
+load s3
 
 setup_file() {
   if ((EUID != 0)); then skip "only root can give names to the nodes"; fi
@@ -10,6 +11,8 @@ setup_file() {
 }
 
 teardown_file() { kill_cluster; }
+
+teardown() { kill_started; }
 
 setup() {
   cd "$BATS_TEST_TMPDIR" || return
@@ -82,6 +85,44 @@ setup() {
   with_names aws --endpoint-url http://node1:7776 s3 mb s3://photos
   example docs/s3.md 'Signatures of version 4 and 2'
   get 2 photos/new/cat.png | cmp - cat.png
+}
+
+# start_minio: a single node stands in for MinIO, and has the bucket photos. The cluster has an object that it lacks.
+start_minio() {
+  use_s3
+  export MINIO_KEY=any MINIO_SECRET=$SECRET
+  echo "$SECRET" >admin.token
+  printf '%s\n' '[Node]' Name=minio Listen=127.0.0.5:9000 "Listen=127.0.0.5:$PORT" AdminListen=127.0.0.5:7777 \
+    "DataDirectory=$PWD/minio" >"$CLUSTER/node5.conf"
+  mkdir minio
+  start_for_test 5
+  s3_curl -X PUT http://127.0.0.5:9000/photos
+  s3_curl --upload-file original --header 'x-amz-content-sha256: UNSIGNED-PAYLOAD' --header 'Content-Type: image/jpeg' \
+    --header 'x-amz-meta-colour: red' "http://127.0.0.5:9000/photos/$BATS_TEST_NUMBER.jpg"
+  put 1 photos/deleted original
+}
+
+# assert_copied: the cluster has the object of start_minio with its type and metadata, and not the other one.
+assert_copied() {
+  s3_curl --dump-header head "$ENDPOINT/photos/$BATS_TEST_NUMBER.jpg" | cmp - original
+  grep -i '^content-type: image/jpeg' head
+  grep -i '^x-amz-meta-colour: red' head
+  assert_equal 'ERROR: GET photos/deleted: no such key' "$(get 1 photos/deleted)"
+}
+
+@test "minio.md: rclone" {
+  start_minio
+  example docs/minio.md 'With **`rclone`**'
+  assert_copied
+  grep -i '^x-amz-meta-mtime: ' head
+}
+
+# Tags cannot be checked here: mc reads them from a header that only MinIO sends.
+@test "minio.md: mc" {
+  start_minio
+  fetched_client mc
+  PATH=${client%/*}:$PATH example docs/minio.md 'With **`mc`**'
+  assert_copied
 }
 
 @test "value-format.md" {
