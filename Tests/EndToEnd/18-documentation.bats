@@ -1,5 +1,5 @@
 # What the documents say of the repository: where their links lead, which tests run their examples, which tests the faults name,
-# and which target may import what.
+# whether the reference is complete, and which target may import what.
 
 # shellcheck disable=SC2013,SC2016 # One word an option, and backticks of Markdown.
 
@@ -46,6 +46,42 @@ report_none() {
     done
   done < <(grep -rhoP '`\Kkvctl [a-z][^`]*(?=`)' "$REPOSITORY/README.md" "$REPOSITORY"/docs/*.md | sort -u)
   report_none "$wrong"
+}
+
+# agrees CHECK: fails if the reference and the programs differ in that respect.
+agrees() { /usr/bin/python3 "$HELPERS/reference.py" "$1" "$REPOSITORY" "${KVNODE%/*}"; }
+
+@test "the manual pages name every command, option and environment variable" { agrees commands; }
+
+@test "kvnode.conf and its manual page have every setting, and no other" { agrees settings; }
+
+@test "the reference names every permission and unit, and the limit of tokens" { agrees words; }
+
+@test "protocol.md has the members of the status in their order, and every message and header" { agrees protocol; }
+
+@test "the manual pages are formatted without warnings" {
+  local page
+  for page in "$REPOSITORY"/docs/man/*; do
+    report_none "$(man --warnings --local-file "$page" 2>&1 >/dev/null)"
+  done
+}
+
+@test "the defaults in kvnode.conf are those of its manual page, and a node accepts them" {
+  local file=$BATS_TEST_TMPDIR/kvnode.conf page name value wrong=
+  sed -E 's/^#([A-Z]\w+=)/\1/' "$REPOSITORY/etc/kvnode.conf" >"$file"
+  run -0 "$KVNODE" --config "$file" --check-config --quiet
+  assert_equal '' "$output"
+  # A line for each setting.
+  page=$(tr '\n' ' ' <"$REPOSITORY/docs/man/kvnode.conf.5" | sed -E 's/\.It Cm ([A-Z])/\n\1/g; s/\.Pa //g')
+  while IFS='=' read -r name value; do
+    grep -qP "^$name= .*Default: \Q$value\E[ .,;]" <<<"$page" || wrong+="$name=$value"$'\n'
+  done < <(grep -P '^\w+=.' "$file")
+  report_none "$wrong"
+}
+
+# Its series without a reason is the total of the others.
+@test "no alert or panel counts refused connections twice" {
+  report_none "$(grep -P 'expr.*kvnode_connections_refused_total(?!\{[^}]*reason)' "$REPOSITORY"/monitoring/{alerts.yml,dashboard.json} || true)"
 }
 
 # A row names a suite, and the words that its tests begin with or hold: `42-disk-faults`: a DEL that fails …
