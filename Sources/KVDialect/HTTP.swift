@@ -9,6 +9,12 @@ package enum HTTPDialect {
   /// What tells a client that its answer will take a while (102, RFC 2518 section 10.1).
   package static let progressHead = HTTPResponseHead(status: 102).encoded()
 
+  /// Whether the client takes interim answers other than 100. HTTP/1.0 has none (RFC 9110 section 15.2), and a proxy that would take
+  /// them for the final answer, as nginx does, says so.
+  package static func takesInterimAnswers(_ head: HTTPRequestHead) -> Bool {
+    head.version == .http11 && head.fields["Kvnode-Interim"] != "no"
+  }
+
   /// The methods that are served.
   package static let methods = (Operation.allCases.map(\.method) + ["OPTIONS"]).joined(separator: ", ")
 
@@ -159,6 +165,7 @@ package enum HTTPDialect {
 
   private static let methodsFields: HTTPFields = [
     "Allow": methods, "Cache-Control": "no-store", ResumableRequest.Field.limit: "min-size=0",
+    "Accept-Patch": "application/partial-upload",
   ]
 
   private static let serverField: HTTPFields = ["Server": "kvnode"]

@@ -1,4 +1,4 @@
-# The proxies' configurations of docs/operating.md, as they stand there: values go through whole, in both directions.
+# The proxies' configurations of docs/network.md, as they stand there: values go through whole, in both directions.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
@@ -49,6 +49,18 @@ passes_values() {
   signed "$url/signed/object" | cmp - value
 }
 
+# passes_uploads PORT: interim answers are passed on or left out, and the final one arrives.
+passes_uploads() {
+  local url=http://127.0.0.1:$1 upload draft=(--silent --max-time 60 -H 'Upload-Draft-Interop-Version: 6')
+  assert_equal 201 "$(curl "${draft[@]}" --write-out '%{http_code}' -T value -H 'Expect:' -H 'Upload-Complete: ?1' "$url/whole")"
+  curl --silent --fail "$url/whole" | cmp - value
+  upload=$(head -c 20000000 value | curl "${draft[@]}" --write-out '%header{location}' -T - -H 'Upload-Complete: ?0' "$url/pieces")
+  assert_equal 20000000 "$(curl "${draft[@]}" --head --output answer --write-out '%header{upload-offset}' "$url/pieces$upload")"
+  assert_equal 201 "$(tail -c +20000001 value | curl "${draft[@]}" --write-out '%{http_code}' -T - -X PATCH \
+    -H 'Upload-Offset: 20000000' -H 'Upload-Complete: ?1' "$url/pieces$upload")"
+  curl --silent --fail "$url/pieces" | cmp - value
+}
+
 @test "nginx" {
   command -v nginx >/dev/null || skip 'nginx is not installed'
   {
@@ -60,6 +72,7 @@ passes_values() {
   nginx -p "$PWD" -c "$PWD/nginx.conf" >nginx.log 2>&1 3>&- &
   proxy=$!
   passes_values 8080
+  passes_uploads 8080
 }
 
 @test "HAProxy" {
@@ -69,6 +82,7 @@ passes_values() {
   haproxy -db -f haproxy.cfg >haproxy.log 2>&1 3>&- &
   proxy=$!
   passes_values 8081
+  passes_uploads 8081
 }
 
 @test "Varnish" {
@@ -84,4 +98,5 @@ passes_values() {
   # The second time it comes from the cache, whose copies have two transactions in X-Varnish.
   curl --silent --fail --dump-header fields http://127.0.0.1:8082/value | cmp - value
   assert_matches 'X-Varnish: [0-9]+ [0-9]+' "$(cat fields)"
+  passes_uploads 8082
 }

@@ -111,7 +111,7 @@ struct Client: ~Copyable {
       if case .s3(let asked)? = arrival { s3 = asked }
       body.awaitsContinue = life.awaitsContinue
       // A client of S3 expects something else, and one of the classic dialect nothing.
-      body.hearsProgress = life.dialect == .http && s3 == nil
+      body.hearsProgress = life.takesInterimAnswers && s3 == nil
       if let arrival { return place.resume() ? arrival : .gone }
       guard body.stream.unread.isEmpty else {
         return refuse(Failure(.badRequest, "the connection ended inside the request"))

@@ -27,6 +27,8 @@ struct ClientLife: ~Copyable {
     var keepsAlive = false
     /// Whether the client waits to be told that its value is welcome.
     var awaitsContinue = false
+    /// Whether other interim answers reach the client as such.
+    var takesInterimAnswers = false
     /// Whether the client wants the answer's head alone.
     var wantsHeadOnly = false
     /// Whether the client that asks knows entity tags as bare digits alone.
@@ -99,6 +101,9 @@ struct ClientLife: ~Copyable {
 
   /// Whether the client waits to be told that its value is welcome.
   var awaitsContinue: Bool { if case .asked(let exchange) = state { exchange.awaitsContinue } else { false } }
+
+  /// Whether the client can be sent other interim answers.
+  var takesInterimAnswers: Bool { if case .asked(let exchange) = state { exchange.takesInterimAnswers } else { false } }
 
   /// An answer goes out: how it is to be written. A request whose body was not read to its end leaves no way to find the
   /// next one. `isFollowed` says that a value's bytes come behind.

@@ -104,7 +104,8 @@ private func arrival(
     life.asked(
       ClientLife.Exchange(
         dialect: .http, keepsAlive: head.keepAlive && head.version == .http11,
-        awaitsContinue: head.expectsContinue, wantsHeadOnly: head.method == "HEAD",
+        awaitsContinue: head.expectsContinue, takesInterimAnswers: HTTPDialect.takesInterimAnswers(head),
+        wantsHeadOnly: head.method == "HEAD",
         wantsBareTags: EarlierClient.isAsking(head.fields) || PeerProtocol.mayKnowBareTagsAlone(head.fields)))
     do throws(Failure) {
       try crossOrigin.checkHost(head)
