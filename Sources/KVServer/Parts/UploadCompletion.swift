@@ -27,6 +27,8 @@ struct KeyState: Sendable {
   let value: ValueHead?
   /// Why the value cannot be read. It can be replaced all the same.
   let damage: Failure?
+  /// The checksum of its list, if the value is in parts.
+  var listChecksum: ValueChecksum?
 
   /// The condition that the key still holds this; nil if no condition names it.
   var fence: Preconditions? {
@@ -40,7 +42,7 @@ extension ValueService {
   func state(of key: Key) async throws(ExchangeError) -> KeyState {
     do throws(ExchangeError) {
       let head = try await head(key, consistency: .majority)
-      return KeyState(value: head?.whole ?? head, damage: nil)
+      return KeyState(value: head?.whole ?? head, damage: nil, listChecksum: head?.whole == nil ? nil : head?.checksum)
     } catch {
       guard case .refused(let failure) = error else { throw error }
       if failure.kind == .storeFailed { return KeyState(value: nil, damage: failure) }

@@ -39,29 +39,18 @@ extension ValueService {
 
   /// The request for the list that the key holds now; nil if it holds none that the conditions name.
   private func namingList(_ request: ValueRequest) async throws(ExchangeError) -> ValueRequest? {
-    guard let list = try await presentHead(for: request), let checksum = list.checksum, let whole = list.whole else {
-      return nil
-    }
+    let present = try await state(of: request.key)
+    guard let checksum = present.listChecksum, let whole = present.value else { return nil }
     var named = request
     named.preconditions = request.preconditions.naming(checksum, like: whole.state, now: .now)
     return named.preconditions == request.preconditions ? nil : named
-  }
-
-  /// What the key of a write holds. A damaged value can be replaced, and counts as none.
-  private func presentHead(for request: ValueRequest) async throws(ExchangeError) -> ValueHead? {
-    do throws(ExchangeError) { return try await head(request.key, consistency: .majority) } catch {
-      guard case .refused(let failure) = error else { throw error }
-      if failure.kind == .storeFailed { return nil }
-      throw .refused(Failure(failure.kind, failure.message, outcome: WriteOutcome.none))
-    }
   }
 
   /// Refuses a long upload before its first byte if its condition fails already.
   func checkEarly(_ request: ValueRequest) async throws(ExchangeError) {
     try refusing { () throws(Failure) in try ValueSize(of: request, limits: current.value.limits).checkStated() }
     guard !request.preconditions.isEmpty else { return }
-    let held = try await presentHead(for: request)
-    let present = held?.whole ?? held
+    let present = try await state(of: request.key).value
     // It may be the value of an earlier attempt, which only the owners can tell.
     if request.options.idempotencyKey != nil, let present, present.byteCount == request.valueBytes { return }
     guard request.preconditions.evaluate(present?.state, for: .put) != .proceed else { return }
