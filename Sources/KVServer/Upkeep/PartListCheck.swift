@@ -83,23 +83,16 @@ struct PartListCheck: Worker {
   }
 
   private func checkLists(_ empty: PartsReport) async throws(ExchangeError) -> PartsReport {
-    var (report, request) = (empty, ListRequest(prefix: []))
-    request.isOwnOnly = true
-    while true {
-      guard !Task.isCancelled else { throw .broken(reason: "the node stops") }
-      let page = try await values.files.list(request, values.current.value)
-      for case .value(let value) in page.entries {
-        guard value.isDamaged || PartListLabel(parsing: value.contentType) != nil, let key = try? Key(value.key),
-          !value.isDamaged || incomplete.finding(of: key) != nil
-        else { continue }
-        switch await values.examine(key) {
-        case .complete: break
-        case .incomplete: report.furtherCount += incomplete.finding(of: key) == nil ? 1 : 0
-        case .unanswered: report.unansweredCount += incomplete.finding(of: key) == nil ? 1 : 0
-        }
+    var report = empty
+    try await values.files.forEach(below: [], isOwnOnly: true) { value in
+      guard value.isDamaged || PartListLabel(parsing: value.contentType) != nil, let key = try? Key(value.key),
+        !value.isDamaged || incomplete.finding(of: key) != nil
+      else { return }
+      switch await values.examine(key) {
+      case .complete: break
+      case .incomplete: report.furtherCount += incomplete.finding(of: key) == nil ? 1 : 0
+      case .unanswered: report.unansweredCount += incomplete.finding(of: key) == nil ? 1 : 0
       }
-      guard let next = page.next else { break }
-      request.from = next
     }
     report.gaps = incomplete.findings.map { PartsReport.Gap(key: $0.key, offset: $0.value.offset) }
     return report

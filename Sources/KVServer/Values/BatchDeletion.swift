@@ -32,6 +32,7 @@ extension ValueService {
     var (request, missing) = (ListRequest(prefix: prefix), Set<String>())
     request.isOwnOnly = isOwnOnly
     while true {
+      guard !Task.isCancelled else { throw .broken(reason: "the node stops") }
       let page = try await list(request, current.value)
       try await visit(page.entries.compactMap { if case .value(let value) = $0 { value } else { nil } })
       missing.formUnion(page.missing)
