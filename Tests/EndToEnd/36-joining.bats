@@ -279,6 +279,12 @@ has_joining() { [[ $(status "$1" joining) != null ]]; }
   answers=$(for number in {0..9}; do get 4 "from4-$number"; done)
   assert_matches 'cannot be taken into the cluster yet: .*no space' "$answers"
   [[ $answers != *'no such key'* ]]
+  # Nor is one whose directory cannot be read.
+  inject 4 openat:error=EIO joining
+  answers=$(for number in {0..9}; do get 4 "from4-$number"; done)
+  end_injection
+  assert_matches 'cannot be taken into the cluster yet: .*Input/output error' "$answers"
+  [[ $answers != *'no such key'* ]]
   for node in 1 2 3; do
     rm "$CLUSTER/node$node.conf.d/full.conf"
     kill_node "$node"

@@ -58,8 +58,14 @@ struct JoiningWorker: Worker {
 
   /// Has the cluster take a key's value now, if one waits. False if it still waits afterwards.
   func takeFirst(_ key: Key) async -> Bool {
-    guard isReady, let found = try? await store.joiningPlace(of: key) else { return true }
-    return await store.receiving(from: .cluster) { await take(key, found.name, in: found.place) }
+    do throws(SystemError) {
+      guard isReady, let found = try await store.joiningPlace(of: key) else { return true }
+      return await store.receiving(from: .cluster) { await take(key, found.name, in: found.place) }
+    } catch {
+      // A value may wait.
+      record.trouble = "\(error)"
+      return false
+    }
   }
 
   /// Whether there is a cluster to take them, or this host is all there is.
