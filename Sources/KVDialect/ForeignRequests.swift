@@ -22,7 +22,33 @@ extension HTTPFields {
     if all("Upload-Complete").contains(where: { $0.hasPrefix("?0") }) {
       return "a value cannot be uploaded in parts by Upload-Complete; nothing was done"
     }
-    return uncheckedTrailer
+    if all("Upload-Offset").contains(where: { $0 != "0" }) {
+      return "a value cannot be continued at an Upload-Offset; nothing was done"
+    }
+    return foreignPiece ?? uncheckedTrailer
+  }
+
+  /// Why a request is refused that belongs to a kind of upload that is not served: its body would be stored although it is only a
+  /// piece, or unchecked.
+  var foreignPiece: String? {
+    guard contains(prefix: "upload-") else { return nil }
+    var reason: String?
+    // URLSession of iOS 17 adds ?0 to ordinary uploads.
+    if all("Upload-Incomplete").contains(where: { $0.prefix { $0 != ";" } != "?0" }) {
+      reason = "Upload-Incomplete (interop version 3) is not supported: use Upload-Complete"
+    } else if contains("Upload-Concat") {
+      reason = "Upload-Concat is not supported: send one upload, without parallelUploads"
+    } else if contains("Upload-Checksum") {
+      reason = "Upload-Checksum is not checked: state Repr-Digest in the first request"
+    }
+    return reason.map { "\($0); nothing was done" }
+  }
+
+  /// Whether the fields of a plain PUT say that its body is not the whole value.
+  var describePiece: Bool {
+    guard contains(prefix: "upload-") else { return false }
+    let (whole, content) = (self["Upload-Length"], self["Content-Length"])
+    return all("Upload-Offset").contains { $0 != "0" } || whole != nil && content != nil && whole != content
   }
 
   /// Why a request is refused whose body would be stored without its digest being checked.

@@ -5,6 +5,7 @@ import KVHTTP
 extension ResumableRequest {
   /// The request in a head; nil if the head is about something else.
   init?(_ head: HTTPRequestHead, now: HTTPDate) throws(Failure) {
+    if head.method == "PUT" || head.method == "POST" || head.method == "PATCH" { try Self.checkProtocol(head) }
     let isCreation = (head.method == "PUT" || head.method == "POST") && head.fields.contains(Field.complete)
     guard isCreation || head.target.query != nil, head.target.path.count > 1 else { return nil }
     if let handle = Self.handle(in: head.target) {
@@ -21,7 +22,33 @@ extension ResumableRequest {
     guard try PeerProtocol.mark(head.fields) == nil else { throw refusal("nodes do not relay resumable uploads") }
     interopVersion = head.fields[Field.interopVersion].flatMap { Int(decimalDigits: $0) }
       .flatMap { Self.interopVersions.contains($0) ? $0 : nil }
-    if operation == .put { try readContent(head) }
+    if operation == .put { try readContent(head) } else if isEarlyVersion { try checkStatesNothing(head.fields) }
+    if isCreation { try checkCreation(head.fields) }
+  }
+
+  /// Refuses the uploads of other protocols, of which a piece would become the value.
+  private static func checkProtocol(_ head: HTTPRequestHead) throws(Failure) {
+    if let reason = head.fields.foreignPiece { throw Failure(.badRequest, reason) }
+    if head.method == "PUT", !head.fields.contains(Field.complete), head.fields.describePiece {
+      throw Failure(.badRequest, "a piece of a value needs a resumable upload (\(Field.complete)); nothing was done")
+    }
+    guard head.method != "PUT", head.fields.contains("Tus-Resumable") else { return }
+    throw Failure(.badRequest, "tus 1.0 is not supported: choose the client's protocol ietf-draft-05; nothing was done")
+  }
+
+  private func checkStatesNothing(_ fields: HTTPFields) throws(Failure) {
+    let names = [Field.offset, Field.complete] + (operation == .head && interopVersion == 6 ? [Field.length] : [])
+    if let name = names.first(where: { fields.contains($0) }) { throw refusal("\(name) has no meaning here") }
+  }
+
+  private func checkCreation(_ fields: HTTPFields) throws(Failure) {
+    guard try Self.number(Field.offset, fields, key) ?? 0 == 0 else {
+      throw refusal("an upload begins at offset 0: send the rest by PATCH to its Location")
+    }
+    // A whole value is an ordinary PUT in every version.
+    guard !isLast, interopVersion == nil, fields.contains(Field.interopVersion) else { return }
+    let served = "\(Self.interopVersions.lowerBound) to \(Self.interopVersions.upperBound)"
+    throw refusal("\(Field.interopVersion) must be \(served)")
   }
 
   private static func handle(in target: HTTPTarget) -> UploadHandle? {
@@ -49,12 +76,18 @@ extension ResumableRequest {
     var head = head
     head.method = "PUT"
     if (try? head.bodyFraming()) == BodyFraming.none { head.fields.append("Content-Length", "0") }
+    // tus-js-client labels the first bytes like all later ones. That is not the type of the value.
+    if head.fields["Content-Type"]?.lowercased() == "application/partial-upload" {
+      head.fields.replace("Content-Type", by: ValueFields.standardContentType)
+    }
     return try HTTPDialect.valueRequest(head, now: now)
   }
 
   private mutating func readContent(_ head: HTTPRequestHead) throws(Failure) {
-    guard let isLast = try truth(Field.complete, head.fields) else { throw refusal("\(Field.complete) is missing") }
-    self.isLast = isLast
+    guard let isLast = try truth(Field.complete, head.fields) ?? (isEarlyVersion ? false : nil) else {
+      throw refusal("\(Field.complete) is missing")
+    }
+    (self.isLast, contentBytes) = (isLast, Self.contentBytes(head))
     isWholePart = try truth(Field.wholePart, head.fields) ?? false
     valueBytes = try Self.number(Field.length, head.fields, key)
     var offset = 0
@@ -70,11 +103,11 @@ extension ResumableRequest {
       checksum = ValueChecksum(entityTag: text[...])
       guard checksum != nil else { throw refusal("\(Field.checksum) is no checksum") }
     }
-    guard isLast, let contentBytes = Self.contentBytes(head) else { return }
-    guard valueBytes ?? offset + contentBytes == offset + contentBytes else {
-      throw refusal("the content ends at \(offset + contentBytes), which is not \(Field.length)")
+    guard let end = contentBytes.map({ offset + $0 }) else { return }
+    if let valueBytes, isLast ? end != valueBytes : end > valueBytes {
+      throw refusal("the content ends at \(end), but \(Field.length) is \(valueBytes)")
     }
-    valueBytes = offset + contentBytes
+    if isLast { valueBytes = end }
   }
 
   private static func contentBytes(_ head: HTTPRequestHead) -> Int? {
@@ -127,5 +160,18 @@ extension ValueRequest {
     } catch {
       throw Failure(error)
     }
+  }
+}
+
+/// The token that an upload belongs to. It is one more line of the terms, which earlier releases keep and ignore.
+extension UploadRecord {
+  private static let tokenField = "Kvnode-Token-Name"
+
+  package mutating func bind(toToken name: String) { terms += ([Self.tokenField: name] as HTTPFields).lines }
+
+  /// Whether a client with that token may use the upload. One that an anonymous client or an earlier release began admits all.
+  package func admits(token name: String?) -> Bool {
+    guard let fields = try? HTTPFields.parse(section: terms) else { return false }
+    return fields[Self.tokenField].map { $0 == name } ?? true
   }
 }

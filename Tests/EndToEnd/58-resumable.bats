@@ -4,6 +4,7 @@
 
 load support
 load parts
+load resumable
 
 setup_file() {
   if [[ ${KVNODE_LONG-} ]]; then export BATS_TEST_TIMEOUT=3600; fi
@@ -21,24 +22,6 @@ teardown() {
   kill_cluster
 }
 
-# begin N KEY CURL-ARGUMENT...: creates an upload without bytes, and sets `upload` to its path.
-begin() {
-  assert_equal 201 "$(http -X POST -H 'Upload-Complete: ?0' "${@:3}" "$(url "$1" "$2")")"
-  upload=$2$(field Location)
-}
-
-# append N FIRST COUNT LAST CURL-ARGUMENT...: sends those bytes of `value`, and prints the status. LAST is 0 or 1.
-append() {
-  bytes_of value "$2" "$3" >piece
-  http -X PATCH -H 'Content-Type: application/partial-upload' -H "Upload-Offset: $2" -H "Upload-Complete: ?$4" \
-    --data-binary @piece "${@:5}" "$(url "$1" "$upload")"
-}
-
-# state N: the status of a HEAD, whether the upload is complete, and its offset.
-state() { echo "$(http --head "$(url "$1" "$upload")") $(field Upload-Complete) $(field Upload-Offset)"; }
-
-has_state() { [[ $(state "$1") == "$2" ]]; }
-
 # start_cutter BYTES [once]: a link to node 1 at 127.0.0.5.
 start_cutter() {
   setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/cutter.py" 127.0.0.5 127.0.0.1 "$1" cuts "${@:2}" 3>&- </dev/null &
@@ -55,7 +38,7 @@ start_cutter() {
   kill_cluster
   start_cluster
   assert_equal '204 ?0 1000000' "$(state 3)"
-  assert_equal '3000000 max-age=604800' "$(field Upload-Length) $(field Upload-Limit)"
+  assert_matches '^3000000 max-age=60[34][0-9]{3}$' "$(field Upload-Length) $(field Upload-Limit)"
   assert_equal '409 ?0 1000000' "$(append 4 5 10 0) $(field Upload-Complete) $(field Upload-Offset)"
   assert_equal 400 "$(append 4 1000000 10 1)"
   assert_equal "201 ?1 $(tag_of value)" "$(append 4 1000000 2000000 1) $(field Upload-Complete) $(field ETag)"
@@ -67,6 +50,7 @@ start_cutter() {
   put 1 key newer
   assert_equal '204 ?1 3000000' "$(state 1)"
   assert_equal "200 $(tag_of value)" "$(append 1 3000000 0 1) $(field ETag)"
+  assert_equal "200 $(tag_of value)" "$(append 2 1000000 2000000 1) $(field ETag)"
   gives 2 key newer
 }
 
@@ -132,6 +116,7 @@ start_cutter() {
   append 2 1000 $((PART_BYTES + 1000)) 0
   assert_equal "201 $LARGE_TAG" "$(append 3 $((PART_BYTES + 2000)) "$LARGE_BYTES" 1) $(field ETag)"
   assert_equal "md5=:$(openssl md5 -binary value | base64):" "$(field Repr-Digest)"
+  assert_equal "200 $LARGE_TAG" "$(append 1 $((PART_BYTES + 2000)) "$LARGE_BYTES" 1) $(field ETag)"
   assert_equal "$PART_BYTES $PART_BYTES 1000001" "$(part_sizes key)"
   assert_equal 204 "$(http -X DELETE "$(url 1 "$upload")")"
   gives 4 key value

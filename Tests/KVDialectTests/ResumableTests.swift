@@ -44,9 +44,34 @@ import Testing
     ("PUT /a?&", "Upload-Complete: ?0\r\nContent-Length: 1"),
     ("PATCH \(upload)", "Upload-Complete: ?0"), ("PATCH \(upload)", "Upload-Offset: 0"),
     ("PUT /a", "Upload-Complete: ?0\r\nKvnode-Relayed-By: b\r\nKvnode-Peers: c"),
+    ("PUT /a", "Upload-Complete: ?0\r\nUpload-Length: 1\r\nContent-Length: 2"),
+    ("PUT /a", "Upload-Complete: ?1\r\nUpload-Offset: 5\r\nContent-Length: 1"),
+    ("PUT /a", "Upload-Complete: ?0\r\nUpload-Draft-Interop-Version: 4"),
+    ("PUT /a", "Upload-Incomplete: ?1\r\nContent-Length: 1"), ("PUT /a", "Upload-Offset: 1\r\nContent-Length: 1"),
+    ("PUT /a", "Upload-Length: 2\r\nContent-Length: 1"), ("POST /a", "Tus-Resumable: 1.0.0\r\nUpload-Length: 1"),
+    ("POST /a", "Upload-Complete: ?0\r\nUpload-Concat: partial"),
+    ("PATCH \(upload)", "Upload-Complete: ?0\r\nUpload-Offset: 0\r\nUpload-Checksum: md5 AAAA"),
+    ("HEAD \(upload)", "Upload-Draft-Interop-Version: 6\r\nUpload-Length: 1"),
+    ("DELETE \(upload)", "Upload-Draft-Interop-Version: 5\r\nUpload-Offset: 1"),
   ])
   func refusesWhatIsNotClear(line: String, fields: String) {
     #expect(#expect(throws: Failure.self) { _ = try request(line, fields) }?.kind == .badRequest)
+  }
+
+  @Test func aWholeValueIsTakenInEveryVersion() throws {
+    let third = try request("PUT /a", "Upload-Draft-Interop-Version: 3", "Upload-Incomplete: ?0", "Content-Length: 1")
+    let later = try request("PUT /a", "Upload-Draft-Interop-Version: 99", "Upload-Complete: ?1", "Content-Length: 1")
+    #expect(third.operationName == "PUT" && later.operationName == "PUT")
+  }
+
+  @Test func aRecordKeepsItsTokenBesideTheTerms() throws {
+    var record = UploadRecord(.random(), of: try Key([0x61]), partBytes: 1, byteCount: nil)
+    record.terms = Array("Content-Type: a/b\r\n".utf8)
+    let put = try ValueRequest(record.key, terms: record.terms, now: .fixture)
+    #expect(record.admits(token: "any") && record.admits(token: nil))
+    record.bind(toToken: "own")
+    #expect(record.admits(token: "own") && !record.admits(token: "other") && !record.admits(token: nil))
+    #expect(try ValueRequest(record.key, terms: record.terms, now: .fixture) == put)
   }
 
   @Test func clientsReachNoKeyOfTheNodesOwn() throws {

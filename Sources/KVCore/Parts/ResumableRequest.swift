@@ -21,7 +21,7 @@ package struct ResumableRequest: Equatable, Sendable {
     package static let checksum = "Kvnode-Checksum"
   }
 
-  /// The versions of the draft that are served. They differ in nothing that a node sends.
+  /// The versions of the draft that are served.
   package static let interopVersions = 5...10
   /// The parameter of the query that names an upload.
   package static let parameter = "upload"
@@ -30,6 +30,8 @@ package struct ResumableRequest: Equatable, Sendable {
   package let action: Action
   /// Whether the content ends the value.
   package var isLast = false
+  /// The length of the content, unless it comes in chunks.
+  package var contentBytes: Int?
   /// The length of the whole value, if the request says it.
   package var valueBytes: Int?
   /// The client's version of the draft, if it is served. Only such clients expect interim answers.
@@ -40,8 +42,14 @@ package struct ResumableRequest: Equatable, Sendable {
   package var checksum: ValueChecksum?
   /// Whether the client may store only under a key without a value.
   package var onlyCreates = false
+  /// The name of the client's token. An upload belongs to the token that began it.
+  package var tokenName: String?
 
   package init(_ action: Action, of key: Key) { (self.action, self.key) = (action, key) }
+
+  /// Whether the client speaks version 5 or 6 (drafts 03 to 05). Their answers differ, and clients such as tus-js-client take an upload
+  /// that has reached its length for complete.
+  package var isEarlyVersion: Bool { interopVersion ?? .max <= 6 }
 
   /// What it is counted and logged as.
   package var operation: Operation {

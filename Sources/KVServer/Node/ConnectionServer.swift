@@ -85,6 +85,10 @@ final class ConnectionServer: Sendable {
       case .refused(let failure): throw .refused(failure)
       case .request(var request):
         if try await admit(request, from: caller, cluster, &client) == .onlyCreating { request.demandAbsence() }
+        if case .upload(var upload) = request {
+          upload.tokenName = caller.name
+          request = .upload(upload)
+        }
         if case .node(.pass(let key), _) = request {
           // Only here it is known who asks.
           return try await sender.send(Answer(access.pass(to: key, for: caller, cluster)), to: &client)

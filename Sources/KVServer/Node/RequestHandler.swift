@@ -1,6 +1,7 @@
 import KVCluster
 import KVCore
 import KVDialect
+import KVHTTP
 import KVLinux
 import KVReplica
 import KVWire
@@ -45,7 +46,11 @@ final class RequestHandler: Sendable {
     case .list(let request):
       let page = try await values.list(request, cluster).written(as: request.format)
       return Answer(request.format == .lines ? .text(String(decoding: page, as: UTF8.self)) : .json(page))
-    case .node(let request, _): return Answer(await node.answer(request, cluster))
+    case .node(let request, _):
+      if request == .methods || request == .methodsOfNode, let bytesMax = cluster.limits.valueBytesMax {
+        body.answerFields = [ResumableRequest.Field.limit: "max-size=\(bytesMax)"]
+      }
+      return Answer(await node.answer(request, cluster))
     case .message(let mark):
       let message = try await body.receiveMessage(request, signature)
       let reply = try await peerRequests.answer(message, to: mark, cluster) { keys throws(ExchangeError) in

@@ -19,7 +19,7 @@ struct PartUpload: Sendable {
   let fields: ValueFields
   /// The checksum of the record as it is stored; nil before it is.
   private var stored: ValueChecksum?
-  /// When the record was last written, as far as this request has read it.
+  /// When the record was last written, as far as this request knows.
   private(set) var changedAt = HTTPDate.now
   /// Nil until a part has to lie elsewhere than beside the key.
   var spread: PartSpread?
@@ -71,7 +71,7 @@ struct PartUpload: Sendable {
       do throws(ExchangeError) {
         let answer = try await values.answer(request, bytes: next.written)
         guard case .stored(_, let checksum?, _, _) = answer.response else { throw .broken(reason: "no checksum") }
-        (record, stored) = (next, checksum)
+        (record, stored, changedAt) = (next, checksum, .now)
         return
       } catch {
         guard error.kind == .unavailable, attempt < Self.saveAttemptsMax else { throw told(error) }
@@ -124,4 +124,9 @@ struct PartUpload: Sendable {
     return .refused(
       Failure(failure.kind, "\(subject): \(reason)", outcome: failure.kind == .unavailable ? WriteOutcome.none : nil))
   }
+}
+
+extension HTTPDate {
+  /// How long ago it was, by this host's clock.
+  var age: Duration { .seconds(HTTPDate.now.secondsSince1970 - secondsSince1970) }
 }

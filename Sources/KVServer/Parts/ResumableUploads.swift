@@ -7,12 +7,12 @@ import KVStore
 
 /// Serves resumable uploads. All their state is in the cluster, as a record and parts, so any node can take any request.
 final class ResumableUploads: Sendable {
-  private typealias Field = ResumableRequest.Field
+  typealias Field = ResumableRequest.Field
 
   /// What comes whole and has no more bytes is sent anew sooner than it is resumed.
   private static let resumedBytesMin = 1 << 20
 
-  private let values: WholeValues
+  let values: WholeValues
   /// A client that was cut off asks again while this node still stores what has arrived. It should be told the offset behind that.
   private let turns = Turns<UploadHandle>()
 
@@ -24,9 +24,9 @@ final class ResumableUploads: Sendable {
     switch request.action {
     case .create(let put): return try await create(put, request, cluster, &body)
     case .tellOffset(let handle):
-      body.answerFields = fields(of: try await load(handle, request, telling: body).record)
-      return Answer(.written(HTTPResponseHead(status: 204, fields: ["Cache-Control": "no-store"]), []))
+      return try await tellOffset(of: try await load(handle, request, telling: body), request, &body)
     case .append(let handle, let offset):
+      body.answerFields = [Field.complete: "?0"]
       var upload = try await load(handle, request, telling: body)
       if request.isWholePart { return try await addWholePart(at: offset, to: &upload, request, &body) }
       return try await append(at: offset, to: &upload, request, &body)
@@ -38,6 +38,19 @@ final class ResumableUploads: Sendable {
     }
   }
 
+  private func tellOffset(
+    of upload: PartUpload, _ request: ResumableRequest, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer {
+    var told = fields(of: upload, request)
+    // The last request has failed, or its node has died. This client would report success without asking again.
+    if request.isEarlyVersion, upload.record.isUnfinished, upload.record.offset == upload.record.byteCount {
+      _ = try await complete(upload, try put(of: upload, request), nil, request, &body)
+      told.replace(Field.complete, by: "?1")
+    }
+    body.answerFields = told
+    return Answer(.written(HTTPResponseHead(status: 204, fields: ["Cache-Control": "no-store"]), []))
+  }
+
   private func create(
     _ stated: ValueRequest, _ request: ResumableRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
@@ -46,34 +59,45 @@ final class ResumableUploads: Sendable {
     put.valueBytes = request.valueBytes ?? (request.isLast ? stated.valueBytes : nil)
     // A host of version 0.1.0 would store the list of a composition as the value. None is left once there is a layout.
     let isPossible = cluster.topology.layout != nil || cluster.topology.otherPeers.isEmpty
-    let isWorthIt = request.interopVersion != nil && request.valueBytes ?? .max > Self.resumedBytesMin
-    if request.isLast, !isPossible || !isWorthIt {
+    // Without content there is nothing to break off before the final answer.
+    let announces = request.interopVersion != nil && body.hearsProgress && request.contentBytes != 0
+    if request.isLast, !isPossible || !announces || request.valueBytes ?? .max <= Self.resumedBytesMin {
       let answer = try await values.answer(put, &body)
-      body.answerFields = [Field.complete: "?1", Field.offset: "\(answer.receivedBytes)"]
+      body.answerFields = [Field.complete: "?1", Field.offset: "\(put.valueBytes ?? answer.receivedBytes)"]
+      // An upload that is gone at once. The key's own address would have a client that cancels delete the value.
+      if request.isEarlyVersion { body.answerFields?.append("Location", Self.location(of: .random())) }
       return answer
     }
     guard isPossible else {
       throw .refused(Failure(.notImplemented, "\(put.subject): no resumable uploads before the cluster has started"))
     }
-    var upload = try await begin(put, cluster)
-    var announced = fields(of: upload.record)
-    announced.append("Location", "?\(ResumableRequest.parameter)=\(upload.record.handle)")
-    if let version = request.interopVersion {
-      announced.append(Field.interopVersion, "\(version)")
+    var upload = try await begin(put, for: request.tokenName, cluster)
+    let location = Self.location(of: upload.record.handle)
+    if announces, let version = request.interopVersion {
+      var announced = fields(of: upload, request)
+      announced.append(contentsOf: ["Location": location, Field.interopVersion: "\(version)"])
       try await body.sendInterim(HTTPResponseHead(status: 104, fields: announced).encoded())
     }
-    let answer = try await append(at: 0, to: &upload, request, &body)
-    guard !request.isLast else { return answer }
-    let head = HTTPResponseHead(status: 201, fields: ["Location": announced["Location"] ?? ""])
-    return Answer(.written(head, []), receivedBytes: answer.receivedBytes)
+    // In later versions the answer that completes an upload is the PUT's own.
+    defer {
+      if request.isEarlyVersion || body.answerFields?[Field.complete] != "?1" {
+        body.answerFields?.append("Location", location)
+      }
+    }
+    return try await append(at: 0, to: &upload, request, &body)
   }
 
-  private func begin(_ put: ValueRequest, _ cluster: Cluster) async throws(ExchangeError) -> PartUpload {
+  private static func location(of handle: UploadHandle) -> String { "?\(ResumableRequest.parameter)=\(handle)" }
+
+  private func begin(
+    _ put: ValueRequest, for tokenName: String?, _ cluster: Cluster
+  ) async throws(ExchangeError) -> PartUpload {
     try put.checkType()
     try await values.files.checkEarly(put)
     var record = UploadRecord(
       .random(), of: put.key, partBytes: values.partBytes(of: put, cluster), byteCount: put.valueBytes)
     record.terms = put.terms
+    if let tokenName { record.bind(toToken: tokenName) }
     _ = try refusing { () throws(Failure) in try ValueRequest(put.key, terms: record.terms, now: .now) }
     if put.valueBytes ?? 0 > cluster.configuration.cluster.splitAboveBytes { try put.checkListFields() }
     return try await PartUpload(beginning: record, values)
@@ -91,10 +115,15 @@ final class ResumableUploads: Sendable {
     guard let upload, upload.record.key == request.key, upload.record.phase != .cancelled else {
       throw .refused(Failure(.notFound, "\(request.subject): no such upload; it may have expired (UploadExpiry=)"))
     }
+    // Not 403: after a 404 clients begin another upload, and one whose token was replaced is not stuck.
+    let knowsTokens = values.current.value.configuration.access.tokensFile != nil
+    guard !knowsTokens || upload.record.admits(token: request.tokenName) else {
+      throw .refused(Failure(.notFound, "\(request.subject): another token has begun this upload; begin a new one"))
+    }
     return upload
   }
 
-  private func inTurn<Outcome: Sendable>(
+  func inTurn<Outcome: Sendable>(
     _ handle: UploadHandle, _ request: ResumableRequest, _ work: () async throws(ExchangeError) -> Outcome
   ) async throws(ExchangeError) -> Outcome {
     guard let outcome = await turns.withTurn(of: handle, { await Result(of: work) }) else {
@@ -104,12 +133,13 @@ final class ResumableUploads: Sendable {
   }
 
   /// What answers tell of an upload.
-  private func fields(of record: UploadRecord) -> HTTPFields {
-    let cluster = values.current.value
+  func fields(of upload: PartUpload, _ request: ResumableRequest) -> HTTPFields {
+    let (record, cluster) = (upload.record, values.current.value)
+    let lifetime = max(cluster.configuration.s3.uploadExpiry - max(upload.changedAt.age, .zero), .zero)
     let maxSize = cluster.limits.valueBytesMax.map { ", max-size=\($0)" } ?? ""
     var fields: HTTPFields = [
       Field.complete: record.phase == .complete ? "?1" : "?0", Field.offset: "\(record.offset)",
-      Field.limit: "max-age=\(cluster.configuration.s3.uploadExpiry.components.seconds)\(maxSize)",
+      Field.limit: "\(request.isEarlyVersion ? "expires" : "max-age")=\(lifetime.components.seconds)\(maxSize)",
     ]
     guard let byteCount = record.byteCount else { return fields }
     fields.append(Field.length, "\(byteCount)")
@@ -120,7 +150,7 @@ final class ResumableUploads: Sendable {
   }
 
   /// The PUT that the upload comes to.
-  private func put(of upload: PartUpload, _ request: ResumableRequest) throws(ExchangeError) -> ValueRequest {
+  func put(of upload: PartUpload, _ request: ResumableRequest) throws(ExchangeError) -> ValueRequest {
     let record = upload.record
     var put = try refusing { () throws(Failure) in try ValueRequest(record.key, terms: record.terms, now: .now) }
     put.valueBytes = record.byteCount ?? request.valueBytes
@@ -129,93 +159,5 @@ final class ResumableUploads: Sendable {
     }
     if request.onlyCreates { put.preconditions.demandAbsence() }
     return put
-  }
-
-  // MARK: Bytes
-
-  private func append(
-    at offset: Int, to upload: inout PartUpload, _ request: ResumableRequest, _ body: inout RequestBody
-  ) async throws(ExchangeError) -> Answer {
-    guard offset == upload.record.offset else {
-      body.answerFields = [Field.complete: "?0", Field.offset: "\(upload.record.offset)"]
-      throw .refused(
-        Failure(
-          .conflict, "\(request.subject): the upload has \(upload.record.offset) bytes, not \(offset): go on there"))
-    }
-    var put = try put(of: upload, request)
-    let isChanged =
-      put.valueBytes != upload.record.byteCount || upload.record.parts.last?.offsets.upperBound ?? 0 > offset
-    if isChanged, upload.record.phase == .open {
-      // Whole parts behind a gap would make the offset jump amid this request.
-      try await upload.change { record in
-        record.byteCount = put.valueBytes
-        record.parts.removeAll { $0.offsets.lowerBound >= offset }
-      }
-    }
-    var source = PartSource(request: put, offset: offset, keepsFragments: true)
-    if offset == 0, !upload.isOneFile(put.valueBytes ?? 0) { source.digests = WholeDigests(put) }
-    while try await body.hasMore(about: put) {
-      try await inTurn(upload.record.handle, request) { () async throws(ExchangeError) in
-        try await upload.appendPart(&body, &source)
-      }
-    }
-    guard request.isLast else {
-      body.answerFields = fields(of: upload.record)
-      body.answerFields?.replace(Field.complete, by: "?0")
-      return Answer(.written(HTTPResponseHead(status: 204), []), receivedBytes: source.offset - offset)
-    }
-    let (size, end) = (ValueSize(of: put, limits: values.current.value.limits), source.offset)
-    try refusing { () throws(Failure) in try size.checkComplete(end) }
-    put.valueBytes = end
-    return Answer(try await complete(upload, put, source.digests, request, &body), receivedBytes: end - offset)
-  }
-
-  private func addWholePart(
-    at offset: Int, to upload: inout PartUpload, _ request: ResumableRequest, _ body: inout RequestBody
-  ) async throws(ExchangeError) -> Answer {
-    let (record, stretch) = (upload.record, upload.record.stretch(at: offset))
-    guard fields(of: record).contains(Field.partBytes), offset < record.byteCount ?? 0, !request.isLast,
-      stretch.lowerBound == offset, stretch.count == body.reader.announcedBytes
-    else {
-      let reason = "\(Field.wholePart) needs \(Field.complete): ?0 and exactly one part of \(Field.partBytes)"
-      throw .refused(Failure(.badRequest, "\(request.subject): \(reason)"))
-    }
-    var source = PartSource(request: try put(of: upload, request), offset: offset, isSideBySide: true)
-    try await upload.append(&body, &source)
-    var told: HTTPFields = [Field.complete: "?0"]
-    upload.record.fragments(at: offset).first?.checksum.appendEntityTag(to: &told)
-    return Answer(.written(HTTPResponseHead(status: 204, fields: told), []), receivedBytes: stretch.count)
-  }
-
-  /// Stores the value, also if the client leaves meanwhile. An upload that is refused for good is removed, unless it is in doubt.
-  private func complete(
-    _ upload: PartUpload, _ put: ValueRequest, _ digests: WholeDigests?, _ request: ResumableRequest,
-    _ body: inout RequestBody
-  ) async throws(ExchangeError) -> Response {
-    let completed: HTTPFields = [Field.complete: "?1", Field.offset: "\(put.valueBytes ?? 0)"]
-    do throws(ExchangeError) {
-      var known = try digests?.finish()
-      if known == nil, let checksum = request.checksum, put.options.digests.isEmpty, put.options.wantedDigests.isEmpty {
-        known = WholeDigests.Sums(checksum: checksum, digests: nil)
-      }
-      let response = try await body.keepInformed(if: request.interopVersion != nil) {
-        [known] () async throws(ExchangeError) in
-        try await self.inTurn(upload.record.handle, request) { () async throws(ExchangeError) in
-          var upload = upload
-          return try await upload.complete(put, known)
-        }
-      }
-      body.answerFields = completed
-      return response
-    } catch {
-      guard case .refused(let failure) = error, !failure.isOurs, failure.kind != .conflict else { throw error }
-      var upload = upload
-      if (try? await upload.reload()) == true, upload.record.phase != .complete, upload.record.attempts.isEmpty {
-        _ =
-          upload.record.phase == .listing ? try? await values.giveUp(upload, isRefused: true) : try? await upload.end()
-      }
-      body.answerFields = completed
-      throw error
-    }
   }
 }

@@ -109,8 +109,3 @@ struct UploadCollector: Worker {
 
   private func isExpired(_ date: HTTPDate) -> Bool { date.age > configuration.s3.uploadExpiry }
 }
-
-extension HTTPDate {
-  /// How long ago it was, by this host's clock.
-  var age: Duration { .seconds(HTTPDate.now.secondsSince1970 - secondsSince1970) }
-}

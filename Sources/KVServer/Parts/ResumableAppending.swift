@@ -1,0 +1,171 @@
+import KVCore
+import KVHTTP
+import KVLinux
+import KVReplica
+
+/// The requests that bring the bytes of a resumable upload, and its completion.
+extension ResumableUploads {
+  /// Takes the content of a request, and stores the value if that was the last.
+  func append(
+    at offset: Int, to upload: inout PartUpload, _ request: ResumableRequest, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer {
+    var put: ValueRequest
+    var digests: WholeDigests?
+    do throws(ExchangeError) {
+      if try await isRepeat(at: offset, of: upload.record, request, &body) {
+        put = try self.put(of: upload, request)
+      } else {
+        try check(offset, upload.record, request)
+        put = try self.put(of: upload, request)
+        digests = try await receive(put, into: &upload, request, &body)
+      }
+    } catch {
+      if error.kind == .conflict { _ = try? await upload.reload() }
+      body.answerFields = [Field.complete: "?0"]
+      if upload.record.phase != .cancelled { body.answerFields?.append(Field.offset, "\(upload.record.offset)") }
+      throw error
+    }
+    let end = upload.record.offset
+    body.answerFields = fields(of: upload, request)
+    guard request.isLast || request.isEarlyVersion && end == put.valueBytes else {
+      let status = if case .append = request.action, !request.isEarlyVersion { 204 } else { 201 }
+      return Answer(.written(HTTPResponseHead(status: status), []), receivedBytes: end - offset)
+    }
+    let size = ValueSize(of: put, limits: values.current.value.limits)
+    try refusing { () throws(Failure) in try size.checkComplete(end) }
+    put.valueBytes = end
+    return Answer(try await complete(upload, put, digests, request, &body), receivedBytes: end - offset)
+  }
+
+  /// Refuses content that does not continue the upload.
+  private func check(_ offset: Int, _ record: UploadRecord, _ request: ResumableRequest) throws(ExchangeError) {
+    if record.phase == .complete, request.isEarlyVersion || offset == record.offset {
+      throw .refused(Failure(.badRequest, "\(request.subject): the upload is complete, and takes nothing more"))
+    }
+    guard offset == record.offset else {
+      let reason = "the upload has \(record.offset) bytes, not \(offset): go on there"
+      throw .refused(Failure(.conflict, "\(request.subject): \(reason)"))
+    }
+    guard let byteCount = record.byteCount, offset + (request.contentBytes ?? 0) > byteCount else { return }
+    throw .refused(Failure(.badRequest, "\(request.subject): the upload has only \(Counted(byteCount, "byte"))"))
+  }
+
+  /// Stores the content behind what the upload has. Returns the digests if they have seen all bytes of a value in parts.
+  private func receive(
+    _ put: ValueRequest, into upload: inout PartUpload, _ request: ResumableRequest, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> WholeDigests? {
+    let offset = upload.record.offset
+    let isChanged =
+      put.valueBytes != upload.record.byteCount || upload.record.parts.last?.offsets.upperBound ?? 0 > offset
+    if isChanged, upload.record.phase == .open {
+      // Whole parts behind a gap would make the offset jump amid this request.
+      try await upload.change { record in
+        record.byteCount = put.valueBytes
+        record.parts.removeAll { $0.offsets.lowerBound >= offset }
+      }
+    }
+    var source = PartSource(request: put, offset: offset, keepsFragments: true)
+    if offset == 0, !upload.isOneFile(put.valueBytes ?? 0) { source.digests = WholeDigests(put) }
+    while try await body.hasMore(about: put) {
+      guard source.offset != put.valueBytes else {
+        // It has its length now, and a later request would store the beginning of what the client has sent.
+        if upload.record.phase == .open { try await upload.end() }
+        let reason = "more than the stated \(Counted(source.offset, "byte")) arrived; begin a new upload"
+        throw .refused(Failure(.badRequest, "\(request.subject): \(reason)"))
+      }
+      try await inTurn(upload.record.handle, request) { () async throws(ExchangeError) in
+        try await upload.appendPart(&body, &source)
+      }
+    }
+    return source.digests
+  }
+
+  /// Whether this is the last request once more, of an upload that has all its bytes. If it may be, its content is read and dropped.
+  private func isRepeat(
+    at offset: Int, of record: UploadRecord, _ request: ResumableRequest, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Bool {
+    let end = record.offset
+    guard request.isLast || request.isEarlyVersion, end == record.byteCount, offset < end || record.phase == .complete,
+      offset <= end, request.contentBytes ?? end - offset == end - offset
+    else { return false }
+    let put = ValueRequest(.put, record.key)
+    guard try await body.hasMore(about: put) else { return offset == end }
+    var position = offset
+    // Another client may have sent other bytes. That shows as far as the record has their checksums.
+    for part in record.parts where part.offsets.lowerBound >= offset {
+      guard try await body.checksum(ofNext: part.offsets.lowerBound - position, about: put) != nil,
+        try await body.checksum(ofNext: part.offsets.count, about: put) == part.checksum
+      else { return false }
+      position = part.offsets.upperBound
+    }
+    guard try await body.checksum(ofNext: end - position, about: put) != nil else { return false }
+    return try await !body.hasMore(about: put)
+  }
+
+  func addWholePart(
+    at offset: Int, to upload: inout PartUpload, _ request: ResumableRequest, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer {
+    let (record, stretch) = (upload.record, upload.record.stretch(at: offset))
+    guard fields(of: upload, request).contains(Field.partBytes), offset < record.byteCount ?? 0, !request.isLast,
+      stretch.lowerBound == offset, stretch.count == body.reader.announcedBytes
+    else {
+      let reason = "\(Field.wholePart) needs \(Field.complete): ?0 and exactly one part of \(Field.partBytes)"
+      throw .refused(Failure(.badRequest, "\(request.subject): \(reason)"))
+    }
+    var source = PartSource(request: try put(of: upload, request), offset: offset, isSideBySide: true)
+    try await upload.append(&body, &source)
+    var told = HTTPFields()
+    upload.record.fragments(at: offset).first?.checksum.appendEntityTag(to: &told)
+    return Answer(.written(HTTPResponseHead(status: 204, fields: told), []), receivedBytes: stretch.count)
+  }
+
+  /// Stores the value, also if the client leaves meanwhile. An upload that is refused for good is removed, unless it is in doubt.
+  func complete(
+    _ upload: PartUpload, _ put: ValueRequest, _ digests: WholeDigests?, _ request: ResumableRequest,
+    _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Response {
+    let completed: HTTPFields = [Field.complete: "?1", Field.offset: "\(put.valueBytes ?? 0)"]
+    do throws(ExchangeError) {
+      var known = try digests?.finish()
+      if known == nil, let checksum = request.checksum, put.options.digests.isEmpty, put.options.wantedDigests.isEmpty {
+        known = WholeDigests.Sums(checksum: checksum, digests: nil)
+      }
+      let response = try await body.keepInformed(if: request.interopVersion != nil) {
+        [known] () async throws(ExchangeError) in
+        try await self.inTurn(upload.record.handle, request) { () async throws(ExchangeError) in
+          var upload = upload
+          return try await upload.complete(put, known)
+        }
+      }
+      body.answerFields = completed
+      return response
+    } catch {
+      guard case .refused(let failure) = error, !failure.isOurs, failure.kind != .conflict else { throw error }
+      var upload = upload
+      if (try? await upload.reload()) == true, upload.record.phase != .complete, upload.record.attempts.isEmpty {
+        _ =
+          upload.record.phase == .listing ? try? await values.giveUp(upload, isRefused: true) : try? await upload.end()
+      }
+      body.answerFields = completed
+      throw error
+    }
+  }
+}
+
+extension RequestBody {
+  /// Reads so many bytes; nil if the body ends before.
+  fileprivate mutating func checksum(ofNext byteCount: Int, about put: ValueRequest) async throws(ExchangeError)
+    -> ValueChecksum?
+  {
+    let checksum = Checksum()
+    var (missingBytes, turn) = (byteCount, TimeSlice())
+    while missingBytes > 0 {
+      guard !reader.isComplete else { return nil }
+      let piece = try await receivePiece(about: put, bytesMax: missingBytes)
+      piece.withBytes { checksum.update($0) }
+      missingBytes -= piece.count
+      await turn.moved(piece.count)
+    }
+    return checksum.value
+  }
+}
