@@ -1,6 +1,6 @@
 /// What a client states a body's digest to be: Content-Digest and Repr-Digest (RFC 9530), or Content-MD5 (RFC 1864).
 package struct StatedDigest: Equatable, Sendable {
-  /// The algorithms that are computed, by their names in RFC 9530; crc32 and crc64nvme are named alike.
+  /// The algorithms that are computed, by their names in RFC 9530; those that it lacks are named as in S3.
   package enum Algorithm: String, CaseIterable, Sendable {
     case sha256 = "sha-256"
     case sha512 = "sha-512"
@@ -10,16 +10,22 @@ package struct StatedDigest: Equatable, Sendable {
     case crc32
     case crc32c
     case crc64nvme
+    /// XXH64.
+    case xxhash64
+    /// XXH3 with 64 bits.
+    case xxhash3
+    /// XXH3 with 128 bits.
+    case xxhash128
 
     /// How many bytes a digest has.
     package var byteCount: Int {
       switch self {
       case .sha256: 32
       case .sha512: 64
-      case .md5: 16
+      case .md5, .xxhash128: 16
       case .sha: 20
       case .crc32, .crc32c: 4
-      case .crc64nvme: 8
+      case .crc64nvme, .xxhash64, .xxhash3: 8
       }
     }
   }

@@ -67,6 +67,9 @@ import Testing
     ("Content-MD5", "kAFQmDzST7DWlj99KOF/cg==", "abc"), ("Content-Digest", "crc32c=:4waSgw==:", "123456789"),
     ("Content-Digest", "crc32=:y/Q5Jg==:", "123456789"), ("Content-Digest", "crc64nvme=:rosUhgp5mIg=:", "123456789"),
     ("Repr-Digest", "sha=:qZk+NkcGgWq6PiVxeFDCbJzQ2J0=:", "abc"),
+    // As awscrt computes them.
+    ("Repr-Digest", "xxhash64=:jLhB20DmroM=:", "123456789"), ("Repr-Digest", "xxhash3=:ctyxi2ehff8=:", "123456789"),
+    ("Repr-Digest", "xxhash128=:MxGUd+3l3NXpcWQnaB1YYA==:", "123456789"),
   ])
   func aDigestThatIsRightPassesAndAnotherDoesNot(name: String, value: String, text: String) throws {
     var fields = HTTPFields()

@@ -1,5 +1,6 @@
 import CCrypto
 import CMD
+import CXXHash
 import CZlib
 import KVCore
 import KVHTTP
@@ -55,6 +56,8 @@ private final class BodyDigest {
     case md5(UnsafeMutablePointer<MD5_CTX>)
     case zlib(UInt)
     case sum(CyclicCheck)
+    case xxh64(OpaquePointer)
+    case xxh3(OpaquePointer)
   }
 
   let algorithm: StatedDigest.Algorithm
@@ -72,7 +75,22 @@ private final class BodyDigest {
       case .crc32: .zlib(0)
       case .crc32c: .sum(.crc32c)
       case .crc64nvme: .sum(.crc64nvme)
+      case .xxhash64: Self.xxh64()
+      case .xxhash3, .xxhash128: Self.xxh3()
       }
+  }
+
+  private static func xxh64() -> Method {
+    guard let state = XXH64_createState() else { preconditionFailure("out of memory") }
+    XXH64_reset(state, 0)
+    return .xxh64(state)
+  }
+
+  /// Both lengths of XXH3 have the same state, and differ only in the last step.
+  private static func xxh3() -> Method {
+    guard let state = XXH3_createState() else { preconditionFailure("out of memory") }
+    XXH3_128bits_reset(state)
+    return .xxh3(state)
   }
 
   private static func digest(_ type: OpaquePointer?) -> Method {
@@ -101,6 +119,8 @@ private final class BodyDigest {
     switch method {
     case .digest(let context): EVP_MD_CTX_free(context)
     case .md5(let context): context.deallocate()
+    case .xxh64(let state): XXH64_freeState(state)
+    case .xxh3(let state): XXH3_freeState(state)
     case .zlib, .sum: break
     }
   }
@@ -118,6 +138,8 @@ private final class BodyDigest {
     case .sum(var sum):
       sum.update(bytes)
       method = .sum(sum)
+    case .xxh64(let state): bytes.withUnsafeBytes { _ = XXH64_update(state, $0.baseAddress, $0.count) }
+    case .xxh3(let state): bytes.withUnsafeBytes { cxxhash_update(state, $0.baseAddress, $0.count) }
     }
   }
 
@@ -134,8 +156,15 @@ private final class BodyDigest {
       return bytes
     case .zlib(let sum): return (0..<4).map { UInt8(truncatingIfNeeded: sum >> (24 - 8 * UInt($0))) }
     case .sum(let sum): return sum.bytes
+    case .xxh64(let state): return Self.bigEndian(XXH64_digest(state))
+    case .xxh3(let state):
+      if algorithm == .xxhash3 { return Self.bigEndian(XXH3_64bits_digest(state)) }
+      let digest = XXH3_128bits_digest(state)
+      return Self.bigEndian(digest.high64) + Self.bigEndian(digest.low64)
     }
   }
+
+  private static func bigEndian(_ word: UInt64) -> [UInt8] { BigEndian.bytes(Int64(bitPattern: word)) }
 }
 
 /// SHA-256 (FIPS 180-4; libcrypto).
