@@ -8,6 +8,8 @@ package struct S3Object: Equatable, Sendable {
   /// The entity tag without quotes. Clients take 32 hexadecimal digits for the MD5, and nothing else has them.
   package let tag: String
   package let checksum: S3Checksum?
+  /// All that the store has computed of the bytes, also the MD5 that is only the tag.
+  package let computedChecksums: [S3Checksum]
 
   /// `digests` are those that the store has computed, as `Repr-Digest` says them.
   package init(_ properties: S3Properties, digests: String?, _ checksum: ValueChecksum?) {
@@ -15,11 +17,11 @@ package struct S3Object: Equatable, Sendable {
     let computed = (try? StatedDigest.parse(["Repr-Digest": digests ?? ""])) ?? []
     let sum = computed.first { $0.algorithm == .md5 }
     tag = properties.tag ?? sum.map { Hexadecimal.digits($0.bytes) } ?? checksum?.entityTag ?? ""
-    self.checksum =
-      properties.checksum
-      ?? S3Checksum.Algorithm.allCases.lazy.compactMap { algorithm in
-        computed.first { $0.algorithm.rawValue == algorithm.digestName }.map { S3Checksum(algorithm, digest: $0.bytes) }
-      }.first
+    let checksums = S3Checksum.Algorithm.allCases.compactMap { algorithm in
+      computed.first { $0.algorithm == algorithm.digest }.map { S3Checksum(algorithm, digest: $0.bytes) }
+    }
+    self.checksum = properties.checksum ?? checksums.first { ($0.algorithm == .md5) == properties.hasMD5Checksum }
+    computedChecksums = checksums
   }
 
   /// The parts that it was uploaded in, as far as they are known.
@@ -27,6 +29,19 @@ package struct S3Object: Equatable, Sendable {
 
   package init(_ value: ValueHead) {
     self.init(S3Properties(value.fields), digests: value.fields.digests, value.checksum)
+  }
+
+  /// Nil unless the response says that the request has stored it.
+  package init?(storedBy request: ValueRequest, _ response: Response) {
+    guard case .stored(_, let checksum, _, let digests) = response else { return nil }
+    self.init(S3Properties(request.options.fields), digests: digests, checksum)
+  }
+
+  /// The headers for the client that has stored it.
+  package var receipt: HTTPFields {
+    var fields: HTTPFields = ["ETag": "\"\(tag)\""]
+    checksum?.append(to: &fields)
+    return fields
   }
 }
 

@@ -19,6 +19,10 @@ package struct S3Properties: Equatable, Sendable {
   package var partChecksums: [String] = []
   /// The checksum of an object of parts. That of another is kept with the value, as `Repr-Digest`.
   package var checksum: S3Checksum?
+  /// Whether the MD5 in `Repr-Digest` is the object's checksum. Otherwise it is only its tag.
+  package var hasMD5Checksum = false
+  /// With the record of an upload: the digests that its creator has stated for the object, as `Repr-Digest` says them.
+  package var statedDigests: String?
   /// With the record of a completion that has begun: what the object's key held before.
   package var replaced: String?
   /// Who stored it.
@@ -50,7 +54,7 @@ package struct S3Properties: Equatable, Sendable {
   private func text(hasChecksums: Bool, hasSizes: Bool) -> [UInt8] {
     var pairs: [(String, String?)] = [
       ("etag", tag), ("upload", uploadID), ("count", partCount.map { "\($0)" }), ("owner", owner),
-      ("replaced", replaced),
+      ("replaced", replaced), ("algorithm", hasMD5Checksum ? "MD5" : nil), ("stated", statedDigests),
       ("sum", checksum.map { "\($0.algorithm.rawValue),\($0.kind.rawValue),\($0.text)" }),
     ]
     if hasSizes, !partSizes.isEmpty { pairs.append(("parts", Self.runs(partSizes))) }
@@ -103,6 +107,8 @@ package struct S3Properties: Equatable, Sendable {
     case "count": partCount = Int(decimalDigits: value)
     case "owner": owner = value
     case "replaced": replaced = value
+    case "algorithm": hasMD5Checksum = value == "MD5"
+    case "stated": statedDigests = value
     case "parts": partSizes = Self.sizes(value)
     case "sums": partChecksums = Self.isFieldText(value) ? value.split(separator: ",").map(String.init) : []
     case "sum":

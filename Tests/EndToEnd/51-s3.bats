@@ -171,7 +171,7 @@ by_host() {
   refuses NotImplemented 501 1 absent-too -X PUT -H 'x-amz-acl: public-read'
   assert_equal 200 "$(s3 1 absent/y --upload-file value -H 'x-amz-acl: bucket-owner-full-control')"
   assert_equal 200 "$(s3 1 'absent/y?acl' -X PUT -H 'x-amz-acl: private')"
-  refuses NotImplemented 501 1 absent/x --upload-file value -H 'x-amz-checksum-sha512: AAAA'
+  refuses InvalidRequest 400 1 absent/x --upload-file value -H 'x-amz-checksum-blake3: AAAA'
   refuses NoSuchKey 404 1 absent/x
   refuses NoSuchBucket 404 1 other/x --upload-file value
 }

@@ -9,6 +9,8 @@ package struct S3Completion: Equatable, Sendable {
     package let tag: String
     /// Where the client repeats it.
     package let checksum: S3Checksum?
+
+    package var wrongChecksum: S3Error { S3Error(.invalidPart, "part \(number) has another checksum") }
   }
 
   package static let partsMax = 10_000
@@ -22,6 +24,9 @@ package struct S3Completion: Equatable, Sendable {
     guard document.name == "CompleteMultipartUpload", (1...Self.partsMax).contains(elements.count) else {
       throw S3Error(.malformedXML, "the document is no CompleteMultipartUpload of 1 to \(Self.partsMax) parts")
     }
+    guard try S3Checksum(in: document) == nil else {
+      throw S3Error(.malformedXML, "a checksum stands outside of a Part; that of the object belongs in a header")
+    }
     var parts: [Part] = []
     for element in elements {
       let part = try Part(element)
@@ -30,6 +35,21 @@ package struct S3Completion: Equatable, Sendable {
       parts.append(part)
     }
     self.parts = parts
+  }
+
+  /// Fails if the request states other checksums than the object has. An earlier request may have made it, with others.
+  package func check(_ object: S3Object, _ stated: S3ChecksumRequest?) throws(S3Error) {
+    if let stated, stated.text != nil {
+      guard let checksum = object.checksum, checksum.algorithm == stated.algorithm else {
+        throw S3Error(
+          .invalidRequest, "the upload is already complete, without a checksum of \(stated.algorithm.rawValue)")
+      }
+      try stated.check(checksum)
+    }
+    for (part, made) in zip(parts, object.parts) {
+      guard let named = part.checksum, let kept = made.checksum, named.algorithm == kept.algorithm else { continue }
+      if named != kept { throw part.wrongChecksum }
+    }
   }
 }
 
@@ -40,10 +60,18 @@ extension S3Completion.Part {
     }
     self.number = number
     self.tag = tag.word.filter { $0 != "\"" }
-    checksum =
-      S3Checksum.Algorithm.allCases.lazy.compactMap { algorithm in
-        element["\(algorithm.element)"].map { S3Checksum(algorithm, text: $0.word) }
-      }.first
+    checksum = try S3Checksum(in: element)
+  }
+}
+
+extension S3Checksum {
+  /// The one that an element holds. Some clients write empty elements for the algorithms that they do not use.
+  fileprivate init?(in element: XMLElement) throws(S3Error) {
+    let prefix = "Checksum"
+    let stated = element.children.filter { $0.name.hasPrefix(prefix) && $0.name != "ChecksumType" && !$0.word.isEmpty }
+    guard let first = stated.first else { return nil }
+    guard stated.count == 1 else { throw S3Error(.invalidRequest, "a \(element.name) has more than one checksum") }
+    self.init(try Algorithm(first.name, after: prefix, in: element.name), text: first.word)
   }
 }
 

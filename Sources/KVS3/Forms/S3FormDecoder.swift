@@ -99,8 +99,18 @@ package struct S3FormDecoder: Sendable {
       }
       fields.append(Field(name: name, value: text))
     }
+    if case .rest = content { try checkIgnoredPart() }
     boundary.begin()
     (state, text) = (.boundaryEnd, [])
+  }
+
+  /// S3 ignores the fields after the file, but a client must not believe that a checksum there was checked.
+  private func checkIgnoredPart() throws(S3Error) {
+    guard let end = text.firstRange(of: Self.lineEnd + Self.lineEnd),
+      let (name, _) = try? Self.names(in: Array(text[..<end.upperBound])), HTTPRequestHead.statesDigest(name)
+    else { return }
+    let quoted = HTTPSyntaxError.quote(name.utf8.span)
+    throw S3Error(.invalidArgument, "the field \(quoted) comes too late to be checked: put it before the file")
   }
 
   /// Behind the last boundary stand two hyphens; behind others a line ends, perhaps after blanks.
@@ -121,6 +131,13 @@ package struct S3FormDecoder: Sendable {
     guard byte == HTTPByte.lineFeed, text == Self.lineEnd || Array(text.suffix(4)) == Self.lineEnd + Self.lineEnd else {
       return
     }
+    let (name, fileName) = try Self.names(in: text)
+    if name == "file" { self.fileName = fileName ?? [] }
+    (state, text) = (.content(name == "file" ? .file : .field(name: name)), [])
+  }
+
+  /// The names that the heading of a part gives to its field, in lower case, and to its file.
+  private static func names(in text: [UInt8]) throws(S3Error) -> (field: String, file: [UInt8]?) {
     let heading: HTTPFields
     do throws(HTTPSyntaxError) { heading = try HTTPFields.parse(section: text.dropLast(2)) } catch {
       throw Self.malformed(error.reason)
@@ -129,9 +146,7 @@ package struct S3FormDecoder: Sendable {
     guard let disposition, disposition.value == "form-data", let name = disposition["name"] else {
       throw Self.malformed("a part has no Content-Disposition: form-data with a name")
     }
-    let lowercased = String(decoding: name, as: UTF8.self).lowercased()
-    if lowercased == "file" { fileName = disposition["filename"] ?? [] }
-    (state, text) = (.content(lowercased == "file" ? .file : .field(name: lowercased)), [])
+    return (String(decoding: name, as: UTF8.self).lowercased(), disposition["filename"])
   }
 
   private static func malformed(_ reason: String) -> S3Error {

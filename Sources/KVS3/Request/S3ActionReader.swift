@@ -88,8 +88,7 @@ struct S3ActionReader {
   /// What these ask for would be missed if it were not done.
   private static let absentFields = [
     "x-amz-server-side-encryption", "x-amz-copy-source-server-side-encryption", "x-amz-object-lock-",
-    "x-amz-website-redirect-location", "x-amz-write-offset-bytes", "x-amz-if-match-", "x-amz-checksum-md5",
-    "x-amz-checksum-sha512", "x-amz-checksum-xxhash",
+    "x-amz-website-redirect-location", "x-amz-write-offset-bytes", "x-amz-if-match-",
   ]
 
   private func objectQuestion() throws(S3Error) -> S3Action {

@@ -8,21 +8,39 @@ package struct S3Checksum: Equatable, Sendable {
     case crc64nvme = "CRC64NVME"
     case sha1 = "SHA1"
     case sha256 = "SHA256"
+    case sha512 = "SHA512"
+    case md5 = "MD5"
+    case xxhash64 = "XXHASH64"
+    case xxhash3 = "XXHASH3"
+    case xxhash128 = "XXHASH128"
 
     /// The field that has such a checksum.
-    package var field: String { "x-amz-checksum-\(rawValue.lowercased())" }
+    package var field: String { S3Checksum.fieldPrefix + rawValue.lowercased() }
 
-    /// The name in `Repr-Digest` (RFC 9530).
-    package var digestName: String {
+    /// The same among the digests that the store computes.
+    package var digest: StatedDigest.Algorithm {
       switch self {
-      case .crc32, .crc32c, .crc64nvme: rawValue.lowercased()
-      case .sha1: "sha"
-      case .sha256: "sha-256"
+      case .crc32: .crc32
+      case .crc32c: .crc32c
+      case .crc64nvme: .crc64nvme
+      case .sha1: .sha
+      case .sha256: .sha256
+      case .sha512: .sha512
+      case .md5: .md5
+      case .xxhash64: .xxhash64
+      case .xxhash3: .xxhash3
+      case .xxhash128: .xxhash128
       }
     }
 
-    /// What an upload in parts has if no field says. Only sums of the first kind can be put together from those of parts.
-    package var usualKind: Kind { self == .crc64nvme ? .fullObject : .composite }
+    /// The kinds that S3 allows for a multipart upload, the default first.
+    var uploadKinds: [Kind] {
+      switch self {
+      case .crc32, .crc32c: [.composite, .fullObject]
+      case .crc64nvme: [.fullObject]
+      case .sha1, .sha256, .sha512, .md5, .xxhash64, .xxhash3, .xxhash128: [.composite]
+      }
+    }
 
     var element: StaticString {
       switch self {
@@ -31,15 +49,24 @@ package struct S3Checksum: Equatable, Sendable {
       case .crc64nvme: "ChecksumCRC64NVME"
       case .sha1: "ChecksumSHA1"
       case .sha256: "ChecksumSHA256"
+      case .sha512: "ChecksumSHA512"
+      case .md5: "ChecksumMD5"
+      case .xxhash64: "ChecksumXXHASH64"
+      case .xxhash3: "ChecksumXXHASH3"
+      case .xxhash128: "ChecksumXXHASH128"
       }
     }
 
-    fileprivate init(_ name: String, in field: String) throws(S3Error) {
-      guard let algorithm = Algorithm(rawValue: name.uppercased()) else {
-        throw S3Error(
-          .invalidRequest, "\(field) is none of \(Self.allCases.map(\.rawValue).joined(separator: ", "))")
+    /// The algorithm that follows `prefix` in a name. `place` is where the client has written the name.
+    init(_ name: String, after prefix: String = "", in place: String) throws(S3Error) {
+      let upper = name.uppercased()
+      guard upper.hasPrefix(prefix.uppercased()), let known = Self(rawValue: String(upper.dropFirst(prefix.count)))
+      else {
+        let all = Self.allCases.map(\.rawValue).joined(separator: ", ")
+        let quoted = HTTPSyntaxError.quote(name.utf8.span)
+        throw S3Error(.invalidRequest, "\(place): \(quoted) names no supported checksum algorithm (\(all))")
       }
-      self = algorithm
+      self = known
     }
   }
 
@@ -48,9 +75,24 @@ package struct S3Checksum: Equatable, Sendable {
     case composite = "COMPOSITE"
     /// Over all bytes.
     case fullObject = "FULL_OBJECT"
+
+    /// Nil if a head names none.
+    package init?(_ head: HTTPRequestHead) throws(S3Error) {
+      guard let text = head.fields[kindField] else { return nil }
+      guard let kind = Kind(rawValue: text.uppercased()) else {
+        throw S3Error(.invalidRequest, "\(kindField) is neither COMPOSITE nor FULL_OBJECT")
+      }
+      self = kind
+    }
   }
 
   package static let kindField = "x-amz-checksum-type"
+  static let fieldPrefix = "x-amz-checksum-"
+
+  /// Whether a header of that name, in lower case, states a checksum, also one of an unknown algorithm.
+  static func isStated(by name: String) -> Bool {
+    name.hasPrefix(fieldPrefix) && !["algorithm", "mode", "type"].contains(name.dropFirst(fieldPrefix.count))
+  }
 
   package let algorithm: Algorithm
   package let kind: Kind
@@ -69,67 +111,14 @@ package struct S3Checksum: Equatable, Sendable {
     self.init(algorithm, .composite, text: "\(Base64.encode(compositeDigest))-\(partCount)")
   }
 
-  /// The digest alone.
-  fileprivate var digestText: String { String(text.prefix { $0 != "-" }) }
+  /// Whether a client's text is this checksum. Some clients write the number of parts after a composite one, and some do not.
+  package func matches(_ stated: String) -> Bool {
+    stated == text || kind == .composite && stated == text.prefix { $0 != "-" }
+  }
 
   /// Adds it to an answer.
   package func append(to fields: inout HTTPFields) {
     fields.append(algorithm.field, text)
     fields.append(Self.kindField, kind.rawValue)
-  }
-}
-
-/// What a request says about the checksum of what it brings, or begins.
-package struct S3ChecksumRequest: Equatable, Sendable {
-  package let algorithm: S3Checksum.Algorithm
-  /// The checksum, as the client states it in the head. Where it is nil, it is in the trailer, or only wanted.
-  package let text: String?
-  package let isInTrailer: Bool
-  /// Nil if the client leaves it to us.
-  package let kind: S3Checksum.Kind?
-
-  /// Nil if a head says nothing of any.
-  package init?(_ head: HTTPRequestHead) throws(S3Error) {
-    let stated = S3Checksum.Algorithm.allCases.filter { head.fields.contains($0.field) }
-    guard stated.count <= 1 else { throw S3Error(.invalidRequest, "there is more than one x-amz-checksum- field") }
-    let announced = head.fields["x-amz-trailer"].flatMap { name in
-      S3Checksum.Algorithm.allCases.first { $0.field == name.lowercased() }
-    }
-    var named: S3Checksum.Algorithm?
-    for field in ["x-amz-checksum-algorithm", "x-amz-sdk-checksum-algorithm"] where named == nil {
-      named = try head.fields[field].map { name throws(S3Error) in try S3Checksum.Algorithm(name, in: field) }
-    }
-    guard let algorithm = stated.first ?? announced ?? named else { return nil }
-    self.algorithm = algorithm
-    text = stated.first.flatMap { head.fields[$0.field] }
-    isInTrailer = stated.isEmpty && announced != nil
-    kind = try head.fields[S3Checksum.kindField].map { text throws(S3Error) in
-      guard let kind = S3Checksum.Kind(rawValue: text.uppercased()) else {
-        throw S3Error(.invalidRequest, "\(S3Checksum.kindField) is neither COMPOSITE nor FULL_OBJECT")
-      }
-      return kind
-    }
-  }
-
-  /// What the checksum of an upload in parts will be. A sum over all bytes cannot be made of SHAs of parts, and S3 has no
-  /// composite CRC64NVME.
-  package func uploadKind() throws(S3Error) -> S3Checksum.Kind {
-    let kind = kind ?? algorithm.usualKind
-    switch (algorithm, kind) {
-    case (.sha1, .fullObject), (.sha256, .fullObject), (.crc64nvme, .composite):
-      throw S3Error(.invalidRequest, "\(algorithm.rawValue) cannot be \(kind.rawValue)")
-    default: return kind
-    }
-  }
-
-  /// Fails if another checksum was stated, in the head or in the trailer, than that of what came.
-  package func check(_ checksum: S3Checksum, trailers: HTTPFields = [:]) throws(S3Error) {
-    let stated = isInTrailer ? trailers[algorithm.field] : text
-    // Behind a composite checksum some clients write the number of parts, and some do not.
-    guard let stated, stated != checksum.text, checksum.kind == .fullObject || stated != checksum.digestText else {
-      return
-    }
-    let quoted = HTTPSyntaxError.quote(stated.utf8.span)
-    throw S3Error(.badDigest, "the \(algorithm.rawValue) of what came is '\(checksum.text)', not \(quoted)")
   }
 }

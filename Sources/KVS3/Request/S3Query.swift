@@ -48,9 +48,11 @@ struct S3Query {
 extension HTTPRequestHead {
   /// The head with what a signed URL says in its query and others say in fields, such as `x-amz-acl` and `x-amz-meta-…`.
   ///
-  /// But for checksums: libraries that sign a URL know no bytes yet, and put that of none there.
+  /// Checksums are left to `withChecksumsOfURL`.
   package func withFieldsOfURL() throws(S3Error) -> HTTPRequestHead {
-    target.isSigned ? try withFieldsOfURL { !$0.contains("checksum") } : self
+    guard target.isSigned else { return self }
+    // Libraries name their default algorithm in every URL, and its user need not send such a checksum.
+    return try withFieldsOfURL { !S3Checksum.isStated(by: $0) && $0 != "x-amz-sdk-checksum-algorithm" }
   }
 
   /// The head with the checksums too, as signature version 2 covers it.

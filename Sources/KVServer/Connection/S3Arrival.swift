@@ -22,7 +22,9 @@ final class S3Arrival: Sendable {
   static func read(_ head: HTTPRequestHead, _ settings: S3Settings) -> S3Arrival? {
     do throws(S3Error) {
       let told = try head.withFieldsOfURL()
-      return try S3Request(told, domain: settings.domain).map { S3Arrival(told, signed: head, .success($0)) }
+      guard let request = try S3Request(told, domain: settings.domain) else { return nil }
+      let whole = try told.withChecksumsOfURL { BodyDigests.digest($0, of: []) }
+      return S3Arrival(whole, signed: head, .success(request))
     } catch {
       return S3Arrival(head, signed: head, .failure(error))
     }

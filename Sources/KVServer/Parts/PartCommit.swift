@@ -33,6 +33,24 @@ final class WholeDigests {
   }
 }
 
+extension ValueService {
+  /// Reads the files, and computes what a request wants of their bytes together. Fails if a digest that it states is wrong.
+  func sums(of files: [SourceFile], for request: ValueRequest) async throws(ExchangeError) -> WholeDigests.Sums {
+    try await relay.lanes.run { () async throws(ExchangeError) in
+      try await self.withBody(of: files, about: request.subject) { body throws(ExchangeError) in
+        let digests = WholeDigests(request)
+        var turn = TimeSlice()
+        while !body.reader.isComplete {
+          let piece = try await body.receivePiece(about: request)
+          digests.update(piece)
+          await turn.moved(piece.count)
+        }
+        return try digests.finish()
+      }
+    }
+  }
+}
+
 /// How parts become a value.
 extension PartUpload {
   /// Stores the list of the parts under the key: that one write is the commit. Without `sums`, all parts are read to compute them.
@@ -40,7 +58,7 @@ extension PartUpload {
   {
     let list = PartList(record.handle, record.parts)
     precondition(list.byteCount == record.offset, "the parts have a gap")
-    let sums = if let sums { sums } else { try await readSums(of: list, request) }
+    let sums = if let sums { sums } else { try await values.sums(of: list.parts.map(SourceFile.init), for: request) }
     var put = ValueRequest(.put, record.key)
     put.preconditions = request.preconditions
     put.options.idempotencyKey = request.options.idempotencyKey
@@ -60,21 +78,6 @@ extension PartUpload {
       guard (present?.whole ?? present)?.checksum == sums.checksum else { throw error }
     }
     return .stored(record.key, checksum: sums.checksum, created: created, digests: sums.digests)
-  }
-
-  private func readSums(of list: PartList, _ request: ValueRequest) async throws(ExchangeError) -> WholeDigests.Sums {
-    try await values.relay.lanes.run { () async throws(ExchangeError) in
-      try await values.withBody(of: list.parts.map(SourceFile.init), about: subject) { body throws(ExchangeError) in
-        let digests = WholeDigests(request)
-        var turn = TimeSlice()
-        while !body.reader.isComplete {
-          let piece = try await body.receivePiece(about: request)
-          digests.update(piece)
-          await turn.moved(piece.count)
-        }
-        return try digests.finish()
-      }
-    }
   }
 
   /// Has the key's owners make one file of the parts, which lie beside it.

@@ -30,10 +30,7 @@ struct MultipartKind: UploadKind {
     (request.preconditions, request.options.idempotencyKey) = (conditions, key)
     let response: Response
     do throws(ExchangeError) { response = try await values.answer(request, bytes: sources.written).response } catch {
-      guard case .refused(let failure) = error, failure.kind == .badRequest, !request.options.digests.isEmpty else {
-        throw error
-      }
-      throw ExchangeError(S3Error(.badDigest, failure.message))
+      throw S3StatedBody.explained(error, of: request, .unsigned)
     }
     guard case .stored(_, let checksum, _, let digests) = response else { throw .broken(reason: "nothing was stored") }
     object = S3Object(properties, digests: digests, checksum)

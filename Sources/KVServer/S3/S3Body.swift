@@ -6,80 +6,8 @@ import KVReplica
 import KVS3
 import KVWire
 
-/// What a request says of its body: digests that it must have, and which checksum is wanted.
-struct S3StatedBody {
-  let digests: [StatedDigest]
-  let checksum: S3ChecksumRequest?
-
-  init(_ exchange: S3Exchange) throws(S3Error) {
-    // Completing an upload states the checksum of the object, not that of the document.
-    checksum = exchange.request.action.isCompletion ? nil : try S3ChecksumRequest(exchange.head)
-    var digests: [StatedDigest] = []
-    if case .signed(let bytes) = exchange.payload { digests.append(Self.digest(.sha256, bytes)) }
-    if let text = exchange.head.fields["Content-MD5"] {
-      guard let bytes = Base64.decode(text), bytes.count == StatedDigest.Algorithm.md5.byteCount else {
-        throw S3Error(.invalidDigest, "Content-MD5 is not 16 bytes in base64")
-      }
-      digests.append(Self.digest(.md5, bytes))
-    }
-    if let digest = try checksum.flatMap({ checksum throws(S3Error) in try Self.digest(checksum) }) {
-      guard digests.allSatisfy({ $0.algorithm != digest.algorithm || $0 == digest }) else {
-        throw S3Error(.badDigest, "the checksum and x-amz-content-sha256 are not the same")
-      }
-      digests.append(digest)
-    }
-    self.digests = digests
-  }
-
-  /// The one that an object must have which is made of parts, where the head states a checksum over all bytes.
-  static func digest(ofObject head: HTTPRequestHead) throws(S3Error) -> StatedDigest? {
-    try S3ChecksumRequest(head).flatMap { checksum throws(S3Error) in try digest(checksum) }
-  }
-
-  /// An error of the store as the client is told it, whose body may not have a digest that it stated.
-  func explained(_ error: ExchangeError, _ payload: S3Payload) -> ExchangeError {
-    guard case .refused(let failure) = error, failure.kind == .badRequest, failure.s3Code == nil, !digests.isEmpty
-    else {
-      return error
-    }
-    return ExchangeError(Self.error(failure, payload))
-  }
-
-  /// What the client is told whose body has not a digest that it stated.
-  static func error(_ failure: Failure, _ payload: S3Payload) -> S3Error {
-    if case .signed = payload, failure.wrongDigest == .sha256 {
-      return S3Error(.contentSHA256Mismatch, failure.message)
-    }
-    return S3Error(.badDigest, failure.message)
-  }
-
-  private static func digest(_ checksum: S3ChecksumRequest) throws(S3Error) -> StatedDigest? {
-    guard let text = checksum.text else { return nil }
-    guard let bytes = Base64.decode(text), bytes.count == checksum.algorithm.digest.byteCount else {
-      throw S3Error(.badDigest, "\(checksum.algorithm.field) is no such checksum in base64")
-    }
-    return digest(checksum.algorithm.digest, bytes)
-  }
-
-  private static func digest(_ algorithm: StatedDigest.Algorithm, _ bytes: [UInt8]) -> StatedDigest {
-    StatedDigest(field: "Content-Digest", algorithm: algorithm, bytes: bytes)
-  }
-}
-
 extension S3Action {
-  fileprivate var isCompletion: Bool { if case .completeUpload = self { true } else { false } }
-
   fileprivate var bringsList: Bool { isCompletion || self == .deleteObjects }
-}
-
-extension S3Checksum.Algorithm {
-  /// The same among the digests that the store computes.
-  var digest: StatedDigest.Algorithm {
-    guard let digest = StatedDigest.Algorithm(rawValue: digestName) else {
-      preconditionFailure("\(self) is not computed by the store")
-    }
-    return digest
-  }
 }
 
 extension RequestBody {
@@ -90,16 +18,15 @@ extension RequestBody {
 
   /// Reads the document that belongs to a request; empty if none came.
   mutating func receiveDocument(_ exchange: S3Exchange) async throws(ExchangeError) -> [UInt8] {
-    if reader.isComplete { return [] }
-    if case .chunks = exchange.payload {
+    if reader.isComplete, exchange.head.method == "GET" || exchange.head.method == "HEAD" { return [] }
+    if case .chunks = exchange.payload, !reader.isComplete {
       throw ExchangeError(S3Error(.notImplemented, "a document in chunks of AWS's own is not taken"))
     }
     var request = ValueRequest(.put, exchange.key)
     request.options.digests = try refusing { () throws(S3Error) in try S3StatedBody(exchange).digests }
     let digests = BodyDigests(request)
-    let document = try await receiveText(
-      about: exchange.subject,
-      bytesMax: exchange.request.action.bringsList ? Self.listBytesMax : Self.documentBytesMax)
+    let bytesMax = exchange.request.action.bringsList ? Self.listBytesMax : Self.documentBytesMax
+    let document = reader.isComplete ? [] : try await receiveText(about: exchange.subject, bytesMax: bytesMax)
     document.withBytes { digests.update($0) }
     do throws(Failure) { _ = try digests.finish(request) } catch {
       throw ExchangeError(S3StatedBody.error(error, exchange.payload))

@@ -12,6 +12,7 @@ extension S3Gateway {
     _ id: String, _ exchange: S3Exchange, _ document: [UInt8], _ location: String
   ) async throws(ExchangeError) -> Response {
     let wanted = try refusing { () throws(S3Error) in try S3Completion(try XMLDocument.s3(document)) }
+    let stated = try refusing { () throws(S3Error) in try S3ChecksumRequest(exchange.head) }
     let object: S3Object
     do throws(ExchangeError) { object = try await complete(wanted, id, exchange) } catch {
       // Another request may have completed the upload, and removed its record or its parts.
@@ -20,6 +21,7 @@ extension S3Gateway {
       else { throw error }
       object = made
     }
+    try refusing { () throws(S3Error) in try wanted.check(object, stated) }
     // The object is stored whatever becomes of this.
     _ = try? await values.delete(try Self.key(exchange.upload(id).name))
     let result = S3CompleteResult(
@@ -101,31 +103,15 @@ extension S3Gateway {
   private func kind(
     of upload: PartUpload, _ id: String, _ parts: [ListedValue], _ wanted: S3Completion, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> MultipartKind {
-    let known = S3Properties(upload.fields)
-    var properties = known
+    var properties = S3Properties(upload.fields)
     properties.uploadID = id
     properties.tag = Self.tag(of: parts)
     (properties.partCount, properties.partSizes) = (parts.count, parts.map(\.byteCount))
-    var digests: [StatedDigest.Algorithm] = []
-    var stated: StatedDigest?
-    if let checksum = known.checksum {
-      properties.partChecksums = try Self.verified(
-        try await checksums(of: parts, checksum.algorithm, exchange.cluster), checksum.algorithm, wanted)
-      if checksum.kind == .fullObject {
-        // It is computed over the bytes, and kept with them.
-        (properties.checksum, digests) = (nil, [checksum.algorithm.digest])
-        stated = try refusing { () throws(S3Error) in try S3StatedBody.digest(ofObject: exchange.head) }
-      } else {
-        let made = Self.composite(checksum.algorithm, of: properties.partChecksums)
-        try refusing { () throws(S3Error) in try S3ChecksumRequest(exchange.head)?.check(made) }
-        properties.checksum = made
-      }
-    }
+    let (wantedDigests, statedDigests) = try await settleChecksums(&properties, of: parts, wanted, exchange)
     var kept: HTTPFields = [:]
     upload.fields.append(to: &kept)
-    var request = try ValueRequest(storing: exchange.key, kept, properties, wanted: digests)
-    request.options.isComposed = true
-    if let stated { request.options.digests = [stated] }
+    var request = try ValueRequest(storing: exchange.key, kept, properties, wanted: wantedDigests)
+    (request.options.isComposed, request.options.digests) = (true, statedDigests)
     return MultipartKind(
       values: values, id: id, request: request, sources: try Self.sources(parts), properties: properties,
       condition: S3Condition(exchange.head))
@@ -147,27 +133,6 @@ extension S3Gateway {
       Hexadecimal.bytes(Array((part.tag ?? part.checksum?.description ?? "").utf8)[...]) ?? []
     }
     return "\(Hexadecimal.digits(MD5.digest(sums)))-\(parts.count)"
-  }
-
-  /// The checksums of the parts as texts. What the client repeats must be the same.
-  private static func verified(
-    _ known: [S3Checksum?], _ algorithm: S3Checksum.Algorithm, _ wanted: S3Completion
-  ) throws(ExchangeError) -> [String] {
-    var texts: [String] = []
-    for (checksum, named) in zip(known, wanted.parts) {
-      guard let checksum, checksum.algorithm == algorithm,
-        named.checksum.map({ $0.text == checksum.text }) ?? true
-      else {
-        throw ExchangeError(S3Error(.invalidPart, "part \(named.number) has another checksum"))
-      }
-      texts.append(checksum.text)
-    }
-    return texts
-  }
-
-  private static func composite(_ algorithm: S3Checksum.Algorithm, of parts: [String]) -> S3Checksum {
-    let digest = BodyDigests.digest(algorithm.digest, of: parts.flatMap { Base64.decode($0) ?? [] })
-    return S3Checksum(algorithm, compositeDigest: digest, partCount: parts.count)
   }
 }
 

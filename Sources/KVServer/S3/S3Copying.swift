@@ -17,6 +17,7 @@ extension S3Gateway {
     let (stated, wanted) = try refusing { () throws(S3Error) in
       (try S3Tags(exchange.head).tags, try S3ChecksumRequest(exchange.head)?.algorithm)
     }
+    let digests = try refusing { () throws(S3Error) in try S3StatedBody(exchange).objectDigests }
     try await bucket(exchange)
     let source = try await source(of: copy, exchange)
     let conditions = try await S3Condition(exchange.head).fields(for: exchange.key, values)
@@ -24,7 +25,7 @@ extension S3Gateway {
     if copy.replacesMetadata { kept = S3Answer.kept(of: exchange.head) } else { source.fields.append(to: &kept) }
     let known = S3Object(source)
     let tags = copy.replacesTags ? stated : known.properties.tags
-    if isOntoItself, wanted == nil || wanted == known.checksum?.algorithm {
+    if isOntoItself, digests.isEmpty, wanted == nil || wanted == known.checksum?.algorithm {
       var change = S3FieldsChange(kept: kept, properties: known.properties, conditions: conditions)
       change.properties.tags = tags
       return .xml(S3CopyResult(try await rewrite(source, change, exchange)).document(isPart: false))
@@ -32,7 +33,7 @@ extension S3Gateway {
     var new = S3Transfer(to: exchange.key)
     (new.kept, new.properties.tags, new.conditions) = (kept, tags, conditions)
     if isOntoItself { new.conditions.demand(source) }
-    new.checksum = wanted ?? known.checksum?.algorithm
+    (new.checksum, new.digests) = (wanted ?? known.checksum?.algorithm, digests)
     let made = try await transfer(S3Name.object(copy.key, in: copy.bucket), source, new, exchange)
     return .xml(S3CopyResult(made).document(isPart: false))
   }
@@ -49,6 +50,7 @@ extension S3Gateway {
     var new = S3Transfer(to: try Self.key(exchange.upload(upload).part(number)))
     (new.range, new.kept) = (copy.range, HTTPFields(ofPartOf: exchange.key))
     new.checksum = S3Properties(begun.fields).checksum?.algorithm
+    new.digests = try refusing { () throws(S3Error) in try S3StatedBody(exchange).objectDigests }
     let made = try await transfer(S3Name.object(copy.key, in: copy.bucket), source, new, exchange)
     return .xml(S3CopyResult(made).document(isPart: true))
   }
@@ -83,15 +85,18 @@ extension S3Gateway {
   func transfer(
     _ key: Key, _ source: ValueHead, _ new: S3Transfer, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> ValueHead {
-    let request = try ValueRequest(
-      storing: new.key, new.kept, new.properties, if: new.conditions,
+    var properties = new.properties
+    properties.hasMD5Checksum = new.checksum == .md5
+    var request = try ValueRequest(
+      storing: new.key, new.kept, properties, if: new.conditions,
       wanted: exchange.kept(new.checksum, hasMD5: source.fields.md5 != nil))
+    request.options.digests = new.digests
     let offsets = new.range.map { Range($0) } ?? 0..<source.byteCount
     do throws(ExchangeError) {
       let files = try await values.sources(offsets, of: key, source.checksum, for: request)
       return try await stored(by: request, try await values.copy(files, as: request))
     } catch {
-      guard error.kind == .conflict else { throw error }
+      guard error.kind == .conflict else { throw S3StatedBody.explained(error, of: request, .unsigned) }
       throw ExchangeError(S3Error(.preconditionFailed, "the source was replaced meanwhile"))
     }
   }
@@ -114,6 +119,8 @@ struct S3Transfer {
   var properties = S3Properties()
   var conditions: HTTPFields = [:]
   var checksum: S3Checksum.Algorithm?
+  /// What the client says the bytes have.
+  var digests: [StatedDigest] = []
 
   init(to key: Key) { self.key = key }
 }

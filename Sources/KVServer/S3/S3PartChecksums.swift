@@ -9,7 +9,7 @@ import KVS3
 /// All parts have the same owners, so one message asks for many. It needs no vote: a copy with the XXH3 that was listed has the
 /// same bytes, and so the same checksum.
 extension S3Gateway {
-  /// Those of the listed parts, in their order; nil for a part that has none.
+  /// Those of the listed parts, in their order; nil for a part that was stored without one of that algorithm.
   func checksums(
     of parts: [ListedValue], _ algorithm: S3Checksum.Algorithm, _ cluster: Cluster
   ) async throws(ExchangeError) -> [S3Checksum?] {
@@ -23,15 +23,40 @@ extension S3Gateway {
     copies += repeatElement(.alone, count: parts.count - copies.count)
     let found = await Array(zip(parts, copies)).requestEach { pair throws(ExchangeError) -> S3Checksum? in
       let (part, copy) = pair
+      let kept = { (head: ValueHead) in S3Object(head).computedChecksums.first { $0.algorithm == algorithm } }
       if case .value(let copy) = copy, copy.checksum != nil, copy.checksum == part.checksum,
-        let checksum = S3Object(copy.head).checksum, checksum.algorithm == algorithm
+        let checksum = kept(copy.head)
       {
         return checksum
       }
       // That owner is down, has missed the part, or is of a release without the message.
-      return try await head(part.key).flatMap { S3Object($0).checksum }
+      return try await head(part.key).flatMap { $0.checksum == part.checksum ? kept($0) : nil }
     }
     return try found.map { checksum throws(ExchangeError) in try checksum.get() }
+  }
+
+  /// Those of all listed parts. A part is read if it has none: it came with another, or its owner does not know the algorithm.
+  func computedChecksums(
+    of parts: [ListedValue], _ algorithm: S3Checksum.Algorithm, _ exchange: S3Exchange
+  ) async throws(ExchangeError) -> [S3Checksum] {
+    var all: [S3Checksum] = []
+    for (part, kept) in zip(parts, try await checksums(of: parts, algorithm, exchange.cluster)) {
+      if let kept { all.append(kept) } else { all.append(try await readChecksum(of: part, algorithm)) }
+    }
+    return all
+  }
+
+  private func readChecksum(
+    of part: ListedValue, _ algorithm: S3Checksum.Algorithm
+  ) async throws(ExchangeError) -> S3Checksum {
+    var request = ValueRequest(.put, try Self.key(part.key))
+    request.options.wantedDigests = [algorithm.digest]
+    let files = try await values.sources(0..<part.byteCount, of: request.key, part.checksum, for: request)
+    let sums = try await values.files.sums(of: files, for: request)
+    guard let checksum = S3Object(S3Properties(), digests: sums.digests, sums.checksum).computedChecksums.first else {
+      preconditionFailure("a wanted digest is computed")
+    }
+    return checksum
   }
 
   private func askFields(of keys: [Key], _ cluster: Cluster) async -> NodeAnswer? {

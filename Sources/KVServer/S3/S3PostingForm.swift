@@ -25,7 +25,9 @@ extension S3Gateway {
     return try await put(upload.key, S3Answer.kept(of: upload.head), properties, conditions, upload) {
       request, _ throws(ExchangeError) in
       let response = try await store(request, in: &wrapped, &client.body)
-      return Answer(answer(to: form, response, exchange, at: client), receivedBytes: wrapped.byteCount)
+      let object = S3Object(storedBy: request, response)
+      return Answer(
+        object.map { answer(to: form, $0, exchange, at: client) } ?? response, receivedBytes: wrapped.byteCount)
     }
   }
 
@@ -35,6 +37,9 @@ extension S3Gateway {
   ) async throws(ExchangeError) -> S3FormDecoder {
     guard exchange.payload == .unsigned else {
       throw Self.notImplemented("a form whose bytes are signed, or come in chunks of AWS's own,")
+    }
+    guard !exchange.head.statesDigest else {
+      throw Self.notImplemented("a checksum in the headers of a form, instead of in one of its fields,")
     }
     var decoder = try refusing { () throws(S3Error) in try S3FormDecoder(exchange.head) }
     try await body.invite()
@@ -72,15 +77,13 @@ extension S3Gateway {
   }
 
   private func answer(
-    to form: S3Form, _ response: Response, _ exchange: S3Exchange, at client: borrowing Client
+    to form: S3Form, _ object: S3Object, _ exchange: S3Exchange, at client: borrowing Client
   ) -> Response {
-    guard case .stored(_, let checksum, _, let digests) = response else { return response }
     let path = exchange.head.target.path
     let parent = path.last == HTTPByte.slash ? path : path + [HTTPByte.slash]
     return S3FormResult(
       location: client.location(parent + PercentCoding.encode(form.key), exchange), bucket: exchange.bucket,
-      key: form.key,
-      S3Object(S3Properties(), digests: digests, checksum)
+      key: form.key, object
     ).response(to: form)
   }
 }

@@ -20,6 +20,8 @@ extension S3Gateway {
       if let wanted = try S3ChecksumRequest(exchange.head) {
         properties.checksum = S3Checksum(wanted.algorithm, try wanted.uploadKind(), text: Self.checksumToCome)
       }
+      let stated = try S3StatedBody(exchange).objectDigests
+      if !stated.isEmpty { properties.statedDigests = StatedDigest.dictionary(stated) }
       return properties
     }
     try await bucket(exchange)

@@ -50,16 +50,24 @@ extension S3Gateway {
     by store: (ValueRequest, S3ChecksumRequest?) async throws(ExchangeError) -> Answer
   ) async throws(ExchangeError) -> Answer {
     let stated = try refusing { () throws(S3Error) in try S3StatedBody(exchange) }
+    if let wanted { try refusing { () throws(S3Error) in try stated.checksum?.check(isOfUpload: wanted) } }
+    let algorithm = wanted ?? stated.checksum?.algorithm
+    var properties = properties
+    properties.hasMD5Checksum = algorithm == .md5
     var request = try ValueRequest(
       storing: key, kept, properties, if: conditions,
-      wanted: exchange.kept(
-        stated.checksum?.algorithm ?? wanted, hasMD5: stated.digests.contains { $0.algorithm == .md5 }))
+      wanted: exchange.kept(algorithm, hasMD5: stated.digests.contains { $0.algorithm == .md5 }))
     request.options.digests = stated.digests
     request.body = (try? exchange.head.bodyFraming()) ?? .none
     if request.body == .none { throw ExchangeError(S3Error(.missingContentLength)) }
     if case .length(let byteCount) = request.body { request.valueBytes = byteCount }
-    do throws(ExchangeError) { return try await store(request, stated.checksum) } catch {
-      throw stated.explained(error, exchange.payload)
+    do throws(ExchangeError) {
+      let answer = try await store(request, stated.checksum)
+      guard let object = S3Object(storedBy: request, answer.response) else { return answer }
+      return Answer(
+        .written(HTTPResponseHead(status: 200, fields: object.receipt), []), receivedBytes: answer.receivedBytes)
+    } catch {
+      throw S3StatedBody.explained(error, of: request, exchange.payload)
     }
   }
 }

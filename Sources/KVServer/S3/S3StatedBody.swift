@@ -1,0 +1,97 @@
+import KVCore
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVS3
+
+/// What a request says of its body: digests that it must have, and which checksum is wanted.
+struct S3StatedBody {
+  private(set) var digests: [StatedDigest] = []
+  /// Those that a request without a body states for the object that it copies or begins.
+  private(set) var objectDigests: [StatedDigest] = []
+  let checksum: S3ChecksumRequest?
+
+  init(_ exchange: S3Exchange) throws(S3Error) {
+    let (head, action) = (exchange.head, exchange.request.action)
+    try Self.checkTrailers(exchange)
+    // Completing an upload states the checksum of the object, not that of the document.
+    checksum = action.isCompletion ? nil : try S3ChecksumRequest(head)
+    if case .signed(let bytes) = exchange.payload {
+      try digests.require(StatedDigest(field: "x-amz-content-sha256", algorithm: .sha256, bytes: bytes))
+    }
+    var stated = try Self.digests(ofHTTP: head.fields)
+    if let digest = try checksum?.digest { stated.append(digest) }
+    let framing = try? head.bodyFraming()
+    let isAboutObject = action.storesOtherBytes && (framing == BodyFraming.none || framing == .length(0))
+    for digest in stated {
+      if isAboutObject, digest.bytes != BodyDigests.digest(digest.algorithm, of: []) {
+        try objectDigests.require(digest)
+      } else {
+        try digests.require(digest)
+      }
+    }
+  }
+
+  private static func digests(ofHTTP fields: HTTPFields) throws(S3Error) -> [StatedDigest] {
+    do throws(HTTPSyntaxError) { return try StatedDigest.parse(fields) } catch {
+      throw S3Error(.invalidDigest, error.reason)
+    }
+  }
+
+  /// A checksum after the body is read only from chunks of AWS's own.
+  private static func checkTrailers(_ exchange: S3Exchange) throws(S3Error) {
+    if case .chunks = exchange.payload { return }
+    let names = exchange.head.fields.all("x-amz-trailer") + exchange.head.fields.all("Trailer")
+    guard names.contains(where: { $0.lowercased().contains("x-amz-checksum-") }) else { return }
+    throw S3Error(
+      .invalidRequest, "a checksum in a trailer needs x-amz-content-sha256: STREAMING-…-TRAILER; or send it as a header"
+    )
+  }
+
+  /// An error of the store as the client is told it, who may have stated a digest that the bytes do not have.
+  static func explained(_ error: ExchangeError, of request: ValueRequest, _ payload: S3Payload) -> ExchangeError {
+    guard case .refused(let failure) = error, failure.kind == .badRequest, failure.s3Code == nil,
+      !request.options.digests.isEmpty
+    else { return error }
+    return ExchangeError(Self.error(failure, payload))
+  }
+
+  /// What the client is told whose body has not a digest that it stated.
+  static func error(_ failure: Failure, _ payload: S3Payload) -> S3Error {
+    if case .signed = payload, failure.wrongDigest == .sha256 {
+      return S3Error(.contentSHA256Mismatch, failure.message)
+    }
+    // The words of earlier releases, which have no other sign for it.
+    if failure.wrongDigest == nil, failure.message.contains("no digest of a supported algorithm") {
+      return S3Error(.notImplemented, "a host of an earlier release cannot check XXHASH: upgrade all hosts")
+    }
+    return S3Error(.badDigest, failure.message)
+  }
+}
+
+extension [StatedDigest] {
+  /// Adds a digest that the owners of a key are to check. Fails if the client has stated another of that algorithm.
+  mutating func require(_ digest: StatedDigest) throws(S3Error) {
+    if let other = first(where: { $0.algorithm == digest.algorithm }) {
+      if other.bytes == digest.bytes { return }
+      throw S3Error(.badDigest, "the request states two different digests by \(digest.algorithm.rawValue)")
+    }
+    // An earlier release ignores XXHASH beside an algorithm that it knows, and refuses a header that has nothing else.
+    let isXXHash = [.xxhash64, .xxhash3, .xxhash128].contains(digest.algorithm)
+    append(
+      StatedDigest(field: isXXHash ? "Repr-Digest" : "Content-Digest", algorithm: digest.algorithm, bytes: digest.bytes)
+    )
+  }
+}
+
+extension S3Action {
+  var isCompletion: Bool { if case .completeUpload = self { true } else { false } }
+
+  /// Whether the bytes of the object or part come from elsewhere than this request's body.
+  fileprivate var storesOtherBytes: Bool {
+    switch self {
+    case .copyObject, .copyPart, .createUpload: true
+    default: false
+    }
+  }
+}
