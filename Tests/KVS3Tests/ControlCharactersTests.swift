@@ -27,7 +27,9 @@ struct ControlCharactersTests {
 
   @Test func anyTextComesBack() throws {
     var random = SeededGenerator(round: 0, 40)
-    let scalars = (0..<0x20).compactMap { Unicode.Scalar($0 as UInt32) } + "Aa@_é\u{F0000}\u{F0001}".unicodeScalars
+    let scalars =
+      (0..<0x20).compactMap { Unicode.Scalar($0 as UInt32) }
+      + "Aa@_é\u{FFFD}\u{FFFE}\u{FFFF}\u{F0000}\u{F0001}".unicodeScalars
     for _ in 0..<300 {
       let text = (0..<Int.random(in: 0...12, using: &random)).compactMap { _ in scalars.randomElement(using: &random) }
       let written = text.map { $0.value < 0x20 && Bool.random(using: &random) ? "&#\($0.value);" : "\($0)" }.joined()

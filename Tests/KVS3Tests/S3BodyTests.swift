@@ -15,7 +15,7 @@ struct S3BodyTests {
     let completion = try Self.completion(
       """
       <Part><ETag>&quot;ab&quot;</ETag><PartNumber> 1 </PartNumber></Part>
-      <Part><PartNumber>7</PartNumber><ChecksumSHA256>cd=</ChecksumSHA256><ETag>ef</ETag></Part>
+      <Part><PartNumber>7</PartNumber><ChecksumCRC32/><ChecksumSHA256>cd=</ChecksumSHA256><ETag>ef</ETag></Part>
       """)
     #expect(completion.parts.map(\.number) == [1, 7])
     #expect(completion.parts.map(\.tag) == ["ab", "ef"])
@@ -30,6 +30,12 @@ struct S3BodyTests {
   @Test(
     arguments: [
       ("", .malformedXML), ("<Part><PartNumber>1</PartNumber></Part>", .malformedXML),
+      ("<Part><PartNumber>1</PartNumber><ETag>a</ETag></Part><ChecksumCRC32>a</ChecksumCRC32>", .malformedXML),
+      ("<Part><PartNumber>1</PartNumber><ETag>a</ETag><ChecksumMD4>a</ChecksumMD4></Part>", .invalidRequest),
+      (
+        "<Part><PartNumber>1</PartNumber><ETag>a</ETag><ChecksumMD5>a</ChecksumMD5><ChecksumSHA1>a</ChecksumSHA1></Part>",
+        .invalidRequest
+      ),
       ("<Part><PartNumber>x</PartNumber><ETag>a</ETag></Part>", .malformedXML),
       (
         "<Part><PartNumber>2</PartNumber><ETag>a</ETag></Part><Part><PartNumber>1</PartNumber><ETag>a</ETag></Part>",
@@ -43,11 +49,13 @@ struct S3BodyTests {
       Self.document(
         """
         <Delete><Quiet>true</Quiet><Object><Key> a </Key><VersionId>null</VersionId></Object>
-        <Object><Key>b</Key><VersionId>1</VersionId></Object><Object><Key>c</Key><ETag>1</ETag></Object></Delete>
+        <Object><Key>b</Key><VersionId>1</VersionId></Object><Object><Key>c</Key><Size>1</Size></Object>
+        <Object><Key>d</Key><ETag>1</ETag></Object></Delete>
         """), bucket: "bbb")
     #expect(deletions.isQuiet)
-    #expect(deletions.objects.map { String(decoding: $0.key, as: UTF8.self) } == [" a ", "b", "c"])
-    #expect(deletions.objects.map(\.error?.code) == [nil, .noSuchVersion, .notImplemented])
+    #expect(deletions.objects.map { String(decoding: $0.key, as: UTF8.self) } == [" a ", "b", "c", "d"])
+    #expect(deletions.objects.map(\.tag) == [nil, nil, nil, "\"1\""])
+    #expect(deletions.objects.map(\.error?.code) == [nil, .noSuchVersion, .notImplemented, nil])
   }
 
   @Test(arguments: [0, 1001]) func onlySoManyAreDeletedAtOnce(count: Int) throws {
@@ -110,7 +118,7 @@ struct S3ChecksumTests {
     arguments: [
       ("CRC32", nil, .composite), ("CRC32", "FULL_OBJECT", .fullObject), ("CRC64NVME", nil, .fullObject),
       ("SHA256", "COMPOSITE", .composite), ("sha256", "FULL_OBJECT", nil), ("CRC64NVME", "COMPOSITE", nil),
-      ("MD4", nil, nil),
+      ("MD4", nil, nil), ("MD5", nil, .composite), ("XXHASH3", "FULL_OBJECT", nil),
       ("CRC32", "HALF", nil),
     ] as [(String, String?, S3Checksum.Kind?)])
   func notEachAlgorithmHasEachKind(algorithm: String, kind: String?, expected: S3Checksum.Kind?) {

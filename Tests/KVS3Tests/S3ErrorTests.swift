@@ -9,7 +9,7 @@ struct S3ErrorTests {
       text == """
         <?xml version="1.0" encoding="UTF-8"?>
         <Error><Code>NoSuchKey</Code><Message>a &lt; b &amp; &quot;c&quot;</Message>\
-        <Resource>/b/&lt;/Code&gt;&#1;</Resource><RequestId>7</RequestId></Error>
+        <Resource>/b/&lt;/Code&gt;\u{FFFD}</Resource><RequestId>7</RequestId></Error>
         """)
   }
 

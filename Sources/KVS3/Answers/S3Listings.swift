@@ -41,6 +41,7 @@ extension S3ObjectListing {
     bucket: String, _ objects: [S3ListedObject], prefixes: [[UInt8]], next: [UInt8]?
   ) -> [UInt8] {
     XMLWriter.document(form == .versions ? "ListVersionsResult" : "ListBucketResult") { writer in
+      writer.keepsAllCharacters = true
       writer.element("Name", bucket)
       writer.element("Prefix", prefixText)
       position(&writer, next, count: objects.count + prefixes.count)

@@ -46,13 +46,22 @@ package struct S3CopyResult: Equatable, Sendable {
   }
 }
 
-/// What became of each key of a request that deletes many.
+/// One key of a request that deletes many, and what became of it.
 package struct S3DeleteResult: Sendable {
   package let key: [UInt8]
+  /// As the client has named it.
+  package let version: String?
+  /// The ETag that the object must have, in quotes, or `*` for any.
+  package let tag: String?
   /// Nil if the object is gone, or was not there.
   package let error: S3Error?
 
-  package init(key: [UInt8], error: S3Error? = nil) { (self.key, self.error) = (key, error) }
+  package init(key: [UInt8], version: String? = nil, tag: String? = nil, error: S3Error? = nil) {
+    (self.key, self.version, self.tag, self.error) = (key, version, tag, error)
+  }
+
+  /// The same key, which was not deleted.
+  package func failing(_ error: S3Error) -> S3DeleteResult { Self(key: key, version: version, tag: tag, error: error) }
 
   /// The answer. `isQuiet` leaves out what went well.
   package static func document(_ results: [S3DeleteResult], isQuiet: Bool) -> [UInt8] {
@@ -60,6 +69,7 @@ package struct S3DeleteResult: Sendable {
       for result in results where result.error != nil || !isQuiet {
         writer.element(result.error == nil ? "Deleted" : "Error") { writer in
           writer.element("Key", String(decoding: result.key, as: UTF8.self))
+          writer.element("VersionId", ifPresent: result.version)
           writer.element("Code", ifPresent: result.error?.code.rawValue)
           writer.element("Message", ifPresent: result.error?.message)
         }

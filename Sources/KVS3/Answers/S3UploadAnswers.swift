@@ -91,6 +91,7 @@ extension S3UploadListing {
   ) -> [UInt8] {
     let text = { (key: [UInt8]) in S3KeyText.text(key, isEncoded: encodesKeys) }
     return XMLWriter.document("ListMultipartUploadsResult") { writer in
+      writer.keepsAllCharacters = true
       writer.element("Bucket", bucket)
       writer.element("KeyMarker", text(afterKey ?? []))
       writer.element("UploadIdMarker", afterUpload ?? "")
@@ -140,7 +141,7 @@ extension S3AttributesQuestion {
     writer.element("ObjectParts") { writer in
       writer.element("PartsCount", partCount)
       writer.element("PartNumberMarker", afterPart)
-      writer.element("NextPartNumberMarker", page.last?.number ?? 0)
+      writer.element("NextPartNumberMarker", page.last?.number ?? afterPart)
       writer.element("MaxParts", partsMax)
       writer.element("IsTruncated", page.count < wanted.count)
       for part in page { part.write(to: &writer) }

@@ -7,6 +7,10 @@ package struct XMLWriter: Sendable {
   package static let declaration = Array("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n".utf8)
 
   private var bytes = declaration
+  /// Whether the client learns names from this document, as from a listing. A character that XML 1.0 lacks is then written all the
+  /// same, and most parsers refuse the document: better than the name of another object. The client can ask for
+  /// `encoding-type=url`. Other documents only repeat what the client has sent, and have U+FFFD in its place.
+  package var keepsAllCharacters = false
 
   private init() {}
 
@@ -75,17 +79,17 @@ package struct XMLWriter: Sendable {
 
   private mutating func close(_ name: StaticString) { bytes += "</\(name)>".utf8 }
 
-  /// A control character becomes a reference. XML 1.0 has none for most of them, so that a client's parser refuses the
-  /// document: better than to be given the name of another object. A client that has such names asks for `encoding-type=url`.
   private mutating func append(_ text: String) {
-    for byte in text.utf8 {
-      switch byte {
-      case UInt8(ascii: "&"): bytes += "&amp;".utf8
-      case UInt8(ascii: "<"): bytes += "&lt;".utf8
-      case UInt8(ascii: ">"): bytes += "&gt;".utf8
-      case UInt8(ascii: "\""): bytes += "&quot;".utf8
-      case ..<HTTPByte.space: bytes += "&#\(byte);".utf8
-      default: bytes.append(byte)
+    for scalar in text.unicodeScalars {
+      switch scalar {
+      case "&": bytes += "&amp;".utf8
+      case "<": bytes += "&lt;".utf8
+      case ">": bytes += "&gt;".utf8
+      case "\"": bytes += "&quot;".utf8
+      case _ where !keepsAllCharacters && ControlCharacters.isAbsentFromXML(scalar.value): bytes += "\u{FFFD}".utf8
+      case ..<" ": bytes += "&#\(scalar.value);".utf8
+      case _ where scalar.isASCII: bytes.append(UInt8(scalar.value))
+      default: bytes += scalar.utf8
       }
     }
   }

@@ -1,7 +1,7 @@
 import KVHTTP
 
-/// Control characters in a document, of which XML 1.0 has but three. Keys may have any, and clients write them all the same: so
-/// that one of them does not spoil a list of a thousand, the parser is given others in their place.
+/// The characters in a document that XML 1.0 lacks: all but three control characters, U+FFFE and U+FFFF. Keys may have any, and clients
+/// write them all the same: so that one of them does not spoil a list of a thousand, the parser is given others in their place.
 package struct ControlCharacters {
   /// What can be parsed.
   package private(set) var document: [UInt8]
@@ -19,7 +19,8 @@ package struct ControlCharacters {
     var replaced: [UInt8] = []
     var end = 0
     while let (range, character) = Self.first(in: document, from: end) {
-      replaced += document[end..<range.lowerBound] + "\(mark)".utf8 + [character + Self.shift]
+      replaced +=
+        document[end..<range.lowerBound] + "\(mark)".utf8 + [UInt8(truncatingIfNeeded: character & 0x3F) + Self.shift]
       end = range.upperBound
     }
     self.document = replaced + document[end...]
@@ -31,7 +32,7 @@ package struct ControlCharacters {
     var restored = String.UnicodeScalarView()
     var isMarked = false
     for scalar in text.unicodeScalars {
-      if isMarked, scalar.value >= Self.shift, let character = Unicode.Scalar(scalar.value - UInt32(Self.shift)) {
+      if isMarked, let character = Self.character(writtenAs: scalar) {
         restored.append(character)
       } else if scalar != mark {
         restored.append(scalar)
@@ -41,25 +42,38 @@ package struct ControlCharacters {
     return String(restored)
   }
 
-  /// What makes a letter or the like of a control character.
+  /// Whether XML 1.0 cannot hold a character, not even as a reference.
+  static func isAbsentFromXML(_ character: UInt32) -> Bool {
+    character < 0x20 ? ![0x09, 0x0A, 0x0D].contains(character) : character == 0xFFFE || character == 0xFFFF
+  }
+
+  /// What makes a letter or the like of the last six bits of such a character.
   private static let shift: UInt8 = 0x40
 
+  private static func character(writtenAs letter: Unicode.Scalar) -> Unicode.Scalar? {
+    guard (0x40...0x7F).contains(letter.value) else { return nil }
+    let bits = letter.value - UInt32(shift)
+    return Unicode.Scalar(bits < 0x20 ? bits : 0xFFC0 + bits)
+  }
+
   /// Where the next one is: itself, or a reference to it such as `&#1;` or `&#x1F;`.
-  private static func first(in document: [UInt8], from start: Int) -> (Range<Int>, UInt8)? {
+  private static func first(in document: [UInt8], from start: Int) -> (Range<Int>, UInt32)? {
     for offset in start..<document.count {
-      if isRefused(document[offset]) { return (offset..<offset + 1, document[offset]) }
-      if document[offset] == UInt8(ascii: "&"), let (character, end) = reference(in: document, at: offset) {
+      let byte = document[offset]
+      if byte < HTTPByte.space, isAbsentFromXML(UInt32(byte)) { return (offset..<offset + 1, UInt32(byte)) }
+      if byte == 0xEF {
+        for last: UInt8 in [0xBE, 0xBF] where document[offset...].starts(with: [0xEF, 0xBF, last]) {
+          return (offset..<offset + 3, 0xFF40 + UInt32(last))
+        }
+      }
+      if byte == UInt8(ascii: "&"), let (character, end) = reference(in: document, at: offset) {
         return (offset..<end, character)
       }
     }
     return nil
   }
 
-  private static func isRefused(_ byte: UInt8) -> Bool {
-    byte < HTTPByte.space && ![0x09, HTTPByte.lineFeed, HTTPByte.carriageReturn].contains(byte)
-  }
-
-  private static func reference(in document: [UInt8], at start: Int) -> (UInt8, end: Int)? {
+  private static func reference(in document: [UInt8], at start: Int) -> (UInt32, end: Int)? {
     // The longest has some zeros.
     let text = document[start...].prefix(12)
     guard text.dropFirst().first == UInt8(ascii: "#"), let end = text.firstIndex(of: UInt8(ascii: ";")) else {
@@ -67,8 +81,8 @@ package struct ControlCharacters {
     }
     let digits = String(decoding: text[(start + 2)..<end], as: UTF8.self)
     let isHexadecimal = digits.hasPrefix("x")
-    let number = UInt8(isHexadecimal ? digits.dropFirst() : digits[...], radix: isHexadecimal ? 16 : 10)
-    guard let number, isRefused(number), digits.first != "+" else { return nil }
+    let number = UInt32(isHexadecimal ? digits.dropFirst() : digits[...], radix: isHexadecimal ? 16 : 10)
+    guard let number, isAbsentFromXML(number), digits.first != "+" else { return nil }
     return (number, end + 1)
   }
 }

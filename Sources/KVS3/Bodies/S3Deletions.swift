@@ -24,7 +24,10 @@ package struct S3Deletions: Sendable {
         throw S3Error(.malformedXML, "an object without Key")
       }
       let key = Array(text.utf8)
-      objects.append(S3DeleteResult(key: key, error: Self.error(element, key, bucket)))
+      let version = element["VersionId"].flatMap { $0.word.isEmpty ? nil : controls.restored($0.word) }
+      // An empty one is a condition too, which no object meets.
+      let tag = element["ETag"].map { $0.word == "*" ? "*" : "\"\($0.word.filter { $0 != "\"" })\"" }
+      objects.append(S3DeleteResult(key: key, version: version, tag: tag, error: Self.error(element, key, bucket)))
     }
     self.objects = objects
   }
@@ -32,7 +35,7 @@ package struct S3Deletions: Sendable {
   private static func error(_ element: XMLElement, _ key: [UInt8], _ bucket: String) -> S3Error? {
     if let version = element["VersionId"]?.word, !["", "null"].contains(version) { return S3Error(.noSuchVersion) }
     // What was to go only if it is still the same must not go anyway.
-    for name in ["ETag", "LastModifiedTime", "Size"] where element[name] != nil {
+    for name in ["LastModifiedTime", "Size"] where element[name] != nil {
       return S3Error(.notImplemented, "deleting on the condition of \(name)")
     }
     do throws(S3Error) { _ = try S3ObjectKey.checked(key, in: bucket) } catch { return error }

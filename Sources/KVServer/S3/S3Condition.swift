@@ -14,6 +14,9 @@ struct S3Condition {
     (ifMatch, ifNoneMatch) = (conditions["If-Match"], conditions["If-None-Match"])
   }
 
+  /// That the object has an ETag, if there is one.
+  init(ifMatch: String?) { (self.ifMatch, ifNoneMatch) = (ifMatch, nil) }
+
   /// Whether the client states none.
   var isEmpty: Bool { ifMatch == nil && ifNoneMatch == nil }
 

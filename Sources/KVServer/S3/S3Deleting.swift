@@ -8,10 +8,26 @@ import KVS3
 extension S3Gateway {
   func deleteObject(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
     try await bucket(exchange)
-    let conditions = try await S3Condition(exchange.head).fields(for: exchange.key, values)
-    // What is not there need not be deleted.
-    try await values.delete(exchange.key, if: try Preconditions(s3: conditions))
+    try await delete(exchange.key, if: S3Condition(exchange.head))
     return .deleted(exchange.key, existed: true)
+  }
+
+  /// How often a conditional deletion looks again because another client has written the object.
+  private static let deletionAttemptsMax = 16
+
+  /// Deletes the very version of which the condition holds: the same bytes stored again can have another ETag.
+  private func delete(_ key: Key, if condition: S3Condition) async throws(ExchangeError) {
+    // What is not there need not be deleted.
+    guard !condition.isEmpty else { return _ = try await values.delete(key) }
+    for attempt in 1... {
+      let present = try await values.files.state(of: key)
+      var conditions = try condition.fields(given: present)
+      if let value = present.value { conditions.demand(value) }
+      do throws(ExchangeError) { return _ = try await values.delete(key, if: try Preconditions(s3: conditions)) } catch
+      {
+        guard error.kind == .preconditionFailed, attempt < Self.deletionAttemptsMax else { throw error }
+      }
+    }
   }
 
   func deleteObjects(
@@ -25,15 +41,16 @@ extension S3Gateway {
       if object.error != nil { return object }
       let need = Need(.delete, keys: S3Name.object(object.key, in: exchange.bucket).bytes)
       let mayDelete = access.permits(need, to: exchange.caller, at: client, exchange.cluster.configuration.access)
-      return mayDelete ? object : S3DeleteResult(key: object.key, error: S3Error(.accessDenied))
+      return mayDelete ? object : object.failing(S3Error(.accessDenied))
     }
     try await bucket(exchange)
     let removals = await objects.requestEach { object throws(ExchangeError) in
-      if object.error == nil { try await values.delete(S3Name.object(object.key, in: exchange.bucket)) }
+      guard object.error == nil else { return }
+      try await delete(S3Name.object(object.key, in: exchange.bucket), if: S3Condition(ifMatch: object.tag))
     }
     let results = zip(objects, removals).map { object, removal in
       guard case .failure(let error) = removal else { return object }
-      return S3DeleteResult(key: object.key, error: S3Error(error))
+      return object.failing(S3Error(error))
     }
     return .xml(S3DeleteResult.document(results, isQuiet: wanted.isQuiet))
   }
