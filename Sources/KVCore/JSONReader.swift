@@ -6,8 +6,13 @@ package struct JSONReader {
   /// The offset of the next byte.
   private(set) var offset = 0
 
+  /// What a backslash makes of further bytes than JSON's own.
+  private let extraEscapes: [UInt8: Unicode.Scalar]
+
   /// Begins with the first byte.
-  package init(_ text: [UInt8]) { self.text = text }
+  package init(_ text: [UInt8], extraEscapes: [UInt8: Unicode.Scalar] = [:]) {
+    (self.text, self.extraEscapes) = (text, extraEscapes)
+  }
 
   /// Takes this byte, after any white space.
   package mutating func take(_ byte: UInt8) throws(JSONError) {
@@ -32,6 +37,16 @@ package struct JSONReader {
   package mutating func takeValue() throws(JSONError) -> FlatJSONObject.Value {
     skipBlanks()
     return next == UInt8(ascii: "\"") ? .string(try takeString()) : .integer(try takeInteger())
+  }
+
+  /// Takes a string, or a number as it is written, also with a fraction or an exponent.
+  package mutating func takeText() throws(JSONError) -> String {
+    skipBlanks()
+    if next == UInt8(ascii: "\"") { return try takeString() }
+    let number = String(decoding: text[offset...].prefix { "0123456789+-.eE".utf8.contains($0) }, as: UTF8.self)
+    guard Double(number) != nil else { throw expected("a string or a number") }
+    offset += number.utf8.count
+    return number
   }
 
   /// Takes any value and drops it: what a member has that only later releases know. Values lie at most so deep in one another.
@@ -107,7 +122,9 @@ package struct JSONReader {
     case UInt8(ascii: "r"): return "\r"
     case UInt8(ascii: "t"): return "\t"
     case UInt8(ascii: "u"): return try takeUnicode()
-    default: throw JSONError(offset: offset - 1, expected: "one of \"\\/bfnrtu after a backslash")
+    default:
+      if let scalar = extraEscapes[byte] { return scalar }
+      throw JSONError(offset: offset - 1, expected: "one of \"\\/bfnrtu after a backslash")
     }
   }
 

@@ -69,6 +69,11 @@ struct S3FormTests {
       ([("redirect", "http://a")], 303, "http://a?bucket=bbb&key=k%26&etag=%22t%22"),
       ([("redirect", "http://a\r\nb: c")], 204, "http://h/bbb/k"),
       ([("redirect", "javascript:1")], 204, "http://h/bbb/k"),
+      ([("redirect", "JavaScript://%0A1")], 204, "http://h/bbb/k"), ([("redirect", "/done")], 204, "http://h/bbb/k"),
+      ([("redirect", " HTTP://a/é b#c?d")], 303, "HTTP://a/%C3%A9%20b?bucket=bbb&key=k%26&etag=%22t%22#c?d"),
+      (
+        [("success_action_redirect", ""), ("redirect", "my.app:/a")], 303, "my.app:/a?bucket=bbb&key=k%26&etag=%22t%22"
+      ),
     ] as [([(String, String)], Int, String)])
   func theFormSaysWhatItsAnswerIs(fields: [(String, String)], status: Int, location: String) throws {
     var properties = S3Properties()

@@ -107,6 +107,34 @@ struct S3PostPolicyTests {
     expect(.accessDenied) { try policy.check(form([("key", "1")]), now: later) }
   }
 
+  @Test(arguments: [
+    "2015-12-30T00:00:00+00:00", "2015-12-30T02:30:00.5+02:30", "2015-12-29T23:00:00-0100", "2015-12-30T01:00:00+01",
+    "2015-12-30t00:00:00.00000000000000000001z",
+  ])
+  func theExpirationMayHaveAnOffset(expiration: String) throws {
+    let policy = try Self.policy(#"{"bucket": "bbb"}, {"key": "k"}"#, expiration: expiration)
+    try policy.check(form([("key", "k")]), now: Self.now)
+    let later = HTTPDate(secondsSince1970: Self.now.secondsSince1970 + 1)
+    expect(.accessDenied) { try policy.check(form([("key", "k")]), now: later) }
+  }
+
+  @Test(arguments: ["", ".Z", "+", "+0", "+24:00", "+00:60", "+00:00Z", "+-1:00"])
+  func theExpirationNeedsAZone(zone: String) {
+    expect(.invalidPolicyDocument) { try Self.policy("", expiration: "2015-12-30T00:00:00" + zone) }
+  }
+
+  @Test func commasAtTheEndAndFurtherEscapesAreTaken() throws {
+    let document =
+      #"{"expiration": "2016-01-01T00:00:00Z", "conditions": [{"bucket": "bbb",}, ["eq", "$key", "\$\v\\$",],],}"#
+    try S3PostPolicy(Array(Self.encoded(document).utf8)).check(form([("key", "$\u{0B}\\$")]), now: Self.now)
+  }
+
+  @Test(arguments: ["1e9", "1E+9", "1000000000.0", "1.0E9", "1000000000.9", #""1e9""#])
+  func aSizeMayBeAnyNumber(text: String) throws {
+    #expect(try Self.policy(#"["content-length-range", 0.5, \#(text)]"#).byteCounts == 1...1_000_000_000)
+    #expect(try Self.policy(#"["content-length-range", 0, 1e999]"#).byteCounts == Self.policy("").byteCounts)
+  }
+
   @Test func theSizeOfTheFileMayBeLimited() throws {
     #expect(try Self.policy(#"["content-length-range", 1, "10"], ["content-length-range", 0, 5]"#).byteCounts == 1...5)
     #expect(try Self.policy("").byteCounts.lowerBound == 0)
@@ -120,7 +148,9 @@ struct S3PostPolicyTests {
       #"{"expiration": "2016-01-01T00:00:00Z", "conditions": []} x"#,
     ]
       + [
-        "{}", "[]", #"{"a": "b", "c": "d"}"#, #"["eq", "key", "a"]"#, #"["eq", "$key"]"#,
+        ",", #"{"a": "b"},,"#, #"{"a": "\x"}"#, #"["content-length-range", 0, "nan"]"#,
+        #"["content-length-range", 0, 1e]"#, "{}", "[]", #"{"a": "b", "c": "d"}"#, #"["eq", "key", "a"]"#,
+        #"["eq", "$key"]"#,
         #"["ends-with", "$key", "a"]"#,
         #"["content-length-range", -1, 0]"#, #"["content-length-range", 0]"#, #"["content-length-range", 2, 1]"#,
       ].map { #"{"expiration": "2016-01-01T00:00:00Z", "conditions": [\#($0)]}"# })

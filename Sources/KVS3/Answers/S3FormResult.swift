@@ -15,9 +15,8 @@ package struct S3FormResult: Equatable, Sendable {
 
   /// The answer that the form wants: another page, a document, or nothing.
   package func response(to form: S3Form) -> Response {
-    var fields: HTTPFields = ["ETag": "\"\(object.tag)\""]
-    object.checksum?.append(to: &fields)
-    if let page = form["success_action_redirect"] ?? form["redirect"], let target = redirection(page) {
+    var fields = object.receipt
+    if let target = ["success_action_redirect", "redirect"].compactMap({ form[$0].flatMap(redirection) }).first {
       fields.append("Location", target)
       return .written(HTTPResponseHead(status: 303, fields: fields), [])
     }
@@ -32,14 +31,28 @@ package struct S3FormResult: Equatable, Sendable {
     }
   }
 
-  /// The page with what was stored in its query; nil for what is no URL of the web, which S3 passes over.
-  private func redirection(_ page: [UInt8]) -> String? {
-    let isURL = page.starts(with: "http://".utf8) || page.starts(with: "https://".utf8)
-    guard isURL, page.allSatisfy({ HTTPByte.isTarget($0) && $0 < 0x80 }) else { return nil }
+  /// The page with what was stored in its query; nil for what is no URL, which S3 ignores.
+  private func redirection(_ text: [UInt8]) -> String? {
+    let page = text[HTTPByte.trim(text.span, 0..<text.count)]
+    guard Self.isAbsoluteURL(page) else { return nil }
+    let escaped = page.flatMap { byte in
+      (0x21...0x7E).contains(byte) ? [byte] : PercentCoding.encode(component: CollectionOfOne(byte))
+    }
+    let (start, fragment) = (escaped.prefix { $0 != HTTPByte.hash }, escaped.drop { $0 != HTTPByte.hash })
     let stored = [("bucket", Array(bucket.utf8)), ("key", key), ("etag", Array("\"\(object.tag)\"".utf8))]
     let query = stored.map { "\($0)=\(String(decoding: PercentCoding.encode(component: $1), as: UTF8.self))" }
-    let separator = page.contains(HTTPByte.questionMark) ? "&" : "?"
-    return String(decoding: page, as: UTF8.self) + separator + query.joined(separator: "&")
+    let separator = start.contains(HTTPByte.questionMark) ? "&" : "?"
+    return String(decoding: start + (separator + query.joined(separator: "&")).utf8 + fragment, as: UTF8.self)
+  }
+
+  /// Whether it has a scheme and a path or host. Applications have schemes of their own; those that run code are none.
+  private static func isAbsoluteURL(_ page: ArraySlice<UInt8>) -> Bool {
+    let start = page.prefix { $0 != HTTPByte.colon }
+    let scheme = String(decoding: start, as: UTF8.self).lowercased()
+    return scheme.first?.isLetter == true
+      && scheme.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "+-.".contains($0)) }
+      && !["data", "javascript", "vbscript"].contains(scheme) && page[start.endIndex...].starts(with: ":/".utf8)
+      && page.allSatisfy { $0 >= HTTPByte.space && $0 != 0x7F }
   }
 
   private var document: [UInt8] {

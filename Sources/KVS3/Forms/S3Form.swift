@@ -7,7 +7,7 @@ package struct S3Form: Equatable, Sendable {
   /// What a form may say of an object, beside the fields that begin with one of the prefixes.
   private static let objectFields: Set<String> = [
     "cache-control", "content-disposition", "content-encoding", "content-language", "content-md5", "content-type",
-    "expires",
+    "content-digest", "expires", "repr-digest",
     "x-amz-sdk-checksum-algorithm", "x-amz-storage-class", "x-amz-website-redirect-location",
   ]
   private static let objectPrefixes = [
@@ -36,6 +36,11 @@ package struct S3Form: Equatable, Sendable {
         throw S3Error(.maxPostPreDataLengthExceeded, "the fields are too long with the name of the file in them")
       }
       let value = variables == 0 ? field.value : field.value.replacing(Self.fileNameVariable, with: fileName)
+      // Like headers of one name, and as the policy has to name them.
+      if field.name.hasPrefix("x-amz-meta-"), let earlier = fields[field.name] {
+        fields[field.name] = earlier + [HTTPByte.comma] + value
+        continue
+      }
       guard fields.updateValue(value, forKey: field.name) == nil else {
         throw S3Error(.invalidArgument, "the form has the field \(HTTPSyntaxError.quote(field.name.utf8.span)) twice")
       }

@@ -71,8 +71,24 @@ extension S3PostPolicy {
   private static let (opening, closing) = (UInt8(ascii: "{"), UInt8(ascii: "}"))
   private static let (listOpening, listClosing) = (UInt8(ascii: "["), UInt8(ascii: "]"))
 
+  /// S3 documents these beside those of JSON.
+  private static let escapes: [UInt8: Unicode.Scalar] = [UInt8(ascii: "$"): "$", UInt8(ascii: "v"): "\u{0B}"]
+
+  /// Takes the comma before another member, or the end. S3's own examples have a comma before the end.
+  private static func hasMore(_ reader: inout JSONReader, before end: UInt8) throws(JSONError) -> Bool {
+    if reader.takeIfNext(HTTPByte.comma) { return !reader.takeIfNext(end) }
+    try reader.take(end)
+    return false
+  }
+
+  /// Takes the end of a condition.
+  private static func takeEnd(_ reader: inout JSONReader, _ end: UInt8) throws(JSONError) {
+    _ = reader.takeIfNext(HTTPByte.comma)
+    try reader.take(end)
+  }
+
   private mutating func read(_ document: [UInt8]) throws(JSONError) {
-    var reader = JSONReader(document)
+    var reader = JSONReader(document, extraEscapes: Self.escapes)
     var hasConditions = false
     try reader.take(Self.opening)
     repeat {
@@ -85,18 +101,13 @@ extension S3PostPolicy {
         try takeConditions(&reader)
       default: throw reader.expected("expiration and conditions, each once, and nothing else")
       }
-    } while reader.takeIfNext(HTTPByte.comma)
-    try reader.take(Self.closing)
+    } while try Self.hasMore(&reader, before: Self.closing)
     try reader.finish()
     guard hasConditions, expiration != nil else { throw reader.expected("both expiration and conditions") }
   }
 
-  /// Reads `2030-01-01T00:00:00Z`, with or without a fraction.
   private static func takeDate(_ reader: inout JSONReader) throws(JSONError) -> HTTPDate {
-    let text = try reader.takeString()
-    let parts = text.split(separator: ".", maxSplits: 1)
-    let hasFraction = parts.count == 2 && parts[1].hasSuffix("Z") && Int(decimalDigits: parts[1].dropLast()) != nil
-    guard let date = HTTPDate(timestamp: Array((hasFraction ? "\(parts[0])Z" : text).utf8)) else {
+    guard let date = HTTPDate(iso8601: try reader.takeString()) else {
       throw reader.expected("a date such as 2030-01-01T00:00:00Z before this")
     }
     return date
@@ -110,13 +121,12 @@ extension S3PostPolicy {
         let name = try reader.takeString()
         try reader.take(HTTPByte.colon)
         conditions.append(
-          Condition(operator: Self.equals, name: name.lowercased(), value: try Self.takeText(&reader)))
-        try reader.take(Self.closing)
+          Condition(operator: Self.equals, name: name.lowercased(), value: try reader.takeText()))
+        try Self.takeEnd(&reader, Self.closing)
       } else {
         try takeList(&reader)
       }
-    } while reader.takeIfNext(HTTPByte.comma)
-    try reader.take(Self.listClosing)
+    } while try Self.hasMore(&reader, before: Self.listClosing)
   }
 
   /// `["eq", "$key", "a"]`, `["starts-with", "$key", "a"]` or `["content-length-range", 0, 1000]`.
@@ -126,9 +136,9 @@ extension S3PostPolicy {
     try reader.take(HTTPByte.comma)
     switch name {
     case Self.lengthRange:
-      let first = try Self.takeNumber(&reader)
+      let first = try Self.takeByteCount(&reader, rounded: .up)
       try reader.take(HTTPByte.comma)
-      let last = try Self.takeNumber(&reader)
+      let last = try Self.takeByteCount(&reader, rounded: .down)
       // Where there are two, both hold.
       let (lower, upper) = (max(first, byteCounts.lowerBound), min(last, byteCounts.upperBound))
       guard lower <= upper else { throw reader.expected("a length that is possible before this") }
@@ -138,24 +148,47 @@ extension S3PostPolicy {
       guard field.hasPrefix("$") else { throw reader.expected("a $ and the name of a field before this") }
       try reader.take(HTTPByte.comma)
       conditions.append(
-        Condition(operator: name, name: field.dropFirst().lowercased(), value: try Self.takeText(&reader)))
+        Condition(operator: name, name: field.dropFirst().lowercased(), value: try reader.takeText()))
     default: throw reader.expected("eq, starts-with or content-length-range before this")
     }
-    try reader.take(Self.listClosing)
+    try Self.takeEnd(&reader, Self.listClosing)
   }
 
-  /// A number counts like its digits.
-  private static func takeText(_ reader: inout JSONReader) throws(JSONError) -> String {
-    switch try reader.takeValue() {
-    case .string(let text): text
-    case .integer(let number): "\(number)"
-    }
-  }
-
-  private static func takeNumber(_ reader: inout JSONReader) throws(JSONError) -> Int {
-    guard let number = Int(decimalDigits: try takeText(&reader)) else {
+  /// Programs write a computed size as `1e9`, `1000000000.0` or `104857.6`.
+  private static func takeByteCount(
+    _ reader: inout JSONReader, rounded rule: FloatingPointRoundingRule
+  ) throws(JSONError) -> Int {
+    let text = try reader.takeText()
+    if let number = Int(decimalDigits: text) { return number }
+    guard text.utf8.first.map(HTTPByte.isDigit) ?? false, let number = Double(text) else {
       throw reader.expected("a number of bytes before this")
     }
-    return number
+    return Int(exactly: number.rounded(rule)) ?? .max
+  }
+}
+
+extension HTTPDate {
+  /// Reads `2030-01-01T00:00:00`, perhaps a fraction, and `Z` or an offset such as `+02:00`, `+0200` or `+02`.
+  fileprivate init?(iso8601 text: String) {
+    let bytes = Array(text.uppercased().utf8)
+    guard let local = HTTPDate(timestamp: Array(bytes.prefix(19)) + Array("Z".utf8)) else { return nil }
+    var zone = bytes.dropFirst(19)
+    if zone.first == UInt8(ascii: "."), zone.dropFirst().first.map(HTTPByte.isDigit) ?? false {
+      zone = zone.dropFirst().drop(while: HTTPByte.isDigit)
+    }
+    guard let offset = Self.offsetSeconds(Array(zone)) else { return nil }
+    self.init(secondsSince1970: local.secondsSince1970 - offset)
+  }
+
+  private static func offsetSeconds(_ zone: [UInt8]) -> Int? {
+    if zone.elementsEqual("Z".utf8) { return 0 }
+    guard let sign = zone.first, "+-".utf8.contains(sign) else { return nil }
+    var digits = Array(zone.dropFirst())
+    if digits.count == 5, digits[2] == HTTPByte.colon { digits.remove(at: 2) }
+    if digits.count == 2 { digits += "00".utf8 }
+    guard digits.count == 4, let number = Int(decimalDigits: String(decoding: digits, as: UTF8.self)),
+      number / 100 < 24, number % 100 < 60
+    else { return nil }
+    return (sign == UInt8(ascii: "-") ? -60 : 60) * (number / 100 * 60 + number % 100)
   }
 }
