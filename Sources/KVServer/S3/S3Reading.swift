@@ -54,6 +54,12 @@ extension S3Gateway {
     _ question: S3AttributesQuestion, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> Response {
     let object = try await self.object(exchange)
+    let conditions = try Preconditions(s3: S3Conditions.ofObject(exchange.head), ignoresUnreadable: true)
+    switch conditions.evaluate(object.stateWithTags, for: .get) {
+    case .proceed: break
+    case .notModified: return .notModified(object)
+    case .failed: throw ExchangeError(S3Error(.preconditionFailed))
+    }
     let known = S3Object(object)
     let document = question.document(
       tag: known.tag, byteCount: object.byteCount, checksum: known.checksum, partCount: known.properties.partCount,
