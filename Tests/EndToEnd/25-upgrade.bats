@@ -1,7 +1,7 @@
 # Clusters of earlier builds are upgraded host by host, while clients write, read, delete and list through all hosts.
 #
-# KVNODE_739DDD1 and KVNODE_CEF3BCE name the earlier builds of kvnode, as scripts/build-commit makes them. With KVNODE_LONG set
-# those that are not named are built here, which takes minutes.
+# KVNODE_739DDD1, KVNODE_CEF3BCE and KVNODE_E1AF79B name the earlier builds of kvnode, as scripts/build-commit makes them. With
+# KVNODE_LONG set those that are not named are built here, which takes minutes.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
@@ -14,7 +14,7 @@ LARGE_BYTES=$((64 << 20))
 setup_file() {
   export BATS_TEST_TIMEOUT=1800
   local commit
-  for commit in 739ddd1 cef3bce; do
+  for commit in 739ddd1 cef3bce e1af79b; do
     if [[ ! -v $(setting_of "$commit") && -z $(lack_of "$commit") ]]; then
       "$REPOSITORY/scripts/build-commit" "$commit" "$BATS_FILE_TMPDIR/$commit" 2>"$BATS_FILE_TMPDIR/log" || {
         tail -n 30 "$BATS_FILE_TMPDIR/log" >&2
@@ -190,3 +190,34 @@ upgrades() {
 @test "from cef3bce, with three copies" { upgrades cef3bce 3; }
 
 @test "from cef3bce, with one copy" { upgrades cef3bce 1; }
+
+# replace_node N PROGRAM
+replace_node() {
+  kill_node "$1"
+  KVNODE=$2 start_node "$1"
+  eventually 60 is_settled 0 "${NODES[@]}"
+}
+
+# checksums_beside_e1af79b COPIES: node 1 is upgraded, and then downgraded again.
+checksums_beside_e1af79b() {
+  local node hosts=()
+  if [[ $(lack_of e1af79b) ]]; then skip "$(lack_of e1af79b)"; fi
+  require_free_ports
+  write_configurations
+  be_patient
+  for node in "${NODES[@]}"; do
+    list_copies "$node" "$1" "${NODES[@]}"
+    hosts+=("$(node_address "$node"):$PORT")
+  done
+  KVNODE=$KVNODE_E1AF79B start_cluster
+  eventually 60 is_settled 0 "${NODES[@]}"
+  replace_node 1 "$KVNODE"
+  "$HELPERS/s3_checksums.py" beside_earlier_hosts "${hosts[0]}"
+  "$HELPERS/s3_checksums.py" what_earlier_hosts_have "${hosts[0]}"
+  replace_node 1 "$KVNODE_E1AF79B"
+  "$HELPERS/s3_checksums.py" what_earlier_hosts_have "${hosts[@]}"
+}
+
+@test "S3's newer checksums are checked or refused beside e1af79b, with one copy" { checksums_beside_e1af79b 1; }
+
+@test "S3's newer checksums are checked or refused beside e1af79b, with three copies" { checksums_beside_e1af79b 3; }
