@@ -107,10 +107,15 @@ class Client:
             self.complete(key, name, "POST", path, document.encode(), S3)
 
     def resumable(self, key: str, name: str) -> None:
-        answer = self.ask("PUT", key, bytes_of(name), {"Upload-Complete": "?0"})
-        if answer.status == 201:
-            fields = {"Upload-Offset": str(VALUE_BYTES), "Upload-Complete": "?1"}
-            self.complete(key, name, "PATCH", key + answer.fields["Location"], b"", fields)
+        answer = self.ask("PUT", key, bytes_of(name), {"Upload-Complete": "?0", "Upload-Length": str(VALUE_BYTES)})
+        if answer.status != 201:
+            return
+        path, offset = key + answer.fields["Location"], self.random.choice([None, 0, VALUE_BYTES])
+        if offset is None:
+            self.complete(key, name, "HEAD", path, b"", {"Upload-Draft-Interop-Version": "6"})
+        else:
+            fields = {"Upload-Offset": str(offset), "Upload-Complete": "?1"}
+            self.complete(key, name, "PATCH", path, bytes_of(name)[offset:], fields)
 
     def complete(self, key: str, name: str, method: str, path: str, body: bytes, fields: dict[str, str]) -> None:
         """Repeats the request as libraries do, and now and then although it has succeeded."""
