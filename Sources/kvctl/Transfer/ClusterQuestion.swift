@@ -66,15 +66,20 @@ struct ClusterQuestion: Sendable {
   private static func merged(
     _ asked: [ClusterReport.Entry], _ others: [ClusterAnswer.Host], _ layout: LayoutReport?
   ) -> [ClusterReport.Entry] {
+    // No `??` with an address: Swift 6.3 misaligns the copy of its UInt128 in debug builds, which then crash.
     let peers = others.map { host in
-      let known = layout?.address(of: host.name).flatMap { try? PeerAddress(parsing: $0) }
-      return Peer(name: host.name, address: known ?? PeerAddress(host: .name(host.name)))
+      if let text = layout?.address(of: host.name), let known = try? PeerAddress(parsing: text) {
+        return Peer(name: host.name, address: known)
+      }
+      return Peer(name: host.name, address: PeerAddress(host: .name(host.name)))
     }
     let named = asked.map { entry in
       let address = entry.endpoint.address
-      let peer = peers.first { $0.address == address } ?? peers.first { address.host == .name($0.name) }
-      guard entry.status == nil, let peer else { return entry }
-      return ClusterReport.Entry(endpoint: Endpoint(Peer(name: peer.name, address: address)), answer: entry.answer)
+      let index =
+        peers.map(\.address).firstIndex(of: address) ?? peers.map { .name($0.name) }.firstIndex(of: address.host)
+      guard entry.status == nil, let index else { return entry }
+      return ClusterReport.Entry(
+        endpoint: Endpoint(Peer(name: peers[index].name, address: address)), answer: entry.answer)
     }
     let askedNames = Set(named.map(\.name))
     let askedAddresses = Set(asked.map(\.endpoint.address))
