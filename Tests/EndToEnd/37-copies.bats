@@ -195,6 +195,10 @@ trusts() { ! grep -F "node$2 (" "$CLUSTER/node$1.log" | grep ' react' | tail -n 
     assert_equal 503 "$(status "$node" GET)"
     assert_matches '^ERROR: PUT .*(nothing was done|cannot be reached)' "$(put "$node" "$key" new)"
   done
+  for method in GET DELETE; do
+    assert_equal 503 "$(status 1 $method)"
+    assert_matches 'are available \(no answer from node2, node3\); nothing was done$' "$(cat answer)"
+  done
   start_node 2
   for node in 1 2 4; do fetch "$node" old; done
 }

@@ -153,6 +153,9 @@ package final class PeerReports: Sendable {
     return state.withLock { $0.heard.values.filter { now.since($0.at) < age }.map(\.hello) }
   }
 
+  /// Whether the host of that name has reported in the last few seconds.
+  package func hasReportedLately(_ name: String) -> Bool { lately().contains { $0.name == name } }
+
   /// Which of these disks no move waits for any more. Those that have said nothing yet are waited for from the start on.
   package func gone(of disks: [DiskID]) -> Set<DiskID> {
     let now = Instant.now

@@ -37,7 +37,11 @@ package struct LayoutOrders: Sendable {
       layouts.heard.withLostVotes { $0.giveUp(Set(disks)) }
     }
     guard await proposer.carryOut(order) else {
-      throw Failure(.unavailable, "LAYOUT: too few of the hosts that have to agree have answered; try again")
+      let silent = layout.members.filter { !order.lost.contains($0.member) }.map(\.name).filter {
+        $0 != layouts.hello.name && !layouts.heard.hasReportedLately($0)
+      }
+      let which = silent.isEmpty ? "" : " (no answer from \(silent.joined(separator: ", ")))"
+      throw Failure(.unavailable, "LAYOUT: too few of the hosts that have to agree have answered\(which); try again")
     }
     return name == .cancel ? "called off" : "given up: \(names.joined(separator: ", "))"
   }

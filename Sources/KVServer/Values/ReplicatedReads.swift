@@ -106,8 +106,17 @@ extension ReplicatedValues {
 
   func unavailable(_ request: ValueRequest) -> Failure {
     Failure(
-      .unavailable, "\(request.subject): too few of the hosts with its copies are available; nothing was done",
+      .unavailable,
+      "\(request.subject): too few of the hosts with its copies are available\(silentOwners(of: request, after: "no answer from ")); nothing was done",
       outcome: WriteOutcome.none)
   }
 
+  /// The words and `node2, node3` in brackets, or nothing if all owners of the key seem to be up. A host that is off has failed a
+  /// request; one that hangs has stopped reporting.
+  func silentOwners(of request: ValueRequest, after words: String = "") -> String {
+    let names = otherOwners(of: request, current.value).map(\.name).filter {
+      relay.peers.metrics.hasFailedToAnswer($0) || !writes.layouts.heard.hasReportedLately($0)
+    }
+    return names.isEmpty ? "" : " (\(words)\(names.sorted().joined(separator: ", ")))"
+  }
 }

@@ -237,7 +237,7 @@ struct ReplicatedValues: Sendable {
   private func unknown(_ request: ValueRequest) -> Failure {
     Failure(
       .unavailable,
-      "\(request.subject): a host with a copy does not answer, so it is not known whether it was done; a GET tells",
+      "\(request.subject): a host with a copy does not answer\(silentOwners(of: request)), so it is not known whether it was done; a GET tells",
       outcome: .unknown)
   }
 }

@@ -110,9 +110,11 @@ struct UploadFanout: Sendable {
       case .source(let error): throw ExchangeError(error, receiving: request.subject)
       case .stopped: throw .refused(failure ?? Failure(.storeFailed, "\(request.subject): the store takes no more"))
       case .tooFew:
+        let taking = receivers.filter { !$0.sink.isLeftOut }.map(\.peer)
+        let missing = owners.filter { !taking.contains($0) }.map(\.name).sorted().joined(separator: ", ")
         throw .refused(
           Failure(
-            .unavailable, "\(request.subject): too few of its owners take the value; nothing was done",
+            .unavailable, "\(request.subject): too few of its owners take the value (not \(missing)); nothing was done",
             outcome: WriteOutcome.none))
       }
     }
