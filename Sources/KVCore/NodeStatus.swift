@@ -4,6 +4,8 @@ import KVHTTP
 package struct NodeStatus: Equatable, Sendable {
   /// The most bytes that such an answer has.
   package static let bytesMax = 16 << 10
+  /// How `attention` introduces lines of the configuration that have no effect.
+  package static let ignoredLinesOpening = "check the configuration: "
 
   package var node: String
   package var version: String

@@ -40,6 +40,11 @@ package struct DataDirectory: ~Copyable, Sendable {
     return layout
   }
 
+  /// When the store got its identifier, in seconds since 1970; nil if that cannot be read.
+  package var createdAtSeconds: Double? {
+    (try? root.status(of: StoreName.identifier)).map { Double($0.modifiedAtNanoseconds / 1_000_000_000) }
+  }
+
   /// Opens a directory below `values/`, or nil if it is not there.
   func directory(at names: ArraySlice<String>) throws(SystemError) -> Directory? {
     guard let first = names.first else { return nil }

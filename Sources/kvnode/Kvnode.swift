@@ -23,16 +23,29 @@ enum Kvnode {
     switch options.action {
     case .showHelp: Process.writeOutput(Options.usage)
     case .showVersion: Process.writeOutput("kvnode \(Version.current)\n")
-    case .checkConfiguration: ConfigurationCheck(load(files)).run(isQuiet: options.isQuiet)
-    case .run: run(load(files), files, stateDirectory: options.stateDirectory)
+    case .checkConfiguration:
+      ConfigurationCheck(load(files, asForReload: true).configuration).run(isQuiet: options.isQuiet)
+    case .run: run(load(files, asForReload: false), files, stateDirectory: options.stateDirectory)
     }
   }
 
-  private static func load(_ files: ConfigurationFiles) -> Configuration {
+  private static func read(_ files: ConfigurationFiles, asForReload: Bool) throws(ConfigurationError)
+    -> HostConfiguration
+  {
+    let read = try HostConfiguration(files, isNode: true) { configuration throws(ConfigurationError) in
+      do throws(TLSError) { _ = try TLSContexts(configuration.tls) } catch {
+        throw ConfigurationError(problems: [ConfigurationProblem(file: nil, line: nil, message: "[TLS]: \(error)")])
+      }
+    }
+    if asForReload { try read.checkForReload() }
+    return read
+  }
+
+  private static func load(_ files: ConfigurationFiles, asForReload: Bool) -> HostConfiguration {
     do throws(ConfigurationError) {
-      let (configuration, warnings) = try files.load(isMember: LayoutFile.allowsAbsence)
-      warn(warnings)
-      return configuration
+      let loaded = try read(files, asForReload: asForReload)
+      warn(loaded.warnings)
+      return loaded
     } catch {
       // A key that was ignored often explains an error.
       warn(error.warnings)
@@ -45,8 +58,9 @@ enum Kvnode {
   }
 
   private static func run(
-    _ configuration: Configuration, _ files: ConfigurationFiles, stateDirectory: String?
+    _ loaded: HostConfiguration, _ files: ConfigurationFiles, stateDirectory: String?
   ) {
+    let configuration = loaded.configuration
     do {
       // Signals are blocked before the first thread starts, so that all threads inherit it.
       let signals = try Signals()
@@ -60,6 +74,7 @@ enum Kvnode {
       let node = try Node(
         configuration, version: Version.current, openFilesMax: openFilesMax, logger: logger,
         droppedLogLines: { log.droppedCount }, stateDirectory: stateDirectory)
+      record(loaded, in: configuration.dataDirectory, logger)
       logger.info(
         "serving",
         metadata: [
@@ -71,7 +86,7 @@ enum Kvnode {
         logger.notice("only this host is served until [Peers], AllowedClients= or Open=yes lets others in")
       }
       start.end()
-      node.run(sockets, signals: signals, reload: { reload(files, logger) })
+      node.run(sockets, signals: signals, reload: { reload(files, dataDirectory: configuration.dataDirectory, logger) })
     } catch let error as SocketsError where error.needsAdministrator {
       end(ExitStatus.configuration, ["\(error)"])
     } catch let error as TLSError {
@@ -83,11 +98,18 @@ enum Kvnode {
     }
   }
 
-  private static func reload(_ files: ConfigurationFiles, _ logger: Logger) -> Reload {
+  private static func record(_ loaded: HostConfiguration, in dataDirectory: String, _ logger: Logger) {
+    do throws(SystemError) { try loaded.record(inDataDirectory: dataDirectory) } catch {
+      logger.warning("the data directory cannot record how the configuration was read: \(error)")
+    }
+  }
+
+  private static func reload(_ files: ConfigurationFiles, dataDirectory: String, _ logger: Logger) -> Reload {
     do throws(ConfigurationError) {
-      let (configuration, warnings) = try files.load(isMember: LayoutFile.allowsAbsence)
-      for warning in warnings { logger.warning("\(warning)") }
-      return .loaded(configuration)
+      let loaded = try read(files, asForReload: true)
+      for warning in loaded.warnings { logger.warning("\(warning)") }
+      record(loaded, in: dataDirectory, logger)
+      return .loaded(loaded.configuration)
     } catch {
       for problem in error.problems {
         logger.error(

@@ -138,7 +138,7 @@ kvnode: $configuration.d/50-bad.conf:3: MinFree=some: expected a percentage such
   configure 1 50-bad '[Node]' MinimumFree=1G MinFree=some
   run --separate-stderr -78 "$KVNODE" --config "$configuration" --check-config
   assert_equal 2 "${#stderr_lines[@]}"
-  assert_matches "^kvnode: warning: $configuration.d/50-bad.conf:2: MinimumFree=1G: unknown key in \\[Node\\]" "${stderr_lines[0]}"
+  assert_matches "^kvnode: warning: $configuration.d/50-bad.conf:2: MinimumFree=…: unknown key in \\[Node\\]" "${stderr_lines[0]}"
   assert_matches "^kvnode: $configuration.d/50-bad.conf:3: MinFree=some: expected" "${stderr_lines[1]}"
 }
 
@@ -155,7 +155,7 @@ kvnode: $configuration.d/50-bad.conf:3: MinFree=some: expected a percentage such
 @test "unknown keys and sections are warned of, and the node starts" {
   configure 1 50-unknown '[Node]' Colour=blue '[Extras]' a=b
   start_node 1
-  eventually 10 log_has 1 "kvnode: warning: $configuration.d/50-unknown.conf:2: Colour=blue: unknown key in [Node], ignored; known are Name,"
+  eventually 10 log_has 1 "kvnode: warning: $configuration.d/50-unknown.conf:2: Colour=…: unknown key in [Node], ignored; known are Name,"
   eventually 10 log_has 1 "kvnode: warning: $configuration.d/50-unknown.conf:3: [Extras]: unknown section, ignored; known are [Node], [Cluster], [Peers], [Limits]"
   run --separate-stderr -0 "$KVNODE" --config "$configuration" --check-config
   assert_equal 2 "${#stderr_lines[@]}"

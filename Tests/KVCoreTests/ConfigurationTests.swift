@@ -86,7 +86,9 @@ struct ConfigurationTests {
     ("[Limits]\nIdleTimeout=24h", changed { $0.limits.idleTimeout = .seconds(86_400) }),
     ("[Limits]\nConnectTimeout=1min \\\n 30s", changed { $0.limits.connectTimeout = .seconds(90) }),
     ("[Limits]\nDrainTimeout=7", changed { $0.limits.drainTimeout = .seconds(7) }),
-    ("[Limits]\n[Node]\nDurability=relaxed\nDurability=full", changed { _ in }),
+    ("[Limits]\n[Node]\nDurability=full\nDurability=full", changed { _ in }),
+    ("[Node]\nListen=80, 81 82", changed { $0.listen = [.port(80), .port(81), .port(82)] }),
+    ("[Limits]\nMoveRate=5MiB/s", changed { $0.moveBytesPerSecondMax = 5 << 20 }),
     ("[Node]\nDurability=relaxed\nDurability=", changed { _ in }),
     ("[Node]\nName=x\nName=", changed { _ in }),
   ])
@@ -120,21 +122,19 @@ struct ConfigurationTests {
   @Test func warnsOfWhatItDoesNotKnow() throws {
     let (configuration, warnings) = try Self.parse(
       [
-        "[Node]\nNmae=a\nname=b\n[Nodes]\nName=c\nrubbish=1\n[Limits]\nNmae=d",
+        "[Node]\nNmae=a\nColour=b\n[Nodes]\nName=c\nrubbish=1\n[Limits]\nNmae=d",
         "[X]\n[Node]\nMaxConnections=1",
       ])
-    #expect(configuration == Configuration(nodeName: "host"))
+    #expect(configuration == Self.changed { $0.ignoredLines = warnings.map { IgnoredLine($0) } })
     let node = "known are Name, Listen, AdminListen, DataDirectory, Durability, AccessLog, MinFree, Compression, Cache"
-    let limits =
-      "known are MaxConnections, MaxValueSize, MoveRate, HeaderTimeout, IdleTimeout, ConnectTimeout, DrainTimeout"
     #expect(
       warnings.map(\.description) == [
-        "main:2: Nmae=a: unknown key in [Node], ignored; \(node)",
-        "main:3: name=b: unknown key in [Node], ignored; \(node)",
-        "main:4: [Nodes]: unknown section, ignored; known are [Node], [Cluster], [Peers], [Limits], [Access], [TLS], [HTTP], [S3]",
-        "main:8: Nmae=d: unknown key in [Limits], ignored; \(limits)",
+        "main:2: Nmae=…: unknown key in [Node], ignored; did you mean Name=?",
+        "main:3: Colour=…: unknown key in [Node], ignored; \(node)",
+        "main:4: [Nodes]: unknown section, ignored; did you mean [Node]?",
+        "main:8: Nmae=…: unknown key in [Limits], ignored; did you mean Name= in [Node]?",
         "1.conf:1: [X]: unknown section, ignored; known are [Node], [Cluster], [Peers], [Limits], [Access], [TLS], [HTTP], [S3]",
-        "1.conf:3: MaxConnections=1: unknown key in [Node], ignored; \(node)",
+        "1.conf:3: MaxConnections=…: unknown key in [Node], ignored; did you mean MaxConnections= in [Limits]?",
       ])
   }
 
@@ -146,7 +146,8 @@ struct ConfigurationTests {
     ),
     ("AdminListen=0", "expected a port such as 7776, or an address and a port such as 127.0.0.1:7776 or [::1]:7776"),
     ("DataDirectory=kv", "expected an absolute path such as /var/lib/kvnode, without . and .."),
-    ("Durability=Full", "expected full or relaxed"),
+    ("Durability=fully", "expected full or relaxed"),
+    ("Durability=\"full\"", "expected full or relaxed; write it without quotes"),
     ("Durability=full # really", "expected full or relaxed; a comment needs a line of its own"),
     ("MinFree=abc", "expected a percentage such as 2% or a size such as 10G"),
   ])
@@ -156,7 +157,7 @@ struct ConfigurationTests {
   }
 
   @Test(arguments: [
-    ("Placement=Ranges", "expected ranges or rendezvous"),
+    ("Placement=range", "expected ranges or rendezvous"),
     ("Replicas=0", "expected a number of copies from 1 to 7"),
     ("Replicas=8", "expected a number of copies from 1 to 7"),
     ("SplitAbove=63M", "expected a size from 64M to 1024T, such as 64G"),
@@ -208,7 +209,7 @@ struct ConfigurationTests {
     ("MoveRate=fast", "expected a size such as 128M: a number of bytes, or a number and one of K, M, G, T"),
     ("HeaderTimeout=0", "expected a time span from 1ms to 24h"),
     ("IdleTimeout=24h 1ms", "expected a time span from 1ms to 24h"),
-    ("ConnectTimeout=3 seconds", "expected a time span such as 10s or 1min 30s, in ms, s, min, h or d"),
+    ("ConnectTimeout=3 moments", "expected a time span such as 10s or 1min 30s, in ms, s, min, h or d"),
     ("DrainTimeout=0s", "expected a time span from 1ms to 24h"),
   ])
   func reportsBadValuesOfLimits(line: String, message: String) {

@@ -4,7 +4,8 @@ import Testing
 
 struct DiskAmountTests {
   @Test(arguments: [
-    ("2%", DiskAmount.share(permyriad: 200)), ("0%", .share(permyriad: 0)), ("0.5%", .share(permyriad: 50)),
+    ("2%", DiskAmount.share(permyriad: 200)), ("2 %", .share(permyriad: 200)), ("0%", .share(permyriad: 0)),
+    ("0.5%", .share(permyriad: 50)),
     ("0.05%", .share(permyriad: 5)), ("99.99%", .share(permyriad: 9999)), ("10G", .bytes(10 << 30)), ("0", .bytes(0)),
   ])
   func readsPercentagesAndSizes(text: String, reserve: DiskAmount) throws {
@@ -16,7 +17,7 @@ struct DiskAmountTests {
     ("%", "a percentage such as 2% or a size such as 10G"), ("-1%", "a percentage such as 2% or a size such as 10G"),
     (".5%", "a percentage such as 2% or a size such as 10G"), ("1.%", "a percentage such as 2% or a size such as 10G"),
     ("1.005%", "a percentage such as 2% or a size such as 10G"),
-    ("2 %", "a percentage such as 2% or a size such as 10G"),
+    ("2,5%", "a percentage such as 2% or a size such as 10G"),
     ("99999999999999999999%", "a percentage such as 2% or a size such as 10G"),
     ("100%", "a percentage below 100%"), ("100.5%", "a percentage below 100%"),
     ("10X", "a size such as 128M: a number of bytes, or a number and one of K, M, G, T"),

@@ -29,6 +29,7 @@ struct SettingsFileTests {
       ("k=v # not a comment", [assignment("k", "v # not a comment", line: 1)]),
       ("k=\"v\"", [assignment("k", "\"v\"", line: 1)]),
       ("[Node]\r\nk=v\r\n", [.section("Node", line: 1), assignment("k", "v", line: 2)]),
+      ("[Node]\rk=v\r", [.section("Node", line: 1), assignment("k", "v", line: 2)]),
       ("\u{feff}[Node]\n", [.section("Node", line: 1)]),
       ("k=ü\u{301}", [assignment("k", "ü\u{301}", line: 1)]),
     ] as [(String, [SettingsFile.Item])])
@@ -69,7 +70,7 @@ struct SettingsFileTests {
           malformed("a control character (hexadecimal 1B): expected text", line: 1), assignment("k", "v", line: 2),
         ]
       ),
-      ("k=a\rb", [malformed("a control character (hexadecimal D): expected text", line: 1)]),
+      ("k=a\rb\n", [malformed("a control character (hexadecimal D): expected text", line: 1)]),
       ("k=\u{85}", [malformed("a control character (hexadecimal 85): expected text", line: 1)]),
     ] as [(String, [SettingsFile.Item])])
   func reportsMalformedLines(text: String, items: [SettingsFile.Item]) {
@@ -87,6 +88,18 @@ struct SettingsFileTests {
       ])
   }
 
+  @Test func takesCommentsInLatin1() {
+    let file = SettingsFile(name: "f", contents: Array("# Gr".utf8) + [0xf6, 0xdf] + Array("e\na=1".utf8))
+    #expect(file.items == [Self.assignment("a", "1", line: 2)])
+  }
+
+  @Test(
+    arguments: [[0xff, 0xfe, 0x61, 0], [0xfe, 0xff, 0, 0x61], [0x61, 0, 0x3d, 0], [0, 0x61, 0, 0x3d]] as [[UInt8]])
+  func namesUTF16(contents: [UInt8]) {
+    let message = "the file is in UTF-16; save it as UTF-8"
+    #expect(SettingsFile(name: "f", contents: contents).items == [Self.malformed(message, line: nil)])
+  }
+
   @Test func takesFilesUpToOneMebibyte() {
     let longest = Array("k=".utf8) + Array(repeating: UInt8(ascii: "v"), count: (1 << 20) - 2)
     #expect(
@@ -95,7 +108,7 @@ struct SettingsFileTests {
       ])
     #expect(
       SettingsFile(name: "f", contents: longest + [UInt8(ascii: "v")]).items == [
-        Self.malformed("1048577 bytes long: expected at most 1048576 bytes", line: nil)
+        Self.malformed("the file is too large: expected at most 1 MiB", line: nil)
       ])
   }
 }

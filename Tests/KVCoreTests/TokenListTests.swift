@@ -154,7 +154,10 @@ struct ClusterSecretTests {
 
   @Test(arguments: [
     (key, 1, false), ("\(key)\n", 1, false), ("# old and new\n\(key)\n\n\(key)2\n", 2, false),
-    ("\(key)\nunsigned\n", 1, true), ("unsigned\n\(key)", 1, true),
+    ("\(key)\nunsigned\n", 1, true), ("unsigned\n\(key)", 1, true), ("\(key)\r\nunsigned\r\n", 1, true),
+    ("\u{feff}\(key)", 1, false), (" \(key) \t\n  \n", 1, false), ("# new\r\(key)\r", 1, false),
+    // Earlier releases took all of the first line for a comment, and must sign with the same key.
+    ("# old\r\(key)0\n\(key)\n", 1, false),
   ])
   func isReadFromLines(text: String, keyCount: Int, acceptsUnsigned: Bool) throws {
     let secret = try Self.secret(text)
@@ -164,7 +167,7 @@ struct ClusterSecretTests {
   }
 
   @Test(arguments: [
-    "", "\n", "unsigned", "short", "\(key) ", "a \(key)", "\(key)\r\n", "\(key)é",
+    "", "\n", "unsigned", "short", "a \(key)", "\(key)é",
     String(repeating: "k", count: 1025), Array(repeating: key, count: 5).joined(separator: "\n"),
   ])
   func whatIsNoSecretIsRefusedWithoutBeingRepeated(text: String) {

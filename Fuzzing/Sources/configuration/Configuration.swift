@@ -24,7 +24,9 @@ private func parse(
   do throws(ConfigurationError) {
     let (configuration, warnings) = try Configuration.parse(files: files, hostName: "node1", isNode: isNode)
     warnings.forEach(checkTold)
-    return .success(configuration)
+    var settings = configuration
+    settings.ignoredLines = []
+    return .success(settings)
   } catch {
     return .failure(error)
   }

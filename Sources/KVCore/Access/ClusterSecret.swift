@@ -21,7 +21,7 @@ package struct ClusterSecret: Sendable, Equatable {
   package init(parsing contents: [UInt8], named name: String) throws(ConfigurationError) {
     var keys: [[UInt8]] = []
     var acceptsUnsigned = false
-    for (index, line) in contents.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).enumerated() {
+    for (index, line) in TextFile.lines(of: contents).map(TextFile.trimmed).enumerated() {
       if line.isEmpty || line.first == UInt8(ascii: "#") { continue }
       if line.elementsEqual(Self.unsigned.utf8) {
         acceptsUnsigned = true
@@ -29,6 +29,7 @@ package struct ClusterSecret: Sendable, Equatable {
       }
       guard line.allSatisfy({ (0x21...0x7E).contains($0) }), (Self.keyBytesMin...Self.keyBytesMax).contains(line.count)
       else {
+        if let problem = TextFile.encodingProblem(of: contents) { throw Self.problem(name, nil, problem) }
         throw Self.problem(
           name, index + 1,
           "expected a key of \(Self.keyBytesMin) to \(Self.keyBytesMax) letters, digits and signs, or \(Self.unsigned)")

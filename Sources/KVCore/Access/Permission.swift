@@ -80,9 +80,9 @@ package struct Grant: Sendable, Equatable {
     let colon = word.firstIndex(of: ":")
     var permissions: Set<Permission> = []
     for name in word[..<(colon ?? word.endIndex)].split(separator: ",", omittingEmptySubsequences: false) {
-      if name == "all" {
+      if name.lowercased() == "all" {
         permissions.formUnion(Permission.allCases.filter { colon == nil || $0.isAboutKeys })
-      } else if let permission = Permission(rawValue: String(name)) {
+      } else if let permission = Permission(rawValue: name.lowercased()) {
         permissions.insert(permission)
       } else {
         throw Grants.expected
@@ -131,7 +131,7 @@ package struct Grants: Sendable, Equatable, CustomStringConvertible {
   /// Reads words such as `read,write:backup/`, separated by blanks; `none` stands alone.
   package init(parsing text: String) throws(SettingError) {
     let words = text.split { $0 == " " || $0 == "\t" }
-    if words == ["none"] {
+    if words.map({ $0.lowercased() }) == ["none"] {
       grants = []
       return
     }

@@ -127,6 +127,7 @@ package struct TokenList: Sendable, Equatable {
     for item in SettingsFile(name: name, contents: contents).items {
       // No message repeats what stands there: it may be a token that was put in the wrong place.
       switch item {
+      case .malformed(let problem) where problem.line == nil: problems.append(problem)
       case .malformed(let problem): problems.append(Self.problem(name, problem.line, "expected \(Self.form)"))
       case .section(_, let line):
         problems.append(Self.problem(name, line, "a section: expected \(Self.form), for there are none here"))

@@ -43,6 +43,8 @@ package struct Configuration: Sendable, Equatable {
   /// How many bytes a second may come here from other nodes because a list changes; `nil` for no limit. It is no limit of
   /// a connection, each of which holds those.
   package var moveBytesPerSecondMax: Int? = 100 << 20
+  /// The lines of the files that have no effect.
+  package var ignoredLines: [IgnoredLine] = []
 
   /// Whether other hosts are refused, because nothing says which of them may come: a node fresh from its package is on a
   /// network that its administrator has not thought about yet.
@@ -65,19 +67,28 @@ package struct Configuration: Sendable, Equatable {
   ///   - files: Names, for messages, and contents; the main file first, then the drop-ins in the order of their names.
   ///   - hostName: The node's name where the files give none.
   ///   - isNode: False for a reader that is no node of the cluster: its name need not be among the peers.
+  ///   - caseSensitive: The sections in which names count only in their documented case, as in earlier releases.
   ///   - isMember: Whether the node of a data directory uses what others have decided with it: then the list may have
   ///     been made to let it go.
-  /// - Returns: The configuration, and a warning for each key and section that is not known.
+  /// - Returns: The configuration, and a warning for each line that is ignored or suspect.
   /// - Throws: Every error in the files, each with what was expected.
   package static func parse(
     files: [(name: String, contents: [UInt8])], hostName: String, isNode: Bool = true,
-    isMember: (_ name: String, _ dataDirectory: String) -> Bool = { _, _ in false }
+    caseSensitive: Set<String> = [], isMember: (_ name: String, _ dataDirectory: String) -> Bool = { _, _ in false }
   ) throws(ConfigurationError) -> (configuration: Configuration, warnings: [ConfigurationProblem]) {
-    var reader = ConfigurationReader(hostName: hostName, mainFile: files.first?.name, isNode: isNode)
-    for (name, contents) in files {
-      reader.read(SettingsFile(name: name, contents: contents))
-    }
+    var reader = ConfigurationReader(files, hostName: hostName, isNode: isNode, caseSensitive: caseSensitive)
     return try reader.finish(isMember: isMember)
+  }
+
+  /// What earlier releases, which knew each name in one case only, made of the files; and the sections in which they ignored
+  /// lines for that reason. Nothing is checked.
+  package static func caseSensitiveReading(
+    of files: [(name: String, contents: [UInt8])], hostName: String
+  ) -> (nodeName: String, dataDirectory: String, sections: [String]) {
+    let reader = ConfigurationReader(
+      files, hostName: hostName, isNode: false, caseSensitive: Set(SettingNames.sections))
+    let sections = SettingNames.sections.filter(reader.sectionsInOtherCase.contains)
+    return (reader.configuration.nodeName, reader.configuration.dataDirectory, sections)
   }
 }
 
@@ -168,7 +179,7 @@ package struct Limits: Sendable, Equatable {
 
   /// Reads a rate in bytes a second; 0 stands for no limit.
   static func parseMoveRate(_ text: String) throws(SettingError) -> Int? {
-    let bytes = try ByteSize(parsing: text).bytes
+    let bytes = try ByteSize(parsingRate: text).bytes
     guard bytes == 0 || bytes >= moveBytesPerSecondMin else {
       throw SettingError(expected: "a rate of at least \(moveBytesPerSecondMin) bytes a second, or 0 for no limit")
     }
@@ -274,7 +285,7 @@ package struct HTTPSettings: Sendable, Equatable {
   }
 
   private static func words(_ text: String, where isOne: (String) -> Bool) -> [String]? {
-    let words = text.lowercased().split { $0 == " " || $0 == "\t" || $0 == "," }.map(String.init)
+    let words = WordList.words(of: text.lowercased()).map(String.init)
     return words.allSatisfy(isOne) ? words : nil
   }
 }

@@ -1,22 +1,17 @@
 /// Applies the assignments of all files, in order, to the defaults.
 struct ConfigurationReader {
-  private typealias Assignment = SettingsFile.Assignment
+  typealias Assignment = SettingsFile.Assignment
 
   /// The keys of a section with fixed keys, and what reads each.
-  private typealias Keys = [(name: String, read: @Sendable (inout ConfigurationReader, Assignment) -> Void)]
+  typealias Keys = [(name: String, read: @Sendable (inout ConfigurationReader, Assignment) -> Void)]
 
-  private enum Section {
-    case keys(String, Keys)
-    case peers
-    /// Warned of at its header, and skipped.
-    case unknown
-  }
-
-  private let hostName: String
+  private let caseSensitive: Set<String>
   private let mainFile: String?
   private let isNode: Bool
   private let defaults: Configuration
-  private var configuration: Configuration
+  private(set) var configuration: Configuration
+  /// The sections in which `caseSensitive` has made lines be ignored.
+  private(set) var sectionsInOtherCase: Set<String> = []
   private var peerList = PeerListReader()
   /// What `Listen=` was set to; `nil` while it has its default.
   private var listen: [(address: ListenAddress, assignment: Assignment)]?
@@ -27,70 +22,84 @@ struct ConfigurationReader {
   private var errors = ConfigurationProblemList()
   private var warnings = ConfigurationProblemList()
 
-  init(hostName: String, mainFile: String?, isNode: Bool = true) {
-    self.hostName = hostName
-    self.mainFile = mainFile
-    self.isNode = isNode
+  init(_ files: [(name: String, contents: [UInt8])], hostName: String, isNode: Bool, caseSensitive: Set<String>) {
+    (mainFile, self.isNode, self.caseSensitive) = (files.first?.name, isNode, caseSensitive)
     defaults = Configuration(nodeName: hostName)
     configuration = defaults
+    for (name, contents) in files { read(SettingsFile(name: name, contents: contents)) }
   }
 
-  /// Applies one file.
-  mutating func read(_ file: SettingsFile) {
-    var section: Section?
-    for item in file.items {
+  private mutating func read(_ file: SettingsFile) {
+    var hasHeader = false
+    // Nil below a header that is ignored.
+    var section: String?
+    for (index, item) in file.items.enumerated() {
       switch item {
       case .section(let name, let line):
-        section = enter(name, file: file.name, line: line)
+        hasHeader = true
+        section = enter(name, before: file.items[(index + 1)...], file: file.name, line: line)
+      case .assignment(let assignment) where !hasHeader:
+        errors.append(ConfigurationProblem(assignment, "expected a section such as [Node] before it"))
       case .assignment(let assignment):
-        read(assignment, in: section)
+        if let section { read(assignment, in: section) }
       case .malformed(let problem):
         errors.append(problem)
       }
     }
   }
 
-  private mutating func enter(_ name: String, file: String, line: Int) -> Section {
-    switch name {
-    case "Node": return .keys(name, Self.nodeKeys)
-    case "Cluster": return .keys(name, Self.clusterKeys)
-    case "Limits": return .keys(name, Self.limitKeys)
-    case "Access": return .keys(name, Self.accessKeys)
-    case "TLS": return .keys(name, Self.tlsKeys)
-    case "HTTP": return .keys(name, Self.httpKeys)
-    case "S3": return .keys(name, Self.s3Keys)
-    case "Peers": return .peers
-    default:
-      let header = "[\(ConfigurationProblem.shortened(name))]"
-      let message =
-        "\(header): unknown section, ignored; known are [Node], [Cluster], [Peers], [Limits], [Access], [TLS], [HTTP], [S3]"
-      warnings.append(ConfigurationProblem(file: file, line: line, message: message))
-      return .unknown
+  /// The documented name of the section that a header begins; nil if it is ignored.
+  private mutating func enter(
+    _ written: String, before rest: ArraySlice<SettingsFile.Item>, file: String, line: Int
+  ) -> String? {
+    let word = String(decoding: TextFile.trimmed(Array(written.utf8)[...]), as: UTF8.self)
+    guard let name = SettingNames.sections.first(where: { SettingNames.match(word, $0) }) else {
+      let body = rest.prefix(ConfigurationProblemList.countMax).prefix { if case .section = $0 { false } else { true } }
+      let keys = body.compactMap { if case .assignment(let assignment) = $0 { assignment.key } else { nil } }
+      ignore(IgnoredLine(unknownSection: written, keys: keys, file: file, line: line))
+      return nil
     }
+    guard written != name, caseSensitive.contains(name) else { return name }
+    sectionsInOtherCase.insert(name)
+    let message = "[\(ConfigurationProblem.shortened(written))]: \(Self.stillIgnored) [\(name)]"
+    let problem = ConfigurationProblem(file: file, line: line, message: message)
+    ignore(IgnoredLine(problem, isAboutSecurity: SettingNames.isAboutSecurity(section: name)))
+    return nil
   }
 
-  private mutating func read(_ assignment: Assignment, in section: Section?) {
-    switch section {
-    case nil:
-      errors.append(ConfigurationProblem(assignment, "expected a section such as [Node] before it"))
-    case .unknown:
-      break
-    case .peers:
-      do throws(SettingError) {
-        try peerList.read(assignment)
-      } catch {
-        refuse(assignment, error)
-      }
-    case .keys(let name, let keys):
-      guard let key = keys.first(where: { $0.name == assignment.key }) else {
-        let known = keys.map(\.name).joined(separator: ", ")
-        warnings.append(ConfigurationProblem(assignment, "unknown key in [\(name)], ignored; known are \(known)"))
-        return
-      }
-      deciding[key.name] = assignment.value.isEmpty ? nil : assignment
-      key.read(&self, assignment)
+  private static let stillIgnored = "still ignored, as before the upgrade; correct the error and write"
+
+  private mutating func read(_ written: Assignment, in section: String) {
+    guard let keys = Self.keys[section] else {
+      do throws(SettingError) { try peerList.read(written) } catch { refuse(written, error) }
+      return
     }
+    guard let key = keys.first(where: { SettingNames.match(written.key, $0.name) }) else {
+      return ignore(IgnoredLine(unknownKey: written, in: section))
+    }
+    if written.key != key.name, caseSensitive.contains(section) {
+      sectionsInOtherCase.insert(section)
+      let isAboutSecurity = SettingNames.Setting(section: section, key: key.name).isAboutSecurity
+      return ignore(IgnoredLine(written, "\(Self.stillIgnored) \(key.name)=", isAboutSecurity: isAboutSecurity))
+    }
+    let assignment = Assignment(file: written.file, line: written.line, key: key.name, value: written.value)
+    key.read(&self, assignment)
+    deciding[key.name] = assignment.value.isEmpty ? nil : assignment
   }
+
+  /// Past the limit of the list only a first line about security is kept: it decides whether a reload is refused.
+  private mutating func ignore(_ line: IgnoredLine) {
+    warnings.append(line.problem)
+    let isFirstAboutSecurity = line.isAboutSecurity && !configuration.ignoredLines.contains(where: \.isAboutSecurity)
+    guard configuration.ignoredLines.count < ConfigurationProblemList.countMax || isFirstAboutSecurity else { return }
+    configuration.ignoredLines.append(line)
+  }
+
+  /// The keys of each section but `[Peers]`, whose keys are the names of hosts.
+  static let keys: [String: Keys] = [
+    "Node": nodeKeys, "Cluster": clusterKeys, "Limits": limitKeys, "Access": accessKeys, "TLS": tlsKeys,
+    "HTTP": httpKeys, "S3": s3Keys,
+  ]
 
   private static let nodeKeys: Keys = [
     ("Name", { $0.set(\.nodeName, $1, NodeName.parse) }),
@@ -171,6 +180,12 @@ struct ConfigurationReader {
     _ field: WritableKeyPath<Configuration, Value>, _ assignment: Assignment,
     _ parse: (String) throws(SettingError) -> Value
   ) {
+    // A later file overrides on purpose. Within one file, both values were probably meant to count.
+    if let earlier = deciding[assignment.key], earlier.file == assignment.file, !assignment.value.isEmpty,
+      earlier.value != assignment.value
+    {
+      ignore(IgnoredLine(earlier, "ignored, because line \(assignment.line) sets it again; only the last one counts"))
+    }
     do throws(SettingError) {
       configuration[keyPath: field] =
         assignment.value.isEmpty ? defaults[keyPath: field] : try parse(assignment.value)
@@ -186,21 +201,28 @@ struct ConfigurationReader {
       listen = []
       return
     }
+    let words = WordList.words(of: assignment.value).map(String.init)
     do throws(SettingError) {
-      let address = try ListenAddress(parsing: assignment.value)
-      if let other = listen?.first(where: { $0.address.overlaps(address) }) {
-        let place = "\(other.assignment.file):\(other.assignment.line)"
-        throw SettingError(expected: "an address that is not in use; \(place) listens on \(other.address)")
+      for word in words.isEmpty ? [assignment.value] : words {
+        try addListen(try ListenAddress(parsing: word), assignment)
       }
-      listen = (listen ?? []) + [(address, assignment)]
     } catch {
       refuse(assignment, error)
     }
   }
 
+  private mutating func addListen(_ address: ListenAddress, _ assignment: Assignment) throws(SettingError) {
+    if let other = listen?.first(where: { $0.address.overlaps(address) }) {
+      let place = "\(other.assignment.file):\(other.assignment.line)"
+      throw SettingError(expected: "an address that is not in use; \(place) listens on \(other.address)")
+    }
+    listen = (listen ?? []) + [(address, assignment)]
+  }
+
   private mutating func refuse(_ assignment: Assignment, _ error: SettingError) {
     let hasComment = assignment.value.contains(" #") || assignment.value.contains(" ;")
-    let hint = hasComment ? "; a comment needs a line of its own" : ""
+    let isQuoted = assignment.value.hasPrefix("\"") || assignment.value.hasPrefix("'")
+    let hint = hasComment ? "; a comment needs a line of its own" : isQuoted ? "; write it without quotes" : ""
     errors.append(ConfigurationProblem(assignment, "\(error)\(hint)"))
   }
 
@@ -321,7 +343,7 @@ struct ConfigurationReader {
     for (peer, assignment) in peerList.weighed {
       let what = peer.zone == nil ? "weight=" : peer.weight == 1 ? "zone=" : "weight= and zone="
       let message = "\(what) of \(peer.name) has no effect without Placement=rendezvous in [Cluster]"
-      warnings.append(ConfigurationProblem(assignment, message))
+      ignore(IgnoredLine(ConfigurationProblem(assignment, message)))
     }
   }
 

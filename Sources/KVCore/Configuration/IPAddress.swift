@@ -135,7 +135,7 @@ package struct AddressBlock: Sendable, Hashable, CustomStringConvertible {
   /// Reads a list of blocks separated by blanks.
   static func parseList(_ text: String) throws(SettingError) -> [AddressBlock] {
     var blocks: [AddressBlock] = []
-    for word in text.split(whereSeparator: { $0 == " " || $0 == "\t" || $0 == "," }) {
+    for word in WordList.words(of: text) {
       blocks.append(try AddressBlock(parsing: word))
     }
     return blocks

@@ -90,9 +90,9 @@ private enum PeerLine {
     var weight: Int?
     var zone: String?
     for word in words.dropFirst() {
-      if word.hasPrefix("weight="), weight == nil {
+      if word.lowercased().hasPrefix("weight="), weight == nil {
         weight = try parseWeight(word.dropFirst("weight=".count))
-      } else if word.hasPrefix("zone="), zone == nil {
+      } else if word.lowercased().hasPrefix("zone="), zone == nil {
         zone = try parseZone(String(word.dropFirst("zone=".count)))
       } else {
         throw SettingError(

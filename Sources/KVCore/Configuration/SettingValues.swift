@@ -4,53 +4,61 @@ import KVHTTP
 package protocol WordSetting: RawRepresentable, CaseIterable where RawValue == String {}
 
 extension WordSetting {
-  /// Reads one of the words.
+  /// Reads one of the words, in any case.
   package init(parsing text: String) throws(SettingError) {
-    guard let value = Self(rawValue: text) else {
+    guard let value = Self(rawValue: text.lowercased()) else {
       throw SettingError(expected: Self.allCases.map(\.rawValue).joined(separator: " or "))
     }
     self = value
   }
 }
 
-/// A number of bytes as it is written in the configuration: `4096`, `128M`, `2 T`.
+/// A number of bytes as it is written in the configuration: `4096`, `128M`, `1.5 TiB`.
 ///
-/// The suffixes K, M, G and T are powers of 1024, as in systemd.
+/// The suffixes K, M, G and T are powers of 1024, as in systemd. They may be written in any case, and as `Gi` or `GiB`.
 package struct ByteSize: Sendable, Equatable {
   /// The size in bytes, 0 or more.
   package let bytes: Int
 
-  /// Reads digits with an optional suffix; throws where the text is anything else or the size passes `Int.max`.
+  /// Reads a number with an optional suffix; throws if the text is anything else or the size passes `Int.max`.
   package init(parsing text: String) throws(SettingError) {
-    let digits = text.utf8.prefix(while: \.isASCIIDigit)
-    let suffix = text.utf8[digits.endIndex...].drop(while: { $0 == UInt8(ascii: " ") })
-    guard !digits.isEmpty, let unit = Self.unitBytes(suffix: String(Substring(suffix))) else {
-      throw SettingError(expected: "a size such as 128M: a number of bytes, or a number and one of K, M, G, T")
+    let number = Substring(text.utf8.prefix { $0.isASCIIDigit || $0 == HTTPByte.dot })
+    let suffix = Substring(text.utf8[number.endIndex...].drop { $0 == UInt8(ascii: " ") }).lowercased()
+    let parts = number.split(separator: ".", omittingEmptySubsequences: false)
+    // 1.000 is a thousand in many countries, so there are at most two decimals.
+    let hasDecimals = parts.count == 2 && (1...2).contains(parts[1].count)
+    guard !parts[0].isEmpty, parts.count == 1 || hasDecimals else { throw Self.malformed }
+    if ["kb", "mb", "gb", "tb"].contains(suffix) {
+      let letter = suffix.prefix(1).uppercased()
+      throw SettingError(expected: "\(letter) or \(letter)iB, which count in 1024s; \(letter)B may mean 1000s too")
     }
-    guard let count = Int(decimalDigits: Substring(digits)) else { throw Self.overflow }
-    let (bytes, overflowed) = count.multipliedReportingOverflow(by: unit)
+    guard let unit = Self.unitBytes[suffix], unit > 1 || !hasDecimals else { throw Self.malformed }
+    guard let count = Int(decimalDigits: parts[0]) else { throw Self.overflow }
+    let (whole, overflowed) = count.multipliedReportingOverflow(by: unit)
     guard !overflowed else { throw Self.overflow }
-    self.bytes = bytes
+    let hundredths = hasDecimals ? Int(decimalDigits: (parts[1] + "0").prefix(2)) ?? 0 : 0
+    // Less than one unit more cannot overflow: 2^63 is a multiple of each unit.
+    bytes = whole + unit * hundredths / 100
   }
 
+  /// Reads a number of bytes per second: a size, with or without `/s`.
+  package init(parsingRate text: String) throws(SettingError) {
+    try self.init(parsing: text.hasSuffix("/s") ? String(text.dropLast(2)) : text)
+  }
+
+  private static let malformed = SettingError(
+    expected: "a size such as 128M: a number of bytes, or a number and one of K, M, G, T")
   private static let overflow = SettingError(expected: "a size of at most \(Int.max) bytes")
 
-  private static func unitBytes(suffix: String) -> Int? {
-    switch suffix {
-    case "": 1
-    case "K": 1 << 10
-    case "M": 1 << 20
-    case "G": 1 << 30
-    case "T": 1 << 40
-    default: nil
-    }
+  private static let unitBytes: [String: Int] = ["k", "m", "g", "t"].enumerated().reduce(into: ["": 1, "b": 1]) {
+    for ending in ["", "i", "ib"] { $0[$1.element + ending] = 1024 << (10 * $1.offset) }
   }
 }
 
 /// A span of time as it is written in the configuration: `500ms`, `90`, `1min 30s`.
 ///
-/// The syntax is the part of systemd.time(7) that timeouts need: whole numbers, each with ms, s, sec, min, h or d,
-/// added up; a number alone means seconds.
+/// The syntax is the part of systemd.time(7) that timeouts need: whole numbers, each with a unit from ms to
+/// weeks, added up; a number alone means seconds.
 package struct TimeSpan: Sendable, Equatable {
   /// The sum, a whole number of milliseconds, 0 or more.
   package let duration: Duration
@@ -84,11 +92,12 @@ package struct TimeSpan: Sendable, Equatable {
 
   private static func unitMilliseconds(name: String) -> Int? {
     switch name {
-    case "ms": 1
-    case "", "s", "sec": 1000
-    case "min": 60_000
-    case "h": 3_600_000
-    case "d": 86_400_000
+    case "ms", "msec": 1
+    case "", "s", "sec", "second", "seconds": 1000
+    case "m", "min", "minute", "minutes": 60_000
+    case "h", "hr", "hour", "hours": 3_600_000
+    case "d", "day", "days": 86_400_000
+    case "w", "week", "weeks": 604_800_000
     default: nil
     }
   }
@@ -109,7 +118,8 @@ package enum DiskAmount: Sendable, Equatable {
       self = .bytes(try ByteSize(parsing: text).bytes)
       return
     }
-    let parts = text.dropLast().split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false)
+    let number = text.dropLast(text.hasSuffix(" %") ? 2 : 1)
+    let parts = number.split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false)
     let decimals = parts.count == 2 ? parts[1] : "0"
     guard let whole = Int(decimalDigits: parts[0]), let fraction = Int(decimalDigits: decimals),
       decimals.utf8.count <= 2
@@ -128,6 +138,12 @@ package enum DiskAmount: Sendable, Equatable {
       filesystemBytes / 10_000 * permyriad + filesystemBytes % 10_000 * permyriad / 10_000
     }
   }
+}
+
+/// A list as it is written in the configuration or the environment.
+package enum WordList {
+  /// The words between commas and white space.
+  package static func words(of text: String) -> [Substring] { text.split { $0 == "," || $0.isWhitespace } }
 }
 
 /// A setting that is on or off, as systemd writes it (systemd.syntax(7)).

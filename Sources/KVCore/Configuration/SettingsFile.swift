@@ -1,9 +1,8 @@
 /// One file in the syntax of systemd.syntax(7), read into section headers and assignments.
 ///
-/// Lines end in LF, and a CR before it is dropped; a byte order mark at the start is skipped. Lines whose first
-/// character is `#` or `;` are comments, also between continued lines. A line that ends in a backslash goes on in the
-/// next one, and the backslash becomes a space. Text that is not UTF-8 and control characters are refused. systemd
-/// skips a line that it does not understand; here it is an error.
+/// `TextFile` says what a line is. Lines whose first character is `#` or `;` are comments, also between continued lines. A
+/// line that ends in a backslash goes on in the next one, and the backslash becomes a space. Control characters are refused,
+/// and outside of comments so is text that is not UTF-8. systemd skips a line that it does not understand; here it is an error.
 struct SettingsFile {
   /// `Key=value` with the white space around both removed.
   struct Assignment: Sendable, Equatable {
@@ -32,19 +31,20 @@ struct SettingsFile {
   init(name: String, contents: [UInt8]) {
     self.name = name
     guard contents.count <= Self.bytesMax else {
-      appendMalformed(line: nil, "\(contents.count) bytes long: expected at most \(Self.bytesMax) bytes")
+      appendMalformed(line: nil, "the file is too large: expected at most \(Self.bytesMax >> 20) MiB")
       return
     }
-    let byteOrderMark: [UInt8] = [0xef, 0xbb, 0xbf]
-    let text = contents.starts(with: byteOrderMark) ? contents.dropFirst(byteOrderMark.count) : contents[...]
-    readLines(text.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false))
+    if let problem = TextFile.encodingProblem(of: contents) {
+      appendMalformed(line: nil, problem)
+      return
+    }
+    readLines(TextFile.lines(of: contents))
   }
 
   private mutating func readLines(_ lines: [ArraySlice<UInt8>]) {
     var continued: (bytes: [UInt8], firstLine: Int)?
-    for (index, lineBytes) in lines.enumerated() {
+    for (index, bytes) in lines.enumerated() {
       let line = index + 1
-      let bytes = lineBytes.last == UInt8(ascii: "\r") ? lineBytes.dropLast() : lineBytes
       guard isReadable(bytes, line: line), !Self.isComment(bytes) else { continue }
       var (joined, firstLine) = continued ?? ([], line)
       // Given up first, so that appending does not copy what was joined so far.
@@ -62,7 +62,7 @@ struct SettingsFile {
 
   /// Whether the line is text; where it is not, says so.
   private mutating func isReadable(_ bytes: ArraySlice<UInt8>, line: Int) -> Bool {
-    guard let text = String(validating: bytes, as: UTF8.self) else {
+    guard let text = Self.isComment(bytes) ? Self.text(bytes) : String(validating: bytes, as: UTF8.self) else {
       appendMalformed(line: line, "bytes that are not text: expected UTF-8")
       return false
     }
@@ -77,7 +77,7 @@ struct SettingsFile {
   }
 
   private static func isComment(_ bytes: ArraySlice<UInt8>) -> Bool {
-    let first = bytes.first { !isSpace($0) }
+    let first = TextFile.trimmed(bytes).first
     return first == UInt8(ascii: "#") || first == UInt8(ascii: ";")
   }
 
@@ -89,7 +89,7 @@ struct SettingsFile {
 
   /// Reads a line with its continuations.
   private mutating func readWhole(_ bytes: ArraySlice<UInt8>, line: Int) {
-    let bytes = Self.trimmed(bytes)
+    let bytes = TextFile.trimmed(bytes)
     guard let first = bytes.first else { return }
     let text = ConfigurationProblem.shortened(Self.text(bytes))
     if first == UInt8(ascii: "[") {
@@ -102,22 +102,13 @@ struct SettingsFile {
     guard let equals = bytes.firstIndex(of: UInt8(ascii: "=")), equals > bytes.startIndex else {
       return appendMalformed(line: line, "\(text): expected Key=value, [Section] or a comment")
     }
-    let key = Self.text(Self.trimmed(bytes[..<equals]))
-    let value = Self.text(Self.trimmed(bytes[equals...].dropFirst()))
+    let key = Self.text(TextFile.trimmed(bytes[..<equals]))
+    let value = Self.text(TextFile.trimmed(bytes[equals...].dropFirst()))
     items.append(.assignment(Assignment(file: name, line: line, key: key, value: value)))
   }
 
   private mutating func appendMalformed(line: Int?, _ message: String) {
     items.append(.malformed(ConfigurationProblem(file: name, line: line, message: message)))
-  }
-
-  private static func trimmed(_ bytes: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
-    guard let last = bytes.lastIndex(where: { !isSpace($0) }) else { return [] }
-    return bytes[...last].drop(while: isSpace)
-  }
-
-  private static func isSpace(_ byte: UInt8) -> Bool {
-    byte == UInt8(ascii: " ") || byte == UInt8(ascii: "\t")
   }
 
   private static func text(_ bytes: ArraySlice<UInt8>) -> String {

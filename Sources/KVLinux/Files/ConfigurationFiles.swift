@@ -19,20 +19,37 @@ package struct ConfigurationFiles: Sendable {
 
   /// The checked configuration and what is odd about it.
   ///
-  /// `isNode` is false for a reader that is no node of the cluster itself: it need not be one of the peers. `isMember` is
-  /// as `Configuration` has it.
+  /// `isNode` is false for a reader that is no node of the cluster itself: it need not be one of the peers. The others are
+  /// as `Configuration` has them.
   package func load(
-    isNode: Bool = true, isMember: (_ name: String, _ dataDirectory: String) -> Bool = { _, _ in false }
+    isNode: Bool = true, caseSensitive: Set<String> = [],
+    isMember: (_ name: String, _ dataDirectory: String) -> Bool = { _, _ in false }
   ) throws(ConfigurationError) -> (configuration: Configuration, warnings: [ConfigurationProblem]) {
-    var files: [(name: String, contents: [UInt8])] = []
-    if let main = try contents(of: path, isRequired: isRequired) { files.append((path, main)) }
-    for name in try dropIns() {
-      if let dropIn = try contents(of: name, isRequired: true) { files.append((name, dropIn)) }
-    }
     var (configuration, warnings) = try Configuration.parse(
-      files: files, hostName: Process.hostName, isNode: isNode, isMember: isMember)
+      files: try read(), hostName: Process.hostName, isNode: isNode, caseSensitive: caseSensitive, isMember: isMember)
+    for name in try dropInDirectory() where Self.isMisnamed(name) {
+      let problem = ConfigurationProblem(
+        file: name, line: nil, message: "ignored, because its name does not end in .conf")
+      configuration.ignoredLines.append(IgnoredLine(problem))
+      warnings.append(problem)
+    }
     if isNode { try Self.readBesides(&configuration, &warnings) }
     return (configuration, warnings)
+  }
+
+  /// The names and contents of the files, in the order in which they apply.
+  package func read() throws(ConfigurationError) -> [(name: String, contents: [UInt8])] {
+    var files: [(name: String, contents: [UInt8])] = []
+    if let main = try contents(of: path, isRequired: isRequired) { files.append((path, main)) }
+    for name in try dropInDirectory() where name.hasSuffix(".conf") {
+      if let dropIn = try contents(of: name, isRequired: true) { files.append((name, dropIn)) }
+    }
+    return files
+  }
+
+  /// Whether a file is probably meant as a drop-in, unlike a backup or one that was renamed to switch it off.
+  private static func isMisnamed(_ name: String) -> Bool {
+    !name.hasSuffix(".conf") && [".conf", ".conf.txt"].contains(where: name.lowercased().hasSuffix)
   }
 
   /// Reads the files that the configuration names.
@@ -108,11 +125,11 @@ package struct ConfigurationFiles: Sendable {
     throw ConfigurationError(problems: [ConfigurationProblem(file: path, line: nil, message: message)])
   }
 
-  private func dropIns() throws(ConfigurationError) -> [String] {
+  private func dropInDirectory() throws(ConfigurationError) -> [String] {
     let directoryPath = path + ".d"
     do throws(SystemError) {
       let names = try Directory(path: directoryPath).names()
-      return names.filter { $0.hasSuffix(".conf") && !$0.hasPrefix(".") }.sorted().map { "\(directoryPath)/\($0)" }
+      return names.filter { !$0.hasPrefix(".") }.sorted().map { "\(directoryPath)/\($0)" }
     } catch  where error.isAbsent {
       return []
     } catch {

@@ -37,17 +37,17 @@ final class TLSAuthorities {
     ERR_clear_error()
     guard let store = X509_STORE_new() else { throw .last("X509_STORE_new") }
     (self.file, self.trust, self.store) = (file, trust, store)
-    guard X509_STORE_load_file(store, file) == 1 else { throw .last(file) }
+    guard X509_STORE_load_file(store, file) == 1 else { throw .last(reading: file) }
   }
 
   deinit { X509_STORE_free(store) }
 
   /// Lets those connect who are asked for a certificate and show one from one of these, among others.
   func admit(to context: OpaquePointer) throws(TLSError) {
-    guard SSL_CTX_load_verify_file(context, file) == 1 else { throw .last(file) }
+    guard SSL_CTX_load_verify_file(context, file) == 1 else { throw .last(reading: file) }
     // A client that has several certificates chooses by these names (RFC 8446 section 4.2.4).
     let names = SSL_CTX_get_client_CA_list(context).flatMap(SSL_dup_CA_list) ?? ccrypto_no_names()
-    guard let names, SSL_add_file_cert_subjects_to_stack(names, file) == 1 else { throw .last(file) }
+    guard let names, SSL_add_file_cert_subjects_to_stack(names, file) == 1 else { throw .last(reading: file) }
     SSL_CTX_set_client_CA_list(context, names)
   }
 

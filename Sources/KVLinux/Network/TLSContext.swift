@@ -78,17 +78,23 @@ package final class TLSContext: @unchecked Sendable {
   }
 
   /// For connections that this host makes. The other side's certificate must come from one of the authorities in the file,
-  /// in PEM, or without one from those that the system trusts. It may be shown one too. The kernel may encrypt
+  /// in PEM, or without one from those that the system trusts or that are in `furtherAuthoritiesFile`, if that can be read. It
+  /// may be shown one too. The kernel may encrypt
   /// what is sent only where the process ignores SIGPIPE.
   package init(
-    connectingTo authoritiesFile: String?, minimumVersion: TLSVersion = .tls12, showing certificate: Certificate? = nil,
+    connectingTo authoritiesFile: String?, furtherAuthoritiesFile: String? = nil, minimumVersion: TLSVersion = .tls12,
+    showing certificate: Certificate? = nil,
     usesKernel: Bool = false, now: @escaping Clock = wallClock
   ) throws(TLSError) {
     (self.usesKernel, self.now) = (usesKernel, now)
     context = try Self.make(TLS_client_method(), minimumVersion, usesKernel: usesKernel) { context throws(TLSError) in
       let isLoaded =
         authoritiesFile.map { SSL_CTX_load_verify_file(context, $0) } ?? SSL_CTX_set_default_verify_paths(context)
-      guard isLoaded == 1 else { throw .last(authoritiesFile ?? "the system's authorities") }
+      guard isLoaded == 1 else { throw authoritiesFile.map { .last(reading: $0) } ?? .last("the system's authorities") }
+      if authoritiesFile == nil, let furtherAuthoritiesFile {
+        SSL_CTX_load_verify_file(context, furtherAuthoritiesFile)
+        ERR_clear_error()
+      }
       SSL_CTX_set_verify(context, SSL_VERIFY_PEER, nil)
       if let certificate { try Self.use(certificate, in: context) }
     }
@@ -175,9 +181,11 @@ package final class TLSContext: @unchecked Sendable {
   }
 
   private static func use(_ certificate: Certificate, in context: OpaquePointer) throws(TLSError) {
-    guard SSL_CTX_use_certificate_chain_file(context, certificate.file) == 1 else { throw .last(certificate.file) }
+    guard SSL_CTX_use_certificate_chain_file(context, certificate.file) == 1 else {
+      throw .last(reading: certificate.file)
+    }
     guard SSL_CTX_use_PrivateKey_file(context, certificate.privateKeyFile, SSL_FILETYPE_PEM) == 1 else {
-      throw .last(certificate.privateKeyFile)
+      throw .last(reading: certificate.privateKeyFile)
     }
   }
 
@@ -217,6 +225,8 @@ package struct TLSError: Error, Equatable, Sendable, CustomStringConvertible {
   package let reason: String
   /// Whether all that was sent has come, as far as it did, and only the word that it is all is missing.
   package var isUnannouncedEnd = false
+  /// Whether the other side's certificate is from none of the trusted authorities.
+  package var isOfUnknownAuthority = false
   /// What the system has said, where the connection failed and not its encryption.
   package private(set) var systemError: SystemError?
 
@@ -238,5 +248,23 @@ package struct TLSError: Error, Equatable, Sendable, CustomStringConvertible {
     let systemCode = ccrypto_system_error(code)
     if systemCode != 0 { return TLSError(SystemError(call: subject, code: systemCode)) }
     return TLSError(subject: subject, reason: ERR_reason_error_string(code).map { String(cString: $0) } ?? "no reason")
+  }
+
+  /// The same after a file in PEM could not be loaded. OpenSSL only says that it found nothing, so the file is asked why.
+  static func last(reading path: String) -> TLSError {
+    let error = last(path)
+    guard error.systemError == nil, let contents = try? File(path: path).contents(bytesMax: 1 << 16) else {
+      return error
+    }
+    let hasLineFeed = contents.contains(UInt8(ascii: "\n"))
+    let reason =
+      if let problem = TextFile.encodingProblem(of: contents) { problem } else if contents.isEmpty {
+        "the file is empty; expected PEM"
+      } else if contents.starts(with: [0x30, 0x82]) || contents.starts(with: [0x30, 0x81]) {
+        "the file is in DER or PKCS #12; convert it to PEM"
+      } else if !hasLineFeed, contents.starts(with: "-----BEGIN".utf8) {
+        "the file has no line feeds; save it with LF or CR LF"
+      } else { error.reason }
+    return TLSError(subject: path, reason: reason)
   }
 }

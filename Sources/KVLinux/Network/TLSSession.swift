@@ -90,7 +90,13 @@ package final class TLSSession: @unchecked Sendable {
       let verdict = SSL_get_verify_result(session)
       let error = failed("the TLS handshake")
       guard verdict != X509_V_OK, let reason = X509_verify_cert_error_string(verdict) else { throw error }
-      throw TLSError(subject: "the certificate", reason: String(cString: reason))
+      var refusal = TLSError(subject: "the certificate", reason: String(cString: reason))
+      refusal.isOfUnknownAuthority = [
+        X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT, X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY,
+        X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT, X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN,
+        X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE,
+      ].contains { Int($0) == verdict }
+      throw refusal
     }
   }
 
