@@ -25,6 +25,7 @@ tests:
       - {series: 'process_start_time_seconds{job="kvnode",instance="node1"}', values: '5x60'}
       - {series: 'kvnode_last_check_time_seconds{job="kvnode",instance="node1"}', values: '0x60'}
       - {series: 'kvnode_last_check_exit_status{job="kvnode",instance="node1"}', values: '0x60'}
+      - {series: 'kvnode_store_created_time_seconds{job="kvnode",instance="node1"}', values: '-2000000x60'}
     promql_expr_test:
       - {expr: 'count(ALERTS) or vector(0)', eval_time: 59m, exp_samples: [{labels: '{}', value: 0}]}
   # Everything at once; each alert fires.
@@ -77,3 +78,15 @@ tests:
           - exp_labels: {severity: warning, job: kvnode, instance: node1}
             exp_annotations:
               summary: "node1 waits for somebody to do something about the list of hosts; /healthz says what."
+  # Neither host was ever checked; only the store of node1 is older than two weeks.
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_store_created_time_seconds{job="kvnode",instance="node1"}', values: '-2000000x10'}
+      - {series: 'kvnode_store_created_time_seconds{job="kvnode",instance="node2"}', values: '0x10'}
+    alert_rule_test:
+      - alertname: KvnodeCheckOverdue
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kvnode, instance: node1}
+            exp_annotations:
+              summary: "The values of node1 have not been compared with their checksums for two weeks."

@@ -93,7 +93,8 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }} has not been renewed, and expires in {{ $value | humanizeDuration }}."
       - alert: KvnodeCheckOverdue
-        expr: time() - kvnode_last_check_time_seconds > 15 * 86400
+        # A host that was never checked counts from the creation of its store.
+        expr: time() - (kvnode_last_check_time_seconds or kvnode_store_created_time_seconds) > 15 * 86400
         labels: {severity: warning}
         annotations:
           summary: "The values of {{ $labels.instance }} have not been compared with their checksums for two weeks."

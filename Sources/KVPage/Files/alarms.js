@@ -129,6 +129,8 @@ function troubles(node, copies, availability) {
 /** What a host itself reports: its severity, the text, and what to do. */
 function attention({ attention: detail }) {
   const known = [
+    [/^check the configuration: /, "warning", ["ignores lines of its configuration.", "ignore lines of their configurations."],
+      "Correct the file, then reload: systemctl reload kvnode", "list"],
     [/quarantine|lacks? a part/, "critical", ["has damaged values.", "have damaged values."],
       "Upload the value again, from its source or a backup, and check the disk.", "damage"],
     [/configuration refused/, "warning", ["has an invalid configuration and still uses the one before.", "have invalid configurations and still use the ones before."],

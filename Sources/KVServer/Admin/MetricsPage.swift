@@ -162,6 +162,10 @@ struct MetricsPage: Sendable {
   }
 
   private func writeLastCheck(to text: inout PrometheusText) {
+    if let seconds = lastCheck.storeCreatedAtSeconds {
+      text.single(
+        "kvnode_store_created_time_seconds", .gauge, "When the store was created, in seconds since 1970.", seconds)
+    }
     guard let outcome = lastCheck.outcome else { return }
     text.single(
       "kvnode_last_check_time_seconds", .gauge,

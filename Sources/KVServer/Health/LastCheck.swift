@@ -15,11 +15,18 @@ final class LastCheck: Sendable {
 
   private static let bytesMax = 16
 
+  /// Since when a check could have been made, in seconds since 1970.
+  let storeCreatedAtSeconds: Double?
   private let path: String?
   private let stored = Mutex<Outcome?>(nil)
 
   /// The unit's file below the directory; without one nothing is known.
-  init(stateDirectory: String?) { path = stateDirectory.map { "\($0)/last-check" } }
+  init(stateDirectory: String?, storeCreatedAtSeconds: Double?) {
+    path = stateDirectory.map { "\($0)/last-check" }
+    self.storeCreatedAtSeconds = storeCreatedAtSeconds
+    // Before the first scrape, to which an old store without a check is overdue.
+    look()
+  }
 
   /// What the last look found.
   var outcome: Outcome? { stored.withLock { $0 } }

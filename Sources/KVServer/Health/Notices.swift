@@ -1,5 +1,6 @@
 import KVCluster
 import KVCore
+import KVHTTP
 import KVReplica
 import KVStore
 
@@ -17,9 +18,31 @@ struct Notices: Sendable {
   var refusals: @Sendable () -> [(host: String, reason: String)] = { [] }
   /// How a change of the layout gets on.
   var progress: @Sendable () -> LayoutProgress? = { nil }
+  /// The lines of the configuration in force that have no effect.
+  var ignoredLines: @Sendable () -> [IgnoredLine] = { [] }
+
+  /// The status has limited room; `kvnode --check-config` shows all.
+  private static let ignoredCountMax = 3
+  private static let ignoredCharactersMax = 300
 
   /// A line for each, none where all is well.
-  var lines: [String] {
+  var lines: [String] { troubles + ignored }
+
+  private var ignored: [String] {
+    let all = ignoredLines()
+    // A line about security must be among those shown. The first may be the error that causes the others.
+    let ordered =
+      all.prefix(1) + all.dropFirst().filter(\.isAboutSecurity) + all.dropFirst().filter { !$0.isAboutSecurity }
+    var lines = ordered.prefix(Self.ignoredCountMax).map { line in
+      let text = PrintableText.escape(Array(line.problem.description.utf8))
+      return text.count > Self.ignoredCharactersMax ? text.prefix(Self.ignoredCharactersMax - 1) + "…" : text
+    }
+    if all.count > lines.count { lines.append("kvnode --check-config shows \(all.count - lines.count) more") }
+    if let first = lines.first { lines[0] = NodeStatus.ignoredLinesOpening + first }
+    return lines
+  }
+
+  private var troubles: [String] {
     var lines: [String] = []
     if let refusal = configuration.refusal {
       lines.append("configuration refused at \(refusal.time): \(refusal.reason)")
@@ -43,8 +66,13 @@ struct Notices: Sendable {
     return lines
   }
 
-  /// Whether there are some, and none waits for the operator: a damaged value in quarantine keeps.
-  var areOnlyNotes: Bool { store.quarantinedCount > 0 && lines == [Self.damaged(store.quarantinedCount)] }
+  /// Whether there are some, and none is urgent: a damaged value in quarantine keeps, and so does an ignored line that leaves
+  /// nothing open.
+  var areOnlyNotes: Bool {
+    let (troubles, ignored) = (troubles, ignoredLines())
+    guard !ignored.contains(where: \.isAboutSecurity) else { return false }
+    return troubles.isEmpty ? !ignored.isEmpty : troubles == [Self.damaged(store.quarantinedCount)]
+  }
 
   /// That so many values have been moved away.
   static func damaged(_ count: Int) -> String {

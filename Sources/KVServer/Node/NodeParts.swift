@@ -48,7 +48,7 @@ struct NodeParts: Sendable {
       errands: Errands(on: [executors.network] + executors.connections.executors),
       secret: { current.value.configuration.cluster.secret }, tls: { certificate.peerContext }, dial: dial)
     replica = try Replica(store, current, stranded, joining, peers, metrics, executors, logger)
-    lastCheck = LastCheck(stateDirectory: stateDirectory)
+    lastCheck = LastCheck(stateDirectory: stateDirectory, storeCreatedAtSeconds: store.layout.createdAtSeconds)
     history = History(metrics)
     incomplete = IncompleteValues(logger: logger)
   }
@@ -91,7 +91,8 @@ struct NodeParts: Sendable {
           peers.watch.refusal(by: peer).map { (host: peer.name, reason: $0) }
         }
       },
-      progress: { [layouts = replica.layouts] in layouts.progress })
+      progress: { [layouts = replica.layouts] in layouts.progress },
+      ignoredLines: { [current] in current.value.configuration.ignoredLines })
   }
 
   func makeInfo(_ notices: Notices) -> NodeInfo {

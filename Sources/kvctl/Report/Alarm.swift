@@ -101,6 +101,8 @@ extension ClusterReport {
 
   /// What helps with something that a node wants an administrator to know.
   private static func remedy(for text: String) -> String {
+    // These lines come last, and may quote any word.
+    if text.hasPrefix(NodeStatus.ignoredLinesOpening) { return "Correct the file there, then systemctl reload kvnode" }
     let sameList = "Make [Peers] the same on every host: kvctl layout shows whose list differs."
     let remedies = [
       (" a part (", "Store the values again from their source or a backup: kvctl sync sends just these."),
