@@ -9,6 +9,7 @@ struct Kvctl: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "kvctl",
     abstract: "Store, fetch and manage values in a kvnode cluster.",
+    usage: "kvctl [<options>] <subcommand>",
     discussion: """
       Exit status: 0 success; 1 other failure; 2 no such key; 3 checksum mismatch; 4 a host is unreachable or \
       unavailable; 5 the condition of --if-match or --no-clobber was not met; 64 wrong usage; 78 invalid \
@@ -55,8 +56,11 @@ struct Kvctl: ParsableCommand {
     let status = exitCode(for: error)
     if status.isSuccess, Invocation.asksForText(arguments) {
       let asksForScript = arguments.contains { $0.hasPrefix("--generate-completion-script") }
-      guard asksForScript, let script = CompletionScript.replacing(message(for: error)) else { exit(withError: error) }
-      Process.writeOutput("\(script)\n")
+      let text = message(for: error)
+      guard let changed = asksForScript ? CompletionScript.replacing(text) : HelpText.commandsFirst(text) else {
+        exit(withError: error)
+      }
+      Process.writeOutput("\(changed)\n")
       exit()
     }
     guard status == .validationFailure || status.isSuccess else { exit(withError: error) }

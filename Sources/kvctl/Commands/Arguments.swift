@@ -2,6 +2,8 @@ import ArgumentParser
 import KVCore
 import KVHTTP
 import KVLinux
+import KVStore
+import Synchronization
 
 /// Where the values of this host lie.
 struct DataDirectoryOption: ParsableArguments {
@@ -15,7 +17,7 @@ struct DataDirectoryOption: ParsableArguments {
 struct RateOption: ParsableArguments {
   @Option(
     help: ArgumentHelp("Read at most this many bytes per second, such as 100M.", valueName: "size"),
-    transform: { try ByteSize(parsing: $0) })
+    transform: { try ByteSize(parsingRate: $0) })
   var rate: ByteSize?
 
   func validate() throws {
@@ -43,7 +45,7 @@ struct ConfigurationOption: ParsableArguments {
   /// What a file says, or the standard one. What is odd about it is the node's to tell.
   static func read(_ name: String?) throws(CommandError) -> Configuration {
     do throws(ConfigurationError) {
-      return try ConfigurationFiles(named: name).load(isNode: false).configuration
+      return try HostConfiguration(ConfigurationFiles(named: name), isNode: false).configuration
     } catch {
       throw CommandError(.configuration, "\(error)")
     }
@@ -60,8 +62,10 @@ struct NodeOption: ParsableArguments {
       name hosts to fail over to.
       """,
       valueName: "host:port"),
-    transform: { try NodeAddress(parsing: $0) })
-  var nodes: [NodeAddress] = []
+    transform: { try NodeAddress.list(parsing: $0) })
+  var lists: [[NodeAddress]] = []
+
+  var nodes: [NodeAddress] { lists.flatMap(\.self) }
 }
 
 /// The options that say who asks.
@@ -69,6 +73,7 @@ struct TokenOption: ParsableArguments {
   static let variable = "KVNODE_TOKEN"
   static let fileVariable = "KVNODE_TOKEN_FILE"
   private static let bytesMax = 2048
+  private static let fileBytesMax = 2 * bytesMax
 
   @Option(
     name: .customLong("token-file"),
@@ -85,21 +90,25 @@ struct TokenOption: ParsableArguments {
   func load() throws(CommandError) -> String? {
     if let file = file ?? Process.environment(Self.fileVariable) { return try Self.checked(Self.read(file), file) }
     guard let text = Process.environment(Self.variable) else { return nil }
-    return try Self.checked(text, Self.variable)
+    return try Self.checked(Array(text.utf8), Self.variable)
   }
 
-  private static func read(_ path: String) throws(CommandError) -> String {
+  private static func read(_ path: String) throws(CommandError) -> [UInt8] {
     let file = try SecretFile.open(path, with: "token")
-    let contents = try CommandError.naming(path) { () throws(SystemError) in try file.contents(bytesMax: bytesMax + 1) }
-    return String(decoding: contents, as: UTF8.self)
+    return try CommandError.naming(path) { () throws(SystemError) in try file.contents(bytesMax: fileBytesMax + 1) }
   }
 
-  private static func checked(_ text: String, _ source: String) throws(CommandError) -> String {
-    let token = text.hasSuffix("\n") ? text.dropLast() : text[...]
-    guard (1...bytesMax).contains(token.utf8.count), token.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) else {
+  private static func checked(_ contents: [UInt8], _ source: String) throws(CommandError) -> String {
+    if let problem = TextFile.encodingProblem(of: contents) {
+      throw CommandError(.configuration, "\(source): \(problem)")
+    }
+    let lines = TextFile.lines(of: contents).map(TextFile.trimmed).filter { !$0.isEmpty }
+    guard contents.count <= fileBytesMax, lines.count == 1, let token = lines.first, token.count <= bytesMax,
+      token.allSatisfy({ (0x21...0x7E).contains($0) })
+    else {
       throw CommandError(.configuration, "\(source): expected a token, in one line of at most \(bytesMax) characters")
     }
-    return String(token)
+    return String(decoding: token, as: UTF8.self)
   }
 }
 
@@ -130,7 +139,7 @@ struct MannerOptions: ParsableArguments {
     help: ArgumentHelp(
       """
       Use TLS, and trust the certificate authorities in this PEM file (default: KVNODE_CA, else the system's \
-      authorities for hosts named with https://).
+      authorities and PeerAuthorities= of the configuration).
       """,
       valueName: "file"),
     completion: .file())
@@ -163,7 +172,18 @@ struct MannerOptions: ParsableArguments {
     let isAsked = nodes.contains { $0.isEncrypted == true }
     let shown = try shownCertificate()
     guard file != nil || shown != nil || configuration.tls.required != .no || isAsked else { return manner }
-    do throws(TLSError) { manner.tls = try TLSContext(connectingTo: file, showing: shown) } catch {
+    // A certificate that has signed itself is its own authority.
+    let configured = configuration.tls.peerAuthoritiesFile ?? configuration.tls.certificateFile
+    if let file {
+      manner.authorityAdvice = "its authority is not in \(file): name another file with --ca"
+    } else if let configured {
+      do throws(SystemError) { _ = try File(path: configured) } catch {
+        manner.authorityAdvice = "\(configured) cannot be read (\(error.reason)): \(manner.authorityAdvice)"
+      }
+    }
+    do throws(TLSError) {
+      manner.tls = try TLSContext(connectingTo: file, furtherAuthoritiesFile: configured, showing: shown)
+    } catch {
       throw CommandError(.configuration, "\(error)")
     }
     return manner
@@ -207,11 +227,10 @@ struct NodeOptions: ParsableArguments {
   private func chosen() throws(CommandError) -> (config: String?, nodes: [NodeAddress]) {
     let (config, nodes) = (configurationOption.config, nodeOption.nodes)
     guard config == nil, nodes.isEmpty else { return (config, nodes) }
-    let named = Process.environment(Self.nodesVariable).map { $0.split(separator: ",") } ?? []
     var addresses: [NodeAddress] = []
-    for text in named {
+    for text in WordList.words(of: Process.environment(Self.nodesVariable) ?? "") {
       do throws(SettingError) {
-        addresses.append(try NodeAddress(parsing: text.filter { $0 != " " }))
+        addresses.append(try NodeAddress(parsing: String(text)))
       } catch {
         throw CommandError(.usage, "\(Self.nodesVariable): '\(text)' is not \(error.expected)")
       }
@@ -270,12 +289,29 @@ enum KeyText {
   /// The bytes of a key or a part of one, or a usage error that says what it is.
   static func bytes(_ text: String, isEncoded: Bool, what: String) throws(CommandError) -> [UInt8] {
     let bytes = Array(text.utf8)
-    guard isEncoded else { return bytes }
+    guard isEncoded else {
+      warnOfS3Address(text, what: what)
+      return bytes
+    }
     do throws(HTTPSyntaxError) {
       return try PercentCoding.decode(bytes.span)
     } catch {
       throw CommandError(.usage, "\(what) '\(PrintableText.escape(bytes))': \(error)")
     }
+  }
+
+  private static let hasWarned = Atomic(false)
+
+  /// Any bytes may be a key, so this is no error. But S3 clients would not find such a value.
+  private static func warnOfS3Address(_ text: String, what: String) {
+    let scheme = "s3://"
+    guard text.prefix(scheme.count).lowercased() == scheme, !hasWarned.exchange(true, ordering: .relaxed) else {
+      return
+    }
+    let key = PrintableText.escape(Array(text.dropFirst(scheme.count).utf8))
+    Process.writeError(
+      "kvctl: warning: \(what) begins with \(scheme), which is taken as part of it; for that S3 address write '\(key)'\n"
+    )
   }
 }
 

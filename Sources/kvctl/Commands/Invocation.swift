@@ -1,3 +1,5 @@
+import KVCore
+
 /// What a command line asks for, as far as the library that takes it apart gets it wrong.
 enum Invocation {
   /// What makes the library print something and end well.
@@ -35,26 +37,7 @@ enum Invocation {
 
   /// The name that a misspelt one was meant to be, if one differs by no more than two letters.
   static func nearest(to word: String, among names: [String]) -> String? {
-    let known = names.map {
-      (distance: distance(Array(word), Array($0)), surplus: abs($0.count - word.count), name: $0)
-    }
-    guard let best = known.min(by: { ($0.distance, $0.surplus) < ($1.distance, $1.surplus) }) else { return nil }
-    return best.distance <= 2 && best.distance < best.name.count ? best.name : nil
-  }
-
-  /// How many letters must be put in, taken out or replaced to make one word of the other (Levenshtein).
-  private static func distance(_ one: [Character], _ other: [Character]) -> Int {
-    var row = Array(0...other.count)
-    for (index, letter) in one.enumerated() {
-      var before = row[0]
-      row[0] = index + 1
-      for column in other.indices {
-        let replaced = before + (letter == other[column] ? 0 : 1)
-        before = row[column + 1]
-        row[column + 1] = min(replaced, before + 1, row[column] + 1)
-      }
-    }
-    return row[other.count]
+    Spelling.nearest(to: word, among: names) { min($0.count - 1, 2) }
   }
 
   /// One line on a command line that was refused, or that asked for help without meaning to. `reason` is the library's.

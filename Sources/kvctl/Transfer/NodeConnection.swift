@@ -53,6 +53,7 @@ final class NodeConnection {
     _ endpoint: Endpoint, _ limits: Limits, subject: String
   ) async throws(CommandError) -> NodeConnection {
     let reason: String
+    var advice = endpoint.advice
     do {
       var stream = try await Stream.connect(
         to: try addresses(of: endpoint), within: limits.connectTimeout, idleTimeout: limits.idleTimeout)
@@ -63,10 +64,10 @@ final class NodeConnection {
     } catch let error as StreamError where error == .timedOut {
       reason = "no answer within \(limits.connectTimeout)"
     } catch {
-      reason = "\(error)"
+      (reason, advice) = ("\(error)", endpoint.advice(after: error))
     }
-    let advice = endpoint.advice.map { "; \($0)" } ?? ""
-    throw CommandError(.unreachable, "\(subject): \(endpoint) cannot be reached: \(reason)\(advice)", isUnsent: true)
+    let ending = advice.map { "; \($0)" } ?? ""
+    throw CommandError(.unreachable, "\(subject): \(endpoint) cannot be reached: \(reason)\(ending)", isUnsent: true)
   }
 
   private static func addresses(of endpoint: Endpoint) throws(ResolveError) -> [SocketAddress] {
@@ -222,6 +223,7 @@ final class NodeConnection {
 
   /// A node says how programs show a token; people who type commands have an option for that.
   private static func tellingOptions(_ line: String) -> String {
+    if line.hasSuffix("(Required= in [TLS])") { return "\(line); use --ca FILE, or https:// before the host" }
     let advice = " (Authorization: Bearer, or a line AUTH and the token before the request)"
     guard line.hasSuffix(advice) else { return line }
     return "\(line.dropLast(advice.count)) (--token-file FILE, or KVNODE_TOKEN_FILE)"

@@ -1,6 +1,7 @@
 import KVCluster
 import KVCore
 import KVLinux
+import KVWire
 
 /// Whom kvctl asks: the peers of the configuration, the nodes named on the command line, or this host's node.
 struct Nodes: Sendable {
@@ -111,6 +112,12 @@ struct NodeAddress: Sendable, Equatable {
     let rest = text.dropFirst(scheme.count)
     self.init(try PeerAddress(parsing: String(rest.hasSuffix("/") ? rest.dropLast() : rest)), isEncrypted: isEncrypted)
   }
+
+  /// Reads one or more, separated by commas or blanks.
+  static func list(parsing text: String) throws(SettingError) -> [NodeAddress] {
+    let words = WordList.words(of: text).map(String.init)
+    return try (words.isEmpty ? [text] : words).map { word throws(SettingError) in try NodeAddress(parsing: word) }
+  }
 }
 
 /// A node that can be asked: a peer of the configuration, or an address from the command line.
@@ -121,6 +128,8 @@ struct Endpoint: Equatable, Sendable, CustomStringConvertible {
     var token: String?
     /// What connections are encrypted with; nil if they are not.
     var tls: TLSContext?
+    /// What to do if a node's certificate is from an unknown authority.
+    var authorityAdvice = "name its authority with --ca FILE or KVNODE_CA"
 
     /// The same for a node of which it may have been said whether to encrypt.
     func encrypting(_ isEncrypted: Bool?) -> Manner {
@@ -147,6 +156,12 @@ struct Endpoint: Equatable, Sendable, CustomStringConvertible {
 
   /// What the connection to it is encrypted with; nil if it is not.
   var tls: TLSContext? { manner.tls }
+
+  /// What to do about a failed connection, if anything is known.
+  func advice(after error: any Error) -> String? {
+    guard case .tls(let error)? = error as? StreamError else { return advice }
+    return error.isOfUnknownAuthority ? manner.authorityAdvice : nil
+  }
 
   /// Whether both are the same node.
   static func == (one: Endpoint, other: Endpoint) -> Bool { (one.name, one.address) == (other.name, other.address) }

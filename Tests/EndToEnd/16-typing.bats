@@ -1,0 +1,203 @@
+# What administrators type and editors save: other cases, misspelt names, other line ends and encodings.
+
+# shellcheck disable=SC2154,SC2030,SC2031 # support.bash and bats set variables, and every test is a subshell.
+
+load support
+load kvctl
+load certificates
+
+setup() {
+  prepare_test_cluster
+  rm -rf "$CLUSTER"/node?
+  cd "$BATS_TEST_TMPDIR" || return
+  KVCTL=${KVNODE%/*}/kvctl
+  configuration=$CLUSTER/node1.conf
+  sed -i '/^\[Peers\]/,$d' "$configuration"
+  umask 077
+}
+
+teardown() { kill_cluster; }
+
+check() { "$KVNODE" --config "$configuration" --check-config "$@"; }
+
+status_of_get() { curl --silent --output /dev/null --write-out '%{http_code}' "$(url 1 key)"; }
+
+is_healthy() { curl --silent --fail --output /dev/null http://127.0.0.1:7777/healthz; }
+
+start_healthy() {
+  start_node 1
+  eventually 30 is_healthy
+}
+
+# Leaves a store with one value, without the record that earlier releases do not make.
+store_of_earlier_release() {
+  start_healthy
+  assert_equal key "$(raw 1 'PUT key\nvalue')"
+  kill_node 1
+  setfattr --remove user.kvnode.case-sensitive "$CLUSTER/node1"
+}
+
+utf16() { iconv --to-code UTF-16; }
+
+@test "replicas=3 gives three copies, and [access] closes the host" {
+  write_test_configurations
+  configure all slip '[cluster]' replicas=3 '[access]' anonymous=status allowedpeers=127.0.0.0/8
+  start_cluster
+  has_three_copies() { [[ $(curl --silent "$(url 1 '?layout')" | jq .current.replicas) == 3 ]]; }
+  eventually 60 has_three_copies
+  assert_equal 403 "$(status_of_get)"
+}
+
+@test "ignored lines are notes in kvctl status, with the nearest name, until they are corrected" {
+  configure 1 slip '[Cluster]' Replcas=1 '[Node]' DataDirectory=/nowhere "DataDirectory=$CLUSTER/node1"
+  touch "$configuration.d/more.conf.txt"
+  start_healthy
+  ends_with 0 kvctl status
+  assert_matches 'note: node1: check the configuration: .*slip.conf:2: Replcas=…: .* did you mean Replicas=\?' "$output"
+  assert_matches 'slip.conf:4: DataDirectory=…: ignored, because line 5 sets it again' "$output"
+  assert_matches 'more.conf.txt: ignored, because its name does not end in .conf' "$output"
+  rm "$configuration.d"/{slip.conf,more.conf.txt}
+  reload_and_wait 1
+  ends_with 0 kvctl status
+  [[ $output != *configuration* ]]
+}
+
+@test "an ignored line about access is refused by a reload, and is a problem after a start" {
+  configure 1 access '[Access]' Anonymous=status
+  start_healthy
+  configure 1 access '[Acess]' Anonymous=status
+  ends_with 78 check --quiet
+  assert_matches '^kvnode: .*access.conf:1: \[Acess\]: unknown section, ignored; did you mean \[Access\]\?' "$stderr"
+  kill -HUP "$(node_pid 1)"
+  eventually 10 has_metric 1 kvnode_configuration_refused 1
+  assert_equal 403 "$(status_of_get)"
+  kill_node 1
+  start_healthy
+  ends_with 1 kvctl status
+  assert_matches 'problem: node1: check the configuration: .*did you mean \[Access\]\?' "$output"
+}
+
+@test "after an upgrade, sections that cannot count in any case stay ignored, and the others count" {
+  store_of_earlier_release
+  configure 1 slip '[Node]' "datadirectory=$CLUSTER/other" '[Cluster]' replicas=3 '[limits]' maxvaluesize=5 \
+    '[tls]' certificate=/dev/null "privatekey=$PWD/key"
+  touch key
+  for _ in first second; do
+    start_healthy
+    assert_equal value "$(get 1 key)"
+    assert_matches 'more than 5 bytes' "$(raw 1 'PUT key\nlonger')"
+    ends_with 1 kvctl status
+    assert_matches 'Replicas=3: expected at most 1.*\[tls\]: still ignored, as before the upgrade' "$output"
+    kill_node 1
+  done
+  [ ! -e "$CLUSTER/other" ]
+  kvctl check
+}
+
+@test "after an upgrade, a name that was ignored does not give the host another one's place" {
+  store_of_earlier_release
+  configure 1 slip '[Node]' name=node2 '[Peers]' node1=127.0.0.1 node2=127.0.0.2
+  ends_with 0 check
+  assert_matches '^node +node1,' "${lines[1]}"
+  assert_matches 'this host is node1 in \[Peers\], not node2' "$stderr"
+}
+
+@test "a section that has counted in another case is never ignored again" {
+  store_of_earlier_release
+  touch tokens
+  configure 1 access '[access]' "tokens=$PWD/tokens" anonymous=status
+  start_node 1
+  assert_equal 401 "$(status_of_get)"
+  kill_node 1
+  rm tokens
+  ends_with 78 timeout 120 "$KVNODE" --config "$configuration"
+  assert_equal "kvnode: $PWD/tokens: cannot be read: No such file or directory" "$stderr"
+}
+
+@test "a token is the same in each form that editors save" {
+  token=$("$KVCTL" token new admin --allow all --file tokens)
+  sed -i '1s/^/\xef\xbb\xbf/; s/$/ \r/' tokens
+  configure 1 access '[Access]' "Tokens=$PWD/tokens" Anonymous=none
+  start_healthy
+  for form in '%s\r\n' '\xef\xbb\xbf%s' '%s \n' '\n\t%s\n \n\n' '%s\r'; do
+    # shellcheck disable=SC2059 # The form is the format.
+    printf "$form" "$token" >token
+    kvctl ls --token-file token
+  done
+  KVNODE_TOKEN=$token$'\r' kvctl ls
+  printf '%s\n' "$token" "$token" >token
+  ends_with 78 kvctl ls --token-file token
+}
+
+@test "UTF-16 is named as the cause in every file, and so is a tokens' file that is too large" {
+  local setting cause='the file is in UTF-16; save it as UTF-8'
+  mkdir "$CLUSTER/pem"
+  make_authority hosts
+  make_certificate 1 hosts IP:127.0.0.1
+  utf16 <"$CLUSTER/pem/1.pem" >wide
+  for setting in Access:Tokens Cluster:Secret TLS:{Certificate,PrivateKey,PeerAuthorities}; do
+    configure 1 1-tls '[TLS]' "Certificate=$CLUSTER/pem/1.pem" "PrivateKey=$CLUSTER/pem/1.key"
+    configure 1 2-wide "[${setting%:*}]" "${setting#*:}=$PWD/wide"
+    ends_with 78 check
+    assert_matches "^kvnode: (\\[TLS\\]: )?$PWD/wide: $cause\$" "$stderr"
+  done
+  for option in --token-file --ca --config; do
+    ends_with 78 "$KVCTL" ls --node 127.0.0.1 $option wide
+    assert_equal "kvctl: wide: $cause" "$stderr"
+  done
+  head -c 2M /dev/zero | tr '\0' '\n' >large
+  configure 1 2-wide '[Access]' "Tokens=$PWD/large"
+  ends_with 78 check
+  assert_equal "kvnode: $PWD/large: the file is too large: expected at most 1 MiB" "$stderr"
+}
+
+@test "hosts may be separated by blanks or commas" {
+  start_healthy
+  for nodes in '127.0.0.2 127.0.0.1' '127.0.0.2, 127.0.0.1' $'127.0.0.2\r\n127.0.0.1\r\n'; do
+    KVNODE_NODES=$nodes "$KVCTL" ls
+    "$KVCTL" ls --node "$nodes"
+  done
+}
+
+@test "kvctl trusts the authority of the configuration that it has read, and otherwise names --ca" {
+  mkdir "$CLUSTER/pem"
+  make_authority hosts
+  make_authority others
+  make_certificate 1 hosts IP:127.0.0.1
+  configure 1 tls '[TLS]' "Certificate=$CLUSTER/pem/1.pem" "PrivateKey=$CLUSTER/pem/1.key" \
+    "PeerAuthorities=$CLUSTER/pem/hosts.pem" Required=clients
+  start_healthy
+  kvctl ls
+  ends_with 4 "$KVCTL" ls --node https://127.0.0.1
+  assert_matches 'the certificate: .*; name its authority with --ca FILE or KVNODE_CA$' "$stderr"
+  ends_with 4 kvctl ls --ca "$CLUSTER/pem/others.pem"
+  assert_matches 'its authority is not in .*/others.pem' "$stderr"
+  ends_with 1 "$KVCTL" ls --node 127.0.0.1
+  assert_matches 'must be encrypted .*; use --ca FILE' "$stderr"
+  # For a user who cannot read the file, the system's authorities still count.
+  mv "$CLUSTER/pem/hosts.pem" system.pem
+  SSL_CERT_FILE=system.pem kvctl ls
+  ends_with 4 kvctl ls
+  assert_matches 'hosts.pem cannot be read .*--ca' "$stderr"
+}
+
+@test "kvctl warns once of keys that begin with s3://, and takes them as they are" {
+  start_healthy
+  echo picture | tee a.png >b.png
+  ends_with 0 kvctl put s3://photos/d.png a.png
+  assert_equal "kvctl: warning: the key begins with s3://, which is taken as part of it; for that S3 address write 'photos/d.png'" "$stderr"
+  assert_equal picture "$(get 1 s3://photos/d.png)"
+  ends_with 0 kvctl put a.png b.png s3://photos/
+  assert_equal 1 "${#stderr_lines[@]}"
+  ends_with 0 kvctl get --encoded s3://photos/a.png
+  assert_equal '' "$stderr"
+}
+
+@test "kvctl's help has the commands first" {
+  local words
+  for words in --help -h help '' 'layout --help'; do
+    # shellcheck disable=SC2086 # Several words, or none.
+    assert_equal 'OVERVIEW USAGE SUBCOMMANDS OPTIONS' "$("$KVCTL" $words | grep -oE '^[A-Z]+:' | tr -d : | xargs)"
+  done
+  "$KVCTL" --help | head -n 8 | grep -q '^  put'
+}
