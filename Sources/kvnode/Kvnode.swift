@@ -80,8 +80,14 @@ enum Kvnode {
         metadata: [
           "version": "\(Version.current)", "node": "\(configuration.nodeName)",
           "listen": "\(sockets.map(\.name).joined(separator: " "))", "data": "\(configuration.dataDirectory)",
-          "peers": "\(configuration.peers.count)",
+          "peers": "\(configuration.peers.count)", "processors": "\(Process.processorCount)",
+          "memory": "\(Process.memoryBytes >> 20)M",
         ])
+      for call in Process.refusedCalls {
+        logger.warning(
+          "a filter refuses the system call \(call), which makes small reads slower: allow it (SystemCallFilter=, RestrictSUIDSGID=)"
+        )
+      }
       if configuration.servesThisHostOnly {
         logger.notice("only this host is served until [Peers], AllowedClients= or Open=yes lets others in")
       }

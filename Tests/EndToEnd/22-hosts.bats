@@ -35,6 +35,29 @@ threads_named() { cat "/proc/$(node_pid 1)/task/"*/comm | grep -cxE "$1-[0-9]+";
   assert_equal 11 "$(threads_named network)"
 }
 
+@test "a control group's quota limits the threads, and its memory counts for the host's" {
+  if ((EUID != 0)); then skip 'mounting needs root'; fi
+  cc -O2 -shared -fPIC -o processors.so "$HELPERS/processors.c"
+  mkdir groups
+  echo '250000 100000' >groups/cpu.max
+  echo $((300 << 20)) >groups/memory.max
+  # shellcheck disable=SC2016 # For the shell with the mount.
+  start_node 1 unshare --mount sh -c 'mount --bind groups /sys/fs/cgroup && exec "$@"' sh \
+    env LD_PRELOAD="$PWD/processors.so" PROCESSORS=11
+  assert_equal 3 "$(threads_named network)"
+  eventually 10 grep -q 'memory=300M' "$CLUSTER/node1.log"
+}
+
+@test "a system call that a filter refuses is logged once, and values are served without it" {
+  local key
+  key=$(key_owned_by 1)
+  start_node 1 strace -D -f -qq -e trace=openat2 -e inject=openat2:error=ENOSYS -o /dev/null
+  echo value | put 1 "$key"
+  assert_equal 'value value' "$(get 1 "$key") $(get 1 "$key")"
+  eventually 10 grep -q 'refuses the system call openat2' "$CLUSTER/node1.log"
+  assert_equal 1 "$(grep -c openat2 "$CLUSTER/node1.log")"
+}
+
 # It has a minute and a half by itself, which is too little where each of many steps waits for a disk.
 @test "a start that takes long asks the service manager for time" {
   setpriv --pdeathsig KILL socat -u "UNIX-RECV:$PWD/notify" STDOUT >heard 3>&- </dev/null &

@@ -10,14 +10,16 @@ package enum Process {
     return String(decoding: name.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
   }
 
-  /// How many processors this process may use (sched_getaffinity(2)).
+  /// How many processors this process may use (sched_getaffinity(2)), and can keep busy within its control group's quota.
   package static var processorCount: Int {
     let count = Int(clinux_processor_count())
-    return count > 0 ? count : max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN)))
+    let allowed = count > 0 ? count : max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN)))
+    return min(allowed, ControlGroupLimits.own.processorCount ?? .max)
   }
 
-  /// The machine's memory in bytes.
-  package static let memoryBytes = Int(sysconf(Int32(_SC_PHYS_PAGES))) * Int(sysconf(Int32(_SC_PAGESIZE)))
+  /// The memory that this process and its share of the page cache may use, in bytes.
+  package static let memoryBytes = min(
+    Int(sysconf(Int32(_SC_PHYS_PAGES))) * Int(sysconf(Int32(_SC_PAGESIZE))), ControlGroupLimits.own.memoryBytes ?? .max)
 
   /// A variable of the environment; nil if it is not set, is empty or is not UTF-8 (getenv(3)).
   package static func environment(_ name: String) -> String? {
