@@ -188,12 +188,13 @@ has_logged() { [ -n "$(journal "$1" KVNODE_KEY="$2")" ]; }
   [[ $(journal node1 --output=json KVNODE_KEY="$key") == *'"KVNODE_PEER":"node4"'* ]]
 }
 
-@test "the sandbox is rated 1.1 or better" {
-  local rating
-  rating=$(on node1 systemd-analyze security --no-pager kvnode.service |
-    awk '/Overall exposure level/ { print $(NF - 2) }')
-  echo "rated $rating"
-  awk -v rating="$rating" 'BEGIN { exit !(rating + 0 > 0 && rating + 0 <= 1.1) }'
+@test "the sandbox lacks only what the unit explains" {
+  local lacking
+  lacking=$(on node1 systemd-analyze security --json=short kvnode.service |
+    jq -r 'map(select(.set == false).json_field) | sort | join(" ")')
+  echo "$lacking"
+  [ "$lacking" = "DeviceAllow IPAddressDeny PrivateNetwork RestrictAddressFamilies_AF_INET_INET6 \
+RestrictAddressFamilies_AF_UNIX RestrictSUIDSGID RootDirectoryOrRootImage" ]
 }
 
 @test "the service can write to its data and nowhere else, run no other program, and gain no right" {
@@ -230,9 +231,37 @@ has_logged() { [ -n "$(journal "$1" KVNODE_KEY="$2")" ]; }
 }
 
 @test "no call of the service was refused by its sandbox" {
-  # EPERM, which the filter answers with, where the node did not expect it.
-  run journal node1 --unit=kvnode.service --grep='not permitted'
+  # EPERM, which the filter answers with, where the node did not expect it; and what the node has probed.
+  run journal node1 --unit=kvnode.service --grep='not permitted|refuses the system call'
   [ -z "$output" ]
+}
+
+@test "the node and the scrub do their work under a filter that kills for each call that it refuses" {
+  local unit pid size key
+  for unit in kvnode kvnode-scrub; do
+    on node1 mkdir -p "/run/systemd/system/$unit.service.d"
+    printf '[Service]\nSystemCallErrorNumber=kill\n' | on node1 tee "/run/systemd/system/$unit.service.d/fatal.conf"
+  done
+  on node1 systemctl daemon-reload
+  on node1 systemctl restart kvnode.service
+  pid=$(property node1 MainPID)
+  for size in 1K 5M; do
+    head -c "$size" /dev/urandom >"$BATS_TEST_TMPDIR/value"
+    for key in "$(key_of 1 filtered)" "$(key_of 3 filtered)"; do
+      put node2 node1 "$key" <"$BATS_TEST_TMPDIR/value"
+      for _ in 1 2 3; do get node2 node1 "$key" | cmp - "$BATS_TEST_TMPDIR/value"; done
+    done
+  done
+  eventually on node1 kvctl ls filtered
+  on node1 systemctl start kvnode-scrub.service
+  on node1 systemctl reload kvnode.service
+  delete node2 node1 "$(key_of 1 filtered)"
+  has_property node1 MainPID "$pid"
+  on node1 systemctl stop kvnode.service
+  has_property node1 Result success
+  on node1 rm -r /run/systemd/system/kvnode{,-scrub}.service.d
+  on node1 systemctl daemon-reload
+  on node1 systemctl start kvnode.service
 }
 
 @test "the package's own tests pass" {
