@@ -49,10 +49,9 @@ threads_named() { cat "/proc/$(node_pid 1)/task/"*/comm | grep -cxE "$1-[0-9]+";
 }
 
 @test "a system call that a filter refuses is logged once, and values are served without it" {
-  local key
-  key=$(key_owned_by 1)
   start_node 1 strace -D -f -qq -e trace=openat2 -e inject=openat2:error=ENOSYS -o /dev/null
-  echo value | put 1 "$key"
+  echo value >value
+  put 1 "$key" value
   assert_equal 'value value' "$(get 1 "$key") $(get 1 "$key")"
   eventually 10 grep -q 'refuses the system call openat2' "$CLUSTER/node1.log"
   assert_equal 1 "$(grep -c openat2 "$CLUSTER/node1.log")"
