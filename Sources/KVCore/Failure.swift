@@ -40,17 +40,20 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
 
   /// What it is called in the dialect of S3, whose clients read more than the status; nil if the kind says it.
   package let s3Code: String?
+  /// The elements that S3 adds to that error, by name.
+  package let s3Details: [String: String]
 
   /// A failure to be told in one line.
   package init(
     _ kind: Kind, _ message: String, outcome: WriteOutcome? = nil, wrongDigest: StatedDigest.Algorithm? = nil,
-    s3Code: String? = nil
+    s3Code: String? = nil, s3Details: [String: String] = [:]
   ) {
     self.kind = kind
     self.message = message
     self.outcome = outcome
     self.wrongDigest = wrongDigest
     self.s3Code = s3Code
+    self.s3Details = s3Details
   }
 
   /// Whether the cluster is to blame, and not the client that asked.

@@ -16,6 +16,20 @@ extension HTTPTarget {
   }
 }
 
+extension HTTPRequestHead {
+  private static let healthPrefix = Array("/minio/health/".utf8)
+  private static let healthProbes = ["live", "ready", "cluster", "cluster/read"]
+
+  /// Whether it asks for health as tools made for MinIO do. `maintenance=true` asks something else, namely whether the host can be
+  /// stopped; and kvctl means the key.
+  package var isHealthProbeOfMinIO: Bool {
+    guard target.path.starts(with: Self.healthPrefix), method == "GET" || method == "HEAD" else { return false }
+    let probe = String(decoding: target.path.dropFirst(Self.healthPrefix.count), as: UTF8.self)
+    return Self.healthProbes.contains(probe) && fields["User-Agent"]?.hasPrefix("kvctl/") != true
+      && !target.encodedParameters.contains { $0.elementsEqual("maintenance=true".utf8) }
+  }
+}
+
 extension HTTPFields {
   /// Why a request of S3 is refused whose body would be stored although it is only a part, or unchecked.
   package var unsupportedUpload: String? {

@@ -4,12 +4,13 @@ import Testing
 struct S3ErrorTests {
   @Test func whatComesFromOutsideIsEscaped() {
     let error = S3Error(.noSuchKey, "a < b & \"c\"")
-    let text = String(decoding: error.document(resource: "/b/</Code>\u{1}", requestID: "7"), as: UTF8.self)
+    let text = String(
+      decoding: error.document(resource: "/b/</Code>\u{1}", requestID: "7", nodeName: "node1"), as: UTF8.self)
     #expect(
       text == """
         <?xml version="1.0" encoding="UTF-8"?>
         <Error><Code>NoSuchKey</Code><Message>a &lt; b &amp; &quot;c&quot;</Message>\
-        <Resource>/b/&lt;/Code&gt;\u{FFFD}</Resource><RequestId>7</RequestId></Error>
+        <Resource>/b/&lt;/Code&gt;\u{FFFD}</Resource><RequestId>7</RequestId><HostId>node1</HostId></Error>
         """)
   }
 

@@ -103,8 +103,9 @@ struct S3RequestTests {
       ("POST /bbb/k?uploads", .createUpload), ("POST /bbb/k?uploadId=u", .completeUpload(uploadID: "u")),
       ("DELETE /bbb/k?uploadId=u", .abortUpload(uploadID: "u")),
       ("PUT /bbb/k?partNumber=10000&uploadId=u", .uploadPart(number: 10_000, uploadID: "u")),
-      ("PUT /bbb?versioning", .notImplemented("setting ?versioning of a bucket")),
-      ("DELETE /bbb?lifecycle", .notImplemented("deleting ?lifecycle of a bucket")),
+      ("PUT /bbb?versioning", .putBucketSetting(.versioning)),
+      ("DELETE /bbb?lifecycle", .deleteBucketSetting),
+      ("DELETE /bbb?versioning", .notImplemented("deleting ?versioning of a bucket")),
       ("GET /bbb?metrics", .notImplemented("?metrics of a bucket")),
       ("POST /bbb/k?select&select-type=2", .notImplemented("?select of an object")),
     ] as [(String, S3Action)])

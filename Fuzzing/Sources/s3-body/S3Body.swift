@@ -104,7 +104,7 @@ private func read(_ document: [UInt8]) -> XMLElement? { try? XMLDocument.parse(d
 
 /// No text can be taken for an element, and each that XML can hold comes back.
 private func checkWritten(_ text: String) {
-  let document = read(S3Error(.internalError, text).document(resource: "/", requestID: "1"))
+  let document = read(S3Error(.internalError, text).document(resource: "/", requestID: "1", nodeName: "node1"))
   let canBeHeld = text.unicodeScalars.allSatisfy { scalar in
     scalar.value >= 0x20 ? scalar.value & 0xFFFE != 0xFFFE : ["\t", "\n", "\r"].contains(scalar)
   }

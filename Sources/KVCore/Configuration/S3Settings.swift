@@ -4,8 +4,8 @@ import KVHTTP
 package struct S3Settings: Sendable, Equatable {
   /// Behind which domain hosts have the names of buckets, in lower case; nil if only paths name them.
   package var domain: String?
-  /// What the region is called. Clients that are told no other sign for this one.
-  package var region = "us-east-1"
+  /// The name of the region; nil if it is not set: then a bucket may be created in any.
+  package var region: String?
   /// After which time an upload in parts is given up that no client has ended.
   package var uploadExpiry = Duration.seconds(7 * 24 * 3600)
 
@@ -19,6 +19,9 @@ package struct S3Settings: Sendable, Equatable {
     /// The checksum that every value has. The MD5 is computed for clients alone that state it.
     case xxh3
   }
+
+  /// The region that buckets are reported to be in. Clients that are told no other sign for `us-east-1`.
+  package var reportedRegion: String { region ?? "us-east-1" }
 
   /// Paths name buckets.
   package init() {}
@@ -42,7 +45,7 @@ package struct S3Settings: Sendable, Equatable {
   }
 
   /// Reads the name of a region.
-  static func parseRegion(_ text: String) throws(SettingError) -> String {
+  static func parseRegion(_ text: String) throws(SettingError) -> String? {
     guard text.utf8.count <= 64,
       text.utf8.allSatisfy({ $0.isASCIILetter || $0.isASCIIDigit || $0 == UInt8(ascii: "-") })
     else {

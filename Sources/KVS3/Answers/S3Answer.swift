@@ -5,14 +5,22 @@ import KVHTTP
 package struct S3Answer {
   private static let metadataPrefix = "x-amz-meta-"
 
-  /// How the object was to be read, where it was.
-  private let reading: S3Reading?
-  /// The path that was asked for.
-  private let resource: String
+  private let asked: HTTPRequestHead
+  /// Nil if the head could not be understood.
+  private let request: S3Request?
   private let requestID: String
+  private let nodeName: String
 
-  package init(reading: S3Reading?, resource: String, requestID: String) {
-    (self.reading, self.resource, self.requestID) = (reading, resource, requestID)
+  package init(to asked: HTTPRequestHead, _ request: S3Request?, requestID: String, nodeName: String) {
+    (self.asked, self.request, self.requestID, self.nodeName) = (asked, request, requestID, nodeName)
+  }
+
+  /// How the object was to be read, if it was.
+  private var reading: S3Reading? {
+    switch request?.action {
+    case .getObject(let reading), .headObject(let reading): reading
+    default: nil
+    }
   }
 
   /// The answer in HTTP. Lengths, dates and what is about the connection are added to every answer.
@@ -24,7 +32,12 @@ package struct S3Answer {
 
   private func parts(_ response: Response, now: HTTPDate) -> (HTTPResponseHead, [UInt8]) {
     switch response {
-    case .value(let value): return (head(of: value, now: now), [])
+    case .value(let value):
+      // Of an empty value, S3 refuses a range with a first byte. Plain HTTP and suffix ranges get the whole, empty value.
+      if value.byteCount == 0, case .from? = asked.fields["Range"].flatMap({ ByteRange(parsing: $0) }) {
+        return parts(.rangeNotSatisfiable(byteCount: 0), now: now)
+      }
+      return (head(of: value, now: now), [])
     case .notModified(let value):
       var fields: HTTPFields = [:]
       appendWhatTellsVersions(value, S3Object(value), now: now, to: &fields)
@@ -33,30 +46,24 @@ package struct S3Answer {
       appendKept(value.fields, to: &kept)
       for name in ["Cache-Control", "Expires"] { if let text = kept[name] { fields.append(name, text) } }
       return (HTTPResponseHead(status: 304, fields: fields), [])
-    case .stored(_, let checksum, _, let digests):
-      var fields: HTTPFields = [:]
-      let stored = S3Object(S3Properties(), digests: digests, checksum)
-      fields.append("ETag", "\"\(stored.tag)\"")
-      stored.checksum?.append(to: &fields)
-      return (HTTPResponseHead(status: 200, fields: fields), [])
     case .deleted: return (HTTPResponseHead(status: 204), [])
     case .rangeNotSatisfiable(let byteCount):
-      var (head, text) = parts(S3Error(.invalidRange))
+      var (head, text) = parts(S3Error(.invalidRange, details: [.actualObjectSize: "\(byteCount)"]))
       head.fields.append("Content-Range", ContentRange.unsatisfied(byteCount: byteCount))
       return (head, text)
     case .failure(let failure): return parts(S3Error(failure))
     case .written(let head, let text): return (head, text)
-    case .json, .message, .text, .document, .methods: preconditionFailure("S3 has no way to ask for this")
+    case .stored, .json, .message, .text, .document, .methods: preconditionFailure("the gateway answers otherwise")
     }
   }
 
   private func parts(_ error: S3Error) -> (HTTPResponseHead, [UInt8]) {
-    var fields: HTTPFields = ["Content-Type": "application/xml"]
+    var fields: HTTPFields = ["Content-Type": "application/xml", "x-amz-id-2": nodeName]
     if error.status == 503 { fields.append("Retry-After", "1") }
     if error.status == 405 { fields.append("Allow", "GET, HEAD, PUT, POST, DELETE, OPTIONS") }
-    return (
-      HTTPResponseHead(status: error.status, fields: fields), error.document(resource: resource, requestID: requestID)
-    )
+    let document = error.completed(for: asked, request).document(
+      resource: String(decoding: asked.target.path, as: UTF8.self), requestID: requestID, nodeName: nodeName)
+    return (HTTPResponseHead(status: error.status, fields: fields), document)
   }
 
   private func head(of value: ValueHead, now: HTTPDate) -> HTTPResponseHead {
@@ -77,6 +84,7 @@ package struct S3Answer {
   /// The checksum of all that is sent: of the whole, or of a part that was asked for.
   private func checksum(of value: ValueHead, _ object: S3Object) -> S3Checksum? {
     guard value.range != nil else { return object.checksum }
+    if reading?.part != nil, object.properties.partCount == nil { return object.checksum }
     guard let number = reading?.part, let whole = object.checksum, object.parts.indices.contains(number - 1) else {
       return nil
     }
@@ -123,7 +131,9 @@ package struct S3Answer {
 extension S3Error {
   /// What went wrong in the store, under S3's name for it.
   package init(_ failure: Failure) {
-    self.init(failure.s3Code.flatMap(Code.init) ?? Code(failure.kind), failure.message)
+    var details: [Detail: String] = [:]
+    for name in Detail.allCases { details[name] = failure.s3Details[name.rawValue] }
+    self.init(failure.s3Code.flatMap(Code.init) ?? Code(failure.kind), failure.message, details: details)
   }
 }
 
@@ -154,6 +164,7 @@ extension Failure {
   package init(_ error: S3Error) {
     self.init(
       Kind(rawValue: error.status) ?? (error.status < 500 ? .badRequest : .storeFailed), error.message,
-      s3Code: error.code.rawValue)
+      s3Code: error.code.rawValue,
+      s3Details: Dictionary(uniqueKeysWithValues: error.details.map { ($0.rawValue, $1) }))
   }
 }

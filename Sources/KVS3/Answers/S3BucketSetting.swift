@@ -1,3 +1,5 @@
+import KVCore
+
 /// What S3 keeps of a bucket beside its objects, under its names in queries. Here all buckets have the same, which is what
 /// new ones have there; clients ask in passing, and go on.
 package enum S3BucketSetting: String, CaseIterable, Sendable {
@@ -24,6 +26,31 @@ package enum S3BucketSetting: String, CaseIterable, Sendable {
     case .replication: throw S3Error(.replicationConfigurationNotFound)
     case .ownershipControls: throw S3Error(.ownershipControlsNotFound)
     case .publicAccessBlock: throw S3Error(.noSuchPublicAccessBlockConfiguration)
+    }
+  }
+
+  /// Whether a document asks for what holds for every bucket. `isPublic` is whether clients without a key may use this one.
+  package func isInForce(_ wanted: XMLElement, isPublic: Bool) -> Bool {
+    func says(_ root: String, _ allowed: [String: [String]] = [:]) -> Bool {
+      wanted.name == root && wanted.children.allSatisfy { allowed[$0.name]?.contains($0.word) ?? false }
+    }
+    switch self {
+    case .versioning: return says("VersioningConfiguration", ["Status": ["Suspended"], "MfaDelete": ["Disabled"]])
+    case .accelerate: return says("AccelerateConfiguration", ["Status": ["Suspended"]])
+    case .requestPayment: return says("RequestPaymentConfiguration", ["Payer": ["BucketOwner"]])
+    case .logging: return says("BucketLoggingStatus")
+    case .notification: return says("NotificationConfiguration")
+    case .lifecycle: return says("LifecycleConfiguration")
+    case .cors: return says("CORSConfiguration")
+    case .ownershipControls:
+      // No access list has any effect.
+      return wanted.name == "OwnershipControls" && wanted.children.count == 1
+        && wanted["Rule"]?["ObjectOwnership"]?.word == "BucketOwnerEnforced"
+    case .publicAccessBlock:
+      let values = isPublic ? ["false"] : ["false", "true"]
+      let names = ["BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets"]
+      return says("PublicAccessBlockConfiguration", Dictionary(uniqueKeysWithValues: names.map { ($0, values) }))
+    case .location, .policyStatus, .policy, .encryption, .objectLock, .website, .replication: return false
     }
   }
 

@@ -5,10 +5,13 @@ package struct S3Error: Error, Equatable, Sendable, CustomStringConvertible {
   package let code: Code
   /// One line for people.
   package let message: String
+  /// What the error is about, for programs.
+  package let details: [Detail: String]
 
   /// An error, with the usual message where there is no better one.
-  package init(_ code: Code, _ message: String? = nil) {
+  package init(_ code: Code, _ message: String? = nil, details: [Detail: String] = [:]) {
     self.code = code
+    self.details = details
     self.message = message ?? code.usualMessage
   }
 
@@ -20,12 +23,14 @@ package struct S3Error: Error, Equatable, Sendable, CustomStringConvertible {
   package var description: String { "\(code.rawValue): \(message)" }
 
   /// The document that goes with the status. `resource` is the path that was asked for.
-  package func document(resource: String, requestID: String) -> [UInt8] {
+  package func document(resource: String, requestID: String, nodeName: String) -> [UInt8] {
     XMLWriter.document("Error", hasNamespace: false) { writer in
       writer.element("Code", code.rawValue)
       writer.element("Message", message)
+      for name in Detail.allCases { if let text = details[name] { writer.element(name, text) } }
       writer.element("Resource", resource)
       writer.element("RequestId", requestID)
+      writer.element("HostId", nodeName)
     }
   }
 
@@ -35,8 +40,6 @@ package struct S3Error: Error, Equatable, Sendable, CustomStringConvertible {
     case authorizationHeaderMalformed = "AuthorizationHeaderMalformed"
     case authorizationQueryParametersError = "AuthorizationQueryParametersError"
     case badDigest = "BadDigest"
-    case bucketAlreadyExists = "BucketAlreadyExists"
-    case bucketAlreadyOwnedByYou = "BucketAlreadyOwnedByYou"
     case bucketNotEmpty = "BucketNotEmpty"
     case contentSHA256Mismatch = "XAmzContentSHA256Mismatch"
     case entityTooLarge = "EntityTooLarge"
@@ -103,7 +106,7 @@ extension S3Error.Code {
       .replicationConfigurationNotFound, .serverSideEncryptionConfigurationNotFound:
       404
     case .methodNotAllowed: 405
-    case .bucketAlreadyExists, .bucketAlreadyOwnedByYou, .bucketNotEmpty, .operationAborted: 409
+    case .bucketNotEmpty, .operationAborted: 409
     case .missingContentLength: 411
     case .preconditionFailed: 412
     case .invalidRange: 416
@@ -125,8 +128,6 @@ extension S3Error.Code {
     switch self {
     case .accessDenied: "Access Denied"
     case .badDigest: "The digest that you stated is not that of what came."
-    case .bucketAlreadyExists: "The bucket belongs to somebody else: choose another name."
-    case .bucketAlreadyOwnedByYou: "You have this bucket already."
     case .bucketNotEmpty: "The bucket is not empty."
     case .contentSHA256Mismatch: "The body does not have the x-amz-content-sha256 that was signed."
     case .entityTooLarge: "The body is larger than what is taken."

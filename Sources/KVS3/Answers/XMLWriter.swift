@@ -54,6 +54,13 @@ package struct XMLWriter: Sendable {
     close(name)
   }
 
+  /// Adds a detail of an error.
+  mutating func element(_ name: S3Error.Detail, _ text: String) {
+    bytes += "<\(name.rawValue)>".utf8
+    append(text)
+    bytes += "</\(name.rawValue)>".utf8
+  }
+
   /// Adds an element where there is a text for it.
   package mutating func element(_ name: StaticString, ifPresent text: String?) {
     if let text { element(name, text) }

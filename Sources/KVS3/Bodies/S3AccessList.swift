@@ -41,7 +41,7 @@ package struct S3AccessList: Equatable, Sendable {
     case "public-read-write":
       others = [Grant(grantee: .everyone, permission: .read), Grant(grantee: .everyone, permission: .write)]
     case "authenticated-read": others = [Grant(grantee: .authenticated, permission: .read)]
-    default: throw S3Error(.invalidArgument, "x-amz-acl: there is no such list")
+    default: throw S3Error(argument: "x-amz-acl", name, "x-amz-acl: there is no such list")
     }
     self.owner = owner
     grants = [Grant(grantee: .user(owner), permission: .fullControl)] + others
@@ -61,6 +61,17 @@ package struct S3AccessList: Equatable, Sendable {
       grants.append(Grant(grantee: grantee, permission: permission))
     }
     (self.owner, self.grants) = (owner, grants)
+  }
+
+  /// The name of the usual list that this one is for something of that owner; nil if it is none of the two that can be in force.
+  package func cannedName(owner: S3Owner) -> String? {
+    let others = grants.filter { grant in
+      guard case .user(let user) = grant.grantee else { return true }
+      return user.id != owner.id || grant.permission != .fullControl
+    }
+    guard self.owner.id == owner.id, others.count < grants.count else { return nil }
+    if others.isEmpty { return "private" }
+    return others == [Grant(grantee: .everyone, permission: .read)] ? "public-read" : nil
   }
 
   /// The answer to who asks for it.

@@ -10,7 +10,10 @@ package struct S3Completion: Equatable, Sendable {
     /// Where the client repeats it.
     package let checksum: S3Checksum?
 
-    package var wrongChecksum: S3Error { S3Error(.invalidPart, "part \(number) has another checksum") }
+    package var wrongChecksum: S3Error {
+      S3Error(
+        .invalidPart, "part \(number) has another checksum", details: [.partNumber: "\(number)", .entityTag: tag])
+    }
   }
 
   package static let partsMax = 10_000

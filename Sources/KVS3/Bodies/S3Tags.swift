@@ -34,13 +34,14 @@ package struct S3Tags: Equatable, Sendable {
       else {
         throw S3Error(
           .invalidTag,
-          "a tag has a key of 1 to \(Self.keyCharactersMax) characters and a value of at most \(Self.valueCharactersMax)"
+          "a tag has a key of 1 to \(Self.keyCharactersMax) characters and a value of at most \(Self.valueCharactersMax)",
+          details: [.tagKey: tag.key]
         )
       }
     }
     let sorted = tags.sorted { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }
     for (tag, next) in zip(sorted, sorted.dropFirst()) where tag.key == next.key {
-      throw S3Error(.invalidTag, "two tags have the same key")
+      throw S3Error(.invalidTag, "two tags have the same key", details: [.tagKey: tag.key])
     }
     self.tags = sorted
   }

@@ -42,15 +42,16 @@ package struct S3Form: Equatable, Sendable {
         continue
       }
       guard fields.updateValue(value, forKey: field.name) == nil else {
-        throw S3Error(.invalidArgument, "the form has the field \(HTTPSyntaxError.quote(field.name.utf8.span)) twice")
+        throw S3Error(
+          argument: field.name, nil, "the form has the field \(HTTPSyntaxError.quote(field.name.utf8.span)) twice")
       }
     }
     // Policies name the bucket like a field, and mean the one that the form was sent to.
     fields["bucket"] = Array(bucket.utf8)
     guard let key = fields["key"] else {
-      throw S3Error(.invalidArgument, "Bucket POST must contain a field named 'key', before the file")
+      throw S3Error(argument: "key", nil, "Bucket POST must contain a field named 'key', before the file")
     }
-    guard !key.isEmpty else { throw S3Error(.invalidArgument, "User key must have a length greater than 0.") }
+    guard !key.isEmpty else { throw S3Error(argument: "key", "", "User key must have a length greater than 0.") }
     self.key = try S3ObjectKey.checked(key, in: bucket)
     (self.bucket, self.fields) = (bucket, fields)
   }
@@ -72,7 +73,7 @@ package struct S3Form: Equatable, Sendable {
       let value = value[HTTPByte.trim(value.span, 0..<value.count)]
       guard name.utf8.allSatisfy(HTTPByte.isToken), value.allSatisfy(HTTPByte.isFieldValue) else {
         let quoted = HTTPSyntaxError.quote(name.utf8.span)
-        throw S3Error(.invalidArgument, "the field \(quoted) has characters that HTTP cannot send")
+        throw S3Error(argument: name, nil, "the field \(quoted) has characters that HTTP cannot send")
       }
       head.fields.append(name == "acl" ? "x-amz-acl" : name, HTTPFields.text(value))
     }

@@ -86,7 +86,7 @@ package struct S3FormDecoder: Sendable {
   package func finish() throws(S3Error) {
     guard case .ended = state else { throw Self.malformed("it ends without its last boundary") }
     guard fileName != nil else {
-      throw S3Error(.invalidArgument, "POST requires exactly one file upload per request: there is no field file")
+      throw S3Error(argument: "file", nil, "POST requires exactly one file upload per request: there is no field file")
     }
   }
 
@@ -110,7 +110,7 @@ package struct S3FormDecoder: Sendable {
       let (name, _) = try? Self.names(in: Array(text[..<end.upperBound])), HTTPRequestHead.statesDigest(name)
     else { return }
     let quoted = HTTPSyntaxError.quote(name.utf8.span)
-    throw S3Error(.invalidArgument, "the field \(quoted) comes too late to be checked: put it before the file")
+    throw S3Error(argument: name, nil, "the field \(quoted) comes too late to be checked: put it before the file")
   }
 
   /// Behind the last boundary stand two hyphens; behind others a line ends, perhaps after blanks.

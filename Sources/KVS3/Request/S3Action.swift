@@ -6,6 +6,10 @@ package enum S3Action: Equatable, Sendable {
   case deleteBucket
   /// What a bucket is set to, which is the same for all, or that there is no such setting.
   case bucketSetting(S3BucketSetting)
+  /// The setting is in the body. It succeeds only if it asks for what is so already.
+  case putBucketSetting(S3BucketSetting)
+  /// Of a setting that no bucket has.
+  case deleteBucketSetting
   case getBucketTagging
   case putBucketTagging
   case deleteBucketTagging
@@ -41,7 +45,7 @@ package enum S3Action: Equatable, Sendable {
   case putACL(canned: String?)
 
   /// Something that S3 has and we have not.
-  case notImplemented(String)
+  case notImplemented(String, header: String? = nil)
 
   /// Whether it goes through all bytes of an object, and its answer is a document, which may begin before that is done.
   package var mayTakeLong: Bool {
@@ -118,7 +122,7 @@ package struct S3ObjectListing: Equatable, Sendable {
     after = position ?? marker.flatMap { $0.isEmpty ? nil : $0 }
     max = min(try query.number("max-keys", in: 0...Int(Int32.max)) ?? Self.keysMax, Self.keysMax)
     encodesKeys = try query.encodesKeys
-    fetchesOwner = form != .version2 || query["fetch-owner"] == "true"
+    fetchesOwner = form != .version2 || query["fetch-owner"]?.lowercased() == "true"
   }
 }
 

@@ -19,16 +19,21 @@ struct S3ActionReader {
     return action
   }
 
+  private func methodNotAllowed(_ resourceType: String) -> S3Error {
+    S3Error(.methodNotAllowed, details: [.method: head.method, .resourceType: resourceType])
+  }
+
   private func service() throws(S3Error) -> S3Action {
     switch head.method {
     case "GET" where query.contains("max-directory-buckets"): .notImplemented("listing directory buckets")
     case "GET": .listBuckets(try S3BucketListing(query))
     case "POST": .notImplemented("requests to other services than S3")
-    default: throw S3Error(.methodNotAllowed)
+    default: throw methodNotAllowed("SERVICE")
     }
   }
 
   private func bucket() throws(S3Error) -> S3Action {
+    if head.method == "DELETE", query.first(of: S3QueryNames.deletableSettings) != nil { return .deleteBucketSetting }
     if let name = query.first(of: S3QueryNames.absentOfBuckets) { return .notImplemented("?\(name) of a bucket") }
     switch head.method {
     case "GET": return try bucketQuestion()
@@ -40,10 +45,11 @@ struct S3ActionReader {
     case "POST":
       if query.contains("delete") { return .deleteObjects }
       guard head.bringsForm else {
-        throw S3Error(.preconditionFailed, "Bucket POST must be of the enclosure-type multipart/form-data")
+        let condition = "Bucket POST must be of the enclosure-type multipart/form-data"
+        throw S3Error(.preconditionFailed, condition, details: [.condition: condition])
       }
       return .postObject
-    default: throw S3Error(.methodNotAllowed)
+    default: throw methodNotAllowed("BUCKET")
     }
   }
 
@@ -58,9 +64,9 @@ struct S3ActionReader {
   private func bucketChange() throws(S3Error) -> S3Action {
     if query.contains("acl") { return .putACL(canned: head.fields["x-amz-acl"]) }
     if query.contains("tagging") { return .putBucketTagging }
-    if let setting { return .notImplemented("setting ?\(setting.rawValue) of a bucket") }
+    if let setting { return .putBucketSetting(setting) }
     if head.fields["x-amz-bucket-object-lock-enabled"]?.lowercased() == "true" {
-      return .notImplemented("locking objects")
+      return .notImplemented("locking objects", header: "x-amz-bucket-object-lock-enabled")
     }
     return .createBucket
   }
@@ -69,9 +75,12 @@ struct S3ActionReader {
 
   private func object() throws(S3Error) -> S3Action {
     if let name = query.first(of: S3QueryNames.absentOfObjects) { return .notImplemented("?\(name) of an object") }
-    if let version = query["versionId"], !version.isEmpty, version != "null" { throw S3Error(.noSuchVersion) }
+    if let version = query["versionId"], !version.isEmpty, version != "null" {
+      throw S3Error(.noSuchVersion, details: [.versionID: version])
+    }
     if let name = Self.absentFields.first(where: { head.fields.contains(prefix: $0) }) {
-      return .notImplemented("what \(name) asks for")
+      let header = head.fields.first { $0.name.lowercased().hasPrefix(name) }?.name
+      return .notImplemented("what \(name) asks for", header: header)
     }
     switch head.method {
     case "GET": return try objectQuestion()
@@ -81,7 +90,7 @@ struct S3ActionReader {
     case "DELETE":
       if query.contains("tagging") { return .deleteObjectTagging }
       return query["uploadId"].map { .abortUpload(uploadID: $0) } ?? .deleteObject
-    default: throw S3Error(.methodNotAllowed)
+    default: throw methodNotAllowed("OBJECT")
     }
   }
 
@@ -105,14 +114,16 @@ struct S3ActionReader {
     let copy = try S3Copy(head)
     if let uploadID = query["uploadId"] {
       guard let number = try query.number("partNumber", in: Self.partNumbers) else {
-        throw S3Error(.invalidArgument, "a part without a partNumber")
+        throw S3Error(argument: "partNumber", nil, "a part without a partNumber")
       }
       return copy.map { .copyPart($0, number: number, uploadID: uploadID) }
         ?? .uploadPart(number: number, uploadID: uploadID)
     }
-    guard !query.contains("partNumber") else { throw S3Error(.invalidArgument, "a part without an uploadId") }
+    guard !query.contains("partNumber") else { throw S3Error(argument: "uploadId", nil, "a part without an uploadId") }
     try checkStorageClass()
-    guard copy?.range == nil else { throw S3Error(.invalidArgument, "x-amz-copy-source-range is for parts only") }
+    if copy != nil, let range = head.fields["x-amz-copy-source-range"] {
+      throw S3Error(argument: "x-amz-copy-source-range", range, "x-amz-copy-source-range is for parts only")
+    }
     return copy.map { .copyObject($0) } ?? .putObject
   }
 
@@ -123,7 +134,7 @@ struct S3ActionReader {
       try checkStorageClass()
       return .createUpload
     }
-    guard let uploadID = query["uploadId"] else { throw S3Error(.methodNotAllowed) }
+    guard let uploadID = query["uploadId"] else { throw methodNotAllowed("OBJECT") }
     return .completeUpload(uploadID: uploadID)
   }
 
@@ -132,7 +143,7 @@ struct S3ActionReader {
     guard let name = head.fields["x-amz-storage-class"], !["", "STANDARD", "REDUCED_REDUNDANCY"].contains(name) else {
       return
     }
-    throw S3Error(.invalidStorageClass, "the only storage class is STANDARD")
+    throw S3Error(.invalidStorageClass, "the only storage class is STANDARD", details: [.storageClassRequested: name])
   }
 
   private func reading() throws(S3Error) -> S3Reading {
@@ -146,9 +157,10 @@ struct S3ActionReader {
     for name in [
       "Content-Type", "Content-Language", "Expires", "Cache-Control", "Content-Disposition", "Content-Encoding",
     ] {
-      guard let value = query.bytes("response-\(name.lowercased())") else { continue }
+      let parameter = "response-\(name.lowercased())"
+      guard let value = query.bytes(parameter) else { continue }
       guard value.allSatisfy(HTTPByte.isFieldValue) else {
-        throw S3Error(.invalidArgument, "response-\(name.lowercased()) has control characters")
+        throw S3Error(argument: parameter, nil, "\(parameter) has control characters")
       }
       let trimmed = value[HTTPByte.trim(value.span, 0..<value.count)]
       overrides.append(S3Reading.Override(name: name, value: HTTPFields.text(trimmed)))
@@ -162,11 +174,15 @@ struct S3ActionReader {
     for name in names {
       let name = name.filter { $0 != " " }
       guard let attribute = S3AttributesQuestion.Attribute(rawValue: name) else {
-        throw S3Error(.invalidArgument, "x-amz-object-attributes: \(HTTPSyntaxError.quote(name.utf8.span)) is none")
+        throw S3Error(
+          argument: "x-amz-object-attributes", String(name),
+          "x-amz-object-attributes: \(HTTPSyntaxError.quote(name.utf8.span)) is none")
       }
       attributes.insert(attribute)
     }
-    guard !attributes.isEmpty else { throw S3Error(.invalidArgument, "x-amz-object-attributes is missing") }
+    guard !attributes.isEmpty else {
+      throw S3Error(argument: "x-amz-object-attributes", nil, "x-amz-object-attributes is missing")
+    }
     let (afterName, maxName) = ("x-amz-part-number-marker", "x-amz-max-parts")
     let after = try head.fields[afterName].map { text throws(S3Error) in
       try S3Query.number(text, afterName, in: 0...Int(Int32.max))
@@ -189,7 +205,7 @@ extension S3Copy {
     keyWithPluses = hasPluses ? try Self.source(source).key : nil
     range = try head.fields["x-amz-copy-source-range"].map { text throws(S3Error) in
       guard case .from(let first, let last?) = ByteRange(parsing: text) else {
-        throw S3Error(.invalidArgument, "x-amz-copy-source-range is not bytes=first-last")
+        throw S3Error(argument: "x-amz-copy-source-range", text, "x-amz-copy-source-range is not bytes=first-last")
       }
       return first...last
     }
@@ -200,10 +216,13 @@ extension S3Copy {
 
   /// Reads `/bucket/key?versionId=null`, percent-encoded, with or without the first slash.
   private static func source(_ text: String) throws(S3Error) -> (bucket: String, key: [UInt8]) {
-    let malformed = S3Error(.invalidArgument, "x-amz-copy-source is not bucket/key, percent-encoded")
+    let malformed = S3Error(argument: "x-amz-copy-source", text, "x-amz-copy-source is not bucket/key, percent-encoded")
     let parts = HTTPFields.bytes(text).split(separator: HTTPByte.questionMark, maxSplits: 1)
     guard let path = parts.first else { throw malformed }
-    if parts.count > 1, !parts[1].elementsEqual("versionId=null".utf8) { throw S3Error(.noSuchVersion) }
+    if parts.count > 1, !parts[1].elementsEqual("versionId=null".utf8) {
+      let version = String(decoding: parts[1].trimmingPrefix("versionId=".utf8), as: UTF8.self)
+      throw S3Error(.noSuchVersion, details: [.versionID: version])
+    }
     let decoded: [UInt8]
     do throws(HTTPSyntaxError) { decoded = try PercentCoding.decode(path.span) } catch { throw malformed }
     let names = decoded.drop { $0 == HTTPByte.slash }.split(separator: HTTPByte.slash, maxSplits: 1)
@@ -217,7 +236,7 @@ extension S3Copy {
     switch head.fields[directive]?.uppercased() {
     case nil, "COPY": return false
     case "REPLACE": return true
-    default: throw S3Error(.invalidArgument, "\(directive) is neither COPY nor REPLACE")
+    default: throw S3Error(argument: directive, head.fields[directive], "\(directive) is neither COPY nor REPLACE")
     }
   }
 }

@@ -85,7 +85,7 @@ extension HTTPRequestHead {
       // A query has blanks where a client has not encoded the pluses of base64.
       let text = String(decoding: parameter.value, as: UTF8.self).replacing(" ", with: "+")
       guard text.utf8.allSatisfy(HTTPByte.isFieldValue) else {
-        throw S3Error(.invalidArgument, "\(name) has control characters")
+        throw S3Error(argument: name, nil, "\(name) has control characters")
       }
       if isMD5 || Base64.decode(text) != emptyDigest(algorithm.digest) { head.fields.append(name, text) }
     }

@@ -31,7 +31,7 @@ struct S3Query {
 
   static func number(_ text: String, _ name: String, in range: ClosedRange<Int>) throws(S3Error) -> Int {
     guard let number = Int(decimalDigits: text), range.contains(number) else {
-      throw S3Error(.invalidArgument, "\(name) is no number from \(range.lowerBound) to \(range.upperBound)")
+      throw S3Error(argument: name, text, "\(name) is no number from \(range.lowerBound) to \(range.upperBound)")
     }
     return number
   }
@@ -39,7 +39,9 @@ struct S3Query {
   var encodesKeys: Bool {
     get throws(S3Error) {
       guard let type = self["encoding-type"], !type.isEmpty else { return false }
-      guard type == "url" else { throw S3Error(.invalidArgument, "the encoding-type is not url") }
+      guard type.lowercased() == "url" else {
+        throw S3Error(argument: "encoding-type", type, "the encoding-type is not url")
+      }
       return true
     }
   }
@@ -59,19 +61,25 @@ extension HTTPRequestHead {
   func withAllFieldsOfURL() throws(S3Error) -> HTTPRequestHead { try withFieldsOfURL { _ in true } }
 
   private func withFieldsOfURL(where isWanted: (String) -> Bool) throws(S3Error) -> HTTPRequestHead {
-    // Version 4 leaves these two among the fields, and its own parameters are written with capitals.
+    // Version 4 leaves these two among the fields.
     let others = target.isSignedByVersion2 ? ["content-md5", "content-type"] : []
     var head = self
-    for parameter in try S3Query(target).parameters {
-      let (name, value) = (parameter.name, parameter.value)
+    for parameter in try S3Query(target).parameters where !Self.parametersOfSignature.contains(parameter.name) {
+      let (name, value) = (parameter.name.lowercased(), parameter.value)
       guard name.hasPrefix("x-amz-") || others.contains(name), isWanted(name), !fields.contains(name) else { continue }
       guard name.utf8.allSatisfy(HTTPByte.isToken), value.allSatisfy(HTTPByte.isFieldValue) else {
-        throw S3Error(.invalidArgument, "\(name) could be no field, or has control characters")
+        throw S3Error(argument: name, nil, "\(name) could be no field, or has control characters")
       }
       head.fields.append(name, HTTPFields.text(value[HTTPByte.trim(value.span, 0..<value.count)]))
     }
     return head
   }
+
+  /// The parameters of signature version 4, which stand for no fields.
+  private static let parametersOfSignature: Set<String> = [
+    "X-Amz-Algorithm", "X-Amz-Content-Sha256", "X-Amz-Credential", "X-Amz-Date", "X-Amz-Expires",
+    "X-Amz-Security-Token", "X-Amz-Signature", "X-Amz-SignedHeaders",
+  ]
 }
 
 extension S3ObjectListing {
@@ -82,7 +90,7 @@ extension S3ObjectListing {
   static func position(ofToken token: String) throws(S3Error) -> [UInt8]? {
     if token.isEmpty { return nil }
     guard let position = Base64.decode(token) else {
-      throw S3Error(.invalidArgument, "the continuation-token is none that was given here")
+      throw S3Error(argument: "continuation-token", token, "the continuation-token is none that was given here")
     }
     return position
   }

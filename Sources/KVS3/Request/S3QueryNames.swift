@@ -22,6 +22,12 @@ struct S3QueryNames {
     "annotation", "encryption", "legal-hold", "part", "renameObject", "restore", "retention", "select", "torrent",
   ]
 
+  /// The settings of a bucket that S3 can delete. No bucket here has any of them.
+  static let deletableSettings = [
+    "analytics", "cors", "encryption", "intelligent-tiering", "inventory", "lifecycle", "metadataConfiguration",
+    "metadataTable", "metrics", "ownershipControls", "policy", "publicAccessBlock", "replication", "website",
+  ]
+
   private let method: String
   private let target: Target
   /// Each of these selects an operation.
@@ -35,9 +41,9 @@ struct S3QueryNames {
       switch (method, target) {
       case ("GET", .service): ([], ["bucket-region", "continuation-token", "max-buckets", "prefix"])
       case ("GET", .bucket): (Self.questionsAboutBuckets, Self.listingOptions)
-      case ("PUT", .bucket): (["acl", "tagging"], [])
+      case ("PUT", .bucket): (["acl", "tagging"] + Self.changeableSettings, [])
       case ("POST", .bucket): (["delete"], [])
-      case ("DELETE", .bucket): (["tagging"], [])
+      case ("DELETE", .bucket): (["tagging"] + Self.deletableSettings, [])
       case ("GET", .object): (["acl", "attributes", "tagging", "uploadId"], Self.getOptions)
       case ("HEAD", .object): ([], Self.readingOptions)
       case ("PUT", .object): (["acl", "tagging", "uploadId"], ["partNumber", "versionId"])
@@ -47,6 +53,8 @@ struct S3QueryNames {
       }
   }
 
+  private static let changeableSettings =
+    S3BucketSetting.allCases.filter { $0 != .location && $0 != .policyStatus }.map(\.rawValue)
   private static let questionsAboutBuckets =
     ["acl", "list-type", "tagging", "uploads", "versions"] + S3BucketSetting.allCases.map(\.rawValue)
   private static let listingOptions = [
@@ -92,8 +100,8 @@ struct S3QueryNames {
 
   /// Whether a name stands for a header or belongs to a signature.
   private static func mayBeEmpty(_ name: String) -> Bool {
-    name.lowercased().hasPrefix("x-amz-")
-      || ["AWSAccessKeyId", "Expires", "Signature", "content-md5", "content-type", "x-id"].contains(name)
+    name.lowercased().hasPrefix("x-amz-") || ["content-md5", "content-type"].contains(name.lowercased())
+      || ["AWSAccessKeyId", "Expires", "Signature", "x-id"].contains(name)
   }
 
   private func refusal(_ reason: String) -> S3Error {

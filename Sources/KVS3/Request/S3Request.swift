@@ -29,7 +29,12 @@ package struct S3Request: Equatable, Sendable {
     (bucket, key) = try Self.resource(head.target, host)
     expectedOwner = head.fields["x-amz-expected-bucket-owner"]
     let reader = S3ActionReader(head: head, query: try S3Query(head.target))
-    action = try reader.action(on: bucket == nil ? .service : key == nil ? .bucket : .object)
+    do throws(S3Error) {
+      action = try reader.action(on: bucket == nil ? .service : key == nil ? .bucket : .object)
+    } catch {
+      guard error.code == .noSuchVersion, !head.fields.contains("x-amz-copy-source"), let key else { throw error }
+      throw error.with([.key: String(decoding: key, as: UTF8.self)])
+    }
   }
 
   /// Whether a head has something that only clients of S3 send.
@@ -123,7 +128,9 @@ package enum S3ObjectKey {
       !text.unicodeScalars.contains(where: { (0x80..<0xA0).contains($0.value) })
     else { throw S3Error(.invalidURI) }
     guard bucket.utf8.count + 1 + key.count <= Key.bytesMax else {
-      throw S3Error(.keyTooLong, "the bucket's name and the key have more than \(Key.bytesMax - 1) bytes together")
+      throw S3Error(
+        .keyTooLong, "the bucket's name and the key have more than \(Key.bytesMax - 1) bytes together",
+        details: [.size: "\(key.count)", .maxSizeAllowed: "\(Key.bytesMax - 1 - bucket.utf8.count)"])
     }
     return key
   }

@@ -7,9 +7,19 @@ struct CanonicalRequest {
   /// The texts that may have been signed. Path and query should be encoded in just one way; some clients sign them as they
   /// send them, and both say what is done.
   let texts: [[UInt8]]
+  /// Whether an error may quote the texts. Any client can name any field as signed, and would so read what a browser or a proxy
+  /// has added for it, such as cookies.
+  let mayBeShown: Bool
+
+  /// How the names of fields begin that clients of S3 set themselves.
+  private static let ownFields = [
+    "accept", "amz-sdk-", "cache-control", "content-", "date", "expect", "expires", "host", "if-", "range",
+    "transfer-encoding", "user-agent", "x-amz-",
+  ]
 
   init(_ head: HTTPRequestHead, _ authorization: S3Authorization) {
     unsignedField = Self.unsignedField(head, authorization)
+    mayBeShown = authorization.signedFields.allSatisfy { Self.ownFields.contains(where: $0.lowercased().hasPrefix) }
     var fields: [[UInt8]] = []
     for name in authorization.signedFields {
       fields.append(Array("\(name):".utf8) + Self.value(head.fields.all(String(name))))
@@ -27,10 +37,10 @@ struct CanonicalRequest {
   }
 
   private static func unsignedField(_ head: HTTPRequestHead, _ authorization: S3Authorization) -> String? {
-    let signed = Set(authorization.signedFields)
+    let signed = Set(authorization.signedFields.map { $0.lowercased() })
     if !signed.contains("host") { return "host" }
     return head.fields.lazy.map { ($0.name.lowercased(), $0.value) }.first { name, value in
-      HTTPFields.isOfS3(name) && !signed.contains(name[...])
+      HTTPFields.isOfS3(name) && !signed.contains(name)
         && !(name == S3Payload.field && value == authorization.payloadText)
     }?.0
   }

@@ -29,7 +29,10 @@ package struct S3Authorization: Equatable, Sendable {
   package static let skewSecondsMax = 900
 
   /// Whether an Authorization field is S3's.
-  static func isScheme(_ text: String) -> Bool { text.hasPrefix(algorithm) || text.hasPrefix(olderScheme) }
+  static func isScheme(_ text: String) -> Bool {
+    let scheme = text.prefix(algorithm.utf8.count).uppercased()
+    return scheme == algorithm || scheme.hasPrefix(olderScheme)
+  }
 
   /// Reads what a request says; nil for one that says nothing.
   package init?(_ head: HTTPRequestHead) throws(S3Error) {
@@ -41,7 +44,7 @@ package struct S3Authorization: Equatable, Sendable {
       return
     }
     guard !isPresigned else { throw S3Error(.invalidRequest, "both the URL and a field have a signature") }
-    guard !text.hasPrefix(Self.olderScheme) else {
+    guard !text.uppercased().hasPrefix(Self.olderScheme) else {
       throw S3Error(.invalidRequest, "signature version 2 is for URLs only: sign with version 4 (\(Self.algorithm))")
     }
     try self.init(field: text, head)
@@ -49,15 +52,15 @@ package struct S3Authorization: Equatable, Sendable {
 
   private init(field text: String, _ head: HTTPRequestHead) throws(S3Error) {
     let code = S3Error.Code.authorizationHeaderMalformed
-    var parameters: [Substring: Substring] = [:]
+    var parameters: [String: Substring] = [:]
     for part in text.dropFirst(Self.algorithm.count).split(separator: ",") {
       let pair = part.drop { $0 == " " }.split(separator: "=", maxSplits: 1)
-      guard pair.count == 2, parameters.updateValue(pair[1], forKey: pair[0]) == nil else {
+      guard pair.count == 2, parameters.updateValue(pair[1], forKey: pair[0].lowercased()) == nil else {
         throw S3Error(code, "the Authorization field is no list of Credential, SignedHeaders and Signature")
       }
     }
-    guard let credential = parameters["Credential"], let fields = parameters["SignedHeaders"],
-      let signature = parameters["Signature"]
+    guard let credential = parameters["credential"], let fields = parameters["signedheaders"],
+      let signature = parameters["signature"]
     else { throw S3Error(code, "the Authorization field lacks Credential, SignedHeaders or Signature") }
     guard let date = try S3Date(head) else {
       throw S3Error(.accessDenied, "a signed request needs a valid x-amz-date or Date")
@@ -123,18 +126,27 @@ package struct S3Authorization: Equatable, Sendable {
   ) throws(S3Error) -> S3SigningSeed {
     try checkTime(now)
     let request = CanonicalRequest(head, self)
-    if let name = request.unsignedField { throw S3Error(.accessDenied, "the field \(name) is not signed") }
+    if let name = request.unsignedField {
+      throw S3Error(.accessDenied, "the field \(name) is not signed", details: [.headersNotSigned: name])
+    }
     let key = scope.signingKey(secret: secret, hashes)
+    let stringToSign = { (text: [UInt8]) in
+      "\(Self.algorithm)\n\(date.timestamp)\n\(scope)\n\(Hexadecimal.digits(hashes.sha256(text)))"
+    }
     let isSigned = request.texts.contains { text in
-      let digest = Hexadecimal.digits(hashes.sha256(text))
-      let signed = "\(Self.algorithm)\n\(date.timestamp)\n\(scope)\n\(digest)"
-      return areEqualInConstantTime(hashes.hmac(Array(signed.utf8), key), signature)
+      areEqualInConstantTime(hashes.hmac(Array(stringToSign(text).utf8), key), signature)
     }
     guard isSigned else {
       let host = PrintableText.escape(Array((head.fields["Host"] ?? "").utf8))
+      var details: [S3Error.Detail: String] = [
+        .accessKey: accessKey, .stringToSign: stringToSign(request.texts[0]),
+        .signatureProvided: Hexadecimal.digits(signature),
+      ]
+      if request.mayBeShown { details[.canonicalRequest] = String(decoding: request.texts[0], as: UTF8.self) }
       throw S3Error(
         .signatureDoesNotMatch,
-        "The signature does not match for the host '\(host)': check the secret key, and that proxies keep the Host field."
+        "The signature does not match for the host '\(host)': check the secret key, and that proxies keep the Host field.",
+        details: details
       )
     }
     return S3SigningSeed(
@@ -144,11 +156,21 @@ package struct S3Authorization: Equatable, Sendable {
   private func checkTime(_ now: HTTPDate) throws(S3Error) {
     let age = now.secondsSince1970 - date.date.secondsSince1970
     guard let expirySeconds else {
-      guard abs(age) <= Self.skewSecondsMax else { throw S3Error(.requestTimeTooSkewed) }
+      guard abs(age) <= Self.skewSecondsMax else {
+        throw S3Error(
+          .requestTimeTooSkewed,
+          details: [
+            .requestTime: date.timestamp, .serverTime: now.timestamp,
+            .maxAllowedSkewMilliseconds: "\(Self.skewSecondsMax * 1000)",
+          ])
+      }
       return
     }
     guard age >= -Self.skewSecondsMax else { throw S3Error(.accessDenied, "the URL is not valid yet") }
-    guard age <= expirySeconds else { throw S3Signature.expired }
+    guard age <= expirySeconds else {
+      let end = HTTPDate(secondsSince1970: date.date.secondsSince1970 + expirySeconds)
+      throw S3Signature.expired(at: end, now: now).with([.expirySeconds: "\(expirySeconds)"])
+    }
   }
 }
 

@@ -26,24 +26,25 @@ package struct S3FormAuthorization: Sendable {
     }
     guard let signature = form["x-amz-signature"] else { throw Self.missing("x-amz-signature") }
     guard form.text("x-amz-algorithm") == S3Authorization.algorithm else {
-      throw S3Error(.invalidArgument, "x-amz-algorithm is not \(S3Authorization.algorithm)")
+      throw S3Error(argument: "x-amz-algorithm", nil, "x-amz-algorithm is not \(S3Authorization.algorithm)")
     }
     guard let date = form.text("x-amz-date").flatMap({ S3Date($0) }) else {
-      throw S3Error(.invalidArgument, "x-amz-date is no date such as 20300101T000000Z")
+      throw S3Error(argument: "x-amz-date", nil, "x-amz-date is no date such as 20300101T000000Z")
     }
     let credential = form.text("x-amz-credential") ?? ""
     guard let (accessKey, scope) = S3Scope.parse(credential[...]), scope.day == date.timestamp.prefix(8) else {
       throw S3Error(
-        .invalidArgument, "x-amz-credential is not access-key/\(date.timestamp.prefix(8))/region/s3/aws4_request")
+        argument: "x-amz-credential", nil,
+        "x-amz-credential is not access-key/\(date.timestamp.prefix(8))/region/s3/aws4_request")
     }
     guard let digest = Hexadecimal.bytes(signature[...]), digest.count == 32 else {
-      throw S3Error(.invalidArgument, "x-amz-signature is not 64 hexadecimal digits")
+      throw S3Error(argument: "x-amz-signature", nil, "x-amz-signature is not 64 hexadecimal digits")
     }
     (self.accessKey, self.scope, self.policy, self.signature) = (accessKey, scope, policy, digest)
   }
 
   private static func missing(_ name: String) -> S3Error {
-    S3Error(.invalidArgument, "Bucket POST must contain a field named '\(name)', before the file")
+    S3Error(argument: name, nil, "Bucket POST must contain a field named '\(name)', before the file")
   }
 
   /// Fails unless a client that has the secret signed the policy, which itself says how long it is good.
@@ -51,6 +52,8 @@ package struct S3FormAuthorization: Sendable {
     let code =
       scope.map { hashes.hmac(policy, $0.signingKey(secret: secret, hashes)) }
       ?? hashes.hmacSHA1(policy, Array(secret.utf8))
-    guard areEqualInConstantTime(code, signature) else { throw S3Error(.signatureDoesNotMatch) }
+    guard areEqualInConstantTime(code, signature) else {
+      throw S3Error(.signatureDoesNotMatch, details: [.accessKey: accessKey])
+    }
   }
 }

@@ -30,7 +30,8 @@ package enum S3Payload: Equatable, Sendable {
     case "STREAMING-UNSIGNED-PAYLOAD-TRAILER": self = .chunks(isSigned: false, hasTrailer: true)
     default:
       guard let digest = Hexadecimal.bytes(Array(text.utf8)[...]), digest.count == 32 else {
-        throw S3Error(.invalidArgument, "\(Self.field) is neither a SHA-256 nor one of the words for other payloads")
+        throw S3Error(
+          argument: Self.field, text, "\(Self.field) is neither a SHA-256 nor one of the words for other payloads")
       }
       self = .signed(sha256: digest)
     }

@@ -5,7 +5,9 @@ package enum S3Signature: Sendable {
   case version2(S3SignatureVersion2)
   case version4(S3Authorization)
 
-  static let expired = S3Error(.accessDenied, "Request has expired")
+  static func expired(at end: HTTPDate, now: HTTPDate) -> S3Error {
+    S3Error(.accessDenied, "Request has expired", details: [.expires: end.timestamp, .serverTime: now.timestamp])
+  }
 
   /// Reads what a request says; nil for one that says nothing.
   package init?(_ head: HTTPRequestHead) throws(S3Error) {

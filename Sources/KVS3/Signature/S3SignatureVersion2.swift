@@ -47,11 +47,18 @@ package struct S3SignatureVersion2: Sendable {
   package func verify(
     secret: String, hostBucket: String?, now: HTTPDate, _ hashes: S3Hashes
   ) throws(S3Error) {
-    guard now.secondsSince1970 <= expirySeconds else { throw S3Signature.expired }
+    guard now.secondsSince1970 <= expirySeconds else {
+      throw S3Signature.expired(at: HTTPDate(secondsSince1970: expirySeconds), now: now)
+    }
     let isSigned = resources(hostBucket).contains { resource in
       areEqualInConstantTime(hashes.hmacSHA1(text(resource), Array(secret.utf8)), signature)
     }
-    guard isSigned else { throw S3Error(.signatureDoesNotMatch) }
+    guard isSigned else {
+      let signed = String(decoding: text(resources(hostBucket)[0]), as: UTF8.self)
+      throw S3Error(
+        .signatureDoesNotMatch,
+        details: [.accessKey: accessKey, .stringToSign: signed, .signatureProvided: Base64.encode(signature)])
+    }
   }
 
   /// What is signed of a request for this resource.

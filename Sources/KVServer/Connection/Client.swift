@@ -43,6 +43,8 @@ struct Client: ~Copyable {
     var fields = HTTPFields()
     /// The folder that a browser is led to if there is no such value.
     var folder: String?
+    /// Whether the node's health is the answer if the client can read no such value.
+    var isHealthProbe = false
 
     func answer(to response: Response) -> Response {
       guard let folder, case .failure(let failure) = response, failure.kind == .notFound else { return response }
@@ -83,6 +85,9 @@ struct Client: ~Copyable {
 
   /// Whether another request may follow.
   var isOpen: Bool { life.isOpen }
+
+  /// Whether the current request is for a path at which tools made for MinIO ask for the node's health.
+  var probesHealth: Bool { manner.isHealthProbe }
 
   /// How the client speaks, once that is known.
   var dialect: Dialect? { life.dialect }
@@ -151,7 +156,7 @@ struct Client: ~Copyable {
   nonisolated(nonsending) mutating func send(_ response: Response, value: [UInt8]? = nil) async throws(StreamError) {
     let isFollowed = if case .value(let head) = response { value == nil && !head.offsets.isEmpty } else { false }
     if let s3, life.isAnswering { return try await sendRest(of: response, s3) }
-    let response = s3?.answer(to: response) ?? manner.answer(to: response)
+    let response = s3?.answer(to: response, by: cluster.configuration.nodeName) ?? manner.answer(to: response)
     let exchange = life.answers(isBodyRead: body.reader.isComplete, isFollowed: isFollowed)
     let bytes =
       switch exchange.dialect {
@@ -167,7 +172,7 @@ struct Client: ~Copyable {
   nonisolated(nonsending) private mutating func sendRest(of response: Response, _ s3: S3Arrival)
     async throws(StreamError)
   {
-    try await body.stream.send(s3.rest(of: response))
+    try await body.stream.send(s3.rest(of: response, by: cluster.configuration.nodeName))
     endValue()
   }
 

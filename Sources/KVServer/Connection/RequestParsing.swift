@@ -24,6 +24,7 @@ func parseRequestHead(
   case .success(let head):
     manner.fields = crossOrigin.fields(for: head)
     if crossOrigin.servesPage { manner.folder = NodeRequest.folder(meantBy: head) }
+    manner.isHealthProbe = head.isHealthProbeOfMinIO
     shown = Client.Shown(head)
     return arrival(head, &life, &body, s3, crossOrigin)
   }
@@ -108,12 +109,13 @@ private func arrival(
         wantsHeadOnly: head.method == "HEAD",
         wantsBareTags: EarlierClient.isAsking(head.fields) || PeerProtocol.mayKnowBareTagsAlone(head.fields)))
     do throws(Failure) {
-      try crossOrigin.checkHost(head)
       // What a node passes on is none of S3's, though its host may look like a bucket's.
       if let s3, !head.fields.contains(PeerProtocol.nodeField), let arrival = S3Arrival.read(head, s3) {
         try crossOrigin.checkOrigin(head)
+        // The gateway checks the host once it knows whether the request is signed.
         return .s3(arrival)
       }
+      try crossOrigin.checkHost(head)
       return .request(try HTTPDialect.request(head, now: .now, servesPage: crossOrigin.servesPage))
     } catch {
       // Well-formed HTTP that asks for nothing we have; the connection goes on if there is no body to skip.

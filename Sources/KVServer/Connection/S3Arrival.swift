@@ -1,4 +1,5 @@
 import KVCore
+import KVDialect
 import KVHTTP
 import KVLinux
 import KVS3
@@ -21,6 +22,7 @@ final class S3Arrival: Sendable {
   /// Nil if a head is none of S3's, as most are not: then nothing is made.
   static func read(_ head: HTTPRequestHead, _ settings: S3Settings) -> S3Arrival? {
     do throws(S3Error) {
+      if try isPlainProbe(head, settings) { return nil }
       let told = try head.withFieldsOfURL()
       guard let request = try S3Request(told, domain: settings.domain) else { return nil }
       let whole = try told.withChecksumsOfURL { BodyDigests.digest($0, of: []) }
@@ -28,6 +30,17 @@ final class S3Arrival: Sendable {
     } catch {
       return S3Arrival(head, signed: head, .failure(error))
     }
+  }
+
+  /// `mc ready` sends the hash of its empty body, which alone does not make a probe a request of S3.
+  private static func isPlainProbe(_ head: HTTPRequestHead, _ settings: S3Settings) throws(S3Error) -> Bool {
+    guard head.isHealthProbeOfMinIO else { return false }
+    var rest = head
+    rest.fields = [:]
+    for field in head.fields where field.name.lowercased() != "x-amz-content-sha256" {
+      rest.fields.append(field.name, field.value)
+    }
+    return try S3Request(rest, domain: settings.domain) == nil
   }
 
   /// The request that this one comes to once its body is known.
@@ -50,8 +63,10 @@ final class S3Arrival: Sendable {
   static let blank = chunk([HTTPByte.lineFeed])
 
   /// The answer, whose beginning has gone.
-  func rest(of response: Response) -> [UInt8] {
-    guard case .written(_, let document) = answer(to: response) else { preconditionFailure("a document was begun") }
+  func rest(of response: Response, by nodeName: String) -> [UInt8] {
+    guard case .written(_, let document) = answer(to: response, by: nodeName) else {
+      preconditionFailure("a document was begun")
+    }
     return Self.chunk(Array(document.dropFirst(XMLWriter.declaration.count))) + ChunkHead.lastChunk
   }
 
@@ -60,22 +75,7 @@ final class S3Arrival: Sendable {
   }
 
   /// An answer of the store as S3 would give it.
-  func answer(to response: Response) -> Response {
-    var response = response
-    // Of an empty value, S3 refuses a range with a first byte (416). Plain HTTP and suffix ranges get the whole, empty value.
-    if case .value(let value) = response, value.byteCount == 0,
-      case .from? = head.fields["Range"].flatMap({ ByteRange(parsing: $0) })
-    {
-      response = .rangeNotSatisfiable(byteCount: 0)
-    }
-    var reading: S3Reading?
-    if case .success(let request) = request {
-      switch request.action {
-      case .getObject(let asked), .headObject(let asked): reading = asked
-      default: break
-      }
-    }
-    return S3Answer(reading: reading, resource: String(decoding: head.target.path, as: UTF8.self), requestID: id)
-      .written(response, now: .now)
+  func answer(to response: Response, by nodeName: String) -> Response {
+    S3Answer(to: head, try? request.get(), requestID: id, nodeName: nodeName).written(response, now: .now)
   }
 }

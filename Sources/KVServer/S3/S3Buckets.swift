@@ -54,28 +54,33 @@ extension S3Gateway {
     return .xml(listing.document(shown, owner: exchange.owner, next: next))
   }
 
-  /// A client that creates its own bucket again finds it as it was.
-  func createBucket(_ exchange: S3Exchange, _ document: [UInt8]) async throws(ExchangeError) -> Response {
-    let region = exchange.cluster.configuration.s3.region
+  /// A bucket that exists is the own of every client that may store something in it, and stays as it is. Many applications create
+  /// their bucket whenever they start.
+  func createBucket(
+    _ exchange: S3Exchange, _ document: [UInt8], at client: borrowing Client
+  ) async throws(ExchangeError) -> Response {
     if !document.isEmpty {
       let wanted = try refusing { () throws(S3Error) in try S3BucketLocation.region(try XMLDocument.s3(document)) }
-      guard wanted == nil || wanted == region else {
-        throw ExchangeError(S3Error(.invalidLocationConstraint, "the region is \(region)"))
+      if let wanted, let region = exchange.cluster.configuration.s3.region, wanted != region {
+        throw ExchangeError(
+          S3Error(
+            .invalidLocationConstraint, "the region is \(region) (Region=)", details: [.locationConstraint: wanted]))
       }
     }
-    var properties = S3Properties()
-    properties.owner = exchange.owner.id
     let name = S3Name.bucket(exchange.bucket)
-    if try await !put(name, properties, if: ["If-None-Match": "*"]) {
-      let present = try await head(name).map { S3Properties($0.fields) }
-      guard present?.owner == exchange.owner.id else { throw ExchangeError(S3Error(.bucketAlreadyExists)) }
+    if try await values.head(try Self.key(name), consistency: .majority) == nil {
+      let need = Need(.create, keys: Array("\(exchange.bucket)/".utf8))
+      try await access.check([need], exchange.subject, from: exchange.caller, at: client, exchange.cluster)
+      var properties = S3Properties()
+      properties.owner = exchange.owner.id
+      _ = try await put(name, properties, if: ["If-None-Match": "*"])
     }
     return .written(HTTPResponseHead(status: 200, fields: ["Location": "/\(exchange.bucket)"]), [])
   }
 
   func headBucket(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
     try await bucket(exchange)
-    let region = exchange.cluster.configuration.s3.region
+    let region = exchange.cluster.configuration.s3.reportedRegion
     return .written(HTTPResponseHead(status: 200, fields: ["x-amz-bucket-region": region]), [])
   }
 
@@ -90,12 +95,6 @@ extension S3Gateway {
       throw ExchangeError(S3Error(.noSuchBucket))
     }
     return .written(HTTPResponseHead(status: 204), [])
-  }
-
-  func answer(_ setting: S3BucketSetting, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    try await bucket(exchange)
-    let region = exchange.cluster.configuration.s3.region
-    return .xml(try refusing { () throws(S3Error) in try setting.document(region: region) })
   }
 
   func changeBucketTags(_ exchange: S3Exchange, _ document: [UInt8]) async throws(ExchangeError) -> Response {
@@ -116,43 +115,4 @@ extension S3Gateway {
     }
     return .written(HTTPResponseHead(status: 204), [])
   }
-
-  /// Who may do what is said by the grants of tokens. The list says what S3 has for that: the owner may do all.
-  func accessList(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    let owner = exchange.owner(try await bucket(exchange))
-    if exchange.request.key != nil { _ = try await object(exchange) }
-    return .xml(try refusing { () throws(S3Error) in try S3AccessList(owner: owner).document })
-  }
-
-  /// Only what is so already can be ordered.
-  func changeAccess(to canned: String?, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    _ = try await accessList(exchange)
-    guard let canned, isInForce(canned, exchange) else { throw Self.accessByList }
-    return .written(HTTPResponseHead(status: 200), [])
-  }
-
-  /// The same of what is being made.
-  func checkAccessList(_ exchange: S3Exchange) throws(ExchangeError) {
-    switch exchange.request.action {
-    case .createBucket, .putObject, .copyObject, .createUpload: break
-    default: return
-    }
-    let isSo = exchange.head.fields["x-amz-acl"].map { isInForce($0, exchange) } ?? true
-    guard isSo, !exchange.head.fields.contains(prefix: "x-amz-grant-") else { throw Self.accessByList }
-  }
-
-  private func isInForce(_ canned: String, _ exchange: S3Exchange) -> Bool {
-    switch canned {
-    case "", "private", "bucket-owner-read", "bucket-owner-full-control": return true
-    case "public-read":
-      let need = Need(exchange.request.key == nil ? .list : .read, keys: exchange.key.bytes)
-      return exchange.cluster.configuration.access.anonymousGrants(isOwnHost: false).permit(need)
-    default: return false
-    }
-  }
-
-  private static let accessByList = ExchangeError(
-    S3Error(
-      .notImplemented,
-      "who may do what is said by tokens and by Anonymous=, which do not allow what the access list is to allow"))
 }

@@ -84,11 +84,20 @@ extension S3Gateway {
     var parts: [ListedValue] = []
     for part in wanted.parts {
       guard part.number > 0, let value = found[part.number], value.checksum != nil, value.s3Tag == part.tag else {
-        throw S3Error(.invalidPart, "part \(part.number) has not come, or has another tag")
+        throw S3Error(
+          .invalidPart, "part \(part.number) has not come, or has another tag",
+          details: [.partNumber: "\(part.number)", .entityTag: part.tag])
       }
       parts.append(value)
     }
-    guard parts.dropLast().allSatisfy({ $0.byteCount >= partBytesMin }) else { throw S3Error(.entityTooSmall) }
+    for (part, value) in zip(wanted.parts, parts).dropLast() where value.byteCount < partBytesMin {
+      throw S3Error(
+        .entityTooSmall,
+        details: [
+          .partNumber: "\(part.number)", .entityTag: part.tag, .proposedSize: "\(value.byteCount)",
+          .minSizeAllowed: "\(partBytesMin)",
+        ])
+    }
     let byteCount = parts.reduce(0) { $0 + $1.byteCount }
     if let stated = head.fields["x-amz-mp-object-size"], Int(stated) != byteCount {
       throw S3Error(.invalidRequest, "x-amz-mp-object-size: the parts have \(byteCount) bytes together")

@@ -42,17 +42,16 @@ struct S3Gateway: Sendable {
     if [.invalidAccessKeyID, .signatureDoesNotMatch].contains(error.code) { await access.holdBack(client.ipAddress) }
   }
 
-  static func notImplemented(_ what: String) -> ExchangeError {
-    ExchangeError(S3Error(.notImplemented, "\(what) is not implemented"))
+  static func notImplemented(_ what: String, header: String? = nil) -> ExchangeError {
+    ExchangeError(S3Error(.notImplemented, "\(what) is not implemented", details: header.map { [.header: $0] } ?? [:]))
   }
 
   /// What the caller may do, under the condition that its permissions set; or why it is refused.
   func allowed(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError) -> S3Exchange {
+    try checkHost(exchange)
     try await access.check(
       exchange.needs, exchange.subject, from: exchange.caller, at: client, exchange.cluster)
-    if exchange.request.action == .deleteObjects {
-      // The keys are in a document, which is not worth receiving if none of them can be deleted.
-      let need = Need(.delete, keys: Array("\(exchange.bucket)/".utf8))
+    if let need = exchange.needForAnyKey {
       try access.checkAny(
         need, exchange.subject, from: exchange.caller, at: client, exchange.cluster.configuration.access)
     }
@@ -65,6 +64,13 @@ struct S3Gateway: Sendable {
     return exchange
   }
 
+  /// Refuses a request under a name that is not this node's. With `Page=yes` alone, a verified signature passes: a site that has
+  /// given its own name this node's address has no secret to sign with.
+  private func checkHost(_ exchange: S3Exchange) throws(ExchangeError) {
+    if exchange.isSigned, exchange.cluster.configuration.http.allowedHosts.isEmpty { return }
+    do throws(Failure) { try exchange.cluster.crossOrigin.checkHost(exchange.head) } catch { throw .refused(error) }
+  }
+
   private func answer(to exchange: S3Exchange, of client: inout Client) async throws(ExchangeError) -> Answer {
     if let reason = exchange.head.fields.unsupportedUpload { throw ExchangeError(S3Error(.notImplemented, reason)) }
     if exchange.request.action == .postObject { return try await postObject(exchange, from: &client) }
@@ -75,7 +81,7 @@ struct S3Gateway: Sendable {
     case .headObject(let reading): return try await read(.head, reading, exchange)
     case .putObject: return try await putObject(exchange, &client.body)
     case .uploadPart(let number, let id): return try await putPart(number, of: id, exchange, &client.body)
-    case .notImplemented(let what): throw Self.notImplemented(what)
+    case .notImplemented(let what, let header): throw Self.notImplemented(what, header: header)
     default: break
     }
     let document = try await client.body.receiveDocument(exchange)
@@ -102,10 +108,12 @@ struct S3Gateway: Sendable {
   ) async throws(ExchangeError) -> Response {
     switch exchange.request.action {
     case .listBuckets(let listing): try await listBuckets(listing, exchange, at: client)
-    case .createBucket: try await createBucket(exchange, document)
+    case .createBucket: try await createBucket(exchange, document, at: client)
     case .headBucket: try await headBucket(exchange)
     case .deleteBucket: try await deleteBucket(exchange)
     case .bucketSetting(let setting): try await answer(setting, exchange)
+    case .putBucketSetting(let setting): try await change(setting, exchange, document)
+    case .deleteBucketSetting: try await deleteSetting(exchange)
     case .getBucketTagging, .putBucketTagging, .deleteBucketTagging: try await changeBucketTags(exchange, document)
     case .listObjects(let listing): try await listObjects(listing, exchange)
     case .deleteObjects: try await deleteObjects(exchange, document, at: client)
@@ -117,7 +125,7 @@ struct S3Gateway: Sendable {
     case .listUploads(let listing): try await listUploads(listing, exchange)
     case .abortUpload(let id): try await abortUpload(id, exchange)
     case .getACL: try await accessList(exchange)
-    case .putACL(let canned): try await changeAccess(to: canned, exchange)
+    case .putACL(let canned): try await changeAccess(to: canned, exchange, document)
     case .getObject, .headObject, .putObject, .postObject, .copyObject, .uploadPart, .copyPart, .completeUpload,
       .notImplemented:
       preconditionFailure("these are served elsewhere")
@@ -143,7 +151,9 @@ struct S3Gateway: Sendable {
       let (token, secret) = try Self.signer(signature.accessKey, cluster)
       let seed = try signature.verify(secret: secret, arrival.signedHead, of: request, now: .now, Self.hashes)
       let caller = AccessControl.holder(of: token)
-      return .success(S3Exchange(arrival, request, caller, signature.payload, seed: seed, cluster))
+      var exchange = S3Exchange(arrival, request, caller, signature.payload, seed: seed, cluster)
+      exchange.isSigned = true
+      return .success(exchange)
     } catch {
       return .failure(error)
     }
@@ -153,7 +163,7 @@ struct S3Gateway: Sendable {
   static func signer(_ accessKey: String, _ cluster: Cluster) throws(S3Error) -> (Token, secret: String) {
     guard let token = cluster.configuration.access.tokens.token(named: accessKey), let secret = token.signingSecret
     else {
-      throw S3Error(.invalidAccessKeyID)
+      throw S3Error(.invalidAccessKeyID, details: [.accessKey: accessKey])
     }
     return (token, secret)
   }
@@ -178,6 +188,8 @@ struct S3Exchange: Sendable {
   /// What the chunks of the body are checked with, where they are signed.
   let seed: S3SigningSeed?
   let cluster: Cluster
+  /// Whether a signature was verified.
+  var isSigned = false
 
   init(
     _ arrival: S3Arrival, _ request: S3Request, _ caller: Caller, _ payload: S3Payload, seed: S3SigningSeed?,
@@ -226,14 +238,25 @@ struct S3Exchange: Sendable {
     (hasMD5 || cluster.configuration.s3.entityTag == .md5 ? [.md5] : []) + [checksum].compactMap { $0?.digest }
   }
 
+  /// What the caller must be allowed with at least one key of the bucket, so that the request's document is worth receiving.
+  var needForAnyKey: Need? {
+    switch request.action {
+    case .deleteObjects: Need(.delete, keys: Array("\(bucket)/".utf8))
+    case .createBucket: Need(.create, keys: Array("\(bucket)/".utf8))
+    default: nil
+    }
+  }
+
   /// What it takes.
   var needs: [Need] {
     let object = Array("\(bucket)/".utf8) + objectKey
     return switch request.action {
     // Each bucket is shown to a client that may list it.
     case .listBuckets, .notImplemented: []
-    case .createBucket: [Need(.create, keys: object)]
-    case .putBucketTagging, .deleteBucketTagging, .putACL: [Need(.write, keys: object)]
+    // More is needed only if it does not exist.
+    case .createBucket: []
+    case .putBucketTagging, .deleteBucketTagging, .putBucketSetting, .deleteBucketSetting, .putACL:
+      [Need(.write, keys: object)]
     case .deleteBucket, .deleteObject: [Need(.delete, keys: object)]
     case .headBucket, .bucketSetting, .getBucketTagging, .listUploads: [Need(.list, keys: object)]
     case .listObjects(let listing): [Need(.list, keys: object + listing.prefix)]

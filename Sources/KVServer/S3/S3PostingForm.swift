@@ -14,7 +14,9 @@ extension S3Gateway {
     let (wanted, byteCounts) = try await upload(form, exchange, at: client)
     let upload = try await allowed(wanted, at: client)
     try checkAccessList(upload)
-    if case .notImplemented(let what) = upload.request.action { throw Self.notImplemented(what) }
+    if case .notImplemented(let what, let header) = upload.request.action {
+      throw Self.notImplemented(what, header: header)
+    }
     try await bucket(exchange)
     let conditions = try await S3Condition(upload.head).fields(for: upload.key, values)
     var properties = S3Properties()
@@ -57,19 +59,23 @@ extension S3Gateway {
     _ form: S3Form, _ exchange: S3Exchange, at client: borrowing Client
   ) async throws(ExchangeError) -> (S3Exchange, byteCounts: ClosedRange<Int>?) {
     do throws(S3Error) {
-      var (caller, byteCounts) = (exchange.caller, ClosedRange<Int>?.none)
+      var (caller, isSigned, byteCounts) = (exchange.caller, exchange.isSigned, ClosedRange<Int>?.none)
       if let authorization = try S3FormAuthorization(form) {
         if exchange.cluster.configuration.access.tokensFile != nil {
           let (token, secret) = try Self.signer(authorization.accessKey, exchange.cluster)
           try authorization.verify(secret: secret, Self.hashes)
-          caller = AccessControl.holder(of: token)
+          (caller, isSigned) = (AccessControl.holder(of: token), true)
         }
         let policy = try S3PostPolicy(authorization.policy)
         try policy.check(form, now: .now)
         byteCounts = policy.byteCounts
       }
-      let (arrival, request) = try exchange.arrival.becoming(try form.head())
-      return (S3Exchange(arrival, request, caller, .unsigned, seed: nil, exchange.cluster), byteCounts)
+      var head = try form.head()
+      if let host = exchange.head.fields["Host"] { head.fields.replace("Host", by: host) }
+      let (arrival, request) = try exchange.arrival.becoming(head)
+      var upload = S3Exchange(arrival, request, caller, .unsigned, seed: nil, exchange.cluster)
+      upload.isSigned = isSigned
+      return (upload, byteCounts)
     } catch {
       await holdBack(client, after: error)
       throw ExchangeError(error)
@@ -108,14 +114,18 @@ private struct S3FormBody: S3WrappedBody {
     try decoder.take(bytes, to: &value)
     byteCount += value.count
     if let byteCounts, byteCount > byteCounts.upperBound {
-      throw S3Error(.entityTooLarge, "the policy allows at most \(Counted(byteCounts.upperBound, "byte"))")
+      throw S3Error(
+        .entityTooLarge, "the policy allows at most \(Counted(byteCounts.upperBound, "byte"))",
+        details: [.proposedSize: "\(byteCount)", .maxSizeAllowed: "\(byteCounts.upperBound)"])
     }
   }
 
   func check() throws(S3Error) {
     try decoder.finish()
     if let byteCounts, byteCount < byteCounts.lowerBound {
-      throw S3Error(.entityTooSmall, "the policy wants at least \(Counted(byteCounts.lowerBound, "byte"))")
+      throw S3Error(
+        .entityTooSmall, "the policy wants at least \(Counted(byteCounts.lowerBound, "byte"))",
+        details: [.proposedSize: "\(byteCount)", .minSizeAllowed: "\(byteCounts.lowerBound)"])
     }
   }
 }

@@ -26,13 +26,18 @@ extension S3Gateway {
     ofPart number: Int, _ exchange: S3Exchange, _ range: String?
   ) async throws(ExchangeError) -> String? {
     guard range == nil else { throw ExchangeError(S3Error(.invalidRequest, "both a part and a range are asked for")) }
-    guard let object = try await values.head(exchange.key) else { throw ExchangeError(S3Error(.noSuchKey)) }
+    guard let object = try await values.head(exchange.key) else {
+      throw .refused(.absent(.get, exchange.key))
+    }
     let properties = S3Properties(object.fields)
     let sizes = properties.partSizes
-    if properties.partCount == nil, number == 1 { return nil }
+    if properties.partCount == nil, number == 1 { return object.byteCount == 0 ? nil : "bytes=0-" }
     if object.byteCount == 0, number <= sizes.count { return nil }
     guard number <= sizes.count, sizes[number - 1] > 0 else {
-      throw ExchangeError(S3Error(.invalidPart, "the object has no part \(number)"))
+      let details: [S3Error.Detail: String] = [
+        .partNumberRequested: "\(number)", .actualPartCount: "\(properties.partCount ?? 1)",
+      ]
+      throw ExchangeError(S3Error(.invalidPart, "the object has no part \(number)", details: details))
     }
     let start = sizes[..<(number - 1)].reduce(0, +)
     return "bytes=\(start)-\(start + sizes[number - 1] - 1)"
