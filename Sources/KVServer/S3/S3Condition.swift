@@ -8,14 +8,20 @@ import KVS3
 struct S3Condition {
   private let ifMatch: String?
   private let ifNoneMatch: String?
+  /// What AWS's SDKs send unchanged with each attempt of a conditional PUT. By it the owners recognise a retry, whose condition
+  /// would fail against the value of the first attempt.
+  let idempotencyKey: IdempotencyKey?
 
   init(_ head: HTTPRequestHead) {
     let conditions = S3Conditions.ofObject(head)
     (ifMatch, ifNoneMatch) = (conditions["If-Match"], conditions["If-None-Match"])
+    let isConditionalPut = head.method == "PUT" && (ifMatch != nil || ifNoneMatch != nil)
+    let invocation = isConditionalPut ? head.fields["amz-sdk-invocation-id"] : nil
+    idempotencyKey = invocation.flatMap { try? IdempotencyKey(parsing: $0) }
   }
 
   /// That the object has an ETag, if there is one.
-  init(ifMatch: String?) { (self.ifMatch, ifNoneMatch) = (ifMatch, nil) }
+  init(ifMatch: String?) { (self.ifMatch, ifNoneMatch, idempotencyKey) = (ifMatch, nil, nil) }
 
   /// Whether the client states none.
   var isEmpty: Bool { ifMatch == nil && ifNoneMatch == nil }
@@ -38,9 +44,15 @@ struct S3Condition {
       return ["If-None-Match": "*"]
     }
     let tag = S3Object(value).tag
-    if let ifMatch, !Self.names(ifMatch, tag) { throw ExchangeError(S3Error(.preconditionFailed)) }
-    if let ifNoneMatch, Self.names(ifNoneMatch, tag) { throw ExchangeError(S3Error(.preconditionFailed)) }
+    if let ifMatch, !Self.names(ifMatch, tag) { return try failed("If-Match") }
+    if let ifNoneMatch, Self.names(ifNoneMatch, tag) { return try failed("If-None-Match") }
     return ["If-Match": value.checksum.map { "\"\($0.entityTag)\"" } ?? "*"]
+  }
+
+  /// Only the owners know whether the value is that of an earlier attempt. They get a condition that lets nothing else pass.
+  private func failed(_ name: String) throws(ExchangeError) -> HTTPFields {
+    if idempotencyKey != nil { return ["If-Match": "\"never\""] }
+    throw ExchangeError(S3Error(.preconditionFailed, details: [.condition: name]))
   }
 
   private static func names(_ condition: String, _ tag: String) -> Bool {

@@ -45,7 +45,10 @@ extension S3Gateway {
     let begun = try await self.upload(upload, exchange)
     let source = try await source(of: copy, exchange)
     if let range = copy.range, range.upperBound >= source.byteCount {
-      throw ExchangeError(S3Error(.invalidRange, "the source has \(Counted(source.byteCount, "byte"))"))
+      throw ExchangeError(
+        S3Error(
+          .invalidRange, "the source has \(Counted(source.byteCount, "byte"))",
+          details: [.actualObjectSize: "\(source.byteCount)"]))
     }
     var new = S3Transfer(to: try Self.key(exchange.upload(upload).part(number)))
     (new.range, new.kept) = (copy.range, HTTPFields(ofPartOf: exchange.key))
@@ -66,17 +69,21 @@ extension S3Gateway {
   /// What is to be copied, if it is as the client expects.
   private func source(of copy: S3Copy, _ exchange: S3Exchange) async throws(ExchangeError) -> ValueHead {
     guard let bucket = try await head(S3Name.bucket(copy.bucket)) else {
-      throw ExchangeError(S3Error(.noSuchBucket))
+      throw ExchangeError(S3Error(.noSuchBucket, details: [.bucketName: copy.bucket]))
     }
     if let expected = copy.expectedOwner, expected != S3Properties(bucket.fields).owner {
       throw ExchangeError(S3Error(.accessDenied, "the source's bucket belongs to somebody else"))
     }
     guard let source = try await values.head(S3Name.object(copy.key, in: copy.bucket)) else {
-      throw ExchangeError(S3Error(.noSuchKey))
+      throw ExchangeError(S3Error(.noSuchKey, details: [.key: String(decoding: copy.key, as: UTF8.self)]))
     }
-    let preconditions = try Preconditions(s3: S3Conditions.ofSource(exchange.head))
-    guard preconditions.evaluate(source.stateWithTags, for: .get) == .proceed else {
-      throw ExchangeError(S3Error(.preconditionFailed))
+    let conditions = S3Conditions.ofSource(exchange.head)
+    let preconditions = try Preconditions(s3: conditions)
+    let verdict = preconditions.evaluate(source.stateWithTags, for: .get)
+    guard verdict == .proceed else {
+      let names = verdict == .notModified ? ("If-None-Match", "If-Modified-Since") : ("If-Match", "If-Unmodified-Since")
+      let name = conditions.contains(names.0) ? names.0 : names.1
+      throw ExchangeError(S3Error(.preconditionFailed, details: [.condition: "x-amz-copy-source-\(name)"]))
     }
     return source
   }
@@ -91,13 +98,17 @@ extension S3Gateway {
       storing: new.key, new.kept, properties, if: new.conditions,
       wanted: exchange.kept(new.checksum, hasMD5: source.fields.md5 != nil))
     request.options.digests = new.digests
+    request.options.idempotencyKey = S3Condition(exchange.head).idempotencyKey
     let offsets = new.range.map { Range($0) } ?? 0..<source.byteCount
     do throws(ExchangeError) {
       let files = try await values.sources(offsets, of: key, source.checksum, for: request)
       return try await stored(by: request, try await values.copy(files, as: request))
     } catch {
       guard error.kind == .conflict else { throw S3StatedBody.explained(error, of: request, .unsigned) }
-      throw ExchangeError(S3Error(.preconditionFailed, "the source was replaced meanwhile"))
+      throw ExchangeError(
+        S3Error(
+          .preconditionFailed, "the source was replaced meanwhile", details: [.condition: "x-amz-copy-source-If-Match"])
+      )
     }
   }
 

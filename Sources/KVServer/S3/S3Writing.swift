@@ -58,6 +58,7 @@ extension S3Gateway {
       storing: key, kept, properties, if: conditions,
       wanted: exchange.kept(algorithm, hasMD5: stated.digests.contains { $0.algorithm == .md5 }))
     request.options.digests = stated.digests
+    request.options.idempotencyKey = S3Condition(exchange.head).idempotencyKey
     request.body = (try? exchange.head.bodyFraming()) ?? .none
     if request.body == .none { throw ExchangeError(S3Error(.missingContentLength)) }
     if case .length(let byteCount) = request.body { request.valueBytes = byteCount }
