@@ -83,6 +83,10 @@ final class ConnectionServer: Sendable {
       switch arrival {
       case .gone, .paused, .s3: return Traffic()
       case .refused(let failure): throw .refused(failure)
+      case .request(.value(let request))
+      where client.probesHealth && request.relayed == nil:
+        let answer = try await valueOrHealth(request, route, from: caller, cluster, &client)
+        return try await sender.send(answer, to: &client)
       case .request(var request):
         if try await admit(request, from: caller, cluster, &client) == .onlyCreating { request.demandAbsence() }
         if case .upload(var upload) = request {
@@ -97,6 +101,22 @@ final class ConnectionServer: Sendable {
         let answer = try await requests.answer(request, route, cluster, signature, &client.body)
         return try await sender.send(answer, to: &client)
       }
+    }
+  }
+
+  /// The value, if there is one that the client may read; else this node's health. For a client without a token the health is also
+  /// the answer while the key's owners are down: otherwise they would fail the probes of all hosts.
+  nonisolated(nonsending) private func valueOrHealth(
+    _ request: ValueRequest, _ route: Topology.Route, from caller: Caller, _ cluster: Cluster, _ client: inout Client
+  ) async throws(ExchangeError) -> Answer {
+    _ = try await admit(.node(.health), from: caller, cluster, &client)
+    do throws(ExchangeError) {
+      try await access.check(.value(request), from: caller, at: client, cluster)
+      return try await requests.answer(.value(request), route, cluster, nil, &client.body)
+    } catch {
+      let isAbsent = [.notFound, .unauthorized, .forbidden].contains(error.kind)
+      guard isAbsent || caller.name == nil && [.unavailable, .misdirected].contains(error.kind) else { throw error }
+      return Answer(await requests.node.answer(.health, cluster))
     }
   }
 
