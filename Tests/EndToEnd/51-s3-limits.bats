@@ -30,6 +30,23 @@ s3() {
   assert_equal value "$(get 1 full/key)"
 }
 
+@test "with Page=yes and no tokens, a signature proves nothing about a foreign name" {
+  configure 1 page '[HTTP]' Page=yes
+  start_node 1
+  assert_equal 403 "$(curl --silent --output body --write-out '%{http_code}' --aws-sigv4 aws:amz:us-east-1:s3 --user any:any \
+    -H 'Host: elsewhere.example' "http://127.0.0.1:$PORT/")"
+  assert_matches '<Code>AccessDenied</Code>.*AllowedHosts=' "$(cat body)"
+}
+
+@test "with one copy too, an SDK's retry of its own conditional write succeeds" {
+  local call=(-X PUT --data-binary new -H 'amz-sdk-invocation-id: first')
+  start_node 1
+  assert_equal '200 200' "$(s3 bucket -X PUT) $(s3 bucket/lock -X PUT --data-binary old)"
+  for _ in 1 2; do assert_equal 200 "$(s3 bucket/lock "${call[@]}" -H "If-Match: $(printf old | md5sum | cut -c 1-32)")"; done
+  assert_equal 412 "$(s3 bucket/lock -X PUT --data-binary new -H 'amz-sdk-invocation-id: second' -H 'If-None-Match: *')"
+  assert_equal 409 "$(s3 bucket/lock "${call[@]}" --data-binary more -H 'If-None-Match: *')"
+}
+
 bucket_names() { grep -o '<Name>[^<]*' body | cut -c 7-; }
 
 @test "ListBuckets has all buckets, also if they fill several pages of the store" {

@@ -37,6 +37,7 @@ teardown() { kill_started; }
   fetched_client mc
   export MC_HOST_k=http://main:$SECRET@127.0.0.2:$PORT
   mc() { "$client" --quiet --config-dir "$PWD/mc" "$@"; }
+  timeout 60 "$client" --config-dir "$PWD/mc" ready k
   mc mb k/by-mc
   head -c 7000000 "$TREE/big" | mc pipe k/by-mc/stream
   mc cat k/by-mc/stream | cmp - <(head -c 7000000 "$TREE/big")
@@ -55,6 +56,12 @@ teardown() { kill_started; }
   curl --silent --fail "$(mc share download --json k/by-mc/big | jq -r .share)" | cmp - "$TREE/big"
   mc rm --recursive --force k/by-mc
   mc rb k/by-mc
+}
+
+@test "awscrt: empty, small and large objects, by ranges and by parts" {
+  fetched_client awscrt
+  s3_curl -X PUT "$ENDPOINT/by-crt"
+  PYTHONPATH=$client killing 3 /usr/bin/python3 "$HELPERS/s3_crt.py" "${ENDPOINT#http://}" by-crt
 }
 
 @test "minio-go: streams, parts, checksums, copies, presigned URLs and forms" {

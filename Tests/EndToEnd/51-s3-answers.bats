@@ -1,0 +1,103 @@
+# What applications expect of S3's answers beyond the usual, against three copies on four nodes.
+
+# shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
+
+load support
+load parts
+load s3
+
+setup_file() {
+  export CLUSTER=$BATS_FILE_TMPDIR/cluster
+  mkdir "$CLUSTER"
+  require_free_ports
+  write_configurations
+  configure_s3 other
+  echo "below=sha256:$(printf below | sha256sum | cut -d ' ' -f 1) s3:$SECRET write:making-buckets/own/ write:not-made/own/" \
+    >>"$CLUSTER/tokens"
+  configure all copies '[Cluster]' Replicas=3 SplitAbove=64M '[Access]' 'Anonymous=read:public/ read:minio/health/ready'
+  configure 2 page '[HTTP]' Page=yes
+  configure 3 region '[S3]' Region=here '[HTTP]' Page=yes AllowedHosts=known.example
+  be_patient
+  start_cluster
+  for node in "${NODES[@]}"; do eventually 60 has_layout "$node"; done
+}
+
+has_layout() { curl --silent --user main:main "$(url "$1" '?status')" | jq -e '.layout and (.progress | not)'; }
+
+teardown_file() { kill_cluster; }
+
+setup() {
+  cd "$BATS_TEST_TMPDIR" || return
+  use_s3
+}
+
+check() { WITH_REGION=http://127.0.0.3:$PORT /usr/bin/python3 "$HELPERS/s3_answers.py" "$1"; }
+
+@test "errors have the details that AWS adds" { check details; }
+
+@test "part 1 of an object in one piece is a range, with the object's checksum" { check first_part; }
+
+@test "a bucket that exists is the own of every key that may write there, and any region will do unless Region= is set" {
+  check making_buckets
+}
+
+@test "deleting a setting that is not there succeeds, and so does asking for what is so already" { check settings; }
+
+@test "names in a presigned URL count in any case" { check any_case; }
+
+@test "an SDK's retry of its own conditional write succeeds, and another call's does not" { check retries; }
+
+# bats test_tags=slow
+@test "so does the retry of a value that is stored in parts" { check large_retries; }
+
+# signed N PATH CURL-ARGUMENT...: prints the status.
+signed() {
+  http --aws-sigv4 aws:amz:us-east-1:s3 --user "main:$SECRET" -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "${@:3}" "$(url "$1" "$2")"
+}
+
+@test "a wrong signature is not answered with a cookie that it names as signed" {
+  assert_equal 403 "$(signed 2 public/key --user main:wrong -H 'Cookie: session=hidden')"
+  assert_matches '<StringToSign>' "$(cat body)"
+  run -1 grep hidden body
+}
+
+@test "with Page=yes a verified signature passes under any name, and nothing else does" {
+  local form host=(-H 'Host: s3.elsewhere.example')
+  assert_equal 200 "$(signed 2 public -X PUT "${host[@]}")"
+  assert_equal 200 "$(signed 2 public/key -X PUT --data-binary value "${host[@]}")"
+  assert_equal 403 "$(signed 2 public/key --user main:wrong "${host[@]}")"
+  assert_equal 200 "$(http -H 'x-amz-date: 20260101T000000Z' "$(url 2 public/key)")"
+  assert_equal 403 "$(http -H 'x-amz-date: 20260101T000000Z' "${host[@]}" "$(url 2 public/key)")"
+  assert_matches '<Code>AccessDenied</Code>.*AllowedHosts=' "$(cat body)"
+  assert_equal 403 "$(http --user main:main -F key=form -F file=value "${host[@]}" "$(url 2 public)")"
+  assert_matches 'AllowedHosts=' "$(cat body)"
+  mapfile -t form < <(check form_fields)
+  assert_equal 204 "$(http "${form[@]}" -F file=value "${host[@]}" "$(url 2 form-fields)")"
+  # A list of names is meant as it stands.
+  assert_equal 403 "$(signed 3 public/key "${host[@]}")"
+  assert_equal 200 "$(signed 3 public/key -H 'Host: known.example')"
+}
+
+@test "MinIO's paths for health answer without a token, and a value there is served to a client that may read it" {
+  local probe
+  for probe in live ready cluster 'cluster/read?distributed=true'; do
+    assert_equal '200 ok' "$(http "$(url 1 "minio/health/$probe")") $(cat body)"
+  done
+  # As mc asks. A signed request means the object.
+  assert_equal 200 "$(http -H "x-amz-content-sha256: $(sha256sum </dev/null | cut -c 1-64)" "$(url 1 minio/health/cluster)")"
+  assert_equal 404 "$(signed 1 minio/health/cluster)"
+  assert_equal 200 "$(http --head "$(url 1 minio/health/live)")"
+  assert_equal 200 "$(http --user main:main "$(url 1 minio/health/live)")"
+  assert_equal 401 "$(http "$(url 1 minio/health/other)")"
+  assert_equal 401 "$(http "$(url 1 'minio/health/cluster?maintenance=true')")"
+  assert_equal 401 "$(http -X DELETE "$(url 1 minio/health/live)")"
+  assert_equal 201 "$(http --user main:main -X PUT --data-binary value "$(url 1 minio/health/live)")"
+  assert_equal '200 value' "$(http --user main:main "$(url 4 minio/health/live)") $(cat body)"
+  assert_equal '200 ok' "$(http "$(url 4 minio/health/live)") $(cat body)"
+}
+
+@test "a probe does not depend on the hosts of its key" {
+  for node in 2 3 4; do kill_node "$node"; done
+  assert_equal '200 ok' "$(http "$(url 1 minio/health/ready)") $(cat body)"
+  assert_equal 503 "$(http --user main:main "$(url 1 minio/health/ready)")"
+}
