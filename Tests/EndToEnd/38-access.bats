@@ -141,11 +141,11 @@ reload() {
   chmod g+w "$tokens"
   run "$KVNODE" --config "$CLUSTER/node1.conf" --check-config
   assert_equal 78 "$status"
-  assert_equal "kvnode: $tokens: others may read or write what they must not: expected what chmod go-w leaves" "$output"
+  assert_equal "kvnode: $tokens: others can write this file; run chmod go-w $tokens" "$output"
   chmod g-w "$tokens"
   chmod o+r "$secret"
   run "$KVNODE" --config "$CLUSTER/node1.conf" --check-config
-  assert_equal "kvnode: $secret: others may read or write what they must not: expected what chmod g-w,o-rwx leaves" "$output"
+  assert_equal "kvnode: $secret: others can read or write this file; run chmod g-w,o-rwx $secret" "$output"
 }
 
 @test "Anonymous= says what may be done without a token, and without it the host itself may do everything" {

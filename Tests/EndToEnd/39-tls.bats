@@ -261,7 +261,7 @@ has_layout_everywhere() {
   check 'key values mismatch'
   configure 1 tls '[TLS]' "Certificate=$certificate" "PrivateKey=$key"
   chmod 644 "$key"
-  check "$key: others may read or write what they must not"
+  check "$key: others can read or write this file"
 }
 
 @test "KernelEncryption=yes goes without a kernel that can, and says so at the start and at a reload" {

@@ -60,7 +60,7 @@ package struct ConfigurationFiles: Sendable {
       if let name = configuration.access.tokensFile {
         let path = try credentialPath(name, "Tokens")
         // No other user may be able to add one. Their hashes may be read by all.
-        let contents = try contents(of: path, "go-w") { $0.isWritableByOthers }
+        let contents = try contents(of: path, "write", "go-w") { $0.isWritableByOthers }
         configuration.access.tokens = try TokenList(parsing: contents, named: path)
         if configuration.access.tokens.hasSecrets { _ = try secretContents(of: path) }
       }
@@ -106,12 +106,12 @@ package struct ConfigurationFiles: Sendable {
 
   /// What is in a file that not every user may read.
   private static func secretContents(of path: String) throws(ConfigurationError) -> [UInt8] {
-    try contents(of: path, "g-w,o-rwx") { $0.isWritableByOthers || $0.isReadableByAll }
+    try contents(of: path, "read or write", "g-w,o-rwx") { $0.isWritableByOthers || $0.isReadableByAll }
   }
 
-  /// What is in a file, unless others may do with it what they must not. `remedy` is what chmod(1) is to be told.
+  /// A file's contents, unless other users have the forbidden `access` to it. `remedy` is the mode for chmod(1).
   private static func contents(
-    of path: String, _ remedy: String, unless isOpen: (File.Status) -> Bool
+    of path: String, _ access: String, _ remedy: String, unless isOpen: (File.Status) -> Bool
   ) throws(ConfigurationError) -> [UInt8] {
     let contents: [UInt8]?
     do throws(SystemError) {
@@ -121,7 +121,7 @@ package struct ConfigurationFiles: Sendable {
       throw unreadable(path, error)
     }
     if let contents { return contents }
-    let message = "others may read or write what they must not: expected what chmod \(remedy) leaves"
+    let message = "others can \(access) this file; run chmod \(remedy) \(path)"
     throw ConfigurationError(problems: [ConfigurationProblem(file: path, line: nil, message: message)])
   }
 
