@@ -1,0 +1,176 @@
+/// The checks of settings that depend on each other.
+extension ConfigurationReader {
+  /// Checks what several lines decide together, and hands out the result.
+  mutating func finish(isMember: (String, String) -> Bool) throws(ConfigurationError) -> (
+    Configuration, [ConfigurationProblem]
+  ) {
+    configuration.listen = listen?.map(\.address) ?? defaults.listen
+    configuration.peers = peerList.peers
+    checkAdminListen()
+    checkCopies()
+    checkRelays()
+    checkGuard()
+    checkTokens()
+    checkTLS()
+    checkDomain()
+    peerList.sharedAddresses.forEach { errors.append($0) }
+    checkName(isMember)
+    guard errors.problems.isEmpty else {
+      throw ConfigurationError(problems: errors.problems, warnings: warnings.problems)
+    }
+    checkAccess()
+    checkWeights()
+    return (configuration, warnings.problems)
+  }
+
+  private mutating func checkAdminListen() {
+    let admin = configuration.adminListen
+    guard !refused.contains("AdminListen"),
+      let client = configuration.listen.first(where: { $0.overlaps(admin) })
+    else { return }
+    let expected = "expected an address that is not in use"
+    if let assignment = deciding["AdminListen"] {
+      errors.append(ConfigurationProblem(assignment, "\(expected); Listen= has \(client)"))
+    } else if let assignment = listen?.first(where: { $0.address == client })?.assignment {
+      errors.append(ConfigurationProblem(assignment, "\(expected); AdminListen= has \(admin)"))
+    }
+  }
+
+  /// A host that is meant to store nothing must not be given values without a word.
+  private mutating func checkRelays() {
+    guard let assignment = peerList.weighed.first(where: { $0.peer.weight == 0 })?.assignment else { return }
+    if configuration.cluster.placement != .rendezvous {
+      errors.append(ConfigurationProblem(assignment, "expected Placement=rendezvous in [Cluster] beside weight=0"))
+    } else if configuration.peers.allSatisfy({ $0.weight == 0 }) {
+      errors.append(ConfigurationProblem(assignment, "expected at least one host with a weight above 0"))
+    }
+  }
+
+  /// No node holds two copies of a value.
+  private mutating func checkCopies() {
+    guard let assignment = deciding["Replicas"], !refused.contains("Replicas") else { return }
+    let count = max(configuration.peers.count { $0.weight > 0 }, 1)
+    guard configuration.cluster.copies > count else { return }
+    let nodes = count == 1 ? "there is 1 node" : "there are \(count) nodes"
+    let which = count < configuration.peers.count ? " without weight=0" : ""
+    errors.append(ConfigurationProblem(assignment, "expected at most \(count), for \(nodes)\(which)"))
+  }
+
+  /// A host that passes for a node needs no token: so it must be said who may.
+  private mutating func checkGuard() {
+    let access = configuration.access
+    guard access.isGuarded, configuration.peers.count > 1, deciding["AllowedPeers"] == nil,
+      deciding["Secret"] == nil, configuration.tls.betweenNodes != .required,
+      let assignment = deciding["Tokens"] ?? deciding["Anonymous"]
+    else { return }
+    let message =
+      "expected Secret= in [Cluster], Peers=required in [TLS] or AllowedPeers= beside it: anybody could pass for a node, which needs no token"
+    errors.append(ConfigurationProblem(assignment, message))
+  }
+
+  /// Where tokens are asked for, there must be some.
+  private mutating func checkTokens() {
+    guard configuration.access.tokensFile == nil else { return }
+    if configuration.access.adminTakesTokens, let assignment = deciding["AdminTokens"] {
+      errors.append(ConfigurationProblem(assignment, "expected Tokens= beside it"))
+    }
+    if configuration.tls.clientAuthoritiesFile != nil, let assignment = deciding["ClientAuthorities"] {
+      let message = "expected Tokens= in [Access] beside it: a certificate stands for the token of its name"
+      errors.append(ConfigurationProblem(assignment, message))
+    }
+  }
+
+  /// A client that asks a node by its name must not ask for a bucket.
+  private mutating func checkDomain() {
+    guard let domain = configuration.s3.domain, let assignment = deciding["Domain"] else { return }
+    let hosts = configuration.peers.compactMap { if case .name(let name) = $0.address.host { name } else { nil } }
+    let names = [configuration.nodeName] + configuration.peers.map(\.name) + hosts
+    guard let name = names.first(where: { $0.lowercased().hasSuffix(".\(domain)") }) else { return }
+    errors.append(ConfigurationProblem(assignment, "expected a domain that no node is in: \(name) would be a bucket"))
+  }
+
+  /// A certificate is of no use without its key, and nothing else of the section without a certificate.
+  private mutating func checkTLS() {
+    let halves = [deciding["Certificate"], deciding["PrivateKey"]].compactMap(\.self)
+    let tls = configuration.tls
+    let others = [
+      tls.required != .no ? deciding["Required"] : nil, tls.betweenNodes != .no ? deciding["Peers"] : nil,
+      tls.clientAuthoritiesFile != nil ? deciding["ClientAuthorities"] : nil,
+      tls.encryptsInKernel ? deciding["KernelEncryption"] : nil,
+    ].compactMap(\.self)
+    if halves.count < 2, let assignment = halves.first ?? others.first {
+      errors.append(ConfigurationProblem(assignment, "expected both Certificate= and PrivateKey= in [TLS]"))
+    }
+    if tls.required == .all, tls.betweenNodes == .no, configuration.peers.count > 1,
+      let assignment = deciding["Required"]
+    {
+      errors.append(ConfigurationProblem(assignment, "expected Peers=accepted or Peers=required in [TLS] beside it"))
+    }
+    if tls.betweenNodes != .no, tls.peerAuthoritiesFile == nil, let assignment = deciding["Peers"] {
+      errors.append(ConfigurationProblem(assignment, "expected PeerAuthorities= beside it"))
+    }
+  }
+
+  /// Warns of what is said of nodes and has no effect.
+  private mutating func checkWeights() {
+    guard configuration.cluster.placement == .ranges else { return }
+    for (peer, assignment) in peerList.weighed {
+      let what = peer.zone == nil ? "weight=" : peer.weight == 1 ? "zone=" : "weight= and zone="
+      let message = "\(what) of \(peer.name) has no effect without Placement=rendezvous in [Cluster]"
+      ignore(IgnoredLine(ConfigurationProblem(assignment, message)))
+    }
+  }
+
+  /// Checks that the node has a name, and a place among the peers if there are any, or had one.
+  private mutating func checkName(_ isMember: (String, String) -> Bool) {
+    guard isNode, !refused.contains("Name") else { return }
+    let name = configuration.nodeName
+    if deciding["Name"] == nil {
+      do throws(SettingError) {
+        _ = try NodeName.parse(name)
+      } catch {
+        let message = "this host's name \(name.debugDescription) cannot name the node: \(error); set Name= in [Node]"
+        errors.append(ConfigurationProblem(file: mainFile, line: nil, message: message))
+        return
+      }
+    }
+    let names = peerList.names
+    guard let firstPeer = peerList.firstAssignment, !names.contains(name) else { return }
+    guard !isMember(name, configuration.dataDirectory) else {
+      let message =
+        "[Peers] does not have this node, \(name): what it stores moves to the others, and then it only relays"
+      warnings.append(ConfigurationProblem(file: firstPeer.file, line: firstPeer.line, message: message))
+      return
+    }
+    let add = "add \(name) to [Peers] on every node"
+    if let assignment = deciding["Name"] {
+      let message = "expected a name in [Peers], which has \(Self.listed(names)); correct it here, or \(add)"
+      errors.append(ConfigurationProblem(assignment, message))
+    } else {
+      let message =
+        "[Peers] has \(Self.listed(names)), but not this node, named \(name) after its host;"
+        + " set Name= in [Node] to one of them, or \(add)"
+      errors.append(ConfigurationProblem(file: firstPeer.file, line: firstPeer.line, message: message))
+    }
+  }
+
+  /// Warns of peers whose connections or requests will be refused. What addresses a host's name has is not known here.
+  private mutating func checkAccess() {
+    guard isNode, let assignment = deciding["AllowedPeers"] ?? deciding["AllowedClients"] else { return }
+    let access = configuration.access
+    let refusedPeers = configuration.peers.filter { peer in
+      guard peer.name != configuration.nodeName, case .address(let address) = peer.address.host else { return false }
+      return !access.permitsConnection(from: address) || !access.permitsPeer(at: address)
+    }
+    guard !refusedPeers.isEmpty else { return }
+    let names = Self.listed(refusedPeers.map(\.name))
+    let message = "refuses \(names) of [Peers]; AllowedPeers= should list their addresses"
+    warnings.append(ConfigurationProblem(assignment, message))
+  }
+
+  private static func listed(_ names: [String]) -> String {
+    let countMax = 10
+    let shown = names.prefix(countMax).joined(separator: ", ")
+    return names.count <= countMax ? shown : "\(shown) and \(names.count - countMax) more"
+  }
+}
