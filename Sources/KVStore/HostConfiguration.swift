@@ -27,16 +27,22 @@ package struct HostConfiguration {
     // A client's machine has no store, and nothing to protect.
     let ignorable = recorded ?? (isNode ? [] : earlier.sections)
     var cause: ConfigurationError?
+    // Reported beside any other cause: the user must not just correct the spelling.
+    var conflict: ConfigurationProblem?
     for sections in Self.subsets(of: ignorable) {
       do throws(ConfigurationError) {
         var (configuration, warnings) = try files.load(
           isNode: isNode, caseSensitive: Set(sections), isMember: LayoutFile.allowsAbsence)
-        if recorded?.contains("Node") == true {
-          try Self.check(configuration, keepsName: earlier.nodeName, dataDirectory: earlier.dataDirectory)
+        if recorded?.contains("Node") == true,
+          let found = Self.conflict(configuration, earlier.nodeName, earlier.dataDirectory)
+        {
+          conflict = found
+          throw ConfigurationError(problems: [found])
         }
         if !ignorable.isEmpty { try check(configuration) }
-        let causes = cause?.problems ?? []
-        configuration.ignoredLines.insert(contentsOf: causes.prefix(1).map { IgnoredLine($0) }, at: 0)
+        let others = (cause?.problems ?? []).filter { $0 != conflict }
+        let causes = [conflict].compactMap(\.self) + others
+        configuration.ignoredLines.insert(contentsOf: causes.prefix(2).map { IgnoredLine($0) }, at: 0)
         warnings.insert(contentsOf: causes, at: 0)
         (self.configuration, self.warnings, caseSensitive) = (configuration, warnings, sections)
         return
@@ -82,18 +88,19 @@ package struct HostConfiguration {
   }
 
   /// A line that never had an effect must not move the node away from its values, nor give it another host's place.
-  private static func check(
-    _ configuration: Configuration, keepsName name: String, dataDirectory: String
-  ) throws(ConfigurationError) {
+  private static func conflict(_ configuration: Configuration, _ name: String, _ dataDirectory: String)
+    -> ConfigurationProblem?
+  {
     let message: String
     if configuration.dataDirectory != dataDirectory {
-      message = "the values are in \(dataDirectory), not in \(configuration.dataDirectory)"
+      message =
+        "the values are in \(dataDirectory), not in \(configuration.dataDirectory): remove that line, or move them"
     } else if configuration.nodeName != name, configuration.peers.contains(where: { $0.name == name }) {
-      message = "this host is \(name) in [Peers], not \(configuration.nodeName)"
+      message = "this host is \(name) in [Peers], not \(configuration.nodeName): remove that line"
     } else {
-      return
+      return nil
     }
-    throw ConfigurationError(problems: [ConfigurationProblem(file: nil, line: nil, message: message)])
+    return ConfigurationProblem(file: nil, line: nil, message: message)
   }
 
   /// All subsets, the smallest first. There are 8 sections.

@@ -87,7 +87,8 @@ utf16() { iconv --to-code UTF-16; }
     assert_equal value "$(get 1 key)"
     assert_matches 'more than 5 bytes' "$(raw 1 'PUT key\nlonger')"
     ends_with 1 kvctl status
-    assert_matches 'Replicas=3: expected at most 1.*\[tls\]: still ignored, as before the upgrade' "$output"
+    assert_matches "the values are in $CLUSTER/node1, .*\\[tls\\]: still ignored, as before the upgrade" "$output"
+    log_has 1 'Replicas=3: expected at most 1'
     kill_node 1
   done
   [ ! -e "$CLUSTER/other" ]

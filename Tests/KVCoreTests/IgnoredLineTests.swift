@@ -54,6 +54,7 @@ struct IgnoredLineTests {
     ("[HTTP]\nCertificate=/a", "did you mean Certificate= in [TLS]?", true),
     ("[Cluster]\nSecert=kvnode_0123", "did you mean Secret=?", true),
     ("[Node]\nDataDirectory=/a\nDataDirectory=/b", "line 3 sets it again; only the last one counts", false),
+    ("[Node]\nDataDirectory=/a # large", "part of the value; it needs a line of its own", false),
     ("[Peers]\nhost=10.0.0.1 zone=a", "has no effect without Placement=rendezvous in [Cluster]", false),
   ])
   func isReportedWithTheNearestName(text: String, ending: String, isAboutSecurity: Bool) throws {

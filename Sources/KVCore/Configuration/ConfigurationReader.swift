@@ -83,7 +83,12 @@ struct ConfigurationReader {
       return ignore(IgnoredLine(written, "\(Self.stillIgnored) \(key.name)=", isAboutSecurity: isAboutSecurity))
     }
     let assignment = Assignment(file: written.file, line: written.line, key: key.name, value: written.value)
+    let errorCount = errors.problems.count
     key.read(&self, assignment)
+    // A path may contain anything, and earlier releases have used it so.
+    if errors.problems.count == errorCount, assignment.seemsCommented {
+      ignore(IgnoredLine(assignment, "the comment is taken as part of the value; it needs a line of its own"))
+    }
     deciding[key.name] = assignment.value.isEmpty ? nil : assignment
   }
 
@@ -220,9 +225,13 @@ struct ConfigurationReader {
   }
 
   private mutating func refuse(_ assignment: Assignment, _ error: SettingError) {
-    let hasComment = assignment.value.contains(" #") || assignment.value.contains(" ;")
     let isQuoted = assignment.value.hasPrefix("\"") || assignment.value.hasPrefix("'")
-    let hint = hasComment ? "; a comment needs a line of its own" : isQuoted ? "; write it without quotes" : ""
+    let hint =
+      assignment.seemsCommented ? "; a comment needs a line of its own" : isQuoted ? "; write it without quotes" : ""
     errors.append(ConfigurationProblem(assignment, "\(error)\(hint)"))
   }
+}
+
+extension SettingsFile.Assignment {
+  fileprivate var seemsCommented: Bool { [" #", " ;", "\t#", "\t;"].contains { value.contains($0) } }
 }
