@@ -1,0 +1,99 @@
+import KVCore
+import KVHTTP
+import KVReplica
+import KVS3
+
+/// A request of a client of S3, and who sends it.
+struct S3Exchange: Sendable {
+  let arrival: S3Arrival
+  let request: S3Request
+  let caller: Caller
+  let payload: S3Payload
+  /// What the chunks of the body are checked with, where they are signed.
+  let seed: S3SigningSeed?
+  let cluster: Cluster
+  /// Whether a signature was verified.
+  var isSigned = false
+
+  init(
+    _ arrival: S3Arrival, _ request: S3Request, _ caller: Caller, _ payload: S3Payload, seed: S3SigningSeed?,
+    _ cluster: Cluster
+  ) {
+    (self.arrival, self.request, self.caller) = (arrival, request, caller)
+    (self.payload, self.seed, self.cluster) = (payload, seed, cluster)
+    head = arrival.head
+  }
+
+  /// The head, with the conditions under which the request may be carried out.
+  private(set) var head: HTTPRequestHead
+
+  /// Has the object made only if there is none.
+  mutating func demandAbsence() { head.fields.replace("If-None-Match", by: "*") }
+
+  /// The bucket's name, where the request is about one.
+  var bucket: String { request.bucket ?? "" }
+
+  /// The object's key in the bucket.
+  var objectKey: [UInt8] { request.key ?? [] }
+
+  /// What the object's value is stored under.
+  var key: Key { S3Name.object(objectKey, in: bucket) }
+
+  /// An upload of the object.
+  func upload(_ id: String) -> S3UploadName { S3UploadName(id, of: objectKey, in: bucket) }
+
+  /// The request in words, for errors.
+  var subject: String { "\(head.method) \(PrintableText.escape(head.target.path))" }
+
+  /// Who sends it, as S3 names people. What a client makes without a name belongs to the cluster.
+  var owner: S3Owner {
+    let name = caller.name ?? "kvnode"
+    return S3Owner(id: name, displayName: name)
+  }
+
+  /// Whose something is that has these properties; what no owner is named for belongs to the client that looks.
+  func owner(_ properties: S3Properties) -> S3Owner {
+    properties.owner.map { S3Owner(id: $0, displayName: $0) } ?? owner
+  }
+
+  /// The digests that are to be computed and kept of what is stored: this checksum, and the MD5 if the configuration says so or
+  /// the client knows it already.
+  func kept(_ checksum: S3Checksum.Algorithm?, hasMD5: Bool) -> [StatedDigest.Algorithm] {
+    (hasMD5 || cluster.configuration.s3.entityTag == .md5 ? [.md5] : []) + [checksum].compactMap { $0?.digest }
+  }
+
+  /// What the caller must be allowed with at least one key of the bucket, so that the request's document is worth receiving.
+  var needForAnyKey: Need? {
+    switch request.action {
+    case .deleteObjects: Need(.delete, keys: Array("\(bucket)/".utf8))
+    case .createBucket: Need(.create, keys: Array("\(bucket)/".utf8))
+    default: nil
+    }
+  }
+
+  /// What it takes.
+  var needs: [Need] {
+    let object = Array("\(bucket)/".utf8) + objectKey
+    return switch request.action {
+    // Each bucket is shown to a client that may list it.
+    case .listBuckets, .notImplemented: []
+    // More is needed only if it does not exist.
+    case .createBucket: []
+    case .putBucketTagging, .deleteBucketTagging, .putBucketSetting, .deleteBucketSetting, .putACL:
+      [Need(.write, keys: object)]
+    case .deleteBucket, .deleteObject: [Need(.delete, keys: object)]
+    case .headBucket, .bucketSetting, .getBucketTagging, .listUploads: [Need(.list, keys: object)]
+    case .listObjects(let listing): [Need(.list, keys: object + listing.prefix)]
+    // Each key is looked at by itself, once it is known.
+    case .deleteObjects, .postObject: []
+    case .getACL: [Need(request.key == nil ? .list : .read, keys: object)]
+    case .getObject, .headObject, .objectAttributes, .getObjectTagging: [Need(.read, keys: object)]
+    case .copyObject(let copy), .copyPart(let copy, _, _):
+      [Need(.create, keys: object)]
+        + [copy.key, copy.keyWithPluses].compactMap { $0 }.map { Need(.read, keys: Array("\(copy.bucket)/".utf8) + $0) }
+    case .putObject, .createUpload, .uploadPart, .listParts, .completeUpload, .abortUpload:
+      [Need(.create, keys: object)]
+    case .putObjectTagging, .deleteObjectTagging: [Need(.write, keys: object)]
+    }
+  }
+}
