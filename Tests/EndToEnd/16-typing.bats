@@ -156,8 +156,8 @@ utf16() { iconv --to-code UTF-16; }
   start_healthy
   for nodes in '127.0.0.2 127.0.0.1' '127.0.0.2, 127.0.0.1' $'127.0.0.2\r\n127.0.0.1\r\n'; do
     KVNODE_NODES=$nodes "$KVCTL" ls
-    "$KVCTL" ls --node "$nodes"
   done
+  "$KVCTL" ls --node '127.0.0.2, 127.0.0.1'
 }
 
 @test "kvctl trusts the authority of the configuration that it has read, and otherwise names --ca" {
@@ -174,7 +174,7 @@ utf16() { iconv --to-code UTF-16; }
   ends_with 4 kvctl ls --ca "$CLUSTER/pem/others.pem"
   assert_matches 'its authority is not in .*/others.pem' "$stderr"
   ends_with 1 "$KVCTL" ls --node 127.0.0.1
-  assert_matches 'must be encrypted .*; use --ca FILE' "$stderr"
+  assert_matches 'must be encrypted .*; use https:// .* --ca FILE' "$stderr"
   # For a user who cannot read the file, the system's authorities still count.
   mv "$CLUSTER/pem/hosts.pem" system.pem
   SSL_CERT_FILE=system.pem kvctl ls

@@ -216,13 +216,15 @@ has_layout_everywhere() {
   kvctl --config "$CLUSTER/node1.conf" --ca "$certificate" status >/dev/null
   kvctl --config "$CLUSTER/node1.conf" --ca "$certificate" bench --size 1M --duration 1s >/dev/null
   kvctl --config "$CLUSTER/node1.conf" --ca "$certificate" del key
-  run kvctl --config "$CLUSTER/node1.conf" stat key
+  # The configuration names the certificate, which has signed itself.
+  run -2 kvctl --config "$CLUSTER/node1.conf" stat key
+  run kvctl --node https://127.0.0.1 stat key
   assert_equal 4 "$status"
-  assert_matches 'cannot be reached: the certificate: self-signed certificate$' "$output"
+  assert_matches 'cannot be reached: the certificate: self-signed certificate; name its authority with --ca' "$output"
   run kvctl --node http://127.0.0.1 --ca "$certificate" stat key
   assert_equal 1 "$status"
   run kvctl --node http://127.0.0.1 --ca "$certificate" cat key
-  assert_matches 'the connection must be encrypted \(Required= in \[TLS\]\)$' "$output"
+  assert_matches 'the connection must be encrypted \(Required= in \[TLS\]\); use https://' "$output"
   run kvctl --node https://localhost --ca "$certificate" stat key
   assert_equal 4 "$status"
   assert_matches 'the certificate: hostname mismatch$' "$output"

@@ -223,7 +223,7 @@ final class NodeConnection {
 
   /// A node says how programs show a token; people who type commands have an option for that.
   private static func tellingOptions(_ line: String) -> String {
-    if line.hasSuffix("(Required= in [TLS])") { return "\(line); use --ca FILE, or https:// before the host" }
+    if line.hasSuffix("(Required= in [TLS])") { return "\(line); use https:// and, for your own authority, --ca FILE" }
     let advice = " (Authorization: Bearer, or a line AUTH and the token before the request)"
     guard line.hasSuffix(advice) else { return line }
     return "\(line.dropLast(advice.count)) (--token-file FILE, or KVNODE_TOKEN_FILE)"

@@ -113,9 +113,9 @@ struct NodeAddress: Sendable, Equatable {
     self.init(try PeerAddress(parsing: String(rest.hasSuffix("/") ? rest.dropLast() : rest)), isEncrypted: isEncrypted)
   }
 
-  /// Reads one or more, separated by commas or blanks.
+  /// Reads one or more, separated by commas. A blank within one argument is more likely a mistake in quoting.
   static func list(parsing text: String) throws(SettingError) -> [NodeAddress] {
-    let words = WordList.words(of: text).map(String.init)
+    let words = text.split(separator: ",").map { String($0.drop(while: \.isWhitespace)) }
     return try (words.isEmpty ? [text] : words).map { word throws(SettingError) in try NodeAddress(parsing: word) }
   }
 }
