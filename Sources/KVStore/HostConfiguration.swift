@@ -9,9 +9,10 @@ import KVLinux
 /// The data directory records these sections, and no other is ever added. Otherwise a later mistake, such as a missing tokens'
 /// file, would switch off a section that was in force, and open the host.
 package struct HostConfiguration {
-  /// Of the data directory: the names of the sections, separated by spaces. Earlier releases neither write nor read it.
-  private static let attribute = "user.kvnode.case-sensitive"
-  private static let attributeBytesMax = 256
+  /// The names of the sections, separated by spaces. It is kept with the file `id`, which is never replaced and is in every backup.
+  /// Earlier releases neither write nor read it.
+  static let attribute = "user.kvnode.case-sensitive"
+  static let attributeBytesMax = 256
 
   package private(set) var configuration: Configuration
   package private(set) var warnings: [ConfigurationProblem]
@@ -29,7 +30,8 @@ package struct HostConfiguration {
     var cause: ConfigurationError?
     // Reported beside any other cause: the user must not just correct the spelling.
     var conflict: ConfigurationProblem?
-    for sections in Self.subsets(of: ignorable) {
+    // kvctl cannot make all of the node's checks, and must come to the same result.
+    for sections in !isNode && recorded != nil ? [ignorable] : Self.subsets(of: ignorable) {
       do throws(ConfigurationError) {
         var (configuration, warnings) = try files.load(
           isNode: isNode, caseSensitive: Set(sections), isMember: LayoutFile.allowsAbsence)
@@ -41,9 +43,9 @@ package struct HostConfiguration {
         }
         if !ignorable.isEmpty { try check(configuration) }
         let others = (cause?.problems ?? []).filter { $0 != conflict }
-        let causes = [conflict].compactMap(\.self) + others
-        configuration.ignoredLines.insert(contentsOf: causes.prefix(2).map { IgnoredLine($0) }, at: 0)
-        warnings.insert(contentsOf: causes, at: 0)
+        // The other causes may quote a secret that stands in the place of its file, and clients can read the status.
+        if let conflict { configuration.ignoredLines.insert(IgnoredLine(conflict), at: 0) }
+        warnings.insert(contentsOf: [conflict].compactMap(\.self) + others, at: 0)
         (self.configuration, self.warnings, caseSensitive) = (configuration, warnings, sections)
         return
       } catch {
@@ -68,22 +70,22 @@ package struct HostConfiguration {
 
   /// Records in the node's data directory that this configuration is in force.
   package func record(inDataDirectory path: String) throws(SystemError) {
-    let directory = try File(path: path)
+    let file = try File(path: "\(path)/\(StoreName.identifier)")
     let value = Array(caseSensitive.joined(separator: " ").utf8)
-    guard try directory.attribute(Self.attribute, bytesMax: Self.attributeBytesMax) != value else { return }
-    try directory.setAttribute(Self.attribute, value)
+    guard try file.attribute(Self.attribute, bytesMax: Self.attributeBytesMax) != value else { return }
+    try file.setAttribute(Self.attribute, value)
   }
 
   /// Those of the sections that have not been in force in any case with the store; nil if there is no store.
   private static func sections(among sections: [String], _ dataDirectory: String) -> [String]? {
     guard (try? File.status(ofPath: "\(dataDirectory)/\(StoreName.format)")) != nil else { return nil }
     do throws(SystemError) {
-      guard let value = try File(path: dataDirectory).attribute(attribute, bytesMax: attributeBytesMax) else {
-        return sections
-      }
+      let file = try File(path: "\(dataDirectory)/\(StoreName.identifier)")
+      guard let value = try file.attribute(attribute, bytesMax: attributeBytesMax) else { return sections }
       return String(decoding: value, as: UTF8.self).split(separator: " ").map(String.init).filter(sections.contains)
     } catch {
-      return []
+      // The first release has no such file.
+      return error.isAbsent ? sections : []
     }
   }
 

@@ -34,7 +34,7 @@ store_of_earlier_release() {
   start_healthy
   assert_equal key "$(raw 1 'PUT key\nvalue')"
   kill_node 1
-  setfattr --remove user.kvnode.case-sensitive "$CLUSTER/node1"
+  setfattr --remove user.kvnode.case-sensitive "$CLUSTER/node1/id"
 }
 
 utf16() { iconv --to-code UTF-16; }
@@ -113,6 +113,31 @@ utf16() { iconv --to-code UTF-16; }
   rm tokens
   ends_with 78 timeout 120 "$KVNODE" --config "$configuration"
   assert_equal "kvnode: $PWD/tokens: cannot be read: No such file or directory" "$stderr"
+}
+
+@test "nor is it after a restore from a snapshot" {
+  touch tokens
+  configure 1 access '[access]' "tokens=$PWD/tokens" anonymous=status
+  start_healthy
+  kvctl snapshot begin
+  kvctl snapshot finish
+  kill_node 1
+  rsync -aX "$CLUSTER/node1/snapshot/" backup/
+  rm -r tokens "$CLUSTER/node1"
+  rsync -aX backup/ "$CLUSTER/node1/"
+  ends_with 78 timeout 120 "$KVNODE" --config "$configuration"
+  assert_equal "kvnode: $PWD/tokens: cannot be read: No such file or directory" "$stderr"
+}
+
+@test "after an upgrade, kvctl ignores what the node ignores, and the status does not quote a secret" {
+  store_of_earlier_release
+  touch key
+  configure 1 slip '[tls]' Certificate=/dev/null "PrivateKey=$PWD/key" Required=all '[Cluster]' secret=0123456789abcdef
+  start_healthy
+  assert_equal value "$(kvctl get key)"
+  curl --silent --fail "$(url 1 '?status')" >status
+  grep -q 'still ignored' status
+  run -1 grep 0123456789abcdef status
 }
 
 @test "a token is the same in each form that editors save" {

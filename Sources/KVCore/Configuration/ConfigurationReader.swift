@@ -67,7 +67,8 @@ struct ConfigurationReader {
     return nil
   }
 
-  private static let stillIgnored = "still ignored, as before the upgrade; correct the error and write"
+  private static let stillIgnored =
+    "still ignored, as before the upgrade; correct the error that kvnode --check-config shows, and write"
 
   private mutating func read(_ written: Assignment, in section: String) {
     guard let keys = Self.keys[section] else {

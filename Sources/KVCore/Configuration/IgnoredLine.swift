@@ -70,9 +70,17 @@ extension IgnoredLine {
       (nearest ?? settings.first?.section).map { "did you mean [\($0)]?" }
       ?? "known are \(SettingNames.sections.map { "[\($0)]" }.joined(separator: ", "))"
     let message = "[\(ConfigurationProblem.shortened(name))]: unknown section, ignored; \(advice)"
+    // A section of another program must not block reloads because it has a common word.
+    let hasSecurityKey = keys.contains { key in
+      guard let setting = SettingNames.nearestSetting(to: key, in: nearest), setting.isAboutSecurity else {
+        return false
+      }
+      return nearest != nil
+        || SettingNames.match(key, setting.key) && !["Open", "Peers", "Required"].contains(setting.key)
+    }
     self.init(
       ConfigurationProblem(file: file, line: line, message: message),
-      isAboutSecurity: nearest.map(SettingNames.isAboutSecurity) == true || settings.contains(where: \.isAboutSecurity))
+      isAboutSecurity: nearest.map(SettingNames.isAboutSecurity) == true || hasSecurityKey)
   }
 
   /// An assignment whose key the section does not have.
@@ -86,9 +94,13 @@ extension IgnoredLine {
       isAboutSecurity: SettingNames.isAboutSecurity(section: section) || nearest?.isAboutSecurity == true)
   }
 
+  /// More than any setting's name has, and less than 16 bytes in base64.
+  private static let shownKeyBytesMax = 21
+
   /// An assignment without its value, which may be a secret: clients can read the status.
   init(_ assignment: SettingsFile.Assignment, _ reason: String, isAboutSecurity: Bool = false) {
-    let key = ConfigurationProblem.shortened(Token.masked(assignment.key))
+    // A secret in base64 ends in `=`, and so passes for a key if the `=` before it is missing.
+    let key = assignment.key.utf8.count <= Self.shownKeyBytesMax ? Token.masked(assignment.key) : "…"
     self.init(
       ConfigurationProblem(file: assignment.file, line: assignment.line, message: "\(key)=…: \(reason)"),
       isAboutSecurity: isAboutSecurity)
