@@ -15,7 +15,7 @@ final class LastCheck: Sendable {
 
   private static let bytesMax = 16
 
-  /// Since when a check could have been made, in seconds since 1970.
+  /// Since when a check could have been made, in seconds since 1970; nil if the node would not learn of one.
   let storeCreatedAtSeconds: Double?
   private let path: String?
   private let stored = Mutex<Outcome?>(nil)
@@ -23,7 +23,7 @@ final class LastCheck: Sendable {
   /// The unit's file below the directory; without one nothing is known.
   init(stateDirectory: String?, storeCreatedAtSeconds: Double?) {
     path = stateDirectory.map { "\($0)/last-check" }
-    self.storeCreatedAtSeconds = storeCreatedAtSeconds
+    self.storeCreatedAtSeconds = path == nil ? nil : storeCreatedAtSeconds
     // Before the first scrape, to which an old store without a check is overdue.
     look()
   }
