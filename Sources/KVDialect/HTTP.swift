@@ -62,6 +62,10 @@ package enum HTTPDialect {
     try checkBody(.value(request), request.body)
     request.valueBytes = try PeerProtocol.statedValueBytes(head.fields)
     if case .length(let byteCount) = request.body { request.valueBytes = byteCount }
+    if operation == .put, request.valueBytes == nil, !head.fields.contains(ResumableRequest.Field.complete) {
+      // Otherwise a piece in chunks would become the value.
+      request.valueBytes = head.fields[ResumableRequest.Field.length].flatMap { Int(decimalDigits: $0) }
+    }
     request.relayed = try PeerProtocol.mark(head.fields)
     // Most requests have no options, and it takes a while to find out that there are none.
     if let upload = try PeerProtocol.upload(head.fields, of: request) {

@@ -45,10 +45,6 @@ extension ResumableRequest {
     guard try Self.number(Field.offset, fields, key) ?? 0 == 0 else {
       throw refusal("an upload begins at offset 0: send the rest by PATCH to its Location")
     }
-    // A whole value is an ordinary PUT in every version.
-    guard !isLast, interopVersion == nil, fields.contains(Field.interopVersion) else { return }
-    let served = "\(Self.interopVersions.lowerBound) to \(Self.interopVersions.upperBound)"
-    throw refusal("\(Field.interopVersion) must be \(served)")
   }
 
   private static func handle(in target: HTTPTarget) -> UploadHandle? {

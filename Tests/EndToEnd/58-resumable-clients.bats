@@ -86,6 +86,8 @@ repeats_last_request() {
   # All bytes have arrived, and the value was not stored.
   begin 1 repeated -H 'Upload-Length: 300000'
   assert_equal '204 ?0 300000' "$(outcome_of append 1 0 300000 0)"
+  assert_equal 409 "$(http -X PATCH -H 'Upload-Offset: 1000' -H 'Upload-Complete: ?1' --data-binary @other "$(url 1 "$upload")")"
+  assert_equal 400 "$(http -T other -H 'Transfer-Encoding: chunked' -H 'Upload-Length: 300000' "$(url 1 repeated)")"
   assert_equal '204 ?1 300000' "$(outcome_of append 2 0 300000 1)"
   gives 3 repeated value
 }

@@ -153,7 +153,7 @@ private let host = "Host: node1"
   }
 
   @Test(arguments: [
-    ("GET", "ANY", "GET a: Kvnode-Consistency: expected majority or any"),
+    ("GET", "all", "GET a: Kvnode-Consistency: expected majority or any"),
     ("HEAD", "", "HEAD a: Kvnode-Consistency: expected majority or any"),
     ("PUT", "any", "PUT a: Kvnode-Consistency: any is for reading; nothing was done"),
     ("DELETE", "any", "DEL a: Kvnode-Consistency: any is for reading; nothing was done"),

@@ -46,7 +46,6 @@ import Testing
     ("PUT /a", "Upload-Complete: ?0\r\nKvnode-Relayed-By: b\r\nKvnode-Peers: c"),
     ("PUT /a", "Upload-Complete: ?0\r\nUpload-Length: 1\r\nContent-Length: 2"),
     ("PUT /a", "Upload-Complete: ?1\r\nUpload-Offset: 5\r\nContent-Length: 1"),
-    ("PUT /a", "Upload-Complete: ?0\r\nUpload-Draft-Interop-Version: 4"),
     ("PUT /a", "Upload-Incomplete: ?1\r\nContent-Length: 1"), ("PUT /a", "Upload-Offset: 1\r\nContent-Length: 1"),
     ("PUT /a", "Upload-Length: 2\r\nContent-Length: 1"), ("POST /a", "Tus-Resumable: 1.0.0\r\nUpload-Length: 1"),
     ("POST /a", "Upload-Complete: ?0\r\nUpload-Concat: partial"),

@@ -88,6 +88,10 @@ extension ResumableUploads {
     guard request.isLast || request.isEarlyVersion, end == record.byteCount, offset < end || record.phase == .complete,
       offset <= end, request.contentBytes ?? end - offset == end - offset
     else { return false }
+    // Bytes from the middle of a part cannot be compared, and must not have a value stored that the client did not send.
+    guard record.phase == .complete || record.parts.contains(where: { $0.offsets.lowerBound == offset }) else {
+      return false
+    }
     let put = ValueRequest(.put, record.key)
     guard try await body.hasMore(about: put) else { return offset == end }
     var position = offset
