@@ -30,6 +30,20 @@ s3() {
   assert_equal value "$(get 1 full/key)"
 }
 
+@test "a checksum in a query that could be no header is refused" {
+  local query
+  start_node 1
+  for query in content-md5=%FF content-md5=a%09 x-amz-checksum-crc32={%E2%82%AC,%09a} x-amz-checksum-%C5%BFha1=a; do
+    assert_equal 400 "$(s3 "bucket/key?$query")"
+  done
+}
+
+@test "a digest that is left over in a DELETE is about nothing" {
+  start_node 1
+  assert_equal 200 "$(s3 bucket -X PUT)"
+  assert_equal 204 "$(s3 bucket/key -X DELETE -H 'x-amz-checksum-crc32: AAAAAQ==' -H 'Content-MD5;')"
+}
+
 @test "with Page=yes and no tokens, a signature proves nothing about a foreign name" {
   configure 1 page '[HTTP]' Page=yes
   start_node 1

@@ -14,7 +14,7 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     try checkNames(request)
     try checkOlderSignature(head, request)
   }
-  mayFail { () throws(S3Error) in _ = try S3ChecksumRequest(head)?.uploadKind() }
+  mayFail { () throws(S3Error) in _ = try S3ChecksumRequest(try head.withChecksumsOfURL { _ in [] })?.uploadKind() }
   mayFail { () throws(S3Error) in
     let tags = try S3Tags(head).tags
     require(try S3Tags(tags.reversed()).tags == tags, "tags have one order")

@@ -18,7 +18,7 @@ extension RequestBody {
 
   /// Reads the document that belongs to a request; empty if none came.
   mutating func receiveDocument(_ exchange: S3Exchange) async throws(ExchangeError) -> [UInt8] {
-    if reader.isComplete, exchange.head.method == "GET" || exchange.head.method == "HEAD" { return [] }
+    if reader.isComplete, ["GET", "HEAD", "DELETE"].contains(exchange.head.method) { return [] }
     if case .chunks = exchange.payload, !reader.isComplete {
       throw ExchangeError(S3Error(.notImplemented, "a document in chunks of AWS's own is not taken"))
     }
