@@ -61,8 +61,13 @@ package final class CrossOrigin: Sendable {
   /// and its scripts then pass for ones of the node's. An address cannot be given away so.
   package func checkHost(_ head: HTTPRequestHead) throws(Failure) {
     guard !settings.allowedHosts.isEmpty || servesPage, let host = head.fields["Host"] else { return }
+    // A signed request may use any name, and the browser asks first. No script can send or read that question.
+    if !listsHosts, head.method == "OPTIONS", head.fields.contains("Access-Control-Request-Method") { return }
     try checkHost(host)
   }
+
+  /// Whether the administrator has listed the names. Then no request may use another, even if it is signed.
+  package var listsHosts: Bool { !settings.allowedHosts.isEmpty }
 
   /// Refuses what another site's page would change. Browsers ask beforehand whether it may, but for requests as forms make them;
   /// and there are such in the dialect of S3.

@@ -73,8 +73,12 @@ signed() {
   assert_matches 'AllowedHosts=' "$(cat body)"
   mapfile -t form < <(check form_fields)
   assert_equal 204 "$(http "${form[@]}" -F file=value "${host[@]}" "$(url 2 form-fields)")"
+  assert_equal 204 "$(http -X OPTIONS -H 'Access-Control-Request-Method: PUT' "${host[@]}" "$(url 2 public/key)")"
+  assert_equal 403 "$(http -X OPTIONS "${host[@]}" "$(url 2 public/key)")"
   # A list of names is meant as it stands.
   assert_equal 403 "$(signed 3 public/key "${host[@]}")"
+  assert_equal 403 "$(signed 3 public/key --user stranger:any "${host[@]}")"
+  assert_matches '^the host .*AllowedHosts=' "$(cat body)"
   assert_equal 200 "$(signed 3 public/key -H 'Host: known.example')"
 }
 
@@ -97,6 +101,12 @@ signed() {
 }
 
 @test "a probe does not depend on the hosts of its key" {
+  echo value >value
+  assert_equal 201 "$(http --user main:main -T value "$(url 1 minio/health/ready)")"
+  is_value() { curl --silent "$(url 1 minio/health/ready)" | cmp - value; }
+  eventually 60 is_value
+  for node in 2 3 4; do kill -STOP "$(node_pid "$node")"; done
+  assert_equal '200 ok' "$(http --max-time 30 "$(url 1 minio/health/ready)") $(cat body)"
   for node in 2 3 4; do kill_node "$node"; done
   assert_equal '200 ok' "$(http "$(url 1 minio/health/ready)") $(cat body)"
   assert_equal 503 "$(http --user main:main "$(url 1 minio/health/ready)")"

@@ -112,7 +112,8 @@ private func arrival(
       // What a node passes on is none of S3's, though its host may look like a bucket's.
       if let s3, !head.fields.contains(PeerProtocol.nodeField), let arrival = S3Arrival.read(head, s3) {
         try crossOrigin.checkOrigin(head)
-        // The gateway checks the host once it knows whether the request is signed.
+        // Otherwise the gateway checks the host, once it knows whether the request is signed.
+        if crossOrigin.listsHosts { try crossOrigin.checkHost(head) }
         return .s3(arrival)
       }
       try crossOrigin.checkHost(head)

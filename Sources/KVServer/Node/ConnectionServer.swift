@@ -16,13 +16,14 @@ final class ConnectionServer: Sendable {
   private let access: AccessControl
   private let certificate: ServerCertificate
   private let s3: S3Gateway
+  private let errands: Errands
 
   init(
     requests: RequestHandler, sender: AnswerSender, record: RequestLog, access: AccessControl,
-    certificate: ServerCertificate, s3: S3Gateway
+    certificate: ServerCertificate, s3: S3Gateway, errands: Errands
   ) {
     (self.requests, self.sender, self.record) = (requests, sender, record)
-    (self.access, self.certificate, self.s3) = (access, certificate, s3)
+    (self.access, self.certificate, self.s3, self.errands) = (access, certificate, s3, errands)
   }
 
   /// Serves one connection until it ends.
@@ -104,20 +105,28 @@ final class ConnectionServer: Sendable {
     }
   }
 
-  /// The value, if there is one that the client may read; else this node's health. For a client without a token the health is also
-  /// the answer while the key's owners are down: otherwise they would fail the probes of all hosts.
+  /// The value, if there is one that the client may read; else this node's health.
   nonisolated(nonsending) private func valueOrHealth(
     _ request: ValueRequest, _ route: Topology.Route, from caller: Caller, _ cluster: Cluster, _ client: inout Client
   ) async throws(ExchangeError) -> Answer {
     _ = try await admit(.node(.health), from: caller, cluster, &client)
     do throws(ExchangeError) {
       try await access.check(.value(request), from: caller, at: client, cluster)
-      return try await requests.answer(.value(request), route, cluster, nil, &client.body)
+      // Probes have no token. If they waited for the key's owners, one sick host would fail the probes of all.
+      let isWanted = caller.name != nil ? true : await isFoundAtOnce(request.key)
+      if isWanted { return try await requests.answer(.value(request), route, cluster, nil, &client.body) }
     } catch {
-      let isAbsent = [.notFound, .unauthorized, .forbidden].contains(error.kind)
-      guard isAbsent || caller.name == nil && [.unavailable, .misdirected].contains(error.kind) else { throw error }
-      return Answer(await requests.node.answer(.health, cluster))
+      guard [.notFound, .unauthorized, .forbidden].contains(error.kind) else { throw error }
     }
+    return Answer(await requests.node.answer(.health, cluster))
+  }
+
+  /// Whether the key's owners report a value within half the time that the most impatient probes allow.
+  nonisolated(nonsending) private func isFoundAtOnce(_ key: Key) async -> Bool {
+    let (values, found) = (requests.values.files, Mailbox<Bool>())
+    let isAsked = errands.take(about: nil) { found.put((try? await values.head(key)) != nil) }
+    guard isAsked, case .message(true) = await found.next(until: .after(.milliseconds(500))) else { return false }
+    return true
   }
 
   /// How far a request may go that was let in.

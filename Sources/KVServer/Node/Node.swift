@@ -53,7 +53,8 @@ package final class Node: Sendable {
     s3 = S3Gateway(values: values, sender: sender, access: parts.access, record: log)
     server = ConnectionServer(
       requests: RequestHandler(current: parts.current, values: values, node: info, peerRequests: files.peerRequests),
-      sender: sender, record: log, access: parts.access, certificate: parts.certificate, s3: s3)
+      sender: sender, record: log, access: parts.access, certificate: parts.certificate, s3: s3,
+      errands: parts.replica.coordinator.errands)
     admin = parts.makeAdmin(info, notices, openFilesMax: openFilesMax, droppedLogLines: droppedLogLines)
     joiningWorker = parts.makeJoiningWorker(values)
     statusLine = StatusLine(

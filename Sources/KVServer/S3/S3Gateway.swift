@@ -67,7 +67,7 @@ struct S3Gateway: Sendable {
   /// Refuses a request under a name that is not this node's. With `Page=yes` alone, a verified signature passes: a site that has
   /// given its own name this node's address has no secret to sign with.
   private func checkHost(_ exchange: S3Exchange) throws(ExchangeError) {
-    if exchange.isSigned, exchange.cluster.configuration.http.allowedHosts.isEmpty { return }
+    if exchange.isSigned { return }
     do throws(Failure) { try exchange.cluster.crossOrigin.checkHost(exchange.head) } catch { throw .refused(error) }
   }
 
