@@ -233,6 +233,7 @@ RestrictAddressFamilies_AF_UNIX RestrictSUIDSGID RootDirectoryOrRootImage" ]
 @test "no call of the service was refused by its sandbox" {
   # EPERM, which the filter answers with, where the node did not expect it; and what the node has probed.
   run journal node1 --unit=kvnode.service --grep='not permitted|refuses the system call'
+  echo "$output"
   [ -z "$output" ]
 }
 
