@@ -164,7 +164,7 @@ by_host() {
   s3 1 absent -X PUT
   echo value >value
   refuses NotImplemented 501 1 absent/x --upload-file value -H 'x-amz-server-side-encryption: AES256'
-  refuses NotImplemented 501 1 'absent?versioning' -X PUT --data '<VersioningConfiguration/>'
+  refuses NotImplemented 501 1 'absent?versioning' -X PUT --data '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
   refuses NotImplemented 501 1 absent/x --upload-file value -H 'x-amz-object-lock-legal-hold: ON'
   refuses NotImplemented 501 1 absent/x --upload-file value -H 'x-amz-acl: public-read'
   refuses NotImplemented 501 1 absent/x --upload-file value -H 'x-amz-grant-read: id=x'
@@ -437,7 +437,8 @@ has_no_parts() { [[ -z $(find "$CLUSTER"/node?/values -name "*$1*" -size +0) ]];
   assert_equal 200 "$(s3 $(($(owner_of many/x) % 4 + 1)) "many/x?uploadId=$id" --data-binary "<CompleteMultipartUpload><Part>$last</Part></CompleteMultipartUpload>")"
   refuses NoSuchUpload 404 3 "many/x?uploadId=$id"
   eventually 20 has_no_parts "$id"
-  # Only the upload's records take one.
+  # The upload's record takes one, unless it lies on the node that was asked. This one shows that they are counted.
+  assert_equal 204 "$(s3 "$(owner_of many/x)" many/x -X DELETE)"
   eventually 20 has_more_requests DEL "$before"
   (($(requests DEL) - before <= 3))
 }
