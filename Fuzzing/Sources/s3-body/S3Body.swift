@@ -104,12 +104,13 @@ private func read(_ document: [UInt8]) -> XMLElement? { try? XMLDocument.parse(d
 
 /// No text can be taken for an element, and each that XML can hold comes back.
 private func checkWritten(_ text: String) {
-  let document = read(S3Error(.internalError, text).document(resource: "/", requestID: "1", nodeName: "node1"))
+  let error = S3Error(.noSuchKey, text, details: [.key: text])
+  let document = read(error.document(resource: "/", requestID: "1", nodeName: "node1"))
+  require(document?.children.count == 6, "an error can be parsed, and a text adds no element")
   let canBeHeld = text.unicodeScalars.allSatisfy { scalar in
     scalar.value >= 0x20 ? scalar.value & 0xFFFE != 0xFFFE : ["\t", "\n", "\r"].contains(scalar)
   }
   guard canBeHeld else { return }
-  require(document?.children.count == 4, "a text adds no element")
   require(document?["Message"].map { Array($0.text.utf8) } == Array(text.utf8), "a text is read as it was written")
 }
 
