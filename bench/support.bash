@@ -167,7 +167,7 @@ start_server() {
 }
 
 # start_nginx NAME ADDRESS SERVER: an nginx whose configuration has SERVER within http. What it receives it takes in
-# pieces of body_buffer, which is nginx's default if not set.
+# pieces of body_buffer, 1 MiB if not set: that makes its PUTs faster than its default of 16 KiB does.
 start_nginx() {
   local directory=$CLUSTER/$1 kind user=
   # nginx tells which user its workers are to be only where it may choose.
@@ -176,7 +176,7 @@ start_nginx() {
   {
     printf 'daemon off; worker_processes 2; %s pid %s/pid; error_log %s/log error;\n' "$user" "$directory" "$directory"
     printf 'events { worker_connections 1024; }\nhttp {\n  access_log off; keepalive_requests 1000000000;\n'
-    printf '  client_body_buffer_size %s;\n' "${body_buffer:-16k}"
+    printf '  client_body_buffer_size %s;\n' "${body_buffer:-1m}"
     printf '  sendfile on; sendfile_max_chunk 2m; tcp_nopush on; client_max_body_size 0;\n'
     for kind in client_body proxy fastcgi uwsgi scgi; do printf '  %s_temp_path %s/%s;\n' "$kind" "$directory" "$kind"; done
     printf '%s\n}\n' "$3"
