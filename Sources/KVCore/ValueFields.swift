@@ -105,7 +105,7 @@ package struct ValueFields: Equatable, Sendable {
   /// The MD5 of the value, where it is kept.
   package var md5: [UInt8]? {
     guard let digests = isPartList ? others[PartListLabel.digestField] : digests,
-      let stated = try? StatedDigest.parse([Self.digestName: digests])
+      let stated = try? StatedDigest.parse(digests, in: Self.digestName)
     else { return nil }
     return stated.first { $0.algorithm == .md5 }?.bytes
   }

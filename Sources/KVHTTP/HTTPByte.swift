@@ -14,11 +14,14 @@ package enum HTTPByte {
   package static let questionMark = UInt8(ascii: "?")
   package static let asterisk = UInt8(ascii: "*")
 
-  /// `tchar`: letters, digits and ``!#$%&'*+-.^_`|~``; one bit for each of the first and second 64 bytes.
-  package static func isToken(_ byte: UInt8) -> Bool {
-    guard byte < 0x80 else { return false }
-    let members: UInt64 = byte < 64 ? 0x03FF_6CFA_0000_0000 : 0x57FF_FFFF_C7FF_FFFE
-    return members >> UInt64(byte & 63) & 1 == 1
+  /// `tchar`: letters, digits and ``!#$%&'*+-.^_`|~``.
+  package static func isToken(_ byte: UInt8) -> Bool { isMember(byte, 0x03FF_6CFA_0000_0000, 0x57FF_FFFF_C7FF_FFFE) }
+
+  /// Looks a byte up in a set of ASCII, which has one bit for each of the first and second 64. Comparisons would be mispredicted
+  /// at every other digit of a checksum.
+  private static func isMember(_ byte: UInt8, _ first: UInt64, _ second: UInt64) -> Bool {
+    let members = first ^ ((first ^ second) &* UInt64(byte >> 6))
+    return byte < 0x80 && members &>> UInt64(byte) & 1 == 1
   }
 
   /// `field-vchar`, SP or HTAB; any byte from 0x80 is `obs-text`.
@@ -45,13 +48,9 @@ package enum HTTPByte {
     }
   }
 
-  /// `unreserved` of RFC 3986 section 2.3.
+  /// `unreserved` of RFC 3986 section 2.3: letters, digits and `-._~`.
   package static func isUnreserved(_ byte: UInt8) -> Bool {
-    switch byte {
-    case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"): true
-    case UInt8(ascii: "-"), dot, UInt8(ascii: "_"), UInt8(ascii: "~"): true
-    default: isDigit(byte)
-    }
+    isMember(byte, 0x03FF_6000_0000_0000, 0x47FF_FFFE_87FF_FFFE)
   }
 
   package static func isBlank(_ byte: UInt8) -> Bool { byte == space || byte == tab }
@@ -60,9 +59,7 @@ package enum HTTPByte {
 
   /// 0 to 15, or nil for a byte that is no hexadecimal digit.
   package static func hexadecimalValue(_ byte: UInt8) -> UInt8? {
-    if isDigit(byte) { return byte - UInt8(ascii: "0") }
-    let letter = lowercased(byte) &- UInt8(ascii: "a")
-    return letter < 6 ? letter + 10 : nil
+    isMember(byte, 0x03FF_0000_0000_0000, 0x0000_007E_0000_007E) ? (byte & 0x0F) + 9 * (byte >> 6) : nil
   }
 
   package static func lowercased(_ byte: UInt8) -> UInt8 {
@@ -101,10 +98,10 @@ extension FixedWidthInteger {
   /// The number written by one or more ASCII digits and nothing else; `nil` for any other text and on overflow.
   ///
   /// The standard library's initializer also takes a sign, which none of our formats allows.
-  package init?(decimalDigits text: some StringProtocol) { self.init(decimalDigits: text.utf8) }
+  @inlinable package init?(decimalDigits text: some StringProtocol) { self.init(decimalDigits: text.utf8) }
 
   /// The same of the bytes of a text.
-  package init?(decimalDigits text: some Collection<UInt8>) {
+  @inlinable package init?(decimalDigits text: some Collection<UInt8>) {
     var (number, isEmpty): (Self, Bool) = (0, true)
     for byte in text {
       guard byte.isASCIIDigit else { return nil }
@@ -120,7 +117,7 @@ extension FixedWidthInteger {
 
 extension UInt8 {
   /// Whether this byte is one of `0` to `9` in ASCII.
-  package var isASCIIDigit: Bool { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(self) }
+  @inlinable package var isASCIIDigit: Bool { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(self) }
 
   /// Whether this byte is one of `A` to `Z` and `a` to `z` in ASCII.
   package var isASCIILetter: Bool { (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(self | 0x20) }

@@ -35,12 +35,12 @@ package struct HTTPDate: Equatable, Comparable, Sendable {
   package func write(to text: inout OutputSpan<UInt8>) {
     let (dayNumber, second) = dayAndSecond
     let (year, month, day) = Self.date(dayNumber: dayNumber)
-    Self.write(Self.dayNames[Self.modulo(dayNumber + 4, 7)], to: &text)
+    text.append(text: Self.dayNames[Self.modulo(dayNumber + 4, 7)])
     text.append(HTTPByte.comma)
     text.append(HTTPByte.space)
     Self.write(day, to: &text)
     text.append(HTTPByte.space)
-    Self.write(Self.monthNames[month - 1], to: &text)
+    text.append(text: Self.monthNames[month - 1])
     text.append(HTTPByte.space)
     Self.write(year / 100, to: &text)
     Self.write(year % 100, to: &text)
@@ -50,12 +50,7 @@ package struct HTTPDate: Equatable, Comparable, Sendable {
     Self.write(second / 60 % 60, to: &text)
     text.append(HTTPByte.colon)
     Self.write(second % 60, to: &text)
-    Self.write(" GMT", to: &text)
-  }
-
-  private static func write(_ name: String, to text: inout OutputSpan<UInt8>) {
-    let name = name.utf8.span
-    for index in name.indices { text.append(name[index]) }
+    text.append(text: " GMT")
   }
 
   /// Two digits.
@@ -66,40 +61,53 @@ package struct HTTPDate: Equatable, Comparable, Sendable {
 
   /// The form of RFC 3339, `1994-11-06T08:49:37Z`, in the same years.
   package var timestamp: String {
-    let (dayNumber, second) = dayAndSecond
-    let (year, month, day) = Self.date(dayNumber: dayNumber)
-    let text = [UInt8](capacity: 20) { text in
-      Self.write(year / 100, to: &text)
-      Self.write(year % 100, to: &text)
-      for (separator, number) in [
-        ("-", month), ("-", day), ("T", second / 3600), (":", second / 60 % 60), (":", second % 60),
-      ] {
-        Self.write(separator, to: &text)
-        Self.write(number, to: &text)
-      }
+    let text = [UInt8](capacity: Self.dayAndTimeBytes + 1) { text in
+      writeDayAndTime(to: &text)
       text.append(UInt8(ascii: "Z"))
     }
     return String(decoding: text, as: UTF8.self)
   }
 
-  /// Reads just what `timestamp` writes.
-  package init?(timestamp text: [UInt8]) {
-    let form = Array("0000-00-00T00:00:00Z".utf8)
-    guard text.count == form.count else { return nil }
-    var numbers: [Int] = [0]
-    for (byte, place) in zip(text, form) {
-      if place == UInt8(ascii: "0") {
-        guard HTTPByte.isDigit(byte) else { return nil }
-        numbers[numbers.count - 1] = 10 * numbers[numbers.count - 1] + Int(byte - UInt8(ascii: "0"))
-      } else {
-        guard byte == place else { return nil }
-        numbers.append(0)
-      }
+  /// How long that is without the zone.
+  package static let dayAndTimeBytes = 19
+
+  /// Writes it without the zone.
+  package func writeDayAndTime(to text: inout OutputSpan<UInt8>) {
+    let (dayNumber, second) = dayAndSecond
+    let (year, month, day) = Self.date(dayNumber: dayNumber)
+    func write(_ separator: Unicode.Scalar, _ number: Int) {
+      text.append(UInt8(ascii: separator))
+      Self.write(number, to: &text)
     }
-    guard numbers[0] >= 1, (1...12).contains(numbers[1]), (1...31).contains(numbers[2]) else { return nil }
-    let start = Self.seconds(year: numbers[0], month: numbers[1], day: numbers[2])
-    self.init(secondsSince1970: start + 3600 * numbers[3] + 60 * numbers[4] + numbers[5])
-    guard timestamp == String(decoding: text, as: UTF8.self) else { return nil }
+    Self.write(year / 100, to: &text)
+    Self.write(year % 100, to: &text)
+    write("-", month)
+    write("-", day)
+    write("T", second / 3600)
+    write(":", second / 60 % 60)
+    write(":", second % 60)
+  }
+
+  /// Reads just what `timestamp` writes.
+  package init?(timestamp text: [UInt8]) { self.init(text.span) }
+
+  /// Reads the 14 digits from the year to the second, which stand where the form has zeros.
+  package init?(_ text: Span<UInt8>, form: String = "0000-00-00T00:00:00Z") {
+    let places = form.utf8.span
+    guard text.count == places.count else { return nil }
+    var digits = 0
+    for index in text.indices {
+      let isDigit = places[index] == UInt8(ascii: "0")
+      guard isDigit ? HTTPByte.isDigit(text[index]) : text[index] == places[index] else { return nil }
+      if isDigit { digits = 10 * digits + Int(text[index] - UInt8(ascii: "0")) }
+    }
+    let (date, time) = digits.quotientAndRemainder(dividingBy: 1_000_000)
+    let (year, month, day) = (date / 10_000, date / 100 % 100, date % 100)
+    let (hour, minute, second) = (time / 10_000, time / 100 % 100, time % 100)
+    guard year >= 1, (1...12).contains(month), (1...Self.days(inMonth: month, year: year)).contains(day),
+      hour < 24, minute < 60, second < 60
+    else { return nil }
+    self.init(secondsSince1970: Self.seconds(year: year, month: month, day: day) + 3600 * hour + 60 * minute + second)
   }
 
   /// The year of the moment, for two-digit years to be compared with.

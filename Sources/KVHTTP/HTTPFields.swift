@@ -119,9 +119,11 @@ package struct HTTPFields: Sendable {
   package func selected(_ isWanted: (_ name: Span<UInt8>, _ value: Span<UInt8>) -> Bool) -> HTTPFields {
     var selected = HTTPFields()
     let all = bytes.span
-    for (index, entry) in entries.enumerated() where isWanted(all.extracting(entry.name), all.extracting(entry.value)) {
-      let field = self[index]
-      selected.append(field.name, field.value)
+    for entry in entries where isWanted(all.extracting(entry.name), all.extracting(entry.value)) {
+      let name = selected.appendName(text(entry.name))
+      let start = selected.bytes.count
+      selected.bytes += bytes[entry.value]
+      selected.endLine(name, start)
     }
     return selected
   }
@@ -131,6 +133,12 @@ package struct HTTPFields: Sendable {
     guard let index = firstIndex(named: name) else { return nil }
     return text(entries[index].value)
   }
+
+  /// The bytes of the name at a position.
+  package func name(at position: Int) -> ArraySlice<UInt8> { bytes[entries[position].name] }
+
+  /// The bytes of the value at a position.
+  package func value(at position: Int) -> ArraySlice<UInt8> { bytes[entries[position].value] }
 
   /// The values of all fields of this name, in order.
   package func all(_ name: String) -> [String] {
@@ -169,11 +177,10 @@ package struct HTTPFields: Sendable {
 
   /// The index of the next field of this name, or nil.
   package func firstIndex(named name: String, from start: Int = 0) -> Int? {
-    let wanted = name.utf8.span
-    let all = bytes.span
+    let count = name.utf8.count
     for index in start..<entries.count
-    where entries[index].name.count == wanted.count
-      && HTTPByte.isEqualIgnoringCase(all.extracting(entries[index].name), wanted)
+    where entries[index].name.count == count
+      && HTTPByte.isEqualIgnoringCase(bytes.span.extracting(entries[index].name), name.utf8.span)
     {
       return index
     }
@@ -198,7 +205,7 @@ package struct HTTPFields: Sendable {
 
   /// The bytes of a value as this type shows them.
   package static func text(_ bytes: ArraySlice<UInt8>) -> String {
-    if bytes.allSatisfy({ $0 < 0x80 }) { return String(decoding: bytes, as: UTF8.self) }
+    if HTTPByte.isPlain(bytes.span) { return String(decoding: bytes, as: UTF8.self) }
     var text = ""
     for byte in bytes { text.unicodeScalars.append(Unicode.Scalar(byte)) }
     return text
@@ -206,7 +213,8 @@ package struct HTTPFields: Sendable {
 
   /// The bytes of a value that this type has shown.
   package static func bytes(_ text: String) -> [UInt8] {
-    text.unicodeScalars.map { UInt8(truncatingIfNeeded: $0.value) }
+    HTTPByte.isPlain(text.utf8.span)
+      ? Array(text.utf8) : text.unicodeScalars.map { UInt8(truncatingIfNeeded: $0.value) }
   }
 }
 
@@ -270,12 +278,7 @@ extension HTTPFields {
   }
 
   /// The field lines alone, each with its CRLF.
-  package var lines: [UInt8] {
-    var lines: [UInt8] = []
-    encode(into: &lines)
-    // Less the blank line that ends a head.
-    return lines.dropLast(2)
-  }
+  package var lines: [UInt8] { bytes }
 
   /// The index of the colon. A blank before it would let two readers see two names (RFC 9112 section 5.1).
   private static func endOfName(in section: Span<UInt8>, from start: Int) throws(HTTPSyntaxError) -> Int {

@@ -74,7 +74,7 @@ package struct HTTPRequestHead: Equatable, Sendable {
   package func encoded() -> [UInt8] {
     precondition(!method.isEmpty && method.utf8.allSatisfy(HTTPByte.isToken), "the method is no token")
     var output: [UInt8] = []
-    output.reserveCapacity(method.utf8.count + target.path.count + (target.query?.count ?? 0) + 64)
+    output.reserveCapacity(method.utf8.count + target.path.count + (target.query?.count ?? 0) + fields.byteCount + 16)
     output.append(contentsOf: method.utf8)
     output.append(HTTPByte.space)
     target.encode(into: &output)

@@ -47,21 +47,27 @@ package struct StatedDigest: Equatable, Sendable {
   package static func parse(_ fields: HTTPFields) throws(HTTPSyntaxError) -> [StatedDigest] {
     var digests: [StatedDigest] = []
     for name in ["Content-Digest", "Repr-Digest"] where fields.contains(name) {
-      let stated = try dictionary(fields.all(name).joined(separator: ","), name)
-      guard !stated.isEmpty else {
-        let known = Algorithm.allCases.map(\.rawValue).joined(separator: ", ")
-        throw .bad("\(name): no digest of a supported algorithm (\(known))")
-      }
-      try check(stated, name)
-      digests += Set(stated.map(\.algorithm)).sorted { $0.rawValue < $1.rawValue }
-        .compactMap { algorithm in stated.first { $0.algorithm == algorithm } }
+      digests += try parse(fields.all(name).joined(separator: ","), in: name)
     }
     let sums = try fields.all("Content-MD5").map { value throws(HTTPSyntaxError) in
-      try digest(.md5, value, "Content-MD5")
+      try digest(.md5, ArraySlice(value.utf8), "Content-MD5")
     }
     try check(sums, "Content-MD5")
     digests += sums.prefix(1)
     return digests
+  }
+
+  /// The digests in the value of one field, each algorithm once.
+  package static func parse(_ text: String, in field: String) throws(HTTPSyntaxError) -> [StatedDigest] {
+    let stated = try dictionary(text, field)
+    guard !stated.isEmpty else {
+      let known = Algorithm.allCases.map(\.rawValue).joined(separator: ", ")
+      throw .bad("\(field): no digest of a supported algorithm (\(known))")
+    }
+    if stated.count == 1 { return stated }
+    try check(stated, field)
+    return Set(stated.map(\.algorithm)).sorted { $0.rawValue < $1.rawValue }
+      .compactMap { algorithm in stated.first { $0.algorithm == algorithm } }
   }
 
   /// The algorithms by which a client wants digests of the value that it stores: Want-Repr-Digest (RFC 9530 section 4), of
@@ -72,9 +78,9 @@ package struct StatedDigest: Equatable, Sendable {
     var wanted: Set<Algorithm> = []
     for member in try members(fields.all(name).joined(separator: ","), name) {
       guard let weight = Int(decimalDigits: member.value), weight <= 10 else {
-        throw .bad("\(name): \(HTTPSyntaxError.quote(Array(member.text.utf8).span)) has no weight from 0 to 10")
+        throw .bad("\(name): \(HTTPSyntaxError.quote(Array(member.text).span)) has no weight from 0 to 10")
       }
-      if let algorithm = Algorithm(rawValue: member.name), weight > 0 { wanted.insert(algorithm) }
+      if let algorithm = member.algorithm, weight > 0 { wanted.insert(algorithm) }
     }
     return Algorithm.allCases.filter(wanted.contains)
   }
@@ -114,12 +120,12 @@ package struct StatedDigest: Equatable, Sendable {
   private static func dictionary(_ text: String, _ field: String) throws(HTTPSyntaxError) -> [StatedDigest] {
     var digests: [StatedDigest] = []
     for member in try members(text, field) {
-      guard let algorithm = Algorithm(rawValue: member.name) else { continue }
+      guard let algorithm = member.algorithm else { continue }
       let value = member.value
-      guard value.count >= 2, value.hasPrefix(":"), value.hasSuffix(":") else {
-        throw .bad("\(field): \(HTTPSyntaxError.quote(Array(member.text.utf8).span)) is no digest between colons")
+      guard value.count >= 2, value.first == HTTPByte.colon, value.last == HTTPByte.colon else {
+        throw .bad("\(field): \(HTTPSyntaxError.quote(Array(member.text).span)) is no digest between colons")
       }
-      digests.append(try digest(algorithm, String(value.dropFirst().dropLast()), field))
+      digests.append(try digest(algorithm, value.dropFirst().dropLast(), field))
     }
     return digests
   }
@@ -127,60 +133,25 @@ package struct StatedDigest: Equatable, Sendable {
   /// The members of a dictionary with a value each; parameters are none of ours.
   private static func members(
     _ text: String, _ field: String
-  ) throws(HTTPSyntaxError) -> [(name: String, value: String, text: String)] {
-    let blanks: (Character) -> Bool = { $0 == " " || $0 == "\t" }
-    var members: [(name: String, value: String, text: String)] = []
-    for member in text.split(separator: ",", omittingEmptySubsequences: false) {
-      let pair = member.drop(while: blanks).split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-      guard pair.count == 2 else {
-        throw .bad("\(field): \(HTTPSyntaxError.quote(Array(member.utf8).span)) is no digest")
+  ) throws(HTTPSyntaxError) -> [(algorithm: Algorithm?, value: ArraySlice<UInt8>, text: ArraySlice<UInt8>)] {
+    try Array(text.utf8)[...].words(separatedBy: HTTPByte.comma).map { member throws(HTTPSyntaxError) in
+      var rest = member.drop(while: HTTPByte.isBlank)
+      guard let name = rest.take(upTo: UInt8(ascii: "=")) else {
+        throw .bad("\(field): \(HTTPSyntaxError.quote(member.span)) is no digest")
       }
-      let value = pair[1].split(separator: ";", maxSplits: 1, omittingEmptySubsequences: false)[0]
-      members.append((pair[0].lowercased(), String(value.reversed().drop(while: blanks).reversed()), String(member)))
+      var value = rest.take(upTo: HTTPByte.semicolon) ?? rest
+      while value.last.map(HTTPByte.isBlank) == true { value = value.dropLast() }
+      return (Algorithm.allCases.first { name.spellsIgnoringCase($0.rawValue) }, value, member)
     }
-    return members
   }
 
   private static func digest(
-    _ algorithm: Algorithm, _ text: String, _ field: String
+    _ algorithm: Algorithm, _ text: ArraySlice<UInt8>, _ field: String
   ) throws(HTTPSyntaxError) -> StatedDigest {
-    guard let bytes = Base64.decode(text), bytes.count == algorithm.byteCount else {
-      let quoted = HTTPSyntaxError.quote(Array(text.utf8).span)
+    guard let bytes = Base64.decode(text.span), bytes.count == algorithm.byteCount else {
+      let quoted = HTTPSyntaxError.quote(text.span)
       throw .bad("\(field): \(quoted) is not \(algorithm.byteCount) bytes in base64, as \(algorithm.rawValue) has")
     }
     return StatedDigest(field: field, algorithm: algorithm, bytes: bytes)
-  }
-}
-
-/// Base64 with padding (RFC 4648 section 4).
-package enum Base64 {
-  private static let alphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
-  private static let padding = UInt8(ascii: "=")
-
-  /// The bytes as text.
-  package static func encode(_ bytes: [UInt8]) -> String {
-    var text: [UInt8] = []
-    for start in stride(from: 0, to: bytes.count, by: 3) {
-      let group = bytes[start..<min(start + 3, bytes.count)]
-      let bits = (0..<3).reduce(0) { $0 << 8 | ($1 < group.count ? Int(group[start + $1]) : 0) }
-      for index in 0..<4 { text.append(index <= group.count ? alphabet[bits >> (18 - 6 * index) & 63] : padding) }
-    }
-    return String(decoding: text, as: UTF8.self)
-  }
-
-  /// The bytes of a text, or nil if it is none, or not as `encode` would write it.
-  package static func decode(_ text: String) -> [UInt8]? {
-    let characters = Array(text.utf8)
-    guard characters.count.isMultiple(of: 4) else { return nil }
-    var bytes: [UInt8] = []
-    for start in stride(from: 0, to: characters.count, by: 4) {
-      let group = characters[start..<(start + 4)].prefix { $0 != padding }
-      let digits = group.compactMap { alphabet.firstIndex(of: $0) }
-      guard group.count >= 2, digits.count == group.count else { return nil }
-      let bits = (0..<4).reduce(0) { $0 << 6 | ($1 < digits.count ? digits[$1] : 0) }
-      for index in 0..<(digits.count - 1) { bytes.append(UInt8(truncatingIfNeeded: bits >> (16 - 8 * index))) }
-    }
-    // Padding amid the text, and bits that belong to no byte, would give one value two texts.
-    return encode(bytes) == text ? bytes : nil
   }
 }

@@ -4,6 +4,7 @@ package enum PercentCoding {
   ///
   /// A `%` without two hexadecimal digits is an error: guessing would give two keys one name.
   package static func decode(_ text: Span<UInt8>) throws(HTTPSyntaxError) -> [UInt8] {
+    if text.firstIndex(of: HTTPByte.percent) == nil { return [UInt8](copying: text, text.indices) }
     var bytes: [UInt8] = []
     bytes.reserveCapacity(text.count)
     var index = 0
@@ -31,6 +32,7 @@ package enum PercentCoding {
   /// The dots of a segment that is just `.` or `..` are written `%2E`, for many clients resolve such segments
   /// (RFC 3986 section 5.2.4) before they send a path.
   package static func encode(_ key: [UInt8]) -> [UInt8] {
+    if isOwnPath(key.span) { return key }
     var path: [UInt8] = []
     path.reserveCapacity(key.count + key.count / 4)
     var segmentStart = 0
@@ -41,6 +43,18 @@ package enum PercentCoding {
       path.append(HTTPByte.slash)
       segmentStart = segmentEnd + 1
     }
+  }
+
+  /// Whether it is plain at a glance that nothing of a key needs encoding, as with most.
+  package static func isOwnPath(_ key: Span<UInt8>) -> Bool {
+    var previous = HTTPByte.slash
+    for index in key.indices {
+      let byte = key[index]
+      guard byte == HTTPByte.dot ? previous != HTTPByte.slash : byte == HTTPByte.slash || HTTPByte.isUnreserved(byte)
+      else { return false }
+      previous = byte
+    }
+    return true
   }
 
   private static func appendSegment(_ segment: ArraySlice<UInt8>, to path: inout [UInt8]) {
@@ -60,11 +74,16 @@ package enum PercentCoding {
       if keepingUnreserved, HTTPByte.isUnreserved(byte) {
         text.append(byte)
       } else {
-        text.append(HTTPByte.percent)
-        text.append(Hexadecimal.digit(byte >> 4, ten: UInt8(ascii: "A")))
-        text.append(Hexadecimal.digit(byte & 0x0F, ten: UInt8(ascii: "A")))
+        append(escaping: byte, to: &text)
       }
     }
+  }
+
+  /// Adds a byte as `%XX`.
+  package static func append(escaping byte: UInt8, to text: inout [UInt8]) {
+    text.append(HTTPByte.percent)
+    text.append(Hexadecimal.digit(byte >> 4, ten: UInt8(ascii: "A")))
+    text.append(Hexadecimal.digit(byte & 0x0F, ten: UInt8(ascii: "A")))
   }
 }
 
@@ -102,7 +121,7 @@ package enum Hexadecimal {
   }
 
   fileprivate static func digit(_ value: UInt8, ten: UInt8 = UInt8(ascii: "a")) -> UInt8 {
-    value < 10 ? UInt8(ascii: "0") + value : ten + value - 10
+    value &+ (value < 10 ? UInt8(ascii: "0") : ten &- 10)
   }
 }
 

@@ -14,7 +14,7 @@ package struct S3Object: Equatable, Sendable {
   /// `digests` are those that the store has computed, as `Repr-Digest` says them.
   package init(_ properties: S3Properties, digests: String?, _ checksum: ValueChecksum?) {
     self.properties = properties
-    let computed = (try? StatedDigest.parse(["Repr-Digest": digests ?? ""])) ?? []
+    let computed = digests.flatMap { try? StatedDigest.parse($0, in: ValueFields.digestName) } ?? []
     let sum = computed.first { $0.algorithm == .md5 }
     tag = properties.tag ?? sum.map { Hexadecimal.digits($0.bytes) } ?? checksum?.entityTag ?? ""
     let checksums = S3Checksum.Algorithm.allCases.compactMap { algorithm in

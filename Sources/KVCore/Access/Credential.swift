@@ -30,11 +30,11 @@ package indirect enum Credential: Sendable, Equatable {
       self = .none
       return
     }
-    let words = value.split(separator: " ")
-    switch (values.count, words.count, words.first?.lowercased()) {
-    case (1, 2, "bearer"): self = .token(String(words[1]))
-    case (1, 2, "basic"): self = Self.basic(String(words[1]))
-    case (1, _, _): self = .unusable(reason: "Authorization is neither Bearer and a token nor Basic")
+    let words = Array(value.utf8)[...].words(separatedBy: HTTPByte.space).filter { !$0.isEmpty }
+    switch (values.count, words.count) {
+    case (1, 2) where words[0].spellsIgnoringCase("bearer"): self = .token(words[1].text)
+    case (1, 2) where words[0].spellsIgnoringCase("basic"): self = Self.basic(words[1].text)
+    case (1, _): self = .unusable(reason: "Authorization is neither Bearer and a token nor Basic")
     default: self = .unusable(reason: "Authorization came more than once")
     }
   }
