@@ -3,22 +3,26 @@
 package struct ByteWriter: Sendable {
   package private(set) var bytes: [UInt8] = []
 
-  package init() {}
+  /// Most messages need no more room than is reserved here.
+  package init() { bytes.reserveCapacity(192) }
 
   package mutating func write(_ value: UInt8) { bytes.append(value) }
 
   package mutating func write(_ value: Bool) { bytes.append(value ? 1 : 0) }
 
-  package mutating func write(_ value: UInt16) { bytes += BigEndian.bytes(value) }
+  package mutating func write(_ value: UInt16) { write(UInt64(value), byteCount: 2) }
 
-  package mutating func write(_ value: UInt32) {
-    write(UInt16(value >> 16))
-    write(UInt16(value & 0xFFFF))
+  package mutating func write(_ value: UInt32) { write(UInt64(value), byteCount: 4) }
+
+  package mutating func write(_ value: UInt64) { write(value, byteCount: 8) }
+
+  package mutating func write(_ value: Int64) { write(UInt64(bitPattern: value)) }
+
+  private mutating func write(_ value: UInt64, byteCount: Int) {
+    bytes.append(addingCapacity: byteCount) { bytes in
+      for index in (0..<byteCount).reversed() { bytes.append(UInt8(truncatingIfNeeded: value >> (8 * index))) }
+    }
   }
-
-  package mutating func write(_ value: UInt64) { bytes += BigEndian.bytes(Int64(bitPattern: value)) }
-
-  package mutating func write(_ value: Int64) { bytes += BigEndian.bytes(value) }
 
   /// Bytes of any length that the reader is ready for.
   package mutating func write(_ value: [UInt8]) {
@@ -63,19 +67,18 @@ package struct ByteReader: Sendable {
     package init(_ description: String) { self.description = description }
   }
 
-  private var rest: ArraySlice<UInt8>
+  private let all: [UInt8]
+  /// The offsets of what has not been read yet.
+  private var rest: Range<Int>
 
-  package init(_ bytes: [UInt8]) { rest = bytes[...] }
+  package init(_ bytes: [UInt8]) { (all, rest) = (bytes, bytes.indices) }
 
   /// Fails unless everything has been read.
   package func end() throws(Malformed) {
     guard rest.isEmpty else { throw Malformed("\(rest.count) bytes too many") }
   }
 
-  package mutating func byte() throws(Malformed) -> UInt8 {
-    guard let byte = rest.popFirst() else { throw Malformed("it is cut off") }
-    return byte
-  }
+  package mutating func byte() throws(Malformed) -> UInt8 { UInt8(try integer(byteCount: 1)) }
 
   package mutating func bool() throws(Malformed) -> Bool {
     switch try byte() {
@@ -85,23 +88,19 @@ package struct ByteReader: Sendable {
     }
   }
 
-  package mutating func integer16() throws(Malformed) -> UInt16 { BigEndian.shortInteger(try take(2)) }
+  package mutating func integer16() throws(Malformed) -> UInt16 { UInt16(try integer(byteCount: 2)) }
 
-  package mutating func integer32() throws(Malformed) -> UInt32 {
-    UInt32(try integer16()) << 16 | UInt32(try integer16())
-  }
+  package mutating func integer32() throws(Malformed) -> UInt32 { UInt32(try integer(byteCount: 4)) }
 
-  package mutating func integer64() throws(Malformed) -> UInt64 {
-    UInt64(bitPattern: BigEndian.integer(try take(8)))
-  }
+  package mutating func integer64() throws(Malformed) -> UInt64 { try integer(byteCount: 8) }
 
-  package mutating func signed64() throws(Malformed) -> Int64 { BigEndian.integer(try take(8)) }
+  package mutating func signed64() throws(Malformed) -> Int64 { Int64(bitPattern: try integer64()) }
 
   /// At most so many bytes.
   package mutating func bytes(max: Int) throws(Malformed) -> [UInt8] {
     let count = Int(try integer32())
     guard count <= max else { throw Malformed("\(count) bytes where at most \(max) belong") }
-    return Array(try take(count))
+    return Array(all[try take(count)])
   }
 
   /// UTF-8 of at most so many bytes.
@@ -161,7 +160,13 @@ package struct ByteReader: Sendable {
     return ValueChecksum(high: high, low: try integer64())
   }
 
-  private mutating func take(_ count: Int) throws(Malformed) -> ArraySlice<UInt8> {
+  private mutating func integer(byteCount: Int) throws(Malformed) -> UInt64 {
+    var number: UInt64 = 0
+    for offset in try take(byteCount) { number = number << 8 | UInt64(all[offset]) }
+    return number
+  }
+
+  private mutating func take(_ count: Int) throws(Malformed) -> Range<Int> {
     guard rest.count >= count else { throw Malformed("it is cut off") }
     defer { rest = rest.dropFirst(count) }
     return rest.prefix(count)
@@ -170,5 +175,12 @@ package struct ByteReader: Sendable {
 
 extension Array<UInt8> {
   /// Bytes that no attacker can guess (getrandom(2)).
-  package static func random(count: Int) -> [UInt8] { (0..<count).map { _ in UInt8.random(in: .min ... .max) } }
+  package static func random(count: Int) -> [UInt8] {
+    var word: UInt64 = 0
+    return (0..<count).map { index in
+      // Each draw is a system call.
+      word = index.isMultiple(of: 8) ? .random(in: .min ... .max) : word >> 8
+      return UInt8(truncatingIfNeeded: word)
+    }
+  }
 }

@@ -9,10 +9,23 @@ package struct Key: Hashable, Sendable {
   package let bytes: [UInt8]
 
   /// Takes the bytes as they are.
-  package init(_ bytes: some Collection<UInt8>) throws(KeyError) {
+  package init(_ bytes: some Collection<UInt8>) throws(KeyError) { try self.init(Array(bytes)) }
+
+  /// The same without a copy.
+  package init(_ bytes: [UInt8]) throws(KeyError) {
     guard !bytes.isEmpty else { throw .empty }
     guard bytes.count <= Self.bytesMax else { throw .tooLong(byteCount: bytes.count) }
-    self.bytes = Array(bytes)
+    self.bytes = bytes
+  }
+
+  /// Hashes eight bytes at a step: an array takes one, and each request looks its key up many times.
+  package func hash(into hasher: inout Hasher) {
+    var word = UInt64(bytes.count)
+    for (index, byte) in bytes.enumerated() {
+      if index.isMultiple(of: 8) { hasher.combine(word) }
+      word = word << 8 | UInt64(byte)
+    }
+    hasher.combine(word)
   }
 }
 

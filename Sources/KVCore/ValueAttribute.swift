@@ -50,12 +50,17 @@ package struct ValueAttribute: Equatable, Sendable {
 
   /// The attribute's bytes.
   package var encoded: [UInt8] {
-    var bytes = [Self.version, Self.algorithmXXH3128]
-    bytes += BigEndian.bytes(Int64(valueBytes)) + BigEndian.bytes(committedAtNanoseconds) + checksum.bytes
-    bytes += BigEndian.bytes(upload.member.number) + BigEndian.bytes(Int64(bitPattern: upload.counter))
-    bytes += BigEndian.bytes(Int64(bitPattern: ballot.counter)) + BigEndian.bytes(ballot.member.number)
-    bytes.append((isDeletion ? Self.deletionFlag : 0) | (request == nil ? 0 : Self.requestFlag))
-    return bytes + (request.map { BigEndian.bytes(Int64(bitPattern: $0.number)) } ?? [])
+    var writer = ByteWriter()
+    writer.write(Self.version)
+    writer.write(Self.algorithmXXH3128)
+    writer.write(Int64(valueBytes))
+    writer.write(committedAtNanoseconds)
+    writer.write(checksum)
+    writer.write(upload)
+    writer.write(ballot)
+    writer.write((isDeletion ? Self.deletionFlag : 0) | (request == nil ? 0 : Self.requestFlag))
+    if let request { writer.write(request.number) }
+    return writer.bytes
   }
 
   /// Reads an attribute, refusing what neither this version nor the one before it wrote.
@@ -165,22 +170,26 @@ package struct ValueChecksum: Hashable, Sendable, CustomStringConvertible {
   /// Adds the entity tag to a head.
   package func appendEntityTag(to fields: inout HTTPFields) {
     // With the prefix, the quotes and 32 digits.
-    fields.append("ETag", bytesMax: Self.entityTagPrefix.utf8.count + 34) { writeEntityTag(to: &$0) }
+    fields.append("ETag", bytesMax: Self.entityTagPrefix.utf8.count + 34) { text in
+      text.append(UInt8(ascii: "\""))
+      writeEntityTag(to: &text)
+      text.append(UInt8(ascii: "\""))
+    }
   }
 
-  private func writeEntityTag(to text: inout OutputSpan<UInt8>) {
-    let (prefix, quote) = (Self.entityTagPrefix.utf8.span, UInt8(ascii: "\""))
-    text.append(quote)
-    for index in prefix.indices { text.append(prefix[index]) }
+  /// Writes the entity tag without its quotes.
+  func writeEntityTag(to text: inout OutputSpan<UInt8>) {
+    text.append(text: Self.entityTagPrefix)
     Hexadecimal.write(high, to: &text)
     Hexadecimal.write(low, to: &text)
-    text.append(quote)
   }
 
   /// Reads an entity tag without its quotes; bare digits, as earlier versions sent them, are taken too.
-  package init?(entityTag: Substring) {
-    let start = entityTag.utf8.starts(with: Self.entityTagPrefix.utf8) ? Self.entityTagPrefix.utf8.count : 0
-    let text = entityTag.utf8.span
+  package init?(entityTag: Substring) { self.init(entityTag: entityTag.utf8.span) }
+
+  init?(entityTag text: Span<UInt8>) {
+    let prefix = Self.entityTagPrefix.utf8.span
+    let start = text.extracting(first: prefix.count).compared(to: prefix) == 0 ? prefix.count : 0
     guard text.count - start == 32 else { return nil }
     var (high, low): (UInt64, UInt64) = (0, 0)
     for index in start..<text.count {

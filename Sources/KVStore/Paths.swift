@@ -1,4 +1,5 @@
 import KVCore
+import KVHTTP
 
 /// The names in a data directory that are no key's; docs/value-format.md specifies what lies under each.
 package enum StoreName {
@@ -74,19 +75,20 @@ package struct ValuePath: Hashable, Sendable {
       (directories, fileName) = ([Self.shards[shardNumber]], String(decoding: key.bytes, as: UTF8.self))
       return
     }
-    var names: [String] = []
-    var name = ""
+    var (directories, name) = ([Self.shards[shardNumber]], [UInt8]())
+    name.reserveCapacity(Self.nameCharactersMax)
     for byte in key.bytes {
-      var written = Self.escaped(byte, first: name.isEmpty)
-      if name.utf8.count + written.utf8.count > Self.nameCharactersMax {
-        names.append(name + "+")
-        name = ""
-        written = Self.escaped(byte, first: true)
+      if name.count + (Self.standsForItself(byte, first: false) ? 1 : 3) > Self.nameCharactersMax {
+        directories.append(String(decoding: name, as: UTF8.self) + "+")
+        name.removeAll(keepingCapacity: true)
       }
-      name += written
+      if Self.standsForItself(byte, first: name.isEmpty) {
+        name.append(byte)
+      } else {
+        PercentCoding.append(escaping: byte, to: &name)
+      }
     }
-    directories = [Self.shards[shardNumber]] + names
-    fileName = name
+    (self.directories, fileName) = (directories, String(decoding: name, as: UTF8.self))
   }
 
   /// The 256 directories directly below `values/`.
@@ -111,12 +113,6 @@ package struct ValuePath: Hashable, Sendable {
 
   private static func shard(_ number: Int) -> String {
     (number < 16 ? "0" : "") + String(number, radix: 16)
-  }
-
-  private static func escaped(_ byte: UInt8, first: Bool) -> String {
-    if standsForItself(byte, first: first) { return String(UnicodeScalar(byte)) }
-    let digits = String(byte, radix: 16, uppercase: true)
-    return byte < 16 ? "%0\(digits)" : "%\(digits)"
   }
 
   private static func standsForItself(_ byte: UInt8, first: Bool) -> Bool {
