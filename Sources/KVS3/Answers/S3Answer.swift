@@ -97,9 +97,8 @@ package struct S3Answer {
     kept.append(to: &all)
     let overrides = reading?.overrides ?? []
     for field in all where !overrides.contains(where: { $0.name.lowercased() == field.name.lowercased() }) {
-      let name = field.name.lowercased()
-      if name.hasPrefix(ValueFields.ownPrefix.lowercased()) {
-        fields.append(Self.metadataPrefix + name.dropFirst(ValueFields.ownPrefix.count), field.value)
+      if field.name.utf8.span.startsIgnoringCase(with: ValueFields.ownPrefix) {
+        fields.append(Self.metadataPrefix + field.name.lowercased().dropFirst(ValueFields.ownPrefix.count), field.value)
       } else if field.name != ValueFields.s3Name, field.name != ValueFields.digestName {
         fields.append(field.name, field.value)
       }
@@ -110,7 +109,7 @@ package struct S3Answer {
   private func appendWhatTellsVersions(
     _ value: ValueHead, _ object: S3Object, now: HTTPDate, to fields: inout HTTPFields
   ) {
-    fields.append("Last-Modified", min(value.modifiedAt, now).formatted)
+    fields.append("Last-Modified", bytesMax: HTTPDate.byteCount) { min(value.modifiedAt, now).write(to: &$0) }
     fields.append("ETag", "\"\(object.tag)\"")
   }
 
@@ -121,7 +120,7 @@ package struct S3Answer {
       if let value = head.fields[name] { kept.append(name, value) }
     }
     if let codings = S3Conditions.contentEncoding(head) { kept.append("Content-Encoding", codings) }
-    for field in head.fields where field.name.lowercased().hasPrefix(metadataPrefix) {
+    for field in head.fields.selected({ name, _ in name.startsIgnoringCase(with: metadataPrefix) }) {
       kept.append(ValueFields.ownPrefix + field.name.lowercased().dropFirst(metadataPrefix.count), field.value)
     }
     return kept

@@ -153,6 +153,7 @@ struct S3ActionReader {
   }
 
   private func overrides() throws(S3Error) -> [S3Reading.Override] {
+    if query.parameters.isEmpty { return [] }
     var overrides: [S3Reading.Override] = []
     for name in [
       "Content-Type", "Content-Language", "Expires", "Cache-Control", "Content-Disposition", "Content-Encoding",

@@ -11,6 +11,8 @@ package struct S3ChecksumRequest: Equatable, Sendable {
 
   /// Nil if a head says nothing of any. Fails if it states one that would not be checked.
   package init?(_ head: HTTPRequestHead) throws(S3Error) {
+    guard ["x-amz-checksum-", "x-amz-sdk-checksum-", "x-amz-trailer"].contains(where: head.fields.contains(prefix:))
+    else { return nil }
     var stated: [S3Checksum] = []
     for field in head.fields where S3Checksum.isStated(by: field.name.lowercased()) {
       let algorithm = try S3Checksum.Algorithm(field.name, after: S3Checksum.fieldPrefix, in: "the request")

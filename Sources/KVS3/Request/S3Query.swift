@@ -13,7 +13,7 @@ struct S3Query {
   func contains(_ name: String) -> Bool { query.parameters.contains { $0.name == name } }
 
   /// The first of these that is there.
-  func first(of names: [String]) -> String? { names.first(where: contains) }
+  func first(of names: [String]) -> String? { parameters.isEmpty ? nil : names.first(where: contains) }
 
   func bytes(_ name: String) -> [UInt8]? { query.parameters.first { $0.name == name }?.value }
 

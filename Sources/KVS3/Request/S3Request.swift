@@ -77,11 +77,12 @@ extension HTTPRequestHead {
 
 extension HTTPFields {
   /// Whether a name is one of S3's. CloudFront adds another of the kind to whatever it passes on.
-  static func isOfS3(_ name: String) -> Bool { name.hasPrefix("x-amz-") && name != "x-amz-cf-id" }
-
-  fileprivate var hasFieldOfS3: Bool {
-    contains(prefix: "x-amz-") && contains { Self.isOfS3($0.name.lowercased()) }
+  func isOfS3(at position: Int) -> Bool {
+    let name = name(at: position)
+    return name.span.startsIgnoringCase(with: "x-amz-") && !name.spellsIgnoringCase("x-amz-cf-id")
   }
+
+  fileprivate var hasFieldOfS3: Bool { contains(prefix: "x-amz-") && indices.contains(where: isOfS3) }
 }
 
 extension HTTPTarget {
@@ -116,7 +117,10 @@ extension HTTPTarget {
   var isSignedByVersion2: Bool { ["AWSAccessKeyId", "Signature", "Expires"].allSatisfy(hasParameter) }
 
   private func hasParameter(_ name: String) -> Bool {
-    encodedParameters.contains { $0.starts(with: "\(name)=".utf8) }
+    encodedParameters.contains { parameter in
+      var value = parameter
+      return value.take(upTo: UInt8(ascii: "="))?.spells(name) ?? false
+    }
   }
 }
 

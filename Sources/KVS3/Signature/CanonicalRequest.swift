@@ -7,9 +7,6 @@ struct CanonicalRequest {
   /// The texts that may have been signed. Path and query should be encoded in just one way; some clients sign them as they
   /// send them, and both say what is done.
   let texts: [[UInt8]]
-  /// Whether an error may quote the texts. Any client can name any field as signed, and would so read what a browser or a proxy
-  /// has added for it, such as cookies.
-  let mayBeShown: Bool
 
   /// How the names of fields begin that clients of S3 set themselves.
   private static let ownFields = [
@@ -19,48 +16,80 @@ struct CanonicalRequest {
 
   init(_ head: HTTPRequestHead, _ authorization: S3Authorization) {
     unsignedField = Self.unsignedField(head, authorization)
-    mayBeShown = authorization.signedFields.allSatisfy { Self.ownFields.contains(where: $0.lowercased().hasPrefix) }
-    var fields: [[UInt8]] = []
-    for name in authorization.signedFields {
-      fields.append(Array("\(name):".utf8) + Self.value(head.fields.all(String(name))))
+    var end = [HTTPByte.lineFeed]
+    end.reserveCapacity(512)
+    for name in authorization.signedFields { Self.appendLine(of: name, in: head.fields, to: &end) }
+    for (index, name) in authorization.signedFields.enumerated() {
+      end.append(index == 0 ? HTTPByte.lineFeed : HTTPByte.semicolon)
+      end += name
     }
-    let names = authorization.signedFields.joined(separator: ";")
-    let end = fields + [[], Array(names.utf8), Array(authorization.payloadText.utf8)]
+    end.append(HTTPByte.lineFeed)
+    end += authorization.payloadText.utf8
     var texts: [[UInt8]] = []
     for path in Self.paths(head.target) {
       for query in Self.queries(head.target) {
-        let lines = [Array(head.method.utf8), path, query] + end
-        texts.append(Array(lines.joined(separator: [HTTPByte.lineFeed])))
+        var text: [UInt8] = []
+        text.reserveCapacity(16 + path.count + query.count + end.count)
+        text += head.method.utf8
+        text.append(HTTPByte.lineFeed)
+        text += path
+        text.append(HTTPByte.lineFeed)
+        text += query
+        text += end
+        texts.append(text)
       }
     }
     self.texts = texts
   }
 
-  private static func unsignedField(_ head: HTTPRequestHead, _ authorization: S3Authorization) -> String? {
-    let signed = Set(authorization.signedFields.map { $0.lowercased() })
-    if !signed.contains("host") { return "host" }
-    return head.fields.lazy.map { ($0.name.lowercased(), $0.value) }.first { name, value in
-      HTTPFields.isOfS3(name) && !signed.contains(name)
-        && !(name == S3Payload.field && value == authorization.payloadText)
-    }?.0
+  /// Whether an error may quote the texts. Any client can name any field as signed, and would so read what a browser or a proxy
+  /// has added for it, such as cookies.
+  static func mayBeShown(_ authorization: S3Authorization) -> Bool {
+    authorization.signedFields.allSatisfy { name in ownFields.contains { name.span.startsIgnoringCase(with: $0) } }
   }
 
-  /// The values with commas between, each without blanks around it, and with one where there are more.
-  private static func value(_ values: [String]) -> [UInt8] {
-    let folded = values.map { value in
-      HTTPFields.bytes(value).split(whereSeparator: HTTPByte.isBlank).joined(separator: [HTTPByte.space])
+  private static func unsignedField(_ head: HTTPRequestHead, _ authorization: S3Authorization) -> String? {
+    let signed = authorization.signedFields
+    guard signed.contains(where: { $0.spellsIgnoringCase("host") }) else { return "host" }
+    for position in head.fields.indices where head.fields.isOfS3(at: position) {
+      let name = head.fields.name(at: position)
+      if signed.contains(where: { HTTPByte.isEqualIgnoringCase($0.span, name.span) }) { continue }
+      if name.spellsIgnoringCase(S3Payload.field), head.fields[position].value == authorization.payloadText { continue }
+      return name.text.lowercased()
     }
-    return Array(folded.joined(separator: [HTTPByte.comma]))
+    return nil
+  }
+
+  /// The name, and its values with commas between. Each run of blanks in them becomes one space.
+  private static func appendLine(of name: ArraySlice<UInt8>, in fields: HTTPFields, to text: inout [UInt8]) {
+    text += name
+    text.append(HTTPByte.colon)
+    let name = name.text
+    var start = 0
+    while let position = fields.firstIndex(named: name, from: start) {
+      if start > 0 { text.append(HTTPByte.comma) }
+      let value = fields.value(at: position)
+      if value.contains(where: HTTPByte.isBlank) {
+        text += value.split(whereSeparator: HTTPByte.isBlank).joined(separator: [HTTPByte.space])
+      } else {
+        text += value
+      }
+      start = position + 1
+    }
+    text.append(HTTPByte.lineFeed)
   }
 
   private static func paths(_ target: HTTPTarget) -> [[UInt8]] {
-    guard let decoded = try? PercentCoding.decode(target.path.span) else { return [target.path] }
+    guard !PercentCoding.isOwnPath(target.path.span), let decoded = try? PercentCoding.decode(target.path.span) else {
+      return [target.path]
+    }
     let segments = decoded.split(separator: HTTPByte.slash, omittingEmptySubsequences: false)
     let encoded = Array(segments.map { PercentCoding.encode(component: $0) }.joined(separator: [HTTPByte.slash]))
     return encoded == target.path ? [target.path] : [target.path, encoded]
   }
 
   private static func queries(_ target: HTTPTarget) -> [[UInt8]] {
+    if target.query == nil { return [[]] }
     let sent = target.encodedParameters.filter { parameter in
       !parameter.starts(with: "X-Amz-Signature=".utf8)
     }

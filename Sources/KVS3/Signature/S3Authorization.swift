@@ -16,7 +16,7 @@ package struct S3Authorization: Equatable, Sendable {
   private let date: S3Date
   private let scope: S3Scope
   /// The names of the fields that are signed, as they were listed.
-  let signedFields: [Substring]
+  let signedFields: [ArraySlice<UInt8>]
   /// What the canonical request says of the body.
   let payloadText: String
   private let signature: [UInt8]
@@ -30,8 +30,7 @@ package struct S3Authorization: Equatable, Sendable {
 
   /// Whether an Authorization field is S3's.
   static func isScheme(_ text: String) -> Bool {
-    let scheme = text.prefix(algorithm.utf8.count).uppercased()
-    return scheme == algorithm || scheme.hasPrefix(olderScheme)
+    text.utf8.span.startsIgnoringCase(with: algorithm) || text.utf8.span.startsIgnoringCase(with: olderScheme)
   }
 
   /// Reads what a request says; nil for one that says nothing.
@@ -44,7 +43,7 @@ package struct S3Authorization: Equatable, Sendable {
       return
     }
     guard !isPresigned else { throw S3Error(.invalidRequest, "both the URL and a field have a signature") }
-    guard !text.uppercased().hasPrefix(Self.olderScheme) else {
+    guard !text.utf8.span.startsIgnoringCase(with: Self.olderScheme) else {
       throw S3Error(.invalidRequest, "signature version 2 is for URLs only: sign with version 4 (\(Self.algorithm))")
     }
     try self.init(field: text, head)
@@ -52,15 +51,18 @@ package struct S3Authorization: Equatable, Sendable {
 
   private init(field text: String, _ head: HTTPRequestHead) throws(S3Error) {
     let code = S3Error.Code.authorizationHeaderMalformed
-    var parameters: [String: Substring] = [:]
-    for part in text.dropFirst(Self.algorithm.count).split(separator: ",") {
-      let pair = part.drop { $0 == " " }.split(separator: "=", maxSplits: 1)
-      guard pair.count == 2, parameters.updateValue(pair[1], forKey: pair[0].lowercased()) == nil else {
-        throw S3Error(code, "the Authorization field is no list of Credential, SignedHeaders and Signature")
-      }
+    var parameters: [(name: ArraySlice<UInt8>, value: ArraySlice<UInt8>)] = []
+    for part in Array(text.utf8).dropFirst(Self.algorithm.utf8.count).words(separatedBy: HTTPByte.comma)
+    where !part.isEmpty {
+      var value = part.drop { $0 == HTTPByte.space }
+      guard let name = value.take(upTo: UInt8(ascii: "=")), !name.isEmpty, !value.isEmpty,
+        parameters.count < HTTPQuery.parametersMax,
+        !parameters.contains(where: { HTTPByte.isEqualIgnoringCase($0.name.span, name.span) })
+      else { throw S3Error(code, "the Authorization field is no list of Credential, SignedHeaders and Signature") }
+      parameters.append((name, value))
     }
-    guard let credential = parameters["credential"], let fields = parameters["signedheaders"],
-      let signature = parameters["signature"]
+    let value = { (name: String) in parameters.first { $0.name.spellsIgnoringCase(name) }?.value }
+    guard let credential = value("Credential"), let fields = value("SignedHeaders"), let signature = value("Signature")
     else { throw S3Error(code, "the Authorization field lacks Credential, SignedHeaders or Signature") }
     guard let date = try S3Date(head) else {
       throw S3Error(.accessDenied, "a signed request needs a valid x-amz-date or Date")
@@ -95,22 +97,24 @@ package struct S3Authorization: Equatable, Sendable {
     let payload =
       query["X-Amz-Content-Sha256"] ?? (names.contains("x-amz-content-sha256") ? head.fields[S3Payload.field] : nil)
     try self.init(
-      credential: credential[...], date: date, fields: fields[...], signature: signature[...], code: code,
+      credential: ArraySlice(credential.utf8), date: date, fields: ArraySlice(fields.utf8),
+      signature: ArraySlice(signature.utf8), code: code,
       expirySeconds: expiry, payload: payload ?? S3Payload.unsignedText)
   }
 
   private init(
-    credential: Substring, date: S3Date, fields: Substring, signature: Substring, code: S3Error.Code,
+    credential: ArraySlice<UInt8>, date: S3Date, fields: ArraySlice<UInt8>, signature: ArraySlice<UInt8>,
+    code: S3Error.Code,
     expirySeconds: Int?, payload: String
   ) throws(S3Error) {
-    guard let (accessKey, scope) = S3Scope.parse(credential), scope.day == date.timestamp.prefix(8) else {
+    guard let (accessKey, scope) = S3Scope.parse(credential, on: date) else {
       throw S3Error(code, "the Credential is not access-key/\(date.timestamp.prefix(8))/region/s3/aws4_request")
     }
-    signedFields = fields.split(separator: ";")
+    signedFields = fields.words(separatedBy: HTTPByte.semicolon).filter { !$0.isEmpty }
     guard (1...HTTPHeadLimits.fieldsMax).contains(signedFields.count) else {
       throw S3Error(code, "the SignedHeaders are no names of fields with ; between")
     }
-    guard let signature = Hexadecimal.bytes(Array(signature.utf8)[...]), signature.count == 32 else {
+    guard let signature = Hexadecimal.bytes(signature), signature.count == 32 else {
       throw S3Error(code, "the Signature is not 64 hexadecimal digits")
     }
     (self.accessKey, self.scope, self.date, self.signature) = (accessKey, scope, date, signature)
@@ -130,8 +134,8 @@ package struct S3Authorization: Equatable, Sendable {
       throw S3Error(.accessDenied, "the field \(name) is not signed", details: [.headersNotSigned: name])
     }
     let key = scope.signingKey(secret: secret, hashes)
-    let stringToSign = { (text: [UInt8]) in
-      "\(Self.algorithm)\n\(date.timestamp)\n\(scope)\n\(Hexadecimal.digits(hashes.sha256(text)))"
+    let context = "\(date.timestamp)\n\(scope.text)"
+    let stringToSign = { (text: [UInt8]) in "\(Self.algorithm)\n\(context)\n\(Hexadecimal.digits(hashes.sha256(text)))"
     }
     let isSigned = request.texts.contains { text in
       areEqualInConstantTime(hashes.hmac(Array(stringToSign(text).utf8), key), signature)
@@ -142,7 +146,9 @@ package struct S3Authorization: Equatable, Sendable {
         .accessKey: accessKey, .stringToSign: stringToSign(request.texts[0]),
         .signatureProvided: Hexadecimal.digits(signature),
       ]
-      if request.mayBeShown { details[.canonicalRequest] = String(decoding: request.texts[0], as: UTF8.self) }
+      if CanonicalRequest.mayBeShown(self) {
+        details[.canonicalRequest] = String(decoding: request.texts[0], as: UTF8.self)
+      }
       throw S3Error(
         .signatureDoesNotMatch,
         "The signature does not match for the host '\(host)': check the secret key, and that proxies keep the Host field.",
@@ -150,7 +156,7 @@ package struct S3Authorization: Equatable, Sendable {
       )
     }
     return S3SigningSeed(
-      key: key, context: "\(date.timestamp)\n\(scope)", signature: Hexadecimal.digits(signature), hashes: hashes)
+      key: key, context: context, signature: Hexadecimal.digits(signature), hashes: hashes)
   }
 
   private func checkTime(_ now: HTTPDate) throws(S3Error) {
@@ -182,11 +188,7 @@ struct S3Date: Equatable {
 
   /// Reads that form.
   init?(_ text: String) {
-    guard text.utf8.count == 16, text.utf8.allSatisfy({ $0 < 0x80 }) else { return nil }
-    let day = "\(text.prefix(4))-\(text.dropFirst(4).prefix(2))-\(text.dropFirst(6).prefix(2))"
-    let rest = text.dropFirst(8)
-    let time = "\(rest.prefix(3)):\(rest.dropFirst(3).prefix(2)):\(rest.dropFirst(5))"
-    guard let date = HTTPDate(timestamp: Array("\(day)\(time)".utf8)) else { return nil }
+    guard let date = HTTPDate(text.utf8.span, form: "00000000T000000Z") else { return nil }
     (self.date, timestamp) = (date, text)
   }
 
@@ -203,21 +205,24 @@ struct S3Date: Equatable {
 }
 
 /// What a signing key is good for: a day, a region and S3.
-struct S3Scope: Equatable, CustomStringConvertible {
-  let day: Substring
-  let region: Substring
+struct S3Scope: Equatable {
+  /// `day/region/s3/aws4_request`.
+  let text: String
 
-  var description: String { "\(day)/\(region)/s3/aws4_request" }
-
-  /// Reads `key/day/region/s3/aws4_request`, where the key may have slashes too.
-  static func parse(_ credential: Substring) -> (accessKey: String, scope: S3Scope)? {
-    let words = credential.split(separator: "/", omittingEmptySubsequences: false)
-    guard words.count >= 5, words.suffix(2) == ["s3", "aws4_request"] else { return nil }
-    let scope = S3Scope(day: words[words.count - 4], region: words[words.count - 3])
-    return (words.dropLast(4).joined(separator: "/"), scope)
+  /// Reads `key/day/region/s3/aws4_request`, where the key may have slashes too. Nil if it is of another day.
+  static func parse(_ credential: ArraySlice<UInt8>, on date: S3Date) -> (accessKey: String, scope: S3Scope)? {
+    let words = credential.words(separatedBy: HTTPByte.slash)
+    guard words.count >= 5, words[words.count - 2].spells("s3"), words[words.count - 1].spells("aws4_request")
+    else { return nil }
+    let day = words[words.count - 4]
+    guard day.span.compared(to: date.timestamp.utf8.span.extracting(first: 8)) == 0 else { return nil }
+    return (credential[..<(day.startIndex - 1)].text, S3Scope(text: credential[day.startIndex...].text))
   }
 
   func signingKey(secret: String, _ hashes: S3Hashes) -> [UInt8] {
-    [day, region, "s3", "aws4_request"].reduce(Array("AWS4\(secret)".utf8)) { hashes.hmac(Array($1.utf8), $0) }
+    hashes.signingKey(secret, text) {
+      ArraySlice(text.utf8).words(separatedBy: HTTPByte.slash)
+        .reduce(Array("AWS4\(secret)".utf8)) { hashes.hmac(Array($1), $0) }
+    }
   }
 }

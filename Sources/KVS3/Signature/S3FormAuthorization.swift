@@ -32,7 +32,7 @@ package struct S3FormAuthorization: Sendable {
       throw S3Error(argument: "x-amz-date", nil, "x-amz-date is no date such as 20300101T000000Z")
     }
     let credential = form.text("x-amz-credential") ?? ""
-    guard let (accessKey, scope) = S3Scope.parse(credential[...]), scope.day == date.timestamp.prefix(8) else {
+    guard let (accessKey, scope) = S3Scope.parse(ArraySlice(credential.utf8), on: date) else {
       throw S3Error(
         argument: "x-amz-credential", nil,
         "x-amz-credential is not access-key/\(date.timestamp.prefix(8))/region/s3/aws4_request")

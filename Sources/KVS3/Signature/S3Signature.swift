@@ -52,7 +52,11 @@ package enum S3Signature: Sendable {
 }
 
 /// The functions that signatures are made with.
-package struct S3Hashes: Sendable {
+package final class S3Hashes: Sendable {
+  /// Returns what `derive` returns for a secret and a scope, perhaps from a cache.
+  package typealias SigningKey = @Sendable (_ secret: String, _ scope: String, _ derive: () -> [UInt8]) -> [UInt8]
+
+  let signingKey: SigningKey
   package let sha256: @Sendable (_ bytes: [UInt8]) -> [UInt8]
   /// HMAC-SHA-256.
   package let hmac: @Sendable (_ bytes: [UInt8], _ key: [UInt8]) -> [UInt8]
@@ -60,8 +64,8 @@ package struct S3Hashes: Sendable {
 
   package init(
     sha256: @escaping @Sendable ([UInt8]) -> [UInt8], hmac: @escaping @Sendable ([UInt8], [UInt8]) -> [UInt8],
-    hmacSHA1: @escaping @Sendable ([UInt8], [UInt8]) -> [UInt8]
+    hmacSHA1: @escaping @Sendable ([UInt8], [UInt8]) -> [UInt8], signingKey: @escaping SigningKey = { $2() }
   ) {
-    (self.sha256, self.hmac, self.hmacSHA1) = (sha256, hmac, hmacSHA1)
+    (self.sha256, self.hmac, self.hmacSHA1, self.signingKey) = (sha256, hmac, hmacSHA1, signingKey)
   }
 }

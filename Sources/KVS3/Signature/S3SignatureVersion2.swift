@@ -64,7 +64,7 @@ package struct S3SignatureVersion2: Sendable {
   /// What is signed of a request for this resource.
   private func text(_ resource: [UInt8]) -> [UInt8] {
     let opening = [head.method, head.fields["Content-MD5"] ?? "", head.fields["Content-Type"] ?? "", expiryText]
-    let names = Set(head.fields.map { $0.name.lowercased() }.filter(HTTPFields.isOfS3)).sorted()
+    let names = Set(head.fields.indices.filter(head.fields.isOfS3).map { head.fields[$0].name.lowercased() }).sorted()
     let fields = names.map { "\($0):\(head.fields.all($0).joined(separator: ","))" }
     return Array(((opening + fields).map(HTTPFields.bytes) + [resource]).joined(separator: [HTTPByte.lineFeed]))
   }

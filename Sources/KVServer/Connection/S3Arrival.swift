@@ -16,7 +16,7 @@ final class S3Arrival: Sendable {
 
   private init(_ head: HTTPRequestHead, signed signedHead: HTTPRequestHead, _ request: Result<S3Request, S3Error>) {
     (self.head, self.signedHead, self.request) = (head, signedHead, request)
-    id = Hexadecimal.digits([UInt8].random(count: 8)).uppercased()
+    id = String(UInt64.random(in: 1 << 60 ... .max), radix: 16, uppercase: true)
   }
 
   /// Nil if a head is none of S3's, as most are not: then nothing is made.

@@ -46,7 +46,7 @@ extension S3Gateway {
     try await bucket(exchange)
     let removals = await objects.requestEach { object throws(ExchangeError) in
       guard object.error == nil else { return }
-      try await delete(S3Name.object(object.key, in: exchange.bucket), if: S3Condition(ifMatch: object.tag))
+      try await self.delete(S3Name.object(object.key, in: exchange.bucket), if: S3Condition(ifMatch: object.tag))
     }
     let results = zip(objects, removals).map { object, removal in
       guard case .failure(let error) = removal else { return object }

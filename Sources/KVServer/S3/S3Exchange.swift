@@ -3,8 +3,8 @@ import KVHTTP
 import KVReplica
 import KVS3
 
-/// A request of a client of S3, and who sends it.
-struct S3Exchange: Sendable {
+/// A request of a client of S3, and who sends it. A class, so that it is not copied into the frame of each call.
+final class S3Exchange: Sendable {
   let arrival: S3Arrival
   let request: S3Request
   let caller: Caller
@@ -13,22 +13,26 @@ struct S3Exchange: Sendable {
   let seed: S3SigningSeed?
   let cluster: Cluster
   /// Whether a signature was verified.
-  var isSigned = false
+  let isSigned: Bool
 
   init(
     _ arrival: S3Arrival, _ request: S3Request, _ caller: Caller, _ payload: S3Payload, seed: S3SigningSeed?,
-    _ cluster: Cluster
+    isSigned: Bool = false, head: HTTPRequestHead? = nil, _ cluster: Cluster
   ) {
     (self.arrival, self.request, self.caller) = (arrival, request, caller)
     (self.payload, self.seed, self.cluster) = (payload, seed, cluster)
-    head = arrival.head
+    (self.isSigned, self.head) = (isSigned, head ?? arrival.head)
   }
 
   /// The head, with the conditions under which the request may be carried out.
-  private(set) var head: HTTPRequestHead
+  let head: HTTPRequestHead
 
-  /// Has the object made only if there is none.
-  mutating func demandAbsence() { head.fields.replace("If-None-Match", by: "*") }
+  /// The same request, which makes the object only if there is none.
+  func demandingAbsence() -> S3Exchange {
+    var head = head
+    head.fields.replace("If-None-Match", by: "*")
+    return S3Exchange(arrival, request, caller, payload, seed: seed, isSigned: isSigned, head: head, cluster)
+  }
 
   /// The bucket's name, where the request is about one.
   var bucket: String { request.bucket ?? "" }

@@ -8,17 +8,22 @@ import KVWire
 
 /// Answers clients of S3. An object is the value of `bucket/key`; all that is done to one is a request that any client could
 /// make, so that placement, copies, conditions and repair know nothing of S3.
-struct S3Gateway: Sendable {
+final class S3Gateway: Sendable {
   static let hashes = S3Hashes(
-    sha256: SHA256.digest, hmac: { HMACSHA256.code($0, key: $1) }, hmacSHA1: { HMACSHA1.code($0, key: $1) })
+    sha256: SHA256.digest, hmac: { HMACSHA256.code($0, key: $1) }, hmacSHA1: { HMACSHA1.code($0, key: $1) },
+    signingKey: SigningKeys().key)
 
   let values: WholeValues
   let sender: AnswerSender
   let access: AccessControl
   let record: RequestLog
 
+  init(values: WholeValues, sender: AnswerSender, access: AccessControl, record: RequestLog) {
+    (self.values, self.sender, self.access, self.record) = (values, sender, access, record)
+  }
+
   /// A client that is admitted and has access is answered, and all is recorded.
-  func serve(_ arrival: S3Arrival, _ cluster: Cluster, of client: inout Client) async {
+  nonisolated(nonsending) func serve(_ arrival: S3Arrival, _ cluster: Cluster, of client: inout Client) async {
     let exchange = exchange(arrival, cluster, client)
     var completed: S3UploadName?
     await record.exchange(RequestLabels(arrival, exchange), of: &client) { client throws(ExchangeError) in
@@ -47,18 +52,19 @@ struct S3Gateway: Sendable {
   }
 
   /// What the caller may do, under the condition that its permissions set; or why it is refused.
-  func allowed(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError) -> S3Exchange {
+  nonisolated(nonsending) func allowed(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError)
+    -> S3Exchange
+  {
     try checkHost(exchange)
-    try await access.check(
-      exchange.needs, exchange.subject, from: exchange.caller, at: client, exchange.cluster)
+    let needs = exchange.needs
+    try await access.check(needs, exchange.subject, from: exchange.caller, at: client, exchange.cluster)
     if let need = exchange.needForAnyKey {
       try access.checkAny(
         need, exchange.subject, from: exchange.caller, at: client, exchange.cluster.configuration.access)
     }
     var exchange = exchange
-    for need in exchange.needs
-    where access.allowsOnlyCreating(need, to: exchange.caller, at: client, exchange.cluster) {
-      exchange.demandAbsence()
+    for need in needs where access.allowsOnlyCreating(need, to: exchange.caller, at: client, exchange.cluster) {
+      exchange = exchange.demandingAbsence()
       try await checkUploadIsOwn(exchange)
     }
     return exchange
@@ -71,7 +77,9 @@ struct S3Gateway: Sendable {
     do throws(Failure) { try exchange.cluster.crossOrigin.checkHost(exchange.head) } catch { throw .refused(error) }
   }
 
-  private func answer(to exchange: S3Exchange, of client: inout Client) async throws(ExchangeError) -> Answer {
+  nonisolated(nonsending) private func answer(to exchange: S3Exchange, of client: inout Client)
+    async throws(ExchangeError) -> Answer
+  {
     if let reason = exchange.head.fields.unsupportedUpload { throw ExchangeError(S3Error(.notImplemented, reason)) }
     if exchange.request.action == .postObject { return try await postObject(exchange, from: &client) }
     let exchange = try await allowed(exchange, at: client)
@@ -94,16 +102,16 @@ struct S3Gateway: Sendable {
     return Answer(
       try await client.keepInformed { () async throws(ExchangeError) in
         switch exchange.request.action {
-        case .copyObject(let copy): try await copyObject(copy, exchange)
-        case .copyPart(let copy, let number, let id): try await copyPart(copy, number, of: id, exchange)
-        case .completeUpload(let id): try await completeUpload(id, exchange, document, location)
+        case .copyObject(let copy): try await self.copyObject(copy, exchange)
+        case .copyPart(let copy, let number, let id): try await self.copyPart(copy, number, of: id, exchange)
+        case .completeUpload(let id): try await self.completeUpload(id, exchange, document, location)
         default: preconditionFailure("nothing else takes long")
         }
       })
   }
 
   /// What needs no bytes of an object to come or go.
-  private func answer(
+  nonisolated(nonsending) private func answer(
     to exchange: S3Exchange, _ document: [UInt8], at client: borrowing Client
   ) async throws(ExchangeError) -> Response {
     switch exchange.request.action {
@@ -151,9 +159,7 @@ struct S3Gateway: Sendable {
       let (token, secret) = try Self.signer(signature.accessKey, cluster)
       let seed = try signature.verify(secret: secret, arrival.signedHead, of: request, now: .now, Self.hashes)
       let caller = AccessControl.holder(of: token)
-      var exchange = S3Exchange(arrival, request, caller, signature.payload, seed: seed, cluster)
-      exchange.isSigned = true
-      return .success(exchange)
+      return .success(S3Exchange(arrival, request, caller, signature.payload, seed: seed, isSigned: true, cluster))
     } catch {
       return .failure(error)
     }

@@ -30,7 +30,7 @@ extension S3Gateway {
         return checksum
       }
       // That owner is down, has missed the part, or is of a release without the message.
-      return try await head(part.key).flatMap { $0.checksum == part.checksum ? kept($0) : nil }
+      return try await self.head(part.key).flatMap { $0.checksum == part.checksum ? kept($0) : nil }
     }
     return try found.map { checksum throws(ExchangeError) in try checksum.get() }
   }

@@ -5,7 +5,7 @@ import KVS3
 
 /// GET and HEAD of objects.
 extension S3Gateway {
-  func read(
+  nonisolated(nonsending) func read(
     _ operation: Operation, _ reading: S3Reading, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> Answer {
     var request = ValueRequest(operation, exchange.key)
