@@ -22,9 +22,19 @@ package struct MergedListing: Sendable {
   private struct Part {
     let member: Member
     let entries: [ListEntry]
-    var index = 0
+    private var index = 0
+    /// That of the next entry; nil after the last.
+    private(set) var name: [UInt8]?
 
-    var name: [UInt8]? { index < entries.count ? entries[index].name : nil }
+    init(member: Member, entries: [ListEntry]) {
+      (self.member, self.entries, name) = (member, entries, entries.first?.name)
+    }
+
+    mutating func take() -> ListEntry {
+      index += 1
+      name = index < entries.count ? entries[index].name : nil
+      return entries[index - 1]
+    }
   }
 
   /// The first name that not all have told of, if there is one: nothing can be said from there on.
@@ -56,8 +66,11 @@ package struct MergedListing: Sendable {
 
   /// The name up to which everything has been told: the first of what is left, or the end; nil if nothing is left.
   package var place: [UInt8]? {
-    let names = parts.compactMap(\.name) + [end].compactMap { $0 }
-    return names.min { $0.lexicographicallyPrecedes($1) }
+    var first = end
+    for index in parts.indices {
+      if let name = parts[index].name, first.map(name.lexicographicallyPrecedes) ?? true { first = name }
+    }
+    return first
   }
 
   private mutating func next() -> Finding? {
@@ -69,15 +82,22 @@ package struct MergedListing: Sendable {
 
   private mutating func takeEntries(_ name: [UInt8]) -> [(member: Member, entry: ListEntry)] {
     var taken: [(member: Member, entry: ListEntry)] = []
-    for part in parts.indices where parts[part].name == name {
-      taken.append((parts[part].member, parts[part].entries[parts[part].index]))
-      parts[part].index += 1
-    }
+    taken.reserveCapacity(layout.current.copies)
+    for part in parts.indices where parts[part].name == name { taken.append((parts[part].member, parts[part].take())) }
     return taken
   }
 
   /// Nil if there is nothing to list.
   private func finding(_ told: [(member: Member, entry: ListEntry)]) -> Finding? {
+    if let entry = told.first?.entry, told.dropFirst().allSatisfy({ $0.entry == entry }), let key = try? Key(entry.name)
+    {
+      let view = layout.view(of: slot(key))
+      if told.count(where: { view.owners.contains($0.member) }) >= view.quorumCount { return .entry(entry) }
+    }
+    return findingWithoutAgreement(told)
+  }
+
+  private func findingWithoutAgreement(_ told: [(member: Member, entry: ListEntry)]) -> Finding? {
     var values: [(member: Member, value: ListedValue)] = []
     for (member, entry) in told {
       guard case .value(let value) = entry else { return .entry(entry) }

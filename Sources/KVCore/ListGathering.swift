@@ -8,6 +8,8 @@ package struct ListGathering: Sendable {
   private let limit: Int
   private var entries: [ListEntry] = []
   private var textBytes = 0
+  /// Whether each entry has come after the one before it, as they mostly do.
+  private var isInOrder = true
   private var next: [UInt8]?
 
   /// Nothing yet, of a page of at most so many entries.
@@ -19,6 +21,7 @@ package struct ListGathering: Sendable {
   /// Takes an entry in.
   package mutating func insert(_ entry: ListEntry) {
     if let next, !entry.name.lexicographicallyPrecedes(next) { return }
+    if isInOrder, let last = entries.last { isInOrder = last.name.lexicographicallyPrecedes(entry.name) }
     entries.append(entry)
     textBytes += entry.textBytes
     if entries.count > 2 * limit + Self.slackEntries || textBytes > 2 * ListPage.textBytesMax { cut() }
@@ -54,19 +57,24 @@ package struct ListGathering: Sendable {
   }
 
   private mutating func cut() {
-    entries.sort { $0.name.lexicographicallyPrecedes($1.name) }
-    var kept: [ListEntry] = []
-    textBytes = 0
-    for entry in entries where entry.name != kept.last?.name {
-      if let next, !entry.name.lexicographicallyPrecedes(next) { break }
-      // At least one stays, however long it is, or no page would get anywhere.
-      guard kept.count < limit, kept.isEmpty || textBytes + entry.textBytes <= ListPage.textBytesMax else {
-        next = entry.name
-        break
+    if !isInOrder { sort() }
+    // At least one stays, however long it is, or no page would get anywhere.
+    while let last = entries.last {
+      if next.map(last.name.lexicographicallyPrecedes) ?? true {
+        guard entries.count > 1, isFull else { return }
+        next = last.name
       }
-      kept.append(entry)
+      textBytes -= entries.removeLast().textBytes
+    }
+  }
+
+  /// Puts the entries in order, each name once.
+  private mutating func sort() {
+    let sorted = entries.sorted { $0.name.lexicographicallyPrecedes($1.name) }
+    (entries, textBytes, isInOrder) = ([], 0, true)
+    for entry in sorted where entry.name != entries.last?.name {
+      entries.append(entry)
       textBytes += entry.textBytes
     }
-    entries = kept
   }
 }

@@ -41,8 +41,8 @@ extension ListedValue {
   package var isDamaged: Bool { checksum == nil && contentType == Self.damagedType }
 }
 
-/// An entry of a listing.
-package enum ListEntry: Equatable, Sendable {
+/// An entry of a listing. It is boxed, since pages are merged and copied entry by entry.
+package indirect enum ListEntry: Equatable, Sendable {
   case value(ListedValue)
   /// All keys that begin so, up to and with the delimiter.
   case group([UInt8])
@@ -130,80 +130,7 @@ package struct ListPage: Equatable, Sendable {
     return Array("\(text)}\n".utf8)
   }
 
-  /// A line an entry, its words separated by tabs, and a last line by which a whole page can be told.
-  private var lines: [UInt8] {
-    var text = member.map { "member\t\($0.number)\n" } ?? ""
-    for entry in entries {
-      switch entry {
-      case .group(let prefix): text += "prefix\t\(Self.encoded(prefix))\n"
-      case .value(let value):
-        text += "value\t\(Self.encoded(value.key))\t\(value.byteCount)\t\(value.modifiedAt.timestamp)\t"
-        text += "\(value.checksum?.entityTag ?? "-")\t"
-        text += Self.encoded(Array((value.contentType ?? ValueFields.standardContentType).utf8))
-        if value.tag != nil || value.isUndecided { text += "\t\(Self.encoded(Array((value.tag ?? "").utf8)))" }
-        text += value.isUndecided ? "\t\(Self.undecided)\n" : "\n"
-      }
-    }
-    for node in missing { text += "missing\t\(node)\n" }
-    return Array((text + (next.map { "next\t\(ListToken.encode($0))\n" } ?? "end\n")).utf8)
-  }
-
-  private static let undecided = "undecided"
-
   private static func encoded(_ bytes: [UInt8]) -> String {
     String(decoding: PercentCoding.encode(bytes), as: UTF8.self)
-  }
-}
-
-extension ListPage {
-  /// Reads the lines of a page that another node wrote, or fails if the text is not such a page.
-  package init(parsing text: [UInt8]) throws(HTTPSyntaxError) {
-    var entries: [ListEntry] = []
-    var missing: [String] = []
-    var member: Member?
-    var next: [UInt8]?
-    var isComplete = false
-    for line in text.split(separator: HTTPByte.lineFeed) {
-      guard !isComplete else { throw Self.malformed }
-      let words = line.split(separator: UInt8(ascii: "\t"), omittingEmptySubsequences: false)
-      switch (String(decoding: words[0], as: UTF8.self), words.count) {
-      case ("value", 6...8): entries.append(.value(try Self.value(words)))
-      case ("prefix", 2): entries.append(.group(try PercentCoding.decode(Array(words[1]).span)))
-      case ("member", 2):
-        guard let number = UInt16(String(decoding: words[1], as: UTF8.self)) else { throw Self.malformed }
-        member = Member(number)
-      case ("missing", 2): missing.append(PrintableText.escape(Array(words[1])))
-      case ("next", 2):
-        guard let key = ListToken.decode(Array(words[1])) else { throw Self.malformed }
-        next = key
-        isComplete = true
-      case ("end", 1): isComplete = true
-      default: throw Self.malformed
-      }
-    }
-    guard isComplete, text.last == HTTPByte.lineFeed else { throw Self.malformed }
-    self.init(entries: entries, next: next)
-    (self.missing, self.member) = (missing, member)
-  }
-
-  private static let malformed = HTTPSyntaxError.bad("the page of a listing is not as nodes write it")
-
-  private static func value(_ words: [ArraySlice<UInt8>]) throws(HTTPSyntaxError) -> ListedValue {
-    let key = try PercentCoding.decode(Array(words[1]).span)
-    let type = String(decoding: try PercentCoding.decode(Array(words[5]).span), as: UTF8.self)
-    let entityTag = String(decoding: words[4], as: UTF8.self)
-    let tag = words.count > 6 ? String(decoding: try PercentCoding.decode(Array(words[6]).span), as: UTF8.self) : ""
-    let isUndecided = words.count > 7
-    guard !isUndecided || words[7].elementsEqual(undecided.utf8) else { throw malformed }
-    guard let byteCount = Int(decimalDigits: String(decoding: words[2], as: UTF8.self)),
-      let modifiedAt = HTTPDate(timestamp: Array(words[3])), !key.isEmpty, key.count <= Key.bytesMax
-    else { throw malformed }
-    let checksum = ValueChecksum(entityTag: entityTag[...])
-    guard checksum != nil || entityTag == "-" else { throw malformed }
-    var value = ListedValue(
-      key: key, byteCount: byteCount, checksum: checksum, modifiedAt: modifiedAt,
-      contentType: type == ValueFields.standardContentType ? nil : type, tag: tag.isEmpty ? nil : tag)
-    value.isUndecided = isUndecided
-    return value
   }
 }

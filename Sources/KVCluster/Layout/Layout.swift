@@ -163,7 +163,8 @@ package struct Layout: Hashable, Sendable {
   /// Whether a disk is that of one of them.
   package func isCoordinator(_ disk: DiskID?, of slot: Slot) -> Bool {
     guard hasCopies else { return coordinator(of: slot).disk == disk }
-    return coordinators(of: slot).contains { $0.disk == disk }
+    let view = view(of: slot)
+    return members.contains { $0.disk == disk && view.hasVoter($0.member) }
   }
 
   /// Whether values move to a member that was given up, and came from a list without one.

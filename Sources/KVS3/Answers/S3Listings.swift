@@ -82,7 +82,7 @@ extension S3ObjectListing {
         writer.element("IsLatest", true)
       }
       writer.element("LastModified", object.modified)
-      writer.element("ETag", "\"\(object.tag)\"")
+      writer.element("ETag", quoting: object.tag)
       writer.element("Size", object.byteCount)
       if fetchesOwner { writer.element("Owner", object.owner) }
       writer.storageClass()
@@ -109,9 +109,4 @@ enum S3KeyText {
 extension XMLWriter {
   /// Adds the class that all objects have.
   mutating func storageClass() { element("StorageClass", "STANDARD") }
-
-  /// Adds a moment as S3 writes it, with milliseconds.
-  mutating func element(_ name: StaticString, _ date: HTTPDate) {
-    element(name, "\(date.timestamp.dropLast()).000Z")
-  }
 }

@@ -3,6 +3,13 @@ import KVHTTP
 /// Writes the documents that S3 answers with. All text is escaped, and names of elements stand in our source, so that
 /// nothing from outside can add an element.
 package struct XMLWriter: Sendable {
+  /// A name that stands in our source: it can only be a literal.
+  package struct Name: ExpressibleByStringLiteral {
+    fileprivate let text: String
+
+    package init(stringLiteral text: String) { self.text = text }
+  }
+
   /// What every document begins with.
   package static let declaration = Array("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n".utf8)
 
@@ -19,7 +26,7 @@ package struct XMLWriter: Sendable {
 
   /// A document with that root. Errors have no namespace.
   package static func document(
-    _ root: StaticString, hasNamespace: Bool = true, _ content: (inout XMLWriter) -> Void = { _ in }
+    _ root: Name, hasNamespace: Bool = true, _ content: (inout XMLWriter) -> Void = { _ in }
   ) -> [UInt8] {
     var writer = XMLWriter()
     writer.open(root, hasNamespace ? namespace : "")
@@ -29,26 +36,26 @@ package struct XMLWriter: Sendable {
   }
 
   /// A document that is one element with a text.
-  package static func document(_ root: StaticString, text: String) -> [UInt8] {
+  package static func document(_ root: Name, text: String) -> [UInt8] {
     document(root) { $0.append(text) }
   }
 
   /// Adds an element that holds others.
-  package mutating func element(_ name: StaticString, _ content: (inout XMLWriter) -> Void) {
+  package mutating func element(_ name: Name, _ content: (inout XMLWriter) -> Void) {
     open(name)
     content(&self)
     close(name)
   }
 
   /// Adds an element that holds others and has a type of XML Schema.
-  package mutating func element(_ name: StaticString, type: StaticString, _ content: (inout XMLWriter) -> Void) {
-    open(name, " xmlns:xsi=\"http://www.w3.org/2001/XMLSchema-instance\" xsi:type=\"\(type)\"")
+  package mutating func element(_ name: Name, type: Name, _ content: (inout XMLWriter) -> Void) {
+    open(name, " xmlns:xsi=\"http://www.w3.org/2001/XMLSchema-instance\" xsi:type=\"\(type.text)\"")
     content(&self)
     close(name)
   }
 
   /// Adds an element that holds a text.
-  package mutating func element(_ name: StaticString, _ text: String) {
+  package mutating func element(_ name: Name, _ text: String) {
     open(name)
     append(text)
     close(name)
@@ -62,31 +69,62 @@ package struct XMLWriter: Sendable {
   }
 
   /// Adds an element where there is a text for it.
-  package mutating func element(_ name: StaticString, ifPresent text: String?) {
+  package mutating func element(_ name: Name, ifPresent text: String?) {
     if let text { element(name, text) }
   }
 
   /// Adds an element that holds a number.
-  package mutating func element(_ name: StaticString, _ number: Int) { element(name, "\(number)") }
+  package mutating func element(_ name: Name, _ number: Int) { element(name, "\(number)") }
+
+  /// Adds a moment as S3 writes it, with milliseconds.
+  mutating func element(_ name: Name, _ date: HTTPDate) {
+    open(name)
+    bytes.append(addingCapacity: HTTPDate.dayAndTimeBytes) { date.writeDayAndTime(to: &$0) }
+    bytes += ".000Z".utf8
+    close(name)
+  }
+
+  /// Adds an element that holds a text between quotes.
+  mutating func element(_ name: Name, quoting text: String) {
+    open(name)
+    bytes += "&quot;".utf8
+    append(text)
+    bytes += "&quot;".utf8
+    close(name)
+  }
 
   /// Adds an element that holds a truth value.
-  package mutating func element(_ name: StaticString, _ value: Bool) { element(name, value ? "true" : "false") }
+  package mutating func element(_ name: Name, _ value: Bool) { element(name, value ? "true" : "false") }
 
   /// Adds who owns something, or began it.
-  package mutating func element(_ name: StaticString, _ owner: S3Owner) {
+  package mutating func element(_ name: Name, _ owner: S3Owner) {
     element(name) { writer in
       writer.element("ID", owner.id)
       writer.element("DisplayName", owner.displayName)
     }
   }
 
-  private mutating func open(_ name: StaticString, _ attributes: String = "") {
-    bytes += "<\(name)\(attributes)>".utf8
+  private mutating func open(_ name: Name, _ attributes: String = "") {
+    bytes.append(addingCapacity: name.text.utf8.count + attributes.utf8.count + 2) { text in
+      text.append(UInt8(ascii: "<"))
+      text.append(text: name.text)
+      if !attributes.isEmpty { text.append(text: attributes) }
+      text.append(UInt8(ascii: ">"))
+    }
   }
 
-  private mutating func close(_ name: StaticString) { bytes += "</\(name)>".utf8 }
+  private mutating func close(_ name: Name) {
+    bytes.append(addingCapacity: name.text.utf8.count + 3) { text in
+      text.append(UInt8(ascii: "<"))
+      text.append(HTTPByte.slash)
+      text.append(text: name.text)
+      text.append(UInt8(ascii: ">"))
+    }
+  }
 
   private mutating func append(_ text: String) {
+    // Text that a path can hold as it is has no markup either.
+    if PercentCoding.isOwnPath(text.utf8.span) { return bytes += text.utf8 }
     for scalar in text.unicodeScalars {
       switch scalar {
       case "&": bytes += "&amp;".utf8

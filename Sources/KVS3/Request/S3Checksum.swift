@@ -42,7 +42,7 @@ package struct S3Checksum: Equatable, Sendable {
       }
     }
 
-    var element: StaticString {
+    var element: XMLWriter.Name {
       switch self {
       case .crc32: "ChecksumCRC32"
       case .crc32c: "ChecksumCRC32C"

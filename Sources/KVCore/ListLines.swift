@@ -1,0 +1,131 @@
+import KVHTTP
+
+/// The form of a page for shells and between nodes: a line an entry, its words separated by tabs, and a last line by which a whole
+/// page can be told.
+extension ListPage {
+  private static let undecided = "undecided"
+  private static let malformed = HTTPSyntaxError.bad("the page of a listing is not as nodes write it")
+
+  var lines: [UInt8] {
+    var text = member.map { Array("member\t\($0.number)\n".utf8) } ?? []
+    text.reserveCapacity(160 * entries.count)
+    for entry in entries {
+      switch entry {
+      case .group(let prefix): text += Array("prefix\t".utf8) + PercentCoding.encode(prefix)
+      case .value(let value): Self.append(value, to: &text)
+      }
+      text.append(HTTPByte.lineFeed)
+    }
+    for node in missing { text += "missing\t\(node)\n".utf8 }
+    text += (next.map { "next\t\(ListToken.encode($0))\n" } ?? "end\n").utf8
+    return text
+  }
+
+  private static func append(_ value: ListedValue, to text: inout [UInt8]) {
+    text += "value\t".utf8
+    text += PercentCoding.encode(value.key)
+    text.append(addingCapacity: 96) { text in
+      text.append(HTTPByte.tab)
+      text.append(text: String(value.byteCount))
+      text.append(HTTPByte.tab)
+      value.modifiedAt.writeDayAndTime(to: &text)
+      text.append(text: "Z\t")
+      if let checksum = value.checksum { checksum.writeEntityTag(to: &text) } else { text.append(text: "-") }
+    }
+    append(word: value.contentType ?? ValueFields.standardContentType, to: &text)
+    if value.tag != nil || value.isUndecided { append(word: value.tag ?? "", to: &text) }
+    if value.isUndecided { append(word: undecided, to: &text) }
+  }
+
+  private static func append(word: String, to text: inout [UInt8]) {
+    text.append(HTTPByte.tab)
+    if PercentCoding.isOwnPath(word.utf8.span) {
+      text += word.utf8
+    } else {
+      text += PercentCoding.encode(Array(word.utf8))
+    }
+  }
+
+  /// Reads the lines of a page that another node wrote, or fails if the text is not such a page.
+  package init(parsing text: [UInt8]) throws(HTTPSyntaxError) {
+    var entries: [ListEntry] = []
+    var missing: [String] = []
+    var member: Member?
+    var next: [UInt8]?
+    var isComplete = false
+    var line = Line(text: text)
+    while try line.advance() {
+      guard !isComplete else { throw Self.malformed }
+      switch (line[0].text, line.words.count) {
+      case ("value", 6...8): entries.append(.value(try line.value()))
+      case ("prefix", 2): entries.append(.group(try line.decoded(1)))
+      case ("member", 2):
+        guard let number = UInt16(line[1].text) else { throw Self.malformed }
+        member = Member(number)
+      case ("missing", 2): missing.append(PrintableText.escape(Array(line[1])))
+      case ("next", 2):
+        guard let key = ListToken.decode(Array(line[1])) else { throw Self.malformed }
+        next = key
+        isComplete = true
+      case ("end", 1): isComplete = true
+      default: throw Self.malformed
+      }
+    }
+    guard isComplete, text.last == HTTPByte.lineFeed else { throw Self.malformed }
+    self.init(entries: entries, next: next)
+    (self.missing, self.member) = (missing, member)
+  }
+
+  /// A cursor over the lines of a text.
+  private struct Line {
+    private static let wordsMax = 8
+
+    let text: [UInt8]
+    var words: [Range<Int>] = []
+
+    subscript(word: Int) -> ArraySlice<UInt8> { text[words[word]] }
+
+    /// Goes to the next line that is not empty; false if there is none.
+    mutating func advance() throws(HTTPSyntaxError) -> Bool {
+      var start = words.last.map { $0.upperBound + 1 } ?? 0
+      words.removeAll(keepingCapacity: true)
+      let text = text
+      for index in start..<text.count where text[index] == HTTPByte.tab || text[index] == HTTPByte.lineFeed {
+        let isEnd = text[index] == HTTPByte.lineFeed
+        if !(isEnd && words.isEmpty && start == index) { words.append(start..<index) }
+        guard words.count <= Self.wordsMax else { throw malformed }
+        if isEnd, !words.isEmpty { return true }
+        start = index + 1
+      }
+      return false
+    }
+
+    func decoded(_ word: Int) throws(HTTPSyntaxError) -> [UInt8] {
+      try PercentCoding.decode(text.span.extracting(words[word]))
+    }
+
+    /// Nil if the word is absent, or is the one that stands for nothing.
+    private func string(_ word: Int, unless nothing: String) throws(HTTPSyntaxError) -> String? {
+      guard word < words.count else { return nil }
+      let bytes = text.span.extracting(words[word])
+      if bytes.compared(to: nothing.utf8.span) == 0 { return nil }
+      if bytes.firstIndex(of: HTTPByte.percent) == nil { return self[word].text }
+      let string = String(decoding: try decoded(word), as: UTF8.self)
+      return string == nothing ? nil : string
+    }
+
+    func value() throws(HTTPSyntaxError) -> ListedValue {
+      let key = try decoded(1)
+      let checksum = ValueChecksum(entityTag: text.span.extracting(words[4]))
+      guard let byteCount = Int(decimalDigits: self[2]), let modifiedAt = HTTPDate(text.span.extracting(words[3])),
+        (1...Key.bytesMax).contains(key.count), checksum != nil || self[4].spells("-"),
+        words.count <= 7 || self[7].spells(undecided)
+      else { throw malformed }
+      var value = ListedValue(
+        key: key, byteCount: byteCount, checksum: checksum, modifiedAt: modifiedAt,
+        contentType: try string(5, unless: ValueFields.standardContentType), tag: try string(6, unless: ""))
+      value.isUndecided = words.count > 7
+      return value
+    }
+  }
+}
