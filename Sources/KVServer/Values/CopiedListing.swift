@@ -23,8 +23,8 @@ struct CopiedListing: Sendable {
   let layout: Layout
 
   /// The page that is asked for.
-  func page(_ request: ListRequest) async throws(ExchangeError) -> ListPage {
-    let parts = await parts(request)
+  func page(_ request: ListRequest, askingEachFor share: ListRequest) async throws(ExchangeError) -> ListPage {
+    let parts = await parts(share)
     let isWhole = isWhole(parts)
     guard isWhole || request.isPartial else { throw failure(parts) }
     var merged = MergedListing(pages(parts), layout) { $0.slot }

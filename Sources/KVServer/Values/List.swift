@@ -24,12 +24,24 @@ struct Listing: Sendable {
       return try await part(request, cluster)
     }
     if request.isOwnOnly { return try await ownPage(request, cluster) }
+    let list = cluster.topology.layout?.current
+    let share = request.share(copies: list?.copies ?? 1, hostCount: list?.members.count ?? 1)
+    let page = try await page(request, askingEachFor: share, cluster)
+    guard share.limit < request.limit, let rest = request.rest(after: page) else { return page }
+    return page.followed(by: try await self.page(rest, askingEachFor: rest, cluster), limit: request.limit)
+  }
+
+  /// The page, as far as the hosts' shares reach.
+  private func page(
+    _ request: ListRequest, askingEachFor share: ListRequest, _ cluster: Cluster
+  ) async throws(ExchangeError) -> ListPage {
     if let layout = cluster.topology.layout, layout.hasCopies, !request.isStranded {
-      return try await CopiedListing(listing: self, cluster: cluster, layout: layout).page(request)
+      return try await CopiedListing(listing: self, cluster: cluster, layout: layout).page(
+        request, askingEachFor: share)
     }
     var gathering = ListGathering(limit: request.limit)
     var missing: [String] = []
-    for (name, part) in await parts(request, cluster) {
+    for (name, part) in await parts(share, cluster) {
       do throws(ExchangeError) {
         let page = try part.get()
         missing += page.missing
