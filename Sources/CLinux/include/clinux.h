@@ -74,3 +74,15 @@ enum {
   CLINUX_READABLE = 0x2001,  // EPOLLIN | EPOLLRDHUP
   CLINUX_WRITABLE = 0x0004,  // EPOLLOUT
 };
+
+// MD5, of one message or of several at once (md5.c).
+enum { CLINUX_MD5_LANES = 8 };
+struct CLinuxMD5;
+struct CLinuxMD5 *clinux_md5_create(void);
+void clinux_md5_update(struct CLinuxMD5 *digest, const void *bytes, size_t count);
+// The best vectors of this processor: 0 for none that help, 1 for AVX2, 2 for AVX-512.
+int clinux_md5_level(void);
+// Gives each digest its own `count` bytes, which lie one after the other. There must be room for all lanes, used or not.
+void clinux_md5_update_each(struct CLinuxMD5 *const *digests, int digest_count, const void *bytes, size_t count, int level);
+void clinux_md5_finish(struct CLinuxMD5 *digest, uint8_t *result);
+void clinux_md5_free(struct CLinuxMD5 *digest);

@@ -1,5 +1,5 @@
 import CCrypto
-import CMD
+import CLinux
 import CXXHash
 import CZlib
 import KVCore
@@ -8,15 +8,10 @@ import KVHTTP
 /// The digests of a value, computed over its bytes as they come: those that a client has stated, and those that are to be
 /// kept beside it. Each algorithm is computed once.
 package struct BodyDigests: ~Copyable {
-  private let stated: [StatedDigest]
-  private let wanted: [StatedDigest.Algorithm]
   private let digests: [BodyDigest]
 
   /// The digests of nothing yet.
-  package init(_ request: ValueRequest) {
-    (stated, wanted) = (request.options.digests, request.options.wantedDigests)
-    digests = Set(stated.map(\.algorithm)).union(wanted).map { BodyDigest($0) }
-  }
+  package init(_ request: ValueRequest) { digests = request.digestAlgorithms.map { BodyDigest($0) } }
 
   /// Takes further bytes in.
   package func update(_ bytes: RawSpan) {
@@ -25,17 +20,35 @@ package struct BodyDigests: ~Copyable {
 
   /// Fails unless the bytes have all the digests that were stated; returns what is to be kept. To be called once, last.
   package func finish(_ request: ValueRequest) throws(Failure) -> [StatedDigest] {
-    let computed = Dictionary(uniqueKeysWithValues: digests.map { ($0.algorithm, $0.finish()) })
-    for digest in stated {
-      guard let actual = computed[digest.algorithm], actual != digest.bytes else { continue }
+    try Self.check(digests.map(\.result), request)
+  }
+
+  /// The same for digests that were computed elsewhere.
+  package static func check(_ computed: [StatedDigest], _ request: ValueRequest) throws(Failure) -> [StatedDigest] {
+    for digest in request.options.digests {
+      let actual = computed.first { $0.algorithm == digest.algorithm }?.bytes ?? []
+      guard actual != digest.bytes else { continue }
       let (came, said) = (Base64.encode(actual), Base64.encode(digest.bytes))
       throw Failure(
         .badRequest,
         "\(request.subject): \(digest.field): the \(digest.algorithm.rawValue) of what came is \(came), not \(said)",
         wrongDigest: digest.algorithm)
     }
-    return wanted.compactMap { algorithm in
-      computed[algorithm].map { StatedDigest(field: ValueFields.digestName, algorithm: algorithm, bytes: $0) }
+    return try request.options.wantedDigests.map { algorithm throws(Failure) in
+      guard let digest = computed.first(where: { $0.algorithm == algorithm }) else {
+        throw Failure(.badRequest, "\(request.subject): its \(algorithm.rawValue) was announced, and did not come")
+      }
+      return digest
+    }
+  }
+}
+
+extension ValueRequest {
+  /// The algorithms of the digests that are stated or wanted, each once.
+  package var digestAlgorithms: [StatedDigest.Algorithm] {
+    let options = options
+    return (options.digests.map(\.algorithm) + options.wantedDigests).reduce(into: []) {
+      if !$0.contains($1) { $0.append($1) }
     }
   }
 }
@@ -50,10 +63,10 @@ extension BodyDigests {
 }
 
 /// One of them.
-private final class BodyDigest {
+final class BodyDigest {
   private enum Method {
     case digest(OpaquePointer)
-    case md5(UnsafeMutablePointer<MD5_CTX>)
+    case md5(OpaquePointer)
     case zlib(UInt)
     case sum(CyclicCheck)
     case xxh64(OpaquePointer)
@@ -94,31 +107,35 @@ private final class BodyDigest {
   }
 
   private static func digest(_ type: OpaquePointer?) -> Method {
-    guard let context = context(type) else { preconditionFailure("libcrypto lacks a digest, or memory") }
+    guard let context = EVP_MD_CTX_new(), EVP_DigestInit_ex(context, type, nil) == 1 else {
+      preconditionFailure("libcrypto lacks a digest, or memory")
+    }
     return .digest(context)
   }
 
-  private static func context(_ type: OpaquePointer?) -> OpaquePointer? {
-    guard let context = EVP_MD_CTX_new() else { return nil }
-    if EVP_DigestInit_ex(context, type, nil) == 1 { return context }
-    EVP_MD_CTX_free(context)
-    ERR_clear_error()
-    return nil
-  }
-
-  /// By libcrypto, which is faster, or by libmd: where only FIPS's algorithms are allowed, libcrypto has no MD5.
   private static func md5() -> Method {
-    if let context = context(EVP_md5()) { return .digest(context) }
-    let context = UnsafeMutablePointer<MD5_CTX>.allocate(capacity: 1)
-    context.initialize(to: MD5_CTX())
-    MD5Init(context)
+    guard let context = clinux_md5_create() else { preconditionFailure("out of memory") }
     return .md5(context)
   }
+
+  /// Gives each digest its own `byteCount` bytes. Those lie one after the other in a buffer that has room for `lanesMax` of them.
+  static func update(_ digests: [BodyDigest], _ bytes: RawSpan, each byteCount: Int, level: CInt = clinux_md5_level()) {
+    if digests.count == 1 { return digests[0].update(bytes.extracting(first: byteCount)) }
+    precondition(digests.count <= lanesMax && bytes.byteCount >= lanesMax * byteCount, "the lanes lie in the buffer")
+    let contexts = digests.map { digest -> OpaquePointer? in
+      guard case .md5(let context) = digest.method else { preconditionFailure("only MD5 has lanes") }
+      return context
+    }
+    bytes.withUnsafeBytes { clinux_md5_update_each(contexts, CInt(contexts.count), $0.baseAddress, byteCount, level) }
+    withExtendedLifetime(digests) {}
+  }
+
+  static let lanesMax = Int(CLINUX_MD5_LANES)
 
   deinit {
     switch method {
     case .digest(let context): EVP_MD_CTX_free(context)
-    case .md5(let context): context.deallocate()
+    case .md5(let context): clinux_md5_free(context)
     case .xxh64(let state): XXH64_freeState(state)
     case .xxh3(let state): XXH3_freeState(state)
     case .zlib, .sum: break
@@ -130,7 +147,7 @@ private final class BodyDigest {
     switch method {
     case .digest(let context):
       bytes.withUnsafeBytes { _ = EVP_DigestUpdate(context, $0.baseAddress, $0.count) }
-    case .md5(let context): bytes.withUnsafeBytes { MD5Update(context, $0.baseAddress, $0.count) }
+    case .md5(let context): bytes.withUnsafeBytes { clinux_md5_update(context, $0.baseAddress, $0.count) }
     case .zlib(let sum):
       // Without bytes there may be no address, for which zlib begins anew.
       guard !bytes.isEmpty else { return }
@@ -152,7 +169,7 @@ private final class BodyDigest {
       return bytes
     case .md5(let context):
       var bytes = [UInt8](repeating: 0, count: algorithm.byteCount)
-      MD5Final(&bytes, context)
+      clinux_md5_finish(context, &bytes)
       return bytes
     case .zlib(let sum): return (0..<4).map { UInt8(truncatingIfNeeded: sum >> (24 - 8 * UInt($0))) }
     case .sum(let sum): return sum.bytes
@@ -163,6 +180,9 @@ private final class BodyDigest {
       return Self.bigEndian(digest.high64) + Self.bigEndian(digest.low64)
     }
   }
+
+  /// The same as it is kept.
+  var result: StatedDigest { StatedDigest(field: ValueFields.digestName, algorithm: algorithm, bytes: finish()) }
 
   private static func bigEndian(_ word: UInt64) -> [UInt8] { BigEndian.bytes(Int64(bitPattern: word)) }
 }
