@@ -195,6 +195,8 @@ package struct RequestOptions: Equatable, Sendable {
   package var digests: [StatedDigest] = []
   /// By which algorithms digests of a value to be stored are computed and kept.
   package var wantedDigests: [StatedDigest.Algorithm] = []
+  /// Whether the node that brings an upload computes those, and sends them after the bytes.
+  package var hasDigestTrailer = false
   /// By what a value that is stored is recognised when it comes once more.
   package var idempotencyKey: IdempotencyKey?
   /// The Range field as it was sent.

@@ -110,6 +110,7 @@ package enum HTTPDialect {
     options.fields = try ValueFields(fields, digests: options.wantedDigests)
     options.digests = try StatedDigest.parse(fields)
     options.idempotencyKey = try IdempotencyKey(fields)
+    options.hasDigestTrailer = options.upload != nil && fields[PeerProtocol.digestsField] == "trailer"
     options.isComposed = try PeerProtocol.isComposed(fields)
     options.storedAtNanoseconds = try PeerProtocol.number(PeerProtocol.storedAtField, fields).map(Int64.init)
     options.roomBytes = try PeerProtocol.number(PeerProtocol.roomField, fields)

@@ -13,6 +13,8 @@ package enum PeerProtocol {
   package static let uploadField = "Kvnode-Upload"
   /// `yes` if the host is to verify its copy of that upload.
   package static let verifyField = "Kvnode-Verify"
+  /// `trailer` if the digests that are wanted of an upload follow its last chunk.
+  package static let digestsField = "Kvnode-Digests"
   /// The length that a classic client stated for a value sent in chunks: the owner reserves space by it.
   package static let valueBytesField = "Kvnode-Value-Length"
   /// `yes` where the body of a PUT is the list of what the value is to be made of.
@@ -120,6 +122,7 @@ package enum PeerProtocol {
 
   private static func appendBody(of request: ValueRequest, to fields: inout HTTPFields) {
     if request.options.isComposed { fields.append(composeField, "yes") }
+    if request.options.hasDigestTrailer { fields.append(digestsField, "trailer") }
     if case .length(let byteCount) = bodyFraming(request) {
       fields.append("Content-Length", "\(byteCount)")
     } else {
@@ -145,7 +148,7 @@ package enum PeerProtocol {
   /// once the owner has agreed: until then nothing can have been stored, and the request may be repeated.
   package static func bodyFraming(_ request: ValueRequest) -> BodyFraming {
     switch request.body {
-    case .length(let byteCount) where byteCount > 0: request.body
+    case .length(let byteCount) where byteCount > 0 && !request.options.hasDigestTrailer: request.body
     case .length, .none, .chunked, .untilEnd, .exactly: .chunked
     }
   }

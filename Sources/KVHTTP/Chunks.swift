@@ -1,8 +1,8 @@
 /// Knows where the bytes of a chunked body lie in a stream (RFC 9112 section 7.1); it moves none of them.
 ///
 /// Show it what has arrived with `next`. When it says that chunk data follow, move them by whatever means and tell
-/// it with `advance`. It keeps no bytes, so that everything it has taken can be forgotten. After an error the stream
-/// is lost. Chunk extensions are ignored, trailer fields are checked and dropped.
+/// it with `advance`. It keeps no data, so that everything it has taken can be forgotten. After an error the stream
+/// is lost. Chunk extensions are ignored, trailer fields are checked and kept.
 package struct ChunkedDecoder: Equatable, Sendable {
   /// What to do next. The framing bytes are always the first of those shown, and done with.
   package enum Step: Equatable, Sendable {
@@ -36,11 +36,14 @@ package struct ChunkedDecoder: Equatable, Sendable {
   private var chunkBytes = 0
   private var sizeDigits = 0
   private var lineBytes = 0
-  private var trailerBytes = 0
+  private var trailerBytes: [UInt8] = []
   private var trailerFields = 0
 
   /// A decoder that stands before the first chunk-size line.
   package init() {}
+
+  /// The lines of the trailer fields, each with its CRLF, once the body has ended.
+  package var trailerLines: [UInt8] { trailerBytes.dropLast(2) }
 
   /// Takes framing bytes until data follow, the body ends or all bytes shown are used up.
   package mutating func next(_ available: Span<UInt8>) throws(HTTPSyntaxError) -> Step {
@@ -77,8 +80,8 @@ package struct ChunkedDecoder: Equatable, Sendable {
       guard byte == HTTPByte.lineFeed else { throw .bad("no CRLF where the data of a chunk end") }
       state = .size
     case .trailerStart, .trailerName, .trailerValue, .trailerLineFeed, .lastLineFeed:
-      trailerBytes += 1
-      guard trailerBytes <= HTTPHeadLimits.headBytesMax else {
+      trailerBytes.append(byte)
+      guard trailerBytes.count <= HTTPHeadLimits.headBytesMax else {
         throw .tooLarge("the trailers are longer than \(HTTPHeadLimits.headBytesMax) bytes")
       }
       try takeTrailer(byte)
@@ -162,6 +165,11 @@ package enum ChunkHead {
 
   /// The chunk of size zero and the end of a trailer section without fields: what ends a body.
   package static let lastChunk: [UInt8] = Array("0\r\n\r\n".utf8)
+
+  /// The same with trailer fields.
+  package static func lastChunk(with trailers: HTTPFields) -> [UInt8] {
+    Array("0\r\n".utf8) + trailers.lines + chunkEnd
+  }
 
   /// The size line before so many bytes of data; traps unless there is at least one, for zero would end the body.
   package static func encoded(byteCount: Int) -> [UInt8] {

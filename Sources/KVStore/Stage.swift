@@ -25,7 +25,8 @@ package struct StagedValue: ~Copyable {
   let store: Store
   private let epoch: UInt64
 
-  private let file: File
+  /// The file, which may be hashed on other threads while it grows.
+  package let shared: SharedFile
   private let checksum = Checksum()
   private var isPreallocated = false
   private var writeBackFrom: Int = 0
@@ -43,7 +44,7 @@ package struct StagedValue: ~Copyable {
     self.key = key
     self.name = name
     self.store = store
-    file = try store.freeingSpace { () throws(SystemError) in try store.layout.staging.createFile(name) }
+    shared = try store.freeingSpace { () throws(SystemError) in SharedFile(try store.layout.staging.createFile(name)) }
   }
 
   deinit {
@@ -57,7 +58,8 @@ package struct StagedValue: ~Copyable {
   package mutating func share(
     _ source: borrowing StoredValue, _ offsets: Range<Int>, of valueBytes: Int
   ) throws(StoreError) -> Int {
-    let sharedTo = source.label == nil ? file.shareBlocks(of: source.file, offsets, at: byteCount) : offsets.lowerBound
+    let sharedTo =
+      source.label == nil ? shared.file.shareBlocks(of: source.file, offsets, at: byteCount) : offsets.lowerBound
     if sharedTo == offsets.lowerBound, !isPreallocated, valueBytes > SmallContent.bytesMax {
       try store.awaitSpace(for: valueBytes - byteCount)
       try reserve(byteCount: valueBytes)
@@ -80,7 +82,11 @@ package struct StagedValue: ~Copyable {
   /// Reserves disk space for the whole value, so that a full disk is found out before the bytes come.
   mutating func reserve(byteCount: Int) throws(StoreError) {
     guard byteCount > 0 else { return }
-    isPreallocated = try store.freeingSpace { () throws(SystemError) in try file.preallocate(byteCount: byteCount) }
+    // In memory, reserving takes as long as writing. That is worth it only if space is scarce.
+    if shared.file.isInMemory, (try? store.checkSpace(for: byteCount + (2 << 30))) != nil { return }
+    isPreallocated = try store.freeingSpace { () throws(SystemError) in
+      try shared.file.preallocate(byteCount: byteCount)
+    }
   }
 
   /// Adds bytes at the end, which the file may have already.
@@ -90,7 +96,7 @@ package struct StagedValue: ~Copyable {
     let before = byteCount
     byteCount += Int(bytes.byteCount)
     if store.syncs.isWanted && byteCount - writeBackFrom >= Self.writeBackBytes {
-      file.startWriteBack(offset: writeBackFrom, byteCount: byteCount - writeBackFrom)
+      shared.file.startWriteBack(offset: writeBackFrom, byteCount: byteCount - writeBackFrom)
       writeBackFrom = byteCount
     }
     if !isPreallocated && before / Self.spaceCheckBytes != byteCount / Self.spaceCheckBytes {
@@ -99,13 +105,13 @@ package struct StagedValue: ~Copyable {
   }
 
   private func write(_ bytes: RawSpan) throws(StoreError) {
-    try store.freeingSpace { () throws(SystemError) in try file.write(bytes, at: byteCount) }
+    try store.freeingSpace { () throws(SystemError) in try shared.file.write(bytes, at: byteCount) }
   }
 
   /// Records beside the bytes what is known of them.
   mutating func describe(_ fields: ValueFields) throws(StoreError) -> ValueAttribute {
     let attribute = try summary(fields)
-    do throws(SystemError) { try file.setAttribute(ValueAttribute.name, attribute.encoded) } catch {
+    do throws(SystemError) { try shared.file.setAttribute(ValueAttribute.name, attribute.encoded) } catch {
       throw StoreError(writing: error)
     }
     return attribute
@@ -120,7 +126,7 @@ package struct StagedValue: ~Copyable {
         valueBytes: byteCount, committedAtNanoseconds: storedAtNanoseconds ?? Instant.wallNanoseconds,
         checksum: checksum.value,
         upload: UploadID(member: ballot.member, counter: ballot.counter), ballot: ballot, request: request)
-      if !fields.isEmpty { try file.setAttribute(ValueFields.attributeName, fields.encoded) }
+      if !fields.isEmpty { try shared.file.setAttribute(ValueFields.attributeName, fields.encoded) }
     } catch {
       throw StoreError(writing: error)
     }
@@ -156,7 +162,7 @@ package struct StagedValue: ~Copyable {
   private mutating func seal(_ attribute: ValueAttribute, _ isDurable: Bool) async throws(StoreError) -> Descriptor {
     let name = StoreName.upload(attribute.upload, of: key)
     do throws(SystemError) {
-      try file.setAttribute(ValueAttribute.name, attribute.encoded)
+      try shared.file.setAttribute(ValueAttribute.name, attribute.encoded)
       // The same upload may come twice at once, and be accepted meanwhile.
       try store.locks.withLock(for: key) { () throws(SystemError) in
         try store.layout.staging.rename(self.name, to: name, in: store.layout.staging)
@@ -175,8 +181,8 @@ package struct StagedValue: ~Copyable {
   ) async throws(StoreError) -> ListedValue {
     try content.bytes.withBytes { bytes throws(StoreError) in try append(bytes) }
     do throws(SystemError) {
-      if !content.fields.isEmpty { try file.setAttribute(ValueFields.attributeName, content.fields) }
-      try file.setAttribute(ValueAttribute.name, attribute.encoded)
+      if !content.fields.isEmpty { try shared.file.setAttribute(ValueFields.attributeName, content.fields) }
+      try shared.file.setAttribute(ValueAttribute.name, attribute.encoded)
     } catch {
       throw StoreError(writing: error)
     }
@@ -189,7 +195,7 @@ package struct StagedValue: ~Copyable {
 
   /// Makes the bytes, and what was recorded beside them, durable.
   func syncContent() async throws(StoreError) {
-    do throws(SystemError) { try await store.syncs.settle(file) } catch { throw StoreError(writing: error) }
+    do throws(SystemError) { try await store.syncs.settle(shared.file) } catch { throw StoreError(writing: error) }
   }
 
   /// What readers wait for until the value is durable.

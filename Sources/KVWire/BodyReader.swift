@@ -41,6 +41,8 @@ package struct BodyReader: Sendable {
   private var state: State
   /// Whether the body goes on behind the bytes that `pause(after:)` has allowed, which have all been moved.
   package private(set) var isPaused = false
+  /// The lines of the fields after the last chunk.
+  package private(set) var trailerLines: [UInt8] = []
   private var bytesBeforePause = Int.max
 
   /// Begins a body.
@@ -131,6 +133,7 @@ package struct BodyReader: Sendable {
       return remaining > 0 ? .data(bytesMax: remaining + 1) : try stepBehindLast(in: &stream)
     case .chunked(var decoder):
       let step = try Self.next(&decoder, in: &stream)
+      if step == .complete { trailerLines = decoder.trailerLines }
       state = step == .complete ? .complete : .chunked(decoder)
       return step
     }

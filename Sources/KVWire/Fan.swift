@@ -115,10 +115,13 @@ package struct Fan {
   private let pipes: PipePool?
   /// Whether the body goes out in chunks.
   private let framesChunks: Bool
+  /// The length of the body, if its framing guarantees one. Then one chunk holds all of it.
+  package var bodyBytes: Int?
   /// How many sinks must remain.
   private let countMin: Int
   /// For how long one that takes nothing, or next to nothing, holds up the others, where enough remain without it.
   private let lagMax: Duration?
+  private let began = Instant.now
 
   /// A fan to those sinks, of which so many must remain; nil for the pipes copies everything.
   package init(to sinks: [Sink], pipes: PipePool?, framesChunks: Bool, countMin: Int, lagMax: Duration? = nil) {
@@ -129,22 +132,16 @@ package struct Fan {
     self.lagMax = lagMax
   }
 
-  /// Moves the body to its end and returns how many bytes it has; `tap` sees them all, in order.
+  /// Moves the body to its end and returns how many bytes it has; `tap` sees them all, in order. After each piece `pace` gets
+  /// their number so far, and may hold the next one back. `end` must follow.
   package func run(
-    _ body: inout BodyReader, from source: inout Stream, tap: (RawSpan) -> Bool
+    _ body: inout BodyReader, from source: inout Stream, tap: (RawSpan) -> Bool, pace: (Int) async -> Void = { _ in }
   ) async throws(Failure) -> Int {
     var turn = TimeSlice()
     var byteCount = 0
-    let began = Instant.now
     while true {
       switch try next(of: &body, in: &source) {
-      case .complete:
-        if framesChunks {
-          let ending = (byteCount == 0 ? [] : ChunkHead.chunkEnd) + ChunkHead.lastChunk
-          ending.withBytes { bytes in for sink in sinks { sink.send([], bytes) } }
-          try await flush(byteCount, since: began)
-        }
-        return byteCount
+      case .complete: return byteCount
       case .wouldBlock: try await wait(for: &body, in: &source)
       case .data(let bytesMax):
         for sink in sinks { sink.heed() }
@@ -152,13 +149,22 @@ package struct Fan {
         do throws(BodyError) { try body.advance(result) } catch { throw .source(error) }
         if case .moved(let count) = result {
           byteCount += count
-          try await flush(byteCount, since: began)
+          try await flush(byteCount)
+          await pace(byteCount)
           await turn.moved(count)
         } else if result == .wouldBlock {
           try await wait(for: &body, in: &source)
         }
       }
     }
+  }
+
+  /// Sends the last chunk of a body of so many bytes, if it goes out in chunks.
+  package func end(after byteCount: Int, trailers: HTTPFields = [:]) async throws(Failure) {
+    guard framesChunks else { return }
+    let ending = (byteCount == 0 ? [] : ChunkHead.chunkEnd) + ChunkHead.lastChunk(with: trailers)
+    ending.withBytes { bytes in for sink in sinks { sink.send([], bytes) } }
+    try await flush(byteCount)
   }
 
   private func next(of body: inout BodyReader, in source: inout Stream) throws(Failure) -> BodyReader.Step {
@@ -218,12 +224,13 @@ package struct Fan {
 
   private func framing(_ byteCount: Int, isFirst: Bool) -> [UInt8] {
     guard framesChunks else { return [] }
+    if let bodyBytes { return isFirst ? ChunkHead.encoded(byteCount: bodyBytes) : [] }
     return (isFirst ? [] : ChunkHead.chunkEnd) + ChunkHead.encoded(byteCount: byteCount)
   }
 
   private var countLeft: Int { sinks.count { !$0.isLeftOut } }
 
-  private func flush(_ byteCount: Int, since began: Instant) async throws(Failure) {
+  private func flush(_ byteCount: Int) async throws(Failure) {
     let behindCount = sinks.count { $0.isBehind }
     for sink in sinks where sink.isBehind {
       let patience = countLeft > countMin ? lagMax : nil

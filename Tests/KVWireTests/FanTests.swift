@@ -70,6 +70,7 @@ import TestSupport
           tapped.append(copying: $0)
           return tapped.count <= bytesMax
         })
+      try await fan.end(after: tapped.count)
     } catch {
       run.result = .failure(error)
     }

@@ -47,6 +47,7 @@ struct SimulatedClient: Sendable {
 
   private func ask(_ operation: ClientOperation, _ host: Int) async throws -> ClientOperation.Result {
     var (line, body) = request(operation)
+    if line.hasPrefix("PUT"), Self.md5(of: operation.value) != nil { line += "Want-Repr-Digest: md5=1\r\n" }
     if resumesUploads, line.hasPrefix("PUT"), operation.value % 4 == 0 {
       guard var stream = await connect(to: host),
         let head = try? await send("\(line)Upload-Complete: ?0\r\nUpload-Length: \(body.count)\r\n", body, &stream)
@@ -62,7 +63,9 @@ struct SimulatedClient: Sendable {
     let isRead = if case .get = operation.kind { true } else { false }
     switch head.status {
     case 200 where isRead:
-      return .found(try Self.value(of: try await receive(head, &stream)))
+      let value = try Self.value(of: try await receive(head, &stream))
+      guard try ValueFields(ofStored: head.fields).md5 == Self.md5(of: value) else { throw Torn() }
+      return .found(value)
     case 404 where isRead: return .found(nil)
     case 200, 201, 204: return .done
     case 412: return .refused
@@ -95,6 +98,9 @@ struct SimulatedClient: Sendable {
   static func isLarge(_ value: Int) -> Bool { value % 2 == 0 }
 
   static func name(ofKey key: Int) -> String { "key\(key)" }
+
+  /// Half of the large values are stored with their MD5, which one owner computes for all.
+  private static func md5(of value: Int) -> [UInt8]? { value % 4 == 2 ? MD5.digest(bytes(of: value)) : nil }
 
   private static func tag(of value: Int) -> String {
     let checksum = Checksum()

@@ -4,7 +4,7 @@ import KVStore
 
 /// The threads of a node, each kind for what the others must not wait for.
 ///
-/// A disk that hangs or is slow holds up `disk`, `arrivals`, `sync`, `closer` and `probe`, and nothing else. The other threads
+/// A disk that hangs or is slow holds up `disk`, `arrivals`, `digests`, `sync`, `closer` and `probe`, and nothing else. The other threads
 /// make these calls about the store, and no others; each finds what it needs in memory or gives up:
 ///
 /// - `connections`: fstat(2) and preadv2(2) of a small value that is kept open. Its inode is in memory, and its bytes are asked for
@@ -33,6 +33,8 @@ package struct Executors: Sendable {
   package let disk: IOExecutor
   /// Large values on their way in, which may block on the disk too.
   private let arrivals: Lanes
+  /// Hashes them meanwhile.
+  package let digests: DigestThreads
   /// Syncs, which a busy disk holds up for long.
   private let sync: IOExecutor
   /// Frees the space of what was replaced or deleted.
@@ -58,6 +60,7 @@ package struct Executors: Sendable {
     // Enough that a few slow disk calls leave threads for others; a thread costs little while it waits.
     disk = try IOExecutor(name: "disk", threadCount: max(8, 4 * processors))
     arrivals = try Lanes(name: "arrival", count: min(max(4, 2 * processors), Self.arrivalsMax))
+    digests = try DigestThreads(processorCount: laneCount)
     // The file system makes many durable in one go, if it is asked for them at once.
     sync = try IOExecutor(name: "sync", threadCount: max(16, 4 * processors))
     closer = try FileCloser()
@@ -70,7 +73,7 @@ package struct Executors: Sendable {
     let lanes = Lanes([network])
     (connections, transfers, relays, self.network) = (lanes, lanes, lanes, network)
     (self.disk, arrivals, sync, self.closer) = (disk, Lanes([disk]), disk, closer)
-    (probe, outside) = (disk, disk)
+    (probe, outside, digests) = (disk, disk, DigestThreads(on: disk))
   }
 
   /// Those that belong to the store.

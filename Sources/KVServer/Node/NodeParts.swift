@@ -70,7 +70,7 @@ struct NodeParts: Sendable {
     let coordinator = replica.coordinator
     let relay = Relay(peers: peers, pipes: pipes, lanes: executors.relays)
     let own = LocalValues(
-      store: store, transfers: executors.transfers,
+      store: store, transfers: executors.transfers, digestThreads: executors.digests,
       awaitFirstLayout: { [layouts = replica.layouts] in await layouts.awaitFounding() })
     return ValueService(
       current: current, own: own,

@@ -25,6 +25,7 @@ struct LocalValues: Sendable {
   let store: Store
   /// For large values that take no disk.
   let transfers: Lanes
+  let digestThreads: DigestThreads
   /// Waits while the hosts agree on the owners of keys; false if that takes too long.
   let awaitFirstLayout: @Sendable () async -> Bool
 

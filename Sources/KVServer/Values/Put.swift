@@ -82,23 +82,30 @@ extension LocalValues {
     try refusing { () throws(Failure) in try size.checkStated() }
     try checkFields(of: request)
     var value = try await stage(request, 0)
-    let receivers = try await push?.begin(request) ?? []
+    var offered = request
+    offered.options.hasDigestTrailer = !request.options.wantedDigests.isEmpty
+    let receivers = try await push?.begin(offered) ?? []
     guard let push, !receivers.isEmpty else {
       let fields = try await receive(&value, request, size, &body)
       return try await seal(&value, fields, request, as: upload)
     }
     try await body.invite()
-    let digests = BodyDigests(request)
-    _ = try await push.run(&body.reader, from: &body.stream, to: receivers, request) { bytes in
+    let digests = ArrivingDigests(request, of: value.shared, on: digestThreads)
+    var fields = Result<ValueFields, ExchangeError>.failure(.broken(reason: "the value has not ended"))
+    try await push.run(&body.reader, from: &body.stream, to: receivers, offered) { bytes in
       digests.update(bytes)
       do throws(StoreError) { try value.append(bytes) } catch { return error.failure(.put, request.key) }
       do throws(Failure) { try size.check(value.byteCount) } catch { return error }
       return nil
+    } pace: {
+      await digests.advance(to: $0)
+    } digests: { body in
+      fields = await digests.fields(after: value.byteCount, of: body, size)
+      return try? fields.get().digests
     }
     let received: Result<ReceivedValue, ExchangeError>
     do throws(ExchangeError) {
-      let fields = try Self.fields(of: request, value.byteCount, size, digests, body)
-      received = .success(try await seal(&value, fields, request, as: upload))
+      received = .success(try await seal(&value, try fields.get(), request, as: upload))
     } catch {
       received = .failure(error)
     }
@@ -155,7 +162,7 @@ extension LocalValues {
   private func receive(
     _ value: inout StagedValue, _ request: ValueRequest, _ size: ValueSize, _ body: inout RequestBody
   ) async throws(ExchangeError) -> ValueFields {
-    try await receive(request, size, &body) { bytes in
+    try await receive(request, size, &body, into: value.shared) { bytes in
       do throws(StoreError) { try value.append(bytes) } catch { return error.failure(.put, request.key) }
       return nil
     }
@@ -164,11 +171,11 @@ extension LocalValues {
   /// Receives a value to its end and checks it; `store` gets each piece, and says why it does not go on. Returns what is to
   /// be kept beside it.
   private func receive(
-    _ request: ValueRequest, _ size: ValueSize, _ body: inout RequestBody,
+    _ request: ValueRequest, _ size: ValueSize, _ body: inout RequestBody, into file: SharedFile? = nil,
     store: (RawSpan) -> Failure?
   ) async throws(ExchangeError) -> ValueFields {
     try await body.invite()
-    let digests = BodyDigests(request)
+    let digests = ArrivingDigests(request, of: file, on: digestThreads)
     var turn = TimeSlice()
     var byteCount = 0
     while !body.reader.isComplete {
@@ -189,23 +196,10 @@ extension LocalValues {
       }
       byteCount += count
       try refusing { () throws(Failure) in try size.check(byteCount) }
+      await digests.advance(to: byteCount)
       await turn.moved(count)
     }
-    return try Self.fields(of: request, byteCount, size, digests, body)
-  }
-
-  /// Checks a value that has been received, and returns what is to be kept beside it. Of a first file nothing can be said yet.
-  private static func fields(
-    of request: ValueRequest, _ byteCount: Int, _ size: ValueSize, _ digests: borrowing BodyDigests,
-    _ body: borrowing RequestBody
-  ) throws(ExchangeError) -> ValueFields {
-    if body.reader.isPaused { return ValueFields() }
-    do throws(Failure) {
-      try size.checkComplete(byteCount)
-      return request.options.fields.with(try digests.finish(request))
-    } catch {
-      throw .refused(error)
-    }
+    return try await digests.fields(after: byteCount, of: body.reader, size).get()
   }
 }
 

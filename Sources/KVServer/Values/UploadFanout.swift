@@ -80,6 +80,7 @@ struct UploadFanout: Sendable {
     options.upload = upload
     (options.fields, options.wantedDigests) = (request.options.fields, request.options.wantedDigests)
     (options.isComposed, options.roomBytes) = (request.options.isComposed, request.options.roomBytes)
+    options.hasDigestTrailer = request.options.hasDigestTrailer
     var asked = ValueRequest(.put, request.key)
     (asked.body, asked.valueBytes, asked.options) = (request.body, request.valueBytes, options)
     let answer = try await link.ask(
@@ -91,20 +92,25 @@ struct UploadFanout: Sendable {
     return connection
   }
 
-  /// Moves the client's value to those receivers and, by `store`, to this node's disk; returns how many bytes it has.
+  /// Moves the client's value to those receivers and, by `store`, to this node's disk. `pace` is that of a fan. `digests` is called
+  /// after the last byte, and returns those that the receivers are to keep.
   func run(
     _ body: inout BodyReader, from stream: inout Stream, to receivers: [Receiver], _ request: ValueRequest,
-    store: (RawSpan) -> Failure?
-  ) async throws(ExchangeError) -> Int {
+    store: (RawSpan) -> Failure?, pace: (Int) async -> Void, digests: (BodyReader) async -> String?
+  ) async throws(ExchangeError) {
     var failure: Failure?
-    let fan = Fan(
+    var fan = Fan(
       to: receivers.map(\.sink), pipes: pipes, framesChunks: PeerProtocol.bodyFraming(request) == .chunked,
       countMin: min(countMin, receivers.count), lagMax: Self.lagMax)
+    if case .length(let byteCount) = request.body { fan.bodyBytes = byteCount }
     do throws(Fan.Failure) {
-      return try await fan.run(&body, from: &stream) { bytes in
+      let byteCount = try await fan.run(&body, from: &stream) { bytes in
         failure = store(bytes)
         return failure == nil
+      } pace: {
+        await pace($0)
       }
+      try await fan.end(after: byteCount, trailers: await digests(body).map { [ValueFields.digestName: $0] } ?? [:])
     } catch {
       switch error {
       case .source(let error): throw ExchangeError(error, receiving: request.subject)
