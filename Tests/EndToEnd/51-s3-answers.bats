@@ -41,6 +41,8 @@ check() { WITH_REGION=http://127.0.0.3:$PORT /usr/bin/python3 "$HELPERS/s3_answe
   check making_buckets
 }
 
+@test "a host that has just used a bucket stores nothing in it once another host has deleted it" { check deleted_buckets; }
+
 @test "deleting a setting that is not there succeeds, and so does asking for what is so already" { check settings; }
 
 @test "names in a presigned URL count in any case" { check any_case; }

@@ -19,6 +19,14 @@ extension S3Gateway {
     return properties
   }
 
+  /// Fails as `bucket` does, but mostly without asking.
+  nonisolated(nonsending) func checkBucket(_ exchange: S3Exchange) async throws(ExchangeError) {
+    let now = Instant.now
+    if exchange.request.expectedOwner == nil, leases.covers(exchange.bucket, at: now) { return }
+    try await bucket(exchange)
+    leases.grant(exchange.bucket, askedAt: now)
+  }
+
   func listBuckets(
     _ listing: S3BucketListing, _ exchange: S3Exchange, at client: borrowing Client
   ) async throws(ExchangeError) -> Response {
@@ -91,9 +99,9 @@ extension S3Gateway {
     guard try await page(request, exchange.cluster).entries.isEmpty else {
       throw ExchangeError(S3Error(.bucketNotEmpty))
     }
-    guard try await values.delete(try Self.key(S3Name.bucket(exchange.bucket))) else {
-      throw ExchangeError(S3Error(.noSuchBucket))
-    }
+    let existed = try await values.delete(try Self.key(S3Name.bucket(exchange.bucket)))
+    _ = await IOExecutor.current.wait(until: .after(BucketLeases.deletionDelay))
+    guard existed else { throw ExchangeError(S3Error(.noSuchBucket)) }
     return .written(HTTPResponseHead(status: 204), [])
   }
 

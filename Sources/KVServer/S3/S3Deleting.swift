@@ -7,7 +7,7 @@ import KVS3
 /// DELETE of one object or of many.
 extension S3Gateway {
   func deleteObject(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    try await bucket(exchange)
+    try await checkBucket(exchange)
     try await delete(exchange.key, if: S3Condition(exchange.head))
     return .deleted(exchange.key, existed: true)
   }
@@ -43,7 +43,7 @@ extension S3Gateway {
       let mayDelete = access.permits(need, to: exchange.caller, at: client, exchange.cluster.configuration.access)
       return mayDelete ? object : object.failing(S3Error(.accessDenied))
     }
-    try await bucket(exchange)
+    try await checkBucket(exchange)
     let removals = await objects.requestEach { object throws(ExchangeError) in
       guard object.error == nil else { return }
       try await self.delete(S3Name.object(object.key, in: exchange.bucket), if: S3Condition(ifMatch: object.tag))

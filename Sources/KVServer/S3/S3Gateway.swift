@@ -17,6 +17,7 @@ final class S3Gateway: Sendable {
   let sender: AnswerSender
   let access: AccessControl
   let record: RequestLog
+  let leases = BucketLeases()
 
   init(values: WholeValues, sender: AnswerSender, access: AccessControl, record: RequestLog) {
     (self.values, self.sender, self.access, self.record) = (values, sender, access, record)

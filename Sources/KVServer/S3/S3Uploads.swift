@@ -24,7 +24,7 @@ extension S3Gateway {
       if !stated.isEmpty { properties.statedDigests = StatedDigest.dictionary(stated) }
       return properties
     }
-    try await bucket(exchange)
+    try await checkBucket(exchange)
     _ = try await put(name, properties, keeping: S3Answer.kept(of: exchange.head))
     var fields: HTTPFields = ["Content-Type": "application/xml"]
     if let checksum = properties.checksum {

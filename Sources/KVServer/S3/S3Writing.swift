@@ -9,7 +9,7 @@ import KVWire
 /// PUT of objects and of their parts.
 extension S3Gateway {
   func putObject(_ exchange: S3Exchange, _ body: inout RequestBody) async throws(ExchangeError) -> Answer {
-    try await bucket(exchange)
+    try await checkBucket(exchange)
     let conditions = try await S3Condition(exchange.head).fields(for: exchange.key, values)
     var properties = S3Properties()
     properties.tags = try refusing { () throws(S3Error) in try S3Tags(exchange.head).tags }

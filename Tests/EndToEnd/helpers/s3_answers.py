@@ -119,6 +119,15 @@ def making_buckets() -> None:
         assert failure.response["Error"]["LocationConstraint"] == "eu-central-1", failure.response
 
 
+def deleted_buckets() -> None:
+    other = connect(endpoint=os.environ["WITH_REGION"])
+    for _ in range(10):
+        s3.create_bucket(Bucket=BUCKET)
+        s3.delete_object(Bucket=BUCKET, Key="key")
+        other.delete_bucket(Bucket=BUCKET)
+        refused(s3.put_object, "NoSuchBucket", {}, Key="key")
+
+
 def settings() -> None:
     for name in ("bucket_policy", "bucket_lifecycle", "bucket_cors", "bucket_encryption", "bucket_website",
                  "bucket_replication", "bucket_ownership_controls", "public_access_block"):
@@ -192,5 +201,5 @@ def form_fields() -> None:
 
 s3 = connect()
 s3.create_bucket(Bucket=BUCKET)
-CHECKS = [details, first_part, making_buckets, settings, any_case, retries, large_retries, form_fields]
+CHECKS = [details, first_part, making_buckets, deleted_buckets, settings, any_case, retries, large_retries, form_fields]
 {check.__name__: check for check in CHECKS}[sys.argv[1]]()
