@@ -28,6 +28,9 @@ extension NodeQuestion {
     case .register(let question):
       writer.write(UInt8(5))
       question.write(to: &writer)
+    case .registers(let questions):
+      writer.write(UInt8(18))
+      writer.write(questions) { $1.write(to: &$0) }
     case .held(let question):
       writer.write(UInt8(6))
       question.write(to: &writer)
@@ -93,6 +96,7 @@ extension NodeQuestion {
     case 15: self = .delete(try Self.keys(reading: &reader))
     case 16: self = .renewLayout(try RenewalQuestion(reading: &reader))
     case 17: self = .uploads(try UploadID.list(reading: &reader))
+    case 18: self = .registers(try reader.list(max: ReadQuestion.countMax, RegisterQuestion.init(reading:)))
     case let other: throw ByteReader.Malformed("the question \(other)")
     }
     try reader.end()

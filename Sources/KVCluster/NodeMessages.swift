@@ -34,6 +34,8 @@ package enum NodeQuestion: Hashable, Sendable {
   case delete([Key])
   /// Which of these uploads of yours is a request still at work on?
   case uploads([UploadID])
+  /// Vote on each of these. Answered by `reads`.
+  case registers([RegisterQuestion])
 }
 
 /// A question about what is held of a key, which changes nothing: such are put together.
@@ -102,6 +104,9 @@ package struct RegisterQuestion: Hashable, Sendable {
     (self.version, self.epoch, self.key, self.request) = (version, epoch, key, request)
     (self.source, self.content) = (source, content)
   }
+
+  /// The content would take long, and tell no more.
+  package func hash(into hasher: inout Hasher) { hasher.combine(key) }
 }
 
 /// A value that is so small that it goes along with what is asked about it.

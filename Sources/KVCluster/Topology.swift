@@ -37,6 +37,7 @@ package final class Topology: Sendable {
   private let ownIndex: Int?
   /// Every node whose address is known, by name.
   private let addresses: [String: Peer]
+  private let memberPeers: [Member: Peer]
 
   /// The view of a list that has been checked; `digest` is MD5 (RFC 1321), for the fingerprint. `known` are nodes that the
   /// list does not name any more.
@@ -50,10 +51,13 @@ package final class Topology: Sendable {
     (self.layout, layoutVersion) = (layout, layout?.version)
     self.ownDisk = ownDisk
     isGivenUp = layout.map { layout in ownDisk.flatMap(layout.member(of:)).map(layout.lost.contains) ?? false } ?? false
+    ownMember = isGivenUp ? nil : ownDisk.flatMap { layout?.member(of: $0) }
     storing = peers.filter { $0.weight > 0 }
     placement = Placement(nodeCount: max(storing.count, 1))
     ownIndex = peers.isEmpty ? 0 : storing.firstIndex { $0.name == nodeName }
-    addresses = Dictionary((peers + known).map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
+    let addresses = Dictionary((peers + known).map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
+    self.addresses = addresses
+    memberPeers = (layout?.members ?? []).reduce(into: [:]) { $0[$1.member] = addresses[$1.name] }
     let canonical = "ranges\n" + peers.map { "\($0.name)=\($0.address)\($0.weight == 0 ? " weight=0" : "")\n" }.joined()
     fingerprint = digest(Array(canonical.utf8)).prefix(8).map(Self.hexDigits).joined()
     let mark = layout.map { LayoutMark(cluster: "\($0.cluster)", version: $0.version) }
@@ -87,17 +91,10 @@ package final class Topology: Sendable {
   package func peer(named name: String) -> Peer? { addresses[name] }
 
   /// The node whose disk is a member of the layout.
-  package func peer(of member: Member) -> Peer? {
-    layout?.members.first { $0.member == member }.flatMap { addresses[$0.name] }
-  }
+  package func peer(of member: Member) -> Peer? { memberPeers[member] }
 
   /// This node's number in the layout; nil also where it has been given up, so that it has no vote any more.
-  package var ownMember: Member? {
-    guard let layout, let ownDisk, let member = layout.member(of: ownDisk), !layout.lost.contains(member) else {
-      return nil
-    }
-    return member
-  }
+  package let ownMember: Member?
 
   /// Whether the others do without this node and what is on its disk, although the layout still names it.
   package let isGivenUp: Bool

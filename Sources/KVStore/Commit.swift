@@ -116,7 +116,7 @@ extension Store {
   }
 
   /// Opens the directory that a key's value is to lie in, after making it durably where it is missing.
-  func makePlace(of key: Key) async throws(StoreError) -> Place {
+  nonisolated(nonsending) func makePlace(of key: Key) async throws(StoreError) -> Place {
     let path = ValuePath(key: key, slot: key.slot)
     var attempts = 0
     while true {
@@ -130,7 +130,7 @@ extension Store {
     }
   }
 
-  private func makeDirectories(_ names: [String]) async throws(SystemError) -> Directory {
+  nonisolated(nonsending) private func makeDirectories(_ names: [String]) async throws(SystemError) -> Directory {
     var directory = try layout.values.makeAndOpen(names[0])
     for name in names.dropFirst() {
       let next = try directory.makeAndOpen(name)
@@ -142,7 +142,7 @@ extension Store {
   }
 
   /// Makes a name in the directory durable, and resumes the readers that wait for the change.
-  func syncName(
+  nonisolated(nonsending) func syncName(
     in place: borrowing Place, after change: PendingSyncs.Change?, _ failing: (SystemError) -> StoreError
   ) async throws(StoreError) {
     do throws(StoreError) {

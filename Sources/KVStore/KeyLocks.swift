@@ -29,7 +29,7 @@ package final class Turns<Subject: Hashable & Sendable>: Sendable {
   }
 
   /// Runs the body, which only looks, at once; nil if a writer is at the key who may do more, or waits for that.
-  package func withLook<Result: Sendable>(at subject: Subject, _ body: () async -> Result) async -> Result? {
+  package func withLook<Result: Sendable>(at subject: Subject, _ body: () -> Result) -> Result? {
     let mayLook = turns.withLock { turns in
       guard let turn = turns[subject] else {
         turns[subject] = Turn(readerCount: 1)
@@ -41,10 +41,10 @@ package final class Turns<Subject: Hashable & Sendable>: Sendable {
     }
     guard mayLook else { return nil }
     defer { pass(subject) }
-    return await body()
+    return body()
   }
 
-  private func take(_ subject: Subject) async -> Bool {
+  nonisolated(nonsending) private func take(_ subject: Subject) async -> Bool {
     let isMine = turns.withLock { turns -> Bool? in
       guard let turn = turns[subject] else {
         turns[subject] = Turn()

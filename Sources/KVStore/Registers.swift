@@ -14,6 +14,9 @@ package final class Registers: Sendable {
 
   package init(_ store: Store) { (self.store, fetches) = (store, UploadFetches(store)) }
 
+  /// Where a task best begins whose request needs the disk.
+  package var threads: IOExecutor { store.threads?.disk ?? .current }
+
   /// Answers a request about a key, one at a time. `fetch` brings the bytes of an upload from `source` into the staging area;
   /// other requests about the key are answered meanwhile. Nil if the request was made by another layout than the one that
   /// this node uses: `isCurrent` tells, also at the moment at which something is stored. `content` has the bytes that the
@@ -33,29 +36,29 @@ package final class Registers: Sendable {
     }
   }
 
-  private func answerInTurn(
+  nonisolated(nonsending) private func answerInTurn(
     _ request: RegisterRequest, _ key: Key, _ content: SmallContent?, _ isCurrent: @escaping @Sendable () -> Bool
   ) async -> RegisterAnswer? {
     await turns.withTurn(of: key) { await self.take(request, key, content, isCurrent) } ?? .unable
   }
 
   /// An answer that takes no disk; nil if it does, or another request is at the key, or the layout has changed. On any thread.
-  package func answerAtOnce(_ request: RegisterRequest, _ key: Key, isCurrent: () -> Bool) async -> RegisterAnswer? {
+  package func answerAtOnce(_ request: RegisterRequest, _ key: Key, isCurrent: () -> Bool) -> RegisterAnswer? {
     switch request {
-    case .read, .prepare: await look(request, key, isCurrent) { store.recordedAtOnce($0) }
+    case .read, .prepare: look(request, key, isCurrent) { store.recordedAtOnce($0) }
     case .accept, .learn, .purge: nil
     }
   }
 
   /// The same, of what is held.
-  package func readAtOnce(_ key: Key, isCurrent: () -> Bool) async -> RegisterAnswer? {
-    await answerAtOnce(.read, key, isCurrent: isCurrent)
+  package func readAtOnce(_ key: Key, isCurrent: () -> Bool) -> RegisterAnswer? {
+    answerAtOnce(.read, key, isCurrent: isCurrent)
   }
 
   /// What is held of a key, where that is to be had at once. Nil if another request is at the key, its value has yet to be read
   /// for what it lacks, or the layout has changed.
-  func readNow(_ key: Key, isCurrent: () -> Bool) async -> RegisterAnswer? {
-    await look(.read, key, isCurrent) { key throws(StoreError) in try store.recorded(key) }
+  func readNow(_ key: Key, isCurrent: () -> Bool) -> RegisterAnswer? {
+    look(.read, key, isCurrent) { key throws(StoreError) in try store.recorded(key) }
   }
 
   /// The same of several keys, on few threads at a time: other requests want the disk too. `isCurrent` gets a key's index.
@@ -65,7 +68,7 @@ package final class Registers: Sendable {
         group.addTask(executorPreference: store.threads?.disk) {
           var answers: [(Int, RegisterAnswer?)] = []
           for index in stride(from: first, to: keys.count, by: Self.readThreadsMax) {
-            answers.append((index, await self.readNow(keys[index]) { isCurrent(index) }))
+            answers.append((index, self.readNow(keys[index]) { isCurrent(index) }))
           }
           return answers
         }
@@ -127,9 +130,9 @@ package final class Registers: Sendable {
   private func look(
     _ request: RegisterRequest, _ key: Key, _ isCurrent: () -> Bool,
     _ recorded: (Key) throws(StoreError) -> Store.Recorded?
-  ) async -> RegisterAnswer? {
+  ) -> RegisterAnswer? {
     noticeFailedSync()
-    return await turns.withLook(at: key) { () -> RegisterAnswer? in
+    return turns.withLook(at: key) { () -> RegisterAnswer? in
       guard isCurrent() else { return nil }
       do throws(StoreError) {
         guard case .held(let held)? = try recorded(key), !store.pendingSyncs.contains(key) else { return nil }
@@ -145,7 +148,7 @@ package final class Registers: Sendable {
     if store.readOnlyReason != nil { store.votes.syncFailed() }
   }
 
-  private func take(
+  nonisolated(nonsending) private func take(
     _ request: RegisterRequest, _ key: Key, _ content: SmallContent?, _ isCurrent: @escaping @Sendable () -> Bool
   ) async -> RegisterAnswer? {
     let group = UInt8(key.slot.group)
@@ -172,7 +175,7 @@ package final class Registers: Sendable {
 
   /// The effects in order, each durable before the next. Nil if something else lies there by now than what they were
   /// decided over: this node may have stored something alone meanwhile.
-  private func perform(
+  nonisolated(nonsending) private func perform(
     _ effects: [Acceptor.Effect], _ key: Key, _ content: SmallContent?, over before: Ballot?,
     _ isCurrent: @Sendable () -> Bool
   ) async throws(StoreError) -> RegisterAnswer? {

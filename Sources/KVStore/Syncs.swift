@@ -48,12 +48,12 @@ package final class Syncs: Sendable {
   }
 
   /// Makes a file's content and attributes durable, if that is wanted.
-  func sync(_ file: borrowing File) async throws(SystemError) {
+  nonisolated(nonsending) func sync(_ file: borrowing File) async throws(SystemError) {
     try await wait { () throws(SystemError) in try now(file) }
   }
 
   /// The same at the latest when the directory is durable in which the file gets its name next; never later than that name.
-  func settle(_ file: borrowing File) async throws(SystemError) {
+  nonisolated(nonsending) func settle(_ file: borrowing File) async throws(SystemError) {
     guard isOrdered else { return try await sync(file) }
     try await wait { () throws(SystemError) in
       do throws(SystemError) { try file.writeOut() } catch { throw failed(error) }
@@ -61,7 +61,7 @@ package final class Syncs: Sendable {
   }
 
   /// Makes a directory's entries durable, if that is wanted.
-  func sync(_ directory: borrowing Directory) async throws(SystemError) {
+  nonisolated(nonsending) func sync(_ directory: borrowing Directory) async throws(SystemError) {
     try await wait { () throws(SystemError) in
       do throws(SystemError) { try directory.sync() } catch { throw failed(error) }
       count.add(1, ordering: .relaxed)

@@ -7,6 +7,7 @@
 
 load support
 load layout
+load digests
 load audit
 
 LARGE_BYTES=$((64 << 20))
@@ -198,9 +199,10 @@ replace_node() {
   eventually 60 is_settled 0 "${NODES[@]}"
 }
 
-# checksums_beside_e1af79b COPIES: node 1 is upgraded, and then downgraded again.
-checksums_beside_e1af79b() {
-  local node hosts=()
+# start_beside_e1af79b COPIES: only node 1 is upgraded. Sets `hosts`.
+start_beside_e1af79b() {
+  local node
+  hosts=()
   if [[ $(lack_of e1af79b) ]]; then skip "$(lack_of e1af79b)"; fi
   require_free_ports
   write_configurations
@@ -212,6 +214,21 @@ checksums_beside_e1af79b() {
   KVNODE=$KVNODE_E1AF79B start_cluster
   eventually 60 is_settled 0 "${NODES[@]}"
   replace_node 1 "$KVNODE"
+}
+
+@test "digests in trailers and votes in batches work beside e1af79b, which knows neither" {
+  start_beside_e1af79b 3
+  replace_node 3 "$KVNODE"
+  stores_with_digests
+  echo small >small
+  curl --silent --parallel --write-out '%{http_code}\n' --upload-file small "$(url 1 'small[1-500]')" >statuses
+  assert_equal 500 "$(grep -c '^20[01]$' statuses)"
+  grep -q 'the question 18' "$CLUSTER"/node[24].log
+}
+
+# checksums_beside_e1af79b COPIES: node 1 is upgraded, and then downgraded again.
+checksums_beside_e1af79b() {
+  start_beside_e1af79b "$1"
   "$HELPERS/s3_checksums.py" beside_earlier_hosts "${hosts[0]}"
   "$HELPERS/s3_checksums.py" what_earlier_hosts_have "${hosts[0]}"
   replace_node 1 "$KVNODE_E1AF79B"

@@ -1015,6 +1015,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
       .write(order(content: content, conditions: Array("If-None-Match: *\r\n".utf8), mayBeWritten: true)),
       .digests(group), .states(group, SlotSet(), behind: nil), .states(group, slots, behind: key), .look(key),
       .reads([ReadQuestion(epoch: 2, key: key), ReadQuestion(epoch: .max, key: key)]),
+      .registers(
+        requests.map { RegisterQuestion(version: 1, epoch: 2, key: key, request: $0, source: nil, content: content) }),
       .fields([key, key]), .delete([key, key]),
       .transfer(TransferNote(.kept, key, UploadID(member: Member(2), counter: 7), host: "gpu1")),
       .values([ReadQuestion(epoch: 2, key: key), ReadQuestion(epoch: .max, key: key)]),

@@ -9,9 +9,9 @@ import Testing
 
 /// Questions to the same owner go together, and each is answered once.
 @Suite struct BatcherTests {
-  private let route = Batcher<ReadAnswer>.Route(to: Member(2), from: Wire.executor)
+  private let route = Batcher<ReadQuestion, ReadAnswer>.Route(to: Member(2), from: Wire.executor)
   private let errands = Errands(on: [Wire.executor])
-  private let batches: Batcher<ReadAnswer>
+  private let batches: Batcher<ReadQuestion, ReadAnswer>
 
   init() { batches = Batcher(errands: errands, patience: .seconds(3600)) }
 
@@ -77,7 +77,8 @@ import Testing
   }
 
   @Test func messagesThatHangHoldUpNoOther() async throws {
-    let told = try await withMessages(errands, Batcher<ReadAnswer>(errands: errands, patience: .zero)) { sent, ask in
+    let told = try await withMessages(errands, Batcher<ReadQuestion, ReadAnswer>(errands: errands, patience: .zero)) {
+      sent, ask in
       var sent = sent.makeAsyncIterator()
       for name in ["hung1", "hung2", "hung3", "key"] {
         ask(name)
@@ -90,7 +91,7 @@ import Testing
   /// Runs a body that is told of each message as it is sent, and asks by name. Messages wait until it ends; returns of whom
   /// the listeners were told.
   private func withMessages(
-    _ errands: Errands, _ batches: Batcher<ReadAnswer>,
+    _ errands: Errands, _ batches: Batcher<ReadQuestion, ReadAnswer>,
     _ body: (AsyncStream<[ReadQuestion]>, (String) -> Void) async throws -> Void
   ) async throws -> [String] {
     let (sent, sender) = AsyncStream.makeStream(of: [ReadQuestion].self)
@@ -121,7 +122,7 @@ import Testing
   }
 
   @Test(arguments: [1, 2]) func aBatchWithTooFewReadersIsNotSent(readerCount: Int) async throws {
-    let batches = Batcher<ReadAnswer>(errands: errands, readersMin: 2)
+    let batches = Batcher<ReadQuestion, ReadAnswer>(errands: errands, readersMin: 2)
     let (told, teller) = AsyncStream.makeStream(of: ReadAnswer?.self)
     for _ in 0..<readerCount { batches.ask(try question("key"), route, by: { _ in [.busy] }, { teller.yield($0) }) }
     let work = Task { await errands.run() }
@@ -137,6 +138,6 @@ import Testing
         if answer == nil { refused.withLock { $0 += 1 } }
       }
     }
-    #expect(refused.withLock { $0 } == 5000 - Batcher<ReadAnswer>.waitingMax)
+    #expect(refused.withLock { $0 } == 5000 - Batcher<ReadQuestion, ReadAnswer>.waitingMax)
   }
 }

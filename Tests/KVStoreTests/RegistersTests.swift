@@ -65,7 +65,7 @@ import Testing
   // MARK: Without the disk
 
   private func atOnce(_ request: RegisterRequest, isCurrent: Bool = true) async -> RegisterAnswer? {
-    await registers.answerAtOnce(request, key, isCurrent: { isCurrent })
+    registers.answerAtOnce(request, key, isCurrent: { isCurrent })
   }
 
   @Test func whatTheKernelKnowsIsAnsweredAtOnceAndAlike() async throws {
@@ -115,7 +115,7 @@ import Testing
     #expect(await atOnce(.read) != .unable)
     _ = store.syncs.failed(SystemError(call: "fsync", code: EIO))
     #expect(await atOnce(.read) == .unable)
-    #expect(await registers.readNow(key, isCurrent: { true }) == .unable)
+    #expect(registers.readNow(key, isCurrent: { true }) == .unable)
     #expect(await ask(.read) == .unable)
     #expect(await ask(.prepare(try self.ballot())) == .unable)
   }
@@ -514,11 +514,11 @@ import Testing
 
   @Test func whatIsHeldIsToldAtOnce() async throws {
     let absent = try #require(await ask(.read))
-    #expect(await registers.readNow(key) { true } == absent)
+    #expect(registers.readNow(key) { true } == absent)
     try await fixture.put(key, [1])
     let told = try #require(await ask(.read))
-    #expect(await registers.readNow(key) { true } == told)
-    #expect(await registers.readNow(key) { false } == nil)
+    #expect(registers.readNow(key) { true } == told)
+    #expect(registers.readNow(key) { false } == nil)
   }
 
   /// To read all of a large value takes longer than others who ask at the same time should wait.
@@ -526,27 +526,27 @@ import Testing
     try await fixture.put(key, [1])
     let file = try File(writingPath: "\(fixture.directory.path)/data/values/12/hashme")
     try file.removeAttribute(ValueAttribute.name)
-    #expect(await registers.readNow(key) { true } == nil)
+    #expect(registers.readNow(key) { true } == nil)
     let told = try #require(await ask(.read))
-    #expect(await registers.readNow(key) { true } == told)
+    #expect(registers.readNow(key) { true } == told)
   }
 
   @Test func thoseWhoLookDoSoTogetherAndNotWhileSomethingIsDone() async throws {
     let turns = KeyLocks()
     let key = key
-    #expect(await turns.withLook(at: key) { await turns.withLook(at: key) { true } } == .some(true))
-    #expect(await turns.withTurn(of: key) { await turns.withLook(at: key) { true } } == .some(nil))
+    #expect(turns.withLook(at: key) { turns.withLook(at: key) { true } } == .some(true))
+    #expect(await turns.withTurn(of: key) { turns.withLook(at: key) { true } } == .some(nil))
     // A writer that waits for readers goes ahead of new readers.
     let (reached, teller) = AsyncStream.makeStream(of: Void.self)
-    await turns.withLook(at: key) {
-      Task {
+    turns.withLook(at: key) {
+      Task(executorPreference: Wire.executor) {
         await turns.withTurn(of: key) {}
         teller.finish()
       }
-      while await turns.withLook(at: key, { true }) != nil { await Task.yield() }
+      while turns.withLook(at: key, { true }) != nil {}
     }
     for await _ in reached {}
-    #expect(await turns.withLook(at: key) { true } == true)
+    #expect(turns.withLook(at: key) { true } == true)
   }
 
   @Test func requestsAboutOneKeyTakeTurns() async throws {

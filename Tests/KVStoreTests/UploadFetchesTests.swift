@@ -54,7 +54,7 @@ import Testing
     let answer = await ask(.accept(second, large)) { wanted in
       let held = Held(ballot: first, descriptor: before, hasBytes: true)
       #expect(
-        await registers.readNow(key) { true } == .holds(Testimony(held: held, floor: store.votes.floor(of: 0x12))))
+        registers.readNow(key) { true } == .holds(Testimony(held: held, floor: store.votes.floor(of: 0x12))))
       #expect(await ask(.accept(third, small)) == .done)
       return await bring(2, wanted)
     }

@@ -5,13 +5,14 @@ extension Sequence where Element: Sendable {
     _ work: @escaping @Sendable (Element) async -> Outcome
   ) async -> [Outcome] {
     await withTaskGroup(of: (Int, Outcome).self) { group in
-      var outcomes: [Int: Outcome] = [:]
+      var outcomes: [Outcome?] = []
       for (index, element) in enumerated() {
         if index >= countMax, let (done, outcome) = await group.next() { outcomes[done] = outcome }
+        outcomes.append(nil)
         group.addTask(executorPreference: threads) { (index, await work(element)) }
       }
       for await (done, outcome) in group { outcomes[done] = outcome }
-      return outcomes.sorted { $0.key < $1.key }.map(\.value)
+      return outcomes.compactMap { $0 as Outcome? }
     }
   }
 }

@@ -154,7 +154,13 @@ package final class PeerReports: Sendable {
   }
 
   /// Whether the host of that name has reported in the last few seconds.
-  package func hasReportedLately(_ name: String) -> Bool { lately().contains { $0.name == name } }
+  package func hasReportedLately(_ name: String) -> Bool { hasReportedLately { $0.name == name } }
+
+  /// Whether such a report has come in the last few seconds.
+  func hasReportedLately(where matches: (Hello) -> Bool) -> Bool {
+    let now = Instant.now
+    return state.withLock { $0.heard.values.contains { now.since($0.at) < Self.freshness && matches($0.hello) } }
+  }
 
   /// Which of these disks no move waits for any more. Those that have said nothing yet are waited for from the start on.
   package func gone(of disks: [DiskID]) -> Set<DiskID> {

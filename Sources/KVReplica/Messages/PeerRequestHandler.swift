@@ -15,7 +15,7 @@ package struct PeerRequestHandler: Sendable {
 
   /// The answer to a message of the node of that mark. A host that was a node and is none any more is told the layout, and what
   /// it says of itself counts for nothing. `delete` deletes keys as clients do.
-  package func answer(
+  nonisolated(nonsending) package func answer(
     _ message: [UInt8], to mark: RelayMark, _ cluster: Cluster, delete: ([Key]) async throws(ExchangeError) -> Void
   ) async throws(ExchangeError) -> [UInt8] {
     let question: NodeQuestion
@@ -42,7 +42,7 @@ package struct PeerRequestHandler: Sendable {
   }
 
   /// The same for a question that can be read already: this node's own too.
-  package func take(_ question: NodeQuestion) async -> NodeAnswer? {
+  nonisolated(nonsending) package func take(_ question: NodeQuestion) async -> NodeAnswer? {
     switch question {
     case .hello(let hello):
       let cluster = layouts.current.value
@@ -65,6 +65,8 @@ package struct PeerRequestHandler: Sendable {
       return .noted
     case .register(let question):
       return await acceptors.takeFromOther(question)
+    case .registers(let questions):
+      return .reads(await acceptors.takeFromOther(questions))
     case .held(let question):
       return await held(question)
     case .write(let order):
@@ -106,7 +108,7 @@ package struct PeerRequestHandler: Sendable {
   }
 
   /// What is to be said of a group, to a peer that has the same layout and means this disk.
-  private func answer(
+  nonisolated(nonsending) private func answer(
     _ question: GroupQuestion, _ look: @Sendable () async throws(StoreError) -> NodeAnswer
   ) async -> NodeAnswer? {
     guard layouts.epoch(of: Int(question.group)) == question.epoch, layouts.mayVote,

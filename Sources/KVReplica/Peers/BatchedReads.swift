@@ -7,9 +7,10 @@ import Synchronization
 extension PeerClient {
   /// Asks another owner what it holds of a key.
   func read(
-    _ question: ReadQuestion, of member: Member, _ cluster: Cluster, _ listener: @escaping Batcher<ReadAnswer>.Listener
+    _ question: ReadQuestion, of member: Member, _ cluster: Cluster,
+    _ listener: @escaping Batcher<ReadQuestion, ReadAnswer>.Listener
   ) {
-    let send: Batcher<ReadAnswer>.Sender = { questions in
+    let send: Batcher<ReadQuestion, ReadAnswer>.Sender = { questions in
       guard case .reads(let answers)? = await self.ask(.reads(questions), of: member, cluster) else { return nil }
       return answers
     }

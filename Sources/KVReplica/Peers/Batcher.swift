@@ -3,18 +3,18 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// Batches of concurrent reads for one peer: a message costs more than many questions in it.
+/// Batches of concurrent questions for one peer: a message costs more than many questions in it.
 ///
-/// A read is sent at once while fewer than two messages are in flight; otherwise it joins the next batch. It never joins a message
+/// A question is sent at once while fewer than two messages are in flight; otherwise it joins the next batch. It never joins a message
 /// that has been sent, whose answer may predate an acknowledged write. A slow message stops counting, so that the file it waits for
-/// holds up no other reads.
-final class Batcher<Answer: Sendable>: Sendable {
+/// holds up no others.
+final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
   /// Called once, with nil if there is no answer.
   typealias Listener = @Sendable (Answer?) -> Void
   /// Sends a message and returns an answer for each question; nil if the peer gave none.
-  typealias Sender = @Sendable ([ReadQuestion]) async -> [Answer]?
+  typealias Sender = @Sendable ([Question]) async -> [Answer]?
 
-  /// The reads that may share a message. Each executor has its own: to wake another thread costs more than a batch saves.
+  /// The questions that may share a message. Each executor has its own: to wake another thread costs more than a batch saves.
   struct Route: Hashable {
     let member: Member
     private let executor: ObjectIdentifier
@@ -27,11 +27,11 @@ final class Batcher<Answer: Sendable>: Sendable {
   /// How many messages of a route may be in flight that are not slow yet, and how many in all.
   private static var promptMax: Int { 2 }
   private static var inFlightMax: Int { 16 }
-  /// How many reads of a route may wait. Further ones get no answer.
+  /// How many questions of a route may wait. Further ones get no answer.
   static var waitingMax: Int { 512 }
 
   private struct Batch {
-    let questions: [ReadQuestion]
+    let questions: [Question]
     /// Those of each question.
     let listeners: [[Listener]]
     let send: Sender
@@ -46,17 +46,19 @@ final class Batcher<Answer: Sendable>: Sendable {
 
   private struct Queue {
     /// In the order of their arrival, equal ones once.
-    private var waiting: [ReadQuestion] = []
-    private var listeners: [ReadQuestion: [Listener]] = [:]
+    private var waiting: [Question] = []
+    private var listeners: [Question: [Listener]] = [:]
     private var readerCount = 0
-    /// That of the latest read, which has the latest snapshot of the cluster.
+    /// That of the latest question, which has the latest snapshot of the cluster.
     private var send: Sender?
     /// When each task sent its message.
     var inFlight: [Int: Instant] = [:]
     private var lastTask = 0
+    /// The task that has yet to take its first batch, and so will find whatever comes until then.
+    var startingTask: Int?
 
     /// False if the queue is full.
-    mutating func add(_ question: ReadQuestion, _ send: @escaping Sender, _ listener: @escaping Listener) -> Bool {
+    mutating func add(_ question: Question, _ send: @escaping Sender, _ listener: @escaping Listener) -> Bool {
       guard readerCount < waitingMax else { return false }
       if listeners[question] == nil { waiting.append(question) }
       listeners[question, default: []].append(listener)
@@ -67,11 +69,13 @@ final class Batcher<Answer: Sendable>: Sendable {
 
     /// The number of a further task that sends messages; nil if there are enough.
     mutating func beginTask(_ now: Instant, patience: Duration) -> Int? {
-      guard inFlight.count < inFlightMax, inFlight.values.count(where: { now.since($0) < patience }) < promptMax else {
+      guard startingTask == nil, inFlight.count < inFlightMax,
+        inFlight.values.count(where: { now.since($0) < patience }) < promptMax
+      else {
         return nil
       }
       lastTask += 1
-      inFlight[lastTask] = now
+      (inFlight[lastTask], startingTask) = (now, lastTask)
       return lastTask
     }
 
@@ -96,8 +100,8 @@ final class Batcher<Answer: Sendable>: Sendable {
     (self.errands, self.readersMin, self.patience) = (errands, readersMin, patience)
   }
 
-  /// Adds a read to the route's next batch.
-  func ask(_ question: ReadQuestion, _ route: Route, by send: @escaping Sender, _ listener: @escaping Listener) {
+  /// Adds a question to the route's next batch.
+  func ask(_ question: Question, _ route: Route, by send: @escaping Sender, _ listener: @escaping Listener) {
     let (isQueued, task) = queues.withLock { queues -> (Bool, Int?) in
       guard queues[route, default: Queue()].add(question, send, listener) else { return (false, nil) }
       return (true, queues[route]?.beginTask(.now, patience: patience))
@@ -105,6 +109,8 @@ final class Batcher<Answer: Sendable>: Sendable {
     guard isQueued else { return listener(nil) }
     guard let task else { return }
     let isStarted = errands.take(about: route.member) {
+      // Requests that have arrived by now may add their questions.
+      await IOExecutor.yield()
       while let batch = self.next(route, for: task) {
         batch.deliver(batch.readerCount < self.readersMin ? nil : await batch.send(batch.questions))
       }
@@ -116,9 +122,11 @@ final class Batcher<Answer: Sendable>: Sendable {
   /// The batch that a task sends next; nil ends the task.
   private func next(_ route: Route, for task: Int) -> Batch? {
     queues.withLock { queues in
-      let batch = queues[route]?.take()
-      queues[route]?.inFlight[task] = batch == nil ? nil : .now
-      if queues[route]?.inFlight.isEmpty == true { queues[route] = nil }
+      guard var queue = queues.removeValue(forKey: route) else { return nil }
+      let batch = queue.take()
+      queue.inFlight[task] = batch == nil ? nil : .now
+      if queue.startingTask == task { queue.startingTask = nil }
+      if !queue.inFlight.isEmpty { queues[route] = queue }
       return batch
     }
   }

@@ -19,8 +19,9 @@ package final class PeerClient: Sendable {
   let dial: Dialer
   /// Runs batches, and requests that outlive their callers.
   let errands: Errands
-  let stateReads: Batcher<ReadAnswer>
-  let valueReads: Batcher<ValueAnswer>
+  let stateReads: Batcher<ReadQuestion, ReadAnswer>
+  let valueReads: Batcher<ReadQuestion, ValueAnswer>
+  let votes: VoteBatches
   package let forecast = SizeForecast()
 
   /// Connects to the first of the addresses that answers within a time, for a stream with that idle timeout.
@@ -38,6 +39,7 @@ package final class PeerClient: Sendable {
     self.names = names
     self.metrics = metrics
     self.errands = errands
+    votes = VoteBatches(errands)
     stateReads = Batcher(errands: errands)
     // For one client a relayed GET is as fast, and never asks in vain.
     valueReads = Batcher(errands: errands, readersMin: 2)

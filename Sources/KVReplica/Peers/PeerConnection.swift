@@ -37,7 +37,9 @@ package struct PeerConnection: ~Copyable, Sendable {
   }
 
   /// Sends a request's head and reads the answer's: for a value, 100 if the owner agrees to take it.
-  package mutating func ask(_ head: HTTPRequestHead, _ body: [UInt8] = []) async throws(PeerError) -> HTTPResponseHead {
+  nonisolated(nonsending) package mutating func ask(_ head: HTTPRequestHead, _ body: [UInt8] = [])
+    async throws(PeerError) -> HTTPResponseHead
+  {
     do throws(StreamError) { try await stream.send((signing?.signed(head) ?? head).encoded() + body) } catch {
       throw .stream(error)
     }
@@ -45,7 +47,7 @@ package struct PeerConnection: ~Copyable, Sendable {
   }
 
   /// Sends a body that the other node has asked for, and reads the text that it answers with.
-  package mutating func exchange(
+  nonisolated(nonsending) package mutating func exchange(
     _ body: [UInt8], _ head: HTTPRequestHead, bytesMax: Int
   ) async throws(PeerError) -> [UInt8] {
     do throws(StreamError) { try await stream.send(body) } catch { throw .stream(error) }
@@ -57,7 +59,7 @@ package struct PeerConnection: ~Copyable, Sendable {
 
   /// Reads a response's head, which must be there as soon as its first byte must: a node that sends it drop by drop is
   /// no better than one that is silent.
-  package mutating func receiveHead() async throws(PeerError) -> HTTPResponseHead {
+  nonisolated(nonsending) package mutating func receiveHead() async throws(PeerError) -> HTTPResponseHead {
     let answer: Result<HTTPResponseHead, HTTPSyntaxError>?
     do throws(StreamError) {
       answer = try await Messages().response(from: &stream, within: .whole(answerTimeout ?? stream.idleTimeout))
@@ -102,7 +104,7 @@ package struct PeerConnection: ~Copyable, Sendable {
   }
 
   /// Reads what follows a head; what is beyond so many bytes is left out, and the connection is not used again.
-  package mutating func receiveText(
+  nonisolated(nonsending) package mutating func receiveText(
     _ head: HTTPResponseHead, requestMethod: String, bytesMax: Int
   ) async throws(PeerError) -> [UInt8] {
     let framing: BodyFraming

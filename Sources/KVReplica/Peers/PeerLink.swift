@@ -23,7 +23,7 @@ package struct PeerLink: Sendable {
 
   /// A connection to the node, from the pool if there is one and the request may be repeated should it turn out to be
   /// dead. A node that has been silent is not waited for again.
-  package func connect(isRepeatable: Bool) async throws(ExchangeError) -> PeerConnection {
+  nonisolated(nonsending) package func connect(isRepeatable: Bool) async throws(ExchangeError) -> PeerConnection {
     if case .failFast(let reason) = peers.watch.verdict(peer) {
       throw failed(.suspect, Failure(.unavailable, "\(subject): \(peer) does not react: \(reason)"))
     }
@@ -39,7 +39,7 @@ package struct PeerLink: Sendable {
   ///
   /// A connection from the pool that turns out to be dead is replaced, once: no byte of a value has been sent
   /// then, and what may not be repeated is not sent over one.
-  package func ask(
+  nonisolated(nonsending) package func ask(
     _ head: HTTPRequestHead, _ connection: inout PeerConnection, body: [UInt8] = []
   ) async throws(ExchangeError) -> HTTPResponseHead {
     do throws(PeerError) {
@@ -83,13 +83,14 @@ package struct PeerLink: Sendable {
   }
 
   /// Asks for something that is text, at most so many bytes, and returns it.
-  package func text(_ head: HTTPRequestHead, _ body: [UInt8] = [], bytesMax: Int) async throws(ExchangeError) -> [UInt8]
+  nonisolated(nonsending) package func text(_ head: HTTPRequestHead, _ body: [UInt8] = [], bytesMax: Int)
+    async throws(ExchangeError) -> [UInt8]
   {
     try await text(head, body, bytesMax: bytesMax, over: try await connect(isRepeatable: true))
   }
 
   /// The same over a connection that is there already.
-  package func text(
+  nonisolated(nonsending) package func text(
     _ head: HTTPRequestHead, _ body: [UInt8], bytesMax: Int, over connection: consuming PeerConnection
   ) async throws(ExchangeError) -> [UInt8] {
     var connection = connection
@@ -138,7 +139,7 @@ package struct PeerLink: Sendable {
     return .refused(failure)
   }
 
-  private func watched(
+  nonisolated(nonsending) private func watched(
     _ connection: inout PeerConnection, _ head: HTTPRequestHead, _ body: [UInt8]
   ) async throws(PeerError) -> HTTPResponseHead {
     do throws(PeerError) {

@@ -8,7 +8,9 @@ import KVWire
 /// Messages: what only nodes ask each other.
 extension PeerClient {
   /// Asks what only nodes ask each other. Nil if there is no answer that says anything: such questions are asked again.
-  package func ask(_ question: NodeQuestion, of peer: Peer, _ cluster: Cluster) async -> NodeAnswer? {
+  nonisolated(nonsending) package func ask(_ question: NodeQuestion, of peer: Peer, _ cluster: Cluster) async
+    -> NodeAnswer?
+  {
     switch await reply(to: question, of: peer, cluster) {
     case .answer(let answer): answer
     case .notUnderstood, .silence: nil
@@ -16,7 +18,8 @@ extension PeerClient {
   }
 
   /// The same of the host that has a member's disk.
-  func ask(_ question: NodeQuestion, of member: Member, _ cluster: Cluster) async -> NodeAnswer? {
+  nonisolated(nonsending) func ask(_ question: NodeQuestion, of member: Member, _ cluster: Cluster) async -> NodeAnswer?
+  {
     guard let peer = cluster.topology.peer(of: member) else { return nil }
     return await ask(question, of: peer, cluster)
   }
@@ -36,7 +39,7 @@ extension PeerClient {
     return found
   }
 
-  func reply(to question: NodeQuestion, of peer: Peer, _ cluster: Cluster) async -> NodeReply {
+  nonisolated(nonsending) func reply(to question: NodeQuestion, of peer: Peer, _ cluster: Cluster) async -> NodeReply {
     let body = question.bytes
     let head = messageHead(body, to: peer, cluster)
     let link = PeerLink(peers: self, peer: peer, limits: cluster.limits, subject: "MESSAGE", isLook: true)
@@ -53,7 +56,7 @@ extension PeerClient {
       guard case .refused(let failure) = error else { return .silence }
       if let refusal = failure.accessRefusal { watch.answered(peer, refusal: refusal) }
       // A release that knows messages, but not this one, cannot read it.
-      if case .uploads = question, failure.kind == .badRequest { return .notUnderstood }
+      if question.hasFallback, failure.kind == .badRequest { return .notUnderstood }
       return failure.kind == .methodNotAllowed ? .notUnderstood : .silence
     }
     do throws(ByteReader.Malformed) { return .answer(try NodeAnswer(answer)) } catch {
@@ -64,7 +67,9 @@ extension PeerClient {
 
   /// Has another node decide about a write. It is asked first whether it hears: what has been said to a node that hangs may
   /// be done when it goes on.
-  package func order(_ order: WriteOrder, by version: UInt64, of peer: Peer, _ cluster: Cluster) async -> OrderReply {
+  nonisolated(nonsending) package func order(_ order: WriteOrder, by version: UInt64, of peer: Peer, _ cluster: Cluster)
+    async -> OrderReply
+  {
     let body = NodeQuestion.write(order).bytes
     let head = messageHead(body, to: peer, cluster, asksFirst: true)
     let link = PeerLink(peers: self, peer: peer, limits: cluster.limits, subject: "PUT \(order.key)", isLook: true)
@@ -89,7 +94,9 @@ extension PeerClient {
   }
 
   /// A connection to a node that waits for what was announced; nil if none does.
-  private func hearing(_ head: HTTPRequestHead, _ link: PeerLink, _ cluster: Cluster) async -> PeerConnection? {
+  nonisolated(nonsending) private func hearing(_ head: HTTPRequestHead, _ link: PeerLink, _ cluster: Cluster) async
+    -> PeerConnection?
+  {
     do throws(ExchangeError) {
       var connection = try await link.connect(isRepeatable: true)
       connection.answerTimeout = min(Self.hearingTimeout, cluster.limits.connectTimeout)
@@ -114,10 +121,19 @@ extension Failure {
 }
 
 extension NodeQuestion {
+  /// Whether the caller can do without it at a node of an earlier release.
+  fileprivate var hasFallback: Bool {
+    switch self {
+    case .uploads, .registers: true
+    default: false
+    }
+  }
+
   /// Whether the node that is asked may have to fetch a value, or go through many, before it answers.
   fileprivate var mayTakeLong: Bool {
     switch self {
     case .register(let question): question.request.descriptor != nil
+    case .registers(let questions): questions.contains { $0.request.descriptor != nil }
     case .held, .digests, .states, .delete: true
     default: false
     }

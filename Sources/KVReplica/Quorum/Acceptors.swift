@@ -17,6 +17,15 @@ package struct Acceptors: Sendable {
     case aside
     /// It cannot be reached, or gave no answer in time.
     case silence
+
+    /// What an answer means to a coordinator with the layout of that version.
+    init(_ answer: ReadAnswer?, at version: UInt64) {
+      switch answer {
+      case .register(let answer, let member)?: self = .answer(answer, member: member)
+      case .otherLayout(let other)?: self = other > version ? .staleLayout : .aside
+      case .busy?, nil: self = .silence
+      }
+    }
   }
 
   package let layouts: LayoutStore
@@ -27,28 +36,24 @@ package struct Acceptors: Sendable {
   package let missed: RepairQueue
 
   /// Asks one owner. `source` has the bytes that the request is about, if they do not come along.
-  package func ask(
+  nonisolated(nonsending) package func ask(
     _ request: RegisterRequest, _ key: Key, of member: Member, _ layout: Layout, source: Member?,
     content: SmallContent? = nil
   ) async -> Reply {
+    await ask(RegisterQuestion(request, key, layout, source: source, content: content), of: member)
+  }
+
+  nonisolated(nonsending) func ask(_ question: RegisterQuestion, of member: Member) async -> Reply {
     let cluster = layouts.current.value
-    let question = RegisterQuestion(
-      version: layout.version, epoch: layout.groups[key.slot.group].epoch, key: key, request: request, source: source,
-      content: content)
     let answer =
       member == cluster.topology.ownMember
       ? await take(question) : await peers.ask(.register(question), of: member, cluster)
-    switch answer {
-    case .register(let answer, let member): return .answer(answer, member: member)
-    case .otherLayout(let version): return version > layout.version ? .staleLayout : .aside
-    case .hello, .layout, .noted, .held, .written, .digests, .states, .reads, .values, .source, .uploads, nil:
-      return .silence
-    }
+    return Reply(ReadAnswer(answer), at: question.version)
   }
 
   /// The answer to another node. What that one says was missed here, and is not so easily made up for, this node sees to by
   /// itself: bytes may come for longer than a coordinator waits for an answer.
-  func takeFromOther(_ question: RegisterQuestion) async -> NodeAnswer {
+  nonisolated(nonsending) func takeFromOther(_ question: RegisterQuestion) async -> NodeAnswer {
     guard case .learn = question.request else { return await take(question) }
     let answer = await take(
       RegisterQuestion(
@@ -61,14 +66,36 @@ package struct Acceptors: Sendable {
   }
 
   /// This node's own answer. It answers only coordinators with the same layout.
-  package func take(_ question: RegisterQuestion) async -> NodeAnswer {
+  nonisolated(nonsending) package func take(_ question: RegisterQuestion) async -> NodeAnswer {
+    if let answer = voteAtOnce(question) { return answer }
+    return await voteOnDisk(question)
+  }
+
+  /// The same of several questions. Those that need the disk go to it together, so that the file system can share a sync.
+  nonisolated(nonsending) func takeFromOther(_ questions: [RegisterQuestion]) async -> [ReadAnswer] {
+    var answers = questions.map(voteAtOnce)
+    let left = questions.indices.filter { answers[$0] == nil }
+    if !left.isEmpty {
+      let votes = await left.concurrentMap(on: registers.threads) { await takeFromOther(questions[$0]) }
+      for (index, vote) in zip(left, votes) { answers[index] = vote }
+    }
+    return answers.map(ReadAnswer.init)
+  }
+
+  /// Nil if the answer takes the disk, or is a refusal.
+  func voteAtOnce(_ question: RegisterQuestion) -> NodeAnswer? {
+    guard question.request.descriptor == nil else { return nil }
+    let group = question.key.slot.group
+    let isCurrent = { layouts.epoch(of: group) == question.epoch }
+    guard let member = voter(about: question.key, isCurrent) else { return nil }
+    return registers.answerAtOnce(question.request, question.key, isCurrent: isCurrent).map { .register($0, member) }
+  }
+
+  nonisolated(nonsending) func voteOnDisk(_ question: RegisterQuestion) async -> NodeAnswer {
     let group = question.key.slot.group
     let isCurrent: @Sendable () -> Bool = { layouts.epoch(of: group) == question.epoch }
     let topology = layouts.current.value.topology
     guard let member = voter(about: question.key, isCurrent) else { return await refusal(of: question) }
-    if let answer = await registers.answerAtOnce(question.request, question.key, isCurrent: isCurrent) {
-      return .register(answer, member)
-    }
     let source = question.source == member ? nil : question.source
     let answer = await registers.answer(
       question.request, question.key, question.content, isCurrent: isCurrent, from: source
@@ -97,15 +124,14 @@ package struct Acceptors: Sendable {
   }
 
   /// What this node holds of a key, where telling it takes no disk.
-  package func answerAtOnce(_ question: ReadQuestion) async -> ReadAnswer? {
+  package func answerAtOnce(_ question: ReadQuestion) -> ReadAnswer? {
     guard let member = voter(about: question.key, { isCurrent(question) }) else { return otherLayout }
-    return await registers.readAtOnce(question.key) { isCurrent(question) }.map { .register($0, member) }
+    return registers.readAtOnce(question.key) { isCurrent(question) }.map { .register($0, member) }
   }
 
   /// What this node holds of several keys.
-  package func take(_ questions: [ReadQuestion]) async -> [ReadAnswer] {
-    var all: [ReadAnswer?] = []
-    for question in questions { all.append(await answerAtOnce(question)) }
+  nonisolated(nonsending) package func take(_ questions: [ReadQuestion]) async -> [ReadAnswer] {
+    var all = questions.map(answerAtOnce)
     let left = questions.enumerated().compactMap { place, question in
       all[place] == nil ? voter(about: question.key, { isCurrent(question) }).map { (place, question, $0) } : nil
     }
@@ -132,5 +158,14 @@ package struct Acceptors: Sendable {
       let member = layouts.current.value.topology.ownMember, layout.view(of: key.slot).hasVoter(member)
     else { return nil }
     return member
+  }
+}
+
+extension RegisterQuestion {
+  /// A request by that layout. Only one that stores something takes the content along.
+  init(_ request: RegisterRequest, _ key: Key, _ layout: Layout, source: Member?, content: SmallContent?) {
+    self.init(
+      version: layout.version, epoch: layout.groups[key.slot.group].epoch, key: key, request: request, source: source,
+      content: request.descriptor == nil ? nil : content)
   }
 }

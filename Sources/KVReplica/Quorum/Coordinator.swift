@@ -52,7 +52,7 @@ package final class Coordinator: Sendable {
   }
 
   /// Runs a round in the layout, when no other of this node's is about the key. `bytes` are those of what is written.
-  package func run(
+  nonisolated(nonsending) package func run(
     _ purpose: Round.Purpose, _ key: Key, _ layout: Layout, _ bytes: Bytes = .none, mayBeWritten: Bool = false
   ) async -> Result {
     await turns.withTurn(of: key) {
@@ -60,7 +60,7 @@ package final class Coordinator: Sendable {
     } ?? Result(outcome: mayBeWritten ? .unknown : .notWritten, mayBeWritten: mayBeWritten)
   }
 
-  private func runInTurn(
+  nonisolated(nonsending) private func runInTurn(
     _ purpose: Round.Purpose, _ key: Key, _ layout: Layout, _ bytes: Bytes, mayBeWritten: Bool
   ) async -> Result {
     // A disk that may have gone back must not use a ballot twice. The request that asks looks again.
@@ -84,7 +84,7 @@ package final class Coordinator: Sendable {
         effects += round.step(.begin(ballot))
       case .send(let request, let members):
         let isWrite = request.descriptor?.upload == purpose.write?.upload
-        await talk.send(request, to: members, isWrite ? bytes : Bytes(source: round.holder), isWrite: isWrite)
+        talk.send(request, to: members, isWrite ? bytes : Bytes(source: round.holder), isWrite: isWrite)
       // An owner that lacks bytes asks for them itself, and says that it cannot where that does not help.
       case .supply: continue
       case .finish(let outcome):
@@ -96,7 +96,7 @@ package final class Coordinator: Sendable {
     }
   }
 
-  private func ballot(above highest: Ballot, _ attempt: Int) async -> Ballot? {
+  nonisolated(nonsending) private func ballot(above highest: Ballot, _ attempt: Int) async -> Ballot? {
     if attempt > 1 {
       let most = Self.pauseMicroseconds << min(attempt, 8)
       _ = await IOExecutor.current.wait(until: .after(.microseconds(Int.random(in: most / 2...most))))

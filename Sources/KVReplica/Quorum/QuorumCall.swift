@@ -16,7 +16,7 @@ struct QuorumCall<Answer: Sendable> {
 
   typealias Listener = @Sendable (Answer) -> Void
   /// Asks one of them, and hands over the answer once.
-  typealias Question = nonisolated(nonsending) (Member, @escaping Listener) async -> Void
+  typealias Question = (Member, @escaping Listener) -> Void
 
   /// How long the owners that are asked first may take before the others are asked as well.
   private static var patience: Duration { .milliseconds(20) }
@@ -27,18 +27,18 @@ struct QuorumCall<Answer: Sendable> {
   private var others: (members: [Member], timeout: Duration, question: Question)?
 
   /// Asks members, and others later if that turns out to be needed.
-  nonisolated(nonsending) mutating func ask(
+  mutating func ask(
     _ members: [Member], then others: [Member] = [], within timeout: Duration, _ question: @escaping Question
-  ) async {
+  ) {
     self.others = others.isEmpty ? nil : (others, timeout, question)
-    for member in members { await question(member) { [answers] in answers.put($0) } }
+    for member in members { question(member) { [answers] in answers.put($0) } }
     deadline = .after(others.isEmpty ? timeout : Self.patience)
   }
 
   /// Asks the owners that have not been asked yet.
-  nonisolated(nonsending) mutating func askOthers() async {
+  mutating func askOthers() {
     guard let (members, timeout, question) = others.take() else { return }
-    await ask(members, within: timeout, question)
+    ask(members, within: timeout, question)
   }
 
   /// No other owner needs to be asked.
@@ -52,7 +52,7 @@ struct QuorumCall<Answer: Sendable> {
     while true {
       switch await answers.next(until: deadline) {
       case .message(let answer): return .answer(answer)
-      case .timedOut where others != nil: await askOthers()
+      case .timedOut where others != nil: askOthers()
       case .timedOut: return .timedOut
       case .cancelled: return .cancelled
       }
@@ -66,8 +66,18 @@ extension Coordinator {
     _ request: RegisterRequest, _ key: Key, of member: Member, _ layout: Layout, _ bytes: Bytes = .none,
     _ tell: @escaping @Sendable (Acceptors.Reply) -> Void
   ) {
-    let isTaken = errands.take(about: member) { [acceptors] in
-      tell(await acceptors.ask(request, key, of: member, layout, source: bytes.source, content: bytes.content))
+    let question = RegisterQuestion(request, key, layout, source: bytes.source, content: bytes.content)
+    let (cluster, version) = (acceptors.layouts.current.value, layout.version)
+    let isTaken: Bool
+    if member == cluster.topology.ownMember {
+      if let answer = acceptors.voteAtOnce(question) { return tell(.init(ReadAnswer(answer), at: version)) }
+      isTaken = errands.take(about: member) {
+        tell(.init(ReadAnswer(await self.acceptors.voteOnDisk(question)), at: version))
+      }
+    } else {
+      isTaken =
+        acceptors.peers.vote(question, of: member, cluster) { tell(.init($0, at: version)) }
+        || errands.take(about: member) { tell(await self.acceptors.ask(question, of: member)) }
     }
     if !isTaken { tell(.silence) }
   }
@@ -77,7 +87,7 @@ extension Coordinator {
     to request: RegisterRequest, _ key: Key, of members: [Member], _ layout: Layout
   ) async -> [Member: Acceptors.Reply] {
     var call = QuorumCall<(Member, Acceptors.Reply)>()
-    await call.ask(members, within: acceptors.layouts.current.value.limits.connectTimeout) { member, tell in
+    call.ask(members, within: acceptors.layouts.current.value.limits.connectTimeout) { member, tell in
       self.ask(request, key, of: member, layout) { tell((member, $0)) }
     }
     var replies = Dictionary(uniqueKeysWithValues: members.map { ($0, Acceptors.Reply.silence) })

@@ -15,9 +15,9 @@ extension Coordinator {
     // This node's own disk mostly answers without a wait, while the questions to others are on their way.
     let ownLast = asked.filter { $0 != own } + asked.filter { $0 == own }
     var call = QuorumCall<Reply>()
-    await call.ask(
+    call.ask(
       ownLast, then: others, within: cluster.limits.connectTimeout
-    ) { member, tell in await self.ask(key, member, layout, cluster) { tell(($0, member)) } }
+    ) { member, tell in self.ask(key, member, layout, cluster) { tell(($0, member)) } }
     var (replyCount, hasAside) = (0, false)
     while true {
       switch await call.next() {
@@ -36,7 +36,7 @@ extension Coordinator {
           return outcome
         }
         if case .answer = reply, replyCount < asked.count { continue }
-        await call.askOthers()
+        call.askOthers()
       case .timedOut, .cancelled: return reading.end()
       }
     }
@@ -48,27 +48,20 @@ extension Coordinator {
   private func ask(
     _ key: Key, _ member: Member, _ layout: Layout, _ cluster: Cluster,
     _ tell: @escaping @Sendable (Acceptors.Reply) -> Void
-  ) async {
+  ) {
     let question = ReadQuestion(epoch: layout.groups[key.slot.group].epoch, key: key)
     if member == cluster.topology.ownMember {
-      guard let answer = await acceptors.answerAtOnce(question) else {
+      guard let answer = acceptors.answerAtOnce(question) else {
         return ask(.read, key, of: member, layout, .none, tell)
       }
-      return tell(reply(answer, layout))
+      return tell(.init(answer, at: layout.version))
     }
     acceptors.peers.read(question, of: member, cluster) { [self] answer in
       if case .busy? = answer { return ask(.read, key, of: member, layout, .none, tell) }
-      tell(answer.map { reply($0, layout) } ?? .silence)
+      tell(.init(answer, at: layout.version))
     }
   }
 
-  private func reply(_ answer: ReadAnswer, _ layout: Layout) -> Acceptors.Reply {
-    switch answer {
-    case .register(let answer, let member): .answer(answer, member: member)
-    case .otherLayout(let version): version > layout.version ? .staleLayout : .aside
-    case .busy: .silence
-    }
-  }
 }
 
 extension View {

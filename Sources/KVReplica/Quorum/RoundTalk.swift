@@ -26,20 +26,20 @@ struct RoundTalk {
 
   /// Asks members, whose answers may come when the round is over. `isWrite` says whether that is about what is to be written,
   /// and not about what was there.
-  nonisolated(nonsending) mutating func send(
+  mutating func send(
     _ request: RegisterRequest, to members: [Member], _ bytes: Coordinator.Bytes, isWrite: Bool
-  ) async {
+  ) {
     guard case .prepare = request, !hasAsked else {
       call.spareOthers()
-      guard isWrite, case .accept = request else { return await ask(request, members, bytes) }
+      guard isWrite, case .accept = request else { return ask(request, members, bytes) }
       let order = AcceptOrder(members, by: layout.view(of: key.slot))
       acceptance = (request, bytes, order)
-      return await ask(request, order.first, bytes)
+      return ask(request, order.first, bytes)
     }
     hasAsked = true
     let own = coordinator.acceptors.layouts.current.value.topology.ownMember
     let (first, others) = layout.view(of: key.slot).firstAsked(by: own)
-    await ask(request, first, then: others, bytes)
+    ask(request, first, then: others, bytes)
   }
 
   /// What happened next; nil if the node stops.
@@ -48,10 +48,10 @@ struct RoundTalk {
     case .answer(let (event, isAside)):
       hasAside = hasAside || isAside
       if case .answer(.promised, _, _, _) = event { return event }
-      await call.askOthers()
+      call.askOthers()
       // An answer to an earlier ACCEPT may be late.
       if case .answer(let answer, to: let request, let asked, let member) = event, request == acceptance?.request {
-        await goOn(after: answer, asked: asked, member: member)
+        goOn(after: answer, asked: asked, member: member)
       }
       return event
     case .timedOut: return .timedOut
@@ -59,12 +59,11 @@ struct RoundTalk {
     }
   }
 
-  nonisolated(nonsending) private mutating func goOn(after answer: RegisterAnswer, asked: Member, member: Member) async
-  {
+  private mutating func goOn(after answer: RegisterAnswer, asked: Member, member: Member) {
     guard let (request, bytes, _) = acceptance else { return }
     switch acceptance?.order.take(answer, asked: asked, member: member) {
     case .wait?, nil: return
-    case .ask(let others)?: await ask(request, others, bytes)
+    case .ask(let others)?: ask(request, others, bytes)
     case .spare(let others)?:
       // A request that was not sent counts as refused.
       for other in others {
@@ -74,10 +73,10 @@ struct RoundTalk {
     }
   }
 
-  nonisolated(nonsending) private mutating func ask(
+  private mutating func ask(
     _ request: RegisterRequest, _ members: [Member], then others: [Member] = [], _ bytes: Coordinator.Bytes
-  ) async {
-    await call.ask(members, then: others, within: timeout(of: request)) { [coordinator, key, layout] member, tell in
+  ) {
+    call.ask(members, then: others, within: timeout(of: request)) { [coordinator, key, layout] member, tell in
       coordinator.ask(request, key, of: member, layout, bytes) { reply in
         if case .accept = request, !reply.isDone { coordinator.missed.note(key, at: member) }
         tell(Self.news(reply, request, member))

@@ -27,7 +27,9 @@ package struct Writes: Sendable {
 
   /// Has the owners decide about a write, again if the layout changes; never returns `.moved`. `prepare` is called before each
   /// attempt. It may take long, and the layout may change meanwhile.
-  package func decide(_ order: Order, preparing prepare: (Cluster) async -> Void) async -> WriteReport {
+  nonisolated(nonsending) package func decide(_ order: Order, preparing prepare: (Cluster) async -> Void) async
+    -> WriteReport
+  {
     var mayBeWritten = false
     let current = layouts.current
     let report = try? await current.retryingIfStale(current.value) { cluster throws(ExchangeError) -> WriteReport? in
@@ -42,7 +44,9 @@ package struct Writes: Sendable {
   }
 
   /// An owner that gives no answer may have written it all the same; one that could not has not, and nor will it.
-  private func decide(_ order: Order, _ layout: Layout, _ own: Member, _ mayBeWritten: Bool) async -> WriteReport {
+  nonisolated(nonsending) private func decide(_ order: Order, _ layout: Layout, _ own: Member, _ mayBeWritten: Bool)
+    async -> WriteReport
+  {
     var mayBeWritten = mayBeWritten
     var report = WriteReport.moved(mayBeWritten: mayBeWritten)
     for owner in layout.view(of: order.key.slot).voters where !layout.lost.contains(owner) {
@@ -58,7 +62,7 @@ package struct Writes: Sendable {
     return report
   }
 
-  private func ask(
+  nonisolated(nonsending) private func ask(
     _ owner: Member, _ order: Order, _ layout: Layout, _ own: Member, _ mayBeWritten: Bool
   ) async -> OrderReply {
     if owner == own {
@@ -76,11 +80,11 @@ package struct Writes: Sendable {
 
   /// Whether it is worth asking: one that hangs takes connections and answers nothing, and one with another disk has no vote.
   private func isHeard(_ owner: Member, _ layout: Layout) -> Bool {
-    layouts.heard.lately().contains { layout.member(of: $0.disk) == owner }
+    layouts.heard.hasReportedLately { layout.member(of: $0.disk) == owner }
   }
 
   /// Decides about a write that another owner has received. It must use the same layout.
-  package func take(_ order: WriteOrder) async -> NodeAnswer? {
+  nonisolated(nonsending) package func take(_ order: WriteOrder) async -> NodeAnswer? {
     let group = order.key.slot.group
     guard layouts.mayVote, let layout = layouts.known, layouts.epoch(of: group) == order.epoch,
       let own = layouts.current.value.topology.ownMember, layout.view(of: order.key.slot).hasVoter(own)
@@ -96,7 +100,7 @@ package struct Writes: Sendable {
   }
 
   /// Nothing is deleted where there is nothing.
-  private func run(
+  nonisolated(nonsending) private func run(
     _ order: Order, _ layout: Layout, _ bytes: Coordinator.Bytes, mayBeWritten: Bool
   ) async -> WriteReport {
     let isDeletion = order.descriptor.kind == .deletion

@@ -30,7 +30,7 @@ extension ReplicatedValues {
     }
   }
 
-  func get(
+  nonisolated(nonsending) func get(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     // A part never changes, so a copy here needs no vote.
@@ -85,7 +85,7 @@ extension ReplicatedValues {
   }
 
   /// What the owners agree on, and who may have it; a round settles it where they do not. Nil if there is nothing.
-  func chosen(
+  nonisolated(nonsending) func chosen(
     _ request: ValueRequest, _ cluster: Cluster
   ) async throws(ExchangeError) -> (held: Held, holders: [Member])? {
     var decision: Decision

@@ -30,7 +30,7 @@ struct ReplicatedValues: Sendable {
   let relay: Relay
 
   /// Carries a request out.
-  func serve(
+  nonisolated(nonsending) func serve(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     switch request.operation {
@@ -95,7 +95,7 @@ struct ReplicatedValues: Sendable {
   }
 
   /// Has another owner take the value where this node's disk takes none: its copy is made when it does. Nil if it does.
-  private func putElsewhere(
+  nonisolated(nonsending) private func putElsewhere(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer? {
     do throws(StoreError) {
@@ -116,7 +116,7 @@ struct ReplicatedValues: Sendable {
       .compactMap(cluster.topology.peer(of:))
   }
 
-  private func newUpload(_ request: ValueRequest) async throws(ExchangeError) -> UploadID {
+  nonisolated(nonsending) private func newUpload(_ request: ValueRequest) async throws(ExchangeError) -> UploadID {
     do throws(SystemError) {
       let stamp = try await own.store.stamp()
       return UploadID(member: stamp.member, counter: stamp.counter)
@@ -142,7 +142,9 @@ struct ReplicatedValues: Sendable {
   }
 
   /// Refuses a PUT whose condition fails already, before its bytes are sent.
-  private func checkEarly(_ request: ValueRequest, _ cluster: Cluster) async throws(ExchangeError) {
+  nonisolated(nonsending) private func checkEarly(_ request: ValueRequest, _ cluster: Cluster)
+    async throws(ExchangeError)
+  {
     guard !request.preconditions.isEmpty else { return }
     let held = try await chosen(request, cluster)?.held
     let present = held?.descriptor.kind == .value ? held?.descriptor : nil
@@ -167,7 +169,7 @@ struct ReplicatedValues: Sendable {
     return try await decidePut(request, received, content, isStaged: true, push, telling: body)
   }
 
-  private func decidePut(
+  nonisolated(nonsending) private func decidePut(
     _ request: ValueRequest, _ received: ReceivedValue, _ content: SmallContent?, isStaged: Bool,
     _ push: UploadFanout? = nil,
     telling body: borrowing RequestBody
@@ -197,7 +199,7 @@ struct ReplicatedValues: Sendable {
     return (Answer(response, receivedBytes: descriptor.valueBytes), isNeeded: written.isNew)
   }
 
-  private func delete(_ request: ValueRequest) async throws(ExchangeError) -> Answer {
+  nonisolated(nonsending) private func delete(_ request: ValueRequest) async throws(ExchangeError) -> Answer {
     let deletion = KVCluster.Descriptor(
       upload: try await newUpload(request), kind: .deletion, valueBytes: 0,
       committedAtNanoseconds: Instant.wallNanoseconds, checksum: ValueChecksum(high: 0, low: 0))
@@ -214,7 +216,7 @@ struct ReplicatedValues: Sendable {
   }
 
   /// Writes if the condition holds. A DELETE without a value changes nothing. `prepare` is called before each round.
-  private func write(
+  nonisolated(nonsending) private func write(
     _ descriptor: KVCluster.Descriptor, _ content: SmallContent?, _ request: ValueRequest,
     preparing prepare: (Cluster) async -> Void = { _ in }
   ) async throws(ExchangeError) -> Written {
