@@ -12,6 +12,7 @@ package struct ComposedPart: ~Copyable {
   private let reader: PlainReader
   private let checksum = Checksum()
   private var offset = 0
+  private var readAhead = ReadAhead()
   /// Up to where the new file has the blocks already.
   private var sharedTo = 0
 
@@ -32,6 +33,7 @@ package struct ComposedPart: ~Copyable {
     into value: inout StagedValue, of byteCount: Int, _ look: (RawSpan) -> Void
   ) throws(StoreError) -> Int {
     if offset == part.offsets.lowerBound { sharedTo = try value.share(source, part.offsets, of: byteCount) }
+    readAhead.advance(in: source.file, to: offset..<source.head.byteCount)
     let count: Int
     if part.offsets.contains(offset) {
       count = try value.take(from: source.file, by: reader, offset..<part.offsets.upperBound, sharedTo: sharedTo) {

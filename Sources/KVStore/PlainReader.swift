@@ -42,8 +42,9 @@ package struct PlainReader {
   /// The checksum of all bytes. Other tasks get their turns meanwhile.
   func checksum(of file: borrowing File, upTo end: Int = .max) async throws(StoreError) -> ValueChecksum {
     let checksum = Checksum()
-    var (offset, turn) = (0, TimeSlice())
+    var (offset, turn, readAhead) = (0, TimeSlice(), ReadAhead())
     while true {
+      readAhead.advance(in: file, to: offset..<end)
       let count = try read(file, offset..<end) { checksum.update($0) }
       if count == 0 { return checksum.value }
       offset += count

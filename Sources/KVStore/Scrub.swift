@@ -162,12 +162,13 @@ package struct Scrub: ~Copyable, Sendable {
     of file: borrowing File, by reader: PlainReader, _ pace: inout ScrubPace
   ) async throws(StoreError) -> ValueChecksum? {
     let checksum = Checksum()
-    var offset = 0
+    var (offset, readAhead) = (0, ReadAhead())
     // What the kernel still holds of the file may be better than what the disk has; and a scrub leaves its memory
     // to others.
     file.dropCached()
     defer { file.dropCached() }
     while true {
+      readAhead.advance(in: file, to: offset..<Int.max)
       let count = try reader.read(file, offset..<Int.max) { checksum.update($0) }
       if count == 0 { return checksum.value }
       offset += count

@@ -136,7 +136,7 @@ package struct File: ~Copyable, Sendable {
 
   /// Whether the page cache has all the bytes at the offsets (cachestat(2)). Nil if the kernel does not tell, as before
   /// Linux 6.5.
-  private func hasAllCached(_ offsets: Range<Int>) -> Bool? {
+  func hasAllCached(_ offsets: Range<Int>) -> Bool? {
     let pageBytes = Self.pageBytes
     let pageCount = (offsets.upperBound - 1) / pageBytes - offsets.lowerBound / pageBytes + 1
     let cachedCount = clinux_cached_pages(descriptor.number, off_t(offsets.lowerBound), off_t(offsets.count))

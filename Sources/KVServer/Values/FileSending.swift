@@ -46,7 +46,11 @@ extension LocalValues {
       }
     }
     // Each look for what is cached can begin a read of its own, so nothing looks again once something was not.
-    while !sending.isComplete { try await sending.sendNext(of: file, to: stream) }
+    var readAhead = ReadAhead()
+    while !sending.isComplete {
+      readAhead.advance(in: file, to: sending.offset..<offsets.upperBound)
+      try await sending.sendNext(of: file, to: stream)
+    }
     return sending.offset
   }
 }
