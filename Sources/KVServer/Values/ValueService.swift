@@ -17,6 +17,7 @@ final class ValueService: Sendable {
   let cached: CachedValues
   let listing: Listing
   let peerRequests: PeerRequestHandler
+  let relayedReads = RelayedReads()
   let verifiedBlocks = VerifiedBlocks()
   private let suspects: Suspects
 
@@ -149,6 +150,8 @@ final class ValueService: Sendable {
     case .peer(let owner, let others)
     where request.operation.isRead && cluster.configuration.hasCache && !request.options.isInternal:
       return try await cached.read(request, of: [owner] + others, cluster, &body)
+    case .peer(let owner, let others) where request.operation == .get && !others.isEmpty:
+      return try await relaySpreading(request, at: owner, or: others, cluster, &body)
     case .peer(let owner, let others):
       return try await relay.serve(request, at: owner, or: others, cluster, &body)
     case .refused(let failure): throw .refused(failure)

@@ -1,0 +1,46 @@
+import KVCore
+import KVReplica
+import Synchronization
+
+/// The GETs that this node is relaying, so that concurrent readers of one value are spread over its owners.
+///
+/// A lone reader always goes to the first owner, whose page cache then has the value.
+final class RelayedReads: Sendable {
+  /// For each key, how many reads go to each owner. Each has a connection, of which there are only so many.
+  private let reads = Mutex<[Key: [String: Int]]>([:])
+
+  /// Of the owners with the fewest reads of the key, the first. `end` must follow.
+  func begin(_ key: Key, at first: Peer, or others: [Peer]) -> Peer {
+    reads.withLock { reads in
+      let owner = others.reduce(first) { (reads[key]?[$1.name] ?? 0) < (reads[key]?[$0.name] ?? 0) ? $1 : $0 }
+      reads[key, default: [:]][owner.name, default: 0] += 1
+      return owner
+    }
+  }
+
+  func end(_ key: Key, at owner: Peer) {
+    reads.withLock { reads in
+      reads[key]?[owner.name]? -= 1
+      if reads[key]?.values.allSatisfy({ $0 == 0 }) == true { reads[key] = nil }
+    }
+  }
+}
+
+extension ValueService {
+  /// Relays a GET to the owner that is least busy with the value.
+  func relaySpreading(
+    _ request: ValueRequest, at first: Peer, or others: [Peer], _ cluster: Cluster, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer {
+    let (reads, key) = (relayedReads, request.key)
+    let owner = reads.begin(key, at: first, or: others.filter { !relay.peers.metrics.hasFailedToAnswer($0.name) })
+    var isStreaming = false
+    defer { if !isStreaming { reads.end(key, at: owner) } }
+    let rest = ([first] + others).filter { $0.name != owner.name }
+    let answer = try await relay.serve(request, at: owner, or: rest, cluster, &body)
+    if case .peer(let value) = answer.value {
+      isStreaming = true
+      value.whenOver { reads.end(key, at: owner) }
+    }
+    return answer
+  }
+}
