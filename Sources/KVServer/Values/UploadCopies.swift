@@ -17,12 +17,14 @@ final class UploadCopies: Sendable {
   private static let patienceMin = Duration.seconds(2)
   /// The same, as a part of the time that the others took.
   private static let patienceShare = 4
-  private static let pauseMax = Duration.milliseconds(20)
+  private static let pauseMax = Duration.milliseconds(100)
 
   private struct State {
     var answeredCount = 0
     var made: Set<Peer> = []
     var isGivenUp = false
+    /// Ends the wait for the next answer.
+    var news = Interrupter()
   }
 
   private let push: UploadFanout
@@ -57,15 +59,15 @@ final class UploadCopies: Sendable {
     state.withLock { state in
       state.answeredCount += 1
       if isMade { state.made.insert(peer) }
-    }
+      return exchange(&state.news, with: Interrupter())
+    }.interrupt()
   }
 
   /// Waits until so many have it that a round need not wait for a fetch, or all have answered. `tell` is called all the time.
   func wait(_ tell: () async throws(ExchangeError) -> Void) async throws(ExchangeError) {
-    var pause = Duration.milliseconds(1)
     var end: Instant?
     while true {
-      let (answeredCount, made) = state.withLock { ($0.answeredCount, $0.made) }
+      let (answeredCount, made, news) = state.withLock { ($0.answeredCount, $0.made, $0.news) }
       if answeredCount == push.owners.count { return }
       if isEnough(made) {
         let patience = max(Self.patienceMin, Instant.now.since(began) / Self.patienceShare)
@@ -73,8 +75,9 @@ final class UploadCopies: Sendable {
         end = deadline
         if Instant.now >= deadline { return }
       }
-      guard await IOExecutor.current.wait(until: .after(pause), interruptible: true) == .timedOut else { return }
-      pause = min(pause * 2, Self.pauseMax)
+      let wakeup = await IOExecutor.current.wait(until: .after(Self.pauseMax), interruptible: true, by: news)
+      // Without an answer, an interruption means that the node stops.
+      guard wakeup == .timedOut || state.withLock({ $0.answeredCount > answeredCount }) else { return }
       try await tell()
     }
   }
