@@ -48,6 +48,10 @@ extension LocalValues {
     let openedAtNanoseconds = Instant.wallNanoseconds
     guard let opened = store.openCached(request.key) else { return try await answerFromDisk(nil, to: request, claim) }
     guard let answer = try Self.answerAtOnce(to: request, opened, nil, claim) else {
+      if claim.admits(opened), request.options.range == nil, opened.head.byteCount > Self.cachedBytesMax {
+        // Nothing is read before it is sent.
+        return try self.answer(opened, to: request, claim)
+      }
       return try await answerFromDisk(opened, to: request, claim)
     }
     store.keepOpen(opened, of: request.key, openedAt: openedAtNanoseconds)
@@ -94,7 +98,7 @@ extension LocalValues {
     return try await stored(request) { () async throws(StoreError) in try await store.openDurable(request.key) }
   }
 
-  /// The answer with a value, as far as it is asked for. Inside `Store.using`.
+  /// The answer with a value, as far as it is asked for. Inside `Store.using`, if that may be few bytes.
   func answer(
     _ value: consuming StoredValue, to request: ValueRequest, _ claim: Claim = .own
   ) throws(ExchangeError) -> Answer {
