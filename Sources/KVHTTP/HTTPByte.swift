@@ -1,31 +1,33 @@
 /// The classes of bytes that HTTP's grammar is made of (RFC 9110 section 5.6, RFC 9112 section 2).
-package enum HTTPByte {
-  package static let tab: UInt8 = 0x09
-  package static let lineFeed: UInt8 = 0x0A
-  package static let carriageReturn: UInt8 = 0x0D
-  package static let space: UInt8 = 0x20
-  package static let hash = UInt8(ascii: "#")
-  package static let percent = UInt8(ascii: "%")
-  package static let comma = UInt8(ascii: ",")
-  package static let dot = UInt8(ascii: ".")
-  package static let slash = UInt8(ascii: "/")
-  package static let colon = UInt8(ascii: ":")
-  package static let semicolon = UInt8(ascii: ";")
-  package static let questionMark = UInt8(ascii: "?")
-  package static let asterisk = UInt8(ascii: "*")
+///
+/// What is not inlinable is a call in other targets, even a constant, and these are used for each byte.
+@usableFromInline package enum HTTPByte {
+  @inlinable package static var tab: UInt8 { 0x09 }
+  @inlinable package static var lineFeed: UInt8 { 0x0A }
+  @inlinable package static var carriageReturn: UInt8 { 0x0D }
+  @inlinable package static var space: UInt8 { 0x20 }
+  @inlinable package static var hash: UInt8 { UInt8(ascii: "#") }
+  @inlinable package static var percent: UInt8 { UInt8(ascii: "%") }
+  @inlinable package static var comma: UInt8 { UInt8(ascii: ",") }
+  @inlinable package static var dot: UInt8 { UInt8(ascii: ".") }
+  @inlinable package static var slash: UInt8 { UInt8(ascii: "/") }
+  @inlinable package static var colon: UInt8 { UInt8(ascii: ":") }
+  @inlinable package static var semicolon: UInt8 { UInt8(ascii: ";") }
+  @inlinable package static var questionMark: UInt8 { UInt8(ascii: "?") }
+  @inlinable package static var asterisk: UInt8 { UInt8(ascii: "*") }
 
   /// `tchar`: letters, digits and ``!#$%&'*+-.^_`|~``.
-  package static func isToken(_ byte: UInt8) -> Bool { isMember(byte, 0x03FF_6CFA_0000_0000, 0x57FF_FFFF_C7FF_FFFE) }
+  @inlinable package static func isToken(_ byte: UInt8) -> Bool { isMember(byte, 0x03FF_6CFA_0000_0000, 0x57FF_FFFF_C7FF_FFFE) }
 
   /// Looks a byte up in a set of ASCII, which has one bit for each of the first and second 64. Comparisons would be mispredicted
   /// at every other digit of a checksum.
-  private static func isMember(_ byte: UInt8, _ first: UInt64, _ second: UInt64) -> Bool {
+  @inlinable static func isMember(_ byte: UInt8, _ first: UInt64, _ second: UInt64) -> Bool {
     let members = first ^ ((first ^ second) &* UInt64(byte >> 6))
     return byte < 0x80 && members &>> UInt64(byte) & 1 == 1
   }
 
   /// `field-vchar`, SP or HTAB; any byte from 0x80 is `obs-text`.
-  package static func isFieldValue(_ byte: UInt8) -> Bool { byte >= 0x20 ? byte != 0x7F : byte == tab }
+  @inlinable package static func isFieldValue(_ byte: UInt8) -> Bool { byte >= 0x20 ? byte != 0x7F : byte == tab }
 
   /// Whether all bytes are visible ASCII, or spaces.
   package static func isPlain(_ bytes: Span<UInt8>) -> Bool {
@@ -49,20 +51,20 @@ package enum HTTPByte {
   }
 
   /// `unreserved` of RFC 3986 section 2.3: letters, digits and `-._~`.
-  package static func isUnreserved(_ byte: UInt8) -> Bool {
+  @inlinable package static func isUnreserved(_ byte: UInt8) -> Bool {
     isMember(byte, 0x03FF_6000_0000_0000, 0x47FF_FFFE_87FF_FFFE)
   }
 
-  package static func isBlank(_ byte: UInt8) -> Bool { byte == space || byte == tab }
+  @inlinable package static func isBlank(_ byte: UInt8) -> Bool { byte == space || byte == tab }
 
-  package static func isDigit(_ byte: UInt8) -> Bool { byte &- UInt8(ascii: "0") < 10 }
+  @inlinable package static func isDigit(_ byte: UInt8) -> Bool { byte &- UInt8(ascii: "0") < 10 }
 
   /// 0 to 15, or nil for a byte that is no hexadecimal digit.
-  package static func hexadecimalValue(_ byte: UInt8) -> UInt8? {
+  @inlinable package static func hexadecimalValue(_ byte: UInt8) -> UInt8? {
     isMember(byte, 0x03FF_0000_0000_0000, 0x0000_007E_0000_007E) ? (byte & 0x0F) + 9 * (byte >> 6) : nil
   }
 
-  package static func lowercased(_ byte: UInt8) -> UInt8 {
+  @inlinable package static func lowercased(_ byte: UInt8) -> UInt8 {
     byte &- UInt8(ascii: "A") < 26 ? byte | 0x20 : byte
   }
 
