@@ -248,10 +248,3 @@ package struct StagedValue: ~Copyable {
     }
   }
 }
-
-extension StoreError {
-  /// A call that failed while a value was being written.
-  init(writing error: SystemError) {
-    self = error.isDiskFull ? .full(detail: "no space: \(error)") : .failed(error)
-  }
-}

@@ -97,3 +97,10 @@ package struct WriteCondition: Sendable {
     guard preconditions.evaluate(state, for: operation) == .proceed else { throw .preconditionFailed }
   }
 }
+
+extension StoreError {
+  /// A call that failed while a value was being written.
+  init(writing error: SystemError) {
+    self = error.isDiskFull ? .full(detail: "no space: \(error)") : .failed(error)
+  }
+}

@@ -1,0 +1,89 @@
+import KVCore
+import KVLinux
+
+extension Fan {
+  /// A stream that takes part. It belongs to the fan until it is released.
+  package final class Sink {
+    private var stream: Stream?
+    private var outbox: Outbox
+    private var lag = Lag()
+    /// Whether it was left out.
+    package private(set) var isLeftOut = false
+
+    /// A connection that waits for the body.
+    package init(_ stream: consuming Stream, pipes: PipePool?) {
+      self.stream = consume stream
+      outbox = Outbox(pipes: pipes)
+    }
+
+    /// Gives the stream back.
+    package func release() -> Stream {
+      guard let stream = stream.take() else { preconditionFailure("a sink was released twice") }
+      return stream
+    }
+
+    /// Leaves it out if it has something to say before it has all: that can only be that it takes no more.
+    func heed() {
+      if !isLeftOut, stream?.hasArrived == true { leaveOut() }
+    }
+
+    /// What it holds is of no use any more, and the pipe may be of use to others.
+    private func leaveOut() {
+      isLeftOut = true
+      outbox = Outbox(pipes: nil)
+    }
+
+    /// Sends a piece as far as the kernel takes it.
+    func send(_ framing: [UInt8], _ bytes: RawSpan) {
+      guard !isLeftOut, let taken = stream.take() else { return }
+      do throws(StreamError) { try outbox.send(framing, bytes, on: taken) } catch { leaveOut() }
+      stream = consume taken
+    }
+
+    /// Sends what a pipe holds as well, as far as the kernel takes it; false if it has to be copied.
+    func send(_ framing: [UInt8], sharing pipe: borrowing Pipe) -> Bool {
+      guard !isLeftOut, let taken = stream.take() else { return true }
+      let isShared = taken.drainsPipes && outbox.share(pipe, framing: framing)
+      if isShared {
+        do throws(StreamError) { try outbox.flush(on: taken) } catch { leaveOut() }
+      }
+      stream = consume taken
+      return isShared
+    }
+
+    /// Whether it has yet to take what it was sent.
+    var isBehind: Bool { !isLeftOut && !outbox.isEmpty }
+
+    /// Sends what is left, waiting as often as needed. Where it can be left out, only as long as its patience lasts.
+    func flush(_ patience: Patience?) async {
+      guard isBehind, let taken = stream.take() else { return }
+      do throws(StreamError) {
+        try outbox.flush(on: taken)
+        while !outbox.isEmpty {
+          let began = Instant.now
+          try await taken.wait(.writable, until: patience.map { began.advanced(by: $0.lagMax) }, urgency: .bulk)
+          try outbox.flush(on: taken)
+          guard let patience else { continue }
+          let now = Instant.now
+          if patience.isAlone { lag.waited(now.since(began)) }
+          let elapsed = now.since(patience.began)
+          if lag.isTooMuch(of: patience.byteCount, in: elapsed, lagMax: patience.lagMax) { throw .timedOut }
+        }
+      } catch {
+        leaveOut()
+      }
+      stream = consume taken
+    }
+  }
+
+  /// How long one sink may hold up the others.
+  struct Patience {
+    /// For how long without taking anything, or in all.
+    let lagMax: Duration
+    /// Whether it is the only one that the others wait for.
+    let isAlone: Bool
+    /// Since when, and how many bytes have been moved since.
+    let began: Instant
+    let byteCount: Int
+  }
+}
