@@ -13,7 +13,8 @@ final class DigestQueue: Sendable {
   /// from the queue, or by the writer after the last piece.
   final class Job: @unchecked Sendable {
     let digest: BodyDigest
-    fileprivate let source: SharedFile
+    /// Belongs to the worker, as the digest does. Nil once the job is dropped.
+    fileprivate var source: SharedFile?
     /// The bytes that are written, and not yet hashed.
     fileprivate var pending = 0..<0
     fileprivate var isComplete = false
@@ -35,6 +36,8 @@ final class DigestQueue: Sendable {
 
   private struct State {
     var ready: [Job] = []
+    /// How many jobs are ready, or with a worker.
+    var activeCount = 0
     var workerCount = 0
   }
 
@@ -64,12 +67,10 @@ final class DigestQueue: Sendable {
       (job.pending, job.isComplete) = (job.pending.lowerBound..<byteCount, isComplete)
       if job.hasWork, !job.isActive {
         job.isActive = true
+        state.activeCount += 1
         state.ready.append(job)
       }
-      if !state.ready.isEmpty, state.workerCount < workersMax {
-        state.workerCount += 1
-        Task(executorPreference: threads) { self.work() }
-      }
+      addWorker(&state)
       return job.holdsWriter(leadBytes: Self.leadBytesMax)
     }
   }
@@ -94,13 +95,28 @@ final class DigestQueue: Sendable {
   /// Has a job dropped after its next piece.
   func cancel(_ job: Job) { state.withLock { _ in job.isCancelled = true } }
 
+  private func addWorker(_ state: inout State) {
+    guard !state.ready.isEmpty, state.workerCount < workersMax else { return }
+    state.workerCount += 1
+    Task(executorPreference: threads) { self.work() }
+  }
+
+  private func rest(_ job: Job, _ state: inout State) {
+    job.isActive = false
+    state.activeCount -= 1
+    guard job.isCancelled else { return }
+    // The last to close a removed file waits until its space is free, and other jobs must not wait for that.
+    let source = Handoff(job.source.take())
+    Task(executorPreference: threads) { _ = source.take() }
+  }
+
   private func work() {
     var pieces = next(after: [])
     while let byteCount = pieces.first?.offsets.count {
       ThreadBuffer.withBytes { buffer in
         for lane in pieces.indices {
           do throws(SystemError) {
-            try pieces[lane].job.source.file.read(pieces[lane].offsets, into: &buffer, from: lane * byteCount)
+            try pieces[lane].job.source?.file.read(pieces[lane].offsets, into: &buffer, from: lane * byteCount)
           } catch {
             pieces[lane].failure = error
           }
@@ -119,13 +135,14 @@ final class DigestQueue: Sendable {
       for piece in done {
         let job = piece.job
         (job.pending, job.failure) = (piece.offsets.upperBound..<job.pending.upperBound, piece.failure)
-        if job.hasWork { state.ready.append(job) } else { job.isActive = false }
+        if job.hasWork { state.ready.append(job) } else { rest(job, &state) }
         if !job.holdsWriter(leadBytes: Self.leadBytesMax / 2), let writer = job.writer.take() { writers.append(writer) }
       }
-      let first = state.ready.prefix(laneCount).map { Piece(job: $0, offsets: $0.pending.prefix(Self.pieceBytes)) }
+      let share = min(laneCount, (state.activeCount + workersMax - 1) / workersMax)
+      let first = state.ready.prefix(share).map { Piece(job: $0, offsets: $0.pending.prefix(Self.pieceBytes)) }
       let pieces = Array(first.prefix { $0.offsets.count == first[0].offsets.count })
       state.ready.removeFirst(pieces.count)
-      if pieces.isEmpty { state.workerCount -= 1 }
+      if pieces.isEmpty { state.workerCount -= 1 } else { addWorker(&state) }
       return pieces
     }
   }
