@@ -92,16 +92,23 @@ extension S3Gateway {
     return .written(HTTPResponseHead(status: 200, fields: ["x-amz-bucket-region": region]), [])
   }
 
+  /// Answers once no host has a lease of the bucket any more, also if another request has deleted it, or may have.
   func deleteBucket(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
+    let outcome = await Result(of: { () async throws(ExchangeError) in try await removeBucket(exchange) })
+    _ = await IOExecutor.current.wait(until: .after(BucketLeases.deletionDelay))
+    return try outcome.get()
+  }
+
+  private func removeBucket(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
     try await bucket(exchange)
     var request = ListRequest(prefix: Array("\(exchange.bucket)/".utf8))
     request.limit = 1
     guard try await page(request, exchange.cluster).entries.isEmpty else {
       throw ExchangeError(S3Error(.bucketNotEmpty))
     }
-    let existed = try await values.delete(try Self.key(S3Name.bucket(exchange.bucket)))
-    _ = await IOExecutor.current.wait(until: .after(BucketLeases.deletionDelay))
-    guard existed else { throw ExchangeError(S3Error(.noSuchBucket)) }
+    guard try await values.delete(try Self.key(S3Name.bucket(exchange.bucket))) else {
+      throw ExchangeError(S3Error(.noSuchBucket))
+    }
     return .written(HTTPResponseHead(status: 204), [])
   }
 
