@@ -14,9 +14,6 @@ package final class Registers: Sendable {
 
   package init(_ store: Store) { (self.store, fetches) = (store, UploadFetches(store)) }
 
-  /// Where a task best begins whose request needs the disk.
-  package var threads: IOExecutor { store.threads?.disk ?? .current }
-
   /// Answers a request about a key, one at a time. `fetch` brings the bytes of an upload from `source` into the staging area;
   /// other requests about the key are answered meanwhile. Nil if the request was made by another layout than the one that
   /// this node uses: `isCurrent` tells, also at the moment at which something is stored. `content` has the bytes that the

@@ -76,8 +76,11 @@ import Testing
     #expect(told == ["hung1", "hung1"])
   }
 
-  @Test func messagesThatHangHoldUpNoOther() async throws {
-    let told = try await withMessages(errands, Batcher<ReadQuestion, ReadAnswer>(errands: errands, patience: .zero)) {
+  @Test(arguments: [Duration.zero, .milliseconds(200)]) func messagesThatHangHoldUpNoOther(patience: Duration)
+    async throws
+  {
+    let told = try await withMessages(errands, Batcher<ReadQuestion, ReadAnswer>(errands: errands, patience: patience))
+    {
       sent, ask in
       var sent = sent.makeAsyncIterator()
       for name in ["hung1", "hung2", "hung3", "key"] {

@@ -55,6 +55,23 @@ package final class Errands: Sendable {
     return false
   }
 
+  /// Finds the missing answers, each by an errand that gets its index. Those that take longer stay missing, and their errands go on.
+  nonisolated(nonsending) func complete<Answer: Sendable>(
+    _ answers: [Answer?], about member: Member?, within patience: Duration,
+    by find: @escaping @Sendable (Int) async -> Answer?
+  ) async -> [Answer?] {
+    let (found, deadline) = (Mailbox<(Int, Answer?)>(), Instant.after(patience))
+    var (answers, awaitedCount) = (answers, 0)
+    for index in answers.indices where answers[index] == nil {
+      if take(about: member, { found.put((index, await find(index))) }) { awaitedCount += 1 }
+    }
+    for _ in 0..<awaitedCount {
+      guard case .message(let (index, answer)) = await found.next(until: deadline) else { break }
+      answers[index] = answer
+    }
+    return answers
+  }
+
   private func end(about member: Member?) {
     counts.withLock { counts in
       let left = counts[member, default: 1] - 1

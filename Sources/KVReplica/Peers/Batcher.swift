@@ -57,6 +57,9 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
     /// The task that has yet to take its first batch, and so will find whatever comes until then.
     var startingTask: Int?
 
+    /// Whether questions wait for a message in flight.
+    var isHeldUp: Bool { !waiting.isEmpty && startingTask == nil }
+
     /// False if the queue is full.
     mutating func add(_ question: Question, _ send: @escaping Sender, _ listener: @escaping Listener) -> Bool {
       guard readerCount < waitingMax else { return false }
@@ -94,6 +97,7 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
   private let readersMin: Int
   private let patience: Duration
   private let queues = Mutex<[Route: Queue]>([:])
+  private let watched = Mutex<Set<Route>>([])
 
   /// A batch with fewer readers than `readersMin` is not sent, and a message is slow after `patience`.
   init(errands: Errands, readersMin: Int = 1, patience: Duration = .milliseconds(20)) {
@@ -102,12 +106,31 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
 
   /// Adds a question to the route's next batch.
   func ask(_ question: Question, _ route: Route, by send: @escaping Sender, _ listener: @escaping Listener) {
-    let (isQueued, task) = queues.withLock { queues -> (Bool, Int?) in
-      guard queues[route, default: Queue()].add(question, send, listener) else { return (false, nil) }
-      return (true, queues[route]?.beginTask(.now, patience: patience))
+    let (isQueued, task, isHeldUp) = queues.withLock { queues -> (Bool, Int?, Bool) in
+      guard queues[route, default: Queue()].add(question, send, listener) else { return (false, nil, false) }
+      return (true, queues[route]?.beginTask(.now, patience: patience), queues[route]?.isHeldUp == true)
     }
     guard isQueued else { return listener(nil) }
-    guard let task else { return }
+    if let task { start(task, route) } else if isHeldUp { watch(route) }
+  }
+
+  /// Sends what still waits once the messages before it have become slow. No further question may come to do that.
+  private func watch(_ route: Route) {
+    guard watched.withLock({ $0.insert(route).inserted }) else { return }
+    let isStarted = errands.take(about: route.member) { [self] in
+      let wakeup = await IOExecutor.current.wait(until: .after(patience))
+      _ = watched.withLock { $0.remove(route) }
+      guard wakeup == .timedOut, queues.withLock({ $0[route]?.isHeldUp }) == true else { return }
+      if let task = queues.withLock({ $0[route]?.beginTask(.now, patience: patience) }) {
+        start(task, route)
+      } else {
+        watch(route)
+      }
+    }
+    if !isStarted { _ = watched.withLock { $0.remove(route) } }
+  }
+
+  private func start(_ task: Int, _ route: Route) {
     let isStarted = errands.take(about: route.member) {
       // Requests that have arrived by now may add their questions.
       await IOExecutor.yield()

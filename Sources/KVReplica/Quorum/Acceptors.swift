@@ -40,10 +40,7 @@ package struct Acceptors: Sendable {
     _ request: RegisterRequest, _ key: Key, of member: Member, _ layout: Layout, source: Member?,
     content: SmallContent? = nil
   ) async -> Reply {
-    await ask(RegisterQuestion(request, key, layout, source: source, content: content), of: member)
-  }
-
-  nonisolated(nonsending) func ask(_ question: RegisterQuestion, of member: Member) async -> Reply {
+    let question = RegisterQuestion(request, key, layout, source: source, content: content)
     let cluster = layouts.current.value
     let answer =
       member == cluster.topology.ownMember
@@ -73,14 +70,16 @@ package struct Acceptors: Sendable {
 
   /// The same of several questions. Those that need the disk go to it together, so that the file system can share a sync.
   nonisolated(nonsending) func takeFromOther(_ questions: [RegisterQuestion]) async -> [ReadAnswer] {
-    var answers = questions.map(voteAtOnce)
-    let left = questions.indices.filter { answers[$0] == nil }
-    if !left.isEmpty {
-      let votes = await left.concurrentMap(on: registers.threads) { await takeFromOther(questions[$0]) }
-      for (index, vote) in zip(left, votes) { answers[index] = vote }
-    }
-    return answers.map(ReadAnswer.init)
+    let isStoring = questions.contains { $0.request.descriptor != nil }
+    return await peers.errands.complete(
+      questions.map { ReadAnswer(voteAtOnce($0)) }, about: layouts.current.value.topology.ownMember,
+      within: isStoring ? Self.acceptancePatience : Self.promisePatience
+    ) { ReadAnswer(await takeFromOther(questions[$0])) }.map { $0 ?? .busy }
   }
+
+  /// How long a slow key may hold up the other votes of its batch. It is then asked about alone.
+  private static let promisePatience = Duration.milliseconds(50)
+  private static let acceptancePatience = Duration.milliseconds(500)
 
   /// Nil if the answer takes the disk, or is a refusal.
   func voteAtOnce(_ question: RegisterQuestion) -> NodeAnswer? {

@@ -68,17 +68,12 @@ extension Coordinator {
   ) {
     let question = RegisterQuestion(request, key, layout, source: bytes.source, content: bytes.content)
     let (cluster, version) = (acceptors.layouts.current.value, layout.version)
-    let isTaken: Bool
-    if member == cluster.topology.ownMember {
-      if let answer = acceptors.voteAtOnce(question) { return tell(.init(ReadAnswer(answer), at: version)) }
-      isTaken = errands.take(about: member) {
-        tell(.init(ReadAnswer(await self.acceptors.voteOnDisk(question)), at: version))
-      }
-    } else {
-      isTaken =
-        acceptors.peers.vote(question, of: member, cluster) { tell(.init($0, at: version)) }
-        || errands.take(about: member) { tell(await self.acceptors.ask(question, of: member)) }
+    let listener: VoteBatches.Votes.Listener = { tell(.init($0, at: version)) }
+    guard member == cluster.topology.ownMember else {
+      return acceptors.peers.vote(question, of: member, cluster, listener)
     }
+    if let answer = acceptors.voteAtOnce(question) { return listener(ReadAnswer(answer)) }
+    let isTaken = errands.take(about: member) { listener(ReadAnswer(await self.acceptors.voteOnDisk(question))) }
     if !isTaken { tell(.silence) }
   }
 

@@ -1,0 +1,21 @@
+import KVLinux
+import Testing
+import TestSupport
+
+@testable import KVReplica
+
+@Suite struct ErrandsTests {
+  @Test func anAnswerThatHangsHoldsUpNoOther() async {
+    let errands = Errands(on: [Wire.executor])
+    let work = Task { await errands.run() }
+    defer { work.cancel() }
+    await withTaskExecutorPreference(Wire.executor) {
+      #expect(await errands.complete([nil, 7, nil], about: nil, within: .seconds(3600)) { $0 } == [0, 7, 2])
+      let answers = await errands.complete([nil, 7], about: nil, within: .milliseconds(1)) { index in
+        _ = await IOExecutor.current.wait(until: nil)
+        return index
+      }
+      #expect(answers == [nil, 7])
+    }
+  }
+}
