@@ -199,6 +199,8 @@ trusts() { ! grep -F "node$2 (" "$CLUSTER/node$1.log" | grep ' react' | tail -n 
     assert_equal 503 "$(status 1 $method)"
     assert_matches 'are available \(no answer from node2, node3\); nothing was done$' "$(cat answer)"
   done
+  assert_equal 503 "$(status 4 GET)"
+  assert_matches 'no answer from node2, node3' "$(cat answer)"
   start_node 2
   for node in 1 2 4; do fetch "$node" old; done
 }

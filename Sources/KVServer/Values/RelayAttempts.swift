@@ -29,6 +29,8 @@ struct RelayAttempts {
   /// The first owner that left a read unanswered within `stallMax`. It may only be slow.
   private var passedOver: Peer?
   private var isSecondChance = false
+  /// The owners that have not answered.
+  private var silent: Set<String> = []
 
   init(_ request: ValueRequest, at first: Peer, or others: [Peer], _ limits: Limits) {
     (self.request, owner, self.others, connectTimeout) = (request, first, others, limits.connectTimeout)
@@ -46,12 +48,17 @@ struct RelayAttempts {
     // A node that is not the owner says so before anything is done.
     let isUndone = progress <= .answered || (failure.kind == .misdirected && request.operation == .delete)
     guard isUndone, mayOthersDo(failure.kind) else { throw telling(failure, progress) }
+    if progress < .answered { silent.insert(owner.name) }
     if !others.isEmpty {
       if progress == .asked, request.operation != .put, passedOver == nil { passedOver = owner }
       owner = others.removeFirst()
     } else if progress < .answered, let slow = passedOver.take() {
       // A last owner that does answer has waited for the slow ones itself.
       (owner, isSecondChance) = (slow, true)
+    } else if progress < .answered, silent.count > 1 {
+      let names = silent.sorted().joined(separator: ", ")
+      throw telling(
+        Failure(failure.kind, "\(failure.message) (no answer from \(names))", outcome: failure.outcome), progress)
     } else {
       throw telling(failure, progress)
     }
