@@ -24,7 +24,7 @@ let package = Package(
     .target(name: "KVCore", dependencies: ["KVHTTP"], swiftSettings: strict),
     .target(name: "KVDialect", dependencies: ["KVCore", "KVHTTP"], swiftSettings: strict),
     .target(name: "KVS3", dependencies: ["KVCore", "KVHTTP"], swiftSettings: strict),
-    .target(name: "KVStore", dependencies: ["KVCore"], swiftSettings: strict),
+    .target(name: "KVStore", dependencies: ["KVCore", "KVHTTP"], swiftSettings: strict),
     .systemLibrary(name: "CExpat"),
     .target(name: "KVLinux", dependencies: ["KVCore", "CExpat"], swiftSettings: strict),
     .target(name: "FuzzSupport", dependencies: ["KVDialect", "KVCore", "KVHTTP"], swiftSettings: strict),

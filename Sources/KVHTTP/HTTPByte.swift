@@ -17,7 +17,9 @@
   @inlinable package static var asterisk: UInt8 { UInt8(ascii: "*") }
 
   /// `tchar`: letters, digits and ``!#$%&'*+-.^_`|~``.
-  @inlinable package static func isToken(_ byte: UInt8) -> Bool { isMember(byte, 0x03FF_6CFA_0000_0000, 0x57FF_FFFF_C7FF_FFFE) }
+  @inlinable package static func isToken(_ byte: UInt8) -> Bool {
+    isMember(byte, 0x03FF_6CFA_0000_0000, 0x57FF_FFFF_C7FF_FFFE)
+  }
 
   /// Looks a byte up in a set of ASCII, which has one bit for each of the first and second 64. Comparisons would be mispredicted
   /// at every other digit of a checksum.
