@@ -10,7 +10,9 @@ import TestSupport
     let work = Task { await errands.run() }
     defer { work.cancel() }
     await withTaskExecutorPreference(Wire.executor) {
-      #expect(await errands.complete([nil, 7, nil], about: nil, within: .seconds(3600)) { $0 } == [0, 7, 2])
+      // Not inside `#expect`: Swift 6.3 would give this closure and the next one the same symbol, and call this one for both.
+      let prompt = await errands.complete([nil, 7, nil], about: nil, within: .seconds(3600)) { $0 }
+      #expect(prompt == [0, 7, 2])
       let answers = await errands.complete([nil, 7], about: nil, within: .milliseconds(1)) { index in
         _ = await IOExecutor.current.wait(until: nil)
         return index
