@@ -547,22 +547,37 @@ is_stored() { [[ $(curl --silent "$(url 2 "$1")") == "$2" ]]; }
   assert_equal 204 "$(http --http1.0 -T one "$(url 1 "$other")")"
 }
 
+# abort_upload KEY CURL-ARGUMENT...: kills curl once the owner has a part of a value, and waits until the owner has dropped it.
+# --max-time would not do: curl may take it for the end of its input, and send the last chunk.
+abort_upload() {
+  local owner curl status=0
+  owner=$(owner_of "$1")
+  mkfifo input
+  curl --silent --upload-file - "$(url 1 "$1")" "${@:2}" <input 3>&- &
+  curl=$!
+  {
+    head -c 3000000 /dev/urandom
+    eventually 30 has_staged "$owner" 2000000
+    kill -KILL "$curl"
+    wait "$curl" || status=$?
+  } >input
+  rm input
+  assert_equal 137 "$status"
+  eventually 10 staging_is_empty "$owner"
+}
+
 @test "an aborted upload commits nothing" {
-  local key framing status
+  local key name
   random_file old 1000
-  random_file value 30000000
   for key in "$own" "$other"; do
     store "$key-replaced" old
-    for framing in value -; do
-      for name in "$key" "$key-replaced"; do
-        status=0
-        curl --silent --max-time 1 --limit-rate 2M -T "$framing" "$(url 1 "$name")" <value || status=$?
-        assert_equal 28 "$status"
-      done
-      assert_equal 404 "$(http "$(url 4 "$key")")"
-      assert_equal 200 "$(http "$(url 4 "$key-replaced")")"
-      cmp old body
+    for name in "$key" "$key-replaced"; do
+      abort_upload "$name" --header 'Transfer-Encoding:' --header 'Content-Length: 6000000'
+      abort_upload "$name" --header 'Transfer-Encoding: chunked'
     done
+    assert_equal 404 "$(http "$(url 4 "$key")")"
+    assert_equal 200 "$(http "$(url 4 "$key-replaced")")"
+    cmp old body
   done
   eventually 10 staging_is_empty 1
   eventually 10 staging_is_empty 4
