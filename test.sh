@@ -196,7 +196,7 @@ run_suites() {
 fetch_clients() {
   local client jq
   Tests/EndToEnd/helpers/fetch-axe >"$results/axe.log" 2>&1 || true
-  for client in mc s5cmd awscrt polars tus-js-client; do
+  for client in mc s5cmd awscrt polars tus-js-client ${S3TESTS:+s3-tests}; do
     Tests/EndToEnd/helpers/fetch-client "$client" >"$results/$client.log" 2>&1 || true
   done
   if jq=$(Tests/EndToEnd/helpers/fetch-client jq 2>"$results/jq.log"); then PATH=${jq%/*}:$PATH; fi

@@ -23,16 +23,6 @@ setup() {
 
 teardown() { kill_cluster; }
 
-# prepare_python: what the tests are written for, in a place of its own that is kept for the next time.
-prepare_python() {
-  local place=${XDG_CACHE_HOME:-$HOME/.cache}/kvnode-tests/s3-tests
-  python=$place/bin/python
-  if [[ -e $place/complete ]]; then return 0; fi
-  /usr/bin/python3 -m venv "$place"
-  "$python" -m pip install --quiet --requirement "$S3TESTS/requirements.txt" pytest-timeout
-  touch "$place/complete"
-}
-
 # describe_cluster: what the tests are to know of the nodes, and of four people.
 describe_cluster() {
   printf '[DEFAULT]\nhost = %s\nport = %s\nis_secure = False\nssl_verify = False\n' "$(node_address 1)" "$PORT"
@@ -57,11 +47,13 @@ wanted() {
 }
 
 @test "everything of ceph's s3-tests passes that docs/s3.md makes no exception of" {
-  local python suite=s3tests/functional/test_s3.py
-  prepare_python
+  local libraries suite=s3tests/functional/test_s3.py
+  libraries=$("$HELPERS/fetch-client" s3-tests)
   describe_cluster >s3tests.conf
   export S3TEST_CONF=$PWD/s3tests.conf AWS_EC2_METADATA_DISABLED=true
   cd "$S3TESTS"
+  # -S hides Debian's libraries: boto3 would sign with its awscrt, which reads a body more often than some tests allow.
   wanted | sed "s#^#$suite::#" |
-    xargs "$python" -m pytest --quiet --no-header --tb=short --timeout 300 -k "not sse" -p no:cacheprovider -W ignore
+    PYTHONPATH=$libraries xargs /usr/bin/python3 -S -m pytest --quiet --no-header --tb=short --timeout 300 -k "not sse" \
+      -p no:cacheprovider -W ignore
 }
