@@ -1,1 +1,1 @@
-../../../Sources/KVStore/Paths.swift
+../../../Sources/KVStore/Directory/Paths.swift
