@@ -18,11 +18,11 @@ package struct TransferNote: Hashable, Sendable {
   }
 
   package let key: Key
-  package let upload: UploadID
+  package let upload: VersionID
   package let host: String
   package let event: Event
 
-  package init(_ event: Event, _ key: Key, _ upload: UploadID, host: String) {
+  package init(_ event: Event, _ key: Key, _ upload: VersionID, host: String) {
     (self.event, self.key, self.upload, self.host) = (event, key, upload, host)
   }
 

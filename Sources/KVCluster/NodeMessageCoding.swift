@@ -95,7 +95,7 @@ extension NodeQuestion {
     case 14: self = .fields(try Self.keys(reading: &reader))
     case 15: self = .delete(try Self.keys(reading: &reader))
     case 16: self = .renewLayout(try RenewalQuestion(reading: &reader))
-    case 17: self = .uploads(try UploadID.list(reading: &reader))
+    case 17: self = .uploads(try VersionID.list(reading: &reader))
     case 18: self = .registers(try reader.list(max: ReadQuestion.countMax, RegisterQuestion.init(reading:)))
     case let other: throw ByteReader.Malformed("the question \(other)")
     }
@@ -188,7 +188,7 @@ extension NodeAnswer {
       let keys = try reader.list(max: Self.heldMax) { reader throws(ByteReader.Malformed) in
         let key = try reader.key()
         let ballot = try reader.ballot()
-        return HeldKey(key: key, ballot: ballot, descriptor: try Descriptor(reading: &reader))
+        return HeldKey(key: key, ballot: ballot, descriptor: try ValueVersion(reading: &reader))
       }
       self = .held(keys, isLast: try reader.bool())
     case 6: self = .otherLayout(try reader.integer64())
@@ -207,18 +207,18 @@ extension NodeAnswer {
     case 10: self = .reads(try reader.list(max: ReadQuestion.countMax, ReadAnswer.init(reading:)))
     case 11: self = .values(try reader.list(max: ReadQuestion.countMax, ValueAnswer.init(reading:)))
     case 12: self = .source(TransferSource(host: try reader.hostName(), depth: try reader.byte()))
-    case 13: self = .uploads(try UploadID.list(reading: &reader))
+    case 13: self = .uploads(try VersionID.list(reading: &reader))
     case let other: throw ByteReader.Malformed("the answer \(other)")
     }
     try reader.end()
   }
 }
 
-extension UploadID {
+extension VersionID {
   /// How many a message has at most.
   package static let listedMax = 4096
 
-  fileprivate static func list(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> [UploadID] {
+  fileprivate static func list(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> [VersionID] {
     try reader.list(max: listedMax) { reader throws(ByteReader.Malformed) in try reader.upload() }
   }
 }

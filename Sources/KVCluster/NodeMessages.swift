@@ -33,7 +33,7 @@ package enum NodeQuestion: Hashable, Sendable {
   /// Delete these keys, as a client would one by one. Answered by `noted` once all are gone.
   case delete([Key])
   /// Which of these uploads of yours is a request still at work on?
-  case uploads([UploadID])
+  case uploads([VersionID])
   /// Vote on each of these. Answered by `reads`.
   case registers([RegisterQuestion])
 }
@@ -157,7 +157,7 @@ package enum NodeAnswer: Hashable, Sendable {
   /// Where to fill a cache from.
   case source(TransferSource)
   /// Those of the uploads that are in progress.
-  case uploads([UploadID])
+  case uploads([VersionID])
   /// The peer uses another layout, of that version.
   case otherLayout(UInt64)
 }

@@ -7,7 +7,7 @@ package struct WriteOrder: Hashable, Sendable {
   /// The epoch of the key's group.
   package let epoch: UInt64
   package let key: Key
-  package let descriptor: Descriptor
+  package let descriptor: ValueVersion
   /// The member that has the bytes.
   package let source: Member
   /// They themselves, where they are few.
@@ -18,7 +18,7 @@ package struct WriteOrder: Hashable, Sendable {
   package let mayBeWritten: Bool
 
   package init(
-    epoch: UInt64, key: Key, descriptor: Descriptor, source: Member, content: SmallContent?, conditions: [UInt8],
+    epoch: UInt64, key: Key, descriptor: ValueVersion, source: Member, content: SmallContent?, conditions: [UInt8],
     mayBeWritten: Bool
   ) {
     (self.epoch, self.key, self.descriptor, self.source) = (epoch, key, descriptor, source)
@@ -60,7 +60,7 @@ extension WriteOrder {
   init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
     epoch = try reader.integer64()
     key = try reader.key()
-    descriptor = try Descriptor(reading: &reader)
+    descriptor = try ValueVersion(reading: &reader)
     source = Member(try reader.integer16())
     content = try reader.optional { reader throws(ByteReader.Malformed) in try SmallContent(reading: &reader) }
     conditions = try reader.bytes(max: Self.conditionBytesMax)

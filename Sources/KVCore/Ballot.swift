@@ -39,7 +39,7 @@ package struct Ballot: Hashable, Comparable, Sendable {
 }
 
 /// Names the bytes of one upload. Equal names mean equal bytes, wherever they lie.
-package struct UploadID: Hashable, Sendable {
+package struct VersionID: Hashable, Sendable {
   /// The member that took the upload in.
   package let member: Member
   /// Unique at that member.

@@ -47,7 +47,7 @@ package struct ByteWriter: Sendable {
     write(value.member.number)
   }
 
-  package mutating func write(_ value: UploadID) {
+  package mutating func write(_ value: VersionID) {
     write(value.member.number)
     write(value.counter)
   }
@@ -150,9 +150,9 @@ package struct ByteReader: Sendable {
     return Ballot(counter: counter, member: Member(try integer16()))
   }
 
-  package mutating func upload() throws(Malformed) -> UploadID {
+  package mutating func upload() throws(Malformed) -> VersionID {
     let member = Member(try integer16())
-    return UploadID(member: member, counter: try integer64())
+    return VersionID(member: member, counter: try integer64())
   }
 
   package mutating func checksum() throws(Malformed) -> ValueChecksum {

@@ -29,7 +29,7 @@ package struct Preconditions: Equatable, Sendable {
 
   private struct Conditions: Equatable, Sendable {
     var ifMatch: EntityTagList?
-    var ifVersion: UploadID?
+    var ifVersion: VersionID?
     var ifNoneMatch: EntityTagList?
     var ifUnmodifiedSince: HTTPDate?
     var ifModifiedSince: HTTPDate?
@@ -66,7 +66,7 @@ package struct Preconditions: Equatable, Sendable {
     read.ifMatch = try read.take("If-Match", fields, EntityTagList.parse)
     if read.ifMatch != nil {
       read.ifVersion = try read.take(Self.versionField, fields) { values throws(HTTPSyntaxError) in
-        guard values.count == 1, let version = UploadID(values[0]) else { throw .bad("expected two numbers") }
+        guard values.count == 1, let version = VersionID(values[0]) else { throw .bad("expected two numbers") }
         return version
       }
     }
@@ -87,7 +87,7 @@ package struct Preconditions: Equatable, Sendable {
   }
 
   /// The condition that a key holds the value with that checksum, or none. With a version, the same bytes stored again are another value.
-  package init(holding checksum: ValueChecksum?, version: UploadID? = nil) {
+  package init(holding checksum: ValueChecksum?, version: VersionID? = nil) {
     guard let tag = checksum?.entityTag else {
       self.init()
       demandAbsence()
@@ -96,7 +96,7 @@ package struct Preconditions: Equatable, Sendable {
     self.init(matching: tag, version)
   }
 
-  private init(matching tag: String, _ version: UploadID?) {
+  private init(matching tag: String, _ version: VersionID?) {
     var fields: HTTPFields = ["If-Match": "\"\(tag)\""]
     if let version { fields.append(Self.versionField, version.text) }
     stated = .conditions(Conditions(ifMatch: EntityTagList(strong: tag), ifVersion: version, fields: fields))
@@ -207,10 +207,10 @@ package struct ValueState: Equatable, Sendable {
   /// Another tag that names the value where it is read. What the owners decide together about a write knows no such.
   package var otherTag: String?
   /// Which write has stored the value, if that is known.
-  package var version: UploadID?
+  package var version: VersionID?
 
   /// The state of a value.
-  package init(checksum: ValueChecksum?, modifiedAt: HTTPDate, version: UploadID? = nil) {
+  package init(checksum: ValueChecksum?, modifiedAt: HTTPDate, version: VersionID? = nil) {
     self.checksum = checksum
     self.version = version
     self.modifiedAt = modifiedAt

@@ -202,7 +202,7 @@ package struct RequestOptions: Equatable, Sendable {
   /// The Range field as it was sent.
   package var range: String?
   /// The upload whose bytes another node wants, wherever they lie here; or which it brings, or takes back.
-  package var upload: UploadID?
+  package var upload: VersionID?
   /// When the value was first stored, in nanoseconds since 1970; nil if that is now. Only nodes say it.
   package var storedAtNanoseconds: Int64?
   /// How much room the owners must have, if that is more than the length or the length is not known. None of it is reserved.

@@ -43,7 +43,7 @@ package struct ValueHead: Equatable, Sendable {
   /// What is kept beside it.
   package let fields: ValueFields
   /// Its version: with which upload it came. Only nodes are told.
-  package var upload: UploadID?
+  package var upload: VersionID?
   /// What it was answered from: `any` where too few of the owners could be asked whether it is still the value.
   package var consistency = ReadConsistency.majority
   /// What all answers with the value tell of it, put together before by `prepare`.

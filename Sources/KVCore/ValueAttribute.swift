@@ -20,7 +20,7 @@ package struct ValueAttribute: Equatable, Sendable {
   /// The value's XXH3-128 checksum in canonical (big-endian) order: 16 bytes.
   package var checksum: ValueChecksum
   /// Which upload the bytes came with.
-  package var upload: UploadID
+  package var upload: VersionID
   /// At which ballot the disk has accepted it.
   package var ballot: Ballot
   /// Whether the key was deleted: then the file has no bytes, and stands for none.
@@ -36,7 +36,7 @@ package struct ValueAttribute: Equatable, Sendable {
 
   /// An attribute for a value just staged.
   package init(
-    valueBytes: Int, committedAtNanoseconds: Int64, checksum: ValueChecksum, upload: UploadID, ballot: Ballot,
+    valueBytes: Int, committedAtNanoseconds: Int64, checksum: ValueChecksum, upload: VersionID, ballot: Ballot,
     isDeletion: Bool = false, request: RequestToken? = nil
   ) {
     self.valueBytes = valueBytes
@@ -78,7 +78,7 @@ package struct ValueAttribute: Equatable, Sendable {
       high: UInt64(bitPattern: BigEndian.integer(bytes[18..<26])),
       low: UInt64(bitPattern: BigEndian.integer(bytes[26..<34])))
     if version == Self.version {
-      upload = UploadID(member: Self.member(bytes[34..<36]), counter: Self.counter(bytes[36..<44]))
+      upload = VersionID(member: Self.member(bytes[34..<36]), counter: Self.counter(bytes[36..<44]))
       ballot = Ballot(counter: Self.counter(bytes[44..<52]), member: Self.member(bytes[52..<54]))
       guard bytes[54] & ~(Self.deletionFlag | Self.requestFlag) == 0 else { throw .unknownFlags(bytes[54]) }
       isDeletion = bytes[54] & Self.deletionFlag != 0
@@ -99,10 +99,10 @@ package struct ValueAttribute: Equatable, Sendable {
   }
 
   /// What a value without a ballot of its own counts as: no member's, at the time at which it came.
-  package static func versions(committedAtNanoseconds: Int64) -> (UploadID, Ballot) {
+  package static func versions(committedAtNanoseconds: Int64) -> (VersionID, Ballot) {
     let nanoseconds = UInt64(max(committedAtNanoseconds, 0))
     return (
-      UploadID(member: Member(0), counter: nanoseconds),
+      VersionID(member: Member(0), counter: nanoseconds),
       Ballot(counter: max(nanoseconds / 1000, 1), member: Member(0))
     )
   }

@@ -84,9 +84,9 @@ package enum PeerProtocol {
   }
 
   /// The upload whose bytes another node asks for, brings, or takes back.
-  static func upload(_ fields: HTTPFields, of request: ValueRequest) throws(Failure) -> UploadID? {
+  static func upload(_ fields: HTTPFields, of request: ValueRequest) throws(Failure) -> VersionID? {
     guard let text = fields[uploadField] else { return nil }
-    guard request.relayed != nil, let upload = UploadID(text) else {
+    guard request.relayed != nil, let upload = VersionID(text) else {
       throw Failure(.badRequest, "\(request.subject): \(uploadField) is for nodes that move a value")
     }
     return upload
@@ -202,7 +202,7 @@ package enum PeerProtocol {
       throw .bad("a value without Last-Modified")
     }
     let kept = try ValueFields(ofStored: fields)
-    let upload = fields[uploadField].flatMap(UploadID.init)
+    let upload = fields[uploadField].flatMap(VersionID.init)
     let consistency =
       fields[ReadConsistency.fieldName] == ReadConsistency.any.rawValue ? ReadConsistency.any : .majority
     let contentLength = try fields.contentLength()

@@ -39,12 +39,13 @@ package struct Replica: Sendable {
     let acceptors = Acceptors(
       layouts: layouts, registers: Registers(store), store: store, peers: peers,
       missed: RepairQueue { layouts.known?.hasCopies == true })
-    let errands = peers.errands
+    let backgroundTasks = peers.backgroundTasks
     let coordinator = Coordinator(
-      acceptors: acceptors, store: store, network: executors.network, errands: errands)
+      acceptors: acceptors, store: store, network: executors.network, backgroundTasks: backgroundTasks)
     writes = Writes(layouts: layouts, coordinator: coordinator)
     let peerRequests = PeerRequestHandler(
-      layouts: layouts, acceptors: acceptors, writes: writes, errands: errands, network: executors.network,
+      layouts: layouts, acceptors: acceptors, writes: writes, backgroundTasks: backgroundTasks,
+      network: executors.network,
       transfers: TransferTracker(layouts))
     (self.layouts, self.coordinator, self.peerRequests, self.executors) = (
       layouts, coordinator, peerRequests, executors
@@ -74,7 +75,7 @@ package struct Replica: Sendable {
   /// Works until the task is cancelled.
   package func run() async {
     await withDiscardingTaskGroup { group in
-      group.addTask(executorPreference: executors.network) { [coordinator] in await coordinator.errands.run() }
+      group.addTask(executorPreference: executors.network) { [coordinator] in await coordinator.backgroundTasks.run() }
       group.addTask(executorPreference: executors.network) { [exchange] in await exchange.run() }
       group.addTask(executorPreference: executors.network) { [proposer] in await proposer.run() }
       group.addTask(executorPreference: executors.network) { [mover] in await mover.run() }

@@ -20,7 +20,7 @@ package final class Store: Sendable {
     var mayHavePacked = false
   }
 
-  package let layout: DataDirectory
+  package let dataDirectory: DataDirectory
   let minimumFree: DiskAmount
   /// How many values there are, and of how many bytes.
   package let usage = StoreUsage()
@@ -37,7 +37,7 @@ package final class Store: Sendable {
   /// What makes changes durable.
   package let syncs: Syncs
   /// How the disk votes about its keys.
-  package let votes: Votes
+  package let votes: BallotStore
   let locks = CommitLocks()
   /// What the groups hold in short, as far as it has been asked for.
   let summaries = GroupSummaries()
@@ -66,25 +66,25 @@ package final class Store: Sendable {
   ) throws(StoreOpenError) {
     self.threads = threads
     openValues = OpenValues(countMax: keptOpenMax)
-    layout = try DataDirectory.open(path: path, stateDirectory: stateDirectory)
-    votes = try Votes(in: layout.root, path: path, memory: layout.memory)
-    index = ValueIndex(in: layout.root, path: path)
+    dataDirectory = try DataDirectory.open(path: path, stateDirectory: stateDirectory)
+    votes = try BallotStore(in: dataDirectory.root, path: path, memory: dataDirectory.memory)
+    index = ValueIndex(in: dataDirectory.root, path: path)
     self.closer = closer
     self.minimumFree = minimumFree
-    let isOrdered = layout.values.syncsInOrder
+    let isOrdered = dataDirectory.values.syncsInOrder
     syncs = Syncs(durability, isOrdered: isOrdered, threads: threads?.sync)
-    let commitsAsynchronously = layout.values.commitsAsynchronously == true
+    let commitsAsynchronously = dataDirectory.values.commitsAsynchronously == true
     keptOpenBytesMin = commitsAsynchronously ? 0 : 1 << 20
     mountNotice =
       commitsAsynchronously
       ? "\(path) is mounted with journal_async_commit, so that each value is synced twice: mount it without" : nil
     // The last process may have died between a rename and its sync. Where syncs are in order, that of the votes was enough.
     guard durability == .full, !isOrdered else { return }
-    do throws(SystemError) { try layout.values.syncFileSystem() } catch { throw .unusable(path: path, error) }
+    do throws(SystemError) { try dataDirectory.values.syncFileSystem() } catch { throw .unusable(path: path, error) }
   }
 
   /// What the cluster knows the disk by.
-  package var disk: DiskID { votes.record.disk ?? DiskID(layout.identifier) }
+  package var disk: DiskID { votes.record.disk ?? DiskID(dataDirectory.identifier) }
 
   /// A ballot for a value of this node's.
   package func stamp() async throws(SystemError) -> Ballot {
@@ -103,8 +103,8 @@ package final class Store: Sendable {
   }
 
   /// Takes part in nothing any more that the disk may have promised before it was put back. False if that cannot be written.
-  package func passOver(_ remembered: DiskHistory) async -> Bool {
-    await perform { (try? votes.passOver(remembered)) != nil }
+  package func skipBallotsAfterRestore(_ remembered: DiskHistory) async -> Bool {
+    await perform { (try? votes.skipBallotsAfterRestore(remembered)) != nil }
   }
 
   /// Notes that the disk's votes do not count. If that cannot be written, the next process is told again.
@@ -162,8 +162,8 @@ package final class Store: Sendable {
     try checkWritable()
     try? makeSpace(for: 0)
     do throws(SystemError) {
-      defer { _ = try? layout.staging.removeFile(StoreName.probe) }
-      let file = try layout.staging.createFile(StoreName.probe)
+      defer { _ = try? dataDirectory.staging.removeFile(StoreName.probe) }
+      let file = try dataDirectory.staging.createFile(StoreName.probe)
       try Array("probe\n".utf8).withBytes { bytes throws(SystemError) in try file.write(bytes, at: 0) }
       try syncs.now(file)
       if fieldsBytesMax == nil { fieldsBytesMax = (try? file.fieldsBytesMax()) ?? nil }
@@ -186,7 +186,9 @@ package final class Store: Sendable {
   }
 
   /// When another process last packed or unpacked a value, in nanoseconds since 1970; nil if none ever has.
-  package var packedAtNanoseconds: Int64? { (try? layout.root.status(of: StoreName.packing))?.modifiedAtNanoseconds }
+  package var packedAtNanoseconds: Int64? {
+    (try? dataDirectory.root.status(of: StoreName.packing))?.modifiedAtNanoseconds
+  }
 
   /// Why the store takes no changes, if it does not.
   package var readOnlyReason: String? { syncs.failedReason }

@@ -64,7 +64,7 @@ struct ConfigurationCheck {
 
   /// What each node is to hold, where that is drawn.
   private var drawnShares: (names: [String], shares: MemberShares)? {
-    let wish = Wish(configuration)
+    let wish = DesiredMembers(configuration)
     guard wish.rule == .rendezvous, !wish.hosts.isEmpty else { return nil }
     return (wish.names, MemberShares(members: wish.drawing(MD5.digest), copies: wish.copies))
   }

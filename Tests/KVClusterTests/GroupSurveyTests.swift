@@ -29,8 +29,8 @@ import Testing
     let ballot = Ballot(counter: counter, member: Member(1))
     return HeldKey(
       key: try Key(Array(name.utf8)), ballot: ballot,
-      descriptor: Descriptor(
-        upload: UploadID(member: Member(1), counter: counter), kind: .value, valueBytes: 1, committedAtNanoseconds: 1,
+      descriptor: ValueVersion(
+        upload: VersionID(member: Member(1), counter: counter), kind: .value, valueBytes: 1, committedAtNanoseconds: 1,
         checksum: ValueChecksum(high: 0, low: 0)))
   }
 

@@ -24,15 +24,15 @@ private enum Hosts {
   ) -> Hello {
     Hello(
       name: String(name), disk: disk(name), cluster: layout?.cluster, version: layout?.version ?? 0,
-      wish: Wish(names: names(wishes)), valueCount: values, strandedCount: stranded, synced: synced)
+      wish: DesiredMembers(names: names(wishes)), valueCount: values, strandedCount: stranded, synced: synced)
   }
 
   static func layout(_ text: String) -> Layout { Layout(first: list(text), of: cluster, proposal: .none) }
 }
 
-extension Wish {
+extension DesiredMembers {
   /// Of hosts in order, by ranges.
-  init(names: [String]) { self.init(hosts: names.map { WishedHost(name: $0) }, copies: 1, rule: .ranges) }
+  init(names: [String]) { self.init(hosts: names.map { DesiredHost(name: $0) }, copies: 1, rule: .ranges) }
 }
 
 private let ballot = Ballot(counter: 9, member: Member(1))
@@ -174,7 +174,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
 /// Three copies of each value are wished.
 @Suite struct PlansOfCopiesTests {
-  private let wish = Wish(hosts: Hosts.names("abc").map { WishedHost(name: $0) }, copies: 3, rule: .ranges)
+  private let wish = DesiredMembers(hosts: Hosts.names("abc").map { DesiredHost(name: $0) }, copies: 3, rule: .ranges)
 
   private func hello(_ name: Character, disk: DiskID? = nil, in layout: Layout? = nil, values: UInt64 = 0) -> Hello {
     Hello(
@@ -389,7 +389,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
   @Test func aNewDiskUnderAnOldNameWaitsForSomebodyToDecide() {
     let layout = Hosts.layout("ab")
-    let stranger = Hello(name: "b", disk: Hosts.disk("z"), wish: Wish(names: ["a", "b"]))
+    let stranger = Hello(name: "b", disk: Hosts.disk("z"), wish: DesiredMembers(names: ["a", "b"]))
     let plan = LayoutPlan(
       known: layout, own: Hosts.hello("a", wishes: "ab", in: layout), heard: [stranger], digest: MD5.digest)
     #expect(plan.following(layout, ballot) == nil)
@@ -552,7 +552,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
   @Test func aNewDiskUnderTheNameOfOneThatIsGivenUpTakesItsPlace() throws {
     let layout = Hosts.layout("ab")
-    let stranger = Hello(name: "b", disk: Hosts.disk("z"), wish: Wish(names: ["a", "b"]))
+    let stranger = Hello(name: "b", disk: Hosts.disk("z"), wish: DesiredMembers(names: ["a", "b"]))
     let hellos = [Hosts.hello("a", wishes: "ab", in: layout), stranger]
     #expect(plan(layout, hellos).progress?.text.contains("kvctl layout force --accept-loss b") == true)
     let forced = layout.losing([Member(2)], proposal: ballot)
@@ -581,7 +581,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
       changing, [Hosts.hello("a", wishes: "abc", in: changing), Hosts.hello("b", wishes: "abc", in: changing)])
     #expect(waiting.progress?.isWaiting == true)
     #expect(waiting.progress?.text.hasPrefix("c was given up while values moved to it") == true)
-    let stranger = Hello(name: "c", disk: Hosts.disk("z"), wish: Wish(names: ["a", "b", "c"]))
+    let stranger = Hello(name: "c", disk: Hosts.disk("z"), wish: DesiredMembers(names: ["a", "b", "c"]))
     let hellos = [
       Hosts.hello("a", wishes: "abc", in: changing), Hosts.hello("b", wishes: "abc", in: changing), stranger,
     ]
@@ -596,7 +596,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   @Test func whatComesFromALostDiskArrivesBeforeAnotherStandsInForIt() throws {
     let changing = Hosts.layout("ab").changing(to: Hosts.list("a"), proposal: ballot).moving([200], proposal: ballot)
       .losing([Member(2)], proposal: ballot)
-    let stranger = Hello(name: "b", disk: Hosts.disk("z"), wish: Wish(names: ["a"]))
+    let stranger = Hello(name: "b", disk: Hosts.disk("z"), wish: DesiredMembers(names: ["a"]))
     func following(_ layout: Layout, synced: [SyncedGroup] = []) -> Layout? {
       plan(layout, [Hosts.hello("a", wishes: "a", in: layout, synced: synced), stranger]).following(layout, ballot)
     }
@@ -778,7 +778,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   }
 
   @Test func aForecastAddsUpWhatChangesItsHost() {
-    var forecast = MoveForecast(from: Hosts.layout("a"), to: Wish(names: ["a", "b"]), digest: MD5.digest)
+    var forecast = MoveForecast(from: Hosts.layout("a"), to: DesiredMembers(names: ["a", "b"]), digest: MD5.digest)
     forecast.add(Slot(number: 1), byteCount: 10)
     forecast.add(Slot(number: 65_000), byteCount: 5)
     forecast.add(Slot(number: 65_001), byteCount: 1)
@@ -810,12 +810,12 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
 /// Lists whose owners are drawn.
 @Suite struct DrawnListTests {
-  private static func wish(_ weights: [(String, Int, String?)]) -> Wish {
-    Wish(
-      hosts: weights.map { WishedHost(name: $0.0, weight: $0.1, zone: $0.2) }, copies: 1, rule: .rendezvous)
+  private static func wish(_ weights: [(String, Int, String?)]) -> DesiredMembers {
+    DesiredMembers(
+      hosts: weights.map { DesiredHost(name: $0.0, weight: $0.1, zone: $0.2) }, copies: 1, rule: .rendezvous)
   }
 
-  private func change(_ layout: Layout, to wish: Wish) throws -> MemberList {
+  private func change(_ layout: Layout, to wish: DesiredMembers) throws -> MemberList {
     let hellos = wish.names.map { name in
       Hello(name: name, disk: Hosts.disk(Character(name)), cluster: layout.cluster, version: layout.version, wish: wish)
     }
@@ -859,7 +859,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     }
     #expect(abs(Double(moved) / Double(Slot.count) - 0.25) < 0.01)
     #expect(
-      Wish(hosts: [WishedHost(name: "a", weight: 5, zone: "z")], copies: 1, rule: .ranges) == Wish(names: ["a"]))
+      DesiredMembers(hosts: [DesiredHost(name: "a", weight: 5, zone: "z")], copies: 1, rule: .ranges)
+        == DesiredMembers(names: ["a"]))
   }
 
   /// Balance and movement of one copy, over lists of 3 to 50: within a hundredth of what is ideal.
@@ -965,8 +966,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
 @Suite struct NodeMessageTests {
   private static let key = Key.vectors
-  private static let descriptor = Descriptor(
-    upload: UploadID(member: Member(3), counter: 4), kind: .value, valueBytes: 5, committedAtNanoseconds: -6,
+  private static let descriptor = ValueVersion(
+    upload: VersionID(member: Member(3), counter: 4), kind: .value, valueBytes: 5, committedAtNanoseconds: -6,
     checksum: ValueChecksum(high: 7, low: 8), request: RequestToken(number: 9))
   private static let changing = Hosts.layout("abc").changing(to: Hosts.list("abcd"), proposal: ballot)
     .moving([0, 255], proposal: ballot)
@@ -977,7 +978,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
           member: Member(1), name: "a", disk: Hosts.disk("a"), weight: 3, zone: "z",
           draw: LayoutMember.Draw(seed: .max, weight: 1 << 24 - 1))
       ], copies: 1, rule: .rendezvous), of: Hosts.cluster, proposal: ballot
-  ).changing(to: Hosts.list("b"), proposal: ballot).reversing(refusing: Wish(names: ["b"]), proposal: ballot)
+  ).changing(to: Hosts.list("b"), proposal: ballot).reversing(refusing: DesiredMembers(names: ["b"]), proposal: ballot)
     .losing([Member(1)], proposal: ballot)
 
   private static let group = GroupQuestion(version: 1, epoch: 2, group: 3, member: Member(4))
@@ -999,7 +1000,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
       .hello(
         Hello(
           name: "a", disk: Hosts.disk("a"), process: 11, cluster: Hosts.cluster, version: 3,
-          wish: Wish(names: ["a", "b"]),
+          wish: DesiredMembers(names: ["a", "b"]),
           valueCount: nil, strandedCount: 4, synced: [SyncedGroup(group: 255, epoch: .max)],
           addresses: [HostAddress(name: "b", address: "192.0.2.1:7776")], unlisted: ["c", "d"])),
       .prepareLayout(ballot), .acceptLayout(ballot, changing), .learnLayout(Hosts.layout("a")),
@@ -1018,7 +1019,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
       .registers(
         requests.map { RegisterQuestion(version: 1, epoch: 2, key: key, request: $0, source: nil, content: content) }),
       .fields([key, key]), .delete([key, key]),
-      .transfer(TransferNote(.kept, key, UploadID(member: Member(2), counter: 7), host: "gpu1")),
+      .transfer(TransferNote(.kept, key, VersionID(member: Member(2), counter: 7), host: "gpu1")),
       .values([ReadQuestion(epoch: 2, key: key), ReadQuestion(epoch: .max, key: key)]),
     ] + requests.map { .register(RegisterQuestion(version: 1, epoch: 2, key: key, request: $0, source: Member(9))) }
 
@@ -1055,13 +1056,15 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     ]),
     .register(.done, Member(2)), .register(.lacksBytes, Member(2)), .register(.unable, Member(2)),
     .register(.outbid(highest: ballot, accepted: .none), Member(2)),
-    .register(.promised(Testimony(held: nil, floor: ballot)), Member(2)),
+    .register(.promised(AcceptorState(held: nil, floor: ballot)), Member(2)),
     .written(.done(existed: true)), .written(.done(existed: false)), .written(.done(existed: nil)),
     .written(.doneBefore), .written(.repeatedOtherwise),
     .written(.refused(exists: true)), .written(.refused(exists: false)), .written(.notWritten), .written(.unknown),
     .written(.moved(mayBeWritten: true)), .written(.moved(mayBeWritten: false)),
     .register(
-      .holds(Testimony(held: Held(ballot: ballot, descriptor: descriptor, hasBytes: false), floor: .none)), Member(2)),
+      .holds(
+        AcceptorState(held: AcceptedVersion(ballot: ballot, descriptor: descriptor, hasBytes: false), floor: .none)),
+      Member(2)),
   ]
 
   @Test(arguments: questions) func aQuestionIsReadAsItWasWritten(question: NodeQuestion) throws {
@@ -1130,9 +1133,9 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   /// It would stand in log lines and on terminals.
   @Test(arguments: ["", "a\nb", "a b", "\u{1b}[31m", String(repeating: "n", count: 65)])
   func aNameThatIsNoHostsIsRefused(name: String) {
-    let hello = Hello(name: name, disk: Hosts.disk("a"), wish: Wish(names: []))
+    let hello = Hello(name: name, disk: Hosts.disk("a"), wish: DesiredMembers(names: []))
     #expect(throws: ByteReader.Malformed.self) { try NodeQuestion(NodeQuestion.hello(hello).bytes) }
-    let wish = Hello(name: "a", disk: Hosts.disk("a"), wish: Wish(names: [name]))
+    let wish = Hello(name: "a", disk: Hosts.disk("a"), wish: DesiredMembers(names: [name]))
     #expect(throws: ByteReader.Malformed.self) { try NodeQuestion(NodeQuestion.hello(wish).bytes) }
   }
 }

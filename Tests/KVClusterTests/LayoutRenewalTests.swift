@@ -99,7 +99,7 @@ import Testing
     Hello(
       name: "a", disk: DiskID(high: 0, low: 1), process: process,
       history: DiskHistory(bootCount: boots, begunAbove: above, used: used),
-      wish: Wish(hosts: [], copies: 1, rule: .ranges))
+      wish: DesiredMembers(hosts: [], copies: 1, rule: .ranges))
   }
 
   /// A copy of a running disk has a horizon ahead of what was accepted since.

@@ -12,7 +12,9 @@ private struct Case: Sendable, CustomTestStringConvertible {
   let outcome: Reading.Outcome?
 }
 
-private func holds(_ held: Held?, floor: UInt64 = 0) -> RegisterAnswer { .holds(testimony(held, floor: floor)) }
+private func holds(_ held: AcceptedVersion?, floor: UInt64 = 0) -> RegisterAnswer {
+  .holds(testimony(held, floor: floor))
+}
 
 private let old = held(4, value(1))
 private let new = held(5, value(2))

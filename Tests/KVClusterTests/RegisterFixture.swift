@@ -15,27 +15,27 @@ private func key(_ text: String) -> Key {
 func ballot(_ counter: UInt64, _ member: UInt16 = 1) -> Ballot { Ballot(counter: counter, member: Member(member)) }
 
 /// The descriptor of an upload of member 1, of as many bytes as its number where nothing else is said.
-func value(_ upload: UInt64, bytes: UInt64? = nil, request: UInt64? = nil) -> Descriptor {
+func value(_ upload: UInt64, bytes: UInt64? = nil, request: UInt64? = nil) -> ValueVersion {
   descriptor(upload, .value, bytes: bytes, request: request)
 }
 
-func deletion(_ upload: UInt64) -> Descriptor { descriptor(upload, .deletion) }
+func deletion(_ upload: UInt64) -> ValueVersion { descriptor(upload, .deletion) }
 
 private func descriptor(
-  _ upload: UInt64, _ kind: Descriptor.Kind, bytes: UInt64? = nil, request: UInt64? = nil
-) -> Descriptor {
-  Descriptor(
-    upload: UploadID(member: Member(1), counter: upload), kind: kind, valueBytes: Int(bytes ?? upload),
+  _ upload: UInt64, _ kind: ValueVersion.Kind, bytes: UInt64? = nil, request: UInt64? = nil
+) -> ValueVersion {
+  ValueVersion(
+    upload: VersionID(member: Member(1), counter: upload), kind: kind, valueBytes: Int(bytes ?? upload),
     committedAtNanoseconds: 0,
     checksum: ValueChecksum(high: 0, low: bytes ?? upload), request: request.map { RequestToken(number: $0) })
 }
 
-func held(_ counter: UInt64, _ descriptor: Descriptor, hasBytes: Bool = true) -> Held {
-  Held(ballot: ballot(counter), descriptor: descriptor, hasBytes: hasBytes)
+func held(_ counter: UInt64, _ descriptor: ValueVersion, hasBytes: Bool = true) -> AcceptedVersion {
+  AcceptedVersion(ballot: ballot(counter), descriptor: descriptor, hasBytes: hasBytes)
 }
 
-func testimony(_ held: Held?, floor: UInt64 = 0) -> Testimony {
-  Testimony(held: held, floor: floor == 0 ? .none : ballot(floor))
+func testimony(_ held: AcceptedVersion?, floor: UInt64 = 0) -> AcceptorState {
+  AcceptorState(held: held, floor: floor == 0 ? .none : ballot(floor))
 }
 
 func members(_ numbers: UInt16...) -> [Member] { numbers.map { Member($0) } }

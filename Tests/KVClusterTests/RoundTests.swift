@@ -22,11 +22,11 @@ private struct Play {
   }
 
   /// What an owner holds, which it says with its promise.
-  mutating func promise(_ member: UInt16, _ held: Held?, floor: UInt64 = 0) {
+  mutating func promise(_ member: UInt16, _ held: AcceptedVersion?, floor: UInt64 = 0) {
     answer(member, .promised(testimony(held, floor: floor)), to: .prepare(current))
   }
 
-  mutating func accept(_ member: UInt16, _ descriptor: Descriptor, _ answer: RegisterAnswer = .done) {
+  mutating func accept(_ member: UInt16, _ descriptor: ValueVersion, _ answer: RegisterAnswer = .done) {
     self.answer(member, answer, to: .accept(current, descriptor))
   }
 
@@ -37,13 +37,13 @@ private struct Play {
   mutating func timeOut() { last = round.step(.timedOut) }
 }
 
-private func write(_ upload: UInt64, if condition: @escaping @Sendable (Descriptor?) -> Bool = { _ in true })
+private func write(_ upload: UInt64, if condition: @escaping @Sendable (ValueVersion?) -> Bool = { _ in true })
   -> Round.Purpose
 {
   Round.Purpose(write: value(upload), if: condition)
 }
 
-private func askToAccept(_ counter: UInt64, _ descriptor: Descriptor) -> [Round.Effect] {
+private func askToAccept(_ counter: UInt64, _ descriptor: ValueVersion) -> [Round.Effect] {
   [.send(.accept(ballot(counter), descriptor), to: threeOwners.owners)]
 }
 
@@ -121,8 +121,8 @@ private func askToAccept(_ counter: UInt64, _ descriptor: Descriptor) -> [Round.
   @Test(
     arguments: [
       (held(4, value(1)), false), (held(4, deletion(1)), true), (nil, true),
-    ] as [(Held?, Bool)])
-  func aConditionSeesNothingInADeletion(held: Held?, holds: Bool) {
+    ] as [(AcceptedVersion?, Bool)])
+  func aConditionSeesNothingInADeletion(held: AcceptedVersion?, holds: Bool) {
     var play = Play(write(2, if: { $0 == nil }))
     play.begin(5)
     play.promise(1, held)
@@ -139,8 +139,10 @@ private func askToAccept(_ counter: UInt64, _ descriptor: Descriptor) -> [Round.
       (held(5, value(2)), held(5, value(2)), [.finish(.chosen(held(5, value(2))))]),
       (held(5, value(2)), old, askToAccept(9, value(2))),
       (held(5, value(2)), held(6, value(3)), [.finish(.unknown)]),
-    ] as [(Held?, Held?, [Round.Effect])])
-  func aWriteThatMayHaveBeenTakenEndsInSuccessOrDoubt(first: Held?, second: Held?, effects: [Round.Effect]) {
+    ] as [(AcceptedVersion?, AcceptedVersion?, [Round.Effect])])
+  func aWriteThatMayHaveBeenTakenEndsInSuccessOrDoubt(
+    first: AcceptedVersion?, second: AcceptedVersion?, effects: [Round.Effect]
+  ) {
     var play = Play(write(2, if: { $0?.upload == value(1).upload }), mayBeWritten: true)
     play.begin(9)
     play.promise(1, first)
@@ -154,8 +156,10 @@ private func askToAccept(_ counter: UInt64, _ descriptor: Descriptor) -> [Round.
     arguments: [
       (held(4, value(1, bytes: 2, request: 7)), Round.Outcome.chosen),
       (held(4, value(1, bytes: 3, request: 7)), Round.Outcome.refused),
-    ] as [(Held, @Sendable (Held?) -> Round.Outcome)])
-  func whatIsRepeatedIsRecognisedWhileItIsInForce(present: Held, outcome: @Sendable (Held?) -> Round.Outcome) {
+    ] as [(AcceptedVersion, @Sendable (AcceptedVersion?) -> Round.Outcome)])
+  func whatIsRepeatedIsRecognisedWhileItIsInForce(
+    present: AcceptedVersion, outcome: @Sendable (AcceptedVersion?) -> Round.Outcome
+  ) {
     let purpose = Round.Purpose(write: value(2, request: 7)) { $0 == nil }
     var play = Play(purpose)
     play.begin(9)

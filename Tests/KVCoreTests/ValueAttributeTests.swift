@@ -33,7 +33,7 @@ import Testing
   private static let attribute = ValueAttribute(
     valueBytes: 134_217_728, committedAtNanoseconds: 1_700_000_000_123_456_789,
     checksum: ValueChecksum(high: 0x99AA_06D3_0147_98D8, low: 0x6001_C324_468D_497F),
-    upload: UploadID(member: Member(3), counter: 1_700_000_000_000_000),
+    upload: VersionID(member: Member(3), counter: 1_700_000_000_000_000),
     ballot: Ballot(counter: 1_700_000_000_123_456, member: Member(258)))
 
   @Test func isNamedAndSizedAsDocumented() {
@@ -50,7 +50,7 @@ import Testing
 
   @Test func readsWhatTheVersionBeforeWrote() throws {
     var expected = Self.attribute
-    expected.upload = UploadID(member: Member(0), counter: 1_700_000_000_123_456_789)
+    expected.upload = VersionID(member: Member(0), counter: 1_700_000_000_123_456_789)
     expected.ballot = Ballot(counter: 1_700_000_000_123_456, member: Member(0))
     #expect(try ValueAttribute(decoding: Self.firstFixture) == expected)
   }
@@ -62,7 +62,7 @@ import Testing
     let (upload, ballot) = ValueAttribute.versions(committedAtNanoseconds: time)
     #expect(ballot == Ballot(counter: counter, member: Member(0)))
     #expect(ballot > .none)
-    #expect(upload == UploadID(member: Member(0), counter: UInt64(max(time, 0))))
+    #expect(upload == VersionID(member: Member(0), counter: UInt64(max(time, 0))))
   }
 
   @Test func tellsADeletion() throws {
@@ -115,7 +115,7 @@ import Testing
     let checksum = ValueChecksum(high: .max, low: 1)
     let attribute = ValueAttribute(
       valueBytes: valueBytes, committedAtNanoseconds: time, checksum: checksum,
-      upload: UploadID(member: Member(.max), counter: .max), ballot: Ballot(counter: .max, member: Member(.max)))
+      upload: VersionID(member: Member(.max), counter: .max), ballot: Ballot(counter: .max, member: Member(.max)))
     #expect(attribute.encoded.count == 55)
     #expect(try ValueAttribute(decoding: attribute.encoded) == attribute)
   }

@@ -4,16 +4,16 @@ import TestSupport
 
 @testable import KVReplica
 
-@Suite struct ErrandsTests {
+@Suite struct BackgroundTasksTests {
   @Test func anAnswerThatHangsHoldsUpNoOther() async {
-    let errands = Errands(on: [Wire.executor])
-    let work = Task { await errands.run() }
+    let backgroundTasks = BackgroundTasks(on: [Wire.executor])
+    let work = Task { await backgroundTasks.run() }
     defer { work.cancel() }
     await withTaskExecutorPreference(Wire.executor) {
       // Not inside `#expect`: Swift 6.3 would give this closure and the next one the same symbol, and call this one for both.
-      let prompt = await errands.complete([nil, 7, nil], about: nil, within: .seconds(3600)) { $0 }
+      let prompt = await backgroundTasks.complete([nil, 7, nil], about: nil, within: .seconds(3600)) { $0 }
       #expect(prompt == [0, 7, 2])
-      let answers = await errands.complete([nil, 7], about: nil, within: .milliseconds(1)) { index in
+      let answers = await backgroundTasks.complete([nil, 7], about: nil, within: .milliseconds(1)) { index in
         _ = await IOExecutor.current.wait(until: nil)
         return index
       }

@@ -10,10 +10,10 @@ import Testing
 /// Questions to the same owner go together, and each is answered once.
 @Suite struct BatcherTests {
   private let route = Batcher<ReadQuestion, ReadAnswer>.Route(to: Member(2), from: Wire.executor)
-  private let errands = Errands(on: [Wire.executor])
+  private let backgroundTasks = BackgroundTasks(on: [Wire.executor])
   private let batches: Batcher<ReadQuestion, ReadAnswer>
 
-  init() { batches = Batcher(errands: errands, patience: .seconds(3600)) }
+  init() { batches = Batcher(backgroundTasks: backgroundTasks, patience: .seconds(3600)) }
 
   private func question(_ name: String) throws -> ReadQuestion { ReadQuestion(epoch: 1, key: try Key(text: name)) }
 
@@ -30,7 +30,7 @@ import Testing
       if !isOpen.withLock({ $0 }) { for await _ in opened {} }
       return answer(questions)
     }
-    let work = Task { await errands.run() }
+    let work = Task { await backgroundTasks.run() }
     for (index, name) in names.enumerated() {
       batches.ask(try question(name), route, by: ask) { teller.yield((index, $0)) }
     }
@@ -64,7 +64,7 @@ import Testing
 
   /// An answer to what was asked before says nothing of what has happened since.
   @Test func whatIsUnderWayIsAskedAgain() async throws {
-    let told = try await withMessages(errands, batches) { sent, ask in
+    let told = try await withMessages(backgroundTasks, batches) { sent, ask in
       var sent = sent.makeAsyncIterator()
       var messages: [[ReadQuestion]] = []
       for _ in 0..<2 {
@@ -79,8 +79,9 @@ import Testing
   @Test(arguments: [Duration.zero, .milliseconds(200)]) func messagesThatHangHoldUpNoOther(patience: Duration)
     async throws
   {
-    let told = try await withMessages(errands, Batcher<ReadQuestion, ReadAnswer>(errands: errands, patience: patience))
-    {
+    let told = try await withMessages(
+      backgroundTasks, Batcher<ReadQuestion, ReadAnswer>(backgroundTasks: backgroundTasks, patience: patience)
+    ) {
       sent, ask in
       var sent = sent.makeAsyncIterator()
       for name in ["hung1", "hung2", "hung3", "key"] {
@@ -94,7 +95,7 @@ import Testing
   /// Runs a body that is told of each message as it is sent, and asks by name. Messages wait until it ends; returns of whom
   /// the listeners were told.
   private func withMessages(
-    _ errands: Errands, _ batches: Batcher<ReadQuestion, ReadAnswer>,
+    _ backgroundTasks: BackgroundTasks, _ batches: Batcher<ReadQuestion, ReadAnswer>,
     _ body: (AsyncStream<[ReadQuestion]>, (String) -> Void) async throws -> Void
   ) async throws -> [String] {
     let (sent, sender) = AsyncStream.makeStream(of: [ReadQuestion].self)
@@ -102,7 +103,7 @@ import Testing
     let (told, teller) = AsyncStream.makeStream(of: String.self)
     let route = route
     var askedCount = 0
-    let work = Task { await errands.run() }
+    let work = Task { await backgroundTasks.run() }
     try await body(sent) { name in
       guard let question = try? question(name) else { return }
       askedCount += 1
@@ -125,10 +126,10 @@ import Testing
   }
 
   @Test(arguments: [1, 2]) func aBatchWithTooFewReadersIsNotSent(readerCount: Int) async throws {
-    let batches = Batcher<ReadQuestion, ReadAnswer>(errands: errands, readersMin: 2)
+    let batches = Batcher<ReadQuestion, ReadAnswer>(backgroundTasks: backgroundTasks, readersMin: 2)
     let (told, teller) = AsyncStream.makeStream(of: ReadAnswer?.self)
     for _ in 0..<readerCount { batches.ask(try question("key"), route, by: { _ in [.busy] }, { teller.yield($0) }) }
-    let work = Task { await errands.run() }
+    let work = Task { await backgroundTasks.run() }
     let answers = await told.prefix(readerCount).reduce(into: []) { $0.append($1) }
     work.cancel()
     #expect(answers == (readerCount == 1 ? [nil] : [.busy, .busy]))

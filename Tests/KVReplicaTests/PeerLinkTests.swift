@@ -27,7 +27,7 @@ import TestSupport
       let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
       let peers = PeerClient(
         watch: PeerWatch(logger: logger), names: PeerNames(threads: Wire.executor), metrics: Metrics(),
-        errands: Errands(on: [Wire.executor]),
+        backgroundTasks: BackgroundTasks(on: [Wire.executor]),
         tls: { context })
       let plain = try await Loopback.streams()
       let encrypted = try await Loopback.encryptedStreams(connecting, try accepting(), to: Self.loopback)

@@ -15,7 +15,7 @@ import Testing
     Hello(
       name: "b", disk: Self.other, process: process,
       history: DiskHistory(bootCount: boots, begunAbove: 0, used: used),
-      wish: Wish(hosts: [], copies: 1, rule: .ranges))
+      wish: DesiredMembers(hosts: [], copies: 1, rule: .ranges))
   }
 
   @Test func remembersHowFarADiskHadCome() {

@@ -6,7 +6,7 @@ import Testing
 
 @testable import KVStore
 
-@Suite(.locksAgain) struct VotesTests {
+@Suite(.locksAgain) struct BallotStoreTests {
   @Test func readsTheRecordItWrites() {
     let record = NodeRecord(bootCount: 12, horizon: 1 << 63)
     #expect(record.text == "kvnode node 1\nboots 12\nhorizon 9223372036854775808\n")
@@ -79,7 +79,7 @@ import Testing
     #expect(!votes.history().follows(remembered))
     try votes.withhold()
     #expect(votes.record.isWithheld)
-    try votes.passOver(remembered)
+    try votes.skipBallotsAfterRestore(remembered)
     #expect(votes.begunAbove > far.counter)
     #expect(try votes.ballot(above: .none) > far)
     #expect(!votes.history().follows(remembered))
@@ -92,7 +92,7 @@ import Testing
     let fixture = try StoreFixture()
     let votes = fixture.store.votes
     votes.syncFailed()
-    try votes.passOver(.none)
+    try votes.skipBallotsAfterRestore(.none)
     #expect(votes.step(.read, try Key(text: "a"), group: 0, nil, isStaged: false) == [.answer(.unable)])
   }
 
@@ -170,7 +170,7 @@ import Testing
     let stored = try await fixture.put(key, [1])
     let after = try fixture.store.votes.stamp()
     #expect(before < stored.ballot && stored.ballot < after)
-    #expect(stored.upload == UploadID(member: stored.ballot.member, counter: stored.ballot.counter))
+    #expect(stored.upload == VersionID(member: stored.ballot.member, counter: stored.ballot.counter))
     guard let value = try fixture.store.open(key) else { return #expect(Bool(false), "the value is gone") }
     let recorded = value.attribute
     #expect(recorded == stored)
@@ -188,7 +188,7 @@ import Testing
     let file = try File(writingPath: fixture.directory.path + "/data/values/12/hashme")
     let deletion = ValueAttribute(
       valueBytes: 0, committedAtNanoseconds: 1, checksum: ValueChecksum(high: 1, low: 2),
-      upload: UploadID(member: Member(1), counter: 2), ballot: Ballot(counter: 3, member: Member(1)), isDeletion: true)
+      upload: VersionID(member: Member(1), counter: 2), ballot: Ballot(counter: 3, member: Member(1)), isDeletion: true)
     try file.setAttribute(ValueAttribute.name, deletion.encoded)
   }
 
@@ -209,7 +209,7 @@ import Testing
     try await withTaskExecutorPreference(Wire.executor) { try await store.buildIndex() }
     #expect(try fixture.store.index.page(ListRequest(prefix: [])) { _ in true }.entries == [])
     var stranded = Stranded()
-    try stranded.add(shard: 0x12, of: fixture.store.layout.values) { _ in "node2" }
+    try stranded.add(shard: 0x12, of: fixture.store.dataDirectory.values) { _ in "node2" }
     #expect(stranded.total == 0)
   }
 

@@ -15,7 +15,7 @@ import Testing
   private let path: String
   private let bytes = [UInt8](repeating: 7, count: 100_000)
   private let fields: ValueFields
-  private let descriptor: KVCluster.Descriptor
+  private let descriptor: KVCluster.ValueVersion
 
   init() async throws {
     key = try Key(text: "hashme")
@@ -24,7 +24,7 @@ import Testing
     fields = try ValueFields(["Kvnode-Meta-A": "b"])
     let stored = try await fixture.put(key, bytes)
     let change = FieldsChange(ofValueWith: stored.checksum, byteCount: bytes.count, to: fields)
-    let sealed = try fixture.store.seal(change, of: key, as: UploadID(member: Member(9), counter: 1))
+    let sealed = try fixture.store.seal(change, of: key, as: VersionID(member: Member(9), counter: 1))
     descriptor = try #require(sealed?.descriptor)
   }
 
@@ -67,19 +67,21 @@ import Testing
   }
 
   @Test(arguments: [false, true]) func afterACrashTheFieldsGoWithTheVersion(hasNewVersion: Bool) throws {
-    let found = try FieldsUpload.read(FieldsUpload.name(descriptor.upload, of: key), in: fixture.store.layout.staging)
+    let found = try FieldsUpload.read(
+      FieldsUpload.name(descriptor.upload, of: key), in: fixture.store.dataDirectory.staging)
     let upload = try #require(found)
     if hasNewVersion { try File(path: path).setAttribute(ValueAttribute.name, upload.attribute.encoded) }
-    try upload.complete(in: fixture.store.layout)
+    try upload.complete(in: fixture.store.dataDirectory)
     #expect(try presentFields() == (hasNewVersion ? fields : ValueFields()))
   }
 
   @Test func recoveryDoesNotWriteWhileThePackerExchangesFiles() throws {
-    let found = try FieldsUpload.read(FieldsUpload.name(descriptor.upload, of: key), in: fixture.store.layout.staging)
+    let found = try FieldsUpload.read(
+      FieldsUpload.name(descriptor.upload, of: key), in: fixture.store.dataDirectory.staging)
     let upload = try #require(found)
     try File(path: path).setAttribute(ValueAttribute.name, upload.attribute.encoded)
     let directory = try Directory(path: fixture.directory.path + "/data/values/12", making: false)
-    let isRefused = try directory.withExclusiveLock { (try? upload.complete(in: fixture.store.layout)) == nil }
+    let isRefused = try directory.withExclusiveLock { (try? upload.complete(in: fixture.store.dataDirectory)) == nil }
     #expect(isRefused == true)
     #expect(try presentFields() == ValueFields())
   }

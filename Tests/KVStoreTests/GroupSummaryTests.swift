@@ -22,7 +22,7 @@ import Testing
   private var store: Store { fixture.store }
 
   private func ask(
-    _ request: RegisterRequest, fetch: (KVCluster.Descriptor) async -> Bool = { _ in false }
+    _ request: RegisterRequest, fetch: (KVCluster.ValueVersion) async -> Bool = { _ in false }
   ) async -> RegisterAnswer? {
     await registers.answer(request, key, isCurrent: { true }, from: Member(9), fetch: fetch)
   }
@@ -41,12 +41,12 @@ import Testing
     #expect(try await digest() == expected(KeyState(key: key, ballot: stored.ballot, hasBytes: true)))
     // Its ballot alone.
     let next = try store.votes.ballot(above: stored.ballot)
-    #expect(await ask(.accept(next, KVCluster.Descriptor(stored))) == .done)
+    #expect(await ask(.accept(next, KVCluster.ValueVersion(stored))) == .done)
     #expect(try await digest() == expected(KeyState(key: key, ballot: next, hasBytes: true)))
     #expect(try await store.summary(of: group).deletions == [])
     let last = try store.votes.ballot(above: next)
-    let deletion = KVCluster.Descriptor(
-      upload: UploadID(member: last.member, counter: last.counter), kind: .deletion, valueBytes: 0,
+    let deletion = KVCluster.ValueVersion(
+      upload: VersionID(member: last.member, counter: last.counter), kind: .deletion, valueBytes: 0,
       committedAtNanoseconds: 1, checksum: ValueChecksum(high: 0, low: 0))
     #expect(await ask(.accept(last, deletion)) == .done)
     #expect(try await digest() == expected(KeyState(key: key, ballot: last, hasBytes: true)))
@@ -100,7 +100,7 @@ import Testing
     #expect(try fixture.directory.files(in: "data/quarantine").count == 1)
   }
 
-  private func seal(_ bytes: [UInt8], as wanted: KVCluster.Descriptor?) async -> KVCluster.Descriptor? {
+  private func seal(_ bytes: [UInt8], as wanted: KVCluster.ValueVersion?) async -> KVCluster.ValueVersion? {
     do throws(StoreError) {
       var value = try store.stage(key, byteCount: nil)
       try value.append(bytes)
@@ -115,7 +115,7 @@ import Testing
     let stored = try await fixture.put(key, [1, 2, 3])
     try await quarantine()
     let held = try #require(try await store.held(key))
-    #expect(held == Held(ballot: stored.ballot, descriptor: Descriptor(stored), hasBytes: false))
+    #expect(held == AcceptedVersion(ballot: stored.ballot, descriptor: ValueVersion(stored), hasBytes: false))
     #expect(await ask(.learn(held.ballot, held.descriptor)) == .lacksBytes)
     #expect(await ask(.learn(held.ballot, held.descriptor)) { await seal([1, 2, 3], as: $0) != nil } == .done)
     #expect(try fixture.get(key) == [1, 2, 3])
@@ -128,7 +128,7 @@ import Testing
     try await quarantine()
     let name = try #require(try fixture.directory.files(in: "data/quarantine").first)
     _ = try Directory(path: fixture.directory.path + "/data/quarantine").removeFile(name)
-    let held = Held(ballot: stored.ballot, descriptor: Descriptor(stored), hasBytes: false)
+    let held = AcceptedVersion(ballot: stored.ballot, descriptor: ValueVersion(stored), hasBytes: false)
     #expect(try await store.held(key) == held)
     #expect(await ask(.learn(held.ballot, held.descriptor)) { await seal([1, 2, 3], as: $0) != nil } == .done)
     #expect(try fixture.get(key) == [1, 2, 3])

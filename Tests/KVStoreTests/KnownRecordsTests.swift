@@ -64,16 +64,16 @@ import Testing
       return
     }
     let (status, record) = (value.status, value.record)
-    let before = records.glimpse(of: key)
+    let before = records.changeStamp(of: key)
     records.changing(key) {
       records.keep(record, of: key, since: before)
-      let amid = records.glimpse(of: key)
+      let amid = records.changeStamp(of: key)
       records.keep(record, of: key, since: amid)
       #expect(!records.contains(key))
     }
     records.keep(record, of: key, since: before)
     #expect(!records.contains(key))
-    records.keep(record, of: key, since: records.glimpse(of: key))
+    records.keep(record, of: key, since: records.changeStamp(of: key))
     #expect(records.record(of: key, status)?.attribute == record.attribute)
   }
 

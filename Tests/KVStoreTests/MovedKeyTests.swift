@@ -50,7 +50,7 @@ import Testing
     let names = try movedNames("quarantine")
     let name = try #require(names.first)
     #expect(names.count == 1)
-    #expect(try MovedKey.read(of: name, in: fixture.store.layout.quarantine) == key)
+    #expect(try MovedKey.read(of: name, in: fixture.store.dataDirectory.quarantine) == key)
     // The next check leaves both files as they are.
     let files = try fixture.directory.files(in: "data/quarantine")
     #expect(try await repair().lost == 1)

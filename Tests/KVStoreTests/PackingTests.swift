@@ -160,7 +160,7 @@ import TestSupport
     let stored = try await fixture.put(key, text(20_000))
     try await run()
     #expect(try fixture.store.setAside(group: 0x12) { _ in true } == 1)
-    #expect(try await fixture.store.recall(Descriptor(stored), of: key))
+    #expect(try await fixture.store.recall(ValueVersion(stored), of: key))
     #expect(try fixture.store.open(stored.upload, of: key)?.bytes(0..<20_000) == text(20_000))
   }
 }

@@ -29,22 +29,22 @@ import Testing
 
   private func ask(
     _ request: RegisterRequest, _ content: SmallContent? = nil, isCurrent: @escaping @Sendable () -> Bool = { true },
-    fetch: (KVCluster.Descriptor) async -> Bool = { _ in false }
+    fetch: (KVCluster.ValueVersion) async -> Bool = { _ in false }
   ) async -> RegisterAnswer? {
     await registers.answer(request, key, content, isCurrent: isCurrent, from: Member(9), fetch: fetch)
   }
 
   private func ballot() throws -> Ballot { try store.votes.ballot(above: .none) }
 
-  private func seal(_ bytes: [UInt8]) async throws -> KVCluster.Descriptor {
+  private func seal(_ bytes: [UInt8]) async throws -> KVCluster.ValueVersion {
     var value = try store.stage(key, byteCount: nil)
     try value.append(bytes)
     return try await value.seal(ValueFields())
   }
 
-  private func deletion(_ ballot: Ballot) -> KVCluster.Descriptor {
-    KVCluster.Descriptor(
-      upload: UploadID(member: ballot.member, counter: ballot.counter), kind: .deletion, valueBytes: 0,
+  private func deletion(_ ballot: Ballot) -> KVCluster.ValueVersion {
+    KVCluster.ValueVersion(
+      upload: VersionID(member: ballot.member, counter: ballot.counter), kind: .deletion, valueBytes: 0,
       committedAtNanoseconds: 1, checksum: ValueChecksum(high: 0, low: 0))
   }
 
@@ -72,18 +72,19 @@ import Testing
     open(epoch: 1, isShared: true)
     // The name has not been looked for yet.
     #expect(await atOnce(.read) == nil)
-    #expect(await ask(.read) == .holds(Testimony(held: nil, floor: store.votes.floor(of: UInt8(group)))))
+    #expect(await ask(.read) == .holds(AcceptorState(held: nil, floor: store.votes.floor(of: UInt8(group)))))
     let first = try ballot()
     let descriptor = try await seal([1])
-    #expect(await ask(.prepare(first)) == .promised(Testimony(held: nil, floor: store.votes.floor(of: UInt8(group)))))
+    #expect(
+      await ask(.prepare(first)) == .promised(AcceptorState(held: nil, floor: store.votes.floor(of: UInt8(group)))))
     #expect(await ask(.accept(first, descriptor)) == .done)
     // What is recorded beside the bytes was not read yet.
     #expect(await atOnce(.read) == nil)
     #expect(await ask(.read) == atOnce(.read))
     #expect(await atOnce(.read, isCurrent: false) == nil)
     let second = try ballot()
-    let held = Held(ballot: first, descriptor: descriptor, hasBytes: true)
-    let testimony = Testimony(held: held, floor: store.votes.floor(of: UInt8(group)))
+    let held = AcceptedVersion(ballot: first, descriptor: descriptor, hasBytes: true)
+    let testimony = AcceptorState(held: held, floor: store.votes.floor(of: UInt8(group)))
     #expect(await atOnce(.prepare(second)) == .promised(testimony))
     // What was promised at once counts.
     #expect(await ask(.prepare(first)) == .outbid(highest: second, accepted: first))
@@ -123,7 +124,7 @@ import Testing
   @Test func whereTheDirectoryOfAGroupIsGoneNothingIsSaidAtOnce() async throws {
     open(epoch: 1, isShared: true)
     #expect(await ask(.accept(try ballot(), try await seal([1]))) == .done)
-    try store.layout.values.rename("12", to: "gone", in: store.layout.values)
+    try store.dataDirectory.values.rename("12", to: "gone", in: store.dataDirectory.values)
     #expect(await ask(.read) == .unable)
     #expect(await atOnce(.read) == nil)
   }
@@ -168,10 +169,10 @@ import Testing
       // The second time is at the moment at which the file gets its name.
       guard count == 2 else { return true }
       do {
-        let again = try store.layout.staging.createFile("again")
+        let again = try store.dataDirectory.staging.createFile("again")
         try again.write([1, 2, 3].span.bytes, at: 0)
         try again.setAttribute(ValueAttribute.name, attribute ?? [])
-        try store.layout.staging.rename("again", to: name, in: store.layout.staging)
+        try store.dataDirectory.staging.rename("again", to: name, in: store.dataDirectory.staging)
       } catch {
         Issue.record(error)
       }
@@ -194,12 +195,13 @@ import Testing
   @Test func whatIsAcceptedIsTheValue() async throws {
     let descriptor = try await seal([1, 2, 3])
     let ballot = try ballot()
-    #expect(await ask(.prepare(ballot)) == .promised(Testimony(held: nil, floor: store.votes.floor(of: UInt8(group)))))
+    #expect(
+      await ask(.prepare(ballot)) == .promised(AcceptorState(held: nil, floor: store.votes.floor(of: UInt8(group)))))
     #expect(try fixture.get(key) == nil)
     #expect(await ask(.accept(ballot, descriptor)) == .done)
     #expect(try fixture.get(key) == [1, 2, 3])
     #expect(try fixture.stagedNames() == [])
-    let held = Held(ballot: ballot, descriptor: descriptor, hasBytes: true)
+    let held = AcceptedVersion(ballot: ballot, descriptor: descriptor, hasBytes: true)
     #expect(try await store.held(key) == held)
     // The same once more changes nothing, and a lower one is told what is held.
     #expect(await ask(.accept(ballot, descriptor)) == .done)
@@ -283,7 +285,7 @@ import Testing
     #expect(await ask(.accept(first, descriptor), SmallContent(bytes: [1, 2, 3], fields: fields)) == .done)
     #expect(try fixture.get(key) == [1, 2, 3])
     #expect(try store.open(key)?.head.fields.contentType == "text/plain")
-    #expect(try await store.held(key) == Held(ballot: first, descriptor: descriptor, hasBytes: true))
+    #expect(try await store.held(key) == AcceptedVersion(ballot: first, descriptor: descriptor, hasBytes: true))
     #expect(try fixture.stagedNames() == [])
     // It has them, whatever comes along.
     #expect(await ask(.accept(second, descriptor), SmallContent(bytes: [], fields: fields)) == .done)
@@ -335,7 +337,7 @@ import Testing
     let ballot = try ballot()
     #expect(await ask(.accept(ballot, descriptor)) == .lacksBytes)
     #expect(try await store.held(key) == nil)
-    let fetch: (KVCluster.Descriptor) async -> Bool = { wanted in
+    let fetch: (KVCluster.ValueVersion) async -> Bool = { wanted in
       do throws(StoreError) {
         var value = try store.stage(key, byteCount: nil)
         try value.append([5])
@@ -369,7 +371,7 @@ import Testing
     let stored = try await fixture.put(key, [9])
     let inode = try File(path: fixture.directory.path + "/data/values/12/hashme").status().inode
     let ballot = try ballot()
-    #expect(await ask(.accept(ballot, KVCluster.Descriptor(stored))) == .done)
+    #expect(await ask(.accept(ballot, KVCluster.ValueVersion(stored))) == .done)
     #expect(try await store.held(key)?.ballot == ballot)
     #expect(try File(path: fixture.directory.path + "/data/values/12/hashme").status().inode == inode)
   }
@@ -418,7 +420,8 @@ import Testing
     let stored = try await fixture.put(key, [1, 2, 3])
     try File(writingPath: fixture.directory.path + "/data/values/12/hashme").truncate(byteCount: 1)
     #expect(
-      try await store.held(key) == Held(ballot: stored.ballot, descriptor: Descriptor(stored), hasBytes: false))
+      try await store.held(key)
+        == AcceptedVersion(ballot: stored.ballot, descriptor: ValueVersion(stored), hasBytes: false))
   }
 
   // MARK: Groups
@@ -483,7 +486,7 @@ import Testing
   /// Only what was decided comes back, and only whole.
   @Test func whatWasPutAsideIsTakenBackOnceItIsDecided() async throws {
     let stored = try await fixture.put(key, [1, 2])
-    let descriptor = Descriptor(stored)
+    let descriptor = ValueVersion(stored)
     #expect(try await !store.recall(descriptor, of: key))
     #expect(try store.setAside(group: group) { _ in true } == 1)
     let other = try Key(text: "other")
@@ -501,7 +504,7 @@ import Testing
   }
 
   @Test func whatHasRottenAsideIsNotTakenBack() async throws {
-    let descriptor = Descriptor(try await fixture.put(key, [1, 2]))
+    let descriptor = ValueVersion(try await fixture.put(key, [1, 2]))
     #expect(try store.setAside(group: group) { _ in true } == 1)
     let name = try #require(try fixture.directory.files(in: "data/aside").first)
     let file = try File(writingPath: "\(fixture.directory.path)/data/aside/\(name)")

@@ -115,7 +115,7 @@ import TestSupport
     let (summary, findings) = try await scrub(repairs: true)
     #expect(summary.quarantined == 1)
     #expect(findings.first?.key == key)
-    let mark = try #require(try store.layout.values.status(of: path))
+    let mark = try #require(try store.dataDirectory.values.status(of: path))
     #expect(mark.byteCount == 0)
   }
 
@@ -153,7 +153,7 @@ import TestSupport
     let file = try File(writingPath: "\(dataDirectory)/values/12/hashme")
     let recorded = ValueAttribute(
       valueBytes: 0, committedAtNanoseconds: 1, checksum: ValueChecksum(high: 1, low: 2),
-      upload: UploadID(member: Member(0), counter: 1), ballot: Ballot(counter: 1, member: Member(0)))
+      upload: VersionID(member: Member(0), counter: 1), ballot: Ballot(counter: 1, member: Member(0)))
     try file.setAttribute(ValueAttribute.name, recorded.encoded)
     #expect(try await scrub(repairs: true).0.quarantined == 1)
     #expect(try await isDamaged(key))
@@ -197,7 +197,7 @@ import TestSupport
     try await put(key, [])
     let recorded = ValueAttribute(
       valueBytes: 0, committedAtNanoseconds: 1, checksum: ValueChecksum(high: 1, low: 2),
-      upload: UploadID(member: Member(0), counter: 1), ballot: Ballot(counter: 1, member: Member(0)))
+      upload: VersionID(member: Member(0), counter: 1), ballot: Ballot(counter: 1, member: Member(0)))
     try File(writingPath: "\(dataDirectory)/values/12/hashme").setAttribute(ValueAttribute.name, recorded.encoded)
     _ = try await scrub(repairs: true)
     let moved = try directory.files(in: "data/quarantine")
@@ -261,7 +261,7 @@ import TestSupport
     #expect(answer == .done)
     close(lock)
     try await check.value
-    #expect(try await store.held(key) == Held(ballot: later, descriptor: held.descriptor, hasBytes: false))
+    #expect(try await store.held(key) == AcceptedVersion(ballot: later, descriptor: held.descriptor, hasBytes: false))
   }
 
   /// A check beside a key that is stored anew all the time, now and then damaged: only what is damaged goes away.

@@ -158,7 +158,7 @@ import TestSupport
     #expect(throws: readOnly) { try fixture.store.probe() }
     #expect(try fixture.get(key) == [1])
     // A later sync that succeeds proves nothing about what the first one lost.
-    try await fixture.store.syncs.sync(fixture.store.layout.values)
+    try await fixture.store.syncs.sync(fixture.store.dataDirectory.values)
     #expect(fixture.store.readOnlyReason == "fsync: Input/output error")
     #expect(
       readOnly.failure(.put, key)

@@ -5,7 +5,7 @@ import Testing
 @Suite struct StoreUsageTests {
   @Test func countsWhatComesAndGoes() {
     let usage = StoreUsage()
-    #expect(usage.record(shard: 0, .init(values: 2, bytes: 30), since: usage.glimpse(shard: 0)))
+    #expect(usage.record(shard: 0, .init(values: 2, bytes: 30), since: usage.changeStamp(shard: 0)))
     usage.beginChange(shard: 0)
     usage.endChange(shard: 0, from: nil, to: 5)
     usage.beginChange(shard: 0)
@@ -15,7 +15,7 @@ import Testing
 
   @Test func whatWasNeverCountedMakesNoDebtWhenItGoes() {
     let usage = StoreUsage()
-    #expect(usage.record(shard: 0, .init(), since: usage.glimpse(shard: 0)))
+    #expect(usage.record(shard: 0, .init(), since: usage.changeStamp(shard: 0)))
     usage.beginChange(shard: 0)
     usage.endChange(shard: 0, from: 6, to: nil)
     #expect(usage.total.count == .init())

@@ -22,14 +22,14 @@ import Testing
   private var store: Store { fixture.store }
 
   private func ask(
-    _ request: RegisterRequest, fetch: (KVCluster.Descriptor) async -> Bool = { _ in false }
+    _ request: RegisterRequest, fetch: (KVCluster.ValueVersion) async -> Bool = { _ in false }
   ) async -> RegisterAnswer? {
     await registers.answer(request, key, isCurrent: { true }, from: Member(9), fetch: fetch)
   }
 
   private func ballot() throws -> Ballot { try store.votes.ballot(above: .none) }
 
-  private func seal(_ byte: UInt8, expected: KVCluster.Descriptor? = nil) async throws -> KVCluster.Descriptor {
+  private func seal(_ byte: UInt8, expected: KVCluster.ValueVersion? = nil) async throws -> KVCluster.ValueVersion {
     var value = try store.stage(key, byteCount: nil)
     try value.append([byte])
     guard let expected else { return try await value.seal(ValueFields()) }
@@ -37,13 +37,13 @@ import Testing
   }
 
   /// What is to be accepted and lies on another disk.
-  private func missing(_ byte: UInt8) async throws -> KVCluster.Descriptor {
+  private func missing(_ byte: UInt8) async throws -> KVCluster.ValueVersion {
     let descriptor = try await seal(byte)
     await store.dropUpload(descriptor.upload, of: key)
     return descriptor
   }
 
-  private func bring(_ byte: UInt8, _ wanted: KVCluster.Descriptor) async -> Bool {
+  private func bring(_ byte: UInt8, _ wanted: KVCluster.ValueVersion) async -> Bool {
     (try? await seal(byte, expected: wanted)) != nil
   }
 
@@ -52,9 +52,9 @@ import Testing
     let (first, second, third) = (try ballot(), try ballot(), try ballot())
     #expect(await ask(.accept(first, before)) == .done)
     let answer = await ask(.accept(second, large)) { wanted in
-      let held = Held(ballot: first, descriptor: before, hasBytes: true)
+      let held = AcceptedVersion(ballot: first, descriptor: before, hasBytes: true)
       #expect(
-        registers.readNow(key) { true } == .holds(Testimony(held: held, floor: store.votes.floor(of: 0x12))))
+        registers.readNow(key) { true } == .holds(AcceptorState(held: held, floor: store.votes.floor(of: 0x12))))
       #expect(await ask(.accept(third, small)) == .done)
       return await bring(2, wanted)
     }
@@ -69,7 +69,7 @@ import Testing
     let ballots = [try ballot(), try ballot(), try ballot()]
     let fetchCount = Mutex(0)
     let (arrived, opener) = AsyncStream.makeStream(of: Void.self)
-    let fetch: @Sendable (KVCluster.Descriptor) async -> Bool = { wanted in
+    let fetch: @Sendable (KVCluster.ValueVersion) async -> Bool = { wanted in
       fetchCount.withLock { $0 += 1 }
       for await _ in arrived { break }
       return await bring(2, wanted)
@@ -92,7 +92,7 @@ import Testing
     let ballot = try ballot()
     let fetchCount = Mutex(0)
     let (failed, opener) = AsyncStream.makeStream(of: Void.self)
-    let fetch: @Sendable (KVCluster.Descriptor) async -> Bool = { _ in
+    let fetch: @Sendable (KVCluster.ValueVersion) async -> Bool = { _ in
       fetchCount.withLock { $0 += 1 }
       for await _ in failed { break }
       return false

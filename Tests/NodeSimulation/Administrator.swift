@@ -5,7 +5,7 @@ import Synchronization
 /// Edits `[Peers]` and `Replicas=` on all hosts, one host after another, and does not wait for values to have moved.
 final class Administrator: Sendable {
   /// What the files are to say.
-  private struct Wish: Sendable {
+  private struct DesiredMembers: Sendable {
     /// The numbers of the listed hosts.
     var members: [Int]
     var copies: Int
@@ -14,11 +14,11 @@ final class Administrator: Sendable {
   private let driver: Driver
   private let hosts: [SimulatedHost]
   private let setting: Setting
-  private let wish: Mutex<Wish>
+  private let wish: Mutex<DesiredMembers>
 
   init(of hosts: [SimulatedHost], _ setting: Setting, _ driver: Driver) {
     (self.hosts, self.setting, self.driver) = (hosts, setting, driver)
-    wish = Mutex(Wish(members: Array(0..<setting.memberCount), copies: setting.copies))
+    wish = Mutex(DesiredMembers(members: Array(0..<setting.memberCount), copies: setting.copies))
   }
 
   /// The hosts that are listed.

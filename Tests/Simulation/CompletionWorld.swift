@@ -54,7 +54,7 @@ final class CompletionWorld {
 
   private func store(_ checksum: ValueChecksum) {
     versionCount += 1
-    let version = UploadID(member: Member(1), counter: versionCount)
+    let version = VersionID(member: Member(1), counter: versionCount)
     value = ValueState(checksum: checksum, modifiedAt: HTTPDate(secondsSince1970: 0), version: version)
   }
 

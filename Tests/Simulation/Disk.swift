@@ -16,14 +16,14 @@ struct Disk {
       }
     }
 
-    case file(Int, Held?)
+    case file(Int, AcceptedVersion?)
     case floor(Int, Ballot)
     case horizon(UInt64)
     case layout(LayoutAcceptor.Record)
   }
 
   struct Contents {
-    var files: [Held?]
+    var files: [AcceptedVersion?]
     var floors: [Ballot]
     var horizon: UInt64 = 0
     var layout = LayoutAcceptor.Record()
@@ -92,7 +92,7 @@ struct Disk {
 
   /// The files are what a backup has of them. The horizon and the votes about the layout are renewed before the disk is used,
   /// as the layout's register alone shows (RestoredDisks).
-  mutating func putBack(_ files: [Held?]) {
+  mutating func putBack(_ files: [AcceptedVersion?]) {
     syncAll()
     seen.files = files
     durable.files = files

@@ -23,7 +23,7 @@ struct Exhaustion {
   private struct Moment {
     var acceptors: [Acceptor]
     var horizons: [UInt64] = [0, 0, 0]
-    var held: [Held?]
+    var held: [AcceptedVersion?]
     var rounds: [Round]
     var results: [ClientOperation.Result?] = [nil, nil]
     var inFlight: Set<InFlight> = []
@@ -89,9 +89,9 @@ struct Exhaustion {
   }
 
   /// What a proposer writes: its bytes are with all owners.
-  private func descriptor(_ proposer: Int) -> Descriptor {
-    Descriptor(
-      upload: UploadID(member: Member(UInt16(proposer + 1)), counter: 1), kind: .value, valueBytes: proposer + 1,
+  private func descriptor(_ proposer: Int) -> ValueVersion {
+    ValueVersion(
+      upload: VersionID(member: Member(UInt16(proposer + 1)), counter: 1), kind: .value, valueBytes: proposer + 1,
       committedAtNanoseconds: 0, checksum: ValueChecksum(high: 0, low: 0))
   }
 
@@ -128,7 +128,7 @@ struct Exhaustion {
 
   /// What an owner does, all of which is durable at once, and what it answers.
   private func deliver(_ flight: InFlight, _ moment: inout Moment) -> RegisterAnswer? {
-    let testimony = Testimony(held: moment.held[flight.owner], floor: .none)
+    let testimony = AcceptorState(held: moment.held[flight.owner], floor: .none)
     for effect in moment.acceptors[flight.owner].step(flight.request, key, group: 0, testimony, isStaged: true) {
       switch effect {
       case .raiseHorizon(let horizon):

@@ -50,7 +50,7 @@ final class GroupSync {
     }?.start()
   }
 
-  private func take(_ held: Held?, _ key: Int, tries: Int = 2, _ then: @escaping () -> Void) {
+  private func take(_ held: AcceptedVersion?, _ key: Int, tries: Int = 2, _ then: @escaping () -> Void) {
     guard let held else { return then() }
     host.handle(.learn(held.ballot, held.descriptor), key, from: known) { [self] reply in
       switch reply {

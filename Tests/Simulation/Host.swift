@@ -17,7 +17,7 @@ final class Host {
   /// Whether it is gone with its disk.
   private(set) var isGone = false
   private(set) var boot = 0
-  private(set) var staged: Set<UploadID> = []
+  private(set) var staged: Set<VersionID> = []
   /// Whether a failed sync has left the disk in doubt, so that it must be mounted anew.
   private(set) var needsReboot = false
   private(set) var layoutAcceptor = LayoutAcceptor(.init(), horizon: 0)
@@ -157,9 +157,9 @@ final class Host {
 
   // MARK: Ballots and uploads
 
-  func newUpload() -> UploadID {
+  func newUpload() -> VersionID {
     uploadCounter += 1
-    return UploadID(member: Member(UInt16(index)), counter: UInt64(boot) << 32 | uploadCounter)
+    return VersionID(member: Member(UInt16(index)), counter: UInt64(boot) << 32 | uploadCounter)
   }
 
   /// A ballot of this host's own, once its horizon is high enough.
@@ -172,9 +172,9 @@ final class Host {
 
   // MARK: Bytes
 
-  func stage(_ upload: UploadID) { staged.insert(upload) }
+  func stage(_ upload: VersionID) { staged.insert(upload) }
 
-  func hasBytes(_ upload: UploadID, of key: Int) -> Bool {
+  func hasBytes(_ upload: VersionID, of key: Int) -> Bool {
     if staged.contains(upload) { return true }
     guard let held = disk.seen.files[key] else { return false }
     return held.descriptor.upload == upload && held.hasBytes
@@ -236,11 +236,11 @@ final class Host {
     return held < ballot ? .answer(.outbid(highest: held, accepted: held), member: member) : nil
   }
 
-  func testimony(_ key: Int) -> Testimony {
+  func testimony(_ key: Int) -> AcceptorState {
     let contents = disk.seen
     let floor =
       world.options.writesFloors ? contents.floors[world.groups[key]] : floors.floor(of: UInt8(world.slots[key].group))
-    return Testimony(held: contents.files[key], floor: floor)
+    return AcceptorState(held: contents.files[key], floor: floor)
   }
 
   private func answer(_ reply: Reply, to asked: Asked) {

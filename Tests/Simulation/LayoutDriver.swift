@@ -4,7 +4,7 @@ import KVCore
 /// What an operator wishes, and how the hosts get there: rounds about the layout, and groups that move.
 final class LayoutDriver: Government {
   /// A wish: which hosts, how many copies.
-  struct Wish: Equatable {
+  struct DesiredMembers: Equatable {
     var hosts: [Int]
     var copies: Int
   }
@@ -15,7 +15,7 @@ final class LayoutDriver: Government {
   }
 
   private unowned let world: World
-  private var wish: Wish
+  private var wish: DesiredMembers
   private var synced: [Sync: Set<Member>] = [:]
   private var isCancelling = false
   /// The list from which all go back to the one before, once something has arrived there.
@@ -28,7 +28,7 @@ final class LayoutDriver: Government {
   init(_ world: World) {
     self.world = world
     proposingUntil = world.hosts.map { _ in 0 }
-    wish = Wish(hosts: Array(0..<max(world.options.copies, 3)), copies: world.options.copies)
+    wish = DesiredMembers(hosts: Array(0..<max(world.options.copies, 3)), copies: world.options.copies)
   }
 
   func start() {
@@ -194,7 +194,7 @@ final class LayoutDriver: Government {
   private typealias Step = (Ballot) -> Layout
 
   private static func step(
-    after layout: Layout, _ wish: Wish, _ disks: [DiskID], _ keySlots: [Slot], _ rules: LayoutRules,
+    after layout: Layout, _ wish: DesiredMembers, _ disks: [DiskID], _ keySlots: [Slot], _ rules: LayoutRules,
     isCancelling: Bool, calledOff: MemberList?, isSynced: (Int) -> Bool
   ) -> Step? {
     guard let next = layout.next else {
@@ -228,7 +228,7 @@ final class LayoutDriver: Government {
   }
 
   /// The wished list, in which each disk keeps its number and a new one gets the next.
-  private static func list(_ wish: Wish, _ disks: [DiskID], _ layout: Layout) -> MemberList {
+  private static func list(_ wish: DesiredMembers, _ disks: [DiskID], _ layout: Layout) -> MemberList {
     var last = layout.lastMember.number
     return MemberList(
       wish.hosts.map { index in

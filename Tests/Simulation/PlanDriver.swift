@@ -8,7 +8,7 @@ final class PlanDriver: Government {
   private unowned let world: World
   private let rules: LayoutRules
   /// What all files will ask for in the end.
-  private var target: Wish
+  private var target: DesiredMembers
   /// A host has one round under way at a time.
   private var proposingUntil: [Double]
   private var highest: [Ballot]
@@ -23,7 +23,7 @@ final class PlanDriver: Government {
     highest = world.hosts.map { _ in .none }
     target =
       world.options.copies > 3
-      ? Wish(names: world.hosts.map { String($0.index) }, copies: world.options.copies)
+      ? DesiredMembers(names: world.hosts.map { String($0.index) }, copies: world.options.copies)
       : Self.firstWish(&world.network.random, world.options.copies)
     for host in world.hosts {
       // Operators begin with files that differ.
@@ -34,12 +34,12 @@ final class PlanDriver: Government {
 
   /// Any two lists have two hosts in common, of which one disk may be lost: two clusters with nothing in common would be
   /// what was asked for.
-  private static func firstWish(_ random: inout Randomness, _ copies: Int) -> Wish {
+  private static func firstWish(_ random: inout Randomness, _ copies: Int) -> DesiredMembers {
     var hosts = [0, 1, 2 + random.below(3)]
     let others = (2..<5).filter { !hosts.contains($0) }
     if random.chance(0.3) { hosts.append(random.pick(others)) }
     if random.chance(0.5) { random.shuffle(&hosts) }
-    return Wish(names: hosts.map(String.init), copies: copies)
+    return DesiredMembers(names: hosts.map(String.init), copies: copies)
   }
 
   func start() {
@@ -146,7 +146,7 @@ final class PlanDriver: Government {
     }
   }
 
-  private func following(_ layout: Layout) -> Wish {
+  private func following(_ layout: Layout) -> DesiredMembers {
     var names = target.names
     let spare = world.hosts.map { String($0.index) }.filter { !names.contains($0) }
     if let other = spare.first, world.network.random.chance(0.7) {
@@ -156,7 +156,7 @@ final class PlanDriver: Government {
     } else {
       names += spare.prefix(1)
     }
-    return Wish(names: names, copies: target.copies)
+    return DesiredMembers(names: names, copies: target.copies)
   }
 
   private func loseDisk(_ newest: Layout?) {
@@ -331,9 +331,9 @@ final class PlanDriver: Government {
   }
 }
 
-extension Wish {
+extension DesiredMembers {
   /// Of hosts in order, by ranges.
   fileprivate init(names: [String], copies: Int) {
-    self.init(hosts: names.map { WishedHost(name: $0) }, copies: copies, rule: .ranges)
+    self.init(hosts: names.map { DesiredHost(name: $0) }, copies: copies, rule: .ranges)
   }
 }

@@ -10,14 +10,14 @@ struct Planning {
   private static let syncTicks = 60.0
 
   /// What the file asks for.
-  var wish: Wish
+  var wish: DesiredMembers
   private var heard: [DiskID: (hello: Hello, at: Double)] = [:]
   /// What it has told of itself last.
   var lastHello: Hello?
   private(set) var synced: Set<SyncedGroup> = []
   private var begun: [SyncedGroup: Double] = [:]
 
-  init(_ wish: Wish) { self.wish = wish }
+  init(_ wish: DesiredMembers) { self.wish = wish }
 
   /// A process begins.
   mutating func restart() { self = Planning(wish) }

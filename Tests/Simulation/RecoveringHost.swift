@@ -41,7 +41,7 @@ struct RecoveringHost {
       bootCount: disk.bootCount, begunAbove: begunAbove, used: disk.horizon, accepted: disk.record.accepted.counter)
     return Hello(
       name: name, disk: disk.id, process: process, history: history, cluster: disk.record.known?.cluster,
-      wish: Wish(hosts: [], copies: 3, rule: .ranges))
+      wish: DesiredMembers(hosts: [], copies: 3, rule: .ranges))
   }
 
   mutating func start(as process: UInt64) {

@@ -72,7 +72,9 @@ struct Repairer {
   private func settle(_ key: Int) { RoundRun(host, key, .certainty) { _, _ in }?.start() }
 
   /// Who lacks the bytes fetches them; who has forgotten so much that it cannot tell needs a round.
-  private func teach(_ held: Held, _ key: Int, to behind: [Member], under known: DecidedLayout, tries: Int = 2) {
+  private func teach(
+    _ held: AcceptedVersion, _ key: Int, to behind: [Member], under known: DecidedLayout, tries: Int = 2
+  ) {
     guard let layout = dated(known), tries > 0 else { return }
     let lesson = Inquiry(host, boot: nil, .learn(held.ballot, held.descriptor), key, layout) { reply, member in
       switch reply {

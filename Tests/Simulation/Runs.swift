@@ -9,7 +9,7 @@ final class RoundRun {
   private let boot: Int
   private var round: Round
   /// What is to be written.
-  private let upload: UploadID?
+  private let upload: VersionID?
   private var phase = 0
   /// What the owners are being asked to accept.
   private var acceptance: (inquiry: Inquiry, order: AcceptOrder)?
@@ -112,7 +112,7 @@ final class RoundRun {
   }
 
   /// Has an owner fetch the bytes that it lacks from any host that has them.
-  private func supply(_ upload: UploadID, _ member: Member) {
+  private func supply(_ upload: VersionID, _ member: Member) {
     guard let target = known.hostIndex(of: member) else { return }
     Fetch(host.world, key, upload, to: target, askedBy: host) { [self] in alive { step(.supplied(member)) } }.start()
   }
@@ -122,12 +122,12 @@ final class RoundRun {
 struct Fetch {
   let world: World
   let key: Int
-  let upload: UploadID
+  let upload: VersionID
   let target: Int
   let asker: Host
   let done: () -> Void
 
-  init(_ world: World, _ key: Int, _ upload: UploadID, to target: Int, askedBy asker: Host, done: @escaping () -> Void)
+  init(_ world: World, _ key: Int, _ upload: VersionID, to target: Int, askedBy asker: Host, done: @escaping () -> Void)
   {
     self.world = world
     self.key = key

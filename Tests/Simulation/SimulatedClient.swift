@@ -98,7 +98,7 @@ struct SimulatedClient {
   /// What is decided about a key, as far as a host has found that out.
   enum Decision {
     case none
-    case chosen(Held?)
+    case chosen(AcceptedVersion?)
   }
 
   /// What happens to a reader that waits for other readers of the same key.
@@ -144,7 +144,7 @@ struct SimulatedClient {
 
   /// What is decided is an answer only with its bytes.
   private func deliver(
-    _ held: Held?, _ key: Int, at host: Host, _ again: @escaping () -> Void,
+    _ held: AcceptedVersion?, _ key: Int, at host: Host, _ again: @escaping () -> Void,
     _ end: @escaping (ClientOperation.Result) -> Void
   ) {
     guard let held, held.descriptor.kind == .value else { return end(.found(nil)) }
@@ -188,10 +188,10 @@ struct SimulatedClient {
   }
 
   private func write(
-    _ operation: ClientOperation, _ key: Int, _ kind: Descriptor.Kind, _ upload: UploadID? = nil, at host: Host,
+    _ operation: ClientOperation, _ key: Int, _ kind: ValueVersion.Kind, _ upload: VersionID? = nil, at host: Host,
     mayBeWritten: Bool = false, moves: Int = 5, _ end: @escaping (ClientOperation.Result) -> Void
   ) {
-    let descriptor = Descriptor(
+    let descriptor = ValueVersion(
       upload: upload ?? host.newUpload(), kind: kind, valueBytes: operation.value, committedAtNanoseconds: 0,
       checksum: ValueChecksum(high: 0, low: 0),
       request: world.options.repeatsMax > 0 && kind == .value ? RequestToken(number: UInt64(operation.value)) : nil)
@@ -219,7 +219,7 @@ struct SimulatedClient {
 
   /// Has the first owner that answers run the round. If an owner does not answer, the outcome there is unknown.
   private func order(
-    _ operation: ClientOperation, _ key: Int, _ descriptor: Descriptor, at host: Host, to owners: [Int],
+    _ operation: ClientOperation, _ key: Int, _ descriptor: ValueVersion, at host: Host, to owners: [Int],
     mayBeWritten: Bool, _ end: @escaping (Round.Outcome, Bool) -> Void
   ) {
     guard let target = owners.first else { return end(mayBeWritten ? .unknown : .notWritten, mayBeWritten) }

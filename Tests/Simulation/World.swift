@@ -29,7 +29,7 @@ final class World {
   var onAdoption: ((Host, DecidedLayout) -> Void)?
   private var clientsLeft = 0
   /// What a backup has of the disk of each host.
-  private var backups: [Int: (disk: DiskID, files: [Held?])] = [:]
+  private var backups: [Int: (disk: DiskID, files: [AcceptedVersion?])] = [:]
   /// When the last fault was over.
   private var calmSince = Double.infinity
   private var lastRepair = 0.0
@@ -79,12 +79,12 @@ final class World {
   private func beginWithoutLayout() {
     if options.isOld {
       for key in keys.indices {
-        let upload = UploadID(member: Member(0), counter: UInt64(key + 1))
-        let descriptor = Descriptor(
+        let upload = VersionID(member: Member(0), counter: UInt64(key + 1))
+        let descriptor = ValueVersion(
           upload: upload, kind: .value, valueBytes: key + 1, committedAtNanoseconds: 0,
           checksum: ValueChecksum(high: 0, low: 0))
         let ballot = Ballot(counter: 1, member: Member(0))
-        hosts[0].disk.writeSynced(.file(key, Held(ballot: ballot, descriptor: descriptor, hasBytes: true)))
+        hosts[0].disk.writeSynced(.file(key, AcceptedVersion(ballot: ballot, descriptor: descriptor, hasBytes: true)))
         var operation = ClientOperation(key: key, kind: .put, value: key + 1, begun: -2)
         (operation.ended, operation.result) = (-1, .done)
         history.append(operation)
@@ -211,7 +211,7 @@ final class World {
 
   /// The disk is put back to what the backup has. The bytes that it has wait there for what is decided, so that they need not
   /// come from others.
-  private func restoreDisk(of host: Host, _ files: [Held?]) {
+  private func restoreDisk(of host: Host, _ files: [AcceptedVersion?]) {
     count(.restoredDisks)
     host.stop(cutsPower: false)
     guard options.rules.contains(.forgetsBackups) else {
@@ -420,7 +420,7 @@ final class World {
   }
 }
 
-extension Testimony {
+extension AcceptorState {
   fileprivate var words: String {
     let floor = "floor \(floor.counter).\(floor.member.number)"
     guard let held else { return "nothing, \(floor)" }

@@ -1,16 +1,16 @@
 import KVCore
 
 /// What the operator's file on one host asks for.
-package struct Wish: Hashable, Sendable {
+package struct DesiredMembers: Hashable, Sendable {
   /// The hosts in order.
-  package let hosts: [WishedHost]
+  package let hosts: [DesiredHost]
   /// How many copies there are to be of each value.
   package let copies: Int
   package let rule: PlacementRule
 
   /// Where nothing is drawn, weights and zones have no effect.
-  package init(hosts: [WishedHost], copies: Int, rule: PlacementRule) {
-    self.hosts = rule == .ranges ? hosts.map { WishedHost(name: $0.name) } : hosts
+  package init(hosts: [DesiredHost], copies: Int, rule: PlacementRule) {
+    self.hosts = rule == .ranges ? hosts.map { DesiredHost(name: $0.name) } : hosts
     (self.copies, self.rule) = (copies, rule)
   }
 
@@ -18,7 +18,7 @@ package struct Wish: Hashable, Sendable {
   package init(_ configuration: Configuration) {
     self.init(
       hosts: configuration.peers.filter { $0.weight > 0 }.map {
-        WishedHost(name: $0.name, weight: $0.weight, zone: $0.zone)
+        DesiredHost(name: $0.name, weight: $0.weight, zone: $0.zone)
       },
       copies: configuration.cluster.copies, rule: configuration.cluster.placement)
   }
@@ -36,7 +36,7 @@ package struct Wish: Hashable, Sendable {
 }
 
 /// A host that is wished for.
-package struct WishedHost: Hashable, Sendable {
+package struct DesiredHost: Hashable, Sendable {
   package let name: String
   package let weight: Int
   package let zone: String?
@@ -48,13 +48,13 @@ package struct WishedHost: Hashable, Sendable {
 
 extension MemberList {
   /// What a file says that asks for this list.
-  package var wish: Wish {
-    Wish(
-      hosts: members.map { WishedHost(name: $0.name, weight: $0.weight, zone: $0.zone) }, copies: copies, rule: rule)
+  package var wish: DesiredMembers {
+    DesiredMembers(
+      hosts: members.map { DesiredHost(name: $0.name, weight: $0.weight, zone: $0.zone) }, copies: copies, rule: rule)
   }
 
   /// The list that is wished, on those disks. `digest` is MD5, for what is drawn.
-  package init(_ wish: Wish, numbers: [Member], disks: [DiskID], digest: ([UInt8]) -> [UInt8]) {
+  package init(_ wish: DesiredMembers, numbers: [Member], disks: [DiskID], digest: ([UInt8]) -> [UInt8]) {
     var draws = wish.hosts.map { _ in LayoutMember.Draw.none }
     if wish.rule == .rendezvous {
       let drawing = wish.drawing(digest)

@@ -114,9 +114,9 @@ package struct GroupSurvey: Sendable {
     guard let view else { return nil }
     // Floors say nothing here: they are for who proposes something.
     for member in view.voters where tellings.contains(where: { $0.member == member }) {
-      let own = held[member].map { Held(ballot: $0.ballot, descriptor: $0.descriptor, hasBytes: true) }
+      let own = held[member].map { AcceptedVersion(ballot: $0.ballot, descriptor: $0.descriptor, hasBytes: true) }
       guard
-        let outcome = reading?.take(.holds(Testimony(held: own, floor: .none)), asked: member, member: member)
+        let outcome = reading?.take(.holds(AcceptorState(held: own, floor: .none)), asked: member, member: member)
       else { continue }
       return finding(outcome, key)
     }

@@ -53,7 +53,7 @@ package struct Hello: Hashable, Sendable {
   package var cluster: ClusterID?
   /// The version of the layout that it uses; 0 for none.
   package var version: UInt64
-  package var wish: Wish
+  package var wish: DesiredMembers
   /// How many values there are on the disk; nil while they are being counted.
   package var valueCount: UInt64?
   /// How many of them the wished list gives to others.
@@ -68,7 +68,8 @@ package struct Hello: Hashable, Sendable {
 
   package init(
     name: String, disk: DiskID, process: UInt64 = 0, history: DiskHistory = .none, cluster: ClusterID? = nil,
-    version: UInt64 = 0, wish: Wish, valueCount: UInt64? = 0, strandedCount: UInt64 = 0, synced: [SyncedGroup] = [],
+    version: UInt64 = 0, wish: DesiredMembers, valueCount: UInt64? = 0, strandedCount: UInt64 = 0,
+    synced: [SyncedGroup] = [],
     isSwept: Bool = true, addresses: [HostAddress] = [], unlisted: [String] = []
   ) {
     (self.name, self.disk, self.process, self.history) = (name, disk, process, history)
@@ -103,7 +104,7 @@ package struct Hello: Hashable, Sendable {
     history = try DiskHistory(reading: &reader)
     cluster = try reader.optional { reader throws(ByteReader.Malformed) in try reader.cluster() }
     version = try reader.count()
-    wish = try Wish(reading: &reader)
+    wish = try DesiredMembers(reading: &reader)
     valueCount = try reader.optional { reader throws(ByteReader.Malformed) in try reader.integer64() }
     strandedCount = try reader.integer64()
     synced = try reader.list(max: Layout.groupCount) { reader throws(ByteReader.Malformed) in

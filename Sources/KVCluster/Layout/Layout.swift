@@ -95,7 +95,7 @@ package struct Layout: Hashable, Sendable {
   /// Members that are gone for good, and what they held with them: no round waits for their word.
   package private(set) var lost: Set<Member> = []
   /// What was wished and then called off: nothing begins because of it before something else is wished.
-  package private(set) var refused: Wish?
+  package private(set) var refused: DesiredMembers?
   /// Tells this version from others that were proposed for the same number.
   package private(set) var proposal: Ballot
 
@@ -115,7 +115,7 @@ package struct Layout: Hashable, Sendable {
   /// A version that was decided elsewhere.
   init(
     cluster: ClusterID, version: UInt64, current: MemberList, next: MemberList?, groups: [GroupState],
-    lastMember: Member, predecessors: [MemberList], lost: Set<Member>, refused: Wish?, proposal: Ballot
+    lastMember: Member, predecessors: [MemberList], lost: Set<Member>, refused: DesiredMembers?, proposal: Ballot
   ) {
     (self.cluster, self.version, self.proposal) = (cluster, version, proposal)
     (self.current, self.next, self.predecessors) = (current, next, predecessors)
@@ -270,7 +270,7 @@ extension Layout {
 
   /// The way back to the list that the change began with, group by group: the same change seen from its other end. What
   /// was moving stays where it was. Where a wish is refused, it begins nothing again.
-  package func reversing(refusing wish: Wish? = nil, proposal: Ballot) -> Layout {
+  package func reversing(refusing wish: DesiredMembers? = nil, proposal: Ballot) -> Layout {
     guard let next else { preconditionFailure("there is a change to go back on") }
     let moving = groups.indices.filter { groups[$0].phase == .moving }
     var following = cancelling(moving, proposal: proposal)

@@ -33,7 +33,7 @@ extension Layout {
     let lost = try reader.list(max: Self.membersMax) { reader throws(ByteReader.Malformed) in
       Member(try reader.integer16())
     }
-    let refused = try reader.optional { reader throws(ByteReader.Malformed) in try Wish(reading: &reader) }
+    let refused = try reader.optional { reader throws(ByteReader.Malformed) in try DesiredMembers(reading: &reader) }
     var groups: [GroupState] = []
     for _ in 0..<Self.groupCount { groups.append(try GroupState(reading: &reader)) }
     guard version > 0, !predecessors.isEmpty, next != nil || groups.allSatisfy({ $0.phase == .old }) else {
@@ -107,7 +107,7 @@ extension MemberList {
   }
 }
 
-extension Wish {
+extension DesiredMembers {
   package func write(to writer: inout ByteWriter) {
     writer.write(UInt8(copies))
     writer.write(rule)
@@ -124,7 +124,7 @@ extension Wish {
     let hosts = try reader.list(max: Layout.membersMax) { reader throws(ByteReader.Malformed) in
       let name = try reader.hostName()
       let weight = try reader.weight()
-      return WishedHost(name: name, weight: weight, zone: try reader.zone())
+      return DesiredHost(name: name, weight: weight, zone: try reader.zone())
     }
     guard RendezvousPlacement.copyCounts.contains(copies) else { throw ByteReader.Malformed("a wish for no copies") }
     self.init(hosts: hosts, copies: copies, rule: rule)

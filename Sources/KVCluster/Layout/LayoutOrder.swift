@@ -3,7 +3,7 @@ import KVCore
 /// What an administrator has decided about the layout beside what the files ask for.
 package enum LayoutOrder: Hashable, Sendable {
   /// The change to what was wished so is gone back on, and does not begin again.
-  case callOff(Wish)
+  case callOff(DesiredMembers)
   /// These members are gone for good.
   case giveUp(Set<Member>)
 

@@ -241,12 +241,12 @@ package struct LayoutPlan: Sendable {
   }
 
   /// What is wished, the wish of most first.
-  private var wishes: [Wish] {
+  private var wishes: [DesiredMembers] {
     Dictionary(grouping: all.map(\.wish)) { $0 }.values.sorted { $0.count > $1.count }.compactMap(\.first)
   }
 
   /// The list of a wish, if a majority of the members, and of the hosts that it names, have it.
-  func list(of wish: Wish, _ layout: Layout) -> Result<MemberList, Obstacle> {
+  func list(of wish: DesiredMembers, _ layout: Layout) -> Result<MemberList, Obstacle> {
     if let reason = replaced(layout) { return .failure(Obstacle(text: reason)) }
     let members = layout.current.members
     let lost = members.first { member in
@@ -311,7 +311,7 @@ package struct LayoutPlan: Sendable {
   }
 
   /// Each disk keeps its number; a new one gets the next.
-  private func list(of wish: Wish, on disks: [DiskID], _ layout: Layout) -> MemberList {
+  private func list(of wish: DesiredMembers, on disks: [DiskID], _ layout: Layout) -> MemberList {
     var last = layout.lastMember.number
     let numbers = disks.map { disk in
       if let number = layout.member(of: disk) { return number }

@@ -8,7 +8,7 @@ package struct LayoutReport: Hashable, Sendable {
     package let disk: DiskID
     /// The version that it uses; 0 for none.
     package let version: UInt64
-    package let wish: Wish
+    package let wish: DesiredMembers
     package let valueCount: UInt64?
     /// How long ago it was heard of.
     package let ageSeconds: UInt32
@@ -81,7 +81,7 @@ extension LayoutReport {
     layout = try reader.optional { reader throws(ByteReader.Malformed) in try Layout(reading: &reader) }
     addresses = try HostAddress.read(&reader)
     let wishes = try reader.list(max: Self.wishesMax) { reader throws(ByteReader.Malformed) in
-      try Wish(reading: &reader)
+      try DesiredMembers(reading: &reader)
     }
     hosts = try reader.list(max: Self.hostsMax) { reader throws(ByteReader.Malformed) in
       let (name, disk, version) = (try reader.hostName(), try reader.disk(), try reader.integer64())
@@ -151,7 +151,7 @@ extension LayoutReport {
     return object
   }
 
-  private static func json(_ wish: Wish) -> JSONObject {
+  private static func json(_ wish: DesiredMembers) -> JSONObject {
     var object = JSONObject()
     object.add("placement", wish.rule.rawValue)
     object.add("replicas", wish.copies)

@@ -34,7 +34,7 @@ package struct MoveForecast: Sendable {
   package var hasCopies: Bool { layout.hasCopies || wished.copies > 1 }
 
   /// Nothing has been added yet. `digest` is MD5.
-  package init(from layout: Layout, to wish: Wish, digest: ([UInt8]) -> [UInt8]) {
+  package init(from layout: Layout, to wish: DesiredMembers, digest: ([UInt8]) -> [UInt8]) {
     self.layout = layout
     // Hosts are told apart by name here; which disks they have does not matter.
     wished = MemberList(

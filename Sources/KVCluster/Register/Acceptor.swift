@@ -11,7 +11,7 @@ package struct Acceptor: Hashable, Sendable {
     /// The horizon is written; `raised(to:)` follows.
     case raiseHorizon(UInt64)
     /// The key's file is exchanged, or its attribute alone.
-    case store(Held, from: Source)
+    case store(AcceptedVersion, from: Source)
     /// The floor of the key's group is written.
     case raiseFloor(Ballot)
     /// The key's file is removed.
@@ -67,7 +67,7 @@ package struct Acceptor: Hashable, Sendable {
 
   /// Takes part in nothing at or below a horizon that was written, as a later process would. What a failed sync has left is
   /// as unknown as before.
-  package mutating func passOver(_ horizon: UInt64) {
+  package mutating func skipBallotsAfterRestore(_ horizon: UInt64) {
     let wasIll = isIll
     self = Acceptor(horizon: horizon, rules: rules, promisesMax: promisesMax, horizonStep: horizonStep)
     isIll = wasIll
@@ -111,7 +111,7 @@ package struct Acceptor: Hashable, Sendable {
   /// What a request about a key makes the disk do. `testimony` is what it holds, and `isStaged` whether the bytes of the
   /// request's descriptor wait in the staging area.
   package mutating func step(
-    _ request: RegisterRequest, _ key: Key, group: UInt8, _ testimony: Testimony, isStaged: Bool
+    _ request: RegisterRequest, _ key: Key, group: UInt8, _ testimony: AcceptorState, isStaged: Bool
   ) -> [Effect] {
     if isIll { return [.answer(.unable)] }
     switch request {
@@ -124,7 +124,7 @@ package struct Acceptor: Hashable, Sendable {
   }
 
   private mutating func prepare(
-    _ ballot: Ballot, _ key: Key, _ group: UInt8, _ testimony: Testimony
+    _ ballot: Ballot, _ key: Key, _ group: UInt8, _ testimony: AcceptorState
   ) -> [Effect] {
     let highest = promised(key, group, testimony)
     // The same request may come twice.
@@ -137,7 +137,8 @@ package struct Acceptor: Hashable, Sendable {
   }
 
   private mutating func accept(
-    _ ballot: Ballot, _ descriptor: Descriptor, _ key: Key, _ group: UInt8, _ testimony: Testimony, _ isStaged: Bool
+    _ ballot: Ballot, _ descriptor: ValueVersion, _ key: Key, _ group: UInt8, _ testimony: AcceptorState,
+    _ isStaged: Bool
   ) -> [Effect] {
     // The same request may come twice; refusing the second would say that the first was not taken.
     if ballot == testimony.ballot, rules.contains(.wantsProof) { return [.answer(.done)] }
@@ -154,7 +155,7 @@ package struct Acceptor: Hashable, Sendable {
   }
 
   private mutating func learn(
-    _ ballot: Ballot, _ descriptor: Descriptor, _ testimony: Testimony, _ isStaged: Bool
+    _ ballot: Ballot, _ descriptor: ValueVersion, _ testimony: AcceptorState, _ isStaged: Bool
   ) -> [Effect] {
     if ballot <= testimony.ballot, !lacks(ballot, testimony.held) { return [.answer(.done)] }
     // It may have been deleted since and forgotten; then again another key of the group may have raised the floor. Only a
@@ -170,7 +171,7 @@ package struct Acceptor: Hashable, Sendable {
   }
 
   private mutating func purge(
-    _ ballot: Ballot, _ key: Key, _ group: UInt8, _ testimony: Testimony
+    _ ballot: Ballot, _ key: Key, _ group: UInt8, _ testimony: AcceptorState
   ) -> [Effect] {
     guard let held = testimony.held, held.ballot == ballot, held.descriptor.kind == .deletion else {
       return [.answer(.done)]
@@ -184,7 +185,7 @@ package struct Acceptor: Hashable, Sendable {
   }
 
   /// Below this, no round gets anything for the key.
-  private func promised(_ key: Key, _ group: UInt8, _ testimony: Testimony) -> Ballot {
+  private func promised(_ key: Key, _ group: UInt8, _ testimony: AcceptorState) -> Ballot {
     let own = promises[key]?.ballot ?? groupFloors[group] ?? .none
     return max(own, testimony.held?.ballot ?? testimony.floor, startFloor)
   }
@@ -212,23 +213,26 @@ package struct Acceptor: Hashable, Sendable {
   }
 
   /// Whether the disk has the vote, but not the bytes.
-  private func lacks(_ ballot: Ballot, _ held: Held?) -> Bool {
+  private func lacks(_ ballot: Ballot, _ held: AcceptedVersion?) -> Bool {
     guard let held, held.ballot == ballot else { return false }
     return !held.hasBytes
   }
 
   /// How the descriptor is stored, or nil if its bytes are missing.
-  private func store(_ ballot: Ballot, _ descriptor: Descriptor, _ held: Held?, _ isStaged: Bool) -> Effect? {
+  private func store(_ ballot: Ballot, _ descriptor: ValueVersion, _ held: AcceptedVersion?, _ isStaged: Bool)
+    -> Effect?
+  {
     let isInPlace = held.map { $0.hasBytes && $0.descriptor.hasBytes(of: descriptor) } ?? false
     if descriptor.kind == .deletion || isInPlace {
-      return .store(Held(ballot: ballot, descriptor: descriptor, hasBytes: true), from: .place)
+      return .store(AcceptedVersion(ballot: ballot, descriptor: descriptor, hasBytes: true), from: .place)
     }
-    return isStaged ? .store(Held(ballot: ballot, descriptor: descriptor, hasBytes: true), from: .staging) : nil
+    return isStaged
+      ? .store(AcceptedVersion(ballot: ballot, descriptor: descriptor, hasBytes: true), from: .staging) : nil
   }
 
   /// A vote for what is not here: against the rules.
-  private func bareVote(_ ballot: Ballot, _ descriptor: Descriptor) -> Effect? {
+  private func bareVote(_ ballot: Ballot, _ descriptor: ValueVersion) -> Effect? {
     guard !rules.contains(.acceptsOnlyBytes) else { return nil }
-    return .store(Held(ballot: ballot, descriptor: descriptor, hasBytes: false), from: .place)
+    return .store(AcceptedVersion(ballot: ballot, descriptor: descriptor, hasBytes: false), from: .place)
   }
 }

@@ -11,7 +11,7 @@ package struct KeyState: Hashable, Sendable {
   }
 
   /// Whether a disk that holds this of the key lacks something that the other one has.
-  package func isAhead(of own: Held?) -> Bool {
+  package func isAhead(of own: AcceptedVersion?) -> Bool {
     guard let own else { return true }
     return own.ballot < ballot || (own.ballot == ballot && hasBytes && !own.hasBytes)
   }

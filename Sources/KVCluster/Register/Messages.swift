@@ -7,14 +7,14 @@ package enum RegisterRequest: Hashable, Sendable {
   /// Promise to take part in no round below this one.
   case prepare(Ballot)
   /// Take what the round decides on.
-  case accept(Ballot, Descriptor)
+  case accept(Ballot, ValueVersion)
   /// Take what is known to be decided. Never sent for anything else.
-  case learn(Ballot, Descriptor)
+  case learn(Ballot, ValueVersion)
   /// Forget a deletion that all owners hold.
   case purge(Ballot)
 
   /// What is to be stored, if anything.
-  package var descriptor: Descriptor? {
+  package var descriptor: ValueVersion? {
     switch self {
     case .accept(_, let descriptor), .learn(_, let descriptor): descriptor
     case .read, .prepare, .purge: nil
@@ -25,9 +25,9 @@ package enum RegisterRequest: Hashable, Sendable {
 /// What an owner answers.
 package enum RegisterAnswer: Hashable, Sendable {
   /// To `read`.
-  case holds(Testimony)
+  case holds(AcceptorState)
   /// To `prepare`.
-  case promised(Testimony)
+  case promised(AcceptorState)
   /// To `accept`, `learn` and `purge`: done, and durable.
   case done
   /// A higher round has been here; `accepted` is what is held now.

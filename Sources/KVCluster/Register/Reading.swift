@@ -4,7 +4,7 @@ import KVCore
 package struct Reading: Sendable {
   package enum Outcome: Hashable, Sendable {
     /// This is chosen; `behind` are those of the asked that said they hold something older, or lack the bytes.
-    case chosen(Held?, holders: [Member], behind: [Member])
+    case chosen(AcceptedVersion?, holders: [Member], behind: [Member])
     /// The owners differ: only a round makes it certain.
     case unsettled
     /// Too few owners answered.
@@ -15,7 +15,7 @@ package struct Reading: Sendable {
   private let rules: Rules
   /// Whether all are waited for, as a repair does, or only a quorum.
   private let waitsForAll: Bool
-  private var answers = Votes<Testimony>()
+  private var answers = Tally<AcceptorState>()
   private var others: Set<Member> = []
 
   package init(_ view: View, waitsForAll: Bool = false, rules: Rules = .all) {
@@ -45,7 +45,7 @@ package struct Reading: Sendable {
   /// Whether all owners hold the same deletion, so that it can be forgotten.
   package var deletionOfAll: Ballot? {
     guard !view.isMoving, let highest, highest.descriptor.kind == .deletion else { return nil }
-    let isHolder = { (testimony: Testimony) in testimony.ballot == highest.ballot }
+    let isHolder = { (testimony: AcceptorState) in testimony.ballot == highest.ballot }
     let isEnough =
       rules.contains(.purgesFromAll)
       ? answers.count(where: isHolder) == view.voters.count : answers.isQuorum(of: view, where: isHolder)
@@ -53,7 +53,7 @@ package struct Reading: Sendable {
   }
 
   /// The highest of what was answered, decided or not.
-  package var highest: Held? { answers.highest?.held }
+  package var highest: AcceptedVersion? { answers.highest?.held }
 
   private func agreement() -> Outcome? {
     guard answers.isQuorum(of: view) else { return nil }
@@ -76,7 +76,7 @@ package struct Reading: Sendable {
     return nil
   }
 
-  private func outcome(of testimony: Testimony?) -> Outcome {
+  private func outcome(of testimony: AcceptorState?) -> Outcome {
     let ballot = testimony?.ballot ?? .none
     let holders = answers.members { $0.ballot == ballot && $0.held?.hasBytes ?? true }
     let behind = view.voters.filter { voter in

@@ -87,10 +87,10 @@ extension RegisterRequest {
     case 2: self = .prepare(try reader.ballot())
     case 3:
       let ballot = try reader.ballot()
-      self = .accept(ballot, try Descriptor(reading: &reader))
+      self = .accept(ballot, try ValueVersion(reading: &reader))
     case 4:
       let ballot = try reader.ballot()
-      self = .learn(ballot, try Descriptor(reading: &reader))
+      self = .learn(ballot, try ValueVersion(reading: &reader))
     case 5: self = .purge(try reader.ballot())
     case let other: throw ByteReader.Malformed("the request \(other)")
     }
@@ -118,8 +118,8 @@ extension RegisterAnswer {
 
   init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
     switch try reader.byte() {
-    case 1: self = .holds(try Testimony(reading: &reader))
-    case 2: self = .promised(try Testimony(reading: &reader))
+    case 1: self = .holds(try AcceptorState(reading: &reader))
+    case 2: self = .promised(try AcceptorState(reading: &reader))
     case 3: self = .done
     case 4:
       let highest = try reader.ballot()
@@ -158,7 +158,7 @@ extension LayoutAnswer {
   }
 }
 
-extension Testimony {
+extension AcceptorState {
   func write(to writer: inout ByteWriter) {
     writer.write(held) { writer, held in
       writer.write(held.ballot)
@@ -171,14 +171,14 @@ extension Testimony {
   init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
     let held = try reader.optional { reader throws(ByteReader.Malformed) in
       let ballot = try reader.ballot()
-      let descriptor = try Descriptor(reading: &reader)
-      return Held(ballot: ballot, descriptor: descriptor, hasBytes: try reader.bool())
+      let descriptor = try ValueVersion(reading: &reader)
+      return AcceptedVersion(ballot: ballot, descriptor: descriptor, hasBytes: try reader.bool())
     }
     self.init(held: held, floor: try reader.ballot())
   }
 }
 
-extension Descriptor {
+extension ValueVersion {
   func write(to writer: inout ByteWriter) {
     writer.write(upload)
     writer.write(kind == .deletion)

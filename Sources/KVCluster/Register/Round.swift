@@ -10,13 +10,13 @@ package struct Round: Sendable {
   /// What the round is to do.
   package struct Purpose: Sendable {
     /// What is written, or nil if what is there is only to be made certain.
-    package let write: Descriptor?
+    package let write: ValueVersion?
     /// Whether it may be written over what is there; nil stands for nothing, never for a deletion.
-    package let condition: @Sendable (Descriptor?) -> Bool
+    package let condition: @Sendable (ValueVersion?) -> Bool
     /// A ballot that an owner is known to hold. The round waits for that owner's promise even if it has a quorum.
     private(set) var awaited = Ballot.none
 
-    package init(write: Descriptor?, if condition: @escaping @Sendable (Descriptor?) -> Bool = { _ in true }) {
+    package init(write: ValueVersion?, if condition: @escaping @Sendable (ValueVersion?) -> Bool = { _ in true }) {
       self.write = write
       self.condition = condition
     }
@@ -51,15 +51,15 @@ package struct Round: Sendable {
     case wantBallot(above: Ballot, attempt: Int)
     case send(RegisterRequest, to: [Member])
     /// `supplied` follows, if it works.
-    case supply(UploadID, to: Member)
+    case supply(VersionID, to: Member)
     case finish(Outcome)
   }
 
   package enum Outcome: Hashable, Sendable {
     /// This is chosen: what was written, or what was there.
-    case chosen(Held?)
+    case chosen(AcceptedVersion?)
     /// The condition does not hold on this, which is chosen.
-    case refused(Held?)
+    case refused(AcceptedVersion?)
     /// Nothing was written, for too few owners took part.
     case notWritten
     /// No node can say whether it was, or will be, written.
@@ -70,17 +70,17 @@ package struct Round: Sendable {
 
   fileprivate enum State: Hashable {
     case waiting
-    case preparing(Ballot, promises: Votes<Testimony>, others: Set<Member>)
-    case accepting(Tally)
+    case preparing(Ballot, promises: Tally<AcceptorState>, others: Set<Member>)
+    case accepting(Acceptances)
     case finished
   }
 
   /// What the owners have said to an ACCEPT.
-  fileprivate struct Tally: Hashable {
-    let held: Held
+  fileprivate struct Acceptances: Hashable {
+    let held: AcceptedVersion
     /// What a quorum makes true.
     let outcome: Outcome
-    var answers = Votes<Answer>()
+    var answers = Tally<Answer>()
 
     enum Answer {
       case done
@@ -144,7 +144,7 @@ package struct Round: Sendable {
   private mutating func begin(_ ballot: Ballot) -> [Effect] {
     guard case .waiting = state else { return [] }
     highest = max(highest, ballot)
-    state = .preparing(ballot, promises: Votes(), others: [])
+    state = .preparing(ballot, promises: Tally(), others: [])
     return [.send(.prepare(ballot), to: view.voters)]
   }
 
@@ -167,7 +167,7 @@ package struct Round: Sendable {
   }
 
   private mutating func takePromise(
-    _ answer: RegisterAnswer, _ member: Member, _ ballot: Ballot, _ promises: Votes<Testimony>,
+    _ answer: RegisterAnswer, _ member: Member, _ ballot: Ballot, _ promises: Tally<AcceptorState>,
     _ others: Set<Member>
   ) -> [Effect] {
     var (promises, others) = (promises, others)
@@ -178,7 +178,7 @@ package struct Round: Sendable {
     return promises.count + others.count >= view.voters.count ? again() : []
   }
 
-  private mutating func takeAccept(_ answer: RegisterAnswer, _ member: Member, _ tally: Tally) -> [Effect] {
+  private mutating func takeAccept(_ answer: RegisterAnswer, _ member: Member, _ tally: Acceptances) -> [Effect] {
     var tally = tally
     switch answer {
     case .done: tally.answers.set(member, .done)
@@ -193,7 +193,7 @@ package struct Round: Sendable {
   }
 
   /// A quorum has promised: what it holds decides what goes on.
-  private mutating func decide(_ ballot: Ballot, _ promises: Votes<Testimony>) -> [Effect] {
+  private mutating func decide(_ ballot: Ballot, _ promises: Tally<AcceptorState>) -> [Effect] {
     let current = promises.highest?.held
     holder = promises.entries.first { $0.vote.ballot == current?.ballot && $0.vote.held?.hasBytes == true }?.member
     let isChosen = promises.entries.allSatisfy { $0.vote.ballot == current?.ballot ?? .none }
@@ -217,7 +217,8 @@ package struct Round: Sendable {
   /// The client has asked for this before, and it is in force, or will be: with other bytes it is not the same. Where this
   /// write itself may be made yet, it does not come to that: it could come after whatever the client does next.
   private mutating func recognise(
-    _ current: Held, as write: Descriptor, _ isChosen: Bool, at ballot: Ballot, _ promises: Votes<Testimony>
+    _ current: AcceptedVersion, as write: ValueVersion, _ isChosen: Bool, at ballot: Ballot,
+    _ promises: Tally<AcceptorState>
   ) -> [Effect] {
     let isSame = current.descriptor.hasContent(of: write)
     // Where no owner is known to have the bytes, those that have come now are as good.
@@ -227,22 +228,23 @@ package struct Round: Sendable {
     return confirm(current, at: ballot, promises, then: outcome)
   }
 
-  private mutating func propose(_ write: Descriptor, at ballot: Ballot) -> [Effect] {
-    let held = Held(ballot: ballot, descriptor: write, hasBytes: true)
+  private mutating func propose(_ write: ValueVersion, at ballot: Ballot) -> [Effect] {
+    let held = AcceptedVersion(ballot: ballot, descriptor: write, hasBytes: true)
     return accept(held, .chosen(held))
   }
 
   /// What may be held by too few is proposed once more, so that it is certain.
   private mutating func confirm(
-    _ current: Held?, at ballot: Ballot, _ promises: Votes<Testimony>, then outcome: ((Held?) -> Outcome)?
+    _ current: AcceptedVersion?, at ballot: Ballot, _ promises: Tally<AcceptorState>,
+    then outcome: ((AcceptedVersion?) -> Outcome)?
   ) -> [Effect] {
     guard let current else { return finish(.chosen(nil)) }
-    let held = Held(ballot: ballot, descriptor: current.descriptor, hasBytes: true)
+    let held = AcceptedVersion(ballot: ballot, descriptor: current.descriptor, hasBytes: true)
     return accept(held, outcome?(held) ?? .chosen(held))
   }
 
-  private mutating func accept(_ held: Held, _ outcome: Outcome) -> [Effect] {
-    state = .accepting(Tally(held: held, outcome: outcome))
+  private mutating func accept(_ held: AcceptedVersion, _ outcome: Outcome) -> [Effect] {
+    state = .accepting(Acceptances(held: held, outcome: outcome))
     return [.send(.accept(held.ballot, held.descriptor), to: view.voters)]
   }
 

@@ -1,7 +1,7 @@
 import KVCore
 
 /// What members have said, each once and in their order: a few, so that looking through all is faster than hashing.
-struct Votes<Vote: Hashable & Sendable>: Hashable, Sendable {
+struct Tally<Vote: Hashable & Sendable>: Hashable, Sendable {
   struct Entry: Hashable, Sendable {
     let member: Member
     var vote: Vote
@@ -44,7 +44,7 @@ struct Votes<Vote: Hashable & Sendable>: Hashable, Sendable {
   }
 }
 
-extension Votes<Testimony> {
+extension Tally<AcceptorState> {
   /// What is held at the highest ballot.
-  var highest: Testimony? { entries.max { $0.vote.ballot < $1.vote.ballot }?.vote }
+  var highest: AcceptorState? { entries.max { $0.vote.ballot < $1.vote.ballot }?.vote }
 }

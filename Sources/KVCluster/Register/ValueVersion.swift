@@ -1,14 +1,14 @@
 import KVCore
 
 /// What a key's register holds: not the bytes, which were put beside it under their upload id, but what they are.
-package struct Descriptor: Hashable, Sendable {
+package struct ValueVersion: Hashable, Sendable {
   package enum Kind: Hashable, Sendable {
     case value
     /// The key was deleted. It stays known until all owners know of it.
     case deletion
   }
 
-  package let upload: UploadID
+  package let upload: VersionID
   package let kind: Kind
   package let valueBytes: Int
   package let committedAtNanoseconds: Int64
@@ -17,7 +17,7 @@ package struct Descriptor: Hashable, Sendable {
   package let request: RequestToken?
 
   package init(
-    upload: UploadID, kind: Kind, valueBytes: Int, committedAtNanoseconds: Int64, checksum: ValueChecksum,
+    upload: VersionID, kind: Kind, valueBytes: Int, committedAtNanoseconds: Int64, checksum: ValueChecksum,
     request: RequestToken? = nil
   ) {
     self.upload = upload
@@ -29,28 +29,28 @@ package struct Descriptor: Hashable, Sendable {
   }
 
   /// Whether both are about the same bytes. Files that came by other means at one time have one upload id.
-  func hasBytes(of other: Descriptor) -> Bool {
+  func hasBytes(of other: ValueVersion) -> Bool {
     upload == other.upload && hasContent(of: other)
   }
 
   /// Whether the bytes are alike, whichever upload they came with.
-  package func hasContent(of other: Descriptor) -> Bool {
+  package func hasContent(of other: ValueVersion) -> Bool {
     kind == other.kind && valueBytes == other.valueBytes && checksum == other.checksum
   }
 
   /// Whether a client has asked for both by the same name: one of them repeats the other.
-  package func repeats(_ other: Descriptor) -> Bool { request != nil && request == other.request }
+  package func repeats(_ other: ValueVersion) -> Bool { request != nil && request == other.request }
 }
 
 /// What one disk has of a key.
-package struct Held: Hashable, Sendable {
+package struct AcceptedVersion: Hashable, Sendable {
   /// The ballot at which it was accepted.
   package var ballot: Ballot
-  package var descriptor: Descriptor
+  package var descriptor: ValueVersion
   /// Whether the bytes are there, and whole. Without them the disk still votes: losing bytes must not lose the vote.
   package var hasBytes: Bool
 
-  package init(ballot: Ballot, descriptor: Descriptor, hasBytes: Bool) {
+  package init(ballot: Ballot, descriptor: ValueVersion, hasBytes: Bool) {
     self.ballot = ballot
     self.descriptor = descriptor
     self.hasBytes = hasBytes
@@ -61,9 +61,9 @@ package struct Held: Hashable, Sendable {
 package struct HeldKey: Hashable, Sendable {
   package let key: Key
   package let ballot: Ballot
-  package let descriptor: Descriptor
+  package let descriptor: ValueVersion
 
-  package init(key: Key, ballot: Ballot, descriptor: Descriptor) {
+  package init(key: Key, ballot: Ballot, descriptor: ValueVersion) {
     self.key = key
     self.ballot = ballot
     self.descriptor = descriptor
@@ -71,13 +71,13 @@ package struct HeldKey: Hashable, Sendable {
 }
 
 /// What an owner says of a key when it is asked.
-package struct Testimony: Hashable, Sendable {
+package struct AcceptorState: Hashable, Sendable {
   /// What it holds, or nil if it has nothing.
-  package let held: Held?
+  package let held: AcceptedVersion?
   /// The highest ballot that may have been forgotten with deletions of the key's group: "absent" is no ballot 0.
   package let floor: Ballot
 
-  package init(held: Held?, floor: Ballot) {
+  package init(held: AcceptedVersion?, floor: Ballot) {
     self.held = held
     self.floor = floor
   }

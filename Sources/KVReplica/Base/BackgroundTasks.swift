@@ -7,7 +7,7 @@ import Synchronization
 /// still hears what they have decided.
 ///
 /// Each is done on the thread that asks for it, where that is one of these: waking another costs more than most take.
-package final class Errands: Sendable {
+package final class BackgroundTasks: Sendable {
   package typealias Errand = @Sendable () async -> Void
 
   /// How many there may be about one member: each may wait for a node that hangs, and must not keep others from being asked.
@@ -16,17 +16,17 @@ package final class Errands: Sendable {
   /// What one of the executors has to do.
   private struct Line: Sendable {
     let threads: IOExecutor
-    let errands: AsyncStream<Errand>
+    let backgroundTasks: AsyncStream<Errand>
     let entry: AsyncStream<Errand>.Continuation
 
     init(_ threads: IOExecutor) {
       self.threads = threads
-      (errands, entry) = AsyncStream.makeStream()
+      (backgroundTasks, entry) = AsyncStream.makeStream()
     }
 
     func run() async {
       await withDiscardingTaskGroup { group in
-        for await errand in errands { group.addTask(executorPreference: threads) { await errand() } }
+        for await errand in backgroundTasks { group.addTask(executorPreference: threads) { await errand() } }
       }
     }
   }

@@ -28,19 +28,19 @@ package enum ExchangeError: Error {
 }
 
 /// Runs a check whose failure is told to the client.
-package func refusing<Result>(_ check: () throws(Failure) -> Result) throws(ExchangeError) -> Result {
+package func mappingFailures<Result>(_ check: () throws(Failure) -> Result) throws(ExchangeError) -> Result {
   do throws(Failure) { return try check() } catch { throw .refused(error) }
 }
 
 /// Runs a call to the store; its failure becomes the answer to the request.
-package func stored<Result: ~Copyable>(
+package func mappingStoreErrors<Result: ~Copyable>(
   _ request: ValueRequest, _ call: () throws(StoreError) -> Result
 ) throws(ExchangeError) -> Result {
   do throws(StoreError) { return try call() } catch { throw .refused(error.failure(request.operation, request.key)) }
 }
 
 /// The same of a call that waits.
-package func stored<Result: ~Copyable>(
+package func mappingStoreErrors<Result: ~Copyable>(
   _ request: ValueRequest, _ call: () async throws(StoreError) -> Result
 ) async throws(ExchangeError) -> Result {
   do throws(StoreError) { return try await call() } catch {

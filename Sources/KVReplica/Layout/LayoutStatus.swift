@@ -23,7 +23,7 @@ extension LayoutStore {
 
   /// What goes on, or is waited for; nil if all is as wished.
   package var progress: LayoutProgress? {
-    switch doubt {
+    switch reasonNotVoting {
     case .twin(let name):
       return LayoutProgress(text: "\(name) has a copy of this host's data directory: stop one of them", isWaiting: true)
     case _ where !isFound && Instant.now < introductionEnd:
@@ -96,14 +96,14 @@ extension LayoutStore {
   /// Whether the other hosts have been asked since this one started or its list changed. Until then their lists only seem to
   /// differ.
   private var isCompared: Bool {
-    let wish = Wish(current.value.configuration)
+    let wish = DesiredMembers(current.value.configuration)
     return state.withLock { $0.compared == wish }
   }
 
   /// Why this node does not know the owners of keys yet, although it has a peer list; nil if it does.
   ///
   /// The other hosts may already have a layout. A disk with values, or one among nodes of version 0.1.0, serves without one.
-  package var ignorance: String? {
+  package var reasonNotServing: String? {
     if let twin = heard.twinName {
       return "\(twin) has a copy of the data directory of \(current.value.configuration.nodeName)"
     }

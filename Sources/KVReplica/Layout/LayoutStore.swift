@@ -27,7 +27,7 @@ package final class LayoutStore: Sendable {
     /// The peer list whose nodes have all been asked, those of them that gave no answer, and those that know no layout.
     package var asked: (peers: [Peer], silent: [String], older: Set<String>)?
     /// What this host's list asked for when all other hosts were asked for theirs.
-    var compared: Wish?
+    var compared: DesiredMembers?
     /// Those that the list must name as long as there is no layout.
     var companions: Companions
     /// Whether the disk says that its values were stored by a host on its own.
@@ -68,7 +68,7 @@ package final class LayoutStore: Sendable {
   {
     let path = current.value.configuration.dataDirectory
     let file: LayoutFile.Contents
-    do throws(LayoutFile.Unusable) { file = try LayoutFile.read(in: store.layout.root, path) } catch {
+    do throws(LayoutFile.Unusable) { file = try LayoutFile.read(in: store.dataDirectory.root, path) } catch {
       throw StoreRefusal(description: error.description)
     }
     self.store = store
@@ -116,7 +116,7 @@ package final class LayoutStore: Sendable {
     return Hello(
       name: configuration.nodeName, disk: ownDisk, process: heard.process,
       history: store.votes.history(accepted: record.accepted),
-      cluster: known?.cluster, version: known?.version ?? 0, wish: Wish(configuration),
+      cluster: known?.cluster, version: known?.version ?? 0, wish: DesiredMembers(configuration),
       // By its list, a first layout must wait for the count of those that lie elsewhere.
       valueCount: known != nil || isAlone || stranded.last != nil ? valueCount : nil,
       // What a host has stored on its own may belong to any.
@@ -162,7 +162,7 @@ package final class LayoutStore: Sendable {
   /// Takes note that all nodes of the list have been asked, which gave no answer, and which are of a version that knows no
   /// layout.
   package func asked(_ cluster: Cluster, silent: [String], older: Set<String>) {
-    let wish = Wish(cluster.configuration)
+    let wish = DesiredMembers(cluster.configuration)
     state.withLock { state in
       state.asked = (cluster.configuration.peers, silent, older)
       state.compared = wish
@@ -171,7 +171,7 @@ package final class LayoutStore: Sendable {
 
   /// Hosts by whose side this one answers for keys without a layout, and of which it has taken no note yet.
   var newCompanions: [Peer] {
-    guard known == nil, !current.value.topology.isAlone, ignorance == nil else { return [] }
+    guard known == nil, !current.value.topology.isAlone, reasonNotServing == nil else { return [] }
     let (configuration, older, lately) = (current.value.configuration, older, heard.lately())
     return state.withLock {
       $0.companions.missing(from: configuration.peers, own: configuration.nodeName, heard: lately, older: older)
@@ -199,14 +199,14 @@ package final class LayoutStore: Sendable {
 
   /// Why this disk's word does not count. Before it knows of a layout it has helped to decide nothing that the others need
   /// not all agree to once more.
-  package var doubt: PeerReports.Doubt? {
-    let doubt = heard.doubt
-    if case .putBack? = doubt, known == nil { return nil }
-    return doubt
+  package var reasonNotVoting: PeerReports.Doubt? {
+    let reasonNotVoting = heard.doubt
+    if case .putBack? = reasonNotVoting, known == nil { return nil }
+    return reasonNotVoting
   }
 
   /// Whether the disk was restored from a backup, and has no vote yet.
-  var isRestored: Bool { if case .putBack? = doubt { true } else { false } }
+  var isRestored: Bool { if case .putBack? = reasonNotVoting { true } else { false } }
 
   /// What all hosts have reported lately, this one included.
   var hellos: [Hello] { heard.lately() + [hello] }
@@ -219,7 +219,7 @@ package final class LayoutStore: Sendable {
 
   /// Whether this disk's word counts when nodes vote: not before the others could say whether it has gone back, and not on a
   /// copy of the data directory.
-  package var mayVote: Bool { doubt == nil && (hasHeard || Instant.now > introductionEnd) && isFound }
+  package var mayVote: Bool { reasonNotVoting == nil && (hasHeard || Instant.now > introductionEnd) && isFound }
 
   /// Whether this process is where the others look for this host.
   var isFound: Bool { heard.hasBeenFound || known.map(heard.isFound) ?? true }

@@ -49,7 +49,7 @@ extension LayoutStore {
   func renew(at ballot: Ballot, accepted: Ballot, _ layout: Layout?) async {
     await store.changingLayout {
       var acceptor = state.withLock { $0.acceptor }
-      guard case .putBack(let remembered)? = doubt, acceptor.renew(at: ballot, accepted: accepted, layout),
+      guard case .putBack(let remembered)? = reasonNotVoting, acceptor.renew(at: ballot, accepted: accepted, layout),
         let file = write(acceptor)
       else { return }
       state.withLock { ($0.acceptor, $0.file) = (acceptor, file) }
@@ -86,7 +86,7 @@ extension LayoutStore {
       record: acceptor.record, addresses: Array(addresses(acceptor.record).prefix(LayoutFile.hostsMax)),
       remembered: Array(heard.remembered.prefix(LayoutFile.hostsMax)))
     do throws(SystemError) {
-      try LayoutFile.write(contents, in: store.layout.root)
+      try LayoutFile.write(contents, in: store.dataDirectory.root)
       note(nil, as: \.unwritable)
     } catch {
       note(

@@ -20,9 +20,11 @@ struct LayoutProposer: Sendable {
     var highest = Ballot.none
     var isPassedOver = false
     repeat {
-      if case .putBack(let remembered)? = layouts.doubt {
+      if case .putBack(let remembered)? = layouts.reasonNotVoting {
         guard layouts.isFound else { continue }
-        if !isPassedOver || store.votes.begunAbove < remembered.used { isPassedOver = await store.passOver(remembered) }
+        if !isPassedOver || store.votes.begunAbove < remembered.used {
+          isPassedOver = await store.skipBallotsAfterRestore(remembered)
+        }
         if isPassedOver { highest = max(highest, await renew(above: highest)) }
         await backOffFromRenewal()
         continue

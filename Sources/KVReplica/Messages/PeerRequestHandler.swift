@@ -9,7 +9,7 @@ package struct PeerRequestHandler: Sendable {
   package let layouts: LayoutStore
   package let acceptors: Acceptors
   package let writes: Writes
-  package let errands: Errands
+  package let backgroundTasks: BackgroundTasks
   package let network: IOExecutor
   let transfers: TransferTracker
 
@@ -50,7 +50,7 @@ package struct PeerRequestHandler: Sendable {
         acceptors.peers.watch.spoke(peer)
         // It has no vote before it has been found, and counts for nothing here until it is.
         if layouts.heard.noteCall(hello), hello.disk != layouts.ownDisk {
-          _ = errands.take(about: nil) { await exchange(with: peer, cluster) }
+          _ = backgroundTasks.take(about: nil) { await exchange(with: peer, cluster) }
         }
       }
       return greeting(for: hello, remembered: layouts.take(hello, by: .call))

@@ -10,7 +10,7 @@ final class TransferTracker: Sendable {
 
   private let layouts: LayoutStore
   /// Of each key the version that was wanted last.
-  private let versions = Mutex(RecentlyUsed<(upload: UploadID, fanOut: FanOut)>(countMax: keysMax))
+  private let versions = Mutex(RecentlyUsed<(upload: VersionID, fanOut: FanOut)>(countMax: keysMax))
 
   init(_ layouts: LayoutStore) { self.layouts = layouts }
 

@@ -16,7 +16,7 @@ struct GroupSweeper: Sendable {
     /// Most of them hold what lies here at that ballot, or something later.
     case taken(Ballot)
     /// Most of them hold nothing, or something earlier.
-    case lacked(Held)
+    case lacked(AcceptedVersion)
     /// It is gone here, or its bytes are damaged there.
     case doubtful
     case silence
@@ -145,7 +145,7 @@ struct GroupSweeper: Sendable {
 
   /// Where a round about what was there already has come to no owner but this node, the others hold it at an earlier ballot:
   /// the bytes are the same.
-  private static func isTaken(_ held: Held, by theirs: Held) -> Bool {
+  private static func isTaken(_ held: AcceptedVersion, by theirs: AcceptedVersion) -> Bool {
     theirs.ballot >= held.ballot
       || theirs.descriptor.upload == held.descriptor.upload && theirs.descriptor.checksum == held.descriptor.checksum
   }

@@ -103,7 +103,7 @@ struct KeyMover: Sendable {
 
 extension Acceptors {
   /// Removes the bytes of uploads that are no longer needed.
-  package func drop(_ uploads: Set<UploadID>, of key: Key) async {
+  package func drop(_ uploads: Set<VersionID>, of key: Key) async {
     for upload in uploads { await store.dropUpload(upload, of: key) }
   }
 }

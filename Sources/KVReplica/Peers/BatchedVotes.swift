@@ -20,7 +20,9 @@ final class VoteBatches: Sendable {
   private let outstanding = Mutex<[Member: Int]>([:])
   private let refusedAt = Mutex<[Member: Instant]>([:])
 
-  init(_ errands: Errands) { (promises, acceptances) = (Votes(errands: errands), Votes(errands: errands)) }
+  init(_ backgroundTasks: BackgroundTasks) {
+    (promises, acceptances) = (Votes(backgroundTasks: backgroundTasks), Votes(backgroundTasks: backgroundTasks))
+  }
 
   /// Nil if the question goes alone. A batch waits for its slowest vote, so none in it may have to fetch a value.
   fileprivate func batcher(for question: RegisterQuestion, to member: Member) -> Votes? {
@@ -71,7 +73,7 @@ extension PeerClient {
     _ question: RegisterQuestion, of member: Member, _ cluster: Cluster,
     _ listener: @escaping VoteBatches.Votes.Listener
   ) {
-    let isTaken = errands.take(about: member) {
+    let isTaken = backgroundTasks.take(about: member) {
       listener(ReadAnswer(await self.ask(.register(question), of: member, cluster)))
     }
     if !isTaken { listener(nil) }

@@ -93,15 +93,15 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
     }
   }
 
-  private let errands: Errands
+  private let backgroundTasks: BackgroundTasks
   private let readersMin: Int
   private let patience: Duration
   private let queues = Mutex<[Route: Queue]>([:])
   private let watched = Mutex<Set<Route>>([])
 
   /// A batch with fewer readers than `readersMin` is not sent, and a message is slow after `patience`.
-  init(errands: Errands, readersMin: Int = 1, patience: Duration = .milliseconds(20)) {
-    (self.errands, self.readersMin, self.patience) = (errands, readersMin, patience)
+  init(backgroundTasks: BackgroundTasks, readersMin: Int = 1, patience: Duration = .milliseconds(20)) {
+    (self.backgroundTasks, self.readersMin, self.patience) = (backgroundTasks, readersMin, patience)
   }
 
   /// Adds a question to the route's next batch.
@@ -117,7 +117,7 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
   /// Sends what still waits once the messages before it have become slow. No further question may come to do that.
   private func watch(_ route: Route) {
     guard watched.withLock({ $0.insert(route).inserted }) else { return }
-    let isStarted = errands.take(about: route.member) { [self] in
+    let isStarted = backgroundTasks.take(about: route.member) { [self] in
       let wakeup = await IOExecutor.current.wait(until: .after(patience))
       _ = watched.withLock { $0.remove(route) }
       guard wakeup == .timedOut, queues.withLock({ $0[route]?.isHeldUp }) == true else { return }
@@ -131,7 +131,7 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
   }
 
   private func start(_ task: Int, _ route: Route) {
-    let isStarted = errands.take(about: route.member) {
+    let isStarted = backgroundTasks.take(about: route.member) {
       // Requests that have arrived by now may add their questions.
       await IOExecutor.yield()
       while let batch = self.next(route, for: task) {

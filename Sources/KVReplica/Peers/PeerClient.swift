@@ -18,7 +18,7 @@ package final class PeerClient: Sendable {
   /// Makes a connection. A simulation stands in for it.
   let dial: Dialer
   /// Runs batches, and requests that outlive their callers.
-  let errands: Errands
+  let backgroundTasks: BackgroundTasks
   let stateReads: Batcher<ReadQuestion, ReadAnswer>
   let valueReads: Batcher<ReadQuestion, ValueAnswer>
   let votes: VoteBatches
@@ -30,7 +30,7 @@ package final class PeerClient: Sendable {
     Stream
 
   package init(
-    watch: PeerWatch, names: PeerNames, metrics: Metrics, errands: Errands,
+    watch: PeerWatch, names: PeerNames, metrics: Metrics, backgroundTasks: BackgroundTasks,
     secret: @escaping @Sendable () -> ClusterSecret? = { nil },
     tls: @escaping @Sendable () -> TLSContext? = { nil }, dial: @escaping Dialer = Stream.connect
   ) {
@@ -38,11 +38,11 @@ package final class PeerClient: Sendable {
     self.watch = watch
     self.names = names
     self.metrics = metrics
-    self.errands = errands
-    votes = VoteBatches(errands)
-    stateReads = Batcher(errands: errands)
+    self.backgroundTasks = backgroundTasks
+    votes = VoteBatches(backgroundTasks)
+    stateReads = Batcher(backgroundTasks: backgroundTasks)
     // For one client a relayed GET is as fast, and never asks in vain.
-    valueReads = Batcher(errands: errands, readersMin: 2)
+    valueReads = Batcher(backgroundTasks: backgroundTasks, readersMin: 2)
   }
 
   /// Forgets everything, because the peer list has changed.

@@ -26,11 +26,11 @@ extension PeerClient {
 
   /// Those of a member's uploads that it may still have a round decide about. A host that does not answer has none, and one of a
   /// release that cannot tell has all.
-  func inProgress(_ uploads: [UploadID], of member: Member, _ cluster: Cluster) async -> [UploadID] {
+  func inProgress(_ uploads: [VersionID], of member: Member, _ cluster: Cluster) async -> [VersionID] {
     guard let peer = cluster.topology.peer(of: member) else { return [] }
-    var found: [UploadID] = []
-    for start in stride(from: 0, to: uploads.count, by: UploadID.listedMax) {
-      switch await reply(to: .uploads(Array(uploads[start...].prefix(UploadID.listedMax))), of: peer, cluster) {
+    var found: [VersionID] = []
+    for start in stride(from: 0, to: uploads.count, by: VersionID.listedMax) {
+      switch await reply(to: .uploads(Array(uploads[start...].prefix(VersionID.listedMax))), of: peer, cluster) {
       case .answer(.uploads(let named)): found += named
       case .notUnderstood: return uploads
       case .answer, .silence: return found

@@ -71,7 +71,7 @@ package struct Acceptors: Sendable {
   /// The same of several questions. Those that need the disk go to it together, so that the file system can share a sync.
   nonisolated(nonsending) func takeFromOther(_ questions: [RegisterQuestion]) async -> [ReadAnswer] {
     let isStoring = questions.contains { $0.request.descriptor != nil }
-    return await peers.errands.complete(
+    return await peers.backgroundTasks.complete(
       questions.map { ReadAnswer(voteAtOnce($0)) }, about: layouts.current.value.topology.ownMember,
       within: isStoring ? Self.acceptancePatience : Self.promisePatience
     ) { ReadAnswer(await takeFromOther(questions[$0])) }.map { $0 ?? .busy }

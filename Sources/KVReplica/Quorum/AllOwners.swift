@@ -4,11 +4,11 @@ import KVCore
 /// Questions that a majority cannot answer, because bytes are deleted on the answer.
 extension Acceptors {
   /// What each owner of a key holds, without those whose disks are gone for good; nil if one does not say.
-  package func holdings(of key: Key) async -> [Held?]? {
+  package func holdings(of key: Key) async -> [AcceptedVersion?]? {
     guard let layout = layouts.known else { return nil }
     let (lostVotes, heard) = (layouts.heard.lostVotes, layouts.hellos)
     let gone = layout.members.filter { lostVotes.isGone($0, of: layout, heard: heard) }.map(\.member)
-    var holdings: [Held?] = []
+    var holdings: [AcceptedVersion?] = []
     for voter in layout.view(of: key.slot).voters where !gone.contains(voter) {
       guard case .answer(.holds(let testimony), voter) = await ask(.read, key, of: voter, layout, source: nil) else {
         return nil

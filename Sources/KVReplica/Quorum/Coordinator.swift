@@ -13,14 +13,14 @@ package final class Coordinator: Sendable {
   package let acceptors: Acceptors
   package let store: Store
   package let network: IOExecutor
-  package let errands: Errands
+  package let backgroundTasks: BackgroundTasks
   let readings = ReadCoalescer()
   package var missed: RepairQueue { acceptors.missed }
   /// Two rounds of one node about one key would only outbid each other.
   let turns = KeyLocks()
 
-  init(acceptors: Acceptors, store: Store, network: IOExecutor, errands: Errands) {
-    (self.acceptors, self.store, self.network, self.errands) = (acceptors, store, network, errands)
+  init(acceptors: Acceptors, store: Store, network: IOExecutor, backgroundTasks: BackgroundTasks) {
+    (self.acceptors, self.store, self.network, self.backgroundTasks) = (acceptors, store, network, backgroundTasks)
   }
 
   /// What came of a round.

@@ -4,7 +4,7 @@ import KVCore
 /// What is decided about a key, as far as that can be found out.
 package enum Decision: Sendable {
   /// This, or nothing, and who may have it.
-  case chosen(Held?, holders: [Member])
+  case chosen(AcceptedVersion?, holders: [Member])
   /// Too few owners answer.
   case unavailable
   /// The owners that answer come to no decision.

@@ -7,15 +7,15 @@ struct OwnersReading: Sendable {
   /// The deletion that all of them hold.
   let deletionOfAll: Ballot?
   /// What is held at the highest ballot, decided or not.
-  let highest: Held?
+  let highest: AcceptedVersion?
   /// Those that gave no answer that says anything.
   let silent: [Member]
-  private let held: [Member: Held]
+  private let held: [Member: AcceptedVersion]
 
   init(_ view: View, _ replies: [Member: Acceptors.Reply]) throws(StaleLayout) {
     var reading = Reading(view, waitsForAll: true)
     var silent: [Member] = []
-    var held: [Member: Held] = [:]
+    var held: [Member: AcceptedVersion] = [:]
     for member in reading.asked {
       switch replies[member] {
       case .answer(.holds(let testimony), let disk):
@@ -31,7 +31,7 @@ struct OwnersReading: Sendable {
   }
 
   /// What a member holds.
-  package func held(by member: Member) -> Held? { held[member] }
+  package func held(by member: Member) -> AcceptedVersion? { held[member] }
 
   /// Those that hold the same, with its bytes.
   package func holders(of ballot: Ballot) -> [Member] {

@@ -73,7 +73,9 @@ extension Coordinator {
       return acceptors.peers.vote(question, of: member, cluster, listener)
     }
     if let answer = acceptors.voteAtOnce(question) { return listener(ReadAnswer(answer)) }
-    let isTaken = errands.take(about: member) { listener(ReadAnswer(await self.acceptors.voteOnDisk(question))) }
+    let isTaken = backgroundTasks.take(about: member) {
+      listener(ReadAnswer(await self.acceptors.voteOnDisk(question)))
+    }
     if !isTaken { tell(.silence) }
   }
 

@@ -55,16 +55,16 @@ package struct UploadFetch: Sendable {
   }
 
   /// False if they are not to be had, or are not what they should be.
-  package func fetch(_ descriptor: KVCluster.Descriptor, of key: Key) async -> Bool {
+  package func fetch(_ descriptor: KVCluster.ValueVersion, of key: Key) async -> Bool {
     await store.receiving(from: .cluster) { (try? await receive(descriptor, of: key)) != nil }
   }
 
   /// Fails as a relayed GET would, or as a PUT.
-  private func receive(_ descriptor: KVCluster.Descriptor, of key: Key) async throws(ExchangeError) {
+  private func receive(_ descriptor: KVCluster.ValueVersion, of key: Key) async throws(ExchangeError) {
     var request = ValueRequest(.get, key)
     request.options.upload = descriptor.upload
     // First, so that a full disk does not have its source begin the value again and again.
-    var staged = try stored(request) { () throws(StoreError) in
+    var staged = try mappingStoreErrors(request) { () throws(StoreError) in
       try store.stage(key, byteCount: descriptor.valueBytes)
     }
     let link = PeerLink(peers: peers, peer: peer, limits: cluster.limits, subject: request.subject)

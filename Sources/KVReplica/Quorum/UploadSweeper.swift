@@ -28,7 +28,7 @@ struct UploadSweeper: Sendable {
     }
   }
 
-  private func inProgress(_ uploads: Set<UploadID>) async -> Set<UploadID> {
+  private func inProgress(_ uploads: Set<VersionID>) async -> Set<VersionID> {
     if uploads.isEmpty { return [] }
     let cluster = current.value
     let others = Dictionary(grouping: uploads.filter { $0.member != cluster.topology.ownMember }, by: \.member)

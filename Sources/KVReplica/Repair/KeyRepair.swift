@@ -44,13 +44,13 @@ package struct KeyRepair: Sendable {
 
   private func repairInTurn(_ key: Key, _ layout: Layout) async -> Outcome {
     // What came is kept until the end: a round may be over before this node's disk has taken part.
-    var fetched: Set<UploadID> = []
+    var fetched: Set<VersionID> = []
     let outcome = await repair(key, layout, &fetched)
     await acceptors.drop(fetched, of: key)
     return outcome
   }
 
-  private func repair(_ key: Key, _ layout: Layout, _ fetched: inout Set<UploadID>) async -> Outcome {
+  private func repair(_ key: Key, _ layout: Layout, _ fetched: inout Set<VersionID>) async -> Outcome {
     let view = layout.view(of: key.slot)
     var toldOthers = false
     var trouble = "its owners do not come to hold the same"
@@ -99,8 +99,9 @@ package struct KeyRepair: Sendable {
 
   /// Has this node hold what is decided. Returns why it does not.
   private func learn(
-    _ held: Held, _ key: Key, from holders: [Member], _ layout: Layout, _ own: Member, _ reading: OwnersReading,
-    _ fetched: inout Set<UploadID>
+    _ held: AcceptedVersion, _ key: Key, from holders: [Member], _ layout: Layout, _ own: Member,
+    _ reading: OwnersReading,
+    _ fetched: inout Set<VersionID>
   ) async -> String? {
     let missed = HeldKey(key: key, ballot: held.ballot, descriptor: held.descriptor)
     let obstacle = await bring(missed, from: holders, own, &fetched)
@@ -119,7 +120,7 @@ package struct KeyRepair: Sendable {
     }
   }
 
-  private func tellMended(_ key: Key, had: Held?, now held: Held) {
+  private func tellMended(_ key: Key, had: AcceptedVersion?, now held: AcceptedVersion) {
     record.countMended()
     guard let had, !had.hasBytes, had.ballot == held.ballot else { return }
     logger.warning("a damaged value was replaced by another owner's copy", metadata: ["key": "\(key)"])
@@ -127,7 +128,7 @@ package struct KeyRepair: Sendable {
 
   /// Brings the bytes of what is missed here before the disk votes about them, from an owner that has them. Returns why it does not.
   private func bring(
-    _ missed: HeldKey, from holders: [Member], _ own: Member, _ fetched: inout Set<UploadID>
+    _ missed: HeldKey, from holders: [Member], _ own: Member, _ fetched: inout Set<VersionID>
   ) async -> String? {
     guard missed.descriptor.kind == .value else { return nil }
     switch await acceptors.bring(missed, from: holders.filter { $0 != own }, pace).brought {
@@ -143,7 +144,7 @@ package struct KeyRepair: Sendable {
     return "no intact copy is available"
   }
 
-  private func teach(_ held: Held, _ key: Key, to behind: [Member], _ layout: Layout) async {
+  private func teach(_ held: AcceptedVersion, _ key: Key, to behind: [Member], _ layout: Layout) async {
     // What they cannot learn at once they note, and look at by themselves.
     _ = await coordinator.answers(to: .learn(held.ballot, held.descriptor), key, of: behind, layout)
   }
@@ -153,7 +154,7 @@ package struct KeyRepair: Sendable {
   /// Has the owners decide where they hold different things. Returns why they do not.
   private func settle(
     _ key: Key, _ layout: Layout, _ own: Member, _ reading: OwnersReading, isFirst: Bool,
-    _ fetched: inout Set<UploadID>
+    _ fetched: inout Set<VersionID>
   ) async -> String? {
     guard let highest = reading.highest else { return await decide(key, layout) }
     let holders = reading.holders(of: highest.ballot)

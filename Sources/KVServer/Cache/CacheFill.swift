@@ -19,7 +19,7 @@ struct CacheFill: Sendable {
   let cluster: Cluster
   let store: Store
   let peers: PeerClient
-  let errands: Errands
+  let backgroundTasks: BackgroundTasks
   let logger: Logger
 
   enum Start {
@@ -58,7 +58,7 @@ struct CacheFill: Sendable {
   }
 
   private func start(_ work: @escaping @Sendable () async -> CachedValue.Phase) {
-    let isTaken = errands.take(about: nil) { store.cache.finish(value, as: await work()) }
+    let isTaken = backgroundTasks.take(about: nil) { store.cache.finish(value, as: await work()) }
     if !isTaken { store.cache.finish(value, as: .abandoned) }
   }
 
@@ -152,5 +152,5 @@ struct TransferReport: Sendable {
   }
 
   /// Tells it in the background. If that fails, the owner takes the transfer for over after a while.
-  func send(_ event: TransferNote.Event) { _ = fill.errands.take(about: nil) { _ = await ask(event) } }
+  func send(_ event: TransferNote.Event) { _ = fill.backgroundTasks.take(about: nil) { _ = await ask(event) } }
 }

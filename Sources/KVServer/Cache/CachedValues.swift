@@ -100,7 +100,8 @@ final class CachedValues: Sendable {
 
   private func fill(_ value: CachedValue, _ owners: [Peer], _ cluster: Cluster) -> CacheFill {
     CacheFill(
-      value: value, owners: owners, cluster: cluster, store: store, peers: relay.peers, errands: coordinator.errands,
+      value: value, owners: owners, cluster: cluster, store: store, peers: relay.peers,
+      backgroundTasks: coordinator.backgroundTasks,
       logger: logger)
   }
 
@@ -131,7 +132,7 @@ final class CachedValues: Sendable {
 
 extension ValueRequest {
   /// Whether bytes of that version may be sent. A client that only checks its own copy wants none.
-  fileprivate func needsBytes(of descriptor: KVCluster.Descriptor) -> Bool {
+  fileprivate func needsBytes(of descriptor: KVCluster.ValueVersion) -> Bool {
     let state = ValueState(
       checksum: descriptor.checksum, modifiedAt: .init(nanosecondsSince1970: descriptor.committedAtNanoseconds))
     return operation == .get && preconditions.evaluate(state, for: operation) != .notModified

@@ -36,7 +36,7 @@ struct Listing: Sendable {
     _ request: ListRequest, askingEachFor share: ListRequest, _ cluster: Cluster
   ) async throws(ExchangeError) -> ListPage {
     if let layout = cluster.topology.layout, layout.hasCopies, !request.isStranded {
-      return try await CopiedListing(listing: self, cluster: cluster, layout: layout).page(
+      return try await ReplicatedListing(listing: self, cluster: cluster, layout: layout).page(
         request, askingEachFor: share)
     }
     var gathering = ListGathering(limit: request.limit)

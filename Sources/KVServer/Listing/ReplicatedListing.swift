@@ -8,7 +8,7 @@ import KVReplica
 /// key, its register says what is decided.
 ///
 /// A node that does not answer does no harm as long as a majority of each key's owners does.
-struct CopiedListing: Sendable {
+struct ReplicatedListing: Sendable {
   /// How long the others are waited for once enough have answered.
   private static let patience = Duration.seconds(1)
   /// How many keys are asked about at once.
@@ -186,7 +186,7 @@ struct CopiedListing: Sendable {
 
   /// What is told of a value that came to be decided after its owners were asked. A descriptor alone does not say of what
   /// type the value is.
-  private func told(_ key: Key, _ descriptor: KVCluster.Descriptor, by holders: [Member]) async -> ListedValue {
+  private func told(_ key: Key, _ descriptor: KVCluster.ValueVersion, by holders: [Member]) async -> ListedValue {
     var request = ListRequest(prefix: key.bytes)
     request.limit = 1
     for holder in holders {
@@ -203,7 +203,7 @@ struct CopiedListing: Sendable {
   }
 }
 
-extension KVCluster.Descriptor {
+extension KVCluster.ValueVersion {
   /// Whether a listing tells of this value.
   fileprivate func isTold(by value: ListedValue) -> Bool {
     value.byteCount == valueBytes && value.checksum == checksum

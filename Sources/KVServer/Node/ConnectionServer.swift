@@ -16,14 +16,14 @@ final class ConnectionServer: Sendable {
   private let access: AccessControl
   private let certificate: ServerCertificate
   private let s3: S3Gateway
-  private let errands: Errands
+  private let backgroundTasks: BackgroundTasks
 
   init(
     requests: RequestHandler, sender: AnswerSender, record: RequestLog, access: AccessControl,
-    certificate: ServerCertificate, s3: S3Gateway, errands: Errands
+    certificate: ServerCertificate, s3: S3Gateway, backgroundTasks: BackgroundTasks
   ) {
     (self.requests, self.sender, self.record) = (requests, sender, record)
-    (self.access, self.certificate, self.s3, self.errands) = (access, certificate, s3, errands)
+    (self.access, self.certificate, self.s3, self.backgroundTasks) = (access, certificate, s3, backgroundTasks)
   }
 
   /// Serves one connection until it ends.
@@ -123,8 +123,8 @@ final class ConnectionServer: Sendable {
 
   /// Whether the key's owners report a value within half the time that the most impatient probes allow.
   nonisolated(nonsending) private func isFoundAtOnce(_ key: Key) async -> Bool {
-    let (values, found) = (requests.values.files, Mailbox<Bool>())
-    let isAsked = errands.take(about: nil) { found.put((try? await values.head(key)) != nil) }
+    let (values, found) = (requests.values.singleFiles, Mailbox<Bool>())
+    let isAsked = backgroundTasks.take(about: nil) { found.put((try? await values.head(key)) != nil) }
     guard isAsked, case .message(true) = await found.next(until: .after(.milliseconds(500))) else { return false }
     return true
   }

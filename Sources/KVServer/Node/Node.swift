@@ -48,13 +48,13 @@ package final class Node: Sendable {
     self.parts = parts
     let (files, notices) = (parts.makeValueService(), parts.makeNotices())
     let info = parts.makeInfo(notices)
-    let (values, sender) = (WholeValues(files: files, hosts: info.all), files.sender)
+    let (values, sender) = (LargeValues(singleFiles: files, hosts: info.all), files.sender)
     let log = RequestLog(metrics: parts.metrics, current: parts.current, logger: logger)
     s3 = S3Gateway(values: values, sender: sender, access: parts.access, record: log)
     server = ConnectionServer(
       requests: RequestHandler(current: parts.current, values: values, node: info, peerRequests: files.peerRequests),
       sender: sender, record: log, access: parts.access, certificate: parts.certificate, s3: s3,
-      errands: parts.replica.coordinator.errands)
+      backgroundTasks: parts.replica.coordinator.backgroundTasks)
     admin = parts.makeAdmin(info, notices, openFilesMax: openFilesMax, droppedLogLines: droppedLogLines)
     joiningWorker = parts.makeJoiningWorker(values)
     statusLine = StatusLine(

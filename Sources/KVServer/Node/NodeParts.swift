@@ -45,10 +45,10 @@ struct NodeParts: Sendable {
     (self.current, self.certificate) = (current, certificate)
     peers = PeerClient(
       watch: PeerWatch(logger: logger), names: PeerNames(threads: executors.outside), metrics: metrics,
-      errands: Errands(on: [executors.network] + executors.connections.executors),
+      backgroundTasks: BackgroundTasks(on: [executors.network] + executors.connections.executors),
       secret: { current.value.configuration.cluster.secret }, tls: { certificate.peerContext }, dial: dial)
     replica = try Replica(store, current, stranded, joining, peers, metrics, executors, logger)
-    lastCheck = LastCheck(stateDirectory: stateDirectory, storeCreatedAtSeconds: store.layout.createdAtSeconds)
+    lastCheck = LastCheck(stateDirectory: stateDirectory, storeCreatedAtSeconds: store.dataDirectory.createdAtSeconds)
     history = History(metrics)
     incomplete = IncompleteValues(logger: logger)
   }
@@ -118,7 +118,7 @@ struct NodeParts: Sendable {
       access: access, certificate: certificate)
   }
 
-  func makeJoiningWorker(_ values: WholeValues) -> JoiningWorker {
+  func makeJoiningWorker(_ values: LargeValues) -> JoiningWorker {
     // What it brings counts as moved only where it arrives.
     let intake = Intake(
       current: current, values: values, pace: MovePace(current, metrics) { _ in },
@@ -163,7 +163,7 @@ struct NodeParts: Sendable {
       (network, PeerProbe(peers: peers, current: current, network: network)),
       (network, HistoryKeeper(history: history, metrics: metrics)),
       (network, PartListCheck(values: s3.values, layouts: replica.layouts, peers: peers, logger: logger)),
-      (network, LostParts(values: s3.values.files, acceptors: replica.coordinator.acceptors, logger: logger)),
+      (network, LostParts(values: s3.values.singleFiles, acceptors: replica.coordinator.acceptors, logger: logger)),
       (network, UploadCollector(values: s3.values, metrics: metrics, logger: logger)),
     ]
   }

@@ -9,12 +9,12 @@ import KVWire
 /// Has each kind of request carried out by the part of the node that can. Shared, as `ValueService` is.
 final class RequestHandler: Sendable {
   let current: CurrentCluster
-  let values: WholeValues
+  let values: LargeValues
   let uploads: ResumableUploads
   let node: NodeInfo
   let peerRequests: PeerRequestHandler
 
-  init(current: CurrentCluster, values: WholeValues, node: NodeInfo, peerRequests: PeerRequestHandler) {
+  init(current: CurrentCluster, values: LargeValues, node: NodeInfo, peerRequests: PeerRequestHandler) {
     (self.current, self.values, self.node, self.peerRequests) = (current, values, node, peerRequests)
     uploads = ResumableUploads(values)
   }
@@ -54,7 +54,7 @@ final class RequestHandler: Sendable {
     case .message(let mark):
       let message = try await body.receiveMessage(request, signature)
       let reply = try await peerRequests.answer(message, to: mark, cluster) { keys throws(ExchangeError) in
-        try await values.files.deleteEach(keys)
+        try await values.singleFiles.deleteEach(keys)
       }
       return Answer(.message(reply))
     }

@@ -5,21 +5,23 @@ import KVReplica
 import KVStore
 
 /// Values that are made of other values.
-extension WholeValues {
+extension LargeValues {
   /// The owners make a value of files that they have. One that is too large for that, or whose sources are in parts, elsewhere or
   /// damaged, is streamed through this node.
   func compose(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
-    guard request.relayed == nil else { return try await files.answer(request, &body) }
+    guard request.relayed == nil else { return try await singleFiles.answer(request, &body) }
     let text = try await body.receiveText(about: request.subject, bytesMax: Composition.writtenBytesMax)
-    guard let composition = try? Composition(parsing: text) else { return try await files.write(request, bytes: text) }
+    guard let composition = try? Composition(parsing: text) else {
+      return try await singleFiles.write(request, bytes: text)
+    }
     let itself = composition.parts.count == 1 && composition.parts[0].key == request.key ? composition.parts[0] : nil
     let maySplit = itself == nil && PartSpread.isPossible(in: cluster)
     if maySplit, composition.byteCount > cluster.configuration.cluster.splitAboveBytes {
       return try await stream(composition, request)
     }
-    do throws(ExchangeError) { return try await files.write(request, bytes: text) } catch {
+    do throws(ExchangeError) { return try await singleFiles.write(request, bytes: text) } catch {
       if let itself, error.kind == .conflict, let answer = try await relabel(itself, request) { return answer }
       let lacksRoom = error.kind == .diskFull && maySplit && composition.byteCount > PartSize.splitBytesMin
       guard lacksRoom || error.isOfDamagedSource || error.kind == .conflict && itself == nil else { throw error }
@@ -31,7 +33,7 @@ extension WholeValues {
   func sources(
     _ offsets: Range<Int>, of key: Key, _ checksum: ValueChecksum?, for request: ValueRequest
   ) async throws(ExchangeError) -> [SourceFile] {
-    var head = try await files.head(key, consistency: .majority)
+    var head = try await singleFiles.head(key, consistency: .majority)
     var all = head.map { [(file: SourceFile(key, $0.checksum, byteCount: $0.byteCount), start: 0)] } ?? []
     if head?.whole != nil, let (list, listHead) = try await partList(of: key) {
       (head, all) = (listHead.whole, list.parts.map { (SourceFile($0), $0.offsets.lowerBound) })
@@ -49,7 +51,7 @@ extension WholeValues {
   /// Stores the bytes of those files as a value.
   func copy(_ sources: [SourceFile], as request: ValueRequest) async throws(ExchangeError) -> Response {
     let request = request.streaming(sources.reduce(0) { $0 + $1.offsets.count })
-    return try await files.withBody(of: sources, about: request.subject) { body throws(ExchangeError) in
+    return try await singleFiles.withBody(of: sources, about: request.subject) { body throws(ExchangeError) in
       try await answer(request, &body).response
     }
   }
@@ -65,7 +67,7 @@ extension WholeValues {
   /// Keeps other fields with a value in parts, if it is that one: the same list is stored again. Nil if it is another.
   private func relabel(_ whole: Composition.Part, _ request: ValueRequest) async throws(ExchangeError) -> Answer? {
     // Only the answer to a HEAD always names the version.
-    guard let head = try await files.head(request.key, consistency: .majority), let present = head.whole,
+    guard let head = try await singleFiles.head(request.key, consistency: .majority), let present = head.whole,
       let (list, listHead) = try await partList(of: request.key), listHead.checksum == head.checksum,
       present.checksum == whole.checksum, whole.offsets == 0..<present.byteCount
     else { return nil }
@@ -78,7 +80,7 @@ extension WholeValues {
     put.preconditions = Preconditions(holding: head.checksum, version: head.upload)
     put.options.storedAtNanoseconds = request.options.storedAtNanoseconds
     put.options.fields = try request.listFields(byteCount: present.byteCount, sums)
-    _ = try await files.answer(put, bytes: list.written)
+    _ = try await singleFiles.answer(put, bytes: list.written)
     return Answer(.stored(request.key, checksum: sums.checksum, created: false, digests: sums.digests))
   }
 }

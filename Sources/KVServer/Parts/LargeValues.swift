@@ -8,20 +8,20 @@ import KVReplica
 /// key holds their list. Requests about all other values pass through unchanged.
 ///
 /// Every connection passes through it, so it is shared.
-final class WholeValues: ValueAnswering {
-  let files: ValueService
+final class LargeValues: ValueAnswering {
+  let singleFiles: ValueService
   let hosts: ClusterStatus
 
-  init(files: ValueService, hosts: ClusterStatus) { (self.files, self.hosts) = (files, hosts) }
+  init(singleFiles: ValueService, hosts: ClusterStatus) { (self.singleFiles, self.hosts) = (singleFiles, hosts) }
 
-  var current: CurrentCluster { files.current }
+  var current: CurrentCluster { singleFiles.current }
 
   /// Carries out a request about a value.
   nonisolated(nonsending) func answer(
     _ request: ValueRequest, _ route: Topology.Route, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     if Self.mayInvolveParts(request, cluster) { return try await write(request, cluster, &body) }
-    let answer = try await files.answer(request, route, cluster, &body)
+    let answer = try await singleFiles.answer(request, route, cluster, &body)
     guard request.relayed == nil, answer.isPartList else { return answer }
     return try await read(request, listedIn: answer)
   }
@@ -34,7 +34,7 @@ final class WholeValues: ValueAnswering {
 
   /// A page of a listing.
   func list(_ request: ListRequest, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
-    let page = try await files.list(request, cluster)
+    let page = try await singleFiles.list(request, cluster)
     return request.relayed == nil ? page.withWholeValues : page
   }
 
@@ -64,7 +64,7 @@ final class WholeValues: ValueAnswering {
     }
     let (response, offsets) = try ReadOutcome.answer(to: request, whole)
     guard let offsets, !offsets.isEmpty, case .list(let list) = content else { return Answer(response) }
-    let reading = try await PartsReading(offsets, of: list, listedAt: request.key, about: request.subject, files)
+    let reading = try await PartsReading(offsets, of: list, listedAt: request.key, about: request.subject, singleFiles)
     return Answer(response, .parts(reading))
   }
 
@@ -74,7 +74,7 @@ final class WholeValues: ValueAnswering {
     (request.consistency, request.options.isInternal) = (.majority, true)
     // A list is sent whole whatever the range, and of any other value one byte is enough.
     request.options.range = "bytes=0-0"
-    guard let answer = try await files.answerIfPresent(request), case .value(let head) = answer.response else {
+    guard let answer = try await singleFiles.answerIfPresent(request), case .value(let head) = answer.response else {
       return nil
     }
     if answer.isPartList, case .list(let list) = try await content(of: answer, request) { return (list, head) }
@@ -93,7 +93,7 @@ final class WholeValues: ValueAnswering {
   private func content(of head: ValueHead, _ request: ValueRequest) async throws(ExchangeError) -> Content? {
     var get = ValueRequest(.get, request.key)
     (get.consistency, get.options.range) = (request.consistency, "bytes=0-0")
-    let answer = try await files.answer(get)
+    let answer = try await singleFiles.answer(get)
     guard answer.isPartList, case .value(let present) = answer.response, present.checksum == head.checksum
     else { return nil }
     return try await content(of: answer, request)
@@ -101,7 +101,7 @@ final class WholeValues: ValueAnswering {
 
   private func content(of answer: Answer, _ request: ValueRequest) async throws(ExchangeError) -> Content {
     guard case .value(let head) = answer.response,
-      let bytes = try await files.bytes(of: answer, to: request, max: PartList.writtenBytesMax)
+      let bytes = try await singleFiles.bytes(of: answer, to: request, max: PartList.writtenBytesMax)
     else { throw Self.damaged(request) }
     guard PartList.begins(bytes) else { return .plain(bytes) }
     guard let list = PartList(parsing: bytes), list.byteCount == head.whole?.byteCount

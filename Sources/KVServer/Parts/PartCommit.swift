@@ -28,7 +28,7 @@ final class WholeDigests {
 
   /// Fails if a stated digest is wrong. To be called once, last.
   func finish() throws(ExchangeError) -> Sums {
-    let kept = try refusing { () throws(Failure) in try digests.finish(request) }
+    let kept = try mappingFailures { () throws(Failure) in try digests.finish(request) }
     return Sums(checksum: checksum.value, digests: kept.isEmpty ? nil : StatedDigest.dictionary(kept))
   }
 }

@@ -28,16 +28,16 @@ struct PartUpload: Sendable {
 
   /// Stores the record of a new upload. No part may be stored before, since only the record keeps it.
   init(
-    beginning record: UploadRecord, keeping fields: ValueFields = ValueFields(), _ values: WholeValues
+    beginning record: UploadRecord, keeping fields: ValueFields = ValueFields(), _ values: LargeValues
   ) async throws(ExchangeError) {
-    (self.values, hosts, self.record, self.fields) = (values.files, values.hosts, record, fields)
+    (self.values, hosts, self.record, self.fields) = (values.singleFiles, values.hosts, record, fields)
     address = UploadAddress(record.handle, of: record.key)
     try await save(record)
   }
 
   /// Reads the record of an upload; nil if there is none.
-  init?(at address: UploadAddress, _ values: WholeValues) async throws(ExchangeError) {
-    try await self.init(recordedAt: address.recordKey, address, values.files, values.hosts)
+  init?(at address: UploadAddress, _ values: LargeValues) async throws(ExchangeError) {
+    try await self.init(recordedAt: address.recordKey, address, values.singleFiles, values.hosts)
   }
 
   /// Reads the record that is stored under a key; nil if there is none. Only that of a multipart upload needs the address.

@@ -36,7 +36,7 @@ extension PartUpload {
   mutating func appendPart(_ body: inout RequestBody, _ source: inout PartSource) async throws(ExchangeError) {
     let size = ValueSize(of: source.request, limits: values.current.value.limits)
     let start = source.offset
-    try refusing { () throws(Failure) in try size.check(start + 1) }
+    try mappingFailures { () throws(Failure) in try size.check(start + 1) }
     guard record.parts.count < PartList.partsMax else {
       throw .refused(Failure(.tooLarge, "\(subject): it has more than \(PartList.partsMax) parts: state its length"))
     }
@@ -185,7 +185,7 @@ extension PartUpload {
     if missingBytes == 0 || mayEnd && Instant.now.since(begunAt) > fragmentTimeMax { return nil }
     guard !body.reader.isComplete else {
       let end = passage.offsets.lowerBound + passage.byteCount
-      if !source.keepsFragments { try refusing { () throws(Failure) in try size.checkComplete(end) } }
+      if !source.keepsFragments { try mappingFailures { () throws(Failure) in try size.checkComplete(end) } }
       return nil
     }
     let piece: [UInt8]
@@ -198,7 +198,7 @@ extension PartUpload {
       return nil
     }
     passage.byteCount += piece.count
-    try refusing { () throws(Failure) in try size.check(passage.offsets.lowerBound + passage.byteCount) }
+    try mappingFailures { () throws(Failure) in try size.check(passage.offsets.lowerBound + passage.byteCount) }
     source.digests?.update(piece)
     return piece
   }

@@ -32,7 +32,7 @@ extension ResumableUploads {
       return Answer(.written(HTTPResponseHead(status: status), []), receivedBytes: end - offset)
     }
     let size = ValueSize(of: put, limits: values.current.value.limits)
-    try refusing { () throws(Failure) in try size.checkComplete(end) }
+    try mappingFailures { () throws(Failure) in try size.checkComplete(end) }
     put.valueBytes = end
     return Answer(try await complete(upload, put, digests, request, &body), receivedBytes: end - offset)
   }

@@ -12,11 +12,11 @@ final class ResumableUploads: Sendable {
   /// What comes whole and has no more bytes is sent anew sooner than it is resumed.
   private static let resumedBytesMin = 1 << 20
 
-  let values: WholeValues
+  let values: LargeValues
   /// A client that was cut off asks again while this node still stores what has arrived. It should be told the offset behind that.
   private let turns = Turns<UploadHandle>()
 
-  init(_ values: WholeValues) { self.values = values }
+  init(_ values: LargeValues) { self.values = values }
 
   func answer(
     _ request: ResumableRequest, _ cluster: Cluster, _ body: inout RequestBody
@@ -93,12 +93,12 @@ final class ResumableUploads: Sendable {
     _ put: ValueRequest, for tokenName: String?, _ cluster: Cluster
   ) async throws(ExchangeError) -> PartUpload {
     try put.checkType()
-    try await values.files.checkEarly(put)
+    try await values.singleFiles.checkEarly(put)
     var record = UploadRecord(
       .random(), of: put.key, partBytes: values.partBytes(of: put, cluster), byteCount: put.valueBytes)
     record.terms = put.terms
     if let tokenName { record.bind(toToken: tokenName) }
-    _ = try refusing { () throws(Failure) in try ValueRequest(put.key, terms: record.terms, now: .now) }
+    _ = try mappingFailures { () throws(Failure) in try ValueRequest(put.key, terms: record.terms, now: .now) }
     if put.valueBytes ?? 0 > cluster.configuration.cluster.splitAboveBytes { try put.checkListFields() }
     return try await PartUpload(beginning: record, values)
   }
@@ -152,7 +152,7 @@ final class ResumableUploads: Sendable {
   /// The PUT that the upload comes to.
   func put(of upload: PartUpload, _ request: ResumableRequest) throws(ExchangeError) -> ValueRequest {
     let record = upload.record
-    var put = try refusing { () throws(Failure) in try ValueRequest(record.key, terms: record.terms, now: .now) }
+    var put = try mappingFailures { () throws(Failure) in try ValueRequest(record.key, terms: record.terms, now: .now) }
     put.valueBytes = record.byteCount ?? request.valueBytes
     guard request.valueBytes ?? put.valueBytes == put.valueBytes, put.valueBytes ?? .max >= record.offset else {
       throw .refused(Failure(.badRequest, "\(put.subject): the request says another length than the upload has"))

@@ -9,17 +9,17 @@ import KVWire
 ///
 /// If the length is stated, the node that was asked splits the value as it comes. If not, the value goes to its key's owner like any
 /// other, and that one splits it once it has outgrown one file.
-extension WholeValues {
+extension LargeValues {
   func write(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
-    guard request.operation == .put else { return try await files.write(request, &body) }
+    guard request.operation == .put else { return try await singleFiles.write(request, &body) }
     if request.relayed == nil { try request.checkType() }
     if request.options.isComposed { return try await compose(request, cluster, &body) }
     var request = request
     guard PartSpread.isPossible(in: cluster) else {
       if request.relayed == nil { request.options.roomBytes = nil }
-      return try await files.write(request, &body)
+      return try await singleFiles.write(request, &body)
     }
     guard let valueBytes = request.valueBytes else { return try await putUnmeasured(request, cluster, &body) }
     let neededBytes = max(valueBytes, request.options.roomBytes ?? 0)
@@ -30,7 +30,7 @@ extension WholeValues {
       }
     }
     if neededBytes <= PartSize.splitBytesMin { request.options.roomBytes = nil }
-    do throws(ExchangeError) { return try await files.write(request, &body) } catch let refusal {
+    do throws(ExchangeError) { return try await singleFiles.write(request, &body) } catch let refusal {
       guard refusal.kind == .diskFull, !body.isInvited, neededBytes > PartSize.splitBytesMin else { throw refusal }
       do throws(ExchangeError) { return try await putInParts(request, cluster, &body) } catch {
         throw body.isInvited ? error : refusal
@@ -41,13 +41,13 @@ extension WholeValues {
   private func putInParts(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
-    try await files.checkEarly(request)
+    try await singleFiles.checkEarly(request)
     var upload = try await begin(request, partBytes: partBytes(of: request, cluster), cluster)
     let digests = WholeDigests(request)
     var source = PartSource(request: request, offset: 0, digests: digests)
     let response = try await upload.run(self) { upload throws(ExchangeError) in
       try await upload.append(&body, &source)
-      try refusing { () throws(Failure) in
+      try mappingFailures { () throws(Failure) in
         try ValueSize(of: request, limits: cluster.limits).checkComplete(source.offset)
       }
       return try await upload.commitList(request, try digests.finish())
@@ -81,7 +81,8 @@ extension WholeValues {
     if !request.key.isPart { body.overflow = .allowed(splitAboveBytes: cluster.configuration.cluster.splitAboveBytes) }
     defer { body.overflow = nil }
     do throws(ExchangeError) {
-      return request.relayed == nil ? try await files.write(request, &body) : try await files.answer(request, &body)
+      return request.relayed == nil
+        ? try await singleFiles.write(request, &body) : try await singleFiles.answer(request, &body)
     } catch {
       guard case .begun(let file, let byteCount, let partBytes)? = body.overflow else { throw error }
       return try await putRest(of: request, behind: file, byteCount, partBytes, &body)
@@ -107,7 +108,7 @@ extension WholeValues {
         return try committed.outcome.get()
       }
     })
-    if let unread { await files.own.store.close(unread) }
+    if let unread { await singleFiles.own.store.close(unread) }
     return Answer(try outcome.get(), receivedBytes: source.offset)
   }
 
@@ -117,7 +118,7 @@ extension WholeValues {
   ) async -> (upload: PartUpload, outcome: Result<Response, ExchangeError>) {
     var (upload, source) = (upload, PartSource(request: request, offset: 0))
     let outcome = await Result(of: { () async throws(ExchangeError) in
-      try await files.withBody(of: file, about: request.subject) { bytes throws(ExchangeError) in
+      try await singleFiles.withBody(of: file, about: request.subject) { bytes throws(ExchangeError) in
         try await upload.append(&bytes, &source)
       }
       return try await upload.commitList(request, nil)
@@ -129,7 +130,7 @@ extension WholeValues {
 extension PartUpload {
   /// Runs an upload that one request brings all of, and ends it. If its commit may still take effect, the record keeps the parts.
   fileprivate mutating func run(
-    _ values: WholeValues, _ work: (inout PartUpload) async throws(ExchangeError) -> Response
+    _ values: LargeValues, _ work: (inout PartUpload) async throws(ExchangeError) -> Response
   ) async throws(ExchangeError) -> Response {
     let outcome = await Result(of: { () async throws(ExchangeError) in
       try await UploadLease.holding(address, values) { () async throws(ExchangeError) in try await work(&self) }

@@ -15,7 +15,7 @@ enum UploadLease {
 
   /// Runs the work, and renews the record meanwhile.
   static func holding<Outcome>(
-    _ address: UploadAddress, _ values: WholeValues, _ work: () async throws(ExchangeError) -> Outcome
+    _ address: UploadAddress, _ values: LargeValues, _ work: () async throws(ExchangeError) -> Outcome
   ) async throws(ExchangeError) -> Outcome {
     let end = Mailbox<Void>()
     async let renewing: Void = renew(address, values, until: end)
@@ -26,7 +26,7 @@ enum UploadLease {
   }
 
   /// The same bytes are stored again, which does not disturb the request's own compare-and-swap.
-  private static func renew(_ address: UploadAddress, _ values: WholeValues, until end: Mailbox<Void>) async {
+  private static func renew(_ address: UploadAddress, _ values: LargeValues, until end: Mailbox<Void>) async {
     while case .timedOut = await end.next(until: .after(renewalPause)) {
       guard var upload = try? await PartUpload(at: address, values), upload.record.phase != .cancelled else { continue }
       try? await upload.save(upload.record)
@@ -34,7 +34,7 @@ enum UploadLease {
   }
 }
 
-extension WholeValues {
+extension LargeValues {
   /// Ends an upload that another request may have completed. False if it was not unfinished, or another request has ended it.
   ///
   /// The record alone does not prove that no list names the parts: it may come from an older backup than the list, and an earlier
@@ -44,7 +44,7 @@ extension WholeValues {
     var upload = upload
     let (key, isUnfinished) = (upload.record.key, upload.record.isUnfinished)
     if isUnfinished, !upload.address.isMultipart {
-      guard await files.shared.coordinator.acceptors.isUnanimous(about: key) else {
+      guard await singleFiles.shared.coordinator.acceptors.isUnanimous(about: key) else {
         let reason = "the upload stays until all hosts with copies of its key answer, and agree (kvctl status)"
         throw .refused(Failure(.unavailable, "\(upload.subject): \(reason)", outcome: WriteOutcome.none))
       }
@@ -61,13 +61,13 @@ extension WholeValues {
     if let list = try await partList(of: key)?.list { return list }
     // An earlier release takes a list whose file was copied without attributes for a client's value. The parts are then all that is
     // left of the real one.
-    guard let head = try await files.head(key, consistency: .majority),
+    guard let head = try await singleFiles.head(key, consistency: .majority),
       (1...PartList.writtenBytesMax).contains(head.byteCount)
     else { return nil }
     var get = ValueRequest(.get, key)
     (get.consistency, get.options.isInternal) = (.majority, true)
-    guard let answer = try await files.answerIfPresent(get) else { return nil }
-    return try await files.bytes(of: answer, to: get, max: PartList.writtenBytesMax)
+    guard let answer = try await singleFiles.answerIfPresent(get) else { return nil }
+    return try await singleFiles.bytes(of: answer, to: get, max: PartList.writtenBytesMax)
       .flatMap(PartList.init(parsing:))
   }
 }

@@ -6,7 +6,7 @@ import KVS3
 
 /// How a multipart upload becomes an object.
 struct MultipartKind: UploadKind {
-  let values: WholeValues
+  let values: LargeValues
   let id: String
   let request: ValueRequest
   let sources: Composition

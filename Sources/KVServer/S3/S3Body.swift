@@ -23,7 +23,7 @@ extension RequestBody {
       throw ExchangeError(S3Error(.notImplemented, "a document in chunks of AWS's own is not taken"))
     }
     var request = ValueRequest(.put, exchange.key)
-    request.options.digests = try refusing { () throws(S3Error) in try S3StatedBody(exchange).digests }
+    request.options.digests = try mappingFailures { () throws(S3Error) in try S3StatedBody(exchange).digests }
     let digests = BodyDigests(request)
     let bytesMax = exchange.request.action.bringsList ? Self.listBytesMax : Self.documentBytesMax
     let document = reader.isComplete ? [] : try await receiveText(about: exchange.subject, bytesMax: bytesMax)
@@ -42,7 +42,7 @@ extension S3Gateway {
   func putChunks(
     _ request: ValueRequest, _ checksum: S3ChecksumRequest?, _ exchange: S3Exchange, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
-    let decoder = try refusing { () throws(S3Error) in
+    let decoder = try mappingFailures { () throws(S3Error) in
       try AWSChunkDecoder(exchange.head, exchange.payload, exchange.seed)
     }
     guard let decoder else { preconditionFailure("the payload is in chunks") }

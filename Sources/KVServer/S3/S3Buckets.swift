@@ -68,7 +68,8 @@ extension S3Gateway {
     _ exchange: S3Exchange, _ document: [UInt8], at client: borrowing Client
   ) async throws(ExchangeError) -> Response {
     if !document.isEmpty {
-      let wanted = try refusing { () throws(S3Error) in try S3BucketLocation.region(try XMLDocument.s3(document)) }
+      let wanted = try mappingFailures { () throws(S3Error) in try S3BucketLocation.region(try XMLDocument.s3(document))
+      }
       if let wanted, let region = exchange.cluster.configuration.s3.region, wanted != region {
         throw ExchangeError(
           S3Error(
@@ -117,10 +118,11 @@ extension S3Gateway {
     switch exchange.request.action {
     case .getBucketTagging:
       guard !properties.tags.isEmpty else { throw ExchangeError(S3Error(.noSuchTagSet)) }
-      let tags = try refusing { () throws(S3Error) in try S3Tags(properties.tags, of: .bucket) }
+      let tags = try mappingFailures { () throws(S3Error) in try S3Tags(properties.tags, of: .bucket) }
       return .xml(tags.document)
     case .putBucketTagging:
-      properties.tags = try refusing { () throws(S3Error) in try S3Tags(try XMLDocument.s3(document), of: .bucket).tags
+      properties.tags = try mappingFailures { () throws(S3Error) in
+        try S3Tags(try XMLDocument.s3(document), of: .bucket).tags
       }
     default: properties.tags = []
     }

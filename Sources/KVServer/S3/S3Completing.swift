@@ -11,17 +11,17 @@ extension S3Gateway {
   func completeUpload(
     _ id: String, _ exchange: S3Exchange, _ document: [UInt8], _ location: String
   ) async throws(ExchangeError) -> Response {
-    let wanted = try refusing { () throws(S3Error) in try S3Completion(try XMLDocument.s3(document)) }
-    let stated = try refusing { () throws(S3Error) in try S3ChecksumRequest(exchange.head) }
+    let wanted = try mappingFailures { () throws(S3Error) in try S3Completion(try XMLDocument.s3(document)) }
+    let stated = try mappingFailures { () throws(S3Error) in try S3ChecksumRequest(exchange.head) }
     let object: S3Object
     do throws(ExchangeError) { object = try await complete(wanted, id, exchange) } catch {
       // Another request may have completed the upload, and removed its record or its parts.
-      guard case .refused = error, let present = try? await values.files.state(of: exchange.key),
+      guard case .refused = error, let present = try? await values.singleFiles.state(of: exchange.key),
         let made = S3Object(present, madeBy: id)
       else { throw error }
       object = made
     }
-    try refusing { () throws(S3Error) in try wanted.check(object, stated) }
+    try mappingFailures { () throws(S3Error) in try wanted.check(object, stated) }
     // The object is stored whatever becomes of this.
     _ = try? await values.delete(try Self.key(exchange.upload(id).name))
     let result = S3CompleteResult(
@@ -38,7 +38,7 @@ extension S3Gateway {
       throw await noSuchUpload(exchange)
     }
     let present = try await allParts(of: name, exchange.cluster)
-    let parts = try refusing { () throws(S3Error) in try Self.chosen(wanted, of: present, exchange.head) }
+    let parts = try mappingFailures { () throws(S3Error) in try Self.chosen(wanted, of: present, exchange.head) }
     var kind = try await kind(of: upload, id, parts, wanted, exchange)
     let wasBegunEarlier = upload.record.attempts.isEmpty && present.first?.number == 0
     do throws(ExchangeError) {
@@ -59,7 +59,7 @@ extension S3Gateway {
   /// An earlier release recorded its attempt as part 0, with the checksum and the second of what the key held.
   private func earlierAttempt(_ name: S3UploadName) async throws(ExchangeError) -> CompletionAttempts? {
     guard let record = try await values.head(try Self.key(name.part(0)), consistency: .majority) else { return nil }
-    let present = try await values.files.state(of: name.object)
+    let present = try await values.singleFiles.state(of: name.object)
     let text = present.value.map { "\($0.checksum?.entityTag ?? ""),\($0.modifiedAt.secondsSince1970)" } ?? "nothing"
     let fence = S3Properties(record.fields).replaced == text ? present.fence : nil
     return CompletionAttempts(unknownUnder: fence ?? .never)

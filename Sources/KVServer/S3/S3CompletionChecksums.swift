@@ -12,7 +12,7 @@ extension S3Gateway {
     _ properties: inout S3Properties, of parts: [ListedValue], _ wanted: S3Completion, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> (kept: [StatedDigest.Algorithm], stated: [StatedDigest]) {
     let begun = properties.checksum
-    let (stated, kind) = try refusing { () throws(S3Error) in try Self.statement(exchange.head, about: begun) }
+    let (stated, kind) = try mappingFailures { () throws(S3Error) in try Self.statement(exchange.head, about: begun) }
     try await checkParts(parts, wanted, begun?.algorithm, exchange)
     var required = (try? StatedDigest.parse([ValueFields.digestName: properties.statedDigests ?? ""])) ?? []
     var kept: [StatedDigest.Algorithm] = []
@@ -27,15 +27,15 @@ extension S3Gateway {
       let composite = Self.composite(algorithm, of: texts)
       // Without the number of parts, a composite checksum looks like one of all bytes.
       if kind == .composite || kind == nil && !texts.isEmpty && composite.matches(stated?.text ?? "") {
-        try refusing { () throws(S3Error) in try stated?.check(composite) }
+        try mappingFailures { () throws(S3Error) in try stated?.check(composite) }
         properties.checksum = composite
       } else {
         (kept, properties.hasMD5Checksum) = ([algorithm.digest], algorithm == .md5)
-        if let digest = try refusing({ () throws(S3Error) in try stated?.digest }) { required.append(digest) }
+        if let digest = try mappingFailures({ () throws(S3Error) in try stated?.digest }) { required.append(digest) }
       }
     }
     var digests: [StatedDigest] = []
-    for digest in required { try refusing { () throws(S3Error) in try digests.require(digest) } }
+    for digest in required { try mappingFailures { () throws(S3Error) in try digests.require(digest) } }
     return (kept, digests)
   }
 

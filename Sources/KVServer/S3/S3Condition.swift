@@ -27,7 +27,7 @@ struct S3Condition {
   var isEmpty: Bool { ifMatch == nil && ifNoneMatch == nil }
 
   /// The fields of the request that writes, or why it must not be made.
-  func fields(for key: Key, _ values: WholeValues) async throws(ExchangeError) -> HTTPFields {
+  func fields(for key: Key, _ values: LargeValues) async throws(ExchangeError) -> HTTPFields {
     if ifMatch == nil, ifNoneMatch.map({ $0 == "*" }) ?? true {
       return ifNoneMatch == nil ? [:] : ["If-None-Match": "*"]
     }

@@ -10,7 +10,7 @@ extension S3Gateway {
   func answer(_ setting: S3BucketSetting, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
     try await bucket(exchange)
     let region = exchange.cluster.configuration.s3.reportedRegion
-    return .xml(try refusing { () throws(S3Error) in try setting.document(region: region) })
+    return .xml(try mappingFailures { () throws(S3Error) in try setting.document(region: region) })
   }
 
   func change(
@@ -35,7 +35,7 @@ extension S3Gateway {
   /// Tokens decide who may do what. The list says what S3 has for that: the owner may do all.
   func accessList(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
     let owner = try await owner(exchange)
-    return .xml(try refusing { () throws(S3Error) in try S3AccessList(owner: owner).document })
+    return .xml(try mappingFailures { () throws(S3Error) in try S3AccessList(owner: owner).document })
   }
 
   func changeAccess(

@@ -14,10 +14,10 @@ extension S3Gateway {
     guard !isOntoItself || copy.replacesMetadata || copy.replacesTags else {
       throw ExchangeError(S3Error(.invalidRequest, "a copy of an object to itself has to change its metadata or tags"))
     }
-    let (stated, wanted) = try refusing { () throws(S3Error) in
+    let (stated, wanted) = try mappingFailures { () throws(S3Error) in
       (try S3Tags(exchange.head).tags, try S3ChecksumRequest(exchange.head)?.algorithm)
     }
-    let digests = try refusing { () throws(S3Error) in try S3StatedBody(exchange).objectDigests }
+    let digests = try mappingFailures { () throws(S3Error) in try S3StatedBody(exchange).objectDigests }
     try await bucket(exchange)
     let source = try await source(of: copy, exchange)
     let conditions = try await S3Condition(exchange.head).fields(for: exchange.key, values)
@@ -53,7 +53,7 @@ extension S3Gateway {
     var new = S3Transfer(to: try Self.key(exchange.upload(upload).part(number)))
     (new.range, new.kept) = (copy.range, HTTPFields(ofPartOf: exchange.key))
     new.checksum = S3Properties(begun.fields).checksum?.algorithm
-    new.digests = try refusing { () throws(S3Error) in try S3StatedBody(exchange).objectDigests }
+    new.digests = try mappingFailures { () throws(S3Error) in try S3StatedBody(exchange).objectDigests }
     let made = try await transfer(S3Name.object(copy.key, in: copy.bucket), source, new, exchange)
     return .xml(S3CopyResult(made).document(isPart: true))
   }

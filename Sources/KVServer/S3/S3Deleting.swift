@@ -20,7 +20,7 @@ extension S3Gateway {
     // What is not there need not be deleted.
     guard !condition.isEmpty else { return _ = try await values.delete(key) }
     for attempt in 1... {
-      let present = try await values.files.state(of: key)
+      let present = try await values.singleFiles.state(of: key)
       var conditions = try condition.fields(given: present)
       if let value = present.value { conditions.demand(value) }
       do throws(ExchangeError) { return _ = try await values.delete(key, if: try Preconditions(s3: conditions)) } catch
@@ -34,7 +34,7 @@ extension S3Gateway {
     _ exchange: S3Exchange, _ document: [UInt8], at client: borrowing Client
   ) async throws(ExchangeError) -> Response {
     let controls = ControlCharacters(document)
-    let wanted = try refusing { () throws(S3Error) in
+    let wanted = try mappingFailures { () throws(S3Error) in
       try S3Deletions(try XMLDocument.s3(controls.document), bucket: exchange.bucket, controls)
     }
     let objects = wanted.objects.map { object in

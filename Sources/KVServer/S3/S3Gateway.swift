@@ -13,13 +13,13 @@ final class S3Gateway: Sendable {
     sha256: SHA256.digest, hmac: { HMACSHA256.code($0, key: $1) }, hmacSHA1: { HMACSHA1.code($0, key: $1) },
     signingKey: SigningKeys().key)
 
-  let values: WholeValues
+  let values: LargeValues
   let sender: AnswerSender
   let access: AccessControl
   let record: RequestLog
   let leases = BucketLeases()
 
-  init(values: WholeValues, sender: AnswerSender, access: AccessControl, record: RequestLog) {
+  init(values: LargeValues, sender: AnswerSender, access: AccessControl, record: RequestLog) {
     (self.values, self.sender, self.access, self.record) = (values, sender, access, record)
   }
 
@@ -192,6 +192,6 @@ extension ExchangeError {
 }
 
 /// Runs a check whose failure is told to the client.
-func refusing<Result>(_ check: () throws(S3Error) -> Result) throws(ExchangeError) -> Result {
+func mappingFailures<Result>(_ check: () throws(S3Error) -> Result) throws(ExchangeError) -> Result {
   do throws(S3Error) { return try check() } catch { throw ExchangeError(error) }
 }

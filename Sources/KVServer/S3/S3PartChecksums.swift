@@ -52,7 +52,7 @@ extension S3Gateway {
     var request = ValueRequest(.put, try Self.key(part.key))
     request.options.wantedDigests = [algorithm.digest]
     let files = try await values.sources(0..<part.byteCount, of: request.key, part.checksum, for: request)
-    let sums = try await values.files.sums(of: files, for: request)
+    let sums = try await values.singleFiles.sums(of: files, for: request)
     guard let checksum = S3Object(S3Properties(), digests: sums.digests, sums.checksum).computedChecksums.first else {
       preconditionFailure("a wanted digest is computed")
     }
@@ -61,8 +61,8 @@ extension S3Gateway {
 
   private func askFields(of keys: [Key], _ cluster: Cluster) async -> NodeAnswer? {
     guard let slot = keys.first?.slot, !cluster.topology.owns(slot), let owner = cluster.topology.owner(of: slot) else {
-      return await values.files.peerRequests.take(.fields(keys))
+      return await values.singleFiles.peerRequests.take(.fields(keys))
     }
-    return await values.files.relay.peers.ask(.fields(keys), of: owner, cluster)
+    return await values.singleFiles.relay.peers.ask(.fields(keys), of: owner, cluster)
   }
 }

@@ -10,7 +10,7 @@ extension S3Gateway {
   func postObject(_ exchange: S3Exchange, from client: inout Client) async throws(ExchangeError) -> Answer {
     var file: [UInt8] = []
     let decoder = try await receiveFields(exchange, &file, from: &client.body)
-    let form = try refusing { () throws(S3Error) in try S3Form(decoder, bucket: exchange.bucket) }
+    let form = try mappingFailures { () throws(S3Error) in try S3Form(decoder, bucket: exchange.bucket) }
     let (wanted, byteCounts) = try await upload(form, exchange, at: client)
     let upload = try await allowed(wanted, at: client)
     try checkAccessList(upload)
@@ -21,7 +21,7 @@ extension S3Gateway {
     let conditions = try await S3Condition(upload.head).fields(for: upload.key, values)
     var properties = S3Properties()
     if let tagging = form["tagging"] {
-      properties.tags = try refusing { () throws(S3Error) in try S3Tags(try XMLDocument.s3(tagging)).tags }
+      properties.tags = try mappingFailures { () throws(S3Error) in try S3Tags(try XMLDocument.s3(tagging)).tags }
     }
     var wrapped = S3FormBody(decoder, file, byteCounts)
     return try await put(upload.key, S3Answer.kept(of: upload.head), properties, conditions, upload) {
@@ -43,11 +43,11 @@ extension S3Gateway {
     guard !exchange.head.statesDigest else {
       throw Self.notImplemented("a checksum in the headers of a form, instead of in one of its fields,")
     }
-    var decoder = try refusing { () throws(S3Error) in try S3FormDecoder(exchange.head) }
+    var decoder = try mappingFailures { () throws(S3Error) in try S3FormDecoder(exchange.head) }
     try await body.invite()
     while decoder.fileName == nil {
       // Then something is missing.
-      if body.reader.isComplete { try refusing { () throws(S3Error) in try decoder.finish() } }
+      if body.reader.isComplete { try mappingFailures { () throws(S3Error) in try decoder.finish() } }
       let piece = try await body.receivePiece(about: ValueRequest(.put, exchange.key))
       do throws(S3Error) { try decoder.take(piece, to: &file) } catch { throw ExchangeError(error) }
     }

@@ -27,9 +27,9 @@ extension S3Gateway {
     case .getObjectTagging:
       let present = try await object(exchange)
       return .xml(
-        try refusing { () throws(S3Error) in try S3Tags(S3Properties(present.fields).tags).document })
+        try mappingFailures { () throws(S3Error) in try S3Tags(S3Properties(present.fields).tags).document })
     case .putObjectTagging:
-      wanted = try refusing { () throws(S3Error) in try S3Tags(try XMLDocument.s3(document), of: .object).tags }
+      wanted = try mappingFailures { () throws(S3Error) in try S3Tags(try XMLDocument.s3(document), of: .object).tags }
     default: wanted = []
     }
     try await set(wanted, exchange)

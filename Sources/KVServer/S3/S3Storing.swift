@@ -36,7 +36,7 @@ extension ValueRequest {
     wanted: [StatedDigest.Algorithm] = []
   ) throws(ExchangeError) {
     self.init(.put, key)
-    let fields = try refusing { () throws(S3Error) in try Self.fields(kept, properties, wanted) }
+    let fields = try mappingFailures { () throws(S3Error) in try Self.fields(kept, properties, wanted) }
     preconditions = try Preconditions(s3: conditions)
     do throws(HTTPSyntaxError) {
       options.wantedDigests = wanted

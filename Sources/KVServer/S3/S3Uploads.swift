@@ -13,7 +13,7 @@ extension S3Gateway {
     let id = Hexadecimal.digits(BigEndian.bytes(milliseconds) + [UInt8].random(count: 8))
     let name = exchange.upload(id).name
     guard name.count <= Key.bytesMax else { throw ExchangeError(S3Error(.keyTooLong)) }
-    let properties = try refusing { () throws(S3Error) in
+    let properties = try mappingFailures { () throws(S3Error) in
       var properties = S3Properties()
       properties.owner = exchange.owner.id
       properties.tags = try S3Tags(exchange.head).tags
@@ -142,6 +142,6 @@ extension S3Gateway {
 
   /// Removes the parts of an upload that has ended. What cannot be removed now is left to `UploadCollector`.
   func removeParts(of upload: S3UploadName) async {
-    if upload.isPossible { try? await values.files.deleteAll(below: upload.parts) }
+    if upload.isPossible { try? await values.singleFiles.deleteAll(below: upload.parts) }
   }
 }

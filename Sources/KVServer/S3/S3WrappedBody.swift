@@ -32,7 +32,7 @@ extension S3Gateway {
         hasBegun = true
         try await body.invite()
       } else if body.reader.isComplete {
-        try refusing { () throws(S3Error) in try wrapped.check() }
+        try mappingFailures { () throws(S3Error) in try wrapped.check() }
         return nil
       } else {
         piece = try await body.receivePiece(about: request)

@@ -12,7 +12,7 @@ extension S3Gateway {
     try await checkBucket(exchange)
     let conditions = try await S3Condition(exchange.head).fields(for: exchange.key, values)
     var properties = S3Properties()
-    properties.tags = try refusing { () throws(S3Error) in try S3Tags(exchange.head).tags }
+    properties.tags = try mappingFailures { () throws(S3Error) in try S3Tags(exchange.head).tags }
     let kept = S3Answer.kept(of: exchange.head)
     return try await put(exchange.key, kept, properties, conditions, exchange) {
       request, checksum throws(ExchangeError) in try await store(request, checksum, exchange, &body)
@@ -49,8 +49,8 @@ extension S3Gateway {
     wanted: S3Checksum.Algorithm? = nil,
     by store: (ValueRequest, S3ChecksumRequest?) async throws(ExchangeError) -> Answer
   ) async throws(ExchangeError) -> Answer {
-    let stated = try refusing { () throws(S3Error) in try S3StatedBody(exchange) }
-    if let wanted { try refusing { () throws(S3Error) in try stated.checksum?.check(isOfUpload: wanted) } }
+    let stated = try mappingFailures { () throws(S3Error) in try S3StatedBody(exchange) }
+    if let wanted { try mappingFailures { () throws(S3Error) in try stated.checksum?.check(isOfUpload: wanted) } }
     let algorithm = wanted ?? stated.checksum?.algorithm
     var properties = properties
     properties.hasMD5Checksum = algorithm == .md5

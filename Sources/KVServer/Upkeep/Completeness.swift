@@ -10,13 +10,13 @@ enum Completeness: Equatable, Sendable {
   case unanswered
 }
 
-extension WholeValues {
+extension LargeValues {
   /// So many parts are asked for before the answers are looked at.
   private static let partsAtOnce = 64
 
   /// Looks for the parts of a key's value, and notes what is found if this host has the list.
   func examine(_ key: Key) async -> Completeness {
-    let (completeness, incomplete) = (await completeness(of: key), files.listing.incomplete)
+    let (completeness, incomplete) = (await completeness(of: key), singleFiles.listing.incomplete)
     switch completeness {
     case .complete: incomplete.remove(key)
     case .incomplete(let finding): if current.value.topology.owns(key.slot) { incomplete.add(finding, of: key) }
@@ -27,7 +27,7 @@ extension WholeValues {
 
   /// The same for a host that has seen one of the parts fail. Fails if that host is to ask again.
   func examineForPeer(_ key: Key) async throws(ExchangeError) {
-    guard files.listing.incomplete.finding(of: key) == nil, await examine(key) == .unanswered else { return }
+    guard singleFiles.listing.incomplete.finding(of: key) == nil, await examine(key) == .unanswered else { return }
     throw .refused(Failure(.unavailable, "PARTS \(key): not all hosts with its parts answer"))
   }
 
@@ -38,7 +38,9 @@ extension WholeValues {
       var isAnswered = true
       for start in stride(from: 0, to: list.parts.count, by: Self.partsAtOnce) {
         let parts = Array(list.parts[start...].prefix(Self.partsAtOnce))
-        let answers = await parts.requestEach { [files] part throws(ExchangeError) in try await files.has(part) }
+        let answers = await parts.requestEach { [singleFiles] part throws(ExchangeError) in
+          try await singleFiles.has(part)
+        }
         let found = answers.map { try? $0.get() }
         isAnswered = isAnswered && !found.contains(nil)
         guard let place = found.firstIndex(of: false) else { continue }

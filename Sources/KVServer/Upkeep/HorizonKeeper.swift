@@ -5,12 +5,12 @@ import Logging
 /// Raises the horizon of the disk's votes in good time, so that no request has to wait for it. Also has the disk and the state
 /// directory record how far the votes have come, so that an earlier copy of the disk is recognized.
 struct HorizonKeeper: Worker {
-  let votes: Votes
+  let votes: BallotStore
   let logger: Logger
   let pace = Duration.seconds(5)
   private var hasFailed = false
 
-  init(votes: Votes, logger: Logger) {
+  init(votes: BallotStore, logger: Logger) {
     self.votes = votes
     self.logger = logger
   }

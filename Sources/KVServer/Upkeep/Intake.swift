@@ -35,7 +35,7 @@ struct Intake: Sendable {
   private static let pieceBytes = 64 << 10
 
   let current: CurrentCluster
-  let values: WholeValues
+  let values: LargeValues
   let pace: MovePace
   /// Whether a client waits for a key's value.
   let isAwaited: @Sendable (Key) -> Bool
@@ -71,8 +71,8 @@ struct Intake: Sendable {
     -> Outcome?
   {
     let request = try request(key, value, if: conditions)
-    let file = try stored(request) { () throws(StoreError) in try value.duplicate() }
-    let bytes = VerifiedBytes(of: file, about: request.subject, values.files.own.store)
+    let file = try mappingStoreErrors(request) { () throws(StoreError) in try value.duplicate() }
+    let bytes = VerifiedBytes(of: file, about: request.subject, values.singleFiles.own.store)
     do throws(ExchangeError) {
       _ = try await bytes.closing { () async throws(ExchangeError) in
         try await values.put(request) { () async throws(ExchangeError) in

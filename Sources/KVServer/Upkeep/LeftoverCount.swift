@@ -4,7 +4,7 @@ import KVLinux
 import KVReplica
 
 /// What administrators see of the space that uploads take in the whole cluster, and how they free it before its time.
-extension WholeValues {
+extension LargeValues {
   /// Counts the leftovers; if they are to be freed, those that were.
   func leftovers(_ request: LeftoversRequest) async throws(ExchangeError) -> Leftovers {
     let survey = UploadSurvey(values: self, isOwnOnly: false)
@@ -26,7 +26,7 @@ extension WholeValues {
     _ group: UploadSurvey.Group, _ request: LeftoversRequest, _ sum: inout Leftovers
   ) async throws(ExchangeError) {
     let parts = group.parts.filter { $0.use == .retained || $0.use == .none }
-    if request.frees { try await files.deleteEach(parts.map(\.key)) }
+    if request.frees { try await singleFiles.deleteEach(parts.map(\.key)) }
     sum.retainedParts += parts.count
     sum.retainedBytes += parts.reduce(0) { $0 + $1.listed.byteCount }
   }
@@ -43,7 +43,7 @@ extension WholeValues {
       let isListing = upload.record.mayBeListed()
       guard !isListing || idleTime >= UploadLease.duration, try await giveUp(upload), !isListing else { return }
     } else if request.frees {
-      try await files.deleteEach(parts.map(\.key))
+      try await singleFiles.deleteEach(parts.map(\.key))
     }
     sum.unfinishedUploads += 1
     sum.unfinishedBytes += parts.reduce(0) { $0 + $1.listed.byteCount }

@@ -24,7 +24,7 @@ struct PartListCheck: Worker {
     let processes: Set<UInt64>
   }
 
-  let values: WholeValues
+  let values: LargeValues
   let layouts: LayoutStore
   let peers: any PeerQuestions
   let logger: Logger
@@ -39,12 +39,12 @@ struct PartListCheck: Worker {
   private var unreviewed: [Key] = []
   private var trouble = RepeatedError()
 
-  init(values: WholeValues, layouts: LayoutStore, peers: any PeerQuestions, logger: Logger) {
+  init(values: LargeValues, layouts: LayoutStore, peers: any PeerQuestions, logger: Logger) {
     (self.values, self.layouts, self.peers, self.logger) = (values, layouts, peers, logger)
   }
 
   private var store: Store { layouts.store }
-  private var incomplete: IncompleteValues { values.files.listing.incomplete }
+  private var incomplete: IncompleteValues { values.singleFiles.listing.incomplete }
 
   mutating func step() async {
     await forgetReplaced()
@@ -84,7 +84,7 @@ struct PartListCheck: Worker {
 
   private func checkLists(_ empty: PartsReport) async throws(ExchangeError) -> PartsReport {
     var report = empty
-    try await values.files.forEach(below: [], isOwnOnly: true) { value in
+    try await values.singleFiles.forEach(below: [], isOwnOnly: true) { value in
       guard value.isDamaged || PartListLabel(parsing: value.contentType) != nil, let key = try? Key(value.key),
         !value.isDamaged || incomplete.finding(of: key) != nil
       else { return }

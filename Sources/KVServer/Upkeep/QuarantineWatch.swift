@@ -67,7 +67,7 @@ struct QuarantineWatch: Worker {
   /// The names of the values in quarantine/, of which some are known already.
   private mutating func look(knowing known: Set<String>) -> Set<String>? {
     do throws(SystemError) {
-      let names = Set(try store.layout.quarantine.names())
+      let names = Set(try store.dataDirectory.quarantine.names())
       // A mark lies there for a moment, before it changes places with its value.
       let found = names.filter { name in
         known.contains(name) || !MovedKey.isOwnFile(name) && !isUnusedMark(name)
@@ -83,7 +83,7 @@ struct QuarantineWatch: Worker {
 
   private func isUnusedMark(_ name: String) -> Bool {
     // What cannot be looked at is worth being named.
-    (try? Quarantine.isUnusedMark(name, in: store.layout.quarantine)) ?? false
+    (try? Quarantine.isUnusedMark(name, in: store.dataDirectory.quarantine)) ?? false
   }
 
   /// Has what is there of a damaged value looked at anew.
@@ -109,7 +109,9 @@ struct QuarantineWatch: Worker {
     }
   }
 
-  private func key(of name: String) -> Key? { (try? MovedKey.read(of: name, in: store.layout.quarantine)) ?? nil }
+  private func key(of name: String) -> Key? {
+    (try? MovedKey.read(of: name, in: store.dataDirectory.quarantine)) ?? nil
+  }
 
   private mutating func countValues() async {
     let start = Instant.now

@@ -22,19 +22,19 @@ struct UploadCollector: Worker {
   private var leases: [Key: (renewedAt: HTTPDate, since: Instant)] = [:]
   private var partsSweptAt: Instant?
 
-  init(values: WholeValues, metrics: Metrics, logger: Logger) {
+  init(values: LargeValues, metrics: Metrics, logger: Logger) {
     (survey, self.metrics, self.logger) = (UploadSurvey(values: values, isOwnOnly: true), metrics, logger)
   }
 
   var pace: Duration { min(partPause, Self.recordPause) }
 
-  private var values: WholeValues { survey.values }
+  private var values: LargeValues { survey.values }
   private var configuration: Configuration { values.current.value.configuration }
   private var partPause: Duration { min(max(configuration.cluster.partRetention / 24, .seconds(1)), Self.partPauseMax) }
 
   mutating func step() async {
     // After a restore, a majority may have an older state than the latest backup.
-    guard !values.files.peerRequests.layouts.needsComparison else { return }
+    guard !values.singleFiles.peerRequests.layouts.needsComparison else { return }
     await sweepRecords()
     if let partsSweptAt, Instant.now.since(partsSweptAt) < partPause { return }
     partsSweptAt = .now
@@ -44,19 +44,19 @@ struct UploadCollector: Worker {
   }
 
   private mutating func sweepRecords() async {
-    let (watched, files) = (leases, values.files)
+    let (watched, singleFiles) = (leases, values.singleFiles)
     leases = [:]
     for prefix in [S3UploadName.all, S3UploadName.allParts] {
-      try? await files.forEach(below: prefix, isOwnOnly: true) { value in
+      try? await singleFiles.forEach(below: prefix, isOwnOnly: true) { value in
         let name = S3UploadName(parsing: value.key)
         let address = name?.address
         guard let key = try? Key(value.key), address != nil || UploadRecord.isStored(under: key) else { return }
         // The Content-Type of a multipart upload is the client's.
         let isAbandoned = address == nil && hasLapsed(value, key, watched[key])
-        if let name, await isCompleted(name, value) { _ = try? await files.delete(key) }
+        if let name, await isCompleted(name, value) { _ = try? await singleFiles.delete(key) }
         // The copy that was listed may be out of date.
         guard isAbandoned || isExpired(value.modifiedAt),
-          let upload = try? await PartUpload(recordedAt: key, address, files, values.hosts),
+          let upload = try? await PartUpload(recordedAt: key, address, singleFiles, values.hosts),
           upload.changedAt == value.modifiedAt
         else { return }
         await giveUp(upload)
@@ -66,7 +66,7 @@ struct UploadCollector: Worker {
 
   /// Whether a node has made an upload's object, and was killed before it removed the record.
   private func isCompleted(_ name: S3UploadName, _ record: ListedValue) async -> Bool {
-    guard record.byteCount > 0, let present = try? await values.files.state(of: name.object) else { return false }
+    guard record.byteCount > 0, let present = try? await values.singleFiles.state(of: name.object) else { return false }
     return S3Object(present, madeBy: name.id) != nil
   }
 
@@ -101,7 +101,7 @@ struct UploadCollector: Worker {
         case .unfinished: group.key == nil && isExpired(listed.modifiedAt)
         case .needed: false
         }
-      if isDue, (try? await values.files.delete(key)) == true { removedCount += 1 }
+      if isDue, (try? await values.singleFiles.delete(key)) == true { removedCount += 1 }
     }
     guard removedCount > 0, let key = group.key else { return }
     logger.info("removed \(Counted(removedCount, "part")) that no value needs", metadata: ["key": "\(key)"])

@@ -28,7 +28,7 @@ struct UploadSurvey: Sendable {
     let upload: PartUpload?
   }
 
-  let values: WholeValues
+  let values: LargeValues
   /// Whether the parts on this host are meant, or all in the cluster.
   let isOwnOnly: Bool
 
@@ -40,7 +40,7 @@ struct UploadSurvey: Sendable {
       parts = []
     }
     for prefix in [PartName.prefix, S3UploadName.allParts] {
-      try await values.files.forEach(below: prefix, isOwnOnly: isOwnOnly) { value in
+      try await values.singleFiles.forEach(below: prefix, isOwnOnly: isOwnOnly) { value in
         guard let key = try? Key(value.key), !UploadRecord.isStored(under: key) else { return }
         // The parts of an upload follow each other.
         if key.folder != parts.last?.key.folder || parts.count >= PartList.partsMax { await flush() }
@@ -78,7 +78,7 @@ struct UploadSurvey: Sendable {
   /// The key that the parts name; nil if none of the first can be read.
   private func valueKey(of parts: [Key]) async -> Key? {
     for part in parts.prefix(3) {
-      if let key = try? await values.files.head(part)?.fields.valueKey { return key }
+      if let key = try? await values.singleFiles.head(part)?.fields.valueKey { return key }
     }
     return nil
   }

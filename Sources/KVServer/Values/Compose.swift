@@ -14,7 +14,7 @@ extension LocalValues {
 
   /// Makes a value of what the client lists, and keeps it ready for what the owners decide. Inside `Store.receiving`.
   func composeToSeal(
-    _ request: ValueRequest, _ limits: Limits, as upload: UploadID, _ push: UploadFanout?, _ find: PartFinder?,
+    _ request: ValueRequest, _ limits: Limits, as upload: VersionID, _ push: UploadFanout?, _ find: PartFinder?,
     _ body: inout RequestBody
   ) async throws(ExchangeError) -> ReceivedValue {
     let composition = try await receiveComposition(request, limits, &body)
@@ -34,15 +34,17 @@ extension LocalValues {
   }
 
   private func seal(
-    _ composition: Composition, _ request: ValueRequest, as upload: UploadID, _ find: PartFinder?,
+    _ composition: Composition, _ request: ValueRequest, as upload: VersionID, _ find: PartFinder?,
     _ body: borrowing RequestBody
   ) async throws(ExchangeError) -> ReceivedValue {
     if composition.byteCount > SmallContent.bytesMax, let change = FieldsChange(composition, request),
-      let sealed = try stored(request, { () throws(StoreError) in try store.seal(change, of: request.key, as: upload) })
+      let sealed = try mappingStoreErrors(
+        request, { () throws(StoreError) in try store.seal(change, of: request.key, as: upload) })
     {
       return ReceivedValue(descriptor: sealed.descriptor, digests: sealed.fields.digests)
     }
-    var value = try stored(request) { () throws(StoreError) in try store.stage(request.key, byteCount: nil) }
+    var value = try mappingStoreErrors(request) { () throws(StoreError) in try store.stage(request.key, byteCount: nil)
+    }
     value.request = request.token
     value.storedAtNanoseconds = request.options.storedAtNanoseconds
     let fields = try await compose(composition, request, into: &value, find, body)
@@ -90,7 +92,8 @@ extension LocalValues {
     if let stray = composition.parts.first(where: { $0.key.slot != request.key.slot }) {
       throw .refused(Failure(.badRequest, "\(request.subject): '\(stray.key)' lies at another slot"))
     }
-    try refusing { () throws(Failure) in try ValueSize(of: request, limits: limits).check(composition.byteCount) }
+    try mappingFailures { () throws(Failure) in try ValueSize(of: request, limits: limits).check(composition.byteCount)
+    }
     return composition
   }
 
@@ -114,7 +117,7 @@ extension LocalValues {
         try await progress.tell(body)
       }
     }
-    return try refusing { () throws(Failure) in request.options.fields.with(try digests.finish(request)) }
+    return try mappingFailures { () throws(Failure) in request.options.fields.with(try digests.finish(request)) }
   }
 
   private func source(

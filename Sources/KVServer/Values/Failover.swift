@@ -11,7 +11,7 @@ struct Failover: Sendable {
   private let key: Key
   private var owners: [Peer]
   /// Which value it is; nil if no owner can tell it from another.
-  var upload: UploadID?
+  var upload: VersionID?
 
   init(_ peers: PeerClient, _ cluster: Cluster, _ key: Key, _ owners: [Peer]) {
     (self.peers, self.cluster, self.key, self.owners) = (peers, cluster, key, owners)

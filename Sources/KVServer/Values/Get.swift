@@ -14,7 +14,7 @@ extension LocalValues {
     /// Whatever lies here: this node alone decides about the key.
     case own
     /// A copy, the one that came with the upload; or without one any, as too few owners could be asked.
-    case copy(UploadID?)
+    case copy(VersionID?)
 
     /// What the answer says of where it comes from.
     fileprivate var consistency: ReadConsistency { if case .copy(nil) = self { .any } else { .majority } }
@@ -93,9 +93,11 @@ extension LocalValues {
   ) async throws(ExchangeError) -> StoredValue? {
     if let value = consume opened { return value }
     guard claim.mayBePending else {
-      return try stored(request) { () throws(StoreError) in try store.open(request.key) }
+      return try mappingStoreErrors(request) { () throws(StoreError) in try store.open(request.key) }
     }
-    return try await stored(request) { () async throws(StoreError) in try await store.openDurable(request.key) }
+    return try await mappingStoreErrors(request) { () async throws(StoreError) in
+      try await store.openDurable(request.key)
+    }
   }
 
   /// The answer with a value, as far as it is asked for. Inside `Store.using`, if that may be few bytes.
@@ -105,7 +107,8 @@ extension LocalValues {
     let (response, offsets) = try Self.response(to: request, value, value.head, claim)
     guard let offsets else { return Answer(response) }
     guard offsets.count <= Self.cachedBytesMax else { return Answer(response, .file(Handoff(value), offsets)) }
-    return Answer(response, .bytes(try stored(request) { () throws(StoreError) in try value.bytes(offsets) }))
+    return Answer(
+      response, .bytes(try mappingStoreErrors(request) { () throws(StoreError) in try value.bytes(offsets) }))
   }
 
   /// The response, and which bytes of the value follow it. Only nodes are told the version: one that passes on a copy can have

@@ -12,7 +12,7 @@ extension LocalValues {
     _ request: ValueRequest, _ limits: Limits, _ epoch: UInt64, _ body: inout RequestBody
   ) async throws(ExchangeError) -> LocalOutcome {
     let size = ValueSize(of: request, limits: limits)
-    try refusing { () throws(Failure) in try size.checkStated() }
+    try mappingFailures { () throws(Failure) in try size.checkStated() }
     try checkFields(of: request)
     let condition = WriteCondition(request.preconditions, for: .put, repeating: request.token)
     do throws(StoreError) { try await store.check(condition, request.key) } catch {
@@ -33,7 +33,7 @@ extension LocalValues {
 
   /// Begins a value. This node may commit it alone if it has decided about the key since that epoch.
   func stage(_ request: ValueRequest, _ epoch: UInt64) async throws(ExchangeError) -> StagedValue {
-    var value = try await stored(request) { () async throws(StoreError) in
+    var value = try await mappingStoreErrors(request) { () async throws(StoreError) in
       if let roomBytes = request.options.roomBytes { try await store.checkRoom(for: roomBytes) }
       return try store.stage(request.key, byteCount: request.storedBytes, epoch: epoch)
     }
@@ -72,14 +72,14 @@ extension LocalValues {
   /// Receives a value that has other owners too, and keeps it ready for them; `push` brings it to them meanwhile. Inside
   /// `Store.receiving`.
   func receiveToSeal(
-    _ request: ValueRequest, _ limits: Limits, as upload: UploadID, _ push: UploadFanout? = nil,
+    _ request: ValueRequest, _ limits: Limits, as upload: VersionID, _ push: UploadFanout? = nil,
     finding find: PartFinder? = nil, _ body: inout RequestBody
   ) async throws(ExchangeError) -> ReceivedValue {
     if request.options.isComposed {
       return try await composeToSeal(request, limits, as: upload, push, find, &body)
     }
     let size = ValueSize(of: request, limits: limits)
-    try refusing { () throws(Failure) in try size.checkStated() }
+    try mappingFailures { () throws(Failure) in try size.checkStated() }
     try checkFields(of: request)
     var value = try await stage(request, 0)
     var offered = request
@@ -116,10 +116,10 @@ extension LocalValues {
 
   /// Receives a value that is so small that it goes along with the question to all owners, this disk among them.
   func receiveToSend(
-    _ request: ValueRequest, _ limits: Limits, as upload: UploadID, _ body: inout RequestBody
+    _ request: ValueRequest, _ limits: Limits, as upload: VersionID, _ body: inout RequestBody
   ) async throws(ExchangeError) -> (ReceivedValue, SmallContent) {
     let size = ValueSize(of: request, limits: limits)
-    try refusing { () throws(Failure) in try size.checkStated() }
+    try mappingFailures { () throws(Failure) in try size.checkStated() }
     try checkFields(of: request)
     let checksum = Checksum()
     var value: [UInt8] = []
@@ -128,7 +128,7 @@ extension LocalValues {
       value.append(copying: bytes)
       return nil
     }
-    let descriptor = KVCluster.Descriptor(
+    let descriptor = KVCluster.ValueVersion(
       upload: upload, kind: .value, valueBytes: value.count,
       committedAtNanoseconds: request.options.storedAtNanoseconds ?? Instant.wallNanoseconds, checksum: checksum.value,
       request: request.token)
@@ -141,14 +141,14 @@ extension LocalValues {
   private func checkFields(of request: ValueRequest) throws(ExchangeError) {
     let options = request.options
     if options.fields.isEmpty, options.wantedDigests.isEmpty { return }
-    try stored(request) { () throws(StoreError) in
+    try mappingStoreErrors(request) { () throws(StoreError) in
       try store.checkFields(byteCount: options.fields.byteCount(with: options.wantedDigests))
     }
   }
 
   /// Small values are made durable when they are accepted, which is soon.
   func seal(
-    _ value: inout StagedValue, _ fields: ValueFields, _ request: ValueRequest, as upload: UploadID? = nil
+    _ value: inout StagedValue, _ fields: ValueFields, _ request: ValueRequest, as upload: VersionID? = nil
   ) async throws(ExchangeError) -> ReceivedValue {
     let isDurable = value.byteCount > SmallContent.bytesMax
     do throws(StoreError) {
@@ -195,7 +195,7 @@ extension LocalValues {
         continue
       }
       byteCount += count
-      try refusing { () throws(Failure) in try size.check(byteCount) }
+      try mappingFailures { () throws(Failure) in try size.check(byteCount) }
       await digests.advance(to: byteCount)
       await turn.moved(count)
     }

@@ -19,7 +19,7 @@ struct Relay: Sendable {
     _ request: ValueRequest, at first: Peer, or others: [Peer], _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     let size = ValueSize(of: request, limits: cluster.limits)
-    try refusing { () throws(Failure) in try size.checkStated() }
+    try mappingFailures { () throws(Failure) in try size.checkStated() }
     if request.operation == .get, let answer = try await answerFromBatch(request, at: first, cluster) { return answer }
     var attempts = RelayAttempts(request, at: first, or: others, cluster.limits)
     while true {
@@ -28,7 +28,7 @@ struct Relay: Sendable {
         return try await serve(request, size, attempts, cluster, &body, &progress)
       } catch {
         guard case .refused(let failure) = error else { throw error }
-        try refusing { () throws(Failure) in try attempts.goOn(after: failure, progress) }
+        try mappingFailures { () throws(Failure) in try attempts.goOn(after: failure, progress) }
       }
     }
   }

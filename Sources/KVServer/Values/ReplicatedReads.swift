@@ -63,7 +63,8 @@ extension ReplicatedValues {
 
   /// Answers from another owner what was agreed on; nil if none has it any more.
   private func relay(
-    _ held: Held, of holders: [Member], _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
+    _ held: AcceptedVersion, of holders: [Member], _ request: ValueRequest, _ cluster: Cluster,
+    _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer? {
     let others = holders.filter { $0 != cluster.topology.ownMember }.compactMap(cluster.topology.peer(of:))
     var asked = request
@@ -87,7 +88,7 @@ extension ReplicatedValues {
   /// What the owners agree on, and who may have it; a round settles it where they do not. Nil if there is nothing.
   nonisolated(nonsending) func chosen(
     _ request: ValueRequest, _ cluster: Cluster
-  ) async throws(ExchangeError) -> (held: Held, holders: [Member])? {
+  ) async throws(ExchangeError) -> (held: AcceptedVersion, holders: [Member])? {
     var decision: Decision
     do throws(StaleLayout) {
       decision = try await coordinator.decision(request.key, cluster)
@@ -99,7 +100,9 @@ extension ReplicatedValues {
     if case .chosen(let held, let holders) = decision { return held.map { ($0, holders) } }
     if case .unsettled = decision {
       // Damage is a reason that says more than that nothing can be decided.
-      try await stored(request) { () async throws(StoreError) in try await own.store.checkReadable(request.key) }
+      try await mappingStoreErrors(request) { () async throws(StoreError) in
+        try await own.store.checkReadable(request.key)
+      }
     }
     throw .refused(unavailable(request))
   }

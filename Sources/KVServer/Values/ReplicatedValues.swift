@@ -17,7 +17,7 @@ import KVWire
 /// 2. If the key has got other owners meanwhile, these are sent the bytes too (`UploadSupply`).
 /// 3. The first owner that answers has the owners vote (`Writes`). One that still lacks the bytes fetches them (`UploadFetches`) while the
 ///    key is read and written.
-/// 4. A majority has accepted: the client gets its answer, and slower owners go on (`Errands`).
+/// 4. A majority has accepted: the client gets its answer, and slower owners go on (`BackgroundTasks`).
 struct ReplicatedValues: Sendable {
   /// Up to which size a value is kept in memory while it comes: no more than a connection's buffer for heads.
   private static let sentBytesMax = 16 << 10
@@ -63,12 +63,12 @@ struct ReplicatedValues: Sendable {
         return received
       }
       let (answer, isNeeded) = try await finishPut(request, received, push, telling: body)
-      if !isNeeded, let push { _ = coordinator.errands.take(about: nil) { await push.takeBack(request) } }
+      if !isNeeded, let push { _ = coordinator.backgroundTasks.take(about: nil) { await push.takeBack(request) } }
       return answer
     } catch {
       // No round needs the bytes any more. If the outcome is unknown, a round may still be at work: `UploadSweeper` removes them.
       if let push, case .refused(let failure) = error, failure.outcome != .unknown {
-        _ = coordinator.errands.take(about: nil) { await push.takeBack(request) }
+        _ = coordinator.backgroundTasks.take(about: nil) { await push.takeBack(request) }
       }
       throw error
     }
@@ -116,17 +116,17 @@ struct ReplicatedValues: Sendable {
       .compactMap(cluster.topology.peer(of:))
   }
 
-  nonisolated(nonsending) private func newUpload(_ request: ValueRequest) async throws(ExchangeError) -> UploadID {
+  nonisolated(nonsending) private func newUpload(_ request: ValueRequest) async throws(ExchangeError) -> VersionID {
     do throws(SystemError) {
       let stamp = try await own.store.stamp()
-      return UploadID(member: stamp.member, counter: stamp.counter)
+      return VersionID(member: stamp.member, counter: stamp.counter)
     } catch {
       throw .refused(StoreError.failed(error).failure(request.operation, request.key))
     }
   }
 
   /// How the bytes get to the other owners; nil if they are so few that they go along with the question.
-  private func push(of request: ValueRequest, as upload: UploadID, _ cluster: Cluster) -> UploadFanout? {
+  private func push(of request: ValueRequest, as upload: VersionID, _ cluster: Cluster) -> UploadFanout? {
     if let byteCount = request.storedBytes, byteCount <= SmallContent.bytesMax { return nil }
     guard let layout = cluster.topology.layout else { return nil }
     return push(
@@ -134,9 +134,10 @@ struct ReplicatedValues: Sendable {
       countMin: layout.view(of: request.key.slot).owners.count / 2, cluster)
   }
 
-  func push(as upload: UploadID, to owners: [Peer], countMin: Int, _ cluster: Cluster) -> UploadFanout {
+  func push(as upload: VersionID, to owners: [Peer], countMin: Int, _ cluster: Cluster) -> UploadFanout {
     UploadFanout(
-      peers: relay.peers, pipes: relay.pipes, errands: coordinator.errands, cluster: cluster, upload: upload,
+      peers: relay.peers, pipes: relay.pipes, backgroundTasks: coordinator.backgroundTasks, cluster: cluster,
+      upload: upload,
       owners: owners,
       countMin: countMin)
   }
@@ -163,7 +164,7 @@ struct ReplicatedValues: Sendable {
   ) async throws(ExchangeError) -> (answer: Answer, isNeeded: Bool) {
     own.store.uploadUses.begin(received.descriptor.upload)
     defer { own.store.uploadUses.end(received.descriptor.upload) }
-    let content = try await stored(request) { () async throws(StoreError) in
+    let content = try await mappingStoreErrors(request) { () async throws(StoreError) in
       try await own.store.smallContent(of: received.descriptor, request.key)
     }
     return try await decidePut(request, received, content, isStaged: true, push, telling: body)
@@ -200,7 +201,7 @@ struct ReplicatedValues: Sendable {
   }
 
   nonisolated(nonsending) private func delete(_ request: ValueRequest) async throws(ExchangeError) -> Answer {
-    let deletion = KVCluster.Descriptor(
+    let deletion = KVCluster.ValueVersion(
       upload: try await newUpload(request), kind: .deletion, valueBytes: 0,
       committedAtNanoseconds: Instant.wallNanoseconds, checksum: ValueChecksum(high: 0, low: 0))
     let written = try await write(deletion, nil, request)
@@ -217,7 +218,7 @@ struct ReplicatedValues: Sendable {
 
   /// Writes if the condition holds. A DELETE without a value changes nothing. `prepare` is called before each round.
   nonisolated(nonsending) private func write(
-    _ descriptor: KVCluster.Descriptor, _ content: SmallContent?, _ request: ValueRequest,
+    _ descriptor: KVCluster.ValueVersion, _ content: SmallContent?, _ request: ValueRequest,
     preparing prepare: (Cluster) async -> Void = { _ in }
   ) async throws(ExchangeError) -> Written {
     let order = Writes.Order(

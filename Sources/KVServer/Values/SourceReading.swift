@@ -26,7 +26,7 @@ final class SourceReading {
   /// A file of which copies have failed in earlier readings.
   struct Damage {
     /// Nil if its owners do not say: then no other copy can be asked for.
-    let version: UploadID?
+    let version: VersionID?
     /// What the client is told if no other copy can be read; nil if the first had wrong bytes.
     let error: ExchangeError?
     var failureCount = 1

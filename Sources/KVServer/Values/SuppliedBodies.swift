@@ -99,7 +99,7 @@ extension ValueService {
   /// Has each owner verify its copy: a reader cannot tell which of them sent the wrong bytes. An owner that misses this finds out at
   /// its next check. Returns the value's version.
   @discardableResult
-  private func reportDamage(of key: Key) async -> UploadID? {
+  private func reportDamage(of key: Key) async -> VersionID? {
     var request = ValueRequest(.head, key)
     guard let version = try? await head(key)?.upload else { return nil }
     (request.options.upload, request.options.isSuspect) = (version, true)
@@ -113,15 +113,17 @@ extension ValueService {
 /// The values on this host that are being verified because a reader has received wrong bytes.
 final class Suspects: Sendable {
   private let store: Store
-  private let errands: Errands
+  private let backgroundTasks: BackgroundTasks
   private let turns = KeyLocks()
 
-  init(_ store: Store, _ errands: Errands) { (self.store, self.errands) = (store, errands) }
+  init(_ store: Store, _ backgroundTasks: BackgroundTasks) {
+    (self.store, self.backgroundTasks) = (store, backgroundTasks)
+  }
 
   /// Has a version read, and moved to quarantine if it is damaged. `QuarantineWatch` then logs that and starts the repair.
-  func verify(_ version: UploadID, of key: Key) {
+  func verify(_ version: VersionID, of key: Key) {
     // What cannot be verified now is left to the next check.
-    _ = errands.take(about: nil) { [store, turns] in
+    _ = backgroundTasks.take(about: nil) { [store, turns] in
       _ = await turns.withTurn(of: key) { try? await store.verify(version, of: key) }
     }
   }

@@ -40,7 +40,7 @@ final class UploadCopies: Sendable {
   ) {
     (self.push, self.request, self.isEnough) = (push, request, isEnough)
     for peer in push.owners {
-      let isTaken = push.errands.take(about: nil) { [self] in
+      let isTaken = push.backgroundTasks.take(about: nil) { [self] in
         let isMade = await make(peer)
         note(peer, isMade: isMade)
         // An owner that is at it cannot be stopped, and keeps what it has made.

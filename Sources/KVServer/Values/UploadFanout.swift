@@ -15,9 +15,9 @@ struct UploadFanout: Sendable {
 
   let peers: PeerClient
   let pipes: PipePool
-  let errands: Errands
+  let backgroundTasks: BackgroundTasks
   let cluster: Cluster
-  let upload: UploadID
+  let upload: VersionID
   let owners: [Peer]
   /// How many of the others must take them for it to make sense to go on.
   let countMin: Int

@@ -9,7 +9,7 @@ import KVStore
 struct UploadSupply {
   private let values: ReplicatedValues
   private let request: ValueRequest
-  private let descriptor: KVCluster.Descriptor
+  private let descriptor: KVCluster.ValueVersion
   /// Owners that were offered the bytes, whether they have taken them or not.
   private var offered: Set<Peer>
   private var copies: [UploadCopies] = []
@@ -17,7 +17,7 @@ struct UploadSupply {
 
   /// `push` has offered the bytes to the owners that the key had when they came.
   init(
-    _ values: ReplicatedValues, _ request: ValueRequest, _ descriptor: KVCluster.Descriptor, after push: UploadFanout?
+    _ values: ReplicatedValues, _ request: ValueRequest, _ descriptor: KVCluster.ValueVersion, after push: UploadFanout?
   ) {
     (self.values, self.descriptor, offered) = (values, descriptor, Set(push?.owners ?? []))
     var asked = request
@@ -59,14 +59,14 @@ struct UploadSupply {
   /// Has the owners that were sent the bytes here throw them away: no round wants them any more.
   func takeBack() {
     for copies in copies { copies.giveUp() }
-    for push in pushes { _ = push.errands.take(about: nil) { [request] in await push.takeBack(request) } }
+    for push in pushes { _ = push.backgroundTasks.take(about: nil) { [request] in await push.takeBack(request) } }
   }
 }
 
 extension LocalValues {
   /// Sends an upload that waits here to another owner.
   fileprivate func send(
-    _ descriptor: KVCluster.Descriptor, _ request: ValueRequest, to peer: Peer, by push: UploadFanout
+    _ descriptor: KVCluster.ValueVersion, _ request: ValueRequest, to peer: Peer, by push: UploadFanout
   ) async -> Bool {
     guard let file = try? await store.openUpload(descriptor.upload, of: request.key) else { return false }
     return await store.using(file) { value in

@@ -7,7 +7,7 @@ import KVStore
 extension LocalValues {
   /// Answers what is asked about an upload.
   func serve(
-    _ upload: UploadID, _ request: ValueRequest, _ limits: Limits, _ body: inout RequestBody
+    _ upload: VersionID, _ request: ValueRequest, _ limits: Limits, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     switch request.operation {
     case .get, .head: return try await answer(upload, request)
@@ -27,8 +27,8 @@ extension LocalValues {
     }
   }
 
-  private func answer(_ upload: UploadID, _ request: ValueRequest) async throws(ExchangeError) -> Answer {
-    let file = try await stored(request) { () async throws(StoreError) in
+  private func answer(_ upload: VersionID, _ request: ValueRequest) async throws(ExchangeError) -> Answer {
+    let file = try await mappingStoreErrors(request) { () async throws(StoreError) in
       try await store.openUpload(upload, of: request.key)
     }
     guard let file else { throw .refused(.absent(request.operation, request.key)) }

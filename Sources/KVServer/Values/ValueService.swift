@@ -28,7 +28,7 @@ final class ValueService: Sendable {
   ) {
     (self.current, self.own, self.shared, self.relay) = (current, own, shared, relay)
     (self.cached, self.listing, self.peerRequests) = (cached, listing, peerRequests)
-    suspects = Suspects(own.store, shared.coordinator.errands)
+    suspects = Suspects(own.store, shared.coordinator.backgroundTasks)
   }
 
   /// Carries out a request about a value.
@@ -46,7 +46,7 @@ final class ValueService: Sendable {
 
   /// Answers another node about one version, whether that counts or not.
   private func answer(
-    _ upload: UploadID, _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
+    _ upload: VersionID, _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     if request.options.isSuspect { suspects.verify(upload, of: request.key) }
     do throws(ExchangeError) { return try await own.serve(upload, request, cluster.limits, &body) } catch {
@@ -113,7 +113,7 @@ final class ValueService: Sendable {
     let layouts = peerRequests.layouts
     let mayBeUnknown =
       layouts.heard.twinName != nil || cluster.topology.layoutVersion == nil && !cluster.configuration.peers.isEmpty
-    if mayBeUnknown, let reason = layouts.ignorance {
+    if mayBeUnknown, let reason = layouts.reasonNotServing {
       throw .staleLayout(Failure(.unavailable, "\(request.subject): \(reason)"))
     }
     if isRetry, own.store.isHeld, await !own.awaitFirstLayout() { throw .refused(.foundingLasts(request.subject)) }
@@ -171,7 +171,7 @@ final class ValueService: Sendable {
     }
     // The client has spoken to this node, so it is the one that relays.
     let route = cluster.topology.route(request.key.slot, relayedBy: nil, about: request.subject)
-    let file = try await stored(request) { () async throws(StoreError) in
+    let file = try await mappingStoreErrors(request) { () async throws(StoreError) in
       try await own.store.takeUpload(received.descriptor.upload, of: request.key)
     }
     guard let file else { throw .refused(.foundingLasts(request.subject)) }

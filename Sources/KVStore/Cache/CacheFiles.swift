@@ -17,7 +17,7 @@ extension Store {
     cache.changing.withLock { _ in
       if cache.isLoaded { return }
       // A cache that cannot be read is an empty one; the first fill tells why.
-      guard let directory = try? layout.root.directory(StoreName.cache) else { return cache.load([]) }
+      guard let directory = try? dataDirectory.root.directory(StoreName.cache) else { return cache.load([]) }
       var found: [(value: CachedValue, writtenAtNanoseconds: Int64)] = []
       for name in (try? directory.names()) ?? [] {
         if let trailer = CacheTrailer.read(name, in: directory), let status = try? directory.status(of: name) {
@@ -44,7 +44,7 @@ extension Store {
 
   /// What cannot be removed now is tried again when the cache is next trimmed to its size.
   private func removeCacheFile(_ name: String) {
-    do throws(SystemError) { _ = try layout.root.directory(StoreName.cache)?.removeFile(name) } catch {
+    do throws(SystemError) { _ = try dataDirectory.root.directory(StoreName.cache)?.removeFile(name) } catch {
       cache.unremoved.withLock { if $0.count < ValueCache.countMax { $0.append(name) } }
     }
   }
@@ -57,7 +57,7 @@ extension Store {
       guard let value = cache.evict(toBytes: 0, sparingFills: false) else { return false }
       // A write after the file is emptied would leave zeros for readers to find.
       value.output.withLock { $0 = nil }
-      try? layout.root.directory(StoreName.cache)?.emptyFile(value.name)
+      try? dataDirectory.root.directory(StoreName.cache)?.emptyFile(value.name)
       removeCacheFile(value.name)
       return true
     }
@@ -74,7 +74,7 @@ extension Store {
         cache.addFile(of: value)
       else { return false }
       try value.output.withLock { file throws(SystemError) in
-        file = try layout.root.makeAndOpen(StoreName.cache).createFile(value.name)
+        file = try dataDirectory.root.makeAndOpen(StoreName.cache).createFile(value.name)
         _ = try file?.preallocate(byteCount: value.descriptor.valueBytes)
       }
       return true
@@ -99,14 +99,14 @@ extension Store {
   }
 
   private func cacheFile(of value: CachedValue) -> File? {
-    guard let directory = try? layout.root.directory(StoreName.cache) else { return nil }
+    guard let directory = try? dataDirectory.root.directory(StoreName.cache) else { return nil }
     return try? directory.openFile(value.name)
   }
 
   /// Reads a value's file and compares it with its checksum. Readers may begin if it is whole.
   package func verify(_ value: CachedValue) async -> CachedValue.Phase {
     await perform {
-      guard let directory = try? layout.root.directory(StoreName.cache),
+      guard let directory = try? dataDirectory.root.directory(StoreName.cache),
         let trailer = CacheTrailer.read(value.name, in: directory), let file = cacheFile(of: value)
       else { return .abandoned }
       file.expectSequentialReading()

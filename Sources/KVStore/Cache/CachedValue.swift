@@ -26,14 +26,14 @@ package final class CachedValue: Sendable {
   }
 
   package let key: Key
-  package let descriptor: Descriptor
+  package let descriptor: ValueVersion
   /// Its file's name in `cache/`.
   let name: String
   /// The file while it is written. Once it is taken out of here, no byte is written any more.
   let output = Mutex<File?>(nil)
   private let state = Mutex<(progress: Progress, readers: [Interrupter])>((Progress(), []))
 
-  init(_ key: Key, _ descriptor: Descriptor, name: String? = nil) {
+  init(_ key: Key, _ descriptor: ValueVersion, name: String? = nil) {
     (self.key, self.descriptor) = (key, descriptor)
     self.name = name ?? "\(descriptor.valueBytes)-\(Hexadecimal.digits([UInt8].random(count: 8)))"
   }
@@ -94,13 +94,13 @@ struct CacheTrailer {
   private static let bytesMax = 8 << 10
 
   let key: Key
-  let descriptor: Descriptor
+  let descriptor: ValueVersion
   let fields: ValueFields
 
   var encoded: [UInt8] {
     var writer = ByteWriter()
     writer.write(key.bytes)
-    writer.write(ValueAttribute(Held(ballot: .none, descriptor: descriptor, hasBytes: true)).encoded)
+    writer.write(ValueAttribute(AcceptedVersion(ballot: .none, descriptor: descriptor, hasBytes: true)).encoded)
     writer.write(fields.encoded)
     let checksum = Checksum()
     writer.bytes.withBytes { checksum.update($0) }
@@ -117,7 +117,7 @@ struct CacheTrailer {
       let attribute = try? ValueAttribute(decoding: reader.bytes(max: ValueAttribute.byteCountMax)),
       let fields = try? reader.bytes(max: ValueFields.attributeBytesMax)
     else { return nil }
-    let trailer = CacheTrailer(key: key, descriptor: Descriptor(attribute), fields: ValueFields(decoding: fields))
+    let trailer = CacheTrailer(key: key, descriptor: ValueVersion(attribute), fields: ValueFields(decoding: fields))
     return attribute.valueBytes == offset && trailer.encoded == bytes ? trailer : nil
   }
 }

@@ -75,10 +75,10 @@ package final class ValueCache: Sendable {
   package var isLoaded: Bool { state.withLock { $0.isLoaded } }
 
   /// The version that is here of a key.
-  package func descriptor(of key: Key) -> Descriptor? { state.withLock { $0.entries[key]?.value.descriptor } }
+  package func descriptor(of key: Key) -> ValueVersion? { state.withLock { $0.entries[key]?.value.descriptor } }
 
   /// Drops a key's value unless it is that version. Readers under way go on.
-  package func keepOnly(_ descriptor: Descriptor?, of key: Key) {
+  package func keepOnly(_ descriptor: ValueVersion?, of key: Key) {
     state.withLock { if $0.entries[key]?.value.descriptor != descriptor { $0.outdate(key) } }
   }
 
@@ -86,7 +86,7 @@ package final class ValueCache: Sendable {
   package func distrust(_ key: Key) { state.withLock { $0.entries[key]?.trustedUntil? = .now } }
 
   /// That version, and what the caller has to do for it if it is the first to ask. Nil if it is not here and cannot come now.
-  package func claim(_ descriptor: Descriptor, of key: Key, mayFetch: Bool) -> (value: CachedValue, duty: Duty?)? {
+  package func claim(_ descriptor: ValueVersion, of key: Key, mayFetch: Bool) -> (value: CachedValue, duty: Duty?)? {
     let now = Instant.now
     return state.withLock { state in
       let present = state.entries[key].flatMap { $0.value.descriptor == descriptor ? $0 : nil }

@@ -142,20 +142,20 @@ extension Store {
   /// Has listings show the value of a file in quarantine as damaged, without waiting until the index is rebuilt. If the file is a
   /// part, returns the key of its value.
   package func noteQuarantined(_ name: String) -> Key? {
-    guard let key = try? MovedKey.read(of: name, in: layout.quarantine) else { return nil }
+    guard let key = try? MovedKey.read(of: name, in: dataDirectory.quarantine) else { return nil }
     locks.withLock(for: key) {
       guard let mark = mark(of: key) else { return }
       let modifiedAt = HTTPDate(nanosecondsSince1970: mark.modifiedAtNanoseconds)
       index.note(key.bytes, ListedValue(damaged: key.bytes, byteCount: 0, modifiedAt: modifiedAt))
     }
-    guard key.isPart, let file = try? layout.quarantine.openFile(name) else { return nil }
+    guard key.isPart, let file = try? dataDirectory.quarantine.openFile(name) else { return nil }
     return try? ValueFields.read(file)?.valueKey
   }
 
   /// The same for all files in quarantine.
   package func noteAllQuarantined() async -> [Key] {
     await perform {
-      ((try? layout.quarantine.names()) ?? []).filter { !MovedKey.isOwnFile($0) }.compactMap(noteQuarantined)
+      ((try? dataDirectory.quarantine.names()) ?? []).filter { !MovedKey.isOwnFile($0) }.compactMap(noteQuarantined)
     }
   }
 }

@@ -4,14 +4,14 @@ import KVLinux
 /// What a node does about a value of which a reader has received wrong bytes, without waiting for the next check.
 extension Store {
   /// Reads a version of a key's value from the disk, and moves it to `quarantine/` if it is damaged.
-  package func verify(_ version: UploadID, of key: Key) async throws(StoreError) {
+  package func verify(_ version: VersionID, of key: Key) async throws(StoreError) {
     try await perform { () async throws(StoreError) in
       guard let place = try openPlace(of: key), let value = try value(in: place),
         let attribute = value.attribute, attribute.upload == version, try await !value.isIntact(attribute)
       else { return }
       try StoreError.writing { () throws(SystemError) in
         // A check that is at work has claimed the directory. The lock of the value's directory keeps both from moving one file.
-        let quarantine = Quarantine(directory: try layout.root.existing(StoreName.quarantine))
+        let quarantine = Quarantine(directory: try dataDirectory.root.existing(StoreName.quarantine))
         let moved = try changing(key) { () throws(SystemError) in
           try quarantine.take(place.path.fileName, of: key, in: place.directory, value.file)
         }

@@ -109,7 +109,7 @@ extension Store {
     assert(threads?.isCurrent ?? true, "a call that may block is made outside the store's threads")
     let path = ValuePath(key: key, slot: key.slot)
     let opened = try StoreError.reading { () throws(SystemError) in
-      try layout.directory(at: path.directories[...])
+      try dataDirectory.directory(at: path.directories[...])
     }
     guard let directory = opened else { return nil }
     return Place(path: path, directory: directory)
@@ -131,7 +131,7 @@ extension Store {
   }
 
   nonisolated(nonsending) private func makeDirectories(_ names: [String]) async throws(SystemError) -> Directory {
-    var directory = try layout.values.makeAndOpen(names[0])
+    var directory = try dataDirectory.values.makeAndOpen(names[0])
     for name in names.dropFirst() {
       let next = try directory.makeAndOpen(name)
       // Also where it was there already: the task that made it may not have synced it yet.
@@ -209,7 +209,7 @@ extension Store {
     let pending = pendingSyncs.begin(key)
     do throws(StoreError) {
       let oldSize = try changing(key) { () throws(StoreError) in
-        try withoutCheck(place, failing) { () throws(SystemError) in
+        try withDirectoryLock(place, failing) { () throws(SystemError) in
           let oldSize = try place.directory.size(of: name, mayBePacked: mayHavePacked)
           if let oldSize, oldSize.valueBytes >= keptOpenBytesMin, let file = try? place.directory.openFile(name) {
             old = Handoff(file)
@@ -232,7 +232,7 @@ extension Store {
   ///
   /// A check needs a moment for that. Once one has stood still in there, none in the shard is waited for again until a
   /// lock is had, so that not every request waits its second.
-  func withoutCheck<Result>(
+  func withDirectoryLock<Result>(
     _ place: borrowing Place, _ failing: (SystemError) -> StoreError, _ call: () throws(SystemError) -> Result
   ) throws(StoreError) -> Result {
     let wasLocked = isLocked(shard: place.path.shardNumber)
@@ -253,7 +253,7 @@ extension Store {
   func pruneDirectories(of path: ValuePath) throws(StoreError) {
     do throws(SystemError) {
       for depth in stride(from: path.directories.count - 1, to: 0, by: -1) {
-        guard let parent = try layout.directory(at: path.directories[..<depth]) else { return }
+        guard let parent = try dataDirectory.directory(at: path.directories[..<depth]) else { return }
         guard try parent.removeDirectory(path.directories[depth]) else { return }
       }
     } catch {

@@ -38,7 +38,7 @@ package struct FieldsChange: Sendable {
     }
     var attribute = present
     (attribute.ballot, attribute.request) = (ballot, nil)
-    attribute.upload = UploadID(member: ballot.member, counter: ballot.counter)
+    attribute.upload = VersionID(member: ballot.member, counter: ballot.counter)
     attribute.committedAtNanoseconds = storedAt(replacing: present)
     return Store.ChangedFields(attribute: attribute, fields: fields)
   }
@@ -105,7 +105,7 @@ extension Store {
     let shard = place.path.shardNumber
     usage.beginChange(shard: shard)
     defer { usage.endChange(shard: shard, from: nil, to: nil) }
-    return try withoutCheck(place, StoreError.init(writing:)) { () throws(SystemError) in
+    return try withDirectoryLock(place, StoreError.init(writing:)) { () throws(SystemError) in
       let status = try file.status()
       guard status.isRegular, status.linkCount == 1,
         try place.directory.status(of: place.path.fileName)?.inode == status.inode,

@@ -58,7 +58,7 @@ extension Store {
 
   /// Makes all changes durable, also if the setting does not ask for it.
   func syncAll() throws(StoreError) {
-    do throws(SystemError) { try layout.values.syncFileSystem() } catch {
+    do throws(SystemError) { try dataDirectory.values.syncFileSystem() } catch {
       throw StoreError(writing: syncs.failed(error))
     }
   }

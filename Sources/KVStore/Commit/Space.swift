@@ -13,14 +13,14 @@ extension Store {
 
   /// The space of the file system with the values. What the cache takes counts as free.
   package func space() throws(SystemError) -> Directory.Space {
-    let space = try layout.values.space()
+    let space = try dataDirectory.values.space()
     return Directory.Space(
       freeBytes: min(space.freeBytes + cache.counts.bytes, space.totalBytes), totalBytes: space.totalBytes)
   }
 
   /// Fails if a value of so many bytes would eat into the reserve.
   package func checkSpace(for byteCount: Int) throws(StoreError) {
-    let space = try StoreError.reading { () throws(SystemError) in try layout.values.space() }
+    let space = try StoreError.reading { () throws(SystemError) in try dataDirectory.values.space() }
     let reserve = minimumFree.bytes(filesystemBytes: space.totalBytes)
     guard space.freeBytes - byteCount < reserve else { return }
     let wanted = byteCount == 0 ? "" : ", \(byteCount) more are needed"

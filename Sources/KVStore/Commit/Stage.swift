@@ -44,12 +44,14 @@ package struct StagedValue: ~Copyable {
     self.key = key
     self.name = name
     self.store = store
-    shared = try store.freeingSpace { () throws(SystemError) in SharedFile(try store.layout.staging.createFile(name)) }
+    shared = try store.freeingSpace { () throws(SystemError) in
+      SharedFile(try store.dataDirectory.staging.createFile(name))
+    }
   }
 
   deinit {
     // A file that cannot be removed now is removed at the next start.
-    if !isCommitted { _ = try? store.layout.staging.removeFile(name) }
+    if !isCommitted { _ = try? store.dataDirectory.staging.removeFile(name) }
     if let file = replaced?.file { store.free(file) }
   }
 
@@ -125,7 +127,7 @@ package struct StagedValue: ~Copyable {
       attribute = ValueAttribute(
         valueBytes: byteCount, committedAtNanoseconds: storedAtNanoseconds ?? Instant.wallNanoseconds,
         checksum: checksum.value,
-        upload: UploadID(member: ballot.member, counter: ballot.counter), ballot: ballot, request: request)
+        upload: VersionID(member: ballot.member, counter: ballot.counter), ballot: ballot, request: request)
       if !fields.isEmpty { try shared.file.setAttribute(ValueFields.attributeName, fields.encoded) }
     } catch {
       throw StoreError(writing: error)
@@ -138,8 +140,8 @@ package struct StagedValue: ~Copyable {
   /// Ends an upload whose key others vote about too: its bytes wait under its name until they are accepted. They are made
   /// durable then at the latest, and here already where there may be many.
   package mutating func seal(
-    _ fields: ValueFields, as upload: UploadID? = nil, isDurable: Bool = true
-  ) async throws(StoreError) -> Descriptor {
+    _ fields: ValueFields, as upload: VersionID? = nil, isDurable: Bool = true
+  ) async throws(StoreError) -> ValueVersion {
     var attribute = try summary(fields)
     if let upload { attribute.upload = upload }
     return try await seal(attribute, isDurable)
@@ -147,8 +149,8 @@ package struct StagedValue: ~Copyable {
 
   /// The same for one that came from elsewhere, and must be what it was there.
   package mutating func seal(
-    _ fields: ValueFields, expected: Descriptor, isDurable: Bool = true
-  ) async throws(StoreError) -> Descriptor {
+    _ fields: ValueFields, expected: ValueVersion, isDurable: Bool = true
+  ) async throws(StoreError) -> ValueVersion {
     var attribute = try summary(fields)
     attribute.upload = expected.upload
     attribute.committedAtNanoseconds = expected.committedAtNanoseconds
@@ -159,20 +161,20 @@ package struct StagedValue: ~Copyable {
     return try await seal(attribute, isDurable)
   }
 
-  private mutating func seal(_ attribute: ValueAttribute, _ isDurable: Bool) async throws(StoreError) -> Descriptor {
+  private mutating func seal(_ attribute: ValueAttribute, _ isDurable: Bool) async throws(StoreError) -> ValueVersion {
     let name = StoreName.upload(attribute.upload, of: key)
     do throws(SystemError) {
       try shared.file.setAttribute(ValueAttribute.name, attribute.encoded)
       // The same upload may come twice at once, and be accepted meanwhile.
       try store.locks.withLock(for: key) { () throws(SystemError) in
-        try store.layout.staging.rename(self.name, to: name, in: store.layout.staging)
+        try store.dataDirectory.staging.rename(self.name, to: name, in: store.dataDirectory.staging)
       }
     } catch {
       throw StoreError(writing: error)
     }
     isCommitted = true
     if isDurable { try await syncContent() }
-    return Descriptor(attribute)
+    return ValueVersion(attribute)
   }
 
   /// Takes all of a small value, and what the disk is to say of it once it is accepted. Returns what listings will tell.
@@ -231,7 +233,7 @@ package struct StagedValue: ~Copyable {
         let old = try store.replacing(
           key, in: place, newBytes: byteCount, StoreError.init(writing:)
         ) { () throws(SystemError) in
-          try store.layout.staging.rename(name, to: place.path.fileName, in: place.directory)
+          try store.dataDirectory.staging.rename(name, to: place.path.fileName, in: place.directory)
         }
         replaced = old
         store.index.note(key.bytes, listed)

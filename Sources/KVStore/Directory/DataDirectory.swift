@@ -33,11 +33,11 @@ package struct DataDirectory: ~Copyable, Sendable {
     let values = try subdirectory(StoreName.values, of: root, path)
     let staging = try subdirectory(StoreName.staging, of: root, path)
     let quarantine = try subdirectory(StoreName.quarantine, of: root, path)
-    let layout = DataDirectory(
+    let dataDirectory = DataDirectory(
       root: root, values: values, staging: staging, quarantine: quarantine, identifier: identifier, memory: memory)
-    try layout.prepare(path)
-    try layout.checkAttributes(path)
-    return layout
+    try dataDirectory.prepare(path)
+    try dataDirectory.checkAttributes(path)
+    return dataDirectory
   }
 
   /// When the store got its identifier, in seconds since 1970; nil if that cannot be read.

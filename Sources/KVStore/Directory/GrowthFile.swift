@@ -5,13 +5,15 @@ import KVLinux
 extension Store {
   /// What the file says; nil if there is none that can be read.
   package func recordedGrowth() -> DiskGrowth? {
-    guard let bytes = try? layout.root.contents(of: StoreName.growth, bytesMax: DiskGrowth.bytesMax) else { return nil }
+    guard let bytes = try? dataDirectory.root.contents(of: StoreName.growth, bytesMax: DiskGrowth.bytesMax) else {
+      return nil
+    }
     return DiskGrowth(parsing: String(decoding: bytes, as: UTF8.self))
   }
 
   /// Writes the file, if that is possible.
   package func record(_ growth: DiskGrowth) {
-    try? layout.root.replaceFile(StoreName.growth, by: StoreName.newGrowth, Array(growth.text.utf8))
+    try? dataDirectory.root.replaceFile(StoreName.growth, by: StoreName.newGrowth, Array(growth.text.utf8))
   }
 
   /// How many bytes can be stored before the reserve is reached.

@@ -99,13 +99,13 @@ extension Store {
 
   /// Counts the values of a shard anew.
   package func count(shard number: Int) throws(SystemError) {
-    let mayBePacked = try DataDirectory.allowsPacked(layout.root)
+    let mayBePacked = try DataDirectory.allowsPacked(dataDirectory.root)
     mayHavePacked = mayBePacked
     // One that changes all the time is counted again and again, but not for ever.
     for _ in 0..<Self.countAttemptsMax {
-      let glimpse = usage.glimpse(shard: number)
+      let changeStamp = usage.changeStamp(shard: number)
       var count = StoreUsage.Count()
-      var walk = try Walk(values: layout.values, shard: ValuePath.shards[number])
+      var walk = try Walk(values: dataDirectory.values, shard: ValuePath.shards[number])
       while let entry = walk.next() {
         switch entry {
         case .value(_, let place, let name):
@@ -117,7 +117,7 @@ extension Store {
         case .unreadable(let path, let error): throw error.naming(path)
         }
       }
-      if usage.record(shard: number, count, since: glimpse) { return }
+      if usage.record(shard: number, count, since: changeStamp) { return }
     }
   }
 }

@@ -11,7 +11,7 @@ extension Store {
     var unreadableShards = 0
     try await index.build { shard, unreadable, take throws(SystemError) in
       let walk: Walk
-      do throws(SystemError) { walk = try Walk(values: layout.values, shard: ValuePath.shards[shard]) } catch {
+      do throws(SystemError) { walk = try Walk(values: dataDirectory.values, shard: ValuePath.shards[shard]) } catch {
         unreadableShards += 1
         // If the directory is missing, or none can be read, the disk itself is missing.
         guard !error.isAbsent, unreadableShards < ValuePath.shards.count else { throw error }

@@ -57,10 +57,12 @@ extension Store {
 
   private func checkReadable(_ names: ArraySlice<String>) throws(SystemError) {
     guard names.count > 1, let name = names.last, !name.hasSuffix("+") else {
-      _ = try layout.directory(at: names)?.names()
+      _ = try dataDirectory.directory(at: names)?.names()
       return
     }
-    guard let place = try layout.directory(at: names.dropLast()), let file = try place.openFile(name) else { return }
+    guard let place = try dataDirectory.directory(at: names.dropLast()), let file = try place.openFile(name) else {
+      return
+    }
     _ = try ValueAttribute.read(file)
     _ = try ValueFields.read(file)
   }

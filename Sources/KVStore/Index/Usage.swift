@@ -20,7 +20,7 @@ package final class StoreUsage: Sendable {
   }
 
   /// A look at a shard that is about to be counted.
-  package struct Glimpse: Equatable {
+  package struct ChangeStamp: Equatable {
     fileprivate let changesBegun: Int
     fileprivate let changesEnded: Int
   }
@@ -64,16 +64,16 @@ package final class StoreUsage: Sendable {
   }
 
   /// To be taken before a shard is counted.
-  package func glimpse(shard: Int) -> Glimpse {
+  package func changeStamp(shard: Int) -> ChangeStamp {
     shards.withLock { shards in
       let shard = shards[shard] ?? Shard()
-      return Glimpse(changesBegun: shard.changesBegun, changesEnded: shard.changesEnded)
+      return ChangeStamp(changesBegun: shard.changesBegun, changesEnded: shard.changesEnded)
     }
   }
 
   /// Whether the shard was not changing at a glimpse, and has not changed since.
-  func isUnchanged(shard: Int, since glimpse: Glimpse) -> Bool {
-    glimpse.changesBegun == glimpse.changesEnded && self.glimpse(shard: shard) == glimpse
+  func isUnchanged(shard: Int, since changeStamp: ChangeStamp) -> Bool {
+    changeStamp.changesBegun == changeStamp.changesEnded && self.changeStamp(shard: shard) == changeStamp
   }
 
   /// Takes note that another process has changed something in the shard.
@@ -84,10 +84,12 @@ package final class StoreUsage: Sendable {
 
   /// Takes in a count, unless the shard was changing when it began or has changed since: then false, and it must be
   /// counted again.
-  package func record(shard: Int, _ count: Count, since glimpse: Glimpse) -> Bool {
+  package func record(shard: Int, _ count: Count, since changeStamp: ChangeStamp) -> Bool {
     shards.withLock { shards in
       let now = shards[shard] ?? Shard()
-      guard glimpse.changesBegun == glimpse.changesEnded, now.changesBegun == glimpse.changesBegun else { return false }
+      guard changeStamp.changesBegun == changeStamp.changesEnded, now.changesBegun == changeStamp.changesBegun else {
+        return false
+      }
       shards[shard, default: Shard()].count = count
       return true
     }

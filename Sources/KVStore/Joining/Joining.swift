@@ -15,11 +15,11 @@ extension Store {
     for group in ValuePath.shards.indices {
       let slots = (0..<Self.slotsPerGroup).map { Slot(number: group * Self.slotsPerGroup + $0) }
       let keptCount = slots.count(where: isKept)
-      guard keptCount < slots.count, try hasFiles(layout.values, group) else { continue }
-      let joining = try layout.root.makeAndOpen(StoreName.joining)
+      guard keptCount < slots.count, try hasFiles(dataDirectory.values, group) else { continue }
+      let joining = try dataDirectory.root.makeAndOpen(StoreName.joining)
       // One rename moves them all, however many there are.
       if try keptCount > 0 ? true : !exchange(group, with: joining) {
-        try moveValues(of: group, from: layout.values, to: joining) { !isKept($0) }
+        try moveValues(of: group, from: dataDirectory.values, to: joining) { !isKept($0) }
       }
       groups.append(group)
     }
@@ -30,11 +30,11 @@ extension Store {
 
   /// Undoes that, as long as the host has not come to belong to a cluster.
   package func returnFromJoining() throws(SystemError) {
-    guard let joining = try layout.root.directory(StoreName.joining) else { return }
+    guard let joining = try dataDirectory.root.directory(StoreName.joining) else { return }
     var groups: [Int] = []
     for group in ValuePath.shards.indices where try hasFiles(joining, group) {
       if try !exchange(group, with: joining) {
-        try moveValues(of: group, from: joining, to: layout.values) { _ in true }
+        try moveValues(of: group, from: joining, to: dataDirectory.values) { _ in true }
       }
       groups.append(group)
     }
@@ -52,8 +52,8 @@ extension Store {
   private func exchange(_ group: Int, with joining: borrowing Directory) throws(SystemError) -> Bool {
     let name = ValuePath.shards[group]
     _ = try joining.makeDirectory(name)
-    if try hasFiles(joining, group), try hasFiles(layout.values, group) { return false }
-    return (try? layout.values.exchange(name, with: name, in: joining)) ?? false
+    if try hasFiles(joining, group), try hasFiles(dataDirectory.values, group) { return false }
+    return (try? dataDirectory.values.exchange(name, with: name, in: joining)) ?? false
   }
 
   private func moveValues(
@@ -93,7 +93,7 @@ extension Store {
   /// Moves a file to `aside/`: one that is no value, or for whose name there is no place.
   package func putAside(_ name: String, of key: Key? = nil, in place: Walk.Place) throws(SystemError) {
     guard let status = try place.directory.status(of: name) else { return }
-    let aside = try layout.root.makeAndOpen(StoreName.aside)
+    let aside = try dataDirectory.root.makeAndOpen(StoreName.aside)
     let newName = "\(name.prefix(Self.asideNameMax)).\(status.inode)"
     if let key { try MovedKey.write(key, of: name, in: place.directory, as: newName, in: aside) }
     try place.directory.rename(name, to: newName, in: aside)
@@ -102,9 +102,9 @@ extension Store {
 
   /// Makes durable what was moved, and has it forgotten what was known of the groups.
   private func settle(_ groups: [Int]) throws(SystemError) {
-    if let joining = try layout.root.directory(StoreName.joining) { try joining.sync() }
-    try layout.values.sync()
-    try layout.root.sync()
+    if let joining = try dataDirectory.root.directory(StoreName.joining) { try joining.sync() }
+    try dataDirectory.values.sync()
+    try dataDirectory.root.sync()
     openValues.removeAll()
     index.markStale()
     for group in groups {
@@ -117,21 +117,21 @@ extension Store {
 /// For the worker that has the cluster take them.
 extension Store {
   /// The groups of which something lies in `joining/` or `refused/`.
-  package func groups(in name: String) throws(SystemError) -> [Int] { try layout.root.groups(in: name) }
+  package func groups(in name: String) throws(SystemError) -> [Int] { try dataDirectory.root.groups(in: name) }
 
   /// Goes through the values of such a group.
   package func walk(_ group: Int, in name: String) throws(SystemError) -> Walk? {
-    try layout.root.walk(group, in: name)
+    try dataDirectory.root.walk(group, in: name)
   }
 
   /// How many values of a group wait to be taken.
   package func joiningCount(of group: Int) throws(SystemError) -> Int {
-    try layout.root.valueCount(of: group, in: StoreName.joining)
+    try dataDirectory.root.valueCount(of: group, in: StoreName.joining)
   }
 
   /// Where a key's value lies that waits to be taken, or nil if none does.
   package func joiningPlace(of key: Key) async throws(SystemError) -> (place: Walk.Place, name: String)? {
-    try await perform { () throws(SystemError) in try layout.root.place(of: key, in: StoreName.joining) }
+    try await perform { () throws(SystemError) in try dataDirectory.root.place(of: key, in: StoreName.joining) }
   }
 
   /// Opens a value that waits; nil if it is there no more, or only says that its key was deleted.
@@ -157,18 +157,18 @@ extension Store {
     try file.removeAttribute(StoreName.replacedAttribute)
     // Where there is no room for an attribute, the value counts.
     _ = try? file.setAttribute(StoreName.refusalAttribute, Array(reason.utf8.prefix(Self.refusalBytesMax)))
-    let refused = try layout.root.makeAndOpen(StoreName.refused)
+    let refused = try dataDirectory.root.makeAndOpen(StoreName.refused)
     try move(key, name, from: place, to: refused)
     try refused.makeAndOpen(ValuePath.shards[key.slot.group]).sync()
     try refused.sync()
-    try layout.root.sync()
+    try dataDirectory.root.sync()
     try place.directory.sync()
   }
 
   /// When something last came into `refused/`, or went, in nanoseconds since 1970; nil if there is no such directory.
   package func lastChange(in name: String) throws(SystemError) -> Int64? {
-    guard let directory = try layout.root.directory(name),
-      var latest = try layout.root.status(of: name)?.modifiedAtNanoseconds
+    guard let directory = try dataDirectory.root.directory(name),
+      var latest = try dataDirectory.root.status(of: name)?.modifiedAtNanoseconds
     else { return nil }
     for shard in ValuePath.shards {
       if let status = try directory.status(of: shard) { latest = max(latest, status.modifiedAtNanoseconds) }
@@ -196,7 +196,7 @@ extension Store {
 
   /// Removes the directories in `joining/` that are empty by now, and then itself.
   package func pruneJoining() throws(SystemError) {
-    try Self.prune(StoreName.joining, in: layout.root)
+    try Self.prune(StoreName.joining, in: dataDirectory.root)
   }
 
   private static func prune(_ name: String, in parent: borrowing Directory) throws(SystemError) {

@@ -6,7 +6,7 @@ extension Store {
   private static let loneText = Array("kvnode alone 1\n".utf8)
 
   /// Whether the mark is there.
-  package func isMarkedAlone() throws(SystemError) -> Bool { try layout.root.status(of: StoreName.alone) != nil }
+  package func isMarkedAlone() throws(SystemError) -> Bool { try dataDirectory.root.status(of: StoreName.alone) != nil }
 
   /// The same for a data directory that another process may be serving.
   package static func isMarkedAlone(dataDirectory path: String) -> Bool {
@@ -15,9 +15,9 @@ extension Store {
 
   /// Makes the mark, durably.
   package func markAlone() throws(SystemError) {
-    try layout.root.replaceFile(StoreName.alone, by: StoreName.newAlone, Self.loneText)
+    try dataDirectory.root.replaceFile(StoreName.alone, by: StoreName.newAlone, Self.loneText)
   }
 
   /// Removes the mark: by the layout, other hosts answer for keys too.
-  package func unmarkAlone() throws(SystemError) { _ = try layout.root.removeFile(StoreName.alone) }
+  package func unmarkAlone() throws(SystemError) { _ = try dataDirectory.root.removeFile(StoreName.alone) }
 }

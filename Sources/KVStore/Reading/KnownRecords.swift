@@ -20,7 +20,7 @@ final class KnownRecords: Sendable {
   }
 
   /// A moment before a file is looked at.
-  struct Glimpse {
+  struct ChangeStamp {
     fileprivate let bucket: Int
     fileprivate let changeCount: UInt64
   }
@@ -50,30 +50,30 @@ final class KnownRecords: Sendable {
   }
 
   /// To be taken before the file is opened that a record is made of.
-  func glimpse(of key: Key) -> Glimpse {
+  func changeStamp(of key: Key) -> ChangeStamp {
     let bucket = Self.bucket(of: key)
-    return Glimpse(bucket: bucket, changeCount: state.withLock { $0.buckets[bucket].changeCount })
+    return ChangeStamp(bucket: bucket, changeCount: state.withLock { $0.buckets[bucket].changeCount })
   }
 
   /// Whether this node has changed nothing of the key since the glimpse, nor is about to.
-  func isUnchanged(since glimpse: Glimpse) -> Bool {
-    state.withLock { Self.isUnchanged($0.buckets[glimpse.bucket], since: glimpse) }
+  func isUnchanged(since changeStamp: ChangeStamp) -> Bool {
+    state.withLock { Self.isUnchanged($0.buckets[changeStamp.bucket], since: changeStamp) }
   }
 
   private static func isUnchanged(
-    _ bucket: (changeCount: UInt64, underWayCount: Int), since glimpse: Glimpse
+    _ bucket: (changeCount: UInt64, underWayCount: Int), since changeStamp: ChangeStamp
   ) -> Bool {
-    bucket.underWayCount == 0 && bucket.changeCount == glimpse.changeCount
+    bucket.underWayCount == 0 && bucket.changeCount == changeStamp.changeCount
   }
 
   /// Keeps a record, unless this node has changed the key since the glimpse. Other users' files are left out: to open one
   /// may take a look at its access list.
-  func keep(_ record: Record, of key: Key, since glimpse: Glimpse) {
+  func keep(_ record: Record, of key: Key, since changeStamp: ChangeStamp) {
     guard record.status.isOwn, record.head.map({ $0.fields.encoded.count <= Self.fieldBytesMax }) ?? true else {
       return
     }
     state.withLock { state in
-      guard Self.isUnchanged(state.buckets[glimpse.bucket], since: glimpse) else { return }
+      guard Self.isUnchanged(state.buckets[changeStamp.bucket], since: changeStamp) else { return }
       // A vote knows less than a reader did.
       if record.head == nil, state.records.find(key)?.status == record.status { return }
       _ = state.records.insert(record, key)

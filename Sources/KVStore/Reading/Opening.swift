@@ -6,13 +6,13 @@ extension Store {
   /// Opens a key's value for reading, or nil if there is none. An overwritten or deleted value stays
   /// readable for the requests that have opened it.
   package func open(_ key: Key) throws(StoreError) -> StoredValue? {
-    let glimpse = knownRecords.glimpse(of: key)
+    let changeStamp = knownRecords.changeStamp(of: key)
     guard let place = try openPlace(of: key), let value = try value(in: place) else { return nil }
-    guard knownRecords.isUnchanged(since: glimpse) else {
+    guard knownRecords.isUnchanged(since: changeStamp) else {
       // Fields that have changed meanwhile may not go with the time that was read before them.
       return try locks.withLock(for: key) { () throws(StoreError) in Handoff(try self.value(in: place)) }.take()
     }
-    knownRecords.keep(value.record, of: key, since: glimpse)
+    knownRecords.keep(value.record, of: key, since: changeStamp)
     return value
   }
 
@@ -42,7 +42,7 @@ extension Store {
   package func openCached(_ key: Key) -> StoredValue? {
     guard knownRecords.contains(key) else { return nil }
     let path = ValuePath(key: key, slot: key.slot)
-    guard let file = layout.values.openCachedFile(path.directories + [path.fileName]),
+    guard let file = dataDirectory.values.openCachedFile(path.directories + [path.fileName]),
       let status = try? file.status(), let record = knownRecords.record(of: key, status), !pendingSyncs.contains(key)
     else { return nil }
     return StoredValue(file, record)

@@ -40,7 +40,7 @@ package struct StoredValue: ~Copyable, Sendable {
   /// Makes it another version of the same bytes. The file does not change.
   mutating func describe(as attribute: ValueAttribute, _ fields: ValueFields) {
     self.attribute = attribute
-    head = ValueHead(Descriptor(attribute), fields)
+    head = ValueHead(ValueVersion(attribute), fields)
   }
 
   /// What the conditions of a write are compared with.
@@ -95,7 +95,7 @@ package struct StoredValue: ~Copyable, Sendable {
 
 extension ValueHead {
   /// What readers are told of a version.
-  init(_ descriptor: Descriptor, _ fields: ValueFields) {
+  init(_ descriptor: ValueVersion, _ fields: ValueFields) {
     self.init(
       byteCount: descriptor.valueBytes, checksum: descriptor.checksum,
       modifiedAt: HTTPDate(nanosecondsSince1970: descriptor.committedAtNanoseconds), fields: fields)

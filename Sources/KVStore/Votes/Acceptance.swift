@@ -7,28 +7,29 @@ import KVLinux
 extension Store {
   /// Makes something the key's, durably. False if something else lies there by now than at the ballot before.
   func put(
-    _ held: Held, of key: Key, from source: Acceptor.Source, over before: Ballot?, if isCurrent: () -> Bool
+    _ held: AcceptedVersion, of key: Key, from source: Acceptor.Source, over before: Ballot?, if isCurrent: () -> Bool
   ) async throws(StoreError) -> Bool {
     try checkWritable()
     let attribute = ValueAttribute(held)
     switch (source, held.descriptor.kind) {
     case (.staging, _):
       let name = StoreName.upload(held.descriptor.upload, of: key)
-      let hasBytes = try StoreError.reading { () throws(SystemError) in try layout.staging.status(of: name) } != nil
+      let hasBytes =
+        try StoreError.reading { () throws(SystemError) in try dataDirectory.staging.status(of: name) } != nil
       let isPut =
         if hasBytes {
           try await rename(name, attribute, to: key, over: before, if: isCurrent)
         } else {
           try await acceptFields(attribute, of: key, over: before, if: isCurrent)
         }
-      if isPut { _ = try? layout.staging.removeFile(FieldsUpload.name(attribute.upload, of: key)) }
+      if isPut { _ = try? dataDirectory.staging.removeFile(FieldsUpload.name(attribute.upload, of: key)) }
       return isPut
     case (.place, .deletion):
       let name = "\(StoreName.upload(held.descriptor.upload, of: key))-deletion"
-      defer { _ = try? layout.staging.removeFile(name) }
+      defer { _ = try? dataDirectory.staging.removeFile(name) }
       try freeingSpace { () throws(SystemError) in
-        _ = try layout.staging.removeFile(name)
-        _ = try layout.staging.createFile(name)
+        _ = try dataDirectory.staging.removeFile(name)
+        _ = try dataDirectory.staging.createFile(name)
       }
       return try await rename(name, attribute, to: key, over: before, if: isCurrent)
     case (.place, .value): return try await note(attribute, of: key, over: before, if: isCurrent)
@@ -37,7 +38,7 @@ extension Store {
 
   /// The same of bytes that came along with the request. They are written once, and get their name with the vote.
   func put(
-    _ held: Held, of key: Key, _ content: SmallContent, over before: Ballot?, if isCurrent: () -> Bool
+    _ held: AcceptedVersion, of key: Key, _ content: SmallContent, over before: Ballot?, if isCurrent: () -> Bool
   ) async throws(StoreError) -> Bool {
     let attribute = ValueAttribute(held)
     var value = try stage(key, byteCount: content.bytes.count)
@@ -72,7 +73,7 @@ extension Store {
           let replaced = try replacing(
             key, in: place, newBytes: attribute.isDeletion ? nil : attribute.valueBytes, StoreError.init(writing:)
           ) { () throws(SystemError) in
-            try layout.staging.rename(name, to: place.path.fileName, in: place.directory)
+            try dataDirectory.staging.rename(name, to: place.path.fileName, in: place.directory)
           }
           index.note(key.bytes, listed)
           return replaced
@@ -107,7 +108,7 @@ extension Store {
   /// The ballot that staged bytes say. The same upload may have come once more since that was recorded: what came has not.
   private func stagedBallot(_ name: String) throws(StoreError) -> Ballot? {
     do throws(SystemError) {
-      guard let file = try layout.staging.openFile(name) else { return nil }
+      guard let file = try dataDirectory.staging.openFile(name) else { return nil }
       return try ValueAttribute.read(file)?.ballot
     } catch {
       throw .failed(error)
@@ -119,11 +120,11 @@ extension Store {
   private func dropHealed(_ markedName: [UInt8], _ attribute: ValueAttribute) {
     let name = String(decoding: markedName, as: UTF8.self)
     do throws(SystemError) {
-      guard let file = try layout.quarantine.openFile(name), let damaged = try ValueAttribute.read(file),
+      guard let file = try dataDirectory.quarantine.openFile(name), let damaged = try ValueAttribute.read(file),
         damaged.upload == attribute.upload, damaged.checksum == attribute.checksum
       else { return }
-      try MovedKey.remove(of: name, in: layout.quarantine)
-      _ = try layout.quarantine.removeFile(name)
+      try MovedKey.remove(of: name, in: dataDirectory.quarantine)
+      _ = try dataDirectory.quarantine.removeFile(name)
     } catch { return }
   }
 
@@ -132,7 +133,7 @@ extension Store {
     _ name: String, _ attribute: ValueAttribute, _ key: Key
   ) async throws(StoreError) -> ListedValue? {
     do throws(SystemError) {
-      guard let file = try layout.staging.openFile(name) else { throw .absent(call: "openat") }
+      guard let file = try dataDirectory.staging.openFile(name) else { throw .absent(call: "openat") }
       try file.setAttribute(ValueAttribute.name, attribute.encoded)
       try await syncs.settle(file)
       guard !attribute.isDeletion else { return nil }
@@ -155,7 +156,7 @@ extension Store {
       usage.beginChange(shard: place.path.shardNumber)
       defer { usage.endChange(shard: place.path.shardNumber, from: nil, to: nil) }
       guard isCurrent() else { throw .shared }
-      return try withoutCheck(place, StoreError.init(writing:)) { () throws(SystemError) in
+      return try withDirectoryLock(place, StoreError.init(writing:)) { () throws(SystemError) in
         // A check may have put a mark in its place, which has the same ballot.
         guard try place.directory.status(of: place.path.fileName)?.inode == file.status().inode,
           try ValueAttribute.read(file)?.ballot == before
@@ -183,7 +184,7 @@ extension Store {
   /// The same, but a value is kept in `aside/`. False if the key had something else by then.
   package func setAside(_ key: Key, holding ballot: Ballot, if isCurrent: () -> Bool) async throws(StoreError) -> Bool {
     try await takeAway(key, holding: ballot, if: isCurrent) { place throws(SystemError) in
-      let aside = try layout.makeAside()
+      let aside = try dataDirectory.makeAside()
       try place.directory.move(place.path.fileName, of: key, toAside: aside)
       try aside.sync()
     }

@@ -4,7 +4,7 @@ import KVLinux
 import Synchronization
 
 /// How this disk votes about its keys, and what it must not forget of that between two processes.
-package final class Votes: Sendable {
+package final class BallotStore: Sendable {
   /// How far the horizon is ahead of what is used. It is raised in good time, by the task that keeps the node up, so that no
   /// request waits for it; after a crash the counters of ballots go on from there.
   package static let horizonStepMicroseconds: UInt64 = 600 * 1_000_000
@@ -75,14 +75,14 @@ package final class Votes: Sendable {
 
   /// Raises the horizon above whatever may have been promised or used before the disk was put back, and takes part in no round
   /// at or below that. Clocks that differ by less than the step do no harm.
-  package func passOver(_ remembered: DiskHistory) throws(SystemError) {
+  package func skipBallotsAfterRestore(_ remembered: DiskHistory) throws(SystemError) {
     try write { state in
       let used = max(state.acceptor.highest, remembered.used, Instant.wallMicroseconds)
       state.record.horizon = max(state.record.horizon, used + Self.horizonStepMicroseconds)
     }
     state.withLock { state in
       let horizon = state.record.horizon
-      state.acceptor.passOver(horizon)
+      state.acceptor.skipBallotsAfterRestore(horizon)
       state.floors = Floors(horizon: horizon)
       state.begunAbove = horizon
     }
@@ -161,23 +161,23 @@ package final class Votes: Sendable {
 
   /// What a request about a key makes the disk do.
   func step(
-    _ request: RegisterRequest, _ key: Key, group: UInt8, _ held: Held?, isStaged: Bool
+    _ request: RegisterRequest, _ key: Key, group: UInt8, _ held: AcceptedVersion?, isStaged: Bool
   ) -> [Acceptor.Effect] {
     state.withLock { state in
       if request != .read { state.hasVoted = true }
-      let testimony = Testimony(held: held, floor: state.floors.floor(of: group))
+      let testimony = AcceptorState(held: held, floor: state.floors.floor(of: group))
       return state.acceptor.step(request, key, group: group, testimony, isStaged: isStaged)
     }
   }
 
   /// The answer to a read or a PREPARE, where nothing has to be written first; nil if something has.
-  func answerAtOnce(_ request: RegisterRequest, _ key: Key, group: UInt8, _ held: Held?) -> RegisterAnswer? {
+  func answerAtOnce(_ request: RegisterRequest, _ key: Key, group: UInt8, _ held: AcceptedVersion?) -> RegisterAnswer? {
     state.withLock { state in
       if case .prepare(let ballot) = request {
         guard state.acceptor.canPromiseAtOnce(ballot) else { return nil }
         state.hasVoted = true
       }
-      let testimony = Testimony(held: held, floor: state.floors.floor(of: group))
+      let testimony = AcceptorState(held: held, floor: state.floors.floor(of: group))
       let effects = state.acceptor.step(request, key, group: group, testimony, isStaged: false)
       guard case .answer(let answer)? = effects.first else {
         preconditionFailure("nothing is written ahead of such an answer")

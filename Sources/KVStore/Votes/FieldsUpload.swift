@@ -15,7 +15,7 @@ struct FieldsUpload {
   let attribute: ValueAttribute
   let fields: ValueFields
 
-  static func name(_ upload: UploadID, of key: Key) -> String { "\(StoreName.upload(upload, of: key))-fields" }
+  static func name(_ upload: VersionID, of key: Key) -> String { "\(StoreName.upload(upload, of: key))-fields" }
 
   /// Nil if there is none, or it is not complete.
   static func read(_ name: String, in staging: borrowing Directory) throws(SystemError) -> FieldsUpload? {
@@ -35,9 +35,9 @@ struct FieldsUpload {
   }
 
   /// Sets the fields of a value that has the upload's version, after a crash.
-  func complete(in layout: borrowing DataDirectory) throws(SystemError) {
+  func complete(in dataDirectory: borrowing DataDirectory) throws(SystemError) {
     let path = ValuePath(key: key, slot: key.slot)
-    guard let directory = try layout.directory(at: path.directories[...]) else { return }
+    guard let directory = try dataDirectory.directory(at: path.directories[...]) else { return }
     // The packer, another process, must not exchange the file meanwhile.
     let done: Void? = try directory.withSharedLock(waiting: true) { () throws(SystemError) in
       guard let file = try directory.openFile(path.fileName), try ValueAttribute.read(file)?.upload == attribute.upload
@@ -52,8 +52,8 @@ struct FieldsUpload {
 extension Store {
   /// Keeps a change of fields ready for what the key's owners decide. Nil if the value must be written anew for it.
   package func seal(
-    _ change: FieldsChange, of key: Key, as upload: UploadID
-  ) throws(StoreError) -> (descriptor: Descriptor, fields: ValueFields)? {
+    _ change: FieldsChange, of key: Key, as upload: VersionID
+  ) throws(StoreError) -> (descriptor: ValueVersion, fields: ValueFields)? {
     try checkWritable()
     guard let value = try valueWith(change.checksum, change.byteCount, of: key), value.status.linkCount == 1,
       var attribute = value.attribute, let fields = change.fields(replacing: value.head.fields)
@@ -62,15 +62,15 @@ extension Store {
     (attribute.upload, attribute.request) = (upload, nil)
     let sealed = FieldsUpload(key: key, attribute: attribute, fields: fields)
     try freeingSpace { () throws(SystemError) in
-      _ = try sealed.write(FieldsUpload.name(upload, of: key), in: layout.staging)
+      _ = try sealed.write(FieldsUpload.name(upload, of: key), in: dataDirectory.staging)
     }
-    return (Descriptor(attribute), fields)
+    return (ValueVersion(attribute), fields)
   }
 
   /// The key's value with the fields of such an upload; nil if there is none, or the key has other bytes by now.
-  func openFieldsUpload(_ upload: UploadID, of key: Key) throws(StoreError) -> StoredValue? {
+  func openFieldsUpload(_ upload: VersionID, of key: Key) throws(StoreError) -> StoredValue? {
     let sealed = try StoreError.reading { () throws(SystemError) in
-      try FieldsUpload.read(FieldsUpload.name(upload, of: key), in: layout.staging)
+      try FieldsUpload.read(FieldsUpload.name(upload, of: key), in: dataDirectory.staging)
     }
     guard let sealed, var value = try valueWith(sealed.attribute.checksum, sealed.attribute.valueBytes, of: key) else {
       return nil
@@ -89,11 +89,11 @@ extension Store {
     let accepted = FieldsUpload(key: key, attribute: attribute, fields: value.head.fields)
     let name = FieldsUpload.acceptedPrefix + StoreName.upload(attribute.upload, of: key)
     // After a failure of the disk, the next start may need it.
-    defer { if readOnlyReason == nil { _ = try? layout.staging.removeFile(name) } }
+    defer { if readOnlyReason == nil { _ = try? dataDirectory.staging.removeFile(name) } }
     do throws(SystemError) {
-      let file = try accepted.write(name, in: layout.staging)
+      let file = try accepted.write(name, in: dataDirectory.staging)
       try await syncs.sync(file)
-      try await syncs.sync(layout.staging)
+      try await syncs.sync(dataDirectory.staging)
     } catch {
       throw StoreError(writing: error)
     }

@@ -9,7 +9,7 @@ extension Store {
     var failure: SystemError?
     for shard in ValuePath.shards {
       do throws(SystemError) {
-        var walk = try Walk(values: layout.values, shard: shard)
+        var walk = try Walk(values: dataDirectory.values, shard: shard)
         while let entry = walk.next() {
           // What cannot be read is a directory of long keys.
           if case .stray = entry { continue }
@@ -30,7 +30,7 @@ extension Store {
 
   private func walkKeys(of group: Int, where isWanted: (Slot) -> Bool) throws(SystemError) -> [Key] {
     var keys: [Key] = []
-    var walk = try Walk(values: layout.values, shard: ValuePath.shards[group])
+    var walk = try Walk(values: dataDirectory.values, shard: ValuePath.shards[group])
     while let entry = walk.next() {
       switch entry {
       case .value(let key, _, _):
@@ -77,7 +77,7 @@ extension Store {
   }
 
   /// What is held of a key that has a file of no bytes.
-  private func deletion(of key: Key) async throws(StoreError) -> Held? {
+  private func deletion(of key: Key) async throws(StoreError) -> AcceptedVersion? {
     guard let place = try openPlace(of: key) else { return nil }
     do throws(SystemError) {
       guard let status = try place.directory.status(of: place.path.fileName),
@@ -92,9 +92,9 @@ extension Store {
   /// Moves a group's files out of the way, durably: other hosts owned their keys meanwhile, and may have deleted
   /// some. None is lost, and none served. Returns how many there were.
   package func setAside(group: Int, where isMissed: (Slot) -> Bool) throws(SystemError) -> Int {
-    let aside = try layout.makeAside()
+    let aside = try dataDirectory.makeAside()
     var count = 0
-    var walk = try Walk(values: layout.values, shard: ValuePath.shards[group])
+    var walk = try Walk(values: dataDirectory.values, shard: ValuePath.shards[group])
     while let entry = walk.next() {
       switch entry {
       case .value(let key, let place, let name):
@@ -110,28 +110,28 @@ extension Store {
     usage.noteChange(shard: group)
     guard count > 0 else { return 0 }
     try aside.sync()
-    if let shard = try layout.values.directory(ValuePath.shards[group]) { try shard.sync() }
+    if let shard = try dataDirectory.values.directory(ValuePath.shards[group]) { try shard.sync() }
     return count
   }
 
   /// Takes the bytes of an upload that were set aside back into the staging area, if they are what was recorded of them: what
   /// the owners of the key have decided need not come from another host then. False if they are not there.
-  func recall(_ descriptor: Descriptor, of key: Key) async throws(StoreError) -> Bool {
+  func recall(_ descriptor: ValueVersion, of key: Key) async throws(StoreError) -> Bool {
     guard descriptor.kind == .value else { return false }
     do throws(SystemError) {
       let name = StoreName.nameAside(ValuePath(key: key, slot: key.slot).fileName, descriptor.upload)
-      guard let aside = try layout.root.directory(StoreName.aside), let file = try aside.openFile(name),
+      guard let aside = try dataDirectory.root.directory(StoreName.aside), let file = try aside.openFile(name),
         try MovedKey.read(of: name, in: aside) == key,
         let attribute = try ValueAttribute.read(file), attribute.checksum == descriptor.checksum,
         attribute.valueBytes == descriptor.valueBytes, try attribute.fits(file, file.status())
       else { return false }
       let label = try PackedLabel.read(file, file.status(), attribute)
-      if label != nil, try !DataDirectory.allowsPacked(layout.root) { return false }
+      if label != nil, try !DataDirectory.allowsPacked(dataDirectory.root) { return false }
       guard (try? await PlainReader(label).checksum(of: file)) == descriptor.checksum else { return false }
       try MovedKey.remove(of: name, in: aside)
       try file.removeAttribute(StoreName.quarantinedKeyAttribute)
       let stagedName = StoreName.upload(descriptor.upload, of: key)
-      try aside.rename(name, to: stagedName, in: layout.staging)
+      try aside.rename(name, to: stagedName, in: dataDirectory.staging)
       uploadUses.recalled.withLock { _ = $0.insert(stagedName) }
       return true
     } catch {
@@ -164,7 +164,7 @@ extension StoreName {
   private static let asideCharactersMax = 200
 
   /// What a value's file is called in `aside/`, by its upload.
-  fileprivate static func nameAside(_ name: String, _ upload: UploadID) -> String {
+  fileprivate static func nameAside(_ name: String, _ upload: VersionID) -> String {
     "\(name.prefix(asideCharactersMax)).\(upload.member.number)-\(upload.counter)"
   }
 

@@ -15,7 +15,7 @@ package struct GroupSummary: Sendable {
   /// Whether there may be more of them.
   package var isFull: Bool { deletions.count >= Self.deletionsMax }
 
-  fileprivate mutating func add(_ key: Key, _ held: Held) {
+  fileprivate mutating func add(_ key: Key, _ held: AcceptedVersion) {
     digest.add(KeyState(key: key, ballot: held.ballot, hasBytes: held.hasBytes), key.slot)
     if held.descriptor.kind == .deletion, !isFull { deletions.append(key) }
   }
@@ -25,20 +25,20 @@ package struct GroupSummary: Sendable {
 final class GroupSummaries: Sendable {
   private struct Kept {
     let summary: GroupSummary
-    let glimpse: StoreUsage.Glimpse
+    let changeStamp: StoreUsage.ChangeStamp
   }
 
   private let kept = Mutex<[Int: Kept]>([:])
 
   func summary(of group: Int, _ usage: StoreUsage) -> GroupSummary? {
-    guard let kept = kept.withLock({ $0[group] }), usage.isUnchanged(shard: group, since: kept.glimpse) else {
+    guard let kept = kept.withLock({ $0[group] }), usage.isUnchanged(shard: group, since: kept.changeStamp) else {
       return nil
     }
     return kept.summary
   }
 
-  func keep(_ summary: GroupSummary, of group: Int, since glimpse: StoreUsage.Glimpse) {
-    kept.withLock { $0[group] = Kept(summary: summary, glimpse: glimpse) }
+  func keep(_ summary: GroupSummary, of group: Int, since changeStamp: StoreUsage.ChangeStamp) {
+    kept.withLock { $0[group] = Kept(summary: summary, changeStamp: changeStamp) }
   }
 }
 
@@ -51,12 +51,12 @@ extension Store {
   }
 
   private func summarize(_ group: Int) async throws(StoreError) -> GroupSummary {
-    let glimpse = usage.glimpse(shard: group)
+    let changeStamp = usage.changeStamp(shard: group)
     var summary = GroupSummary()
     // A file that cannot be read is left out, so that the other owners report its key as missing here. The next call tries again.
     var isWhole = true
     do throws(SystemError) {
-      var walk = try Walk(values: layout.values, shard: ValuePath.shards[group])
+      var walk = try Walk(values: dataDirectory.values, shard: ValuePath.shards[group])
       while let entry = walk.next() {
         switch entry {
         case .value(let key, let place, let name):
@@ -76,11 +76,11 @@ extension Store {
     } catch {
       throw .failed(error)
     }
-    if isWhole { summaries.keep(summary, of: group, since: glimpse) }
+    if isWhole { summaries.keep(summary, of: group, since: changeStamp) }
     return summary
   }
 
-  private func held(_ name: String, in directory: borrowing Directory) async throws(StoreError) -> Held? {
+  private func held(_ name: String, in directory: borrowing Directory) async throws(StoreError) -> AcceptedVersion? {
     let file: File?
     do throws(SystemError) { file = try directory.openFile(name) } catch { throw .failed(error) }
     guard let file else { return nil }

@@ -3,7 +3,7 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-extension Descriptor {
+extension ValueVersion {
   init(_ attribute: ValueAttribute) {
     self.init(
       upload: attribute.upload, kind: attribute.isDeletion ? .deletion : .value, valueBytes: attribute.valueBytes,
@@ -12,16 +12,16 @@ extension Descriptor {
   }
 }
 
-extension Held {
+extension AcceptedVersion {
   fileprivate init(_ attribute: ValueAttribute, _ status: File.Status, _ label: PackedLabel?) {
     self.init(
-      ballot: attribute.ballot, descriptor: Descriptor(attribute),
+      ballot: attribute.ballot, descriptor: ValueVersion(attribute),
       hasBytes: status.byteCount == label?.fileBytes ?? attribute.valueBytes)
   }
 }
 
 extension ValueAttribute {
-  init(_ held: Held) {
+  init(_ held: AcceptedVersion) {
     self.init(
       valueBytes: held.descriptor.valueBytes, committedAtNanoseconds: held.descriptor.committedAtNanoseconds,
       checksum: held.descriptor.checksum, upload: held.descriptor.upload, ballot: held.ballot,
@@ -32,7 +32,7 @@ extension ValueAttribute {
 /// What the registers need of the store.
 extension Store {
   /// What the disk holds of a key. A value that came here by other means gets what it lacks.
-  package func held(_ key: Key) async throws(StoreError) -> Held? {
+  package func held(_ key: Key) async throws(StoreError) -> AcceptedVersion? {
     try await perform { () async throws(StoreError) in
       if case .held(let held) = try recorded(key) { return held }
       guard let file = try openFile(of: key) else { return nil }
@@ -42,33 +42,33 @@ extension Store {
 
   /// What is recorded of a key's file.
   enum Recorded {
-    case held(Held?)
+    case held(AcceptedVersion?)
     /// The value came here by other means, and nothing is recorded of it yet.
     case nothing(File.Status)
   }
 
   /// What is recorded of what the disk holds of a key.
   func recorded(_ key: Key) throws(StoreError) -> Recorded {
-    let glimpse = knownRecords.glimpse(of: key)
+    let changeStamp = knownRecords.changeStamp(of: key)
     guard let file = try openFile(of: key) else { return .held(nil) }
     return try StoreError.reading { () throws(SystemError) in
-      try recorded(file) { knownRecords.keep($0, of: key, since: glimpse) }
+      try recorded(file) { knownRecords.keep($0, of: key, since: changeStamp) }
     }
   }
 
   /// The same, where telling it takes no disk.
   func recordedAtOnce(_ key: Key) -> Recorded? {
     let path = ValuePath(key: key, slot: key.slot)
-    switch layout.values.lookUpCached(path.directories + [path.fileName]) {
+    switch dataDirectory.values.lookUpCached(path.directories + [path.fileName]) {
     case .unknown: return nil
     case .absent:
       // Where the directory of its group is gone, nothing can be said of any of its keys.
-      guard case .found = layout.values.lookUpCached([path.directories[0]]) else { return nil }
+      guard case .found = dataDirectory.values.lookUpCached([path.directories[0]]) else { return nil }
       return .held(nil)
     case .found(let file):
       // What is recorded beside its bytes may have to be read from the disk, unless that was done before.
       guard let status = try? file.status(), let record = knownRecords.record(of: key, status) else { return nil }
-      return record.attribute.map { .held(Held($0, status, record.label)) }
+      return record.attribute.map { .held(AcceptedVersion($0, status, record.label)) }
     }
   }
 
@@ -92,11 +92,11 @@ extension Store {
     guard let attribute = try ValueAttribute.read(file) else { return .nothing(status) }
     let label = try PackedLabel.read(file, status, attribute)
     keep(KnownRecords.Record(status: status, attribute: attribute, head: nil, label: label))
-    return .held(Held(attribute, status, label))
+    return .held(AcceptedVersion(attribute, status, label))
   }
 
   /// What a key's file stands for.
-  func held(_ file: borrowing File) async throws(StoreError) -> Held? {
+  func held(_ file: borrowing File) async throws(StoreError) -> AcceptedVersion? {
     switch try StoreError.reading({ () throws(SystemError) in try recorded(file) }) {
     case .held(let held): held
     case .nothing(let status): try await describe(file, status)
@@ -107,24 +107,24 @@ extension Store {
   /// taken them out of quarantine, the mark's time stands for it.
   func heldInQuarantine(
     _ markedName: [UInt8], _ markFile: borrowing File, _ mark: File.Status
-  ) throws(SystemError) -> Held {
+  ) throws(SystemError) -> AcceptedVersion {
     let record = try markFile.attribute(StoreName.markedRecordAttribute, bytesMax: ValueAttribute.byteCountMax)
     if let record, let attribute = try? ValueAttribute(decoding: record) {
-      return Held(ballot: attribute.ballot, descriptor: Descriptor(attribute), hasBytes: false)
+      return AcceptedVersion(ballot: attribute.ballot, descriptor: ValueVersion(attribute), hasBytes: false)
     }
     let name = String(decoding: markedName, as: UTF8.self)
-    if let file = try layout.quarantine.openFile(name), let attribute = try ValueAttribute.read(file) {
-      return Held(ballot: attribute.ballot, descriptor: Descriptor(attribute), hasBytes: false)
+    if let file = try dataDirectory.quarantine.openFile(name), let attribute = try ValueAttribute.read(file) {
+      return AcceptedVersion(ballot: attribute.ballot, descriptor: ValueVersion(attribute), hasBytes: false)
     }
     let (upload, ballot) = ValueAttribute.versions(committedAtNanoseconds: mark.modifiedAtNanoseconds)
-    let descriptor = Descriptor(
+    let descriptor = ValueVersion(
       upload: upload, kind: .value, valueBytes: 0, committedAtNanoseconds: mark.modifiedAtNanoseconds,
       checksum: ValueChecksum(high: 0, low: 0))
-    return Held(ballot: ballot, descriptor: descriptor, hasBytes: false)
+    return AcceptedVersion(ballot: ballot, descriptor: descriptor, hasBytes: false)
   }
 
   /// Records beside a file's bytes what a PUT would have.
-  private func describe(_ file: borrowing File, _ status: File.Status) async throws(StoreError) -> Held {
+  private func describe(_ file: borrowing File, _ status: File.Status) async throws(StoreError) -> AcceptedVersion {
     let label = try StoreError.reading { () throws(SystemError) in try PackedLabel.read(file, status, nil) }
     let checksum = if let label { label.checksum } else { try await PlainReader(nil).checksum(of: file) }
     let (upload, ballot) = ValueAttribute.versions(committedAtNanoseconds: status.modifiedAtNanoseconds)
@@ -142,6 +142,6 @@ extension Store {
     } catch {
       throw .failed(error)
     }
-    return Held(attribute, status, label)
+    return AcceptedVersion(attribute, status, label)
   }
 }

@@ -20,7 +20,7 @@ package final class Registers: Sendable {
   /// request is about, if they came along.
   package func answer(
     _ request: RegisterRequest, _ key: Key, _ content: SmallContent? = nil,
-    isCurrent: @escaping @Sendable () -> Bool, from source: Member?, fetch: (Descriptor) async -> Bool
+    isCurrent: @escaping @Sendable () -> Bool, from source: Member?, fetch: (ValueVersion) async -> Bool
   ) async -> RegisterAnswer? {
     await store.perform {
       // What is not what it should be may still be fetched.
@@ -110,8 +110,8 @@ package final class Registers: Sendable {
     }
   }
 
-  private func heldInTurn(_ key: Key) async throws(StoreError) -> Held? {
-    let held = await turns.withTurn(of: key) { () async -> Result<Held?, StoreError> in
+  private func heldInTurn(_ key: Key) async throws(StoreError) -> AcceptedVersion? {
+    let held = await turns.withTurn(of: key) { () async -> Result<AcceptedVersion?, StoreError> in
       do throws(StoreError) {
         let held = try await self.store.naming(key) { () async throws(StoreError) in try await self.store.held(key) }
         // This node may have stored something alone, just before others got a vote.
@@ -198,7 +198,7 @@ package final class Registers: Sendable {
 
 extension SmallContent {
   /// Whether these are the bytes that a descriptor says.
-  fileprivate func isContent(of descriptor: Descriptor?) -> Bool {
+  fileprivate func isContent(of descriptor: ValueVersion?) -> Bool {
     guard let descriptor, descriptor.kind == .value, bytes.count == descriptor.valueBytes else { return false }
     let checksum = Checksum()
     bytes.withBytes { checksum.update($0) }

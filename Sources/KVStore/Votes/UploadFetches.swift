@@ -14,7 +14,7 @@ final class UploadFetches: Sendable {
 
   /// An upload id alone does not tell values apart that came into the store by other means than a request.
   private struct Upload: Hashable {
-    let id: UploadID
+    let id: VersionID
     let key: Key
   }
 
@@ -34,7 +34,7 @@ final class UploadFetches: Sendable {
   /// Has `fetch` bring the bytes of an upload into the staging area, and then `accept` answer the request. Does not fetch
   /// what an earlier request has brought, nor what it could not get from the same source while this one waited for it.
   func answer(
-    _ descriptor: Descriptor, of key: Key, from source: Member, fetch: (Descriptor) async -> Bool,
+    _ descriptor: ValueVersion, of key: Key, from source: Member, fetch: (ValueVersion) async -> Bool,
     accept: () async -> RegisterAnswer?
   ) async -> RegisterAnswer? {
     let upload = Upload(id: descriptor.upload, key: key)
@@ -56,7 +56,7 @@ final class UploadFetches: Sendable {
   }
 
   /// How many requests want an upload that is being fetched.
-  func requestCount(for descriptor: Descriptor, of key: Key) -> Int {
+  func requestCount(for descriptor: ValueVersion, of key: Key) -> Int {
     interests.withLock { $0[Upload(id: descriptor.upload, key: key)]?.requestCount ?? 0 }
   }
 

@@ -8,22 +8,22 @@ extension StoreName {
   static let uploadPrefix = "upload-"
 
   /// Where the bytes of an upload lie in `staging/` once all of them are there.
-  static func upload(_ upload: UploadID, of key: Key) -> String {
+  static func upload(_ upload: VersionID, of key: Key) -> String {
     "\(uploadPrefix)\(upload.member.number)-\(upload.counter)-\(Hexadecimal.digits(Array(MD5.digest(key.bytes).prefix(8))))"
   }
 
   /// The upload in such a name.
-  static func upload(in name: String) -> UploadID? {
+  static func upload(in name: String) -> VersionID? {
     let words = name.dropFirst(uploadPrefix.count).split(separator: "-")
     guard words.count > 2, let member = UInt16(words[0]), let counter = UInt64(words[1]) else { return nil }
-    return UploadID(member: Member(member), counter: counter)
+    return VersionID(member: Member(member), counter: counter)
   }
 }
 
 /// Bytes that wait in the staging area until the owners of their key have decided about them.
 extension Store {
   /// Whether the bytes of a descriptor wait to be accepted, if need be once they have been taken back from `aside/`.
-  package func findBytes(of descriptor: Descriptor, _ key: Key) async throws(StoreError) -> Bool {
+  package func findBytes(of descriptor: ValueVersion, _ key: Key) async throws(StoreError) -> Bool {
     try await perform { () async throws(StoreError) in
       if try isStaged(descriptor, key) { return true }
       return (try? await recall(descriptor, of: key)) == true
@@ -31,7 +31,7 @@ extension Store {
   }
 
   /// Whether the bytes of a descriptor wait to be accepted.
-  func isStaged(_ descriptor: Descriptor?, _ key: Key) throws(StoreError) -> Bool {
+  func isStaged(_ descriptor: ValueVersion?, _ key: Key) throws(StoreError) -> Bool {
     guard let descriptor else { return false }
     if descriptor.valueBytes > SmallContent.bytesMax, let value = try openFieldsUpload(descriptor.upload, of: key),
       value.status.linkCount == 1, value.head.checksum == descriptor.checksum
@@ -39,7 +39,7 @@ extension Store {
       return true
     }
     do throws(SystemError) {
-      guard let file = try layout.staging.openFile(StoreName.upload(descriptor.upload, of: key)),
+      guard let file = try dataDirectory.staging.openFile(StoreName.upload(descriptor.upload, of: key)),
         let attribute = try ValueAttribute.read(file)
       else { return false }
       // Values that came by other means at one time have one upload id.
@@ -50,28 +50,30 @@ extension Store {
   }
 
   /// Removes the bytes of an upload that no round has accepted.
-  package func dropUpload(_ upload: UploadID, of key: Key) async { await perform { unlink(upload, of: key) } }
+  package func dropUpload(_ upload: VersionID, of key: Key) async { await perform { unlink(upload, of: key) } }
 
-  func unlink(_ upload: UploadID, of key: Key) {
+  func unlink(_ upload: VersionID, of key: Key) {
     // What cannot be removed now is removed when its lease ends (`WaitingUploads`).
-    _ = try? layout.staging.removeFile(StoreName.upload(upload, of: key))
-    _ = try? layout.staging.removeFile(FieldsUpload.name(upload, of: key))
+    _ = try? dataDirectory.staging.removeFile(StoreName.upload(upload, of: key))
+    _ = try? dataDirectory.staging.removeFile(FieldsUpload.name(upload, of: key))
   }
 
   /// Whether an upload is the key's value already. False if that cannot be told.
-  package func hasAccepted(_ upload: UploadID, of key: Key) async -> Bool {
+  package func hasAccepted(_ upload: VersionID, of key: Key) async -> Bool {
     await perform { (try? open(key))?.attribute?.upload == upload }
   }
 
   /// The bytes of an upload that waits to be accepted, where they are few.
-  package func smallContent(of descriptor: Descriptor, _ key: Key) async throws(StoreError) -> SmallContent? {
+  package func smallContent(of descriptor: ValueVersion, _ key: Key) async throws(StoreError) -> SmallContent? {
     guard descriptor.valueBytes <= SmallContent.bytesMax else { return nil }
     return try await perform { () throws(StoreError) in try readContent(of: descriptor, key) }
   }
 
-  private func readContent(of descriptor: Descriptor, _ key: Key) throws(StoreError) -> SmallContent? {
+  private func readContent(of descriptor: ValueVersion, _ key: Key) throws(StoreError) -> SmallContent? {
     do throws(SystemError) {
-      guard let file = try layout.staging.openFile(StoreName.upload(descriptor.upload, of: key)) else { return nil }
+      guard let file = try dataDirectory.staging.openFile(StoreName.upload(descriptor.upload, of: key)) else {
+        return nil
+      }
       var content: [UInt8] = []
       while content.count < descriptor.valueBytes {
         let count = try ThreadBuffer.withBytes { bytes throws(SystemError) in
@@ -89,7 +91,7 @@ extension Store {
   }
 
   /// Opens the bytes of an upload, whether they wait to be accepted or are the key's value.
-  package func openUpload(_ upload: UploadID, of key: Key) async throws(StoreError) -> Handoff<StoredValue>? {
+  package func openUpload(_ upload: VersionID, of key: Key) async throws(StoreError) -> Handoff<StoredValue>? {
     try await perform { () throws(StoreError) in
       guard let value = try open(upload, of: key) else { return nil }
       return Handoff(value)
@@ -97,7 +99,7 @@ extension Store {
   }
 
   /// Opens an upload that no round is to decide about, and takes it out of the staging area. What is open stays readable.
-  package func takeUpload(_ upload: UploadID, of key: Key) async throws(StoreError) -> Handoff<StoredValue>? {
+  package func takeUpload(_ upload: VersionID, of key: Key) async throws(StoreError) -> Handoff<StoredValue>? {
     try await perform { () async throws(StoreError) in
       defer { unlink(upload, of: key) }
       return try await openUpload(upload, of: key)
@@ -105,13 +107,13 @@ extension Store {
   }
 
   /// What is known of an upload; nil if its bytes are not here or cannot be read.
-  package func head(of upload: UploadID, _ key: Key) async -> ValueHead? {
+  package func head(of upload: VersionID, _ key: Key) async -> ValueHead? {
     await perform { try? open(upload, of: key)?.head }
   }
 
-  func open(_ upload: UploadID, of key: Key) throws(StoreError) -> StoredValue? {
+  func open(_ upload: VersionID, of key: Key) throws(StoreError) -> StoredValue? {
     let staged = try StoreError.reading { () throws(SystemError) in
-      try layout.staging.openFile(StoreName.upload(upload, of: key))
+      try dataDirectory.staging.openFile(StoreName.upload(upload, of: key))
     }
     if let file = staged {
       let status = try StoreError.reading { () throws(SystemError) in try file.status() }

@@ -14,7 +14,7 @@ package struct WaitingUploads: Sendable {
   package static let ageMax = Duration.seconds(24 * 3600)
 
   private struct Entry {
-    let upload: UploadID?
+    let upload: VersionID?
     let inode: UInt
     let changedAtNanoseconds: Int64
     let since: Instant
@@ -42,12 +42,12 @@ package struct WaitingUploads: Sendable {
   }
 
   /// The uploads whose files were there before the look at that time. Most are accepted within moments.
-  package func uploads(seenBefore now: Instant) -> Set<UploadID> {
+  package func uploads(seenBefore now: Instant) -> Set<VersionID> {
     Set(entries.values.filter { $0.since < now }.compactMap(\.upload))
   }
 
   /// Takes note that these are still needed.
-  package mutating func renew(_ needed: Set<UploadID>, at now: Instant) {
+  package mutating func renew(_ needed: Set<VersionID>, at now: Instant) {
     for (name, entry) in entries where entry.upload.map(needed.contains) ?? false { entries[name]?.neededAt = now }
   }
 
@@ -63,10 +63,10 @@ extension Store {
   /// Notes which uploads wait now. A file that cannot be looked at is left for the next time.
   package func look(for waiting: inout WaitingUploads, at now: Instant) throws(SystemError) {
     let recalledBefore = uploadUses.recalled.withLock { $0 }
-    let names = try layout.staging.names().filter { $0.hasPrefix(StoreName.uploadPrefix) }
+    let names = try dataDirectory.staging.names().filter { $0.hasPrefix(StoreName.uploadPrefix) }
     uploadUses.recalled.withLock { $0.subtract(recalledBefore.subtracting(names)) }
     var files: [String: File.Status] = [:]
-    for name in names { files[name] = try? layout.staging.status(of: name) }
+    for name in names { files[name] = try? dataDirectory.staging.status(of: name) }
     waiting.look(at: files, now)
   }
 
@@ -74,6 +74,6 @@ extension Store {
   package func removeExpired(_ waiting: WaitingUploads, at now: Instant) -> Int {
     // What came from aside/ may be the last intact copy of a decided value, which repair has yet to put in place.
     let names = waiting.expired(at: now, kept: uploadUses.recalled.withLock { $0 })
-    return names.count { (try? layout.staging.removeFile($0)) == true }
+    return names.count { (try? dataDirectory.staging.removeFile($0)) == true }
   }
 }

@@ -55,7 +55,7 @@ struct LayoutCommand: ParsableCommand {
         guard !planned.peers.isEmpty else { throw CommandError(.configuration, "\(file): it has no [Peers]") }
         let isJSON = json.isOn
         try Runtime.run { () async throws(CommandError) in
-          let wish = Wish(planned)
+          let wish = DesiredMembers(planned)
           var forecast = MoveForecast(from: try await LayoutQuestion.layout(nodes).layout, to: wish, digest: MD5.digest)
           let listing = KeyListing(ListRequest(prefix: []), nodes)
           while let page = try await listing.next() {

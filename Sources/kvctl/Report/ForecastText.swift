@@ -6,13 +6,13 @@ struct ForecastText {
   private static let header = ["HOST", "VALUES", "BYTES", "LEAVING", "ARRIVING", "FREE"]
 
   private let forecast: MoveForecast
-  private let wish: Wish
+  private let wish: DesiredMembers
   /// By name, where it is known.
   private let free: [String: Int]
   /// Nil for no limit.
   private let bytesPerSecond: Int?
 
-  init(_ forecast: MoveForecast, _ wish: Wish, free: [String: Int], bytesPerSecond: Int?) {
+  init(_ forecast: MoveForecast, _ wish: DesiredMembers, free: [String: Int], bytesPerSecond: Int?) {
     (self.forecast, self.wish, self.free, self.bytesPerSecond) = (forecast, wish, free, bytesPerSecond)
   }
 

@@ -51,7 +51,7 @@ enum LayoutText {
   }
 
   /// `rendezvous, 1 copy`.
-  private static func terms(_ wish: Wish) -> String {
+  private static func terms(_ wish: DesiredMembers) -> String {
     "\(wish.rule.rawValue), \(Counted(wish.copies, "copy", "copies"))"
   }
 
@@ -89,7 +89,7 @@ enum LayoutText {
 
   private static let freshSeconds = 10
 
-  private static func words(_ wish: Wish) -> String {
+  private static func words(_ wish: DesiredMembers) -> String {
     if wish.hosts.isEmpty { return "no other host" }
     let hosts = wish.hosts.map { host in
       host.name + (host.weight == 1 ? "" : " weight=\(host.weight)") + (host.zone.map { " zone=\($0)" } ?? "")
