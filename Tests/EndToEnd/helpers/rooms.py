@@ -19,13 +19,15 @@ def code(path):
 def ways(target):
     """For each folder of a target those that it uses, with the files and types that make it so."""
     files = {path: code(path) for path in target.rglob("*.swift")}
-    homes = {name: path.parent for path, text in files.items() for name in TYPE.findall(text)}
+    # A folder within a folder belongs to the outer one.
+    folders = {path: path.parent if path.parent == target else target / path.relative_to(target).parts[0] for path in files}
+    homes = {name: folders[path] for path, text in files.items() for name in TYPE.findall(text)}
     found = {}
     for path, text in files.items():
         for name in set(re.findall(r"(?<![\w.])[A-Z]\w*", text)):
-            home = homes.get(name, path.parent)
-            if home != path.parent:
-                found.setdefault(path.parent, {}).setdefault(home, []).append("%s names %s" % (path.name, name))
+            home = homes.get(name, folders[path])
+            if home != folders[path]:
+                found.setdefault(folders[path], {}).setdefault(home, []).append("%s names %s" % (path.name, name))
     return found
 
 
