@@ -39,7 +39,7 @@ package enum EffectiveWeights {
 
   /// At least 4096, and 64 for each member, so that counts are more than chance: a power of two.
   private static func coarseSlotCount(memberCount: Int) -> Int {
-    var count = 4096
+    var count = min(4096, Slot.count)
     while count < Slot.count && count < memberCount * 64 { count *= 2 }
     return count
   }

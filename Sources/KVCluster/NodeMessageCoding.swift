@@ -194,7 +194,7 @@ extension NodeAnswer {
     case 6: self = .otherLayout(try reader.integer64())
     case 7: self = .written(try WriteReport(reading: &reader))
     case 8:
-      let slots = try reader.list(max: GroupDigest.slotCount) { reader throws(ByteReader.Malformed) in
+      let slots = try reader.list(max: Slot.countPerGroup) { reader throws(ByteReader.Malformed) in
         try reader.integer64()
       }
       guard let digest = GroupDigest(slots: slots) else { throw ByteReader.Malformed("\(slots.count) slots") }

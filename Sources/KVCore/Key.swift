@@ -70,26 +70,3 @@ extension Key: CustomStringConvertible {
   /// other bytes become `\xNN`, so that no key can forge a second line or drive a terminal.
   package var description: String { PrintableText.escape(bytes) }
 }
-
-/// Where a key falls: the first two bytes, big-endian, of MD5(key + LF), 0 through 65535.
-package struct Slot: Hashable, Comparable, Sendable {
-  /// How many slots there are.
-  package static let count = 65_536
-
-  /// The slot's number.
-  package let number: Int
-
-  /// Reads the slot from the first two bytes of a digest.
-  package init(digestByte0: UInt8, digestByte1: UInt8) {
-    number = Int(digestByte0) << 8 | Int(digestByte1)
-  }
-
-  /// The slot of that number.
-  package init(number: Int) {
-    precondition((0..<Self.count).contains(number), "slots are numbered from 0 to \(Self.count - 1)")
-    self.number = number
-  }
-
-  /// By number.
-  package static func < (left: Slot, right: Slot) -> Bool { left.number < right.number }
-}

@@ -16,7 +16,7 @@ private let growing = three.changing(to: memberList([1, 2, 3, 4, 5]), proposal: 
 @Suite struct GroupChangeTests {
   /// A change from beginning to end.
   private func change(_ layout: Layout, to list: MemberList) -> Layout {
-    let all = Array(0..<Layout.groupCount)
+    let all = Array(0..<Slot.groupCount)
     return layout.changing(to: list, proposal: ballot(2)).moving(all, proposal: ballot(3))
       .switching(all, proposal: ballot(4)).finished(proposal: ballot(5))
   }

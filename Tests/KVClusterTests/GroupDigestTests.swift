@@ -6,7 +6,7 @@ import Testing
 @Suite struct GroupDigestTests {
   private static let allSlots: SlotSet = {
     var slots = SlotSet()
-    for place in 0..<GroupDigest.slotCount { slots.insert(place) }
+    for place in 0..<Slot.countPerGroup { slots.insert(place) }
     return slots
   }()
 
@@ -31,8 +31,8 @@ import Testing
   @Test(arguments: [(2, 1, true), (1, 2, true), (1, 1, false)] as [(UInt64, UInt16, Bool)])
   func whatDiffersShowsInItsSlotAlone(counter: UInt64, member: UInt16, hasBytes: Bool) {
     let found = differing([state(1)], [state(counter, member, hasBytes: hasBytes)])
-    for place in 0..<GroupDigest.slotCount {
-      #expect(found.contains(place) == (place == sampleKey.slot.number % GroupDigest.slotCount))
+    for place in 0..<Slot.countPerGroup {
+      #expect(found.contains(place) == (place == sampleKey.slot.place))
     }
   }
 

@@ -421,7 +421,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
       guard let wished = layout.next else { continue }
       let moving = layout.groups.indices.filter { layout.groups[$0].phase == .moving }
       let busy = moving.filter { group in
-        LayoutPlan.slots(of: group).contains { layout.current.owners(of: $0) != wished.owners(of: $0) }
+        Slot.all(inGroup: group).contains { layout.current.owners(of: $0) != wished.owners(of: $0) }
       }
       #expect(busy.count <= LayoutPlan.movingMax)
     }
@@ -542,7 +542,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
   /// Nothing is left of it once the layout does not name it any more.
   @Test func whoIsGoneFromTheLayoutIsNoMoreLost() {
-    let all = Array(0..<Layout.groupCount)
+    let all = Array(0..<Slot.groupCount)
     let end = Hosts.layout("ab").losing([Member(2)], proposal: ballot).changing(to: Hosts.list("a"), proposal: ballot)
       .moving(all, proposal: ballot).switching(all, proposal: ballot).finished(proposal: ballot)
     #expect(end.lost == [Member(2)])
@@ -623,7 +623,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
   /// A change does not end before all that are there have asked about what lies on their disks.
   @Test(arguments: [true, false]) func aChangeEndsOnceAllHaveLookedThrough(isSwept: Bool) {
-    let all = Array(0..<Layout.groupCount)
+    let all = Array(0..<Slot.groupCount)
     let arrived = Hosts.layout("ab").changing(to: Hosts.list("a"), proposal: ballot).moving(all, proposal: ballot)
       .switching(all, proposal: ballot)
     var other = Hosts.hello("b", wishes: "a", in: arrived)

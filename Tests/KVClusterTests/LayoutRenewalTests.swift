@@ -79,8 +79,8 @@ import Testing
   @Test func doesWithoutThoseWhomOnlyAnEarlierLayoutNames() {
     let first = layout(1...3)
     var left = first.changing(to: list(1...2), proposal: Self.ballot)
-    left = left.moving(Array(0..<Layout.groupCount), proposal: Self.ballot)
-    left = left.switching(Array(0..<Layout.groupCount), proposal: Self.ballot).finished(proposal: Self.ballot)
+    left = left.moving(Array(0..<Slot.groupCount), proposal: Self.ballot)
+    left = left.switching(Array(0..<Slot.groupCount), proposal: Self.ballot).finished(proposal: Self.ballot)
     var renewal = LayoutRenewal(at: Self.ballot, of: disk(1), known: [left, first])
     #expect(asked(renewal.start()) == ["2"])
     let later = left.changing(to: list(2...4), proposal: Self.ballot)

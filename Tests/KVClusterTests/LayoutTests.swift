@@ -5,7 +5,7 @@ import Testing
 
 private let slot = Slot(number: 0)
 private let first = Layout(first: memberList([1, 2, 3]), proposal: .none)
-private let allGroups = Array(0..<Layout.groupCount)
+private let allGroups = Array(0..<Slot.groupCount)
 
 /// From members 1, 2, 3 to 1, 2, 4: the steps of a change that comes to its end.
 private let changing = first.changing(to: memberList([1, 2, 4]), proposal: ballot(1))

@@ -18,7 +18,7 @@ import Testing
 
   /// The layout at the end of a change.
   private func changed(_ layout: Layout, to list: MemberList) -> Layout {
-    let groups = Array(0..<Layout.groupCount)
+    let groups = Array(0..<Slot.groupCount)
     return layout.changing(to: list, proposal: .none).moving(groups, proposal: .none)
       .switching(groups, proposal: .none).finished(proposal: .none)
   }
@@ -50,7 +50,7 @@ import Testing
   }
 
   @Test func aChangeInWhichAHostWasGivenUpDoesNotCountButTheNextOneDoes() {
-    let groups = Array(0..<Layout.groupCount)
+    let groups = Array(0..<Slot.groupCount)
     let moved = start.changing(to: Self.list(1, 3), proposal: .none).moving(groups, proposal: .none)
       .switching(groups, proposal: .none)
     let substituted = moved.losing([Member(3)], proposal: .none).substituting(

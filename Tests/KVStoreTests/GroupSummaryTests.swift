@@ -75,7 +75,7 @@ import Testing
       guard key.slot.group == group else { continue }
       try await fixture.put(key, [1])
       guard key.slot.number % 2 == 0 else { continue }
-      slots.insert(key.slot.number % GroupDigest.slotCount)
+      slots.insert(key.slot.place)
       keys.append(key)
     }
     keys.sort { $0.bytes.lexicographicallyPrecedes($1.bytes) }

@@ -256,7 +256,7 @@ final class PlanDriver: Government {
   private func plan(_ host: Host) -> LayoutPlan {
     LayoutPlan(
       known: host.known?.layout, own: hello(host), heard: host.planning?.hellos(at: world.now) ?? [],
-      movingMax: Layout.groupCount, digest: { $0 })
+      movingMax: Slot.groupCount, digest: { $0 })
   }
 
   /// Asks the founders again what they hold, and says what layout follows from that.

@@ -67,7 +67,7 @@ package struct GroupChange: Sendable {
   /// Slots of a group with all owners that it has by two lists: by ranges, those with the same first owners have the same
   /// others too, and lie side by side, so that a few stand for all.
   static func exampleSlots(of group: Int, _ list: MemberList, _ next: MemberList?) -> some Sequence<Slot> {
-    ExampleSlots(list: list, nextList: next, slot: Slot(number: group << 8))
+    ExampleSlots(list: list, nextList: next, slot: Slot(group: group, place: 0))
   }
 }
 
@@ -81,7 +81,7 @@ private struct ExampleSlots: Sequence, IteratorProtocol {
     guard let present = slot else { return nil }
     let number = Swift.min(
       list.nextOwned(after: present)?.number ?? .max, nextList?.nextOwned(after: present)?.number ?? .max)
-    slot = number >> 8 == present.group ? Slot(number: number) : nil
+    slot = number / Slot.countPerGroup == present.group ? Slot(number: number) : nil
     return present
   }
 }

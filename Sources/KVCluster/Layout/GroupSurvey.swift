@@ -56,7 +56,7 @@ package struct GroupSurvey: Sendable {
   package init(of group: Int, for member: Member, _ layout: Layout, slot: @escaping @Sendable (Key) -> Slot) {
     (self.group, self.slot) = (group, slot)
     let change = GroupChange(of: group, layout)
-    views = LayoutPlan.slots(of: group).map { change.sources(of: $0, for: member) }
+    views = Slot.all(inGroup: group).map { change.sources(of: $0, for: member) }
     let asked = Set(views.lazy.compactMap(\.?.owners).joined())
     tellings = asked.subtracting(layout.lost).sorted().map { ($0, Telling()) }
     silent = asked.intersection(layout.lost).sorted()
@@ -104,7 +104,7 @@ package struct GroupSurvey: Sendable {
   /// What its owners say of the first key of all. What lies on the disk of a host that does not own it counts for nothing.
   private mutating func takeFirst(_ key: Key) -> Finding? {
     let slot = slot(key)
-    let view = slot.group == group ? views[slot.number & 0xff] : nil
+    let view = slot.group == group ? views[slot.place] : nil
     var reading = view.map { Reading($0) }
     var held: [Member: HeldKey] = [:]
     for index in tellings.indices {

@@ -107,7 +107,7 @@ package struct Hello: Hashable, Sendable {
     wish = try DesiredMembers(reading: &reader)
     valueCount = try reader.optional { reader throws(ByteReader.Malformed) in try reader.integer64() }
     strandedCount = try reader.integer64()
-    synced = try reader.list(max: Layout.groupCount) { reader throws(ByteReader.Malformed) in
+    synced = try reader.list(max: Slot.groupCount) { reader throws(ByteReader.Malformed) in
       let group = try reader.byte()
       return SyncedGroup(group: group, epoch: try reader.integer64())
     }

@@ -77,9 +77,6 @@ package struct GroupOwnership: Hashable, Sendable {
 
 /// Who is in the cluster and where values are: one version of what the nodes decide among themselves.
 package struct Layout: Hashable, Sendable {
-  /// How many groups there are: slots that share their first byte, and a directory.
-  package static let groupCount = 256
-
   package let cluster: ClusterID
   package private(set) var version: UInt64
   package private(set) var current: MemberList
@@ -107,7 +104,7 @@ package struct Layout: Hashable, Sendable {
     members = list.members
     lastMember = list.members.map(\.member).max() ?? Member(0)
     groups = Array(
-      repeating: GroupState(phase: .old, epoch: 1, switches: 0, switchedFrom: 0), count: Self.groupCount)
+      repeating: GroupState(phase: .old, epoch: 1, switches: 0, switchedFrom: 0), count: Slot.groupCount)
     predecessors = [list]
     self.proposal = proposal
   }
@@ -227,11 +224,6 @@ package struct Layout: Hashable, Sendable {
     default: return false
     }
   }
-}
-
-extension Slot {
-  /// The group that the slot belongs to: its first byte.
-  package var group: Int { number >> 8 }
 }
 
 /// What may follow a layout. Each is a version of its own.

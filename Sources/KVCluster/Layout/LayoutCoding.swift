@@ -35,7 +35,7 @@ extension Layout {
     }
     let refused = try reader.optional { reader throws(ByteReader.Malformed) in try DesiredMembers(reading: &reader) }
     var groups: [GroupState] = []
-    for _ in 0..<Self.groupCount { groups.append(try GroupState(reading: &reader)) }
+    for _ in 0..<Slot.groupCount { groups.append(try GroupState(reading: &reader)) }
     guard version > 0, !predecessors.isEmpty, next != nil || groups.allSatisfy({ $0.phase == .old }) else {
       throw ByteReader.Malformed("a layout that cannot be")
     }

@@ -230,9 +230,6 @@ package struct LayoutPlan: Sendable {
     return gone?.contains(member.disk) ?? !all.contains { $0.disk == member.disk }
   }
 
-  /// The slots of a group.
-  package static func slots(of group: Int) -> [Slot] { (0..<256).map { Slot(number: group << 8 | $0) } }
-
   // MARK: What is wished
 
   /// Why something that is wished does not happen.

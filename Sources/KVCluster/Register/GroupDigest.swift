@@ -20,23 +20,20 @@ package struct KeyState: Hashable, Sendable {
 /// What a disk has of the slots of a group, in a few bytes each: two disks that hold the same of a slot have the same number
 /// for it.
 package struct GroupDigest: Hashable, Sendable {
-  /// How many slots a group has.
-  package static let slotCount = Slot.count / Layout.groupCount
-
   /// A number for each slot, 0 where nothing is.
   package private(set) var slots: [UInt64]
 
   /// Of a group without keys.
-  package init() { slots = Array(repeating: 0, count: Self.slotCount) }
+  package init() { slots = Array(repeating: 0, count: Slot.countPerGroup) }
 
   /// As another host has told it; nil if it has not as many slots.
   package init?(slots: [UInt64]) {
-    guard slots.count == Self.slotCount else { return nil }
+    guard slots.count == Slot.countPerGroup else { return nil }
     self.slots = slots
   }
 
   /// Takes in what is held of a key. In which order keys are taken in makes no difference.
-  package mutating func add(_ state: KeyState, _ slot: Slot) { slots[slot.number % Self.slotCount] ^= Self.hash(state) }
+  package mutating func add(_ state: KeyState, _ slot: Slot) { slots[slot.place] ^= Self.hash(state) }
 
   /// Those of the slots of which the other holds something else.
   package func differing(from other: GroupDigest, among wanted: SlotSet) -> SlotSet {
@@ -67,14 +64,14 @@ package struct SlotSet: Hashable, Sendable {
   private var words: [UInt64]
 
   /// None.
-  package init() { words = Array(repeating: 0, count: GroupDigest.slotCount / 64) }
+  package init() { words = Array(repeating: 0, count: (Slot.countPerGroup + 63) / 64) }
 
   package var isEmpty: Bool { words.allSatisfy { $0 == 0 } }
 
   /// By its place in its group.
   package func contains(_ place: Int) -> Bool { words[place / 64] >> (place % 64) & 1 == 1 }
 
-  package func contains(_ slot: Slot) -> Bool { contains(slot.number % GroupDigest.slotCount) }
+  package func contains(_ slot: Slot) -> Bool { contains(slot.place) }
 
   package mutating func insert(_ place: Int) { words[place / 64] |= 1 << (place % 64) }
 

@@ -85,9 +85,9 @@ extension LayoutStore {
     // A host that agreed to the first layout was there from the beginning.
     let earlier = record.known ?? record.layout.flatMap { $0.version == 1 && $0.cluster == layout.cluster ? $0 : nil }
     if layout.version == 1 { return true }
-    for group in 0..<Layout.groupCount {
+    for group in 0..<Slot.groupCount {
       if let earlier, earlier.groups[group] == layout.groups[group] { continue }
-      let missed = LayoutPlan.slots(of: group).filter { slot in
+      let missed = Slot.all(inGroup: group).filter { slot in
         guard layout.view(of: slot).hasVoter(member) else { return false }
         return earlier.map { !layout.keeps(slot, at: member, since: $0) } ?? true
       }
@@ -139,7 +139,7 @@ extension LayoutStore {
       state.synced = state.synced.filter { layout.groups[Int($0.group)].epoch == $0.epoch }
       state.formerLists.follow(layout)
       state.unswept.formUnion(layout.groups.indices.filter { layout.groups[$0].phase == .new })
-      if layout.next == nil { state.unswept = Set(0..<Layout.groupCount) }
+      if layout.next == nil { state.unswept = Set(0..<Slot.groupCount) }
     }
     store.passCommits()
     state.withLock { $0.answering = layout }

@@ -85,7 +85,7 @@ package final class LayoutStore: Sendable {
       State(
         file: file, acceptor: LayoutAcceptor(file.record, horizon: store.votes.begunAbove),
         companions: Companions(file.companions), isMarkedAlone: try store.isMarkedAlone(),
-        unswept: Set(0..<Layout.groupCount)))
+        unswept: Set(0..<Slot.groupCount)))
     if let layout = file.record.known {
       enforce(layout, file, state.withLock { $0.acceptor })
     } else if state.withLock({ $0.isMarkedAlone && $0.companions.hosts.isEmpty }) {

@@ -37,18 +37,18 @@ struct GroupComparison: Sendable {
     let before = record.counts
     var summary = Summary()
     defer { record.progress = nil }
-    for group in 0..<Layout.groupCount {
+    for group in 0..<Slot.groupCount {
       guard !Task.isCancelled, let layout = layouts.known, let own = layouts.current.value.topology.ownMember else {
         break
       }
       let began = Instant.now
-      record.progress = "comparing copies: \(group) of \(Layout.groupCount) groups"
+      record.progress = "comparing copies: \(group) of \(Slot.groupCount) groups"
       guard layout.isShared(group) else { continue }
       guard layout.groups[group].phase != .moving else {
         summary.isCutShort = true
         continue
       }
-      let views = LayoutPlan.slots(of: group).map { layout.view(of: $0) }
+      let views = Slot.all(inGroup: group).map { layout.view(of: $0) }
       for (partner, slots) in Self.partners(own, views) {
         guard wanted?.contains(partner) ?? true, !layout.lost.contains(partner) else { continue }
         guard !layouts.isSilent(partner) else {
@@ -134,7 +134,7 @@ struct GroupComparison: Sendable {
     for _ in 0..<Self.listingsMax {
       guard let contents = await contents(of: group), !contents.deletions.isEmpty else { return }
       let due = contents.deletions.filter { key in
-        let owners = views[key.slot.number % GroupDigest.slotCount].owners
+        let owners = views[key.slot.place].owners
         return owners.first == own && !owners.contains { layouts.isSilent($0) }
       }
       let left = await mend(due, layout)

@@ -114,7 +114,8 @@ struct Listing: Sendable {
           else {
             let name = cluster.configuration.nodeName
             throw .refused(
-              Failure(.unavailable, "LIST: \(name): the index is being made, \(shardCount * 100 / 256) % so far"))
+              Failure(
+                .unavailable, "LIST: \(name): the index is being made, \(shardCount * 100 / Slot.groupCount) % so far"))
           }
         }
       }

@@ -60,8 +60,8 @@ struct S3UploadName: Sendable {
 
   /// The parts, in their order. They lie where the object will, so that its owners make it out of their own files.
   var parts: [UInt8] {
-    let slot = object.slot.number
-    return Self.allParts + "\(Hexadecimal.digits([UInt8(slot >> 8), UInt8(slot & 0xFF)]))/\(id)/".utf8
+    let slot = object.slot
+    return Self.allParts + "\(Hexadecimal.digits([UInt8(slot.group), UInt8(slot.place)]))/\(id)/".utf8
   }
 
   func part(_ number: Int) -> [UInt8] {

@@ -70,7 +70,7 @@ package struct ValuePath: Hashable, Sendable {
 
   /// The path of a key's value.
   package init(key: Key, slot: Slot) {
-    shardNumber = slot.number >> 8
+    shardNumber = slot.group
     if Self.isName(key.bytes) {
       (directories, fileName) = ([Self.shards[shardNumber]], String(decoding: key.bytes, as: UTF8.self))
       return
@@ -92,7 +92,7 @@ package struct ValuePath: Hashable, Sendable {
   }
 
   /// The 256 directories directly below `values/`.
-  package static let shards: [String] = (0..<256).map(shard)
+  package static let shards: [String] = (0..<Slot.groupCount).map(shard)
 
   /// The key whose value lies at these names below a shard, or nil if they are not a key's.
   package static func key(names: [String]) -> Key? {

@@ -84,7 +84,7 @@ extension Walk {
       switch entry {
       case .value(let key, let place, let name):
         let slot = key.slot
-        guard slot.number >> 8 == number, let status = try place.directory.status(of: name) else { continue }
+        guard slot.group == number, let status = try place.directory.status(of: name) else { continue }
         if try !place.directory.isDeletion(name, status) { visit(key, slot) }
       case .stray: continue
       // Without it a count would be silently short.

@@ -30,7 +30,7 @@ extension Store {
     while let entry = walk.next() {
       switch entry {
       // A file that was moved to another directory by hand is no value.
-      case .value(let key, let place, let name) where key.slot.number >> 8 == shard:
+      case .value(let key, let place, let name) where key.slot.group == shard:
         if let value = reading(key, place, name, &unreadable) { readings.append((key, value)) }
       case .value, .stray: continue
       case .unreadable(let path, let error): unreadable.add(path, error, hidesKeys: true)

@@ -5,7 +5,6 @@ import KVLinux
 /// What this disk stored before its host belonged to a cluster, and the host does not simply keep. It lies in `joining/`
 /// until the cluster has it, under the names that it had in `values/`. What the cluster does not take lies in `refused/`.
 extension Store {
-  private static let slotsPerGroup = Slot.count / ValuePath.shards.count
   private static let asideNameMax = 200
 
   /// Moves the values whose slots are not kept to `joining/`, durably. Returns whether there were any. No value may be
@@ -13,7 +12,7 @@ extension Store {
   package func leaveForCluster(keeping isKept: (Slot) -> Bool) throws(SystemError) -> Bool {
     var groups: [Int] = []
     for group in ValuePath.shards.indices {
-      let slots = (0..<Self.slotsPerGroup).map { Slot(number: group * Self.slotsPerGroup + $0) }
+      let slots = Slot.all(inGroup: group)
       let keptCount = slots.count(where: isKept)
       guard keptCount < slots.count, try hasFiles(dataDirectory.values, group) else { continue }
       let joining = try dataDirectory.root.makeAndOpen(StoreName.joining)
