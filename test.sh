@@ -30,13 +30,13 @@ readonly MACHINE_PACKAGES=(lintian man-db mmdebstrap systemd-container)
 readonly SUITES_AT_ONCE=$((EUID == 0 ? 2 * $(nproc) : 1))
 # What takes long begins early, so that none is left alone at the end.
 readonly LONG_SUITES=(
-  36-layout 37-copies-moves 42-disk-faults 37-copies-repair 30-kvctl 45-hostile 49-page 17-limits 16-configuration
-  47-simulation 46-fuzzing 54-packing 57-parts 55-cache 55-cache-crowd 43-network-faults
+  cluster/layout cluster/copies-moves faults/disks cluster/copies-repair kvctl/commands security/hostile page/page protocol/limits cluster/configuration
+  simulation/simulation security/fuzzing kvctl/compress protocol/parts cluster/cache cluster/cache-crowd faults/network
 )
 # These set short timeouts: when they do want a processor, they come first.
-readonly PROMPT_SUITES=(13-errors 15-failures 31-kvctl-hung 43-network-faults 44-leaks)
+readonly PROMPT_SUITES=(protocol/errors faults/failures kvctl/hung faults/network faults/leaks)
 # What is done again with encrypted connections, where that is another way for bytes or errors.
-readonly ENCRYPTED_SUITES=(13-errors 34-both-dialects ${KVNODE_LONG:+11-values 12-keys 14-concurrency 15-failures 37-copies})
+readonly ENCRYPTED_SUITES=(protocol/errors protocol/both-dialects ${KVNODE_LONG:+protocol/values protocol/keys protocol/concurrency faults/failures cluster/copies})
 
 export KVNODE_SCRATCH_PATH=${KVNODE_SCRATCH_PATH:-$PWD/.build-package}
 
@@ -182,9 +182,9 @@ run_suites() {
     Tests/EndToEnd/machines/run "${machine_files[@]}"
   for suite in "${LONG_SUITES[@]}"; do start_file "$suite" "$suite"; done
   for suite in "${ENCRYPTED_SUITES[@]}"; do start_file "encrypted-$suite" "$suite" KVNODE_TLS=1; done
-  for suite in Tests/EndToEnd/*.bats; do
-    suite=$(basename "$suite" .bats)
-    if [[ " ${LONG_SUITES[*]} " != *" $suite "* ]]; then start_file "$suite" "$suite"; fi
+  for suite in Tests/EndToEnd/*/*.bats; do
+    suite=${suite#Tests/EndToEnd/} && suite=${suite%.bats}
+    if [[ $suite != machines/* && " ${LONG_SUITES[*]} " != *" $suite "* ]]; then start_file "$suite" "$suite"; fi
   done
   wait
   for suite in "$results"/*.suite; do count_suite "$suite"; done
@@ -195,11 +195,11 @@ run_suites() {
 # What Debian does not have. A test that needs what cannot be fetched is skipped; an older jq only takes longer.
 fetch_clients() {
   local client jq
-  Tests/EndToEnd/helpers/fetch-axe >"$results/axe.log" 2>&1 || true
+  Tests/EndToEnd/helpers/lib/fetch-axe >"$results/axe.log" 2>&1 || true
   for client in mc s5cmd awscrt polars tus-js-client ${S3TESTS:+s3-tests}; do
-    Tests/EndToEnd/helpers/fetch-client "$client" >"$results/$client.log" 2>&1 || true
+    Tests/EndToEnd/helpers/lib/fetch-client "$client" >"$results/$client.log" 2>&1 || true
   done
-  if jq=$(Tests/EndToEnd/helpers/fetch-client jq 2>"$results/jq.log"); then PATH=${jq%/*}:$PATH; fi
+  if jq=$(Tests/EndToEnd/helpers/lib/fetch-client jq 2>"$results/jq.log"); then PATH=${jq%/*}:$PATH; fi
 }
 
 # start_file NAME SUITE [VARIABLE=VALUE]: runs a file of Tests/EndToEnd, unless all of it is left out.
@@ -219,14 +219,14 @@ start_suite() {
 }
 
 run_suite() {
-  local status=0 report=$results/$1.suite start=$SECONDS told niceness=0
+  local status=0 report=$results/${1//\//-}.suite start=$SECONDS told niceness=0
   if [[ " ${PROMPT_SUITES[*]} " == *" ${1#encrypted-} "* ]]; then niceness=-5; fi
-  told=$("${@:2}" 2>&1 | Tests/EndToEnd/helpers/brief.py "$report") || status=$?
+  told=$("${@:2}" 2>&1 | Tests/EndToEnd/helpers/lib/brief.py "$report") || status=$?
   # A suite that cannot even be read, or a test that did not run, fails without a line of its own.
   if ((status != 0)) && ! grep -q '^not ok ' "$report"; then
     echo "not ok $1: the command ended with status $status" | tee --append "$report"
   fi
-  echo "$((SECONDS - start)) s $1" >"$results/$1.seconds"
+  echo "$((SECONDS - start)) s $1" >"${report%.suite}.seconds"
   echo "$told"
 }
 

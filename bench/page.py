@@ -6,7 +6,7 @@ import statistics
 import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).parent.parent / "Tests/EndToEnd/helpers"))
+sys.path.insert(0, str(pathlib.Path(__file__).parent.parent / "Tests/EndToEnd/helpers/clients"))
 
 from browser import Browser
 

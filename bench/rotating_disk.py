@@ -11,7 +11,7 @@ import sys
 import time
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Tests/EndToEnd/helpers"))
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Tests/EndToEnd/helpers/fakes"))
 
 from fault_disk import Disk, Server
 

@@ -2,7 +2,7 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
+load ../helpers/lib/support
 
 setup() {
   disk=
@@ -348,7 +348,7 @@ has_accesses() { (($(accesses "$1") >= $2)); }
 # what is read then goes to the file `log`.
 start_unread() {
   mkfifo pipe
-  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/standstill.py" pipe "$PWD/still" "$PWD/go" log 3>&- </dev/null &
+  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/fakes/standstill.py" pipe "$PWD/still" "$PWD/go" log 3>&- </dev/null &
   eventually 10 test -e still
   configure 1 access '[Node]' AccessLog=yes
   start_node 3

@@ -2,10 +2,10 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load layout
-load parts
-load kvctl
+load ../helpers/lib/support
+load ../helpers/lib/layout
+load ../helpers/lib/parts
+load ../helpers/lib/kvctl
 
 setup() {
   prepare_splitting_cluster

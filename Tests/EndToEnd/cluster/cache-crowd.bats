@@ -2,12 +2,12 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
+load ../helpers/lib/support
 
 # owner_sends PATTERN EVENT: all clients get the value whole, and its owner sends it so many times.
 owner_sends() {
   if ((EUID != 0)); then skip 'network namespaces need root'; fi
-  run --separate-stderr "$HELPERS/fan_out.bash" "$KVNODE" "$BATS_TEST_TMPDIR" "$2"
+  run --separate-stderr "$HELPERS/load/fan_out.bash" "$KVNODE" "$BATS_TEST_TMPDIR" "$2"
   echo "$stderr"
   assert_matches "^0 $1\$" "$status $output"
 }
@@ -25,6 +25,6 @@ owner_sends() {
 # bats test_tags=slow
 @test "twenty hosts get no old byte of a value that is replaced a thousand times" {
   require_free_ports
-  run timeout 850 "$HELPERS/replaced.py" "$KVNODE" "$BATS_TEST_TMPDIR"
+  run timeout 850 "$HELPERS/load/replaced.py" "$KVNODE" "$BATS_TEST_TMPDIR"
   assert_matches '^reads=[0-9]+ hits=[0-9]{3,} faults=0$' "$output"
 }

@@ -2,9 +2,9 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load layout
-load kvctl
+load ../helpers/lib/support
+load ../helpers/lib/layout
+load ../helpers/lib/kvctl
 
 setup() {
   cd "$BATS_TEST_TMPDIR" || return

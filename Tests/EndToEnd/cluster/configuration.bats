@@ -2,7 +2,7 @@
 
 # shellcheck disable=SC2154,SC2030,SC2031 # support.bash and bats set variables, and every test is a subshell.
 
-load support
+load ../helpers/lib/support
 
 setup() {
   prepare_test_cluster

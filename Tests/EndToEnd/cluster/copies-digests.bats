@@ -2,9 +2,9 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
-load support
-load layout
-load digests
+load ../helpers/lib/support
+load ../helpers/lib/layout
+load ../helpers/lib/digests
 
 setup_file() {
   export CLUSTER=$BATS_FILE_TMPDIR/cluster

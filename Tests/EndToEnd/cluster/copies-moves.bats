@@ -3,8 +3,8 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
-load support
-load layout
+load ../helpers/lib/support
+load ../helpers/lib/layout
 
 KVCTL=${KVCTL:-${KVNODE%/*}/kvctl}
 
@@ -20,9 +20,9 @@ teardown() {
   kill_cluster
 }
 
-# steps STEP...: see helpers/copies.py.
+# steps STEP...: see helpers/load/copies.py.
 steps() {
-  run /usr/bin/python3 "$HELPERS/copies.py" "$KVNODE" "$BATS_TEST_TMPDIR" 1 "$@"
+  run /usr/bin/python3 "$HELPERS/load/copies.py" "$KVNODE" "$BATS_TEST_TMPDIR" 1 "$@"
   echo "$output"
   for node in 1 2 3 4 5; do tail -n 5 "$BATS_TEST_TMPDIR/node$node.log" 2>/dev/null || true; done
   assert_equal 0 "$status"

@@ -2,9 +2,9 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
-load support
-load layout
-load kvctl
+load ../helpers/lib/support
+load ../helpers/lib/layout
+load ../helpers/lib/kvctl
 
 # Node 1 is backed up first and node 3 last, so node 3 remembers the other disks as later than their backups.
 setup() {

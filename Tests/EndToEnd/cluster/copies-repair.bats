@@ -3,8 +3,8 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
-load support
-load layout
+load ../helpers/lib/support
+load ../helpers/lib/layout
 
 KVCTL=${KVCTL:-${KVNODE%/*}/kvctl}
 
@@ -33,7 +33,7 @@ is_founded() {
 
 has_status() { [[ $(status "$1" "$2") == "$3" ]]; }
 
-tree() { "$HELPERS/tree.py" "$CLUSTER/node$1"; }
+tree() { "$HELPERS/lib/tree.py" "$CLUSTER/node$1"; }
 
 # hold_the_same [COUNT]: all hosts have the same files, so many.
 hold_the_same() {

@@ -3,8 +3,8 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
-load support
-load layout
+load ../helpers/lib/support
+load ../helpers/lib/layout
 
 setup() {
   cd "$BATS_TEST_TMPDIR" || return

@@ -2,8 +2,8 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
-load support
-load layout
+load ../helpers/lib/support
+load ../helpers/lib/layout
 
 # Node 1 lists no other; the others are not started.
 setup() {

@@ -2,8 +2,8 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
-load support
-load layout
+load ../helpers/lib/support
+load ../helpers/lib/layout
 
 KVCTL=${KVCTL:-${KVNODE%/*}/kvctl}
 
@@ -336,7 +336,7 @@ knows_values() { [[ $(layout_of "$1" --json | jq ".hosts[] | select(.name == \"n
 
 # start_elder N: something that answers in the place of node N as a node of package version 0.1.0 does.
 start_elder() {
-  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/elder.py" "$(node_address "$1")" "$BATS_TEST_TMPDIR/elder" \
+  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/fakes/elder.py" "$(node_address "$1")" "$BATS_TEST_TMPDIR/elder" \
     >/dev/null 2>&1 3>&- </dev/null &
   echo $! >"$CLUSTER/node$1.pid"
   eventually 30 test -e "$BATS_TEST_TMPDIR/elder"
@@ -408,14 +408,14 @@ is_noted() { grep -q node3 "$CLUSTER/node$1/layout"; }
 @test "an acknowledged value outlives changes of the list and kill -9, and counters are exact" {
   local changes=2
   if [[ -n ${KVNODE_LONG:-} ]]; then changes=20; fi
-  run /usr/bin/python3 "$HELPERS/moving.py" "$KVNODE" "$BATS_TEST_TMPDIR" "$changes" 1
+  run /usr/bin/python3 "$HELPERS/load/moving.py" "$KVNODE" "$BATS_TEST_TMPDIR" "$changes" 1
   echo "$output"
   ((status == 0))
 }
 
 # bats test_tags=slow
 @test "while hosts leave the list and none is down, every small PUT is done, and no answer leaves that open" {
-  run /usr/bin/python3 "$HELPERS/shrinking.py" "$KVNODE" "$BATS_TEST_TMPDIR" 1
+  run /usr/bin/python3 "$HELPERS/load/shrinking.py" "$KVNODE" "$BATS_TEST_TMPDIR" 1
   echo "$output"
   ((status == 0))
 }

@@ -2,9 +2,9 @@
 
 # shellcheck disable=SC2154,SC2030,SC2031 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load kvctl
-load certificates
+load ../helpers/lib/support
+load ../helpers/lib/kvctl
+load ../helpers/lib/certificates
 
 setup() {
   prepare_test_cluster

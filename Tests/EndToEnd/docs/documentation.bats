@@ -3,7 +3,7 @@
 
 # shellcheck disable=SC2013,SC2016 # One word an option, and backticks of Markdown.
 
-load support
+load ../helpers/lib/support
 
 # report_none LINES: fails if there are any, and shows them.
 report_none() {
@@ -14,11 +14,11 @@ report_none() {
 }
 
 @test "every link in the documents leads to a file, and to a heading in it" {
-  report_none "$(/usr/bin/python3 "$HELPERS/links.py" "$REPOSITORY")"
+  report_none "$(/usr/bin/python3 "$HELPERS/lib/links.py" "$REPOSITORY")"
 }
 
 @test "every example in README.md and docs/ is used by a test, or excepted with a reason" {
-  report_none "$(/usr/bin/python3 "$HELPERS/examples.py" untested "$REPOSITORY")"
+  report_none "$(/usr/bin/python3 "$HELPERS/lib/examples.py" untested "$REPOSITORY")"
 }
 
 @test "the README and ARCHITECTURE.md stay short" {
@@ -29,7 +29,7 @@ report_none() {
   mkdir -p "$BATS_TEST_TMPDIR/docs" "$BATS_TEST_TMPDIR/Tests/EndToEnd"
   printf 'Run `systemctl new kvnode`, or:\n\n    kvctl new\n' >"$BATS_TEST_TMPDIR/docs/new.md"
   touch "$BATS_TEST_TMPDIR/README.md"
-  run /usr/bin/python3 "$HELPERS/examples.py" untested "$BATS_TEST_TMPDIR"
+  run /usr/bin/python3 "$HELPERS/lib/examples.py" untested "$BATS_TEST_TMPDIR"
   ((status == 1))
   assert_matches 'docs/new.md:3: no test uses this: kvctl new' "$output"
   assert_matches 'docs/new.md: no example that a test uses has this: systemctl new kvnode' "$output"
@@ -49,7 +49,7 @@ report_none() {
 }
 
 # agrees CHECK: fails if the reference and the programs differ in that respect.
-agrees() { /usr/bin/python3 "$HELPERS/reference.py" "$1" "$REPOSITORY" "${KVNODE%/*}"; }
+agrees() { /usr/bin/python3 "$HELPERS/lib/reference.py" "$1" "$REPOSITORY" "${KVNODE%/*}"; }
 
 @test "the manual pages name every command, option and environment variable" { agrees commands; }
 
@@ -84,9 +84,9 @@ agrees() { /usr/bin/python3 "$HELPERS/reference.py" "$1" "$REPOSITORY" "${KVNODE
   report_none "$(grep -P 'expr.*kvnode_connections_refused_total(?!\{[^}]*reason)' "$REPOSITORY"/monitoring/{alerts.yml,dashboard.json} || true)"
 }
 
-# A row names a suite, and the words that its tests begin with or hold: `42-disk-faults`: a DEL that fails …
+# A row names a suite, and the words that its tests begin with or hold: `faults/disks`: a DEL that fails …
 @test "every test that docs/faults.md names is there" {
-  /usr/bin/python3 "$HELPERS/named_tests.py" "$REPOSITORY/docs/faults.md" "$REPOSITORY/Tests"
+  /usr/bin/python3 "$HELPERS/lib/named_tests.py" "$REPOSITORY/docs/faults.md" "$REPOSITORY/Tests"
 }
 
 # may_import TARGET: the modules in the third column of ARCHITECTURE.md's table of targets.
@@ -111,7 +111,7 @@ may_import() {
 }
 
 @test "no folder of the replica or the server leads back to itself by way of others" {
-  run /usr/bin/python3 "$HELPERS/rooms.py" "$REPOSITORY/Sources/KVReplica" "$REPOSITORY/Sources/KVServer"
+  run /usr/bin/python3 "$HELPERS/lib/rooms.py" "$REPOSITORY/Sources/KVReplica" "$REPOSITORY/Sources/KVServer"
   echo "$output"
   ((status == 0))
 }

@@ -2,8 +2,8 @@
 
 # shellcheck disable=SC2016,SC2154 # Expanded by the neighbour. support.bash and bats set variables.
 
-load support
-load layout
+load ../helpers/lib/support
+load ../helpers/lib/layout
 
 setup() {
   if ((EUID != 0)); then skip "only root can give names to the nodes, and set up a firewall"; fi

@@ -1,9 +1,9 @@
-# What the documents tell users to type, as it stands there. 18-documentation sees to it that no example is left out.
+# What the documents tell users to type, as it stands there. docs/documentation sees to it that no example is left out.
 
 # shellcheck disable=SC2016,SC2030,SC2031,SC2154 # Backticks of Markdown, every test is a subshell, and s3.bash sets variables.
 
-load support
-load s3
+load ../helpers/lib/support
+load ../helpers/lib/s3
 
 setup_file() {
   if ((EUID != 0)); then skip "only root can give names to the nodes"; fi

@@ -1,6 +1,6 @@
 # What the README shows, as it shows it, of every node.
 
-load support
+load ../helpers/lib/support
 
 setup_file() { start_suite_cluster; }
 teardown_file() { kill_cluster; }

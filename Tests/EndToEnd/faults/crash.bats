@@ -5,7 +5,7 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
+load ../helpers/lib/support
 
 KVCTL=${KVCTL:-${KVNODE%/*}/kvctl}
 
@@ -26,8 +26,8 @@ SETTLED='(fsync|sync_file_range)'
 # A node under strace, which is the node's grandchild (-D): it ends with the node, and not the other way round.
 start_traced() { start_node 1 strace -D -f -y -s 200 -e "trace=$TRACED" -o "$PWD/trace"; }
 
-# in_order PATTERN...: see helpers/trace.py.
-in_order() { /usr/bin/python3 "$HELPERS/trace.py" "$PWD/trace" "$@" >"$PWD/found" 2>&1; }
+# in_order PATTERN...: see helpers/lib/trace.py.
+in_order() { /usr/bin/python3 "$HELPERS/lib/trace.py" "$PWD/trace" "$@" >"$PWD/found" 2>&1; }
 
 # strace writes a line after the call: so the last one may come a little later than the answer.
 eventually_in_order() {
@@ -39,7 +39,7 @@ eventually_in_order() {
 values() { printf '%s/node1/values/%s' "$CLUSTER" "$(printf '%s\n' "$1" | md5sum | cut -c 1-2)"; }
 
 @test "nodes killed at random moments under load lose nothing that was acknowledged and keep nothing by half" {
-  run timeout 850 setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/crash.py" \
+  run timeout 850 setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/load/crash.py" \
     "$KVNODE" "$PWD" "${KVNODE_KILLS:-210}" ${KVNODE_SEED:+"$KVNODE_SEED"}
   echo "$output"
   [ "$status" -eq 0 ]

@@ -3,7 +3,7 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
+load ../helpers/lib/support
 
 KVCTL=${KVCTL:-${KVNODE%/*}/kvctl}
 # What writes a value's content to the disk: which of the two depends on the file system.
@@ -20,7 +20,7 @@ setup() {
   mkdir disk
   DISK=$PWD/disk
   cp -a "$FOUNDED/node2" "$DISK/data"
-  /usr/bin/python3 "$HELPERS/guardian.py" $$ "$PWD" "$PWD/guarded" 3>&- </dev/null &
+  /usr/bin/python3 "$HELPERS/lib/guardian.py" $$ "$PWD" "$PWD/guarded" 3>&- </dev/null &
   guardian=$!
   eventually 10 test -e guarded
   configure 2 disk '[Node]' "DataDirectory=$DISK/data" MinFree=0
@@ -358,7 +358,7 @@ has_name() { cmp -s "$(value_path "$1")" "$2"; }
     getter=$!
     # A node that does not wait for the sync has answered by then; a GET that is slower proves nothing and does no harm.
     sleep 1
-    "$HELPERS/cut_disk.py" "$DISK"
+    "$HELPERS/fakes/cut_disk.py" "$DISK"
     wait "$changer" "$getter" || true
     end_injection
     kill_node 2
@@ -525,7 +525,7 @@ EOF
 # freeze, thaw: the disk hangs, and comes back.
 freeze() {
   rm -f frozen
-  setpriv --pdeathsig TERM /usr/bin/python3 "$HELPERS/freeze.py" "$DISK" "$PWD/frozen" 3>&- </dev/null &
+  setpriv --pdeathsig TERM /usr/bin/python3 "$HELPERS/fakes/freeze.py" "$DISK" "$PWD/frozen" 3>&- </dev/null &
   echo $! >freezer.pid
   eventually 10 test -e frozen
 }
@@ -570,7 +570,7 @@ mount_fault_disk() {
   truncate -s "$1" image
   mkfs.ext4 -q -F -m 0 -b 4096 image
   touch device
-  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/fault_disk.py" "$PWD/device" "$PWD/image" "$PWD/hang" 3>&- </dev/null &
+  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/fakes/fault_disk.py" "$PWD/device" "$PWD/image" "$PWD/hang" 3>&- </dev/null &
   eventually 10 test -s device
   mount -o loop device "$DISK"
   cp -a "$FOUNDED/node2" "$DISK/data"
@@ -645,14 +645,14 @@ device_is_free() { [[ -z $(losetup --associated device) ]]; }
 start_puts_on_slow_disk() {
   mount_disk 64M
   configure all limits '[Limits]' IdleTimeout=200s
-  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/manager.py" "$PWD/notify" >heard 3>&- </dev/null &
+  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/fakes/manager.py" "$PWD/notify" >heard 3>&- </dev/null &
   manager=$!
   eventually 10 test -S notify
   start_node 1
   start_node 2 env NOTIFY_SOCKET="$PWD/notify" WATCHDOG_USEC=10000000
   assert_equal "$key" "$(put 1 "$key" value)"
   inject 2 "fsync:delay_exit=$1s"
-  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/puts.py" 2 100 "$2" "$PWD/sent" >putters.out 3>&- </dev/null &
+  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/load/puts.py" 2 100 "$2" "$PWD/sent" >putters.out 3>&- </dev/null &
   putters=$!
   eventually 20 test -e sent
 }

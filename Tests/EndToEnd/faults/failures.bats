@@ -3,7 +3,7 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
+load ../helpers/lib/support
 
 setup() {
   prepare_test_cluster
@@ -85,7 +85,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   configure 1 timeouts '[Limits]' ConnectTimeout=300ms
   start_node 1
   kill -STOP "$(node_pid 1)"
-  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/deaf.py" 127.0.0.2 "$PWD/deaf" 3>&- </dev/null &
+  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/fakes/deaf.py" 127.0.0.2 "$PWD/deaf" 3>&- </dev/null &
   eventually 10 test -e deaf
   both_time_out_with 'node2 (127.0.0.2:7776) cannot be reached: no answer within 0.3 seconds (ConnectTimeout=)'
 }

@@ -3,8 +3,8 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
-load support
-load audit
+load ../helpers/lib/support
+load ../helpers/lib/audit
 
 setup() { prepare_audit; }
 
@@ -13,7 +13,7 @@ teardown() {
   [ -z "${CLUSTER:-}" ] || kill_cluster
 }
 
-judge() { "$HELPERS/linearizable.py" "$@"; }
+judge() { "$HELPERS/lib/linearizable.py" "$@"; }
 
 # start_audit COUNT: starts a cluster and clients on all of it, and waits until each of these has so many requests done.
 start_audit() {
@@ -24,11 +24,11 @@ start_audit() {
 }
 
 @test "histories of which the verdict is known get it" {
-  judge --vectors "$HELPERS/histories.txt"
+  judge --vectors "$HELPERS/data/histories.txt"
 }
 
 @test "control: a verdict that is turned round is told of" {
-  sed 's/^good an open swap was done/bad an open swap was done/' "$HELPERS/histories.txt" >"$AUDIT/turned"
+  sed 's/^good an open swap was done/bad an open swap was done/' "$HELPERS/data/histories.txt" >"$AUDIT/turned"
   run judge --vectors "$AUDIT/turned"
   echo "$output"
   assert_equal 1 "$status"
@@ -95,7 +95,7 @@ PYTHON
 }
 
 # nemesis SECONDS [CONTROL]
-nemesis() { "$HELPERS/nemesis.bash" "$KVNODE" "$BATS_TEST_TMPDIR/nemesis" "$1" "$RANDOM" "${@:2}"; }
+nemesis() { "$HELPERS/load/nemesis.bash" "$KVNODE" "$BATS_TEST_TMPDIR/nemesis" "$1" "$RANDOM" "${@:2}"; }
 
 require_root() {
   if ((EUID != 0)); then

@@ -5,7 +5,7 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
+load ../helpers/lib/support
 
 if [[ -n ${KVNODE_LONG-} ]]; then
   TRAFFIC_SECONDS=600
@@ -25,7 +25,7 @@ setup() {
 
 teardown() { kill_cluster; }
 
-traffic() { setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/mix.py" "$1" 12 127.0.0.1 127.0.0.2; }
+traffic() { setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/load/mix.py" "$1" 12 127.0.0.1 127.0.0.2; }
 
 # count N socket|pipe|other: what node N has open.
 count() {

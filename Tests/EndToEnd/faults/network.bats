@@ -9,7 +9,7 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
+load ../helpers/lib/support
 
 setup() {
   cd "$BATS_TEST_TMPDIR" || return
@@ -19,7 +19,7 @@ setup() {
   fi
   here=kvn$$here
   there=kvn$$there
-  /usr/bin/python3 "$HELPERS/guardian.py" $$ "$PWD" "$PWD/guarded" "$here" "$there" 3>&- </dev/null &
+  /usr/bin/python3 "$HELPERS/lib/guardian.py" $$ "$PWD" "$PWD/guarded" "$here" "$there" 3>&- </dev/null &
   guardian=$!
   eventually 10 test -e guarded
   lay_cable
@@ -76,7 +76,7 @@ background() {
 start_client() {
   local name=$1
   shift
-  background in_here setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/client.py" "$@" >"$name.out" 2>"$name.err"
+  background in_here setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/clients/client.py" "$@" >"$name.out" 2>"$name.err"
   echo $! >"$name.pid"
 }
 
@@ -218,7 +218,7 @@ round_trip_in_loss() {
   each=$(key_owned_by 2 "lossy$1-")
   answer=$(put "$each" value)
   if [[ $answer == "$each" ]]; then
-    in_here /usr/bin/python3 "$HELPERS/client.py" 10.77.0.1 text="GET $each\\n" read >got"$1" || status=$?
+    in_here /usr/bin/python3 "$HELPERS/clients/client.py" 10.77.0.1 text="GET $each\\n" read >got"$1" || status=$?
     if cmp -s got"$1" value; then
       answer=right
     elif ((status == 104)) && cmp -s --bytes "$(stat -c %s got"$1")" got"$1" value; then
@@ -354,7 +354,7 @@ has_moved() {
   # The peer list leads to the proxy.
   sed -i 's/^node2=.*/node2=10.77.0.9:7776/' "$CLUSTER"/node?.conf
   start_both
-  background in_here setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/delay.py" 10.77.0.9 10.77.0.2 2 "$PWD/ready"
+  background in_here setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/fakes/delay.py" 10.77.0.9 10.77.0.2 2 "$PWD/ready"
   eventually 10 test -e ready
   works
   assert_equal '' "$(del "$key")"
@@ -443,7 +443,7 @@ asked_and_reacts() {
 # stand_in MANNER: a stranger takes node 2's place.
 stand_in() {
   rm -f ready
-  background in_there setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/stranger.py" 10.77.0.2 "$1" "$PWD/ready"
+  background in_there setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/fakes/stranger.py" 10.77.0.2 "$1" "$PWD/ready"
   stranger=$!
   eventually 10 test -e ready
 }
@@ -481,7 +481,7 @@ gets() { in_here curl --silent --max-time 120 "http://10.77.0.1:7776/$1"; }
 
 @test "an owner that adds an answer nobody asked for: the next client gets its own answer all the same" {
   start 1
-  background in_there setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/chatty.py" 10.77.0.2 "$PWD/ready"
+  background in_there setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/fakes/chatty.py" 10.77.0.2 "$PWD/ready"
   eventually 10 test -e ready
   another=$(key_owned_by 2 another)
   absent=$(key_owned_by 2 none)
@@ -528,7 +528,7 @@ EOF
   printf 'nameserver 127.0.0.1\noptions timeout:30 attempts:5\n' >resolv.conf
   sed -i 's/^node2=.*/node2=node2.test:7776/' "$CLUSTER"/node?.conf
   echo silent >manner
-  background in_here setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/nameserver.py" node2.test 10.77.0.2 \
+  background in_here setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/fakes/nameserver.py" node2.test 10.77.0.2 \
     "$PWD/manner" "$PWD/questions" "$PWD/ready"
   eventually 10 test -e ready
   start 2

@@ -6,7 +6,7 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
+load ../helpers/lib/support
 
 setup() {
   cd "$BATS_TEST_TMPDIR" || return
@@ -20,7 +20,7 @@ setup() {
 # alone HELPER ARGUMENT...: mounts and loop devices end with the mount namespace, whatever ends the test.
 alone() {
   timeout 850 unshare --mount --propagation private setpriv --pdeathsig KILL \
-    /usr/bin/python3 "$HELPERS/$1" "$KVNODE" "$PWD" "${@:2}"
+    /usr/bin/python3 "$HELPERS/load/$1" "$KVNODE" "$PWD" "${@:2}"
 }
 
 # cut_power ROUNDS DURABILITY

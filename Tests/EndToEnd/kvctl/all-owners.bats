@@ -2,12 +2,12 @@
 
 # bats file_tags=slow
 
-load support
+load ../helpers/lib/support
 
 arrives_whole() {
   if ((EUID != 0)); then skip 'network namespaces need root'; fi
   # Less than the IdleTimeout= for which kvctl would wait for a host that hangs.
-  timeout --foreground 550 "$HELPERS/all_owners.bash" "$KVNODE" "$BATS_TEST_TMPDIR" "$1"
+  timeout --foreground 550 "$HELPERS/load/all_owners.bash" "$KVNODE" "$BATS_TEST_TMPDIR" "$1"
 }
 
 @test "the ranges of a host that dies come from the others" { arrives_whole KILL; }

@@ -4,8 +4,8 @@
 # shellcheck disable=SC2016 # What stands in single quotes is for another shell.
 # shellcheck disable=SC2002 # Where a pipe is written, a pipe is meant.
 
-load support
-load kvctl
+load ../helpers/lib/support
+load ../helpers/lib/kvctl
 
 setup_file() { start_patient_suite_cluster; }
 
@@ -23,9 +23,9 @@ flip_byte() {
   printf '%02x' $((16#$byte ^ 255)) | xxd -r -p | dd of="$1" bs=1 seek="$2" conv=notrunc status=none
 }
 
-# start_faucet BYTES MODE: helpers/faucet.py on 127.0.0.9, before node 1; its process is $faucet.
+# start_faucet BYTES MODE: helpers/fakes/faucet.py on 127.0.0.9, before node 1; its process is $faucet.
 start_faucet() {
-  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/faucet.py" 127.0.0.9 127.0.0.1 "$1" "$2" "$PWD/heads" \
+  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/fakes/faucet.py" 127.0.0.9 127.0.0.1 "$1" "$2" "$PWD/heads" \
     3>&- </dev/null &
   faucet=$!
   eventually 10 test -e heads

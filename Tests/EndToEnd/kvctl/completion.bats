@@ -2,8 +2,8 @@
 
 # shellcheck disable=SC2154,SC2016,SC1003 # support.bash and bats set variables; the keys are not to be expanded.
 
-load support
-load kvctl
+load ../helpers/lib/support
+load ../helpers/lib/kvctl
 
 # Each begins with another letter.
 KEYS=('a$(touch marker)' 'b`touch marker`' "c it's" 'd "quoted" !! \n\' 'e:f=g@h' 'f*?[a]{b,c}' 'g;touch marker&|<>#' "h'"
@@ -43,7 +43,7 @@ completes() {
       'kvctl get -e per<TAB>' 'per%2541' 'kvctl get -e docs/c%20<TAB>' 'docs/c%20it%27s' \
       'kvctl put key loc<TAB>' 'local file' 'kvctl wher<TAB>' where 'kvctl get --outp<TAB>' --output
   } >cases
-  /usr/bin/python3 "$HELPERS/shell.py" "$1" "$PWD/scripts/_kvctl" cases
+  /usr/bin/python3 "$HELPERS/clients/shell.py" "$1" "$PWD/scripts/_kvctl" cases
   [[ ! -e marker ]]
 }
 
@@ -53,7 +53,7 @@ kvctl_script() { "$KVCTL" --generate-completion-script "$1"; }
   completes bash
   printf '%s\t%s\n' 'kvctl get docs/<TAB><TAB><TAB>' docs/ 'kvctl get pair/<TAB><TAB>(<TAB>' 'pair/a(c' \
     "kvctl get \"'<TAB>" "'first" 'kvctl get docs/i\ é$<TAB>' 'docs/i é$HOME' >cases
-  /usr/bin/python3 "$HELPERS/shell.py" bash scripts/_kvctl cases
+  /usr/bin/python3 "$HELPERS/clients/shell.py" bash scripts/_kvctl cases
   [[ ! -e marker ]]
 }
 

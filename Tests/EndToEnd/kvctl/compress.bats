@@ -2,10 +2,10 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load layout
-load kvctl
-load s3
+load ../helpers/lib/support
+load ../helpers/lib/layout
+load ../helpers/lib/kvctl
+load ../helpers/lib/s3
 
 setup() {
   cd "$BATS_TEST_TMPDIR" || return
@@ -80,7 +80,7 @@ described() {
 # bats test_tags=slow
 @test "zstd reads what kvctl packs, and nodes read what zstd packs" {
   start_cluster
-  "$HELPERS/seekable.py" "$KVCTL" "$CLUSTER/node1.conf" "$CLUSTER" 42
+  "$HELPERS/clients/seekable.py" "$KVCTL" "$CLUSTER/node1.conf" "$CLUSTER" 42
 }
 
 @test "the example of the format is what zstd and a node read" {

@@ -3,8 +3,8 @@
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 # shellcheck disable=SC2002 # Where a pipe is written, a pipe is meant.
 
-load support
-load kvctl
+load ../helpers/lib/support
+load ../helpers/lib/kvctl
 
 setup_file() { start_patient_suite_cluster; }
 

@@ -4,8 +4,8 @@
 # shellcheck disable=SC2016 # What stands in single quotes is for another shell.
 # shellcheck disable=SC2002 # Where a pipe is written, a pipe is meant.
 
-load support
-load kvctl
+load ../helpers/lib/support
+load ../helpers/lib/kvctl
 
 setup_file() { start_patient_suite_cluster; }
 
@@ -95,7 +95,7 @@ setup() {
   for number in {1..400}; do echo "$number" >"many/$number"; done
   kvctl put -r many many >/dev/null
   # Over a long line and one at a time, so that most are left.
-  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/delay.py" 127.0.0.9 127.0.0.1 0.05 ready 3>&- </dev/null &
+  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/fakes/delay.py" 127.0.0.9 127.0.0.1 0.05 ready 3>&- </dev/null &
   relay=$!
   eventually 10 test -e ready
   env --default-signal=INT "$KVCTL" del -r --yes many -j 1 --node 127.0.0.9 >out 2>err 3>&- &

@@ -2,9 +2,9 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load kvctl
-load layout
+load ../helpers/lib/support
+load ../helpers/lib/kvctl
+load ../helpers/lib/layout
 
 setup() {
   prepare_test_cluster

@@ -2,8 +2,8 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load kvctl
+load ../helpers/lib/support
+load ../helpers/lib/kvctl
 
 setup_file() {
   start_patient_suite_cluster

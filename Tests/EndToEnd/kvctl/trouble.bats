@@ -4,8 +4,8 @@
 # shellcheck disable=SC2016 # What stands in single quotes is for another shell.
 # shellcheck disable=SC2002 # Where a pipe is written, a pipe is meant.
 
-load support
-load kvctl
+load ../helpers/lib/support
+load ../helpers/lib/kvctl
 
 setup() {
   prepare_test_cluster

@@ -10,7 +10,7 @@
 start_audit() {
   export AUDIT=$BATS_FILE_TMPDIR/audit
   mkdir -p "$AUDIT"
-  rig outside python3 "$here/../helpers/audited.py" "$AUDIT" "$1" "${nodes[@]/node/192.0.2.1}" \
+  rig outside python3 "$here/../helpers/load/audited.py" "$AUDIT" "$1" "${nodes[@]/node/192.0.2.1}" \
     >"$AUDIT/log" 2>&1 3>&- </dev/null &
   echo $! >"$AUDIT/pid"
   patiently test -s "$AUDIT/progress" -o -s "$AUDIT/log"
@@ -31,7 +31,7 @@ nothing_was_wrong() {
   patiently test -e "$AUDIT/done"
   sed 's/^/# /' "$AUDIT/summary" >&3
   cat "$AUDIT/log" "$AUDIT/faults"
-  python3 "$here/../helpers/linearizable.py" "$AUDIT/history" || return 1
+  python3 "$here/../helpers/lib/linearizable.py" "$AUDIT/history" || return 1
   [ ! -s "$AUDIT/log" ] && [ ! -s "$AUDIT/faults" ]
 }
 

@@ -3,7 +3,7 @@
 # through all of them and everything happens to the machines that a fault can be: one by one, and two at a time. Then an
 # order must explain all that the clients were told, and every value be there.
 #
-# It is part of the long form (KVNODE_LONG); 48-histories does the like to processes in every run.
+# It is part of the long form (KVNODE_LONG); faults/histories does the like to processes in every run.
 # KVNODE_TROUBLE_SECONDS is how long troubles come by chance (600), KVNODE_TROUBLE_SEED which. Where
 # KVNODE_EVIDENCE names a directory, what a failed run leaves is kept in it.
 
@@ -26,7 +26,7 @@ setup_file() {
   [ -n "${KVNODE_LONG:-}" ] || return 0
   export SEED=${KVNODE_TROUBLE_SEED:-$SRANDOM}
   export TROUBLE_LOG=$BATS_FILE_TMPDIR/troubles
-  cc -O2 -shared -fPIC -o "$BATS_FILE_TMPDIR/clock.so" "$here/../helpers/clock.c"
+  cc -O2 -shared -fPIC -o "$BATS_FILE_TMPDIR/clock.so" "$here/../helpers/fakes/clock.c"
   boot_machines prepare_host
   patiently is_settled 0 "${nodes[@]}"
   start_audit "$SEED"
@@ -269,7 +269,7 @@ may_come_together() {
   [[ $OF_MANY != *" $1 "* || $OF_MANY != *" $2 "* ]]
 }
 
-tree() { "$here/../helpers/tree.py" "$(rig data "$1")"; }
+tree() { "$here/../helpers/lib/tree.py" "$(rig data "$1")"; }
 
 tell_counts() {
   cut -d ' ' -f 1 "$TROUBLE_LOG" | sort | uniq -c |

@@ -236,4 +236,4 @@ transfers_done() {
 # snippet PAGE WORDS: the first example of a document after the line that begins with WORDS.
 snippet() { documented show "$@"; }
 
-documented() { /usr/bin/python3 "$here/../helpers/examples.py" "$1" "$here/../../../$2" "$3"; }
+documented() { /usr/bin/python3 "$here/../helpers/lib/examples.py" "$1" "$here/../../../$2" "$3"; }

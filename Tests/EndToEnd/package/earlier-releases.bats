@@ -1,10 +1,10 @@
-# What earlier releases have stored opens whole. stores/README.md says how the archives came about.
+# What earlier releases have stored opens whole. helpers/data/stores/README.md says how the archives came about.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
-load support
-load layout
-load parts
+load ../helpers/lib/support
+load ../helpers/lib/layout
+load ../helpers/lib/parts
 
 setup() {
   prepare_test_cluster
@@ -18,7 +18,7 @@ teardown() { kill_cluster; }
 # opens RELEASE COPIES: three nodes on what that release has written give all of it, through each.
 opens() {
   local node key digest type count=0
-  tar --extract --xattrs --xattrs-include='user.*' --file "$REPOSITORY/Tests/EndToEnd/stores/$1.tar.xz" --directory "$CLUSTER"
+  tar --extract --xattrs --xattrs-include='user.*' --file "$HELPERS/data/stores/$1.tar.xz" --directory "$CLUSTER"
   for node in 1 2 3; do list_copies "$node" "$2" 1 2 3; done
   for node in 1 2 3; do launch_node "$node"; done
   for node in 1 2 3; do await_node "$node"; done

@@ -2,7 +2,7 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
+load ../helpers/lib/support
 
 setup() {
   prepare_test_cluster
@@ -16,7 +16,7 @@ teardown() {
 }
 
 @test "where OpenSSL has no MD5, values are stored with theirs all the same" {
-  cc -O2 -shared -fPIC -o no_md5.so "$HELPERS/no_md5.c"
+  cc -O2 -shared -fPIC -o no_md5.so "$HELPERS/fakes/no_md5.c"
   start_node 1 env LD_PRELOAD="$PWD/no_md5.so"
   random_file value 300000
   curl --silent --show-error --fail --upload-file value -H 'Want-Repr-Digest: md5=1' --dump-header fields "$(url 1 "$key")"
@@ -30,14 +30,14 @@ teardown() {
 threads_named() { cat "/proc/$(node_pid 1)/task/"*/comm | grep -cxE "$1-[0-9]+"; }
 
 @test "there are as many threads as the process may use processors, however many the host has" {
-  cc -O2 -shared -fPIC -o processors.so "$HELPERS/processors.c"
+  cc -O2 -shared -fPIC -o processors.so "$HELPERS/fakes/processors.c"
   start_node 1 env LD_PRELOAD="$PWD/processors.so" PROCESSORS=11
   assert_equal 11 "$(threads_named network)"
 }
 
 @test "a control group's quota limits the threads, and its memory counts for the host's" {
   if ((EUID != 0)); then skip 'mounting needs root'; fi
-  cc -O2 -shared -fPIC -o processors.so "$HELPERS/processors.c"
+  cc -O2 -shared -fPIC -o processors.so "$HELPERS/fakes/processors.c"
   mkdir groups
   echo '250000 100000' >groups/cpu.max
   echo $((300 << 20)) >groups/memory.max
@@ -88,6 +88,6 @@ threads_named() { cat "/proc/$(node_pid 1)/task/"*/comm | grep -cxE "$1-[0-9]+";
   grep -q journal_async_commit status
   echo value >value
   assert_equal "$key" "$(put 1 "$key" value)"
-  /usr/bin/python3 "$HELPERS/trace.py" "$PWD/calls" 'fsync\([0-9]+<.*/staging/[0-9]+>\) += 0' \
+  /usr/bin/python3 "$HELPERS/lib/trace.py" "$PWD/calls" 'fsync\([0-9]+<.*/staging/[0-9]+>\) += 0' \
     "renameat\\([0-9]+<.*/staging>, \"[0-9]+\", .*\"$key\"\\) += 0"
 }

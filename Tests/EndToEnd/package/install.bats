@@ -1,6 +1,6 @@
 # The README's first command, on a view of this host whose changes are thrown away.
 
-load support
+load ../helpers/lib/support
 
 setup() {
   if ((EUID != 0)); then skip 'mounting needs root'; fi

@@ -3,7 +3,7 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
+load ../helpers/lib/support
 
 setup() {
   cd "$BATS_TEST_TMPDIR" || return
@@ -46,7 +46,7 @@ tells_of_values() { told_metrics | grep -qx kvnode_store_values; }
 }
 
 @test "the dashboard is put together as Grafana wants it" {
-  "$HELPERS/dashboard.py" "$REPOSITORY/monitoring/dashboard.json"
+  "$HELPERS/lib/dashboard.py" "$REPOSITORY/monitoring/dashboard.json"
   jq -e '.title == "kvnode" and (.panels | length > 10)' "$REPOSITORY/monitoring/dashboard.json"
 }
 
@@ -54,7 +54,7 @@ tells_of_values() { told_metrics | grep -qx kvnode_store_values; }
   local fault line
   while IFS='#' read -r fault line; do
     jq "$fault" "$REPOSITORY/monitoring/dashboard.json" >faulty.json
-    run -1 "$HELPERS/dashboard.py" faulty.json
+    run -1 "$HELPERS/lib/dashboard.py" faulty.json
     assert_matches "$line" "$output"
   done <<'FAULTS'
 .panels[3].gridPos.x = 11#overlap
@@ -87,7 +87,7 @@ rules() { curl --silent --fail http://127.0.0.5:9090/api/v1/rules | jq -r "$1"; 
 # All rules have been evaluated, each without an error.
 rules_are_evaluated() { [[ $(rules '[.data.groups[].rules[].health] | unique | .[]') == ok ]]; }
 
-dashboard_is_answered() { "$HELPERS/dashboard.py" "$REPOSITORY/monitoring/dashboard.json" http://127.0.0.5:9090; }
+dashboard_is_answered() { "$HELPERS/lib/dashboard.py" "$REPOSITORY/monitoring/dashboard.json" http://127.0.0.5:9090; }
 
 @test "a Prometheus that scrapes nodes answers each query of the dashboard, and evaluates each alert" {
   start_checked_node

@@ -5,10 +5,10 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
-load support
-load layout
-load digests
-load audit
+load ../helpers/lib/support
+load ../helpers/lib/layout
+load ../helpers/lib/digests
+load ../helpers/lib/audit
 
 LARGE_BYTES=$((64 << 20))
 
@@ -144,7 +144,7 @@ nothing_was_wrong() {
   end_audit
   sed 's/^/# /' "$AUDIT/summary" >&3
   cat "$AUDIT/faults"
-  "$HELPERS/linearizable.py" "$AUDIT/history"
+  "$HELPERS/lib/linearizable.py" "$AUDIT/history"
   [[ ! -s $AUDIT/log && ! -s $AUDIT/faults ]]
   unexplained_errors "$1" | tee unexplained
   [[ ! -s unexplained ]]
@@ -229,10 +229,10 @@ start_beside_e1af79b() {
 # checksums_beside_e1af79b COPIES: node 1 is upgraded, and then downgraded again.
 checksums_beside_e1af79b() {
   start_beside_e1af79b "$1"
-  "$HELPERS/s3_checksums.py" beside_earlier_hosts "${hosts[0]}"
-  "$HELPERS/s3_checksums.py" what_earlier_hosts_have "${hosts[0]}"
+  "$HELPERS/clients/s3_checksums.py" beside_earlier_hosts "${hosts[0]}"
+  "$HELPERS/clients/s3_checksums.py" what_earlier_hosts_have "${hosts[0]}"
   replace_node 1 "$KVNODE_E1AF79B"
-  "$HELPERS/s3_checksums.py" what_earlier_hosts_have "${hosts[@]}"
+  "$HELPERS/clients/s3_checksums.py" what_earlier_hosts_have "${hosts[@]}"
 }
 
 @test "S3's newer checksums are checked or refused beside e1af79b, with one copy" { checksums_beside_e1af79b 1; }

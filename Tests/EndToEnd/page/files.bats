@@ -1,10 +1,10 @@
-# The values on the page, used like files in a file manager, in a real browser (helpers/page_files.py).
+# The values on the page, used like files in a file manager, in a real browser (helpers/clients/page_files.py).
 
 # bats file_tags=slow
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
+load ../helpers/lib/support
 
 setup() {
   cd "$BATS_TEST_TMPDIR" || return
@@ -17,7 +17,7 @@ setup() {
 teardown() { kill_cluster; }
 
 # look TEST ARGUMENT...
-look() { timeout 850 /usr/bin/python3 "$HELPERS/page_files.py" "$@" 3>&-; }
+look() { timeout 850 /usr/bin/python3 "$HELPERS/clients/page_files.py" "$@" 3>&-; }
 
 @test "every folder, value, search and order has an address, to which Back, Reload and copied links lead" { look links; }
 

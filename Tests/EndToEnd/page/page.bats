@@ -1,9 +1,9 @@
-# The page for people, in a real browser (helpers/page_*.py): the cluster at a glance, and values stored and fetched.
+# The page for people, in a real browser (helpers/clients/page_*.py): the cluster at a glance, and values stored and fetched.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load s3
+load ../helpers/lib/support
+load ../helpers/lib/s3
 
 setup() {
   cd "$BATS_TEST_TMPDIR" || return
@@ -15,7 +15,7 @@ setup() {
 teardown() { kill_cluster; }
 
 # look SCRIPT TEST ARGUMENT...
-look() { timeout 850 /usr/bin/python3 "$HELPERS/page_$1.py" "${@:2}" 3>&-; }
+look() { timeout 850 /usr/bin/python3 "$HELPERS/clients/page_$1.py" "${@:2}" 3>&-; }
 
 # New nodes have three copies of each value from the beginning; others would have to make them.
 start_with_copies() {
@@ -123,7 +123,7 @@ EOF
 @test "a key that cannot be decided is marked beside the others" {
   local number=0
   start_with_copies
-  curl --silent --fail --upload-file "$HELPERS/page.py" "http://127.0.0.1:$PORT/old"
+  curl --silent --fail --upload-file "$HELPERS/clients/page.py" "http://127.0.0.1:$PORT/old"
   # The answer has waited for two copies only.
   timeout 200 "${KVNODE%/*}/kvctl" status --wait --node 127.0.0.1
   until [[ $(curl --silent "http://127.0.0.1:$PORT/u$number?owners" | jq -c '.owners | sort') == '["node1","node2","node3"]' ]]; do
@@ -133,7 +133,7 @@ EOF
   kill_node 2
   start_node 2
   kill_node 3
-  assert_equal 503 "$(curl --silent --output answer --write-out '%{http_code}' --upload-file "$HELPERS/page.py" "http://127.0.0.1:$PORT/u$number")"
+  assert_equal 503 "$(curl --silent --output answer --write-out '%{http_code}' --upload-file "$HELPERS/clients/page.py" "http://127.0.0.1:$PORT/u$number")"
   look values marked "u$number" ''
 }
 
@@ -143,7 +143,7 @@ EOF
   long=$(printf 'k%.0s' {1..300})
   start_cluster
   for key in old "$long"; do
-    curl --silent --fail --upload-file "$HELPERS/page.py" "http://127.0.0.1:$PORT/$key"
+    curl --silent --fail --upload-file "$HELPERS/clients/page.py" "http://127.0.0.1:$PORT/$key"
   done
   kill_node "$(owner_of "$long")"
   chmod 000 "$CLUSTER/node$(owner_of "$long")"/values/*/kkk*+
@@ -206,7 +206,7 @@ EOF
 
 # bats test_tags=slow
 @test "100,000 values side by side are listed, sorted and searched" {
-  /usr/bin/python3 "$HELPERS/keyspace.py" "$CLUSTER" 100000
+  /usr/bin/python3 "$HELPERS/load/keyspace.py" "$CLUSTER" 100000
   start_cluster
   eventually 100 curl --silent --fail --output /dev/null "$(url 1 '?list&limit=1')"
   look values many
@@ -214,7 +214,7 @@ EOF
 
 # bats test_tags=slow
 @test "axe-core objects to nothing, in any view, light and dark, wide and narrow" {
-  axe=$("$HELPERS/fetch-axe") || skip 'axe-core cannot be had from PyPI'
+  axe=$("$HELPERS/lib/fetch-axe") || skip 'axe-core cannot be had from PyPI'
   start_cluster
   look cluster accessible "$axe"
 }

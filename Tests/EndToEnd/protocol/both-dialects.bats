@@ -2,7 +2,7 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
+load ../helpers/lib/support
 
 setup() {
   cd "$BATS_TEST_TMPDIR" || return
@@ -25,7 +25,7 @@ POOLED_CONNECTIONS_MAX=64
   if [[ ${KVNODE_LONG:-} == 1 ]]; then seconds=60; fi
   start_cluster
   for node in "${NODES[@]}"; do before[node]=$(descriptors "$node"); done
-  timeout 250 /usr/bin/python3 "$HELPERS/hammer.py" 200 "$seconds" >counts || { cat counts >&2; return 1; }
+  timeout 250 /usr/bin/python3 "$HELPERS/load/hammer.py" 200 "$seconds" >counts || { cat counts >&2; return 1; }
   cat counts >&2
   # All of it was done, and nothing is left behind but pooled connections and pipes.
   assert_equal 4 "$(grep -c 'delete=[0-9]* extra=[0-9]* get=[0-9]* put=[0-9]* shared=[0-9]*$' counts)"
@@ -40,5 +40,5 @@ POOLED_CONNECTIONS_MAX=64
   local node
   for node in "${NODES[@]}"; do launch_node "$node" prlimit --nofile=1400:1400 taskset -c 0; done
   for node in "${NODES[@]}"; do await_node "$node"; done
-  timeout 250 /usr/bin/python3 "$HELPERS/hammer.py" 100 5 >counts || { cat counts >&2; return 1; }
+  timeout 250 /usr/bin/python3 "$HELPERS/load/hammer.py" 100 5 >counts || { cat counts >&2; return 1; }
 }

@@ -2,7 +2,7 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
-load support
+load ../helpers/lib/support
 
 setup_file() { start_suite_cluster; }
 

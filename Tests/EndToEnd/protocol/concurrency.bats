@@ -2,7 +2,7 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
+load ../helpers/lib/support
 
 setup_file() {
   prepare_suite_cluster
@@ -88,7 +88,7 @@ single_reads() { metric 2 'kvnode_requests_total{dialect="http",operation="GET",
   # After a batch that was slow, a node asks one by one for a while: on a busy machine a run may show too few batches.
   for _ in {1..4}; do
     before=$(single_reads)
-    run timeout 800 /usr/bin/python3 "$HELPERS/together.py" 127.0.0.1 400 "${keys[@]}"
+    run timeout 800 /usr/bin/python3 "$HELPERS/load/together.py" 127.0.0.1 400 "${keys[@]}"
     echo "$output"
     assert_equal 0 "$status"
     assert_equal 25600 "$output"

@@ -2,8 +2,8 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
-load support
-load kvctl
+load ../helpers/lib/support
+load ../helpers/lib/kvctl
 
 setup_file() {
   prepare_suite_cluster

@@ -2,7 +2,7 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
+load ../helpers/lib/support
 
 setup_file() {
   export CLUSTER=$BATS_FILE_TMPDIR/cluster
@@ -46,8 +46,8 @@ store() { assert_matches '^20[14]$' "$(http --upload-file "$2" "$(url 1 "$1")" "
 
 etag_of() { echo "\"xxh3-$(xxhsum -q -H2 "$1" | cut -d ' ' -f 1)\""; }
 
-# client NODE STEP...: helpers/client.py in the foreground.
-client() { timeout 120 /usr/bin/python3 "$HELPERS/client.py" "127.0.0.$1" "${@:2}"; }
+# client NODE STEP...: helpers/clients/client.py in the foreground.
+client() { timeout 120 /usr/bin/python3 "$HELPERS/clients/client.py" "127.0.0.$1" "${@:2}"; }
 
 http_python() { timeout 120 /usr/bin/python3 "$HELPERS/$1" "${@:2}"; }
 
@@ -396,12 +396,12 @@ is_allowed() {
 }
 
 @test "of 32 clients that create the same key at once, exactly one wins" {
-  http_python race.py create "$other" 32
-  http_python race.py create "$own" 32
+  http_python load/race.py create "$other" 32
+  http_python load/race.py create "$own" 32
 }
 
 @test "of 32 clients that replace the same version at once, exactly one wins, round after round" {
-  http_python race.py replace "$other" 32
+  http_python load/race.py replace "$other" 32
 }
 
 @test "404 for what is not there, and DELETE that says whether it was" {
@@ -526,11 +526,11 @@ is_stored() { [[ $(curl --silent "$(url 2 "$1")") == "$2" ]]; }
 }
 
 @test "one connection serves request after request" {
-  http_python libraries.py keep_alive "$own" "$other"
+  http_python clients/libraries.py keep_alive "$own" "$other"
 }
 
 @test "pipelined requests are answered in order" {
-  http_python libraries.py pipeline "$own" "$other"
+  http_python clients/libraries.py pipeline "$own" "$other"
 }
 
 @test "Connection: close and HTTP/1.0, also with keep-alive, end the connection, and the answer says so" {
@@ -648,11 +648,11 @@ abort_upload() {
 }
 
 @test "Python's requests: sessions, streams, generators, conditions" {
-  http_python libraries.py requests "$own" "$other"
+  http_python clients/libraries.py requests "$own" "$other"
 }
 
 @test "Python's http.client: chunks, HEAD, errors and a value of many pieces" {
-  http_python libraries.py http_client "$own" "$other"
+  http_python clients/libraries.py http_client "$own" "$other"
 }
 
 @test "keys are the decoded path: any byte, slashes, dots and blanks; a query is no part of them" {

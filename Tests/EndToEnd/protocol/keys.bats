@@ -1,6 +1,6 @@
 # Keys are bytes: any of them goes round, and none leaves its directory.
 
-load support
+load ../helpers/lib/support
 
 setup_file() { start_suite_cluster; }
 teardown_file() { kill_cluster; }

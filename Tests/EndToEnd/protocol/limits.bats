@@ -2,7 +2,7 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
+load ../helpers/lib/support
 
 # What node 1 says to whom it has no place for.
 TOO_MANY='ERROR: node1: too many connections, try again later (MaxConnections=)'
@@ -30,7 +30,7 @@ await_free_places() { eventually 10 has_metric "$1" kvnode_connections 0; }
 start_crowd() {
   await_free_places "${2:-1}"
   rm -f arrived
-  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/crowd.py" "127.0.0.${2:-1}" "$1" "$PWD/arrived" "$PWD/leave" \
+  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/load/crowd.py" "127.0.0.${2:-1}" "$1" "$PWD/arrived" "$PWD/leave" \
     >crowd.out 2>crowd.err 3>&- </dev/null &
   crowd=$!
   eventually 30 test -e arrived

@@ -2,7 +2,7 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
+load ../helpers/lib/support
 
 KVCTL=${KVCTL:-${KVNODE%/*}/kvctl}
 
@@ -22,7 +22,7 @@ teardown() {
 # list NODE TARGET: the status is printed, the answer left in `body`.
 list() { curl --silent --max-time 60 --output body --write-out '%{http_code}' "http://127.0.0.$1:7776/$2"; }
 
-listing() { timeout 250 /usr/bin/python3 -B "$HELPERS/listing.py" "$@"; }
+listing() { timeout 250 /usr/bin/python3 -B "$HELPERS/load/listing.py" "$@"; }
 
 # put_keys KEY...: small values, made through node 1.
 put_keys() {
@@ -269,7 +269,7 @@ listed_again() { [[ $(list 1 '?list') == 200 ]]; }
   fi
   # On a disk to make them takes minutes.
   if [[ ${KVNODE_LONG:-} == 1 ]]; then test=complete; elif [[ $CLUSTER != "$in_memory" ]]; then count=200000; fi
-  /usr/bin/python3 "$HELPERS/keyspace.py" "$CLUSTER" "$count"
+  /usr/bin/python3 "$HELPERS/load/keyspace.py" "$CLUSTER" "$count"
   be_patient
   start_cluster
   # Until all have made their indexes, a listing is refused.

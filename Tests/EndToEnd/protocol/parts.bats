@@ -2,8 +2,8 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load parts
+load ../helpers/lib/support
+load ../helpers/lib/parts
 
 setup_file() {
   if [[ ${KVNODE_LONG-} ]]; then export BATS_TEST_TIMEOUT=3600; fi
@@ -240,5 +240,5 @@ has_layout() { curl --silent "$(url 1 '?cluster')" | jq -e '.nodes | all(.layout
   if ((EUID != 0)); then skip 'mounting needs root'; fi
   local scale=(160 400 4)
   if [[ ${KVNODE_LONG-} ]]; then scale=(1024 5120 50 moves); fi
-  "$HELPERS/small_disks.bash" "$KVNODE" "$BATS_TEST_TMPDIR" "${scale[@]}" 3>&-
+  "$HELPERS/load/small_disks.bash" "$KVNODE" "$BATS_TEST_TMPDIR" "${scale[@]}" 3>&-
 }

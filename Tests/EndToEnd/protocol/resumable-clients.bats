@@ -2,10 +2,10 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load parts
-load resumable
-load uploads
+load ../helpers/lib/support
+load ../helpers/lib/parts
+load ../helpers/lib/resumable
+load ../helpers/lib/uploads
 
 setup() {
   cd "$BATS_TEST_TMPDIR" || return
@@ -236,9 +236,9 @@ END
 
 # bats test_tags=slow
 @test "what tus-js-client reports as stored is there, and what it sends in parallel is refused" {
-  NODE_PATH=$("$HELPERS/fetch-client" tus-js-client 2>fetched)${NODE_PATH:+:$NODE_PATH} || skip "$(tail -n 1 fetched)"
+  NODE_PATH=$("$HELPERS/lib/fetch-client" tus-js-client 2>fetched)${NODE_PATH:+:$NODE_PATH} || skip "$(tail -n 1 fetched)"
   export NODE_PATH
   start_three_copies
   random_file value 3000000
-  timeout 600 node "$HELPERS/tus_client.js" value "$(url 1 '')" "$(url 2 '')"
+  timeout 600 node "$HELPERS/clients/tus_client.js" value "$(url 1 '')" "$(url 2 '')"
 }

@@ -2,9 +2,9 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load parts
-load resumable
+load ../helpers/lib/support
+load ../helpers/lib/parts
+load ../helpers/lib/resumable
 
 setup_file() {
   if [[ ${KVNODE_LONG-} ]]; then export BATS_TEST_TIMEOUT=3600; fi
@@ -24,7 +24,7 @@ teardown() {
 
 # start_cutter BYTES [once]: a link to node 1 at 127.0.0.5.
 start_cutter() {
-  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/cutter.py" 127.0.0.5 127.0.0.1 "$1" cuts "${@:2}" 3>&- </dev/null &
+  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/fakes/cutter.py" 127.0.0.5 127.0.0.1 "$1" cuts "${@:2}" 3>&- </dev/null &
   cutter=$!
   eventually 10 test -e cuts
 }
@@ -182,7 +182,7 @@ has_bytes() { [[ $(state 1) =~ ^204\ ..\ [1-9] ]]; }
   configure all page '[HTTP]' Page=yes
   start_cluster
   start_cutter 50000000
-  timeout 600 /usr/bin/python3 "$HELPERS/page_files.py" resuming http://127.0.0.5:7776 "$LARGE" 3>&-
+  timeout 600 /usr/bin/python3 "$HELPERS/clients/page_files.py" resuming http://127.0.0.5:7776 "$LARGE" 3>&-
   (($(wc -l <cuts) >= 2))
   gives 2 large "$LARGE"
 }

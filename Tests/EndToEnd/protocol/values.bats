@@ -2,7 +2,7 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
+load ../helpers/lib/support
 
 setup_file() { start_patient_suite_cluster; }
 

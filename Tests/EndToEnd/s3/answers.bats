@@ -2,9 +2,9 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load parts
-load s3
+load ../helpers/lib/support
+load ../helpers/lib/parts
+load ../helpers/lib/s3
 
 setup_file() {
   export CLUSTER=$BATS_FILE_TMPDIR/cluster
@@ -31,7 +31,7 @@ setup() {
   use_s3
 }
 
-check() { WITH_REGION=http://127.0.0.3:$PORT /usr/bin/python3 "$HELPERS/s3_answers.py" "$1"; }
+check() { WITH_REGION=http://127.0.0.3:$PORT /usr/bin/python3 "$HELPERS/clients/s3_answers.py" "$1"; }
 
 @test "errors have the details that AWS adds" { check details; }
 

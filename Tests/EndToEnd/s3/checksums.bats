@@ -1,9 +1,9 @@
-# Checksums, conditional deletions, forms and attributes of S3, with three copies. helpers/s3_checksums.py has the requests.
+# Checksums, conditional deletions, forms and attributes of S3, with three copies. helpers/clients/s3_checksums.py has the requests.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load s3
+load ../helpers/lib/support
+load ../helpers/lib/s3
 
 setup_file() { start_copies_for_s3; }
 
@@ -18,7 +18,7 @@ setup() {
 check() {
   local node hosts=()
   for node in "${NODES[@]}"; do hosts+=("$(node_address "$node"):$PORT"); done
-  "$HELPERS/s3_checksums.py" "$1" "${hosts[@]}"
+  "$HELPERS/clients/s3_checksums.py" "$1" "${hosts[@]}"
 }
 
 @test "each algorithm is checked and kept in a header, a trailer and a form, in a copy, and for a document" { check objects; }

@@ -2,8 +2,8 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load s3
+load ../helpers/lib/support
+load ../helpers/lib/s3
 
 setup_file() {
   start_copies_for_s3
@@ -40,7 +40,7 @@ teardown() { kill_started; }
 }
 
 @test "boto3: parts at once, conditions, many deletions" {
-  killing 3 /usr/bin/python3 "$HELPERS/s3_client.py" "$ENDPOINT" "$TREE/big"
+  killing 3 /usr/bin/python3 "$HELPERS/clients/s3_client.py" "$ENDPOINT" "$TREE/big"
 }
 
 # presigned OPERATION KEY: a URL with which any client may do that to an object of the bucket presigned, signed as boto3 does

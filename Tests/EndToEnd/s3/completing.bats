@@ -2,9 +2,9 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load parts
-load uploads
+load ../helpers/lib/support
+load ../helpers/lib/parts
+load ../helpers/lib/uploads
 
 setup() {
   cd "$BATS_TEST_TMPDIR" || return

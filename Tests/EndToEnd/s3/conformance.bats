@@ -1,10 +1,10 @@
-# The tests of S3 by others: ceph/s3-tests, of which S3TESTS names a checkout. Those in helpers/s3-tests.txt need no versions,
+# The tests of S3 by others: ceph/s3-tests, of which S3TESTS names a checkout. Those in helpers/data/s3-tests.txt need no versions,
 # policies, access lists or encryption.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load s3
+load ../helpers/lib/support
+load ../helpers/lib/s3
 
 # All of them together take some ten minutes.
 setup_file() { export BATS_TEST_TIMEOUT=3600; }
@@ -43,12 +43,12 @@ describe_person() {
 # wanted: the names that must pass, without those that docs/s3.md gives a reason for.
 wanted() {
   grep -vxFf <(sed -n '/These do not pass/,$p' "$REPOSITORY/docs/s3.md" | grep -o 'test_[a-z0-9_]*') \
-    "$HELPERS/s3-tests.txt"
+    "$HELPERS/data/s3-tests.txt"
 }
 
 @test "everything of ceph's s3-tests passes that docs/s3.md makes no exception of" {
   local libraries suite=s3tests/functional/test_s3.py
-  libraries=$("$HELPERS/fetch-client" s3-tests)
+  libraries=$("$HELPERS/lib/fetch-client" s3-tests)
   describe_cluster >s3tests.conf
   export S3TEST_CONF=$PWD/s3tests.conf AWS_EC2_METADATA_DISABLED=true
   cd "$S3TESTS"

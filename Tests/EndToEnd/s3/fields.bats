@@ -2,8 +2,8 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load s3
+load ../helpers/lib/support
+load ../helpers/lib/s3
 
 setup() {
   cd "$BATS_TEST_TMPDIR" || return

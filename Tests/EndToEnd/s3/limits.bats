@@ -2,8 +2,8 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
-load support
-load layout
+load ../helpers/lib/support
+load ../helpers/lib/layout
 
 setup() {
   prepare_test_cluster
@@ -24,7 +24,7 @@ s3() {
 
 @test "no query of botocore's model does anything with a method or target that it does not belong to" {
   start_node 1
-  /usr/bin/python3 "$HELPERS/s3_queries.py" 127.0.0.1 "$PORT"
+  /usr/bin/python3 "$HELPERS/clients/s3_queries.py" 127.0.0.1 "$PORT"
   assert_equal 400 "$(s3 'full/key?cors' -X PUT --data-binary '<CORSConfiguration/>')"
   assert_matches "the query 'cors' has no meaning in a PUT of an object; nothing was done" "$(sed "s/&apos;/'/g" body)"
   assert_equal value "$(get 1 full/key)"
@@ -84,7 +84,7 @@ END
 }
 
 # unfinished COUNT COMMAND...
-unfinished() { /usr/bin/python3 "$HELPERS/s3_unfinished.py" 127.0.0.1 "$PORT" "$@"; }
+unfinished() { /usr/bin/python3 "$HELPERS/clients/s3_unfinished.py" 127.0.0.1 "$PORT" "$@"; }
 
 @test "unfinished documents share one limit, and small requests are served beside them" {
   local document='<Delete><Object><Key>key</Key></Object></Delete>'

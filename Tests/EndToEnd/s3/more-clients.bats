@@ -5,8 +5,8 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load s3
+load ../helpers/lib/support
+load ../helpers/lib/s3
 
 # Where the site is whose visitors upload files.
 readonly SITE_PORT=7779
@@ -61,12 +61,12 @@ teardown() { kill_started; }
 @test "awscrt: empty, small and large objects, by ranges and by parts" {
   fetched_client awscrt
   s3_curl -X PUT "$ENDPOINT/by-crt"
-  PYTHONPATH=$client killing 3 /usr/bin/python3 "$HELPERS/s3_crt.py" "${ENDPOINT#http://}" by-crt
+  PYTHONPATH=$client killing 3 /usr/bin/python3 "$HELPERS/clients/s3_crt.py" "${ENDPOINT#http://}" by-crt
 }
 
 @test "minio-go: streams, parts, checksums, copies, presigned URLs and forms" {
   # What it is made of is built once.
-  HOME=$USERS_HOME GOPATH=/usr/share/gocode GO111MODULE=off go build -o client "$HELPERS/minio.go"
+  HOME=$USERS_HOME GOPATH=/usr/share/gocode GO111MODULE=off go build -o client "$HELPERS/clients/minio.go"
   killing 1 ./client "127.0.0.2:$PORT" "$TREE/big"
 }
 
@@ -98,9 +98,9 @@ teardown() { kill_started; }
 @test "polars: tables in parts, read by ranges, and without a key" {
   fetched_client polars
   s3_curl -X PUT "$ENDPOINT/public"
-  PYTHONPATH=$client killing 3 /usr/bin/python3 "$HELPERS/s3_polars.py" "$ENDPOINT"
+  PYTHONPATH=$client killing 3 /usr/bin/python3 "$HELPERS/clients/s3_polars.py" "$ENDPOINT"
 }
 
 @test "a browser uploads by an URL and by a form that another site has signed" {
-  timeout 200 /usr/bin/python3 "$HELPERS/s3_browser.py" "$ENDPOINT" "$SITE_PORT" 3>&-
+  timeout 200 /usr/bin/python3 "$HELPERS/clients/s3_browser.py" "$ENDPOINT" "$SITE_PORT" 3>&-
 }

@@ -3,9 +3,9 @@
 # bats file_tags=slow
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load parts
-load uploads
+load ../helpers/lib/support
+load ../helpers/lib/parts
+load ../helpers/lib/uploads
 
 setup() { start_three_copies; }
 
@@ -18,7 +18,7 @@ teardown() {
 race() {
   local seed=$RANDOM node=0
   echo "seed $seed"
-  "$HELPERS/completing.py" history "$1" "$seed" 127.0.0.{1..4} >counts 3>&- &
+  "$HELPERS/load/completing.py" history "$1" "$seed" 127.0.0.{1..4} >counts 3>&- &
   clients=$!
   until process_is_gone "$clients"; do
     node=$((node % 4 + 1))
@@ -29,7 +29,7 @@ race() {
   done
   wait "$clients"
   cat counts
-  "$HELPERS/linearizable.py" history
+  "$HELPERS/lib/linearizable.py" history
 }
 
 # has_stored_since FILE: the clients have got on, or have ended.

@@ -2,9 +2,9 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load s3
-load certificates
+load ../helpers/lib/support
+load ../helpers/lib/s3
+load ../helpers/lib/certificates
 
 setup_file() {
   export CLUSTER=$BATS_FILE_TMPDIR/cluster

@@ -5,7 +5,7 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
+load ../helpers/lib/support
 
 # Two at a time, for all tests at once. What they came to is left to the tests.
 setup_file() {

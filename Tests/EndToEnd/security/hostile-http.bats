@@ -2,7 +2,7 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
+load ../helpers/lib/support
 
 setup_file() { start_patient_suite_cluster; }
 
@@ -23,14 +23,14 @@ be_hasty() {
   reload_and_wait 1
 }
 
-# hostile GROUP: the cases of helpers/hostile.py, to a key of the node that is asked and to one of another node.
+# hostile GROUP: the cases of helpers/clients/hostile.py, to a key of the node that is asked and to one of another node.
 hostile() {
-  timeout 280 /usr/bin/python3 "$HELPERS/hostile.py" "$1" 127.0.0.1 "$(key_owned_by 1 "$1-own")"
-  timeout 280 /usr/bin/python3 "$HELPERS/hostile.py" "$1" 127.0.0.1 "$(key_owned_by 3 "$1-other")"
+  timeout 280 /usr/bin/python3 "$HELPERS/clients/hostile.py" "$1" 127.0.0.1 "$(key_owned_by 1 "$1-own")"
+  timeout 280 /usr/bin/python3 "$HELPERS/clients/hostile.py" "$1" 127.0.0.1 "$(key_owned_by 3 "$1-other")"
   for node in "${NODES[@]}"; do node_answers "$node"; done
 }
 
-client() { timeout 120 /usr/bin/python3 "$HELPERS/client.py" "127.0.0.$1" "${@:2}"; }
+client() { timeout 120 /usr/bin/python3 "$HELPERS/clients/client.py" "127.0.0.$1" "${@:2}"; }
 
 @test "lengths that contradict themselves, or are none" { hostile lengths; }
 
@@ -103,9 +103,9 @@ PYTHON
 
 # bats test_tags=slow
 @test "hostile requests between those of others leave these alone" {
-  timeout 120 /usr/bin/python3 "$HELPERS/hostile.py" bodies 127.0.0.1 "$(key_owned_by 4 noise-a)" 3>&- &
+  timeout 120 /usr/bin/python3 "$HELPERS/clients/hostile.py" bodies 127.0.0.1 "$(key_owned_by 4 noise-a)" 3>&- &
   first=$!
-  timeout 120 /usr/bin/python3 "$HELPERS/hostile.py" chunks 127.0.0.1 "$(key_owned_by 4 noise-b)" 3>&- &
+  timeout 120 /usr/bin/python3 "$HELPERS/clients/hostile.py" chunks 127.0.0.1 "$(key_owned_by 4 noise-b)" 3>&- &
   second=$!
   key=$(key_owned_by 4 quiet)
   random_file value 20000

@@ -2,8 +2,8 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load certificates
+load ../helpers/lib/support
+load ../helpers/lib/certificates
 
 IDLE_COUNT=${KVNODE_IDLE_CONNECTIONS:-10000}
 SLOW_COUNT=${KVNODE_SLOW_CONNECTIONS:-2000}
@@ -47,10 +47,10 @@ as_many_as() {
   fi
 }
 
-# crowd COUNT MANNER KEY [HOST,...]: many slow connections, see helpers/slow.py, until end_crowd.
+# crowd COUNT MANNER KEY [HOST,...]: many slow connections, see helpers/load/slow.py, until end_crowd.
 crowd() {
   rm -f arrived leave
-  setpriv --pdeathsig KILL "${RAISED[@]}" /usr/bin/python3 "$HELPERS/slow.py" \
+  setpriv --pdeathsig KILL "${RAISED[@]}" /usr/bin/python3 "$HELPERS/load/slow.py" \
     "${4:-127.0.0.1}" "$1" "$2" "$3" "$PWD/arrived" "$PWD/leave" >crowd.out 2>crowd.err 3>&- </dev/null &
   crowd=$!
   eventually 200 test -e arrived
@@ -243,7 +243,7 @@ EOF
 
 @test "heads in segments of one byte keep nobody out" {
   start_nodes 1 2
-  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/drips.py" 127.0.0.1 4 'GET /a HTTP/1.1\r\nHost: a\r\nX: ' 16000 >drips.out 3>&- &
+  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/load/drips.py" 127.0.0.1 4 'GET /a HTTP/1.1\r\nHost: a\r\nX: ' 16000 >drips.out 3>&- &
   drips=$!
   serves_others 1 2
   wait $drips
@@ -292,7 +292,7 @@ is_answered() { assert_equal 200 "$(curl --silent --max-time 60 --output got --w
   start_nodes 1
   echo small >small
   assert_equal "$key" "$(put 1 "$key" small)"
-  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/pipeline.py" 127.0.0.1 "$threads" "$key" "$PWD/arrived" "$PWD/leave" \
+  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/load/pipeline.py" 127.0.0.1 "$threads" "$key" "$PWD/arrived" "$PWD/leave" \
     >pipeline.out 3>&- </dev/null &
   pipeline=$!
   eventually 30 test -e arrived

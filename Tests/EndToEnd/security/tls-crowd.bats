@@ -4,8 +4,8 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load certificates
+load ../helpers/lib/support
+load ../helpers/lib/certificates
 
 readonly CONNECTIONS_MAX=10000
 # What a node keeps for a connection, and what it keeps for others (docs/operating.md).
@@ -33,7 +33,7 @@ teardown() { kill_cluster; }
   echo value >value
   own=$(key_owned_by 1 own)
   assert_equal "$own" "$(put 1 "$own" value)"
-  read -r kept bytes < <("$HELPERS/tls_crowd.py" 127.0.0.1 "$count" "$(node_pid 1)" "$own")
+  read -r kept bytes < <("$HELPERS/load/tls_crowd.py" 127.0.0.1 "$count" "$(node_pid 1)" "$own")
   echo "# $kept connections, $bytes bytes each" >&3
   assert_equal "$count" "$kept"
   ((bytes < 64 << 10))

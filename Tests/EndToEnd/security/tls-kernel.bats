@@ -2,11 +2,11 @@
 
 # shellcheck disable=SC2030,SC2031,SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load certificates
+load ../helpers/lib/support
+load ../helpers/lib/certificates
 
 setup() {
-  [[ -e /proc/net/tls_stat ]] || skip "this kernel has no module tls, or it is not loaded; 39-tls-emulated brings one"
+  [[ -e /proc/net/tls_stat ]] || skip "this kernel has no module tls, or it is not loaded; security/tls-emulated brings one"
   cd "$BATS_TEST_TMPDIR" || return
   prepare_test_cluster
   mkdir "$CLUSTER/pem"
@@ -58,7 +58,7 @@ kernel_has() { awk -v name="$1" '$1 == name { print $2 }' /proc/net/tls_stat; }
   own=$(key_owned_by 1 own)
   assert_equal "$own" "$(put 1 "$own" value)"
   for node in 1 2; do
-    run timeout 200 /usr/bin/python3 "$HELPERS/slow_reader.py" "127.0.0.$node" "$CLUSTER/pem/ours.pem" "$own" value 36
+    run timeout 200 /usr/bin/python3 "$HELPERS/load/slow_reader.py" "127.0.0.$node" "$CLUSTER/pem/ours.pem" "$own" value 36
     assert_equal "0 " "$status $output"
   done
 }
@@ -100,7 +100,7 @@ kernel_has() { awk -v name="$1" '$1 == name { print $2 }' /proc/net/tls_stat; }
   own=$(key_owned_by 1 own)
   assert_equal "$own" "$(put 1 "$own" value)"
   mkfifo got
-  timeout 60 /usr/bin/python3 "$HELPERS/tls_client.py" 127.0.0.1 "$CLUSTER/pem/ours.pem" "GET $own\n" </dev/null >got 3>&- &
+  timeout 60 /usr/bin/python3 "$HELPERS/clients/tls_client.py" 127.0.0.1 "$CLUSTER/pem/ours.pem" "GET $own\n" </dev/null >got 3>&- &
   exec 5<got
   head -c 1000 <&5 | cmp - <(head -c 1000 value)
   kill_node 1

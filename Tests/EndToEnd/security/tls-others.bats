@@ -2,8 +2,8 @@
 
 # shellcheck disable=SC2030,SC2031,SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load certificates
+load ../helpers/lib/support
+load ../helpers/lib/certificates
 
 setup() {
   proxy=
@@ -58,7 +58,7 @@ PYTHON
   require go
   start_cluster
   random_file value 10000000
-  cp "$HELPERS/tls_client.go" .
+  cp "$HELPERS/clients/tls_client.go" .
   GOCACHE=$PWD/cache GO111MODULE=off HOME=$PWD go run tls_client.go "$ca" value "$(url 1 gone)" >resumed
   assert_equal "false true" "$(paste -sd' ' resumed)"
   get 4 gone | cmp - value

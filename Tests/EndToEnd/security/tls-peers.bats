@@ -2,8 +2,8 @@
 
 # shellcheck disable=SC2030,SC2031,SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
-load certificates
+load ../helpers/lib/support
+load ../helpers/lib/certificates
 
 setup() {
   cd "$BATS_TEST_TMPDIR" || return

@@ -2,7 +2,7 @@
 
 # shellcheck disable=SC2030,SC2031,SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
+load ../helpers/lib/support
 
 setup() {
   cd "$BATS_TEST_TMPDIR" || return
@@ -33,7 +33,7 @@ url() { echo "https://127.0.0.$1:7776/$2"; }
 
 http() { curl --silent --show-error --max-time 60 --cacert "$certificate" "$@"; }
 
-classic() { timeout 60 /usr/bin/python3 "$HELPERS/tls_client.py" "127.0.0.$1" "$certificate" "${@:2}"; }
+classic() { timeout 60 /usr/bin/python3 "$HELPERS/clients/tls_client.py" "127.0.0.$1" "$certificate" "${@:2}"; }
 
 subject() { timeout 60 openssl s_client -connect 127.0.0.1:7776 </dev/null 2>/dev/null | sed -n 's/^subject=CN = //p'; }
 
@@ -457,6 +457,6 @@ PY
 # bats test_tags=slow
 @test "a client that goes away in the midst of changing its keys is let go" {
   start_node 1
-  for _ in {1..4}; do timeout 60 /usr/bin/python3 "$HELPERS/tls_key_updates.py" 127.0.0.1 "$certificate"; done
+  for _ in {1..4}; do timeout 60 /usr/bin/python3 "$HELPERS/clients/tls_key_updates.py" 127.0.0.1 "$certificate"; done
   eventually 20 has_metric 1 kvnode_connections 0
 }

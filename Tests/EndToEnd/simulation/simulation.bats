@@ -3,7 +3,7 @@
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
-load support
+load ../helpers/lib/support
 
 # Up to three minutes each where nothing else runs.
 setup_file() { export BATS_TEST_TIMEOUT=2400; }

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Clients on all four nodes of a cluster, each of whose answers is written down and judged in the end (helpers/audited.py and
-# helpers/linearizable.py). To be loaded behind support.
+# Clients on all four nodes of a cluster, each of whose answers is written down and judged in the end (helpers/load/audited.py and
+# helpers/lib/linearizable.py). To be loaded behind support.
 
 # prepare_audit: for setup. AUDIT is the directory of what the clients write.
 prepare_audit() {
@@ -10,7 +10,7 @@ prepare_audit() {
 
 # start_clients COUNT: and waits until each has so many requests done.
 start_clients() {
-  AUDIT_LISTS=yes setpriv --pdeathsig KILL "$HELPERS/audited.py" "$AUDIT" 1 127.0.0.{1..4} \
+  AUDIT_LISTS=yes setpriv --pdeathsig KILL "$HELPERS/load/audited.py" "$AUDIT" 1 127.0.0.{1..4} \
     >"$AUDIT/log" 2>&1 3>&- </dev/null &
   echo $! >"$AUDIT/pid"
   eventually 200 has_acknowledged "$1" || {

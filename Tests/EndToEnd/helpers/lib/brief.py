@@ -5,7 +5,6 @@ Everything that comes goes to the file. Ends with status 1 if a suite had no tes
 which is no failure of a test, and need be none of bats.
 """
 import collections
-import os
 import re
 import sys
 import time
@@ -21,7 +20,7 @@ def say(line):
 
 class Suite:
     def __init__(self, path):
-        self.name = os.path.basename(path).removesuffix(".bats")
+        self.name = "/".join(path.split("/")[-2:]).removesuffix(".bats")
         self.start = time.monotonic()
         self.counts = collections.Counter()
 
@@ -31,7 +30,7 @@ class Suite:
         facts = ["%d passed" % self.counts["passed"]]
         facts += ["%d %s" % (self.counts[kind], kind) for kind in ("failed", "skipped") if self.counts[kind]]
         seconds = time.monotonic() - self.start
-        say("%-4s %-16s  %s, %.0f s" % ("ok" if good else "FAIL", self.name, ", ".join(facts), seconds))
+        say("%-4s %-28s  %s, %.0f s" % ("ok" if good else "FAIL", self.name, ", ".join(facts), seconds))
         return good
 
 

@@ -20,7 +20,7 @@ MENTIONED = re.compile(r"`((?:systemctl|journalctl|curl|nc|ssh|smartctl|sysctl|r
 # These describe how tests and files are made.
 DESCRIPTIONS = ("docs/faults.md", "docs/replication.md", "docs/value-format.md")
 
-EXCEPTIONS = Path(__file__).with_name("untested-examples.txt")
+EXCEPTIONS = Path(__file__).resolve().parent.parent / "data/untested-examples.txt"
 
 
 def examples(page):

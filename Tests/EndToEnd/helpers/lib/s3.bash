@@ -98,10 +98,10 @@ has_begun() {
   find "$CLUSTER/node$1"/{values,staging} -type f -newer begun ! -name probe | grep -q . || process_is_gone "$2"
 }
 
-# fetched_client NAME: sets `client` to where a client is that Debian does not have (helpers/fetch-client). Without it the test is
+# fetched_client NAME: sets `client` to where a client is that Debian does not have (helpers/lib/fetch-client). Without it the test is
 # skipped.
 fetched_client() {
-  client=$(HOME=$USERS_HOME "$HELPERS/fetch-client" "$1" 2>fetched) || skip "$(tail -n 1 fetched)"
+  client=$(HOME=$USERS_HOME "$HELPERS/lib/fetch-client" "$1" 2>fetched) || skip "$(tail -n 1 fetched)"
 }
 
 # s3_curl CURL-ARGUMENT...: signs what curl asks.

@@ -1,9 +1,10 @@
 # shellcheck shell=bash
 # What is made once for all suites that run together: data directories of four nodes that have agreed on a layout. A test
 # begins with a copy of them, so that each of its nodes can be started without the others.
+# bats looks for this file beside a suite, so each folder of suites has a link to it.
 
 setup_suite() {
-  source "${BASH_SOURCE[0]%/*}/support.bash"
+  source "${BASH_SOURCE[0]%/*}/../helpers/lib/support.bash"
   export FOUNDED=$BATS_SUITE_TMPDIR/founded
   CLUSTER=$FOUNDED
   require_free_ports

@@ -4,7 +4,7 @@
 
 bats_require_minimum_version 1.5.0
 
-REPOSITORY=$(cd "${BASH_SOURCE[0]%/*}/../.." && pwd)
+REPOSITORY=$(cd "${BASH_SOURCE[0]%/*}/../../../.." && pwd)
 HELPERS=$REPOSITORY/Tests/EndToEnd/helpers
 KVNODE=${KVNODE:-$REPOSITORY/.build/debug/kvnode}
 # A test that hangs fails instead. bats reads it before each test.
@@ -114,7 +114,7 @@ talk() {
 # snippet PAGE WORDS: the first example of a document after the line that begins with WORDS.
 snippet() { documented show "$@"; }
 
-documented() { /usr/bin/python3 "$HELPERS/examples.py" "$1" "$REPOSITORY/$2" "$3"; }
+documented() { /usr/bin/python3 "$HELPERS/lib/examples.py" "$1" "$REPOSITORY/$2" "$3"; }
 
 # example PAGE WORDS: runs the commands of that example as they stand, in one shell, and compares what they print with the lines
 # below them, if there are any.
@@ -130,7 +130,7 @@ example() {
 # with_names COMMAND...: runs it where the names of hosts that the documents use lead to the nodes.
 with_names() {
   # shellcheck disable=SC2016 # Expanded by the shell in the namespace.
-  unshare --mount sh -c 'mount --bind "$0" /etc/hosts && exec "$@"' "$HELPERS/documented-hosts" "$@"
+  unshare --mount sh -c 'mount --bind "$0" /etc/hosts && exec "$@"' "$HELPERS/data/documented-hosts" "$@"
 }
 
 # random_file PATH BYTES
@@ -174,11 +174,11 @@ eventually() {
   done
 }
 
-# start_client NAME HOST STEP...: runs helpers/client.py in the background; its output goes to NAME.out.
+# start_client NAME HOST STEP...: runs helpers/clients/client.py in the background; its output goes to NAME.out.
 start_client() {
   local name=$1
   shift
-  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/client.py" "$@" \
+  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/clients/client.py" "$@" \
     >"$BATS_TEST_TMPDIR/$name.out" 2>"$BATS_TEST_TMPDIR/$name.err" 3>&- </dev/null &
   echo $! >"$BATS_TEST_TMPDIR/$name.pid"
 }

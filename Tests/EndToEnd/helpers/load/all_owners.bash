@@ -9,7 +9,7 @@ set -euo pipefail
 
 KVNODE=$1 directory=$2 event=$3
 # shellcheck source=scripts/network.bash
-source "${BASH_SOURCE[0]%/*}/../../../scripts/network.bash"
+source "${BASH_SOURCE[0]%/*}/../../../../scripts/network.bash"
 
 main() {
   if [[ -z ${OWNERS_NAMESPACE-} ]]; then OWNERS_NAMESPACE=1 exec unshare --net --mount --propagation slave "$0" "$@"; fi

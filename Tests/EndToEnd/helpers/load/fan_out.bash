@@ -10,7 +10,7 @@ set -euo pipefail
 KVNODE=$1 directory=$2 event=$3
 readonly VALUE_BYTES=$((24 << 20))
 # shellcheck source=scripts/network.bash
-source "${BASH_SOURCE[0]%/*}/../../../scripts/network.bash"
+source "${BASH_SOURCE[0]%/*}/../../../../scripts/network.bash"
 declare -A clients
 
 main() {

@@ -23,7 +23,7 @@ readonly KINDS=(${NEMESIS_KINDS:-deaf oneway halves ring kill power stop clock f
 readonly PATIENCE=300
 
 kvnode=$1 directory=$2 seconds=$3 seed=$4 control=${5-}
-helpers=$(cd "${BASH_SOURCE[0]%/*}" && pwd)
+helpers=$(cd "${BASH_SOURCE[0]%/*}/.." && pwd)
 # shellcheck source=scripts/network.bash
 source "$helpers/../../../scripts/network.bash"
 declare -A pids counts
@@ -42,14 +42,14 @@ main() {
   mount --make-shared "$directory"
   trap end EXIT
   make_network "${HOSTS[@]}"
-  cc -O2 -shared -fPIC -o "$directory/clock.so" "$helpers/clock.c"
+  cc -O2 -shared -fPIC -o "$directory/clock.so" "$helpers/fakes/clock.c"
   for host in "${HOSTS[@]}"; do make_disk "$host"; done
   for host in "${HOSTS[@]}"; do
     list "$host" "${HOSTS[@]}"
     run "$host"
   done
   wait_until "$PATIENCE" has_layout
-  "$helpers/audited.py" "$directory/audit" "$seed" "${HOSTS[@]/#/$NETWORK.}" >"$directory/audit.log" 2>&1 &
+  "$helpers/load/audited.py" "$directory/audit" "$seed" "${HOSTS[@]/#/$NETWORK.}" >"$directory/audit.log" 2>&1 &
   wait_until "$PATIENCE" has_begun
   if [[ $control == rollback ]]; then roll_back; else trouble; fi
   touch "$directory/audit/stop"
@@ -210,7 +210,7 @@ stays_quiet() { is_quiet "$@" && sleep 2 && is_quiet "$@"; }
 
 # The disk goes first, and acknowledges nothing that it forgets.
 cut_power() {
-  "$helpers/cut_disk.py" "$directory/disk$1"
+  "$helpers/fakes/cut_disk.py" "$directory/disk$1"
   kill_node "$1"
   umount "$directory/disk$1"
   # What is still mounted somewhere would be the same file system, with all that it should have forgotten.
@@ -294,7 +294,7 @@ report() {
   cat "$directory/audit/summary"
   # What no history can say, such as a value that is not whole.
   cat "$directory/audit/faults"
-  "$helpers/linearizable.py" "$directory/audit/history"
+  "$helpers/lib/linearizable.py" "$directory/audit/history"
   [[ ! -s $directory/audit/faults ]] || exit 1
 }
 

@@ -12,6 +12,8 @@ import subprocess
 import sys
 import time
 
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../fakes"))
+
 from cluster import Node
 from cut_disk import cut
 from history import History, Load, verify

@@ -21,6 +21,8 @@ import sys
 import threading
 import time
 
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../fakes"))
+
 from cluster import Node
 from fault_disk import Disk, Server
 from history import Failed, put

@@ -1,0 +1,1 @@
+../helpers/lib/setup_suite.bash
