@@ -153,92 +153,6 @@ package enum PeerProtocol {
     }
   }
 
-  /// The owner's answer to a request, or nil for an error: its text is not in the head, so the caller reads it
-  /// and passes it to `failure`.
-  package static func response(
-    _ head: HTTPResponseHead, to request: ValueRequest
-  ) throws(HTTPSyntaxError) -> Response? {
-    try checkAsked(head.status, request)
-    switch (request.operation, head.status) {
-    case (.put, 200), (.put, 201), (.put, 204):
-      let created = head.status == 200 ? nil : head.status == 201
-      return .stored(
-        request.key, checksum: checksum(head.fields), created: created, digests: head.fields[ValueFields.digestName])
-    case (.head, 200) where request.options.range != nil:
-      // Owners heed Range of GET alone, as HTTP has it; S3 has it of HEAD too.
-      let now = head.fields["Date"].flatMap { HTTPDate.parse($0, now: HTTPDate(secondsSince1970: 0)) }
-      let value = try valueHead(head)
-      return ReadOutcome.response(to: request, value, now: now ?? value.modifiedAt)
-    case (.get, 200), (.get, 206), (.head, 200): return .value(try valueHead(head))
-    case (.get, 304), (.head, 304): return .notModified(try valueHead(head))
-    case (.get, 416):
-      guard let byteCount = head.fields["Content-Range"].flatMap(ContentRange.parseUnsatisfied) else {
-        throw .bad("416 without the value's size")
-      }
-      return .rangeNotSatisfiable(byteCount: byteCount)
-    case (.delete, 204): return .deleted(request.key, existed: true)
-    case (.delete, 404): return .deleted(request.key, existed: false)
-    case (_, 400...): return nil
-    default: throw .bad("the unexpected status \(head.status)")
-    }
-  }
-
-  /// A part, or word that the client has the value, answers only who asked for it: no other could tell it from the whole.
-  private static func checkAsked(_ status: Int, _ request: ValueRequest) throws(HTTPSyntaxError) {
-    let isAsked =
-      switch status {
-      case 206, 416: request.options.range != nil
-      case 304: !request.preconditions.isEmpty
-      default: true
-      }
-    guard isAsked else { throw .bad("the status \(status), which nobody asked for") }
-  }
-
-  private static func valueHead(_ head: HTTPResponseHead) throws(HTTPSyntaxError) -> ValueHead {
-    let fields = head.fields
-    // Where the date is compared, the owner has done it; a two-digit year can only be a foreign server's.
-    guard let modifiedAt = fields["Last-Modified"].flatMap({ HTTPDate.parse($0, now: HTTPDate(secondsSince1970: 0)) })
-    else {
-      throw .bad("a value without Last-Modified")
-    }
-    let kept = try ValueFields(ofStored: fields)
-    let upload = fields[uploadField].flatMap(VersionID.init)
-    let consistency =
-      fields[ReadConsistency.fieldName] == ReadConsistency.any.rawValue ? ReadConsistency.any : .majority
-    let contentLength = try fields.contentLength()
-    guard head.status == 206 else {
-      guard let byteCount = head.status == 304 ? 0 : contentLength else { throw .bad("a value without Content-Length") }
-      var value = ValueHead(
-        byteCount: byteCount, checksum: checksum(fields), modifiedAt: modifiedAt, fields: kept)
-      (value.upload, value.consistency) = (upload, consistency)
-      return value
-    }
-    guard let (range, byteCount) = fields["Content-Range"].flatMap(ContentRange.parse), range.count == contentLength
-    else {
-      throw .bad("a partial value whose Content-Range and Content-Length do not agree")
-    }
-    var value = ValueHead(
-      byteCount: byteCount, checksum: checksum(fields), modifiedAt: modifiedAt, fields: kept)
-    (value.range, value.upload, value.consistency) = (range, upload, consistency)
-    return value
-  }
-
-  /// An error that the owner answered with. It has escaped what it quotes, so backslashes stay: a client reads the
-  /// same line from whichever node it asked.
-  package static func failure(
-    status: Int, _ fields: HTTPFields = [:], text: ArraySlice<UInt8>, from owner: Peer
-  ) -> Failure {
-    let backslash = UInt8(ascii: "\\")
-    let line = text.prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") }
-      .split(separator: backslash, omittingEmptySubsequences: false)
-      .map { PrintableText.escape(Array($0)) }
-      .joined(separator: "\\")
-    let message = line.isEmpty ? "\(owner) answered with status \(status)" : line
-    // The client was admitted by this node: it is not at fault if the other node refuses this one.
-    let kind = [401, 403].contains(status) ? .unavailable : Failure.Kind(rawValue: status) ?? .unavailable
-    return Failure(kind, message, telling: fields)
-  }
-
   /// Whether the beginning of a head, which may be too long to be read, has the mark of a relaying node.
   package static func isMarked(_ head: ArraySlice<UInt8>) -> Bool {
     let line = Array("\r\n\(nodeField.lowercased()):".utf8)
@@ -281,22 +195,5 @@ package enum PeerProtocol {
       throw Failure(.badRequest, "\(valueBytesField) is no number")
     }
     return byteCount
-  }
-
-  private static let quote = UInt8(ascii: "\"")
-
-  /// What a weak tag says, or one that is none of ours, names no checksum.
-  private static func checksum(_ fields: HTTPFields) -> ValueChecksum? {
-    guard let tag = fields["ETag"], tag.utf8.first == quote, tag.utf8.dropFirst().last == quote else { return nil }
-    return ValueChecksum(entityTag: Substring(tag.utf8.dropFirst().dropLast()))
-  }
-}
-
-extension Failure {
-  /// A failure of which an answer's fields say more.
-  package init(_ kind: Kind, _ message: String, telling fields: HTTPFields) {
-    self.init(
-      kind, message, outcome: fields[PeerProtocol.outcomeField].flatMap(WriteOutcome.init),
-      wrongDigest: fields[PeerProtocol.wrongDigestField].flatMap(StatedDigest.Algorithm.init))
   }
 }

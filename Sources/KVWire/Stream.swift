@@ -207,54 +207,6 @@ import KVLinux
     do throws(SystemError) { return try pipe.drain(to: socket, more: false) } catch { throw .failed(error) }
   }
 
-  /// What a stream is waited for.
-  package enum Readiness: Sendable {
-    /// Bytes, the end of the stream or an error can be read.
-    case readable
-    /// Bytes can be sent.
-    case writable
-    /// Either.
-    case readableOrWritable
-
-    /// The other direction.
-    fileprivate var crossed: Readiness {
-      switch self {
-      case .readable: .writable
-      case .writable: .readable
-      // A task that sends and listens at once has sent last.
-      case .readableOrWritable: .readable
-      }
-    }
-  }
-
-  /// Waits until the stream is ready for that, by default within the idle limit.
-  nonisolated(nonsending) package func wait(
-    _ readiness: Readiness, until deadline: Instant? = nil, urgency: IOExecutor.Urgency = .prompt,
-    interruptible: Bool = false, by interrupter: Interrupter? = nil
-  ) async throws(StreamError) {
-    if readiness != .writable, session?.mayHoldMore == true { return }
-    // Linux 6.1 may have encrypted all that there is room for, and wait for more before it sends any of that.
-    if readiness != .readable, session?.takesPlainBytes == true { socket.sendHeldBack() }
-    let silenceEnd = readiness == .readable ? silenceEnd : nil
-    let wakeup = await IOExecutor.current.wait(
-      for: socket.interest(session?.isCrossed == true ? readiness.crossed : readiness),
-      until: silenceEnd ?? deadline ?? .after(idleTimeout), urgency: urgency,
-      interruptible: interruptible, by: interrupter)
-    if silenceEnd == nil || wakeup != .timedOut { try wakeup.check() }
-  }
-
-  /// Waits until something can be read here or from the other stream.
-  nonisolated(nonsending) package func waitReadable(
-    or other: borrowing Stream, urgency: IOExecutor.Urgency = .prompt
-  ) async throws(StreamError) {
-    if session?.mayHoldMore == true || other.session?.mayHoldMore == true { return }
-    let wakeup = await IOExecutor.current.wait(
-      for: socket.interest(session?.isCrossed == true ? .writable : .readable), or: other.socket.interest(.readable),
-      until: silenceEnd ?? .after(idleTimeout),
-      urgency: urgency)
-    if silenceEnd == nil || wakeup != .timedOut { try wakeup.check() }
-  }
-
   /// Whether something can be read: bytes, the end of the stream or an error.
   package var hasArrived: Bool { (try? peek()) ?? true }
 
@@ -311,55 +263,4 @@ import KVLinux
       }
     }
   }
-}
-
-extension Socket {
-  fileprivate func interest(_ readiness: Stream.Readiness) -> IOExecutor.Interest {
-    switch readiness {
-    case .readable: .readable(descriptor)
-    case .writable: .writable(descriptor)
-    case .readableOrWritable: .readableOrWritable(descriptor)
-    }
-  }
-}
-
-/// Why a stream cannot go on.
-package enum StreamError: Error, Equatable, Sendable, CustomStringConvertible {
-  /// No byte moved within the limit.
-  case timedOut
-  /// This process is stopping, or has no more time for this connection.
-  case stopped
-  /// The connection failed, most often because the other side reset it.
-  case failed(SystemError)
-  /// Its encryption failed, or it ended without the other side saying so.
-  case tls(TLSError)
-
-  /// What the system says of a connection, it says of an encrypted one too.
-  init(_ error: TLSError) { self = error.systemError.map { .failed($0) } ?? .tls(error) }
-
-  /// The reason in a few words.
-  package var description: String {
-    switch self {
-    case .timedOut: "timed out"
-    case .stopped: "the node is stopping"
-    case .failed(let error): error.reason.lowercasedFirst
-    case .tls(let error): error.description
-    }
-  }
-}
-
-extension IOExecutor.Wakeup {
-  /// Turns a wait that did not end well into an error.
-  package func check() throws(StreamError) {
-    switch self {
-    case .ready: return
-    case .timedOut: throw .timedOut
-    case .interrupted, .cancelled: throw .stopped
-    case .failed(let error): throw .failed(error)
-    }
-  }
-}
-
-extension String {
-  fileprivate var lowercasedFirst: String { prefix(1).lowercased() + dropFirst() }
 }

@@ -117,51 +117,6 @@ package struct File: ~Copyable, Sendable {
     }
   }
 
-  /// The same if the page cache has all of them, else nil (preadv2(2), RWF_NOWAIT).
-  package func cachedBytes(_ offsets: Range<Int>) -> [UInt8]? {
-    if offsets.isEmpty { return [] }
-    // To look for what is not there begins a read, and that waits if the disk has too much to do.
-    if hasAllCached(offsets) == false { return nil }
-    return ThreadBuffer.withBytes { bytes in
-      let count = bytes.withUnsafeMutableBytes { buffer in
-        clinux_read_cached(
-          descriptor.number, buffer.baseAddress, min(buffer.count, offsets.count), off_t(offsets.lowerBound))
-      }
-      return count == offsets.count ? [UInt8](copying: bytes.bytes.extracting(first: count)) : nil
-    }
-  }
-
-  /// Whether it lies in a file system that has no disk: then all of it is in memory at all times.
-  package var isInMemory: Bool { clinux_is_in_memory(descriptor.number) }
-
-  /// Whether the page cache has all the bytes at the offsets (cachestat(2)). Nil if the kernel does not tell, as before
-  /// Linux 6.5.
-  func hasAllCached(_ offsets: Range<Int>) -> Bool? {
-    let pageBytes = Self.pageBytes
-    let pageCount = (offsets.upperBound - 1) / pageBytes - offsets.lowerBound / pageBytes + 1
-    let cachedCount = clinux_cached_pages(descriptor.number, off_t(offsets.lowerBound), off_t(offsets.count))
-    return cachedCount < 0 ? nil : cachedCount >= pageCount
-  }
-
-  private static let pageBytes = Int(getpagesize())
-
-  /// Whether the page cache has the bytes at the offsets, or seems to, where the kernel does not tell: then it has them here
-  /// and there, and at the end. To look at every page (mincore(2)) would cost as much as to send it.
-  package func isMostlyCached(_ offsets: Range<Int>) -> Bool {
-    if hasAllCached(offsets) == false { return false }
-    for offset in stride(from: offsets.lowerBound, to: offsets.upperBound, by: Self.cachedSampleBytes) {
-      guard isCached(offset) else { return false }
-    }
-    return isCached(offsets.upperBound - 1)
-  }
-
-  private static let cachedSampleBytes = 512 << 10
-
-  private func isCached(_ offset: Int) -> Bool {
-    var byte: UInt8 = 0
-    return clinux_read_cached(descriptor.number, &byte, 1, off_t(offset)) == 1
-  }
-
   /// Reserves disk space for so many bytes, so that a full disk is found out first (fallocate(2)).
   ///
   /// False if the file system cannot.
@@ -222,19 +177,6 @@ package struct File: ~Copyable, Sendable {
     }
   }
 
-  /// Drops what the kernel holds of the file in memory, so that the next read is of the disk (posix_fadvise(2)).
-  ///
-  /// What is not written back yet stays; the call is advice, so nothing is reported.
-  package func dropCached() { _ = posix_fadvise(descriptor.number, 0, 0, POSIX_FADV_DONTNEED) }
-
-  /// `dropCached` of a part of the file.
-  package func dropCached(_ offsets: Range<Int>) {
-    _ = posix_fadvise(descriptor.number, off_t(offsets.lowerBound), off_t(offsets.count), POSIX_FADV_DONTNEED)
-  }
-
-  /// Has the kernel read further ahead, for a file that is read from front to back (posix_fadvise(2)).
-  package func expectSequentialReading() { _ = posix_fadvise(descriptor.number, 0, 0, POSIX_FADV_SEQUENTIAL) }
-
   /// The file's size, time and kind.
   package func status() throws(SystemError) -> Status {
     var status = stat()
@@ -251,54 +193,6 @@ package struct File: ~Copyable, Sendable {
       return nil
     }
     return Status(status)
-  }
-
-  /// Removes an extended attribute, if the file has it (fremovexattr(2)).
-  package func removeAttribute(_ name: String) throws(SystemError) {
-    do throws(SystemError) {
-      _ = try systemCall("fremovexattr") { clinux_remove_attribute(descriptor.number, name) }
-    } catch  where error.code == ENODATA || error.code == EOPNOTSUPP {
-    }
-  }
-
-  /// Sets an extended attribute (fsetxattr(2)).
-  package func setAttribute(_ name: String, _ value: [UInt8]) throws(SystemError) {
-    _ = try systemCall("fsetxattr") { clinux_set_attribute(descriptor.number, name, value, value.count) }
-  }
-
-  /// An extended attribute of at most so many bytes, or nil if the file has none of that name.
-  package func attribute(_ name: String, bytesMax: Int) throws(SystemError) -> [UInt8]? {
-    // Nearly all are short, and most are absent.
-    var short = InlineArray<128, UInt8>(repeating: 0)
-    var span = short.mutableSpan
-    var bytes = span.mutableBytes
-    do throws(SystemError) {
-      return try attribute(name, in: &bytes, bytesMax: bytesMax)
-    } catch  where error.code == ERANGE {
-      var long = [UInt8](repeating: 0, count: bytesMax)
-      do throws(SystemError) {
-        return try long.withMutableBytes { bytes throws(SystemError) in
-          try attribute(name, in: &bytes, bytesMax: bytesMax)
-        }
-      } catch  where error.code == ERANGE {
-        return nil
-      }
-    }
-  }
-
-  private func attribute(
-    _ name: String, in buffer: inout MutableRawSpan, bytesMax: Int
-  ) throws(SystemError) -> [UInt8]? {
-    do throws(SystemError) {
-      let count = try buffer.withUnsafeMutableBytes { buffer throws(SystemError) in
-        try systemCall("fgetxattr") {
-          clinux_get_attribute(descriptor.number, name, buffer.baseAddress, min(buffer.count, bytesMax))
-        }
-      }
-      return [UInt8](copying: buffer.bytes.extracting(first: count))
-    } catch  where error.code == ENODATA || error.code == EOPNOTSUPP {
-      return nil
-    }
   }
 }
 
@@ -318,63 +212,5 @@ extension File.Status {
     mode = status.st_mode
     (userID, groupID) = (status.st_uid, status.st_gid)
     changedAtNanoseconds = Int64(status.st_ctim.tv_sec) &* 1_000_000_000 &+ Int64(status.st_ctim.tv_nsec)
-  }
-}
-
-/// Files, pipes and terminals that are read and written from front to back, at the place where the last call
-/// left off.
-extension File {
-  /// This process's standard input.
-  package static func standardInput() throws(SystemError) -> File { try duplicate(STDIN_FILENO) }
-
-  /// This process's standard output.
-  package static func standardOutput() throws(SystemError) -> File { try duplicate(STDOUT_FILENO) }
-
-  /// Another descriptor of the same open file.
-  package func duplicate() throws(SystemError) -> File { try Self.duplicate(descriptor.number) }
-
-  private static func duplicate(_ number: CInt) throws(SystemError) -> File {
-    File(owning: FileDescriptor(owning: try systemCall("fcntl") { clinux_duplicate(number) }))
-  }
-
-  /// How many bytes lie before the place, or nil for a pipe or a terminal (lseek(2)).
-  package func place() -> Int? {
-    let offset = lseek(descriptor.number, 0, SEEK_CUR)
-    return offset >= 0 ? Int(offset) : nil
-  }
-
-  /// Reads the next bytes into the buffer, at most so many; 0 at the end. Blocks until some come.
-  package func readNext(into bytes: inout MutableRawSpan, bytesMax: Int = .max) throws(SystemError) -> Int {
-    try bytes.withUnsafeMutableBytes { buffer throws(SystemError) in
-      try whenReady(POLLIN) { () throws(SystemError) in
-        try systemCall("read") { Glibc.read(descriptor.number, buffer.baseAddress, min(buffer.count, bytesMax)) }
-      }
-    }
-  }
-
-  /// Writes all the bytes. Blocks until there is room.
-  package func writeNext(_ bytes: RawSpan) throws(SystemError) {
-    try bytes.withUnsafeBytes { buffer throws(SystemError) in
-      var written = 0
-      while written < buffer.count {
-        written += try whenReady(POLLOUT) { () throws(SystemError) in
-          try systemCall("write") {
-            Glibc.write(descriptor.number, buffer.baseAddress?.advanced(by: written), buffer.count - written)
-          }
-        }
-      }
-    }
-  }
-
-  /// A process that shares the descriptor with us may have made it non-blocking: then the blocking is done here.
-  private func whenReady(_ events: CInt, _ call: () throws(SystemError) -> Int) throws(SystemError) -> Int {
-    while true {
-      do throws(SystemError) {
-        return try call()
-      } catch  where error.code == EAGAIN {
-        var entry = pollfd(fd: descriptor.number, events: Int16(events), revents: 0)
-        _ = try systemCall("poll") { poll(&entry, 1, -1) }
-      }
-    }
   }
 }
