@@ -13,12 +13,12 @@ package struct LayoutPlan: Sendable {
   /// By name, without this host.
   private let heard: [String: Hello]
   /// Listed hosts that have answered, but are of a version that knows no layout.
-  private let older: Set<String>
+  let older: Set<String>
   /// Disks of which nothing was heard for so long that no move waits for them to get their copies; nil for all of which
   /// nothing is heard now.
   private let gone: Set<DiskID>?
   private let movingMax: Int
-  private let digest: @Sendable ([UInt8]) -> [UInt8]
+  let digest: @Sendable ([UInt8]) -> [UInt8]
 
   /// `digest` is MD5 (RFC 1321), for what is drawn.
   package init(
@@ -38,78 +38,7 @@ package struct LayoutPlan: Sendable {
   /// All hosts that have been heard of, this one included.
   var all: [Hello] { [own] + heard.values }
 
-  private func hello(_ name: String) -> Hello? { name == own.name ? own : heard[name] }
-
-  // MARK: The first layout
-
-  /// The first list, where it is this host's turn to propose it and nothing stands against it.
-  package var founding: MemberList? {
-    guard known == nil, foundingObstacle == nil, own.wish.names.first == own.name else { return nil }
-    let hellos = own.wish.names.compactMap(hello)
-    // Values that were stored on one host before it had others are in its charge, and move from there.
-    let holders = hellos.filter { $0.valueCount != 0 }
-    let founders = holders.count == 1 && holders[0].strandedCount > 0 ? holders : hellos
-    // By ranges, as values were stored before there was a layout; what else is wished is the first change.
-    return MemberList(
-      founders.enumerated().map { index, hello in
-        LayoutMember(member: Member(UInt16(index + 1)), name: hello.name, disk: hello.disk)
-        // What is there already is there once: more copies come with the next change.
-      }, copies: holders.isEmpty ? own.wish.copies : 1)
-  }
-
-  /// Who must agree to the first layout.
-  package var foundingHosts: [Hello] { own.wish.names.compactMap(hello) }
-
-  /// What keeps the hosts from their first layout, in words. All that are listed must be there and of one mind: a host
-  /// that only looks as if it were new may be the one that has the values.
-  var foundingObstacle: String? {
-    guard own.wish.names.contains(own.name) else { return "\(own.name) is not in its own list" }
-    if let unlisted { return unlisted }
-    // All that are listed may have lost their disks.
-    if let member = all.first(where: { $0.cluster != nil && !own.wish.names.contains($0.name) }) {
-      return "\(member.name), which is not listed, has hosts of this list in its cluster"
-    }
-    let missing = own.wish.names.filter { hello($0) == nil }
-    let waits = [silence(missing.filter { !older.contains($0) }), age(missing.filter(older.contains))]
-    if !missing.isEmpty { return waits.compactMap(\.self).joined(separator: "; ") }
-    let hellos = own.wish.names.compactMap(hello)
-    if let member = hellos.first(where: { $0.cluster != nil }) { return "\(member.name) belongs to a cluster already" }
-    let others = hellos.filter { $0.wish != own.wish }.map(\.name)
-    if !others.isEmpty { return "\(Self.listing(others)) \(others.count == 1 ? "lists" : "list") other hosts" }
-    if let twin = twins(hellos) { return twin }
-    let counting = hellos.filter { $0.valueCount == nil }.map(\.name)
-    return counting.isEmpty ? nil : "\(Self.listing(counting)) still counting values"
-  }
-
-  /// Hosts that the list has lost while it alone said where values are. What they hold would be out of reach.
-  private var unlisted: String? {
-    let names = Set(own.wish.names.compactMap(hello).flatMap(\.unlisted)).subtracting(own.wish.names).sorted()
-    guard !names.isEmpty else { return nil }
-    return names.count == 1
-      ? "\(names[0]), which is listed no more, may hold values: list it again until there is a layout"
-      : "\(Self.listing(names)), which are listed no more, may hold values: list them again until there is a layout"
-  }
-
-  private func silence(_ names: [String]) -> String? {
-    names.isEmpty ? nil : "no answer from \(Self.listing(names))"
-  }
-
-  private func age(_ names: [String]) -> String? {
-    guard !names.isEmpty else { return nil }
-    let verb = names.count == 1 ? "runs" : "run"
-    return "\(Self.listing(names)) \(verb) 0.1.0 and must be upgraded; until then each host uses its own list"
-  }
-
-  /// Two hosts with one disk's id have the copy of one data directory.
-  private func twins(_ hellos: [Hello]) -> String? {
-    var owners: [DiskID: String] = [:]
-    for hello in hellos {
-      if let other = owners.updateValue(hello.name, forKey: hello.disk) {
-        return "\(other) and \(hello.name) have copies of one data directory"
-      }
-    }
-    return nil
-  }
+  func hello(_ name: String) -> Hello? { name == own.name ? own : heard[name] }
 
   // MARK: What follows a layout
 
@@ -228,94 +157,6 @@ package struct LayoutPlan: Sendable {
     // Where its host is there with another disk, this one will not be back.
     if isGivenUp(member, layout) || hello(member.name).map({ $0.disk != member.disk }) ?? false { return true }
     return gone?.contains(member.disk) ?? !all.contains { $0.disk == member.disk }
-  }
-
-  // MARK: What is wished
-
-  /// Why something that is wished does not happen.
-  struct Obstacle: Error {
-    let text: String
-  }
-
-  /// What is wished, the wish of most first.
-  private var wishes: [DesiredMembers] {
-    Dictionary(grouping: all.map(\.wish)) { $0 }.values.sorted { $0.count > $1.count }.compactMap(\.first)
-  }
-
-  /// The list of a wish, if a majority of the members, and of the hosts that it names, have it.
-  func list(of wish: DesiredMembers, _ layout: Layout) -> Result<MemberList, Obstacle> {
-    if let reason = replaced(layout) { return .failure(Obstacle(text: reason)) }
-    let members = layout.current.members
-    let lost = members.first { member in
-      isGivenUp(member, layout) && wish.names.contains(member.name)
-        && !(layout.hasCopies && hello(member.name).map { $0.disk != member.disk } ?? false)
-    }
-    if let lost {
-      return .failure(Obstacle(text: Self.givenUp(lost.name)))
-    }
-    // A host that has come back with another disk is a change of its own.
-    let isComplete = members.allSatisfy { member in hello(member.name).map { $0.disk == member.disk } ?? true }
-    if isComplete, wish == layout.current.wish { return .success(layout.current) }
-    let wishing = Set(all.filter { $0.wish == wish }.map(\.disk))
-    guard layout.current.isMajority(wishing, without: layout.lost) else {
-      return .failure(Obstacle(text: "most of \(Self.listing(members.map(\.name))) must list the same hosts"))
-    }
-    var disks: [DiskID] = []
-    for name in wish.names {
-      switch disk(of: name, layout) {
-      case .success(let disk): disks.append(disk)
-      case .failure(let obstacle): return .failure(obstacle)
-      }
-    }
-    guard Set(disks).count == disks.count else {
-      return .failure(Obstacle(text: twins(wish.names.compactMap(hello)) ?? "two hosts have one disk"))
-    }
-    guard disks.count <= Int(UInt16.max - layout.lastMember.number) else {
-      return .failure(Obstacle(text: "no numbers are left for new disks"))
-    }
-    guard View.isMajority(wishing, of: disks) else {
-      return .failure(Obstacle(text: "most of \(Self.listing(wish.names)) must list the same hosts"))
-    }
-    return .success(list(of: wish, on: disks, layout))
-  }
-
-  /// Which disk a wished host has.
-  private func disk(of name: String, _ layout: Layout) -> Result<DiskID, Obstacle> {
-    let member = layout.current.members.first { $0.name == name }
-    guard let disk = hello(name)?.disk ?? member?.disk else {
-      return .failure(Obstacle(text: "no answer from \(name)"))
-    }
-    if let cluster = hello(name)?.cluster, cluster != layout.cluster {
-      return .failure(Obstacle(text: "\(name) belongs to another cluster"))
-    }
-    return .success(disk)
-  }
-
-  private static func givenUp(_ name: String) -> String {
-    "\(name) was given up: take it out of [Peers], or start it with an empty data directory"
-  }
-
-  func isGivenUp(_ member: LayoutMember, _ layout: Layout) -> Bool { layout.lost.contains(member.member) }
-
-  /// A host whose disk is another than before. With one copy, what it held is gone.
-  func replaced(_ layout: Layout) -> String? {
-    for member in layout.current.members where !isGivenUp(member, layout) {
-      guard let hello = hello(member.name), hello.disk != member.disk, layout.current.copies == 1 else { continue }
-      return "\(member.name) has another disk than before; mount that, or give up what was on it "
-        + "(kvctl layout force --accept-loss \(member.name))"
-    }
-    return nil
-  }
-
-  /// Each disk keeps its number; a new one gets the next.
-  private func list(of wish: DesiredMembers, on disks: [DiskID], _ layout: Layout) -> MemberList {
-    var last = layout.lastMember.number
-    let numbers = disks.map { disk in
-      if let number = layout.member(of: disk) { return number }
-      last += 1
-      return Member(last)
-    }
-    return MemberList(wish, numbers: numbers, disks: disks, digest: digest)
   }
 
   private static let namesMax = 8

@@ -1,0 +1,73 @@
+import KVCore
+
+/// The first layout, and what stands against it.
+extension LayoutPlan {
+  /// The first list, where it is this host's turn to propose it and nothing stands against it.
+  package var founding: MemberList? {
+    guard known == nil, foundingObstacle == nil, own.wish.names.first == own.name else { return nil }
+    let hellos = own.wish.names.compactMap(hello)
+    // Values that were stored on one host before it had others are in its charge, and move from there.
+    let holders = hellos.filter { $0.valueCount != 0 }
+    let founders = holders.count == 1 && holders[0].strandedCount > 0 ? holders : hellos
+    // By ranges, as values were stored before there was a layout; what else is wished is the first change.
+    return MemberList(
+      founders.enumerated().map { index, hello in
+        LayoutMember(member: Member(UInt16(index + 1)), name: hello.name, disk: hello.disk)
+        // What is there already is there once: more copies come with the next change.
+      }, copies: holders.isEmpty ? own.wish.copies : 1)
+  }
+
+  /// Who must agree to the first layout.
+  package var foundingHosts: [Hello] { own.wish.names.compactMap(hello) }
+
+  /// What keeps the hosts from their first layout, in words. All that are listed must be there and of one mind: a host
+  /// that only looks as if it were new may be the one that has the values.
+  var foundingObstacle: String? {
+    guard own.wish.names.contains(own.name) else { return "\(own.name) is not in its own list" }
+    if let unlisted { return unlisted }
+    // All that are listed may have lost their disks.
+    if let member = all.first(where: { $0.cluster != nil && !own.wish.names.contains($0.name) }) {
+      return "\(member.name), which is not listed, has hosts of this list in its cluster"
+    }
+    let missing = own.wish.names.filter { hello($0) == nil }
+    let waits = [silence(missing.filter { !older.contains($0) }), age(missing.filter(older.contains))]
+    if !missing.isEmpty { return waits.compactMap(\.self).joined(separator: "; ") }
+    let hellos = own.wish.names.compactMap(hello)
+    if let member = hellos.first(where: { $0.cluster != nil }) { return "\(member.name) belongs to a cluster already" }
+    let others = hellos.filter { $0.wish != own.wish }.map(\.name)
+    if !others.isEmpty { return "\(Self.listing(others)) \(others.count == 1 ? "lists" : "list") other hosts" }
+    if let twin = twins(hellos) { return twin }
+    let counting = hellos.filter { $0.valueCount == nil }.map(\.name)
+    return counting.isEmpty ? nil : "\(Self.listing(counting)) still counting values"
+  }
+
+  /// Hosts that the list has lost while it alone said where values are. What they hold would be out of reach.
+  private var unlisted: String? {
+    let names = Set(own.wish.names.compactMap(hello).flatMap(\.unlisted)).subtracting(own.wish.names).sorted()
+    guard !names.isEmpty else { return nil }
+    return names.count == 1
+      ? "\(names[0]), which is listed no more, may hold values: list it again until there is a layout"
+      : "\(Self.listing(names)), which are listed no more, may hold values: list them again until there is a layout"
+  }
+
+  private func silence(_ names: [String]) -> String? {
+    names.isEmpty ? nil : "no answer from \(Self.listing(names))"
+  }
+
+  private func age(_ names: [String]) -> String? {
+    guard !names.isEmpty else { return nil }
+    let verb = names.count == 1 ? "runs" : "run"
+    return "\(Self.listing(names)) \(verb) 0.1.0 and must be upgraded; until then each host uses its own list"
+  }
+
+  /// Two hosts with one disk's id have the copy of one data directory.
+  func twins(_ hellos: [Hello]) -> String? {
+    var owners: [DiskID: String] = [:]
+    for hello in hellos {
+      if let other = owners.updateValue(hello.name, forKey: hello.disk) {
+        return "\(other) and \(hello.name) have copies of one data directory"
+      }
+    }
+    return nil
+  }
+}
