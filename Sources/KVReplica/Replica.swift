@@ -6,7 +6,7 @@ import Logging
 ///
 /// From a changed `[Peers]` to values in their new places:
 /// 1. `Heartbeat` tells the other hosts what this host's file asks for and how it is; `PeerReports` keeps what they tell.
-/// 2. `LayoutProposer` has the next layout decided if `LayoutPlan` says that one is due and that it is this host's turn.
+/// 2. `LayoutWorker` has the next layout decided if `LayoutPlan` says that one is due and that it is this host's turn.
 /// 3. `LayoutStore` votes about it, writes the decided layout and has the node follow it. The order of these steps ensures that a key
 ///    never has the owners of two layouts at the same time.
 /// 4. `GroupMover` fetches the groups that this host is to own: it asks a majority of the present owners for their keys, page by page,
@@ -24,10 +24,8 @@ package struct Replica: Sendable {
   package let orders: LayoutOrders
   package let repair: RepairLoop
   private let exchange: Heartbeat
-  private let proposer: LayoutProposer
-  private let mover: GroupMover
-  private let sweeper: GroupSweeper
-  private let uploadSweeper: UploadSweeper
+  /// What it does in the background.
+  package let workers: [PlacedWorker]
   private let executors: Executors
 
   package init(
@@ -51,37 +49,28 @@ package struct Replica: Sendable {
       layouts, coordinator, peerRequests, executors
     )
     exchange = Heartbeat(layouts: layouts, peerRequests: peerRequests)
-    proposer = LayoutProposer(
+    let proposer = LayoutProposer(
       layouts: layouts, store: store, peers: peers, peerRequests: peerRequests, network: executors.network)
     orders = LayoutOrders(layouts: layouts, proposer: proposer)
-    mover = GroupMover(
+    let mover = GroupMover(
       layouts: layouts,
       keys: KeyMover(
         acceptors: acceptors, coordinator: coordinator,
         pace: MovePace(current, metrics) { metrics.countMoved(byteCount: $0) },
         metrics: metrics), peerRequests: peerRequests,
       network: executors.network)
-    sweeper = GroupSweeper(layouts: layouts, acceptors: acceptors, stranded: stranded)
-    uploadSweeper = UploadSweeper(store: store, peers: peers, current: current, network: executors.network)
     repair = RepairLoop(coordinator, current, metrics, executors, logger)
+    var onNetwork: [any Worker] = [exchange, LayoutWorker(proposer)]
+    onNetwork += [any Worker](repeating: mover, count: GroupMover.groupWidth)
+    onNetwork += [GroupSweeper(layouts: layouts, acceptors: acceptors, stranded: stranded)]
+    let uploadSweeper = UploadSweeper(store: store, peers: peers, current: current, network: executors.network)
+    let placed: [PlacedWorker] = (onNetwork + repair.workers).map { (executors.network, $0) }
+    workers = placed + [(executors.disk, uploadSweeper)]
   }
 
   /// Adopts another configuration, and compares its list with those of the other hosts at once.
   package func reloaded() async {
     await layouts.reloaded()
     await withTaskExecutorPreference(executors.network) { () async in await exchange.tellAll() }
-  }
-
-  /// Works until the task is cancelled.
-  package func run() async {
-    await withDiscardingTaskGroup { group in
-      group.addTask(executorPreference: executors.network) { [coordinator] in await coordinator.backgroundTasks.run() }
-      group.addTask(executorPreference: executors.network) { [exchange] in await exchange.run() }
-      group.addTask(executorPreference: executors.network) { [proposer] in await proposer.run() }
-      group.addTask(executorPreference: executors.network) { [mover] in await mover.run() }
-      group.addTask(executorPreference: executors.network) { [sweeper] in await sweeper.run() }
-      group.addTask(executorPreference: executors.disk) { [uploadSweeper] in await uploadSweeper.run() }
-      group.addTask(executorPreference: executors.network) { [repair] in await repair.run() }
-    }
   }
 }

@@ -43,6 +43,15 @@ import Testing
     }
   }
 
+  @Test func theNextRetryIsTheFirstThatWasNotDueYet() {
+    #expect(claims.nextRetry(after: start) == nil)
+    claims.finish(goals[0], .obstructed, at: start)
+    claims.finish(goals[1], .staleLayout, at: start)
+    #expect(claims.nextRetry(after: at(19)) == at(20))
+    #expect(claims.nextRetry(after: at(20)) == at(1000))
+    #expect(claims.nextRetry(after: at(1000)) == nil)
+  }
+
   @Test func whatMovesAnewWaitsForNothing() {
     #expect(take(goals) == 3)
     claims.finish(goals[0], .obstructed, at: start)

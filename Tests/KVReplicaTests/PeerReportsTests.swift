@@ -28,6 +28,23 @@ import Testing
     #expect(!hosts.hasForgotten(Self.other))
   }
 
+  @Test func onlyAReportThatMayChangeThePlanIsNews() {
+    let hosts = hosts()
+    func isNews(_ hello: Hello) -> Bool {
+      let subscription = Event.Subscription(to: [hosts.news])
+      _ = hosts.take(hello, isMember: true)
+      return subscription.cancel()
+    }
+    var report = hello(process: 1, boots: 5)
+    #expect(isNews(report))
+    (report.history, report.valueCount) = (DiskHistory(bootCount: 5, begunAbove: 0, used: 9), 3)
+    #expect(!isNews(report))
+    report.synced = [SyncedGroup(group: 1, epoch: 2)]
+    #expect(isNews(report))
+    report.isSwept = false
+    #expect(isNews(report))
+  }
+
   @Test func remembersNothingOfStrangersOrOfWhatCannotBe() {
     let hosts = hosts()
     _ = hosts.take(hello(process: 1, boots: 5), isMember: false)

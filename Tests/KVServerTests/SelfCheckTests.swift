@@ -90,21 +90,6 @@ private func clock(steps: Int, _ beforeStep: @escaping @Sendable (Int) -> Void) 
   }
 }
 
-private struct Counter: Worker {
-  let pace = Duration.seconds(1)
-  var steps = 0
-
-  mutating func step() async { steps += 1 }
-}
-
-@Suite struct WorkerTests {
-  @Test func worksUntilTheClockSaysStop() async {
-    var counter = Counter()
-    await counter.run(clock(steps: 5) { _ in })
-    #expect(counter.steps == 5)
-  }
-}
-
 @Suite struct DescriptorBudgetTests {
   @Test(
     arguments: [

@@ -54,6 +54,9 @@ package struct RepairBacklog: Sendable {
   /// Since when the first of them has been known.
   package var behindSince: Instant? { entries.values.lazy.filter { $0.kind == .behind }.map(\.since).min() }
 
+  /// When the next key is due that is not being looked at.
+  package var nextDue: Instant? { entries.values.lazy.filter { !$0.isInHand }.map(\.due).min() }
+
   /// Takes note of a key. One that is known already, and did not come of itself to be waited for, keeps its place.
   package mutating func note(_ key: Key, _ kind: Kind, at now: Instant, due: Instant, waitingFor: Set<Member> = []) {
     if let entry = entries[key] {

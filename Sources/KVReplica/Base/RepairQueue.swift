@@ -16,6 +16,8 @@ package final class RepairQueue: Sendable {
     var silent: Set<Member> = []
   }
 
+  /// A key has been added, or is due at another time.
+  let changes = Event()
   private let state = Mutex(State())
   private let hasCopies: @Sendable () -> Bool
 
@@ -35,6 +37,7 @@ package final class RepairQueue: Sendable {
       let awaited = state.silent.filter { $0 == member }
       state.backlog.note(key, kind, at: now, due: now.advanced(by: delay), waitingFor: awaited)
     }
+    changes.signal()
   }
 
   /// A key that is due and waits for none of the silent members. Keys that waited for a member which is back are due at once.

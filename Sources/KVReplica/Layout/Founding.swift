@@ -11,7 +11,8 @@ extension LayoutStore {
   private static let respite = Duration.seconds(15)
   /// For how long a client waits for the first layout.
   private static let patience = Duration.seconds(10)
-  private static let pause = Duration.milliseconds(10)
+  /// How often a waiting client checks whether the promise has expired.
+  private static let expiryPace = Duration.milliseconds(250)
 
   /// Whether a round about the first layout may hold this host's changes back now. Rounds that fail again and again must not
   /// keep it from serving.
@@ -41,9 +42,13 @@ extension LayoutStore {
     let deadline = Instant.after(Self.patience)
     while store.isHeld {
       if isPromiseOld { await revokePromise() }
-      guard Instant.now < deadline,
-        await IOExecutor.current.wait(until: .after(Self.pause), interruptible: true) == .timedOut
-      else { return false }
+      let subscription = Event.Subscription(to: [holdChanged])
+      guard store.isHeld, Instant.now < deadline else {
+        subscription.cancel()
+        return !store.isHeld
+      }
+      let wakeup = await subscription.wait(until: .after(Self.expiryPace), interruptible: true)
+      guard wakeup == .ready || wakeup == .timedOut else { return false }
     }
     return true
   }
@@ -65,5 +70,8 @@ extension LayoutStore {
     }
   }
 
-  func updateHold() { store.hold(state.withLock { $0.hold.isOn && $0.file.record.known == nil }) }
+  func updateHold() {
+    store.hold(state.withLock { $0.hold.isOn && $0.file.record.known == nil })
+    holdChanged.signal()
+  }
 }

@@ -64,6 +64,7 @@ extension LayoutStore {
       guard let known, let file = write(acceptor) else { return }
       enforce(known, file, acceptor)
     }
+    changes.signal()
   }
 
   /// Whether values have copies, and other disks have come further than the file says.
@@ -143,6 +144,8 @@ extension LayoutStore {
     }
     store.passCommits()
     state.withLock { $0.answering = layout }
+    holdChanged.signal()
+    changes.signal()
   }
 
   private func log(_ layout: Layout, since earlier: Layout?) {

@@ -61,6 +61,10 @@ package final class LayoutStore: Sendable {
   /// Others that hang do not keep it from voting for longer.
   let introductionEnd = Instant.after(.seconds(10))
   package let heard: PeerReports
+  /// Another layout or configuration is in force, other hosts are silent, or the disk has lost or regained its vote.
+  package let changes = Event()
+  /// The store may take writes again after a vote about the first layout.
+  let holdChanged = Event()
 
   /// Reads what the disk has of it, and has the node use that.
   init(_ store: Store, _ current: CurrentCluster, _ stranded: StrandedValues, _ joining: JoiningRecord, logger: Logger)
@@ -163,10 +167,12 @@ package final class LayoutStore: Sendable {
   /// layout.
   package func asked(_ cluster: Cluster, silent: [String], older: Set<String>) {
     let wish = DesiredMembers(cluster.configuration)
-    state.withLock { state in
-      state.asked = (cluster.configuration.peers, silent, older)
+    let hasChanged = state.withLock { state in
+      defer { state.asked = (cluster.configuration.peers, silent, older) }
       state.compared = wish
+      return state.asked?.silent != silent
     }
+    if hasChanged { changes.signal() }
   }
 
   /// Hosts by whose side this one answers for keys without a layout, and of which it has taken no note yet.
@@ -195,6 +201,7 @@ package final class LayoutStore: Sendable {
     logger.warning(
       "the data directory is older than other hosts remember it, so its votes do not count until all have been asked")
     await store.withholdVotes()
+    changes.signal()
   }
 
   /// Why this disk's word does not count. Before it knows of a layout it has helped to decide nothing that the others need
@@ -232,7 +239,10 @@ package final class LayoutStore: Sendable {
   }
 
   /// Takes note that this node has all of a group.
-  func synced(_ group: SyncedGroup) { state.withLock { _ = $0.synced.insert(group) } }
+  func synced(_ group: SyncedGroup) {
+    state.withLock { _ = $0.synced.insert(group) }
+    heard.news.signal()
+  }
 
   func isSynced(_ group: SyncedGroup) -> Bool { state.withLock { $0.synced.contains(group) } }
 

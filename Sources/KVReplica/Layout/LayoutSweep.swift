@@ -12,7 +12,10 @@ extension LayoutStore {
   }
 
   /// Those that were begun with have been looked at.
-  func endSweep() { state.withLock { $0.sweeping = [] } }
+  func endSweep() {
+    state.withLock { $0.sweeping = [] }
+    heard.news.signal()
+  }
 
   /// Whether all of them have been looked at.
   package var isSwept: Bool {

@@ -56,6 +56,7 @@ extension LayoutStore {
       guard (try? store.votes.renew(after: remembered)) != nil else { return }
       state.withLock { $0.needsComparison = true }
       heard.noteRenewed()
+      changes.signal()
       logger.warning(
         "the data directory was restored from a backup; the cluster needs its values, so it votes with them")
     }

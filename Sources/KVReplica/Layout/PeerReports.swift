@@ -17,6 +17,13 @@ package final class PeerReports: Sendable {
     package let at: Instant
     /// Whether this process has answered at the address at which the host is to be found.
     var isFound: Bool
+
+    /// Whether it says more than an earlier report that still counts. Votes and counts of values change with every write.
+    fileprivate func isNews(after last: Heard) -> Bool {
+      var hello = hello
+      (hello.history, hello.valueCount) = (last.hello.history, last.hello.valueCount)
+      return hello != last.hello || at.since(last.at) >= PeerReports.freshness
+    }
   }
 
   /// How a host's word came here.
@@ -60,6 +67,8 @@ package final class PeerReports: Sendable {
     }
   }
 
+  /// A host, this one included, has something new to report that a change of the layout may wait for.
+  package let news = Event()
   private let ownDisk: Mutex<DiskID>
   /// Tells this process from any other on the same disk.
   let process = UInt64.random(in: 1...(.max))
@@ -89,6 +98,8 @@ package final class PeerReports: Sendable {
       if hello.process != process { twin.withLock { $0 = Heard(hello: hello, at: now, isFound: way == .answer) } }
       return nil
     }
+    var isNews = false
+    defer { if isNews { news.signal() } }
     return state.withLock { state in
       if state.heard.count >= Self.heardMax {
         state.heard = state.heard.filter { now.since($0.value.at) < Self.freshness }
@@ -100,6 +111,7 @@ package final class PeerReports: Sendable {
       let heard = Heard(hello: hello, at: now, isFound: way == .answer || isSame && last?.isFound == true)
       if heard.isFound || last.map({ !$0.isFound || now.since($0.at) >= Self.freshness }) ?? true {
         state.heard[hello.disk] = heard
+        isNews = last.map { heard.isNews(after: $0) } ?? true
       }
       return isMember && hello.history.isPossible ? state.remember(heard) : nil
     }

@@ -27,7 +27,10 @@ extension LayoutStore {
   }
 
   /// Takes note of how this host serves.
-  func settleStanding() async { await store.changingLayout { takeStanding() } }
+  func settleStanding() async {
+    await store.changingLayout { takeStanding() }
+    changes.signal()
+  }
 
   /// The same within a change of the layout, or before any.
   func takeStanding() {

@@ -4,29 +4,30 @@ import KVLinux
 
 /// Tells the other hosts again and again how this one does, and hears how they do: so a layout reaches every host, and a wish
 /// every host that has to agree to it.
-struct Heartbeat: Sendable {
+struct Heartbeat: Worker {
   /// How long between two rounds, while nothing changes and while something does.
-  private static let pace = Duration.seconds(1)
+  private static let steadyPace = Duration.seconds(1)
   private static let quickPace = Duration.milliseconds(100)
   /// A power cut takes what was heard of other disks within this time.
   private static let savingInterval = Duration.seconds(30)
 
   package let layouts: LayoutStore
   package let peerRequests: PeerRequestHandler
+  var nextSaving = Instant.after(Self.savingInterval)
 
-  /// Goes on until the task is cancelled.
-  package func run() async {
-    var nextSaving = Instant.after(Self.savingInterval)
-    repeat {
-      await tellAll()
-      if Instant.now >= nextSaving, layouts.hasUnsavedHistories {
-        await layouts.saveHistories()
-        nextSaving = .after(Self.savingInterval)
-      }
-      if layouts.isStandingOpen { await layouts.settleStanding() }
-      if !layouts.newCompanions.isEmpty { await layouts.noteCompanions() }
-      if layouts.lacksAddress { await layouts.reloaded() }
-    } while await IOExecutor.current.wait(until: .after(isQuick ? Self.quickPace : Self.pace)) == .timedOut
+  var pace: Duration { isQuick ? Self.quickPace : Self.steadyPace }
+
+  mutating func begin() async { await step() }
+
+  mutating func step() async {
+    await tellAll()
+    if Instant.now >= nextSaving, layouts.hasUnsavedHistories {
+      await layouts.saveHistories()
+      nextSaving = .after(Self.savingInterval)
+    }
+    if layouts.isStandingOpen { await layouts.settleStanding() }
+    if !layouts.newCompanions.isEmpty { await layouts.noteCompanions() }
+    if layouts.lacksAddress { await layouts.reloaded() }
   }
 
   private var isQuick: Bool {

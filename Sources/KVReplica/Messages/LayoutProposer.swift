@@ -3,10 +3,8 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// Has the nodes decide what should follow the layout, where it is this node's turn.
+/// The runner of rounds about the layout: the first one, the next one, and an administrator's orders.
 struct LayoutProposer: Sendable {
-  private static let idlePace = Duration.milliseconds(200)
-  private static let pace = Duration.milliseconds(20)
   private static let answerTimeout = Duration.seconds(5)
 
   package let layouts: LayoutStore
@@ -14,34 +12,6 @@ struct LayoutProposer: Sendable {
   package let peers: PeerClient
   package let peerRequests: PeerRequestHandler
   package let network: IOExecutor
-
-  /// Goes on until the task is cancelled.
-  package func run() async {
-    var highest = Ballot.none
-    var isPassedOver = false
-    repeat {
-      if case .putBack(let remembered)? = layouts.reasonNotVoting {
-        guard layouts.isFound else { continue }
-        if !isPassedOver || store.votes.begunAbove < remembered.used {
-          isPassedOver = await store.skipBallotsAfterRestore(remembered)
-        }
-        if isPassedOver { highest = max(highest, await renew(above: highest)) }
-        await backOffFromRenewal()
-        continue
-      }
-      isPassedOver = false
-      guard layouts.mayVote else { continue }
-      let plan = layouts.plan
-      if let known = layouts.known {
-        guard plan.isProposer, plan.following(known, .none) != nil else { continue }
-        highest = max(highest, await decide(known, above: highest))
-      } else if let list = plan.founding {
-        highest = max(highest, await found(list, above: highest))
-      }
-    } while await IOExecutor.current.wait(until: .after(pause)) == .timedOut
-  }
-
-  private var pause: Duration { layouts.known?.next == nil ? Self.idlePace : Self.pace }
 
   private static let orderTimeout = Duration.seconds(20)
 
@@ -63,7 +33,7 @@ struct LayoutProposer: Sendable {
     return true
   }
 
-  private func decide(_ known: Layout, above highest: Ballot) async -> Ballot {
+  func decide(_ known: Layout, above highest: Ballot) async -> Ballot {
     await decide(known, above: highest, without: []) { layout, ballot in layouts.plan.following(layout, ballot) }
   }
 
@@ -88,7 +58,7 @@ struct LayoutProposer: Sendable {
     }
   }
 
-  private func found(_ list: MemberList, above highest: Ballot) async -> Ballot {
+  func found(_ list: MemberList, above highest: Ballot) async -> Ballot {
     let hosts = layouts.plan.foundingHosts
     guard let ballot = await store.ballot(above: highest), !hosts.isEmpty else { return highest }
     let cluster = ClusterID(high: .random(in: 1...(.max)), low: .random(in: 0...(.max)))

@@ -43,6 +43,11 @@ final class GroupClaims: Sendable {
     }
   }
 
+  /// When the next group that was still waiting at that time may be tried again.
+  func nextRetry(after time: Instant) -> Instant? {
+    state.withLock { $0.retries.values.map(\.due).filter { $0 > time }.min() }
+  }
+
   package func finish(_ goal: SyncedGroup, _ attempt: Attempt, at now: Instant) {
     state.withLock { state in
       state.taken.remove(goal.group)

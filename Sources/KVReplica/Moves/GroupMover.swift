@@ -4,50 +4,43 @@ import KVLinux
 import KVStore
 
 /// Brings the groups that move to this node up to what their present owners hold, key by key.
-struct GroupMover: Sendable {
-  private static let pace = Duration.milliseconds(20)
-  private static let idlePace = Duration.milliseconds(200)
+struct GroupMover: Worker {
   /// How many groups come at a time, so that one is asked about while the values of another come, and how many values of
   /// each: small ones wait for the disk most of the time, and it makes several durable at once.
-  private static let groupWidth = 2
+  static let groupWidth = 2
   private static let width = 4
 
   package let layouts: LayoutStore
   package let keys: KeyMover
   package let peerRequests: PeerRequestHandler
   package let network: IOExecutor
+  /// Shared by the copies of this worker, of which there are `groupWidth`.
   private let claims = GroupClaims()
+  private(set) var pace = Self.idlePace
 
   init(layouts: LayoutStore, keys: KeyMover, peerRequests: PeerRequestHandler, network: IOExecutor) {
     (self.layouts, self.keys, self.peerRequests, self.network) = (layouts, keys, peerRequests, network)
   }
 
-  /// Goes on until the task is cancelled.
-  package func run() async {
-    await withDiscardingTaskGroup { tasks in
-      for _ in 0..<Self.groupWidth { tasks.addTask(executorPreference: network) { await bringGroups() } }
-    }
-  }
+  var events: [Event] { [layouts.changes] }
+
+  mutating func begin() async { await step() }
 
   /// Brings one group after another, of those that move by the layout of the moment: a large value in one of them does not
   /// keep the nodes from letting further ones move.
-  private func bringGroups() async {
-    var hasNews = false
-    while !Task.isCancelled {
-      if let layout = layouts.known, layout.next != nil, let member = layouts.current.value.topology.ownMember,
-        let goal = claims.take(from: goals(layout), at: .now)
-      {
-        let attempt = await attempt(goal, member, layout)
-        claims.finish(goal, attempt, at: .now)
-        hasNews = hasNews || attempt == .arrived
-      } else {
-        // The host that decides what follows need not wait until every host is told anyway.
-        if hasNews { await peerRequests.exchangeWithAll(layouts.current.value) }
-        hasNews = false
-        let pause = layouts.known?.next == nil ? Self.idlePace : Self.pace
-        guard await IOExecutor.current.wait(until: .after(pause)) == .timedOut else { return }
-      }
+  mutating func step() async {
+    var (hasNews, now) = (false, Instant.now)
+    while !Task.isCancelled, let layout = layouts.known, layout.next != nil,
+      let member = layouts.current.value.topology.ownMember, let goal = claims.take(from: goals(layout), at: now)
+    {
+      let attempt = await attempt(goal, member, layout)
+      now = .now
+      claims.finish(goal, attempt, at: now)
+      hasNews = hasNews || attempt == .arrived
     }
+    // The host that decides what follows need not wait until every host is told anyway.
+    if hasNews, !Task.isCancelled { await peerRequests.exchangeWithAll(layouts.current.value) }
+    pace = claims.nextRetry(after: now).map { max($0.since(.now), .zero) } ?? Self.idlePace
   }
 
   /// What moves and has not arrived here.

@@ -4,8 +4,9 @@ import KVLinux
 import KVStore
 
 /// Removes what has become others' once they have it.
-struct GroupSweeper: Sendable {
-  private static let pace = Duration.milliseconds(500)
+struct GroupSweeper: Worker {
+  /// How long after a new layout the sweep begins: owners that do not have the layout yet would count as silent.
+  private static let layoutDelay = Duration.milliseconds(500)
   /// How long after owners gave no answer they are asked again.
   private static let retryPause = Duration.seconds(10)
   /// After a disk error the pause is doubled up to this: the error may last, and each sweep walks the group.
@@ -46,35 +47,41 @@ struct GroupSweeper: Sendable {
   package let layouts: LayoutStore
   package let acceptors: Acceptors
   package let stranded: StrandedValues
+  private var failures = Failures()
+  private(set) var pace = Self.layoutDelay
+  private(set) var delay = Self.layoutDelay
 
-  /// Goes on until the task is cancelled.
-  package func run() async {
-    var pause = Self.pace
-    var failures = Failures()
-    while await IOExecutor.current.wait(until: .after(pause)) == .timedOut {
-      pause = Self.pace
-      guard let layout = layouts.known else { continue }
-      let retried = Instant.now >= failures.due ? failures.groups : []
-      failures.groups.subtract(retried)
-      if !retried.isEmpty { failures.pause = min(failures.pause * 2, Self.failurePauseMax) }
-      for group in layouts.beginSweep().union(retried).sorted() {
-        guard !Task.isCancelled, layouts.known?.version == layout.version else {
-          layouts.sweepAgain(group)
-          continue
-        }
-        let outcome = await sweep(group, layout)
-        if let failure = outcome.failure { note(failure, in: group, &failures) }
-        if outcome.isAnswered { continue }
-        layouts.sweepAgain(group)
-        pause = Self.retryPause
-      }
-      layouts.endSweep()
-      if !retried.isEmpty { stranded.countAgain() }
-      if failures.groups.isEmpty { failures = Failures() }
-    }
+  init(layouts: LayoutStore, acceptors: Acceptors, stranded: StrandedValues) {
+    (self.layouts, self.acceptors, self.stranded) = (layouts, acceptors, stranded)
   }
 
-  private func note(_ failure: StoreError, in group: Int, _ failures: inout Failures) {
+  var events: [Event] { [layouts.changes] }
+
+  mutating func step() async {
+    (pace, delay) = (Self.idlePace, Self.layoutDelay)
+    guard let layout = layouts.known else { return }
+    let retried = Instant.now >= failures.due ? failures.groups : []
+    failures.groups.subtract(retried)
+    if !retried.isEmpty { failures.pause = min(failures.pause * 2, Self.failurePauseMax) }
+    let groups = layouts.beginSweep().union(retried)
+    guard !groups.isEmpty else { return }
+    for group in groups.sorted() {
+      guard !Task.isCancelled, layouts.known?.version == layout.version else {
+        layouts.sweepAgain(group)
+        continue
+      }
+      let outcome = await sweep(group, layout)
+      if let failure = outcome.failure { note(failure, in: group) }
+      if outcome.isAnswered { continue }
+      layouts.sweepAgain(group)
+      (pace, delay) = (Self.retryPause, Self.retryPause)
+    }
+    if !retried.isEmpty { stranded.countAgain() }
+    layouts.endSweep()
+    if failures.groups.isEmpty { failures = Failures() }
+  }
+
+  private mutating func note(_ failure: StoreError, in group: Int) {
     failures.groups.insert(group)
     failures.due = .after(failures.pause)
     // The layout has changed, which is no fault.

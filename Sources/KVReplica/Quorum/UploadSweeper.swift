@@ -7,25 +7,24 @@ import KVStore
 ///
 /// Age alone does not tell. A large value may be copied to new owners for hours before its round, so the node that took the
 /// upload in is asked.
-struct UploadSweeper: Sendable {
+struct UploadSweeper: Worker {
   /// Several questions in a row must go unanswered before a lease ends.
-  private static let pace = WaitingUploads.lease / 6
+  let pace = WaitingUploads.lease / 6
 
   let store: Store
   let peers: PeerClient
   let current: CurrentCluster
   let network: IOExecutor
+  var waiting = WaitingUploads()
 
-  /// Goes on until the task is cancelled. It runs on the disk's threads.
-  func run() async {
-    var waiting = WaitingUploads()
-    while await IOExecutor.current.wait(until: .after(Self.pace)) == .timedOut {
-      let now = Instant.now
-      // It is tried again; the store's health reports a disk that fails.
-      guard (try? store.look(for: &waiting, at: now)) != nil else { continue }
-      waiting.renew(await inProgress(waiting.uploads(seenBefore: now)), at: now)
-      _ = store.removeExpired(waiting, at: now)
-    }
+  /// It runs on the disk's threads.
+  mutating func step() async {
+    let now = Instant.now
+    // It is tried again; the store's health reports a disk that fails.
+    guard (try? store.look(for: &waiting, at: now)) != nil else { return }
+    let inProgress = await inProgress(waiting.uploads(seenBefore: now))
+    waiting.renew(inProgress, at: now)
+    _ = store.removeExpired(waiting, at: now)
   }
 
   private func inProgress(_ uploads: Set<VersionID>) async -> Set<VersionID> {

@@ -145,6 +145,8 @@ struct GroupComparison: Sendable {
 }
 
 extension LayoutStore {
+  func silentMembers(of layout: Layout) -> Set<Member> { Set(layout.members.map(\.member).filter(isSilent)) }
+
   /// Whether a member gave no answer when all were asked last.
   func isSilent(_ member: Member) -> Bool {
     guard let peer = current.value.topology.peer(of: member) else { return true }

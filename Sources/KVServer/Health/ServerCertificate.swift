@@ -1,6 +1,7 @@
 import KVCore
 import KVHTTP
 import KVLinux
+import KVReplica
 import KVWire
 import Logging
 import Synchronization

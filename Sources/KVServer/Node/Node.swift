@@ -192,11 +192,13 @@ package final class Node: Sendable {
       group.addTask(executorPreference: executors.network) { [selfCheck] in
         await selfCheck.run(SelfCheck.interval, .system)
       }
-      group.addTask(executorPreference: executors.network) { [parts] in await parts.replica.run() }
-      for (threads, worker) in parts.workers(joiningWorker, s3) {
+      group.addTask(executorPreference: executors.network) { [parts] in
+        await parts.replica.coordinator.backgroundTasks.run()
+      }
+      for (threads, worker) in parts.replica.workers + parts.workers(joiningWorker, s3) {
         group.addTask(executorPreference: threads) {
           var worker = worker
-          await worker.run(.system)
+          await worker.run()
         }
       }
     }

@@ -124,7 +124,8 @@ struct NodeParts: Sendable {
       current: current, values: values, pace: MovePace(current, metrics) { _ in },
       isAwaited: { [joining] in joining.isAwaited($0) })
     return JoiningWorker(
-      store: store, current: current, intake: intake, record: joining, logger: logger, pace: .milliseconds(500))
+      store: store, current: current, intake: intake, record: joining, logger: logger,
+      events: [replica.layouts.changes])
   }
 
   func makeSelfCheck(_ statusLine: StatusLine) -> SelfCheck {
@@ -135,7 +136,7 @@ struct NodeParts: Sendable {
   }
 
   /// What the node does for itself besides, and on which threads.
-  func workers(_ joiningWorker: JoiningWorker, _ s3: S3Gateway) -> [(threads: IOExecutor, worker: any Worker)] {
+  func workers(_ joiningWorker: JoiningWorker, _ s3: S3Gateway) -> [PlacedWorker] {
     let (disk, network, pace) = (executors.disk, executors.network, SelfCheck.interval)
     let missed = replica.coordinator.missed
     return [
@@ -148,9 +149,7 @@ struct NodeParts: Sendable {
       (
         disk,
         // The first layout waits for the count.
-        StrandedWatch(
-          store: store, current: current, stranded: stranded, logger: logger, pace: .seconds(1),
-          isSettled: { [layouts = replica.layouts] in layouts.isSwept })
+        StrandedWatch(layouts: replica.layouts, stranded: stranded, logger: logger)
       ),
       (disk, joiningWorker),
       (disk, HorizonKeeper(votes: store.votes, logger: logger)),

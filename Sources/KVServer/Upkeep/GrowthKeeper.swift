@@ -1,5 +1,6 @@
 import KVCore
 import KVLinux
+import KVReplica
 import KVStore
 
 /// Remembers how much of the disk is in use, a few times a day.

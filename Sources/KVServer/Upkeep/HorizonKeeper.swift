@@ -1,4 +1,5 @@
 import KVLinux
+import KVReplica
 import KVStore
 import Logging
 

@@ -24,7 +24,8 @@ struct JoiningWorker: Worker {
   let intake: Intake
   let record: JoiningRecord
   let logger: Logger
-  let pace: Duration
+  /// The first layout, which leaves values to be taken.
+  let events: [Event]
   private let turns = KeyLocks()
   private var notBefore = Instant.now
   private var countedAt: Instant?
@@ -32,11 +33,15 @@ struct JoiningWorker: Worker {
 
   init(
     store: Store, current: CurrentCluster, intake: Intake, record: JoiningRecord, logger: Logger,
-    pace: Duration
+    events: [Event]
   ) {
     (self.store, self.current, self.intake, self.record) = (store, current, intake, record)
-    (self.logger, self.pace) = (logger, pace)
+    (self.logger, self.events) = (logger, events)
   }
+
+  /// `kvctl adopt` adds files without telling the node.
+  var pace: Duration { record.waitingCount > 0 ? .milliseconds(500) : .seconds(2) }
+  var delay: Duration { .milliseconds(250) }
 
   mutating func step() async {
     do throws(SystemError) {

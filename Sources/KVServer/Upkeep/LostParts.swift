@@ -17,7 +17,6 @@ struct LostParts: Worker {
   let values: ValueService
   let acceptors: Acceptors
   let logger: Logger
-  let pace = Duration.seconds(1)
   private var quarantinedCount: Int?
   private var isUnfinished = true
   private var notBefore = Instant.now
@@ -27,6 +26,10 @@ struct LostParts: Worker {
   }
 
   private var store: Store { acceptors.store }
+
+  var pace: Duration { Instant.now < notBefore ? notBefore.since(.now) : Self.retryPause }
+  var events: [Event] { [values.peerRequests.layouts.changes] }
+  var delay: Duration { .seconds(1) }
 
   mutating func step() async {
     // A move must not depend on the count: the file may have been removed from quarantine/ long ago.

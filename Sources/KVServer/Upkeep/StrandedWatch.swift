@@ -8,34 +8,30 @@ import Synchronization
 /// Counts the values that no GET finds, because the layout or the peer list gives them to other nodes: after the start and
 /// whenever one of these has changed.
 struct StrandedWatch: Worker {
-  let store: Store
-  let current: CurrentCluster
-  let stranded: StrandedValues
-  let logger: Logger
-  let pace: Duration
-  /// Whether what became others' has been looked through.
-  let isSettled: @Sendable () -> Bool
+  private let layouts: LayoutStore
+  private let stranded: StrandedValues
+  private let logger: Logger
   private var countedFor: String?
   private var trouble = RepeatedError()
 
-  init(
-    store: Store, current: CurrentCluster, stranded: StrandedValues, logger: Logger, pace: Duration,
-    isSettled: @escaping @Sendable () -> Bool = { true }
-  ) {
-    self.isSettled = isSettled
-    self.store = store
-    self.current = current
-    self.stranded = stranded
-    self.logger = logger
-    self.pace = pace
+  init(layouts: LayoutStore, stranded: StrandedValues, logger: Logger) {
+    (self.layouts, self.stranded, self.logger) = (layouts, stranded, logger)
   }
+
+  private var store: Store { layouts.store }
+  private var current: CurrentCluster { layouts.current }
+
+  var pace: Duration { countedFor == nil ? .seconds(1) : Self.idlePace }
+  /// The end of a sweep is news.
+  var events: [Event] { [layouts.changes, layouts.heard.news] }
+  var delay: Duration { .milliseconds(250) }
 
   mutating func begin() async { await step() }
 
   mutating func step() async {
     let topology = current.value.topology
     // While values move, what lies where it does not belong is on its way, and every GET finds it.
-    guard topology.layout?.next == nil, isSettled() else {
+    guard topology.layout?.next == nil, layouts.isSwept else {
       (countedFor, stranded.last) = (nil, nil)
       return
     }

@@ -1,0 +1,52 @@
+import KVCluster
+import KVCore
+import KVStore
+
+/// The worker that proposes a layout if one is due and it is this host's turn, and gets a restored disk its vote back.
+///
+/// The plan also changes without an event: reports expire, absent hosts are no longer waited for, values get counted. So the worker
+/// looks often while something is pending, and slowly otherwise.
+struct LayoutWorker: Worker {
+  private static let pendingPace = Duration.milliseconds(200)
+  /// If the proposer fails before a change has begun, the next host takes over this long after its last report has expired.
+  private static let settledPace = Duration.seconds(2)
+
+  private let proposer: LayoutProposer
+  private var highest = Ballot.none
+  private var hasSkippedBallots = false
+  private var isPending = true
+
+  init(_ proposer: LayoutProposer) { self.proposer = proposer }
+
+  private var layouts: LayoutStore { proposer.layouts }
+
+  var pace: Duration { isPending ? Self.pendingPace : Self.settledPace }
+  var events: [Event] { [layouts.changes, layouts.heard.news] }
+  var delay: Duration { .milliseconds(10) }
+
+  mutating func begin() async { await step() }
+
+  mutating func step() async {
+    isPending = true
+    if case .putBack(let remembered)? = layouts.reasonNotVoting { return await renew(after: remembered) }
+    hasSkippedBallots = false
+    guard layouts.mayVote else { return }
+    let plan = layouts.plan
+    guard let known = layouts.known else {
+      isPending = !layouts.current.value.configuration.peers.isEmpty
+      if let list = plan.founding { highest = max(highest, await proposer.found(list, above: highest)) }
+      return
+    }
+    guard plan.isProposer, plan.following(known, .none) != nil else { return isPending = known.next != nil }
+    highest = max(highest, await proposer.decide(known, above: highest))
+  }
+
+  private mutating func renew(after remembered: DiskHistory) async {
+    guard layouts.isFound else { return }
+    if !hasSkippedBallots || proposer.store.votes.begunAbove < remembered.used {
+      hasSkippedBallots = await proposer.store.skipBallotsAfterRestore(remembered)
+    }
+    if hasSkippedBallots { highest = max(highest, await proposer.renew(above: highest)) }
+    await proposer.backOffFromRenewal()
+  }
+}

@@ -1,0 +1,90 @@
+import KVCluster
+import KVCore
+import KVLinux
+import Logging
+
+/// The worker that repairs the keys of the `RepairQueue` when they are due.
+struct BacklogWorker: Worker {
+  private let layouts: LayoutStore
+  private let repair: KeyRepair
+  private(set) var pace = RepairLoop.shortestPause
+
+  init(_ repair: KeyRepair) { (layouts, self.repair) = (repair.coordinator.acceptors.layouts, repair) }
+
+  private var record: RepairStatus { repair.record }
+
+  var events: [Event] { [layouts.changes, record.queue.changes] }
+  var delay: Duration { RepairLoop.shortestPause }
+
+  mutating func step() async {
+    while !Task.isCancelled, let layout = layouts.known, layout.hasCopies, layouts.mayVote,
+      let key = record.queue.take(silent: layouts.silentMembers(of: layout))
+    {
+      await look(at: key, layout)
+    }
+    if layouts.known?.hasCopies == false { record.queue.withBacklog { $0 = RepairBacklog() } }
+    noteSilentHosts()
+    // A key stays overdue while the disk has no vote, whose return is not always an event.
+    pace = record.queue.withBacklog { $0.nextDue }.map(RepairLoop.pause(until:)) ?? Self.idlePace
+  }
+
+  private func look(at key: Key, _ layout: Layout) async {
+    let outcome = await repair.repair(key, layout)
+    record.obstacle = obstacle(outcome, layout)
+    let news = record.queue.withBacklog { $0.finish(key, outcome.forBacklog, at: .now) }
+    // This worker may be busy with a large value when the key is due again.
+    record.queue.changes.signal()
+    guard let news else { return }
+    repair.logger.warning("cannot repair the copies of a key, will retry: \(news)", metadata: ["key": "\(key)"])
+  }
+
+  /// A key that waits for a silent host is not tried, so no attempt gives the reason.
+  private func noteSilentHosts() {
+    guard let layout = layouts.known, record.obstacle == nil,
+      let reason = obstacle(.waiting(for: Array(layouts.silentMembers(of: layout))), layout), record.behindCount > 0
+    else { return }
+    record.obstacle = reason
+  }
+
+  private func obstacle(_ outcome: KeyRepair.Outcome, _ layout: Layout) -> String? {
+    switch outcome.forBacklog {
+    case .done, .notBefore: return nil
+    case .failed(let reason): return reason
+    case .waiting(let members):
+      let names = layout.members.filter { members.contains($0.member) }.map(\.name)
+      return names.isEmpty ? nil : "no answer from \(names.joined(separator: ", "))"
+    }
+  }
+}
+
+extension KeyRepair.Outcome {
+  /// What the backlog is told.
+  var forBacklog: RepairBacklog.Outcome {
+    switch self {
+    case .whole, .told, .forgotten: .done
+    case .deleted(let age): .notBefore(.after(RepairQueue.deletionAge - age))
+    case .waiting(let members): .waiting(for: members)
+    case .stuck(let reason): .failed(reason)
+    }
+  }
+}
+
+extension RepairStatus {
+  /// Takes note of a key that is not done with; whether that is so.
+  package func leave(_ key: Key, _ outcome: KeyRepair.Outcome) -> Bool {
+    let now = Instant.now
+    let (kind, due): (RepairBacklog.Kind, Instant)
+    var waitingFor: Set<Member> = []
+    switch outcome.forBacklog {
+    case .done: return false
+    case .notBefore(let time): (kind, due) = (.deleted, time)
+    case .waiting(let members):
+      (kind, due) = (.behind, now.advanced(by: RepairBacklog.firstPause))
+      waitingFor = Set(members)
+    case .failed: (kind, due) = (.behind, now.advanced(by: RepairBacklog.firstPause))
+    }
+    queue.withBacklog { $0.note(key, kind, at: now, due: due, waitingFor: waitingFor) }
+    queue.changes.signal()
+    return true
+  }
+}

@@ -1,0 +1,70 @@
+import KVCluster
+import KVCore
+import KVLinux
+import Logging
+
+/// The worker that starts a `GroupComparison`: after a change of the layout or a restore, when an owner is back, and every ten minutes.
+struct ComparisonWorker: Worker {
+  /// How long after a comparison the next one begins, and how long after one that was cut short.
+  private static let comparisonPause = Duration.seconds(600)
+  private static let retryPause = Duration.seconds(60)
+  /// The same at first after a restore, when other owners may get their votes a moment later.
+  private static let restoredRetryPause = Duration.seconds(2)
+
+  private let comparison: GroupComparison
+  private var due = Instant.now
+  private var dueAfterRestore = Instant.now
+  private var pauseAfterRestore = Self.restoredRetryPause
+  private var version: UInt64?
+  private var silentBefore: Set<Member> = []
+  private(set) var pace = RepairLoop.shortestPause
+
+  init(_ comparison: GroupComparison) { self.comparison = comparison }
+
+  private var layouts: LayoutStore { comparison.layouts }
+
+  var events: [Event] { [layouts.changes] }
+  var delay: Duration { RepairLoop.shortestPause }
+
+  mutating func step() async {
+    pace = Self.idlePace
+    guard let layout = layouts.known, layout.hasCopies, layouts.current.value.topology.ownMember != nil else { return }
+    // The return of the vote is not always an event.
+    guard layouts.mayVote else { return pace = RepairLoop.shortestPause }
+    await compareIfDue(layout)
+    let awaitsRestore = layouts.needsComparison && layout.next == nil
+    pace = RepairLoop.pause(until: awaitsRestore ? min(due, dueAfterRestore) : due)
+  }
+
+  private mutating func compareIfDue(_ layout: Layout) async {
+    let silent = layouts.silentMembers(of: layout)
+    let returned = silentBefore.subtracting(silent)
+    silentBefore = silent
+    let isNew = layout.version != version && layout.next == nil
+    let isAfterRestore = layouts.needsComparison && layout.next == nil && Instant.now >= dueAfterRestore
+    let isDue = isNew || isAfterRestore || Instant.now >= due
+    guard isDue || !returned.isEmpty else { return }
+    if layout.next == nil { version = layout.version }
+    let summary = await comparison.pass(with: isDue ? nil : returned)
+    // An owner that was left out, even for a while, is compared with as soon as it answers.
+    silentBefore.formUnion(summary.leftOut)
+    if isDue { due = .after(Self.comparisonPause) }
+    if summary.isCutShort { due = min(due, .after(Self.retryPause)) }
+    if isDue, summary.leftOut.isEmpty, !summary.isCutShort { comparison.record.queue.withBacklog { $0.compared() } }
+    if isAfterRestore {
+      layouts.state.withLock { $0.needsComparison = summary.isCutShort }
+      dueAfterRestore = .after(pauseAfterRestore)
+      pauseAfterRestore = summary.isCutShort ? min(pauseAfterRestore * 2, Self.retryPause) : Self.restoredRetryPause
+    }
+    tell(summary)
+  }
+
+  private func tell(_ summary: GroupComparison.Summary) {
+    guard summary.repaired > 0 || summary.forgotten > 0 else { return }
+    comparison.repair.logger.notice(
+      "copies were compared with other hosts' and repaired",
+      metadata: [
+        "repaired": "\(summary.repaired)", "forgotten": "\(summary.forgotten)", "left": "\(summary.left)",
+      ])
+  }
+}
