@@ -1,7 +1,9 @@
 import KVCore
 
-/// Who is in the cluster and who owns what: as the layout says that the nodes have decided on, or, until there is one, as
-/// this node's peer list says it. Each task that serves a request holds it, so it is shared.
+/// The hosts of the cluster and the owners of its keys, by the layout. Each task that serves a request holds it, so it is shared.
+///
+/// Without a layout, only a host on its own serves. The peer list then gives the owners that the first layout will have: for the count
+/// of stranded values, and for `kvctl`.
 package final class Topology: Sendable {
   /// Where a request goes.
   package enum Route: Equatable, Sendable {
@@ -27,8 +29,8 @@ package final class Topology: Sendable {
   /// Whether this node answers for every key because it has always served on its own. Its peer list says only with which
   /// hosts it is to agree on a layout.
   package let isAlone: Bool
-  /// Sixteen hex digits that stand for the peer list, its order and the placement rule. Nodes that agree on
-  /// them agree on the owner of every key, as long as there is no layout.
+  /// Sixteen hex digits that stand for the peer list, its order and the placement rule. They are compared
+  /// if one of two nodes has no layout.
   package let fingerprint: String
   private let placement: Placement
   /// The listed nodes that store values, in order.
@@ -149,23 +151,26 @@ package final class Topology: Sendable {
       if isBehind(mark) { return .behind(mark.node) }
       if let failure = disagreement(with: mark, about: subject()) { return .refused(failure) }
     }
-    if isGivenUp, let layout, !layout.hasCopies, layout.coordinator(of: slot).disk == ownDisk {
+    guard let layout else {
+      if mark == nil, isAlone || peers.count <= 1 { return .own(.alone) }
+      return .refused(Failure(.unavailable, "\(subject()): \(nodeName) has no layout yet"))
+    }
+    if isGivenUp, !layout.hasCopies, layout.coordinator(of: slot).disk == ownDisk {
       return .refused(
         Failure(.unavailable, "\(subject()): \(nodeName), which answered for the key, was given up with what it has"))
     }
-    if owns(slot) || owner(of: slot) == nil && layout == nil { return .own(layout?.ownership(slot.group) ?? .alone) }
+    if owns(slot) { return .own(layout.ownership(slot.group)) }
     guard let (owner, others) = owners(of: slot) else {
-      let name = layout?.coordinator(of: slot).name ?? ""
+      let name = layout.coordinator(of: slot).name
       return .refused(
         Failure(.unavailable, "\(subject()): \(name) answers for the key, and \(nodeName) does not know its address"))
     }
-    if layout != nil, owner.name == nodeName { return .refused(lostDisk(mark != nil, about: subject())) }
+    if owner.name == nodeName { return .refused(lostDisk(mark != nil, about: subject())) }
     guard let mark else { return .peer(owner, others: others) }
     return .refused(
       Failure(
         .misdirected,
-        "\(subject()): \(mark.node) takes \(nodeName) for the owner, but it is \(owner.name); "
-          + (layout == nil ? "is Name= the same on two nodes?" : "their layouts differ")))
+        "\(subject()): \(mark.node) takes \(nodeName) for the owner, but it is \(owner.name); their layouts differ"))
   }
 
   /// What to say of a key whose only copy is on the disk that this host had before.

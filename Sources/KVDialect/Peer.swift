@@ -34,7 +34,7 @@ package enum PeerProtocol {
   /// bytes move, and a connection that died in the pool is found out while the request can still be repeated.
   package static func head(_ request: ValueRequest, to owner: Peer, mark: RelayMark) -> HTTPRequestHead {
     var fields = fields(to: owner, mark: mark)
-    fields.append(contentsOf: conditions(of: request, mark))
+    request.preconditions.append(to: &fields)
     if let range = request.options.range { fields.append("Range", range) }
     if request.consistency == .any { fields.append(ReadConsistency.fieldName, ReadConsistency.any.rawValue) }
     if let upload = request.options.upload { fields.append(uploadField, upload.text) }
@@ -42,17 +42,6 @@ package enum PeerProtocol {
     if request.operation == .put { appendBody(of: request, to: &fields) }
     return HTTPRequestHead(
       method: request.operation.method, target: HTTPTarget(key: request.key.bytes), fields: fields)
-  }
-
-  /// The conditions as the owner understands them. Without a layout it may be of version 0.1.0, whose entity tags are bare digits:
-  /// any other tag would name no value. Later versions accept both.
-  private static func conditions(of request: ValueRequest, _ mark: RelayMark) -> HTTPFields {
-    var stated: HTTPFields = [:]
-    request.preconditions.append(to: &stated)
-    guard !stated.isEmpty, mark.layout == nil else { return stated }
-    var conditions: HTTPFields = [:]
-    for field in stated { conditions.append(field.name, field.value.replacing("\"xxh3-", with: "\"")) }
-    return conditions
   }
 
   /// The fields that every question to another node carries.
@@ -158,12 +147,6 @@ package enum PeerProtocol {
     let line = Array("\r\n\(nodeField.lowercased()):".utf8)
     let bytes = head.prefix(HTTPHeadLimits.headBytesMax).map(HTTPByte.lowercased)
     return bytes.indices.contains { bytes[$0] == line[0] && bytes[$0...].starts(with: line) }
-  }
-
-  /// Whether a node may have relayed the request that knows entity tags as bare digits alone, as version 0.1.0 does: it says nothing
-  /// of a layout. Later versions accept both.
-  package static func mayKnowBareTagsAlone(_ fields: HTTPFields) -> Bool {
-    fields.contains(nodeField) && !fields.contains(layoutField)
   }
 
   /// The mark in a request's fields, or nil if no node relayed it.

@@ -13,6 +13,17 @@ import Testing
     Topology(nodeName: name, peers: peers, digest: MD5.digest)
   }
 
+  /// The same under the first layout.
+  private func founded(_ name: String) -> Topology {
+    let members = Self.peers.enumerated().map { index, peer in
+      LayoutMember(member: Member(UInt16(index + 1)), name: peer.name, disk: DiskID(high: 0, low: UInt64(index + 1)))
+    }
+    return Topology(
+      nodeName: name, peers: Self.peers, digest: MD5.digest,
+      layout: Layout(first: MemberList(members, copies: 1), proposal: .none),
+      ownDisk: members.first { $0.name == name }?.disk)
+  }
+
   /// Where a GET of the key goes, relayed by a node or not.
   private func route(_ key: String, _ cluster: Topology, by mark: RelayMark? = nil) throws -> String {
     name(cluster.route(try Key(Array(key.utf8)).slot, relayedBy: mark, about: "GET \(key)"))
@@ -47,7 +58,7 @@ import Testing
 
   @Test(arguments: [("a", "own", "d"), ("b", "a", "d"), ("c", "a", "d"), ("d", "a", "own")])
   func sendsEachKeyToItsOwner(node: String, first: String, fourth: String) throws {
-    let cluster = cluster(node)
+    let cluster = founded(node)
     #expect(try route("hashme", cluster) == first)
     #expect(try route("hashmetoo", cluster) == fourth)
   }
@@ -59,6 +70,16 @@ import Testing
     #expect(try route("hashmetoo", alone) == "own")
     #expect(alone.otherPeers.map(\.name) == ["a", "c", "d"])
     #expect(alone.fingerprint == cluster("b").fingerprint)
+  }
+
+  @Test func withoutALayoutNothingIsServedByTheListOrForAnotherNode() throws {
+    let refusal = "unavailable: GET hashme: a has no layout yet"
+    #expect(try route("hashme", cluster("a")) == refusal)
+    #expect(try route("hashmetoo", cluster("a")) == "unavailable: GET hashmetoo: a has no layout yet")
+    let alone = Topology(nodeName: "a", peers: Self.peers, digest: MD5.digest, isAlone: true)
+    for topology in [cluster("a"), alone] {
+      #expect(try route("hashme", topology, by: cluster("b").relayMark) == refusal)
+    }
   }
 
   @Test func aSingleNodeOwnsEverything() throws {
@@ -77,7 +98,7 @@ import Testing
   @Test func servesWhatAnAgreeingNodeRelays() throws {
     let mark = cluster("b").relayMark
     #expect(mark.node == "b")
-    #expect(try route("hashme", cluster("a"), by: mark) == "own")
+    #expect(try route("hashme", founded("a"), by: mark) == "own")
   }
 
   /// Three copies on four nodes, by ranges; the third one's disk is given up where that is said.
@@ -125,10 +146,10 @@ import Testing
   }
 
   @Test func neverRelaysARelayedRequestOn() throws {
-    let answer = try route("hashme", cluster("c"), by: cluster("b").relayMark)
+    let answer = try route("hashme", founded("c"), by: founded("b").relayMark)
     #expect(
       answer
-        == "misdirected: GET hashme: b takes c for the owner, but it is a; is Name= the same on two nodes?")
+        == "misdirected: GET hashme: b takes c for the owner, but it is a; their layouts differ")
   }
 
   @Test func aSingleNodeRefusesWhatAClusterRelays() throws {

@@ -28,15 +28,11 @@ private func lines(_ lines: String...) -> String { lines.map { $0 + "\r\n" }.joi
     #expect(head(delete) == lines("DELETE /%2E%2E HTTP/1.1", fields[0], fields[1], fields[2]))
   }
 
-  /// Without a layout the owner may be of version 0.1.0, to which a tag of later versions names no value.
   @Test(arguments: ["If-Match", "If-None-Match", "If-Range"])
-  func conditionsAreSaidAsTheOwnerKnowsThem(name: String) throws {
+  func conditionsArePassedOn(name: String) throws {
     var get = ValueRequest(operation: .get, key: try key("a"))
     get.preconditions = try Preconditions([name: Self.tag], now: .fixture)
-    #expect(PeerProtocol.head(get, to: owner, mark: mark).fields[name] == "\"\(Self.checksum)\"")
-    let layout = LayoutMark(cluster: "c", version: 1)
-    let later = RelayMark(node: "node1", fingerprint: "0123abcd", layout: layout)
-    #expect(PeerProtocol.head(get, to: owner, mark: later).fields[name] == Self.tag)
+    #expect(PeerProtocol.head(get, to: owner, mark: mark).fields[name] == Self.tag)
   }
 
   @Test(

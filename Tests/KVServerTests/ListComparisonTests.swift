@@ -32,15 +32,23 @@ import TestSupport
   @Test func aDifferenceIsToldOnceTheOtherHostsHaveBeenAsked() {
     let asking = LayoutProgress(text: "the other hosts are being asked for their lists", isWaiting: false)
     #expect(progress == asking)
-    node.parts.replica.layouts.asked(node.current.value, silent: ["node2"], older: [])
+    node.parts.replica.layouts.asked(node.current.value, silent: ["node2"])
     #expect(progress == LayoutProgress(text: "no layout yet: no answer from node2", isWaiting: true))
     // What was heard before a change of the list says nothing about the new one.
     let before = node.current.value
     _ = node.current.replace(by: Self.configuration(directory, hosts: [1, 2, 3]))
     #expect(progress == asking)
-    node.parts.replica.layouts.asked(before, silent: ["node2"], older: [])
+    node.parts.replica.layouts.asked(before, silent: ["node2"])
     #expect(progress == asking)
-    node.parts.replica.layouts.asked(node.current.value, silent: ["node2", "node3"], older: [])
+    node.parts.replica.layouts.asked(node.current.value, silent: ["node2", "node3"])
     #expect(progress == LayoutProgress(text: "no layout yet: no answer from node2, node3", isWaiting: true))
+  }
+
+  @Test func aHostOfTheFirstReleaseIsNamedAndNothingIsServedBesideIt() {
+    let layouts = node.parts.replica.layouts
+    let line = "no layout yet: node2 runs 0.1.0 and must be upgraded; this version does not serve beside 0.1.0"
+    layouts.asked(node.current.value, silent: ["node2"], outdated: ["node2"])
+    #expect(progress == LayoutProgress(text: line, isWaiting: true))
+    #expect(layouts.reasonNotServing == line)
   }
 }

@@ -35,8 +35,7 @@ import TestSupport
       try await wire.send("hello")
       let answer = try await wire.receiveAnswer()
       #expect(answer.status == 201)
-      // A node that names no layout may be of version 0.1.0, whose tags are bare digits.
-      #expect(answer["ETag"] == "\"\(Checksum.of(Array("hello".utf8)))\"")
+      #expect(answer["ETag"] == "\"xxh3-\(Checksum.of(Array("hello".utf8)))\"")
       #expect(try await nodes.ask("GET \(key)\n") == "hello")
     }
   }

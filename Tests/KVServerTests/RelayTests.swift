@@ -12,8 +12,9 @@ import TestSupport
     _ method: String, _ key: Key, _ nodes: TestNodes, _ port: borrowing ListeningPort, _ fields: String...
   ) -> String {
     "\(method) /\(key) HTTP/1.1\r\nHost: 127.0.0.1:\(port.number)\r\nKvnode-Relayed-By: node1\r\n"
-      + "Kvnode-Peers: \(nodes.nodes[0].current.value.topology.fingerprint)\r\n" + fields.map { $0 + "\r\n" }.joined()
-      + "\r\n"
+      + "Kvnode-Peers: \(nodes.nodes[0].current.value.topology.fingerprint)\r\n"
+      + "Kvnode-Layout: \(nodes.nodes[0].current.value.topology.relayMark.layout?.cluster ?? "") 1\r\n"
+      + fields.map { $0 + "\r\n" }.joined() + "\r\n"
   }
 
   @Test func aValueIsOfferedFirstAndFramed() async throws {
@@ -208,22 +209,34 @@ import TestSupport
     }
   }
 
-  @Test func nodesWithDifferentPeerListsRefuseEachOther() async throws {
-    try await TestNodes.run(1) { owner in
-      // The owner is a cluster of its own, and the relay takes it for node2.
-      try await TestNodes.run(1, others: [owner.ports[0]]) { nodes async throws in
+  @Test func nodesOfDifferentClustersRefuseEachOther() async throws {
+    try await TestNodes.run(2) { owner in
+      // The owner belongs to another cluster, and the relay takes it for its own node2.
+      try await TestNodes.run(1, others: [owner.ports[1]]) { nodes async throws in
         let key = try ScriptedOwner.key()
-        let (relays, owns) = (
-          nodes.nodes[0].current.value.topology.fingerprint, owner.nodes[0].current.value.topology.fingerprint
-        )
-        let disagreement =
-          "\(key): node1 and node1 have different peer lists (fingerprints \(relays) and \(owns)); "
-          + "make [Peers] the same on every node\n"
         for verb in ["PUT", "GET", "DEL"] {
-          #expect(try await nodes.ask("\(verb) \(key)\n") == "ERROR: \(verb) \(disagreement)")
+          #expect(
+            try await nodes.ask("\(verb) \(key)\n")
+              == "ERROR: \(verb) \(key): node1 and node2 belong to different clusters\n")
         }
-        #expect(try owner.files(of: 0) == ([], []))
+        #expect(try owner.files(of: 1) == ([], []))
       }
+    }
+  }
+
+  @Test func nothingIsRelayedToAHostOfTheFirstReleaseUntilItIsUpgraded() async throws {
+    try await TestNodes.run(2) { nodes async throws in
+      let (key, node) = (try ScriptedOwner.key(), nodes.nodes[0])
+      let owner = node.current.value.configuration.peers[1]
+      node.parts.peers.watch.note(owner, isOutdated: true)
+      // A reload does not make it forget that.
+      node.parts.peers.clear()
+      #expect(
+        try await nodes.ask("PUT \(key)\n")
+          == "ERROR: PUT \(key): node2 runs 0.1.0 and must be upgraded; this version does not serve beside 0.1.0\n")
+      #expect(try nodes.files(of: 1) == ([], []))
+      try await Wire.test { await node.parts.replica.peerRequests.catchUp(with: "node2", node.current.value) }
+      #expect(try await nodes.ask("PUT \(key)\n") == "\(key)\n")
     }
   }
 }

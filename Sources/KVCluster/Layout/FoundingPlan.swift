@@ -24,14 +24,12 @@ extension LayoutPlan {
   /// that only looks as if it were new may be the one that has the values.
   var foundingObstacle: String? {
     guard own.wish.names.contains(own.name) else { return "\(own.name) is not in its own list" }
-    if let unlisted { return unlisted }
     // All that are listed may have lost their disks.
     if let member = all.first(where: { $0.cluster != nil && !own.wish.names.contains($0.name) }) {
       return "\(member.name), which is not listed, has hosts of this list in its cluster"
     }
     let missing = own.wish.names.filter { hello($0) == nil }
-    let waits = [silence(missing.filter { !older.contains($0) }), age(missing.filter(older.contains))]
-    if !missing.isEmpty { return waits.compactMap(\.self).joined(separator: "; ") }
+    if !missing.isEmpty { return "no answer from \(Self.listing(missing))" }
     let hellos = own.wish.names.compactMap(hello)
     if let member = hellos.first(where: { $0.cluster != nil }) { return "\(member.name) belongs to a cluster already" }
     let others = hellos.filter { $0.wish != own.wish }.map(\.name)
@@ -39,25 +37,6 @@ extension LayoutPlan {
     if let twin = twins(hellos) { return twin }
     let counting = hellos.filter { $0.valueCount == nil }.map(\.name)
     return counting.isEmpty ? nil : "\(Self.listing(counting)) still counting values"
-  }
-
-  /// Hosts that the list has lost while it alone said where values are. What they hold would be out of reach.
-  private var unlisted: String? {
-    let names = Set(own.wish.names.compactMap(hello).flatMap(\.unlisted)).subtracting(own.wish.names).sorted()
-    guard !names.isEmpty else { return nil }
-    return names.count == 1
-      ? "\(names[0]), which is listed no more, may hold values: list it again until there is a layout"
-      : "\(Self.listing(names)), which are listed no more, may hold values: list them again until there is a layout"
-  }
-
-  private func silence(_ names: [String]) -> String? {
-    names.isEmpty ? nil : "no answer from \(Self.listing(names))"
-  }
-
-  private func age(_ names: [String]) -> String? {
-    guard !names.isEmpty else { return nil }
-    let verb = names.count == 1 ? "runs" : "run"
-    return "\(Self.listing(names)) \(verb) 0.1.0 and must be upgraded; until then each host uses its own list"
   }
 
   /// Two hosts with one disk's id have the copy of one data directory.

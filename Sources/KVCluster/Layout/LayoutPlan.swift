@@ -12,8 +12,6 @@ package struct LayoutPlan: Sendable {
   let own: Hello
   /// By name, without this host.
   private let heard: [String: Hello]
-  /// Listed hosts that have answered, but are of a version that knows no layout.
-  let older: Set<String>
   /// Disks of which nothing was heard for so long that no move waits for them to get their copies; nil for all of which
   /// nothing is heard now.
   private let gone: Set<DiskID>?
@@ -22,10 +20,10 @@ package struct LayoutPlan: Sendable {
 
   /// `digest` is MD5 (RFC 1321), for what is drawn.
   package init(
-    known: Layout?, own: Hello, heard: [Hello], older: Set<String> = [], gone: Set<DiskID>? = nil,
+    known: Layout?, own: Hello, heard: [Hello], gone: Set<DiskID>? = nil,
     movingMax: Int = Self.movingMax, digest: @escaping @Sendable ([UInt8]) -> [UInt8]
   ) {
-    (self.older, self.gone) = (older, gone)
+    self.gone = gone
     self.movingMax = movingMax
     self.known = known
     self.own = own

@@ -56,12 +56,12 @@ package final class CurrentCluster: Sendable {
     }
   }
 
-  /// Before there is a layout: whether the node answers for every key, whatever its peer list says.
-  func stand(alone isAlone: Bool) {
+  /// Until there is a layout, the node answers for every key, whatever its peer list says.
+  func standAlone() {
     stored.withLock { stored in
       let old = stored
-      guard old.topology.layout == nil, old.topology.isAlone != isAlone else { return }
-      stored = Cluster(old.configuration, known: old.topology.others, isAlone: isAlone)
+      guard old.topology.layout == nil, !old.topology.isAlone else { return }
+      stored = Cluster(old.configuration, known: old.topology.others, isAlone: true)
     }
   }
 

@@ -39,23 +39,6 @@ extension LayoutStore {
     return layout.member(of: ownDisk) != nil || !servesAlone || configuration.onlyRelays(configuration.nodeName)
   }
 
-  /// Takes note of them. Their list may be another at the next start.
-  func noteCompanions() async {
-    await store.changingLayout {
-      let new = newCompanions
-      guard !new.isEmpty else { return }
-      let (acceptor, before) = state.withLock { state in
-        defer { state.companions.remember(new) }
-        return (state.acceptor, state.companions)
-      }
-      let file = write(acceptor)
-      state.withLock { state in
-        // What is not written is tried again.
-        if let file { state.file = file } else { state.companions = before }
-      }
-    }
-  }
-
   /// A new configuration may have new addresses.
   package func reloaded() async {
     await store.changingLayout {

@@ -36,6 +36,7 @@ extension LayoutStore {
     case .putBack: return LayoutProgress(text: LayoutReport.restoredPrefix + awaitedAfterRestore, isWaiting: true)
     case nil: break
     }
+    if let outdatedHosts { return LayoutProgress(text: outdatedHosts, isWaiting: true) }
     if let name = heard.putBackNames.first {
       return LayoutProgress(
         text:
@@ -46,9 +47,7 @@ extension LayoutStore {
     if known == nil, current.value.configuration.onlyRelays(current.value.configuration.nodeName) {
       return LayoutProgress(text: "no layout yet: the hosts that store values have not reported one", isWaiting: true)
     }
-    guard current.value.configuration.peers.count > 1 || known != nil || !unlisted.isEmpty,
-      var progress = plan.progress
-    else {
+    guard current.value.configuration.peers.count > 1 || known != nil, var progress = plan.progress else {
       guard needsComparison else { return nil }
       let name = current.value.configuration.nodeName
       return LayoutProgress(text: "\(name) was restored from a backup and compares its copies", isWaiting: false)
@@ -66,6 +65,12 @@ extension LayoutStore {
       progress.isWaiting = true
     }
     return progress
+  }
+
+  /// What to say of the listed hosts that run 0.1.0; nil if there is none.
+  private var outdatedHosts: String? {
+    guard let names = state.withLock({ $0.asked?.outdated }), !names.isEmpty else { return nil }
+    return (known == nil ? "no layout yet: " : "") + PeerWatch.outdated(names)
   }
 
   /// The silent hosts without whose answers a restored disk does not get its vote.
@@ -101,8 +106,6 @@ extension LayoutStore {
   }
 
   /// Why this node does not know the owners of keys yet, although it has a peer list; nil if it does.
-  ///
-  /// The other hosts may already have a layout. A disk with values, or one among nodes of version 0.1.0, serves without one.
   package var reasonNotServing: String? {
     if let twin = heard.twinName {
       return "\(twin) has a copy of the data directory of \(current.value.configuration.nodeName)"
@@ -111,11 +114,8 @@ extension LayoutStore {
     guard peers.count > 1 else { return nil }
     let (isKnown, asked) = state.withLock { ($0.file.record.known != nil, $0.asked) }
     if isKnown || servesAlone { return nil }
-    let isBeingAsked = "the other nodes are being asked who answers for it"
-    guard let asked, asked.peers == peers else { return isBeingAsked }
-    guard isFresh, asked.older.isEmpty else { return current.value.topology.isAlone ? isBeingAsked : nil }
-    guard !asked.silent.isEmpty else { return progress?.text ?? "there is no layout yet" }
+    guard let asked, asked.peers == peers else { return "the other nodes are being asked who answers for it" }
+    guard !asked.silent.isEmpty, asked.outdated.isEmpty else { return progress?.text ?? "there is no layout yet" }
     return "no node answers for keys yet: \(asked.silent.sorted().joined(separator: ", ")) gave no answer"
   }
-
 }

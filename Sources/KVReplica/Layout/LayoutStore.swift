@@ -24,12 +24,10 @@ package final class LayoutStore: Sendable {
     package var unreadable = RepeatedError()
     /// Why a group cannot be moved here now.
     var troubles: [Int: String] = [:]
-    /// The peer list whose nodes have all been asked, those of them that gave no answer, and those that know no layout.
-    package var asked: (peers: [Peer], silent: [String], older: Set<String>)?
+    /// The peer list whose nodes have all been asked, those of them that gave no answer, and which of these run 0.1.0.
+    package var asked: (peers: [Peer], silent: [String], outdated: [String])?
     /// What this host's list asked for when all other hosts were asked for theirs.
     var compared: DesiredMembers?
-    /// Those that the list must name as long as there is no layout.
-    var companions: Companions
     /// Whether the disk says that its values were stored by a host on its own.
     var isMarkedAlone: Bool
     /// Whether changes wait for the first layout, since when, and when they last went on without one.
@@ -55,7 +53,7 @@ package final class LayoutStore: Sendable {
   /// What of the values from before the first layout the cluster does not have yet.
   package let joining: JoiningRecord
   package let logger: Logger
-  /// Whether there was nothing on the disk at the start: then it has never served by its peer list alone.
+  /// Whether there was nothing on the disk at the start.
   let isFresh: Bool
   package let state: Mutex<State>
   /// Others that hang do not keep it from voting for longer.
@@ -88,12 +86,12 @@ package final class LayoutStore: Sendable {
     state = Mutex(
       State(
         file: file, acceptor: LayoutAcceptor(file.record, horizon: store.votes.begunAbove),
-        companions: Companions(file.companions), isMarkedAlone: try store.isMarkedAlone(),
+        isMarkedAlone: try store.isMarkedAlone(),
         unswept: Set(0..<Slot.groupCount)))
     if let layout = file.record.known {
       enforce(layout, file, state.withLock { $0.acceptor })
-    } else if state.withLock({ $0.isMarkedAlone && $0.companions.hosts.isEmpty }) {
-      current.stand(alone: true)
+    } else if state.withLock({ $0.isMarkedAlone }) {
+      current.standAlone()
     }
     takeStanding()
     if file.record.known == nil, let layout = file.record.layout { holdChanges(until: layout) }
@@ -126,32 +124,19 @@ package final class LayoutStore: Sendable {
       // What a host has stored on its own may belong to any.
       strandedCount: isAlone ? valueCount ?? 0 : UInt64(stranded.last?.total ?? 0), synced: Array(synced),
       isSwept: isSwept,
-      addresses: book.map { HostAddress(name: $0.name, address: "\($0.address)") },
-      unlisted: Array(unlisted.prefix(Layout.membersMax)))
-  }
-
-  /// Hosts that a first layout must not leave out, although the list does.
-  var unlisted: [String] {
-    let peers = current.value.configuration.peers
-    return state.withLock { $0.file.record.known == nil ? $0.companions.unlisted(in: peers) : [] }
+      addresses: book.map { HostAddress(name: $0.name, address: "\($0.address)") })
   }
 
   /// What should be decided next, from all that is known now.
   var plan: LayoutPlan {
     let known = known
     return LayoutPlan(
-      known: known, own: hello, heard: heard.lately(), older: older,
+      known: known, own: hello, heard: heard.lately(),
       gone: heard.gone(of: known?.members.map(\.disk) ?? []), digest: MD5.digest)
   }
 
   /// The hosts that gave no answer when all were asked last.
   var silent: Set<String> { Set(state.withLock { $0.asked?.silent ?? [] }) }
-
-  /// The listed hosts that are of a version that knows no layout.
-  var older: Set<String> {
-    let peers = current.value.configuration.peers
-    return state.withLock { $0.asked }.flatMap { $0.peers == peers ? $0.older : nil } ?? []
-  }
 
   /// A host that was heard of within this time is not given up.
   static let signOfLife = Duration.seconds(15)
@@ -163,25 +148,15 @@ package final class LayoutStore: Sendable {
     return !lacking.isEmpty && toldAddresses.contains { lacking.contains($0.name) }
   }
 
-  /// Takes note that all nodes of the list have been asked, which gave no answer, and which are of a version that knows no
-  /// layout.
-  package func asked(_ cluster: Cluster, silent: [String], older: Set<String>) {
+  /// Takes note that all nodes of the list have been asked, and which gave no answer. Those that run 0.1.0 are among these.
+  package func asked(_ cluster: Cluster, silent: [String], outdated: [String] = []) {
     let wish = DesiredMembers(cluster.configuration)
     let hasChanged = state.withLock { state in
-      defer { state.asked = (cluster.configuration.peers, silent, older) }
+      defer { state.asked = (cluster.configuration.peers, silent, outdated) }
       state.compared = wish
       return state.asked?.silent != silent
     }
     if hasChanged { changes.signal() }
-  }
-
-  /// Hosts by whose side this one answers for keys without a layout, and of which it has taken no note yet.
-  var newCompanions: [Peer] {
-    guard known == nil, !current.value.topology.isAlone, reasonNotServing == nil else { return [] }
-    let (configuration, older, lately) = (current.value.configuration, older, heard.lately())
-    return state.withLock {
-      $0.companions.missing(from: configuration.peers, own: configuration.nodeName, heard: lately, older: older)
-    }
   }
 
   /// Takes note of what a host has told. What is remembered of its disk, where that has gone back since.

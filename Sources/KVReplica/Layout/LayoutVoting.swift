@@ -27,7 +27,7 @@ extension LayoutStore {
 
   package func accept(_ ballot: Ballot, _ layout: Layout) async -> LayoutAnswer? {
     await store.changingLayout {
-      guard mayVote, reach(ballot), known.map({ $0.cluster == layout.cluster }) ?? unlisted.isEmpty,
+      guard mayVote, reach(ballot), known.map({ $0.cluster == layout.cluster }) ?? true,
         !givesUpTheLiving(layout)
       else { return nil }
       // Nothing counts before it is on the disk.
@@ -100,8 +100,7 @@ extension LayoutStore {
   /// Where the hosts of the layout are to be found: the peer list decides, and what it does not name stays as it was.
   private func addresses(_ record: LayoutAcceptor.Record) -> [Peer] {
     let listed = current.value.configuration.peers
-    let (earlier, companions) = state.withLock { ($0.file.addresses, $0.companions.hosts) }
-    if record == LayoutAcceptor.Record() { return companions }
+    let earlier = state.withLock { $0.file.addresses }
     let names = Set(((record.known?.members ?? []) + (record.layout?.members ?? [])).map(\.name))
     var known: Set<String> = []
     return (listed + earlier + toldAddresses).filter { names.contains($0.name) && known.insert($0.name).inserted }

@@ -5,10 +5,8 @@ import KVStore
 
 /// How this host serves before there is a layout.
 ///
-/// - A host that has stored values on its own goes on serving them until a layout has its disk.
-/// - Any other host with values uses its list until then. It remembers the hosts with which it does so (`Companions`), and no first
-///   layout leaves one of them out.
-/// - A new disk answers for no key, unless a listed host is of version 0.1.0, which knows no layout.
+/// A host that has stored values on its own goes on serving them until a layout has its disk. Any other host that lists others
+/// answers for no key.
 extension LayoutStore {
   /// Whether this host has stored values on its own. It then goes on doing so until a layout has its disk, whether or not
   /// the other listed hosts answer: no other host can know of its keys. A disk without values may be a new one of a host
@@ -23,7 +21,7 @@ extension LayoutStore {
     let topology = current.value.topology
     guard topology.layout == nil else { return false }
     guard topology.isAlone else { return isLone }
-    return servesAlone ? state.withLock { !$0.isMarkedAlone } : !older.isEmpty
+    return servesAlone && state.withLock { !$0.isMarkedAlone }
   }
 
   /// Takes note of how this host serves.
@@ -35,9 +33,7 @@ extension LayoutStore {
   /// The same within a change of the layout, or before any.
   func takeStanding() {
     guard known == nil else { return }
-    if isLone { current.stand(alone: true) }
-    // An empty host among nodes that know no layout belongs to their cluster.
-    if !older.isEmpty, !servesAlone { current.stand(alone: false) }
+    if isLone { current.standAlone() }
     guard servesAlone, state.withLock({ !$0.isMarkedAlone }) else { return }
     // Tried again if it fails.
     do throws(SystemError) { try store.markAlone() } catch { return }
@@ -52,8 +48,6 @@ extension LayoutStore {
     state.withLock { $0.isMarkedAlone = false }
   }
 
-  /// Whether the list names no other host, and none has ever answered for keys beside this one.
-  private var isLone: Bool {
-    current.value.configuration.peers.count <= 1 && state.withLock { $0.companions.hosts.isEmpty }
-  }
+  /// Whether the list names no other host.
+  private var isLone: Bool { current.value.configuration.peers.count <= 1 }
 }

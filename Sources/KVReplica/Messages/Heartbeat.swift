@@ -26,7 +26,6 @@ struct Heartbeat: Worker {
       nextSaving = .after(Self.savingInterval)
     }
     if layouts.isStandingOpen { await layouts.settleStanding() }
-    if !layouts.newCompanions.isEmpty { await layouts.noteCompanions() }
     if layouts.lacksAddress { await layouts.reloaded() }
   }
 
@@ -40,7 +39,7 @@ struct Heartbeat: Worker {
     let cluster = layouts.current.value
     let replies = await peerRequests.exchangeWithAll(cluster)
     layouts.asked(
-      cluster, silent: replies.filter { $0.1 == .silence }.map(\.0),
-      older: Set(replies.filter { $0.1 == .isOlder }.map(\.0)))
+      cluster, silent: replies.filter { $0.1 != .heard }.map(\.0),
+      outdated: replies.filter { $0.1 == .outdated }.map(\.0))
   }
 }

@@ -150,8 +150,8 @@ package struct PeerRequestHandler: Sendable {
   /// What came of telling a node how this one does.
   package enum Exchanged: Sendable {
     case heard
-    /// It is of a version that knows no layout.
-    case isOlder
+    /// It runs 0.1.0, which knows no layout.
+    case outdated
     case silence
   }
 
@@ -160,11 +160,14 @@ package struct PeerRequestHandler: Sendable {
   package func exchange(with peer: Peer, _ cluster: Cluster) async -> Exchanged {
     switch await acceptors.peers.reply(to: .hello(layouts.hello), of: peer, cluster) {
     case .answer(.hello(let hello, let layout, let remembered)):
+      acceptors.peers.watch.note(peer, isOutdated: false)
       _ = layouts.take(hello, by: .answer)
       if let layout { await layouts.learn(layout) }
       if let remembered { await layouts.notePutBack(remembered) }
       return .heard
-    case .notUnderstood: return .isOlder
+    case .notUnderstood:
+      acceptors.peers.watch.note(peer, isOutdated: true)
+      return .outdated
     case .answer, .silence: return .silence
     }
   }

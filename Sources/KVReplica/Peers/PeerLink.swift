@@ -24,8 +24,8 @@ package struct PeerLink: Sendable {
   /// A connection to the node, from the pool if there is one and the request may be repeated should it turn out to be
   /// dead. A node that has been silent is not waited for again.
   nonisolated(nonsending) package func connect(isRepeatable: Bool) async throws(ExchangeError) -> PeerConnection {
-    if case .failFast(let reason) = peers.watch.verdict(peer) {
-      throw failed(.suspect, Failure(.unavailable, "\(subject): \(peer) does not react: \(reason)"))
+    if let obstacle = peers.watch.obstacle(to: peer, isLook: isLook) {
+      throw failed(.suspect, Failure(.unavailable, "\(subject): \(obstacle)"))
     }
     if isRepeatable, var stream = peers.pool.take(peer.address, tls: peers.tls()) {
       // It may have been opened for a question with less time, or more.

@@ -11,6 +11,8 @@ package final class PeerWatch: Sendable {
     var heardAt: [PeerAddress: Instant] = [:]
     /// Why nodes do not take this one for a node of their cluster.
     var refusals: [PeerAddress: String] = [:]
+    /// Nodes that run 0.1.0.
+    var outdated: Set<PeerAddress> = []
   }
 
   private let state = Mutex(State())
@@ -18,9 +20,31 @@ package final class PeerWatch: Sendable {
 
   package init(logger: Logger) { self.logger = logger }
 
-  /// Whether a request may go to the node, or why it fails at once.
-  package func verdict(_ peer: Peer) -> PeerSuspicion.Verdict {
-    state.withLock { $0.suspicions[peer.address, default: PeerSuspicion()].request(at: .now) }
+  /// Why a request to the node fails at once; nil if it may go there.
+  ///
+  /// A node of 0.1.0 gets no client's request: it would decide alone, by its own list. Looks find out when it has been upgraded.
+  func obstacle(to peer: Peer, isLook: Bool) -> String? {
+    state.withLock { state in
+      if !isLook, state.outdated.contains(peer.address) { return Self.outdated([peer.name]) }
+      let verdict = state.suspicions[peer.address, default: PeerSuspicion()].request(at: .now)
+      guard case .failFast(let reason) = verdict else { return nil }
+      return "\(peer) does not react: \(reason)"
+    }
+  }
+
+  /// What the log, the status and errors say of hosts that run 0.1.0.
+  static func outdated(_ names: [String]) -> String {
+    "\(names.joined(separator: ", ")) \(names.count == 1 ? "runs" : "run") 0.1.0 and must be upgraded; "
+      + "this version does not serve beside 0.1.0"
+  }
+
+  /// The node has answered a greeting, or has refused it as 0.1.0 does.
+  func note(_ peer: Peer, isOutdated: Bool) {
+    let isNews = state.withLock { state in
+      if !isOutdated { state.outdated.remove(peer.address) }
+      return isOutdated && state.outdated.insert(peer.address).inserted
+    }
+    if isNews { logger.error("\(Self.outdated([peer.name]))", metadata: ["peer": "\(peer.name)"]) }
   }
 
   /// When it last reacted, or kept a request waiting.
@@ -57,6 +81,6 @@ package final class PeerWatch: Sendable {
       metadata: ["peer": "\(peer.name)"])
   }
 
-  /// Forgets everything, because the peer list has changed.
-  package func clear() { state.withLock { $0 = State() } }
+  /// Forgets how the nodes have fared, because the peer list has changed.
+  package func clear() { state.withLock { $0 = State(outdated: $0.outdated) } }
 }

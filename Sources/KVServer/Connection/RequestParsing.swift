@@ -107,7 +107,7 @@ private func arrival(
         dialect: .http, keepsAlive: head.keepAlive && head.version == .http11,
         awaitsContinue: head.expectsContinue, takesInterimAnswers: HTTPDialect.takesInterimAnswers(head),
         wantsHeadOnly: head.method == "HEAD",
-        wantsBareTags: EarlierClient.isAsking(head.fields) || PeerProtocol.mayKnowBareTagsAlone(head.fields)))
+        wantsBareTags: EarlierClient.isAsking(head.fields)))
     do throws(Failure) {
       // What a node passes on is none of S3's, though its host may look like a bucket's.
       if let s3, !head.fields.contains(PeerProtocol.nodeField), let arrival = S3Arrival.read(head, s3) {

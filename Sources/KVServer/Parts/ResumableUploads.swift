@@ -57,7 +57,7 @@ final class ResumableUploads: Sendable {
     var put = stated
     if request.onlyCreates { put.preconditions.demandAbsence() }
     put.valueBytes = request.valueBytes ?? (request.isLast ? stated.valueBytes : nil)
-    // A host of version 0.1.0 would store the list of a composition as the value. None is left once there is a layout.
+    // The owners of the parts are not known before there is a layout.
     let isPossible = cluster.topology.layout != nil || cluster.topology.otherPeers.isEmpty
     // Without content there is nothing to break off before the final answer.
     let announces = request.interopVersion != nil && body.hearsProgress && request.contentBytes != 0

@@ -56,8 +56,7 @@ extension S3Gateway {
 
   /// Keeps other fields with an object, if it is still the same.
   ///
-  /// Its owners make it of all of itself, for which they only change what is kept beside the bytes. A node of version 0.1.0
-  /// would store the list of parts instead; it refuses because of If-Match, as its tags are others.
+  /// Its owners make it of all of itself, for which they only change what is kept beside the bytes.
   func rewrite(
     _ object: ValueHead, _ change: S3FieldsChange, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> ValueHead {

@@ -18,9 +18,6 @@ package enum LayoutFile {
     package init(record: LayoutAcceptor.Record = .init(), addresses: [Peer] = [], remembered: [RememberedDisk] = []) {
       (self.record, self.addresses, self.remembered) = (record, addresses, remembered)
     }
-
-    /// Hosts that the peer list must name as long as there is no layout. Once one was accepted, that says who must agree.
-    package var companions: [Peer] { record == LayoutAcceptor.Record() ? addresses : [] }
   }
 
   /// Why it cannot be used.

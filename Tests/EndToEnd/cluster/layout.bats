@@ -342,67 +342,44 @@ start_elder() {
   eventually 30 test -e "$BATS_TEST_TMPDIR/elder"
 }
 
-# has_served N...: these nodes have a value each, which they have served by their lists.
-has_served() {
-  local node shard
-  for node; do
-    shard=$(printf '%02x' $(($(slot_of "old$node") >> 8)))
-    mkdir -p "$CLUSTER/node$node/values/$shard"
-    echo value >"$CLUSTER/node$node/values/$shard/old$node"
-  done
-}
+OUTDATED='node2 runs 0.1.0 and must be upgraded; this version does not serve beside 0.1.0'
 
-@test "a host that knows no layout is told of as such, and while there is one the lists count" {
+@test "a host of 0.1.0 is named once, and nothing is served before it is upgraded" {
+  local key=old shard
+  # One of node 1's own, as 0.1.0 has left it.
+  until (($(slot_of "$key") < 32768)); do key+=x; done
+  shard=$(printf '%02x' $(($(slot_of "$key") >> 8)))
+  mkdir -p "$CLUSTER/node1/values/$shard"
+  echo value >"$CLUSTER/node1/values/$shard/$key"
   list 1 1 2
   start_elder 2
   start_node 1
-  eventually 30 has_status 1 progress "no layout yet: node2 runs 0.1.0 and must be upgraded; until then each host uses its own list"
-  assert_matches 'node2 runs 0.1.0 and must be upgraded' "$("$KVCTL" --config "$CLUSTER/node1.conf" layout 2>&1)"
-  number=1
-  until [[ $(get 1 "key$number") == *'no such key' ]]; do number=$((number + 1)); done
+  eventually 30 has_status 1 progress "no layout yet: $OUTDATED"
+  assert_matches "$OUTDATED" "$("$KVCTL" --config "$CLUSTER/node1.conf" layout 2>&1)"
+  assert_equal "ERROR: DEL $key: no layout yet: $OUTDATED" "$(del 1 "$key")"
+  assert_equal 1 "$(grep -c "$OUTDATED" "$CLUSTER/node1.log")"
   kill_node 2
   eventually 30 has_status 1 progress "no layout yet: no answer from node2"
   # When it is back it is of this version.
   list 2 1 2
   start_node 2
   eventually 30 is_settled 0 1 2
+  assert_equal value "$(get 2 "$key")"
 }
 
-# bats test_tags=slow
-@test "no first layout leaves out a host that may hold values, whatever the list says by now, also after a restart" {
-  local node left="no layout yet: node3, which is listed no more, may hold values: list it again until there is a layout"
-  has_served 1 2 3
-  for node in 1 2; do list "$node" 1 2 3; done
-  start_elder 3
-  for node in 1 2; do start_node "$node"; done
-  for node in 1 2; do eventually 30 status_says "$node" 'node3 runs 0.1.0 and must be upgraded'; done
-  for node in 1 2; do eventually 30 is_noted "$node"; done
-  for node in 1 2; do list "$node" 1 2; done
-  for node in 1 2; do reload "$node"; done
-  for node in 1 2; do eventually 30 has_status "$node" progress "$left"; done
-  # So does one whose own process has never listed it.
-  for node in 1 2; do kill_node "$node"; done
-  for node in 1 2; do start_node "$node"; done
-  for node in 1 2; do eventually 30 has_status "$node" progress "$left"; done
-  assert_equal null "$(status 1 layout)"
-  # Nor does it help to leave but one.
-  list 1 1
-  reload 1
-  left="no layout yet: node2, node3, which are listed no more, may hold values: list them again until there is a layout"
-  eventually 30 has_status 1 progress "$left"
-  # As the docs have it: list it, upgrade it, and take it out then.
-  kill_node 3
-  for node in 1 2 3; do list "$node" 1 2 3; done
-  for node in 1 2; do reload "$node"; done
-  start_node 3
-  eventually 30 is_settled 0 1 2 3
-  for node in 1 2; do list "$node" 1 2; done
-  for node in 1 2; do reload "$node"; done
-  eventually 120 is_settled 1 1 2
+@test "a member that is started with 0.1.0 is named, and gets no requests" {
+  local key=new
+  until (($(slot_of "$key") > 32768)); do key+=x; done
+  start_listed 1 2
+  kill_node 2
+  start_elder 2
+  eventually 30 has_status 1 progress "$OUTDATED"
+  assert_equal "ERROR: GET $key: $OUTDATED" "$(get 1 "$key")"
+  kill_node 2
+  start_node 2
+  eventually 30 is_settled 0 1 2
+  assert_equal "ERROR: GET $key: no such key" "$(get 1 "$key")"
 }
-
-# is_noted N: node N's disk has noted whom it has served with.
-is_noted() { grep -q node3 "$CLUSTER/node$1/layout"; }
 
 # bats test_tags=slow
 @test "an acknowledged value outlives changes of the list and kill -9, and counters are exact" {

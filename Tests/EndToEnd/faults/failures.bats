@@ -386,31 +386,24 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   staging_is_empty 2
 }
 
-@test "two nodes with different peer lists: the error names both fingerprints, and nothing is stored" {
+@test "nodes with values and different peer lists: the error names the host, and nothing is stored" {
   unfound_cluster
   # The same nodes in another order.
   sed -i -e '/^node[34]=/d' "$CLUSTER/node2.conf"
   configure 2 order '[Peers]' node4=127.0.0.4:7776 node3=127.0.0.3:7776
-  start_cluster
-  one=$(fingerprint 1)
-  two=$(fingerprint 2)
-  [ "$one" != "$two" ]
-  assert_equal "$one" "$(fingerprint 3)"
-  message="node1 and node2 have different peer lists (fingerprints $one and $two); make [Peers] the same on every node"
-  get_fails_with "$message"
-  put_fails_with "$message"
-  assert_equal "ERROR: DEL $key: $message" "$(del 1 "$key")"
-  # Those that agree go on.
-  other=$(key_owned_by 3 other)
-  assert_equal "$other" "$(raw 1 "PUT $other\nvalue")"
-  staging_is_empty 2
+  for node in "${NODES[@]}"; do launch_node "$node"; done
+  eventually 30 waits_for 'node2 lists other hosts'
+  put_fails_with 'no layout yet: node2 lists other hosts'
+  assert_equal '' "$(find "$CLUSTER"/node?/values -name "$key")"
 }
+
+# waits_for REASON: why node 1 has no layout.
+waits_for() { [[ $(curl --silent "$(url 1 '?status')" | jq -r .progress) == "no layout yet: $1" ]]; }
 
 @test "a node that takes itself for another: an error, no loop" {
   unfound_cluster
   sed -i -e 's/^Name=node2/Name=node3/' "$CLUSTER/node2.conf"
-  start_node 1
-  start_node 2
-  get_fails_with 'node1 takes node3 for the owner, but it is node2; is Name= the same on two nodes?'
-  put_fails_with 'node1 takes node3 for the owner, but it is node2; is Name= the same on two nodes?'
+  for node in 1 2 4; do launch_node "$node"; done
+  eventually 30 waits_for 'no answer from node2'
+  get_fails_with 'no node answers for keys yet: node3 gave no answer'
 }

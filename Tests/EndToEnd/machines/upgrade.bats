@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Hosts of package version 0.1, which knows no layout, are upgraded one by one under load.
+# Hosts of package version 0.1, which knows no layout, are upgraded under load. They serve again once all are new.
 #
 # The old package is built from the last commit before layouts, which takes minutes: with KVNODE_LONG set, or where
 # KVNODE_OLD_DEB names the package, with kvctl's beside it.
@@ -111,11 +111,9 @@ all_pairs_serve() {
 
 has_no_layout() { tells "$1" layout null; }
 
-@test "a new host among old ones goes by the list as they do, says so, and relays both ways" {
+@test "a new host among old ones says that it does not serve beside them" {
   all_still_values >"$BATS_FILE_TMPDIR/still"
   upgrade node1
-  clients_go_on
-  all_pairs_serve
   has_no_layout node1
   patiently tells node1 progress '*node2, node3 run 0.1.0 and must be upgraded*'
   [[ $(on node1 kvctl status || true) == *'no layout yet'* ]]
@@ -123,8 +121,6 @@ has_no_layout() { tells "$1" layout null; }
 
 @test "so do two, and nothing is decided as long as a listed host is old" {
   upgrade node2
-  clients_go_on
-  all_pairs_serve
   patiently tells node1 progress 'no layout yet: node3 runs 0.1.0 and must be upgraded*'
   patiently tells node2 progress 'no layout yet: node3 runs 0.1.0 and must be upgraded*'
   has_no_layout node1

@@ -1,4 +1,5 @@
 # Clusters of earlier builds are upgraded host by host, while clients write, read, delete and list through all hosts.
+# Those of 739ddd1, which knows no layout, do not serve until all hosts are upgraded.
 #
 # KVNODE_739DDD1, KVNODE_CEF3BCE and KVNODE_E1AF79B name the earlier builds of kvnode, as scripts/build-commit makes them. With
 # KVNODE_LONG set those that are not named are built here, which takes minutes.
@@ -77,15 +78,23 @@ upgrade() {
   local begin
   clients_go_on
   begin=$(now)
-  kill "$(node_pid "$1")"
-  eventually 120 node_is_gone "$1"
+  stop_node "$1"
   start_node "$1"
   eventually 60 all_serve
   echo "$begin $(now) $1" >>"$AUDIT/restarts"
 }
 
-# There are no listings as long as a host of 739ddd1 is left, nor before the others have agreed on a layout.
-except_listings() { echo "$(head -n 1 "$AUDIT/restarts" | cut -d ' ' -f 1) $(now) none" >>"$AUDIT/restarts"; }
+# was_down_since TIME: every request may have failed from then until now.
+was_down_since() {
+  local node
+  for node in "${NODES[@]}"; do echo "$1 $(now) $node" >>"$AUDIT/restarts"; done
+}
+
+# stop_node N
+stop_node() {
+  kill "$(node_pid "$1")"
+  eventually 120 node_is_gone "$1"
+}
 
 # Every host has the values of every host.
 all_serve() {
@@ -181,12 +190,54 @@ upgrades() {
   upgrade 3
   upgrade 4
   eventually 120 is_settled 0 "${NODES[@]}"
-  if [[ $1 == 739ddd1 ]]; then except_listings; fi
   clients_go_on
   nothing_was_wrong "$2"
 }
 
-@test "from 739ddd1, which knows no layout" { upgrades 739ddd1 1; }
+# serves_again_since TIME: after a pause of the whole cluster, all that was acknowledged is there and no value has moved.
+serves_again_since() {
+  eventually 120 is_settled 0 "${NODES[@]}"
+  assert_equal 1 "$(status 1 layout)"
+  eventually 60 all_serve
+  was_down_since "$1"
+  clients_go_on
+  passes 1 3
+  nothing_was_wrong 1
+}
+
+@test "from 739ddd1, with all hosts stopped" {
+  local begin node
+  start_earlier 739ddd1 1
+  clients_go_on
+  begin=$(now)
+  for node in "${NODES[@]}"; do stop_node "$node"; done
+  for node in "${NODES[@]}"; do start_node "$node"; done
+  serves_again_since "$begin"
+}
+
+# files_of N: the values on its disk, with their bytes.
+files_of() { find "$CLUSTER/node$1/values" -type f -exec md5sum {} + | sort; }
+
+@test "a host among those of 739ddd1 names them, serves nothing and loses nothing" {
+  local begin node key line='node2, node3, node4 run 0.1.0 and must be upgraded; this version does not serve beside 0.1.0'
+  start_earlier 739ddd1 1
+  clients_go_on
+  begin=$(now)
+  stop_node 1
+  files_of 1 >before
+  start_node 1
+  eventually 30 has_status 1 progress "no layout yet: $line"
+  key=$(still_value_of 1)
+  assert_equal "ERROR: GET $key: no layout yet: $line" "$(get 1 "$key")"
+  assert_matches "^ERROR: .*$line" "$(del 2 "$key")"
+  assert_equal 3 "$(grep -c 'runs 0.1.0 and must be upgraded' "$CLUSTER/node1.log")"
+  files_of 1 | diff before -
+  for node in 2 3 4; do
+    stop_node "$node"
+    start_node "$node"
+  done
+  serves_again_since "$begin"
+}
 
 @test "from cef3bce, with three copies" { upgrades cef3bce 3; }
 

@@ -50,11 +50,9 @@ struct TestNodes: Sendable {
       configuration.limits.headerTimeout = .seconds(120)
       configure(index, &configuration.limits)
       let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-      let node = try Node(configuration, version: "test", openFilesMax: 4096, logger: logger, executors: executors)
-      // No task maintains a layout here: the nodes use their lists of peers.
-      node.parts.replica.layouts.asked(node.current.value, silent: [], older: Set(peers.map(\.name)))
-      return node
+      return try Node(configuration, version: "test", openFilesMax: 4096, logger: logger, executors: executors)
     }
+    if peers.count > 1 { try await Wire.test { await found(nodes, peers) } }
     let running = TestNodes(nodes: nodes, ports: ports, directories: directories)
     try await withThrowingTaskGroup { group in
       for (node, socket) in zip(nodes, listening) {
@@ -63,6 +61,18 @@ struct TestNodes: Sendable {
       defer { group.cancelAll() }
       try await Wire.test { try await test(running) }
     }
+  }
+
+  /// Gives the nodes their first layout, since no worker runs here. Peers that the test plays get disks that do not exist.
+  private static func found(_ nodes: [Node], _ peers: [Peer]) async {
+    let members = peers.enumerated().map { index, peer in
+      LayoutMember(
+        member: Member(UInt16(index + 1)), name: peer.name,
+        disk: index < nodes.count ? nodes[index].parts.store.disk : .random())
+    }
+    let cluster = ClusterID(high: 1, low: .random(in: 0...(.max)))
+    let layout = Layout(first: MemberList(members, copies: 1), of: cluster, proposal: .none)
+    for node in nodes { await node.parts.replica.layouts.learn(layout) }
   }
 
   /// The peer list for nodes on these ports.

@@ -67,7 +67,7 @@ found_cluster() {
   cp -a "${FOUNDED:?}/." "$CLUSTER"
 }
 
-# Makes the four nodes such as have no layout yet and have served by their lists: each has a value.
+# Makes the four nodes such as 0.1.0 leaves them: each has a value, and none a layout.
 unfound_cluster() {
   local node
   for node in "${NODES[@]}"; do

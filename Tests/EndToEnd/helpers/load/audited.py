@@ -49,7 +49,7 @@ NOT_DONE = re.compile(
     "nothing was done|no node answers for keys|are being asked|cannot be reached|the layout is changing|no space"
     "|does not know its address|takes .* for the owner|different peer lists|different layouts|different clusters"
     "|does not react|too many connections|no layout yet|takes no request|no other is allowed yet"
-    "|has another disk than before")
+    "|has another disk than before|must be upgraded")
 
 
 class Unanswered(Exception):
@@ -437,9 +437,6 @@ class Load:
     def count(self, chooser, host, index):
         key = self.key("counter%d" % (index % COUNTERS))
         value, tag = self.history.get(HTTP, host, key)
-        if value != "-" and tag is None:
-            # Hosts of 0.1.0 do not pass on the tags of later ones.
-            return
         number = 0 if value == "-" else int(value.split("-")[0])
         # Each that counts gives its value a name of its own, so that it is told whose it was.
         name = "%d-%s" % (number + 1, self.name())
