@@ -53,9 +53,8 @@ package final class Store: Sendable {
   package let mountNotice: String?
   /// Closes large files that have lost their names; nil if the thread that calls may as well wait.
   let closer: FileCloser?
-  let openValues: OpenValues
-  /// What was read beside the bytes of files.
-  let knownRecords = KnownRecords()
+  /// What readers have found out about files.
+  let knownValues: KnownValues
   private let state = Mutex(State())
 
   /// Opens the data directory, makes what is missing in it and empties `staging/`. Without `threads`, calls
@@ -65,7 +64,7 @@ package final class Store: Sendable {
     threads: StoreThreads? = nil, closer: FileCloser? = nil, keptOpenMax: Int = 128
   ) throws(StoreOpenError) {
     self.threads = threads
-    openValues = OpenValues(countMax: keptOpenMax)
+    knownValues = KnownValues(openCountMax: keptOpenMax)
     dataDirectory = try DataDirectory.open(path: path, stateDirectory: stateDirectory)
     votes = try BallotStore(in: dataDirectory.root, path: path, memory: dataDirectory.memory)
     index = ValueIndex(in: dataDirectory.root, path: path)
@@ -128,11 +127,6 @@ package final class Store: Sendable {
     var value = try StagedValue(key: key, name: String(number), epoch: epoch, store: self)
     if let byteCount, byteCount > SmallContent.bytesMax { try value.reserve(byteCount: byteCount) }
     return value
-  }
-
-  /// Runs a change of a key's file, or of what is recorded beside it. Where a call may block on the disk.
-  func changing<Result, Failure>(_ key: Key, _ change: () throws(Failure) -> Result) throws(Failure) -> Result {
-    try knownRecords.changing(key) { () throws(Failure) in try openValues.changing(key, change) }
   }
 
   /// Fails if a key's value is not as the condition demands: told early, it saves sending a value in vain.

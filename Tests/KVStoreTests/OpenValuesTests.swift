@@ -12,7 +12,7 @@ import TestSupport
   private let fixture: StoreFixture
   private let path: String
   private let countMax = 16
-  private let values: OpenValues
+  private let values: KnownValues
   /// When what was just written counts as old.
   private var later: Int64 { Instant.wallNanoseconds + 60_000_000_000 }
 
@@ -20,12 +20,12 @@ import TestSupport
     key = try Key(text: "hashme")
     fixture = try StoreFixture(durability: .relaxed)
     path = fixture.directory.path + "/data/values/12/hashme"
-    values = OpenValues(countMax: countMax, trust: .zero)
+    values = KnownValues(openCountMax: countMax, trust: .zero)
   }
 
   private func keep(openedAt nanoseconds: Int64) throws {
     guard let value = fixture.store.openRead(key) else { return }
-    values.keep(value, of: key, openedAt: nanoseconds)
+    values.keepRead(value, of: key, openedAt: nanoseconds)
   }
 
   /// The clock of files stands still for some milliseconds: what is done by hand comes after that, as `keep` demands.
@@ -43,20 +43,20 @@ import TestSupport
   @Test func whatIsTheSameIsFoundAgain() async throws {
     try await fixture.put(key, Array("content".utf8))
     try keep(openedAt: later)
-    #expect(values.value(of: key)?.value.head.byteCount == 7)
-    #expect(values.value(of: try Key(text: "other")) == nil)
+    #expect(values.openValue(of: key)?.value.head.byteCount == 7)
+    #expect(values.openValue(of: try Key(text: "other")) == nil)
   }
 
   @Test func whatWasChangedJustNowIsNotKept() async throws {
     try await fixture.put(key, Array("content".utf8))
     try keep(openedAt: try #require(try File.status(ofPath: path)).changedAtNanoseconds + 1_000_000_000)
-    #expect(values.value(of: key) == nil)
+    #expect(values.openValue(of: key) == nil)
   }
 
   @Test func whatIsLargeIsNotKept() async throws {
-    try await fixture.put(key, [UInt8](repeating: 1, count: OpenValues.valueBytesMax + 1))
+    try await fixture.put(key, [UInt8](repeating: 1, count: KnownValues.openBytesMax + 1))
     try keep(openedAt: later)
-    #expect(values.value(of: key) == nil)
+    #expect(values.openValue(of: key) == nil)
   }
 
   enum Change: CaseIterable { case put, delete, writtenByHand, checked, movedAway, replacedByHand }
@@ -76,30 +76,49 @@ import TestSupport
       _ = try File(writingPath: path + ".new")
       #expect(rename(path + ".new", path) == 0)
     }
-    #expect(values.value(of: key) == nil)
+    #expect(values.openValue(of: key) == nil)
   }
 
   /// After one reader has checked the file, others skip the check for a moment, unless this node changes the value.
   @Test func whatWasSeenIsTrustedUntilItIsForgotten() async throws {
     try await fixture.put(key, Array("content".utf8))
-    let values = OpenValues(countMax: countMax, trust: .seconds(3600))
+    let values = KnownValues(openCountMax: countMax, trust: .seconds(3600))
     func keep() {
-      if let value = fixture.store.openRead(key) { values.keep(value, of: key, openedAt: later) }
+      if let value = fixture.store.openRead(key) { values.keepRead(value, of: key, openedAt: later) }
     }
     keep()
-    #expect(values.value(of: key) != nil)
+    #expect(values.openValue(of: key) != nil)
     #expect(rename(path, path + ".old") == 0)
-    #expect(values.value(of: key) != nil)
-    #expect(values.changing(key) { values.value(of: key) == nil })
-    #expect(values.value(of: key) == nil)
+    #expect(values.openValue(of: key) != nil)
+    #expect(values.changing(key) { values.openValue(of: key) == nil })
+    #expect(values.openValue(of: key) == nil)
     // What was opened before and comes now is looked at.
     #expect(rename(path + ".old", path) == 0)
     try awaitNextTime()
     let opened = fixture.store.openRead(key)
     try awaitNextTime()
     try await fixture.put(key, Array("CONTENT".utf8))
-    if let opened { values.keep(opened, of: key, openedAt: later) }
-    #expect(values.value(of: key) == nil)
+    if let opened { values.keepRead(opened, of: key, openedAt: later) }
+    #expect(values.openValue(of: key) == nil)
+  }
+
+  enum Forgetting: CaseIterable { case duringChange, afterChange, afterRemovingAll }
+
+  /// The file's status need not show it: a directory may have been moved as a whole.
+  @Test(arguments: Forgetting.allCases) func whatWasOpenedBeforeItWasForgottenIsNotKept(when: Forgetting) async throws {
+    try await fixture.put(key, Array("content".utf8))
+    try keep(openedAt: later)
+    #expect(values.openValue(of: key) != nil)
+    func keepOpen() {
+      if let value = fixture.store.openRead(key) { values.keepOpen(value, of: key, openedAt: later) }
+    }
+    switch when {
+    case .duringChange: values.changing(key, keepOpen)
+    case .afterChange: values.changing(key) {}
+    case .afterRemovingAll: values.removeAll()
+    }
+    if when != .duringChange { keepOpen() }
+    #expect(values.openValue(of: key) == nil)
   }
 
   /// A client may take long to receive it, and its file may have gone to another place meanwhile.
@@ -111,8 +130,8 @@ import TestSupport
     }
     try awaitNextTime()
     #expect(rename(path, path + ".old") == 0)
-    values.keep(value, of: key, openedAt: later)
-    #expect(values.value(of: key) == nil)
+    values.keepRead(value, of: key, openedAt: later)
+    #expect(values.openValue(of: key) == nil)
   }
 
   @Test func onlySoManyAreKeptAndThoseThatAreAskedForStay() async throws {
@@ -120,11 +139,11 @@ import TestSupport
     for key in keys {
       try await fixture.put(key, [1])
       guard let value = fixture.store.openRead(key) else { continue }
-      values.keep(value, of: key, openedAt: later)
-      #expect(values.value(of: keys[0]) != nil)
+      values.keepRead(value, of: key, openedAt: later)
+      #expect(values.openValue(of: keys[0]) != nil)
     }
-    #expect(keys.count { values.value(of: $0) != nil } == countMax)
-    #expect(values.value(of: keys[1]) == nil)
+    #expect(keys.count { values.openValue(of: $0) != nil } == countMax)
+    #expect(values.openValue(of: keys[1]) == nil)
   }
 
   @Test func whatWasForgottenLeavesItsPlace() async throws {
@@ -133,11 +152,11 @@ import TestSupport
       for key in keys {
         try await fixture.put(key, [1])
         guard let value = fixture.store.openRead(key) else { continue }
-        values.keep(value, of: key, openedAt: later)
+        values.keepRead(value, of: key, openedAt: later)
       }
-      #expect(keys.allSatisfy { values.value(of: $0) != nil })
+      #expect(keys.allSatisfy { values.openValue(of: $0) != nil })
       for key in keys { values.changing(key) {} }
-      #expect(keys.allSatisfy { values.value(of: $0) == nil })
+      #expect(keys.allSatisfy { values.openValue(of: $0) == nil })
     }
   }
 }
@@ -147,5 +166,13 @@ extension Store {
   fileprivate func openRead(_ key: Key) -> StoredValue? {
     _ = try? open(key)
     return openCached(key)
+  }
+}
+
+extension KnownValues {
+  /// Keeps a value open whose record has just been read.
+  fileprivate func keepRead(_ value: consuming StoredValue, of key: Key, openedAt nanoseconds: Int64) {
+    keep(value.record, of: key, since: changeStamp(of: key))
+    keepOpen(value, of: key, openedAt: nanoseconds)
   }
 }

@@ -10,7 +10,7 @@ import KVStore
 /// - `connections`: fstat(2) and preadv2(2) of a small value that is kept open. Its inode is in memory, and its bytes are asked for
 ///   only if the page cache has all of them (cachestat(2), `RWF_NOWAIT`).
 /// - `connections` and `network`, for values and for votes: openat2(2) and fstat(2). The kernel must know the whole way to the file
-///   (`RESOLVE_CACHED`), and this process must have read its attributes before (`KnownRecords`): fgetxattr(2) may read a block. That a
+///   (`RESOLVE_CACHED`), and this process must have read its attributes before (`KnownValues`): fgetxattr(2) may read a block. That a
 ///   name is absent is known without the disk only if the kernel has looked for it before.
 /// - `connections` and `network`: fstatvfs(2). File systems count their free space in memory.
 /// - `transfers`: sendfile(2) of what the page cache has. It was asked about each 2 MiB just before; a page that is dropped in between

@@ -130,24 +130,35 @@ package struct Quarantine: ~Copyable, Sendable {
 
 extension Store {
   /// Whether a mark is in the place of a key's value.
-  package func isQuarantined(_ key: Key) async -> Bool { await perform { mark(of: key) != nil } }
+  package func isQuarantined(_ key: Key) async -> Bool {
+    await perform {
+      guard let place = try? openPlace(of: key) else { return false }
+      return mark(in: place) != nil
+    }
+  }
 
-  private func mark(of key: Key) -> File.Status? {
-    guard let place = try? openPlace(of: key), let file = try? place.directory.openFile(place.path.fileName),
-      let status = try? file.status(), (try? Quarantine.markedName(file, status)) != nil
+  private func mark(in place: borrowing Place) -> File.Status? {
+    guard let file = try? place.directory.openFile(place.path.fileName), let status = try? file.status(),
+      (try? Quarantine.markedName(file, status)) != nil
     else { return nil }
     return status
+  }
+
+  /// Takes note that a key's value has gone to quarantine, unless the key has been written since.
+  func noteMark(of key: Key) {
+    guard let place = try? openPlace(of: key) else { return }
+    _ = try? change(key, in: place, for: .damage) {
+      guard let mark = mark(in: place) else { return nil }
+      let modifiedAt = HTTPDate(nanosecondsSince1970: mark.modifiedAtNanoseconds)
+      return .noteMark(ListedValue(damaged: key.bytes, byteCount: 0, modifiedAt: modifiedAt))
+    }
   }
 
   /// Has listings show the value of a file in quarantine as damaged, without waiting until the index is rebuilt. If the file is a
   /// part, returns the key of its value.
   package func noteQuarantined(_ name: String) -> Key? {
     guard let key = try? MovedKey.read(of: name, in: dataDirectory.quarantine) else { return nil }
-    locks.withLock(for: key) {
-      guard let mark = mark(of: key) else { return }
-      let modifiedAt = HTTPDate(nanosecondsSince1970: mark.modifiedAtNanoseconds)
-      index.note(key.bytes, ListedValue(damaged: key.bytes, byteCount: 0, modifiedAt: modifiedAt))
-    }
+    noteMark(of: key)
     guard key.isPart, let file = try? dataDirectory.quarantine.openFile(name) else { return nil }
     return try? ValueFields.read(file)?.valueKey
   }

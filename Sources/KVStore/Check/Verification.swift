@@ -12,10 +12,8 @@ extension Store {
       try StoreError.writing { () throws(SystemError) in
         // A check that is at work has claimed the directory. The lock of the value's directory keeps both from moving one file.
         let quarantine = Quarantine(directory: try dataDirectory.root.existing(StoreName.quarantine))
-        let moved = try changing(key) { () throws(SystemError) in
-          try quarantine.take(place.path.fileName, of: key, in: place.directory, value.file)
-        }
-        guard moved != nil else { return }
+        guard try quarantine.take(place.path.fileName, of: key, in: place.directory, value.file) != nil else { return }
+        noteMark(of: key)
         try quarantine.directory.sync()
         try place.directory.sync()
       }

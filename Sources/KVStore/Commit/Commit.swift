@@ -26,12 +26,17 @@ extension StagedValue {
     var attribute = try describe(fields)
     try await syncContent()
     var outbidCount = 0
+    var attempts = 0
     while true {
+      attempts += 1
       let place = try await store.makePlace(of: key)
-      let outcome: Move
+      let commit: Commit
+      let change: KeyChange
       do throws(StoreError) {
-        outcome = try move(to: place, as: attribute, if: condition)
+        (commit, change) = try move(to: place, as: attribute, if: condition)
       } catch {
+        // A DEL of another key took the emptied directory away.
+        if case .failed(let failure) = error, failure.isAbsent, attempts < Store.placeAttemptsMax { continue }
         try await store.awaitReason(of: error, key)
         guard case .outbid = error, outbidCount < Store.outbidMax else { throw error }
         outbidCount += 1
@@ -39,18 +44,34 @@ extension StagedValue {
         try await syncContent()
         continue
       }
-      let commit: Commit
-      switch outcome {
-      case .placeGone: continue
-      case .done(let created): commit = Commit(attribute: attribute, created: created)
-      case .doneBefore(let present): commit = Commit(attribute: present, created: nil)
-      }
-      // Also what was there: the process that put it there may have died before.
-      try await store.syncName(in: place, after: change, StoreError.init(writing:))
+      try await store.makeDurable(change, in: place)
       // Its host removes the file that it had before, which was durable.
       if storedAtNanoseconds != nil, !store.syncs.isWanted { try store.syncAll() }
       return commit
     }
+  }
+
+  /// Gives the file its name in the place, if the condition holds and the client has not stored it before.
+  private mutating func move(
+    to place: borrowing Store.Place, as attribute: ValueAttribute, if condition: WriteCondition
+  ) throws(StoreError) -> (Commit, KeyChange) {
+    var earlier: ValueAttribute?
+    let made = try store.change(key, in: place, for: .client(epoch: epoch, ballot: attribute.ballot)) {
+      () throws(StoreError) in
+      earlier = try store.repeated(attribute.request, in: place)
+      guard earlier == nil else { return nil }
+      try store.check(condition, in: place)
+      return .replace(staged: name, listed: listed)
+    }
+    if var change = made {
+      leave(replacing: change.oldFile.take())
+      return (Commit(attribute: attribute, created: !change.existed), change)
+    }
+    guard let earlier, earlier.checksum == attribute.checksum, earlier.valueBytes == attribute.valueBytes else {
+      throw .repeatedOtherwise
+    }
+    // Its name is synced all the same: the process that put it there may have died before.
+    return (Commit(attribute: earlier, created: nil), KeyChange())
   }
 }
 
@@ -81,27 +102,21 @@ extension Store {
       try condition.check(nil)
       return false
     }
-    let replaced: Replaced
+    let removal: KeyChange?
     do throws(StoreError) {
-      replaced = try locks.withLock(for: key) { () throws(StoreError) in
-        guard gates.isAlone(place.path.shardNumber, since: epoch) else { throw .shared }
+      removal = try change(key, in: place, for: .client(epoch: epoch, ballot: nil)) { () throws(StoreError) in
         try check(condition, in: place)
-        votes.forget(group: UInt8(place.path.shardNumber))
-        let replaced = try replacing(key, in: place, newBytes: nil, StoreError.failed) { () throws(SystemError) in
-          _ = try place.directory.removeFile(place.path.fileName)
-        }
-        index.note(key.bytes, nil)
-        return replaced
+        return .remove
       }
     } catch {
       try await awaitReason(of: error, key)
       throw error
     }
-    defer { if let file = replaced.file { free(file) } }
+    guard let removal else { preconditionFailure("a removal is made whatever lies there") }
     // Also where there was nothing: the process that took it away may not have synced that yet, or have died before.
-    try await syncName(in: place, after: replaced.change, StoreError.failed)
-    if replaced.existed { try pruneDirectories(of: place.path) }
-    return replaced.existed
+    try await makeDurable(removal, in: place)
+    if removal.existed { try pruneDirectories(of: place.path) }
+    return removal.existed
   }
 
   /// Opens the directory that a key's value would lie in, or nil if it is not there.
@@ -141,21 +156,6 @@ extension Store {
     return directory
   }
 
-  /// Makes a name in the directory durable, and resumes the readers that wait for the change.
-  nonisolated(nonsending) func syncName(
-    in place: borrowing Place, after change: PendingSyncs.Change?, _ failing: (SystemError) -> StoreError
-  ) async throws(StoreError) {
-    do throws(StoreError) {
-      do throws(SystemError) { try await syncs.sync(place.directory) } catch { throw failing(error) }
-      // Another's sync of the same directory may have failed meanwhile, and the kernel tells of that once.
-      try checkWritable()
-    } catch {
-      if let change { pendingSyncs.fail(change, reason: error.reason) }
-      throw error
-    }
-    if let change { pendingSyncs.end(change) }
-  }
-
   /// What was recorded of a value that came with the same token, and is whole; nil if there is none.
   func repeated(_ request: RequestToken?, in place: borrowing Place) throws(StoreError) -> ValueAttribute? {
     guard let request else { return nil }
@@ -181,72 +181,6 @@ extension Store {
       guard case .damaged = error else { throw error }
       try condition.check(ValueState(checksum: nil, modifiedAt: HTTPDate(secondsSince1970: 0)))
     }
-  }
-
-  /// What a change has put something else in the place of.
-  struct Replaced {
-    /// Whether there was a value.
-    let existed: Bool
-    /// Its file, if it is large.
-    let file: Handoff<File>?
-    /// What readers wait for until the change is durable.
-    let change: PendingSyncs.Change
-  }
-
-  /// Puts something else in the place of a key's value, and counts it.
-  ///
-  /// The kernel frees a file's space when its last name and its last descriptor are gone. For a large one that takes
-  /// milliseconds, during which rename(2) holds up all other renames of the file system, and this the locks: so a large
-  /// file is left open. Where commits are asynchronous every file is: blocks that are free may be written by others before a
-  /// power cut gives the file its name back.
-  func replacing(
-    _ key: Key, in place: borrowing Place, newBytes: Int?, _ failing: (SystemError) -> StoreError,
-    _ change: () throws(SystemError) -> Void
-  ) throws(StoreError) -> Replaced {
-    let (shard, name) = (place.path.shardNumber, place.path.fileName)
-    var old: Handoff<File>?
-    usage.beginChange(shard: shard)
-    let pending = pendingSyncs.begin(key)
-    do throws(StoreError) {
-      let oldSize = try changing(key) { () throws(StoreError) in
-        try withDirectoryLock(place, failing) { () throws(SystemError) in
-          let oldSize = try place.directory.size(of: name, mayBePacked: mayHavePacked)
-          if let oldSize, oldSize.valueBytes >= keptOpenBytesMin, let file = try? place.directory.openFile(name) {
-            old = Handoff(file)
-          }
-          try change()
-          return oldSize
-        }
-      }
-      usage.endChange(shard: shard, from: oldSize?.valueBytes, saving: oldSize?.savedBytes ?? 0, to: newBytes)
-      return Replaced(existed: oldSize != nil, file: old, change: pending)
-    } catch {
-      pendingSyncs.cancel(pending)
-      usage.endChange(shard: shard, from: nil, to: nil)
-      throw error
-    }
-  }
-
-  /// Runs a call while no check or packer exchanges a file of the directory: it would take what the call puts there, or leave
-  /// a file that says what was recorded before.
-  ///
-  /// A check needs a moment for that. Once one has stood still in there, none in the shard is waited for again until a
-  /// lock is had, so that not every request waits its second.
-  func withDirectoryLock<Result>(
-    _ place: borrowing Place, _ failing: (SystemError) -> StoreError, _ call: () throws(SystemError) -> Result
-  ) throws(StoreError) -> Result {
-    let wasLocked = isLocked(shard: place.path.shardNumber)
-    let result: Result?
-    do throws(SystemError) {
-      result = try place.directory.withSharedLock(waiting: !wasLocked, call)
-    } catch {
-      throw failing(error)
-    }
-    noteLock(shard: place.path.shardNumber, isHeld: result == nil)
-    guard let result else {
-      throw .locked(directory: "values/\(place.path.directories.joined(separator: "/"))")
-    }
-    return result
   }
 
   /// Takes away directories of a long key that are empty now, innermost first.

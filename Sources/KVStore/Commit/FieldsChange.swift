@@ -76,78 +76,25 @@ extension Store {
       try place.directory.openFile(place.path.fileName)
     }
     guard let file = opened else { return nil }
+    let shared = SharedFile(file)
     var outbidCount = 0
     while true {
       let ballot = try StoreError.writing { () throws(SystemError) in try votes.stamp() }
       do throws(StoreError) {
-        let changed = try locks.withLock(for: key) { () throws(StoreError) in
-          guard gates.isAlone(place.path.shardNumber, since: epoch) else { throw .shared }
-          guard !votes.outbids(ballot, key, group: UInt8(place.path.shardNumber)) else { throw .outbid }
+        let made = try self.change(key, in: place, for: .client(epoch: epoch, ballot: ballot)) {
+          () throws(StoreError) in
           try check(condition, in: place)
-          return try setFields(of: key, file, in: place) { change.applied(to: $0, $1, at: ballot) }
+          return .setFields(shared) { change.applied(to: $0, $1, at: ballot) }
         }
-        guard let (made, pending) = changed else { return nil }
-        try await sync(file, in: place, after: pending)
-        return made
+        guard let made else { return nil }
+        try await makeDurable(made, in: place)
+        return made.fields
       } catch {
         try await awaitReason(of: error, key)
         guard case .outbid = error, outbidCount < Self.outbidMax else { throw error }
         outbidCount += 1
       }
     }
-  }
-
-  /// Sets the attributes to what `change` makes of them, if the file is the key's alone. Under the key's lock.
-  func setFields(
-    of key: Key, _ file: borrowing File, in place: borrowing Place,
-    _ change: (ValueAttribute, ValueFields) -> ChangedFields?
-  ) throws(StoreError) -> (ChangedFields, PendingSyncs.Change)? {
-    let shard = place.path.shardNumber
-    usage.beginChange(shard: shard)
-    defer { usage.endChange(shard: shard, from: nil, to: nil) }
-    return try withDirectoryLock(place, StoreError.init(writing:)) { () throws(SystemError) in
-      let status = try file.status()
-      guard status.isRegular, status.linkCount == 1,
-        try place.directory.status(of: place.path.fileName)?.inode == status.inode,
-        try Quarantine.markedName(file, status) == nil, let present = try ValueAttribute.read(file),
-        !present.isDeletion, try present.fits(file, status),
-        let changed = change(present, try ValueFields.read(file) ?? ValueFields())
-      else { return nil }
-      let pending = pendingSyncs.begin(key)
-      do throws(SystemError) {
-        try changing(key) { () throws(SystemError) in try set(changed, of: file, insteadOf: present) }
-      } catch {
-        pendingSyncs.cancel(pending)
-        throw error
-      }
-      index.note(key.bytes, ListedValue(key, changed.attribute, changed.fields))
-      return (changed, pending)
-    }
-  }
-
-  /// Records a version and its fields, or leaves all as it was. If neither can be done, the store takes no more changes.
-  private func set(_ changed: ChangedFields, of file: borrowing File, insteadOf present: ValueAttribute)
-    throws(SystemError)
-  {
-    try file.setAttribute(ValueAttribute.name, changed.attribute.encoded)
-    do throws(SystemError) { try file.set(changed.fields) } catch {
-      do throws(SystemError) { try file.setAttribute(ValueAttribute.name, present.encoded) } catch {
-        throw syncs.failed(error)
-      }
-      throw error
-    }
-  }
-
-  /// Makes the attributes durable, and then the name: an earlier change of the key may still wait for that.
-  func sync(
-    _ file: borrowing File, in place: borrowing Place, after change: PendingSyncs.Change
-  ) async throws(StoreError) {
-    do throws(SystemError) { try await syncs.sync(file) } catch {
-      let failure = StoreError(writing: error)
-      pendingSyncs.fail(change, reason: failure.reason)
-      throw failure
-    }
-    try await syncName(in: place, after: change, StoreError.init(writing:))
   }
 }
 

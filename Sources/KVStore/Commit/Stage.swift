@@ -23,7 +23,7 @@ package struct StagedValue: ~Copyable {
   /// Its name in `staging/`.
   let name: String
   let store: Store
-  private let epoch: UInt64
+  let epoch: UInt64
 
   /// The file, which may be hashed on other threads while it grows.
   package let shared: SharedFile
@@ -31,13 +31,10 @@ package struct StagedValue: ~Copyable {
   private var isPreallocated = false
   private var writeBackFrom: Int = 0
   private var isCommitted = false
-  /// At which ballot it is to be accepted.
-  private var ballot = Ballot.none
   /// What listings tell of it, once that is settled.
-  private var listed: ListedValue?
-  private var moveAttempts = 0
+  private(set) var listed: ListedValue?
   /// What this value has replaced. Closing its file frees its space, which can wait until the client has its answer.
-  private var replaced: Store.Replaced?
+  private var replaced: Handoff<File>?
 
   init(key: Key, name: String, epoch: UInt64, store: Store) throws(StoreError) {
     self.epoch = epoch
@@ -52,7 +49,7 @@ package struct StagedValue: ~Copyable {
   deinit {
     // A file that cannot be removed now is removed at the next start.
     if !isCommitted { _ = try? store.dataDirectory.staging.removeFile(name) }
-    if let file = replaced?.file { store.free(file) }
+    if let replaced { store.free(replaced) }
   }
 
   /// Has the file share the blocks of a part of another one, to be added at its end, as far as the file system can. Returns
@@ -132,7 +129,6 @@ package struct StagedValue: ~Copyable {
     } catch {
       throw StoreError(writing: error)
     }
-    ballot = attribute.ballot
     listed = ListedValue(key, attribute, fields)
     return attribute
   }
@@ -192,61 +188,11 @@ package struct StagedValue: ~Copyable {
     return ListedValue(key, attribute, ValueFields(decoding: content.fields))
   }
 
-  /// The file has another name by now.
-  mutating func leave() { isCommitted = true }
+  /// The file has another name by now, perhaps that of an old file which is still open.
+  mutating func leave(replacing oldFile: Handoff<File>? = nil) { (isCommitted, replaced) = (true, oldFile) }
 
   /// Makes the bytes, and what was recorded beside them, durable.
   func syncContent() async throws(StoreError) {
     do throws(SystemError) { try await store.syncs.settle(shared.file) } catch { throw StoreError(writing: error) }
-  }
-
-  /// What readers wait for until the value is durable.
-  var change: PendingSyncs.Change? { replaced?.change }
-
-  /// What came of giving the file its name.
-  enum Move {
-    case done(created: Bool)
-    /// The place is gone: a DEL of another key took the emptied directory away.
-    case placeGone
-    /// The client has asked for it before by the same name, and there it is.
-    case doneBefore(ValueAttribute)
-  }
-
-  /// Gives the file its name in the place, if the condition holds.
-  mutating func move(
-    to place: borrowing Store.Place, as attribute: ValueAttribute, if condition: WriteCondition
-  ) throws(StoreError) -> Move {
-    moveAttempts += 1
-    do throws(StoreError) {
-      var replaced: Store.Replaced?
-      let outcome = try store.locks.withLock(for: key) { () throws(StoreError) in
-        guard store.gates.isAlone(place.path.shardNumber, since: epoch) else { throw .shared }
-        // A round of before may still be under way; it must find that it comes too late.
-        guard !store.votes.outbids(ballot, key, group: UInt8(place.path.shardNumber)) else { throw .outbid }
-        if let present = try store.repeated(attribute.request, in: place) {
-          guard present.checksum == attribute.checksum, present.valueBytes == attribute.valueBytes else {
-            throw .repeatedOtherwise
-          }
-          return Move.doneBefore(present)
-        }
-        try store.check(condition, in: place)
-        let old = try store.replacing(
-          key, in: place, newBytes: byteCount, StoreError.init(writing:)
-        ) { () throws(SystemError) in
-          try store.dataDirectory.staging.rename(name, to: place.path.fileName, in: place.directory)
-        }
-        replaced = old
-        store.index.note(key.bytes, listed)
-        return Move.done(created: !old.existed)
-      }
-      self.replaced = replaced
-      if case .done = outcome { isCommitted = true }
-      return outcome
-    } catch {
-      guard case .failed(let failure) = error, failure.isAbsent, moveAttempts < Store.placeAttemptsMax else {
-        throw error
-      }
-      return .placeGone
-    }
   }
 }

@@ -104,7 +104,7 @@ extension Store {
     if let joining = try dataDirectory.root.directory(StoreName.joining) { try joining.sync() }
     try dataDirectory.values.sync()
     try dataDirectory.root.sync()
-    openValues.removeAll()
+    knownValues.removeAll()
     index.markStale()
     for group in groups {
       usage.noteChange(shard: group)

@@ -6,13 +6,13 @@ extension Store {
   /// Opens a key's value for reading, or nil if there is none. An overwritten or deleted value stays
   /// readable for the requests that have opened it.
   package func open(_ key: Key) throws(StoreError) -> StoredValue? {
-    let changeStamp = knownRecords.changeStamp(of: key)
+    let changeStamp = knownValues.changeStamp(of: key)
     guard let place = try openPlace(of: key), let value = try value(in: place) else { return nil }
-    guard knownRecords.isUnchanged(since: changeStamp) else {
+    guard knownValues.isUnchanged(since: changeStamp) else {
       // Fields that have changed meanwhile may not go with the time that was read before them.
       return try locks.withLock(for: key) { () throws(StoreError) in Handoff(try self.value(in: place)) }.take()
     }
-    knownRecords.keep(value.record, of: key, since: changeStamp)
+    knownValues.keep(value.record, of: key, since: changeStamp)
     return value
   }
 
@@ -40,16 +40,16 @@ extension Store {
 
   /// Opens a value if that takes no disk I/O and the value is durable. Nil does not mean that there is no value.
   package func openCached(_ key: Key) -> StoredValue? {
-    guard knownRecords.contains(key) else { return nil }
+    guard knownValues.contains(key) else { return nil }
     let path = ValuePath(key: key, slot: key.slot)
     guard let file = dataDirectory.values.openCachedFile(path.directories + [path.fileName]),
-      let status = try? file.status(), let record = knownRecords.record(of: key, status), !pendingSyncs.contains(key)
+      let status = try? file.status(), let record = knownValues.record(of: key, status), !pendingSyncs.contains(key)
     else { return nil }
     return StoredValue(file, record)
   }
 
   /// A small value that was read before, as `keepOpen` has it, and is still the same. Nil says nothing.
-  package func openAgain(_ key: Key) -> OpenValue? { openValues.value(of: key) }
+  package func openAgain(_ key: Key) -> OpenValue? { knownValues.openValue(of: key) }
 
   /// All of a value that has so many bytes at most, where that takes no disk. Nil says nothing.
   package func readCached(_ key: Key, bytesMax: Int) -> (head: ValueHead, bytes: [UInt8])? {
@@ -69,6 +69,6 @@ extension Store {
 
   /// Keeps what was read for the client that asks for it again, if it is small.
   package func keepOpen(_ value: consuming StoredValue, of key: Key, openedAt nanoseconds: Int64) {
-    openValues.keep(value, of: key, openedAt: nanoseconds)
+    knownValues.keepOpen(value, of: key, openedAt: nanoseconds)
   }
 }

@@ -19,12 +19,12 @@ package struct StoredValue: ~Copyable, Sendable {
   let status: File.Status
 
   /// What need not be read again.
-  var record: KnownRecords.Record {
-    KnownRecords.Record(status: status, attribute: attribute, head: head, label: label)
+  var record: KnownValues.Record {
+    KnownValues.Record(status: status, attribute: attribute, head: head, label: label)
   }
 
   /// A file of which all is known already; nil if that is not enough for a reader.
-  init?(_ file: consuming File, _ record: KnownRecords.Record) {
+  init?(_ file: consuming File, _ record: KnownValues.Record) {
     guard let head = record.head else { return nil }
     (self.head, attribute, status, label) = (head, record.attribute, record.status, record.label)
     self.file = file
@@ -66,7 +66,7 @@ package struct StoredValue: ~Copyable, Sendable {
 
   private static func described(
     _ file: borrowing File, _ status: File.Status
-  ) throws(StoreError) -> KnownRecords.Record {
+  ) throws(StoreError) -> KnownValues.Record {
     let attribute: ValueAttribute?
     let label: PackedLabel?
     var fields: ValueFields?
@@ -89,7 +89,7 @@ package struct StoredValue: ~Copyable, Sendable {
       byteCount: label?.valueBytes ?? status.byteCount, checksum: attribute?.checksum ?? label?.checksum,
       modifiedAt: HTTPDate(nanosecondsSince1970: modifiedAtNanoseconds),
       fields: fields ?? ValueFields())
-    return KnownRecords.Record(status: status, attribute: attribute, head: head, label: label)
+    return KnownValues.Record(status: status, attribute: attribute, head: head, label: label)
   }
 }
 

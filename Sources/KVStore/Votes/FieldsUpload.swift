@@ -81,7 +81,7 @@ extension Store {
 
   /// Accepts such an upload, durably. False if it is gone, or the key's file is no longer the one of the ballot before.
   func acceptFields(
-    _ attribute: ValueAttribute, of key: Key, over before: Ballot?, if isCurrent: () -> Bool
+    _ attribute: ValueAttribute, of key: Key, over before: Ballot?, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
     guard let value = try openFieldsUpload(attribute.upload, of: key), let place = try openPlace(of: key) else {
       return false
@@ -97,14 +97,14 @@ extension Store {
     } catch {
       throw StoreError(writing: error)
     }
-    let changed = try locks.withLock(for: key) { () throws(StoreError) in
-      guard isCurrent() else { throw .shared }
-      return try setFields(of: key, value.file, in: place) { present, _ in
+    let shared = SharedFile(value.file)
+    let made = try change(key, in: place, for: reason) {
+      .setFields(shared) { present, _ in
         present.ballot == before ? ChangedFields(attribute: attribute, fields: accepted.fields) : nil
       }
     }
-    guard let (_, pending) = changed else { return false }
-    try await sync(value.file, in: place, after: pending)
+    guard let made else { return false }
+    try await makeDurable(made, in: place)
     return true
   }
 

@@ -65,7 +65,7 @@ extension Store {
   }
 
   /// Removes the files of a group that say what was deleted.
-  package func forgetDeletions(of group: Int, if isCurrent: () -> Bool) async throws(StoreError) {
+  package func forgetDeletions(of group: Int, if isCurrent: @escaping () -> Bool) async throws(StoreError) {
     try await perform { () async throws(StoreError) in
       let keys: [Key]
       do throws(SystemError) { keys = try walkKeys(of: group) { _ in true } } catch { throw .failed(error) }
@@ -100,18 +100,26 @@ extension Store {
       case .value(let key, let place, let name):
         let slot = key.slot
         guard slot.group == group, isMissed(slot), try place.directory.status(of: name) != nil else { continue }
-        try changing(key) { () throws(SystemError) in try place.directory.move(name, of: key, toAside: aside) }
-        index.note(key.bytes, nil)
+        try setAside(outdated: key)
         count += 1
       case .stray: continue
       case .unreadable(let path, let error): throw error.naming(path)
       }
     }
-    usage.noteChange(shard: group)
     guard count > 0 else { return 0 }
     try aside.sync()
     if let shard = try dataDirectory.values.directory(ValuePath.shards[group]) { try shard.sync() }
     return count
+  }
+
+  private func setAside(outdated key: Key) throws(SystemError) {
+    do throws(StoreError) {
+      guard let place = try openPlace(of: key) else { throw .failed(.absent(call: "openat")) }
+      _ = try change(key, in: place, for: .outdated) { .moveAside }
+    } catch {
+      guard case .failed(let error) = error else { preconditionFailure("this change has no fence and takes no lock") }
+      throw error
+    }
   }
 
   /// Takes the bytes of an upload that were set aside back into the staging area, if they are what was recorded of them: what

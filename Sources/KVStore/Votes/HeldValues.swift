@@ -49,10 +49,10 @@ extension Store {
 
   /// What is recorded of what the disk holds of a key.
   func recorded(_ key: Key) throws(StoreError) -> Recorded {
-    let changeStamp = knownRecords.changeStamp(of: key)
+    let changeStamp = knownValues.changeStamp(of: key)
     guard let file = try openFile(of: key) else { return .held(nil) }
     return try StoreError.reading { () throws(SystemError) in
-      try recorded(file) { knownRecords.keep($0, of: key, since: changeStamp) }
+      try recorded(file) { knownValues.keep($0, of: key, since: changeStamp) }
     }
   }
 
@@ -67,7 +67,7 @@ extension Store {
       return .held(nil)
     case .found(let file):
       // What is recorded beside its bytes may have to be read from the disk, unless that was done before.
-      guard let status = try? file.status(), let record = knownRecords.record(of: key, status) else { return nil }
+      guard let status = try? file.status(), let record = knownValues.record(of: key, status) else { return nil }
       return record.attribute.map { .held(AcceptedVersion($0, status, record.label)) }
     }
   }
@@ -81,7 +81,7 @@ extension Store {
 
   /// `keep` gets what need not be read again.
   private func recorded(
-    _ file: borrowing File, _ keep: (KnownRecords.Record) -> Void = { _ in }
+    _ file: borrowing File, _ keep: (KnownValues.Record) -> Void = { _ in }
   ) throws(SystemError) -> Recorded {
     let status = try file.status()
     guard status.isRegular else { return .held(nil) }
@@ -91,7 +91,7 @@ extension Store {
     }
     guard let attribute = try ValueAttribute.read(file) else { return .nothing(status) }
     let label = try PackedLabel.read(file, status, attribute)
-    keep(KnownRecords.Record(status: status, attribute: attribute, head: nil, label: label))
+    keep(KnownValues.Record(status: status, attribute: attribute, head: nil, label: label))
     return .held(AcceptedVersion(attribute, status, label))
   }
 

@@ -174,16 +174,17 @@ package final class Registers: Sendable {
   /// decided over: this node may have stored something alone meanwhile.
   nonisolated(nonsending) private func perform(
     _ effects: [Acceptor.Effect], _ key: Key, _ content: SmallContent?, over before: Ballot?,
-    _ isCurrent: @Sendable () -> Bool
+    _ isCurrent: @escaping @Sendable () -> Bool
   ) async throws(StoreError) -> RegisterAnswer? {
+    let reason = ChangeReason.owners(isCurrent: isCurrent)
     for effect in effects {
       switch effect {
       case .raiseHorizon(let horizon):
         do throws(SystemError) { try store.votes.reach(horizon) } catch { throw StoreError(writing: error) }
       case .store(let held, from: .staging) where content != nil:
-        guard let content, try await store.put(held, of: key, content, over: before, if: isCurrent) else { return nil }
+        guard let content, try await store.put(held, of: key, content, over: before, for: reason) else { return nil }
       case .store(let held, from: let source):
-        guard try await store.put(held, of: key, from: source, over: before, if: isCurrent) else { return nil }
+        guard try await store.put(held, of: key, from: source, over: before, for: reason) else { return nil }
       // It is kept in memory: a later process takes the horizon for the floor of all.
       case .raiseFloor: store.votes.forget(group: UInt8(key.slot.group))
       case .remove:

@@ -8,7 +8,7 @@ import Testing
 @testable import KVStore
 
 /// What is told of a file without a look at what is recorded beside its bytes.
-@Suite struct KnownRecordsTests {
+@Suite struct KnownValuesTests {
   private let key: Key
   private let fixture: StoreFixture
   private let path: String
@@ -58,7 +58,7 @@ import Testing
 
   @Test func whatWasReadBesideAChangeIsNotKept() async throws {
     try await fixture.put(key, [1])
-    let records = KnownRecords()
+    let records = KnownValues(openCountMax: 1)
     guard let value = try store.open(key) else {
       Issue.record("it is not there")
       return

@@ -1,0 +1,112 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVLinux
+
+/// What happens to a key's file.
+enum KeyEdit {
+  /// A file in `staging/` takes its place: a value, or without `listed` a tombstone.
+  case replace(staged: String, listed: ListedValue?)
+  case remove
+  /// It is kept in `aside/`, unless it is a tombstone.
+  case moveAside
+  /// The open file gets the same version at another ballot, if it is still the key's and has the ballot `over`.
+  case setBallot(SharedFile, ValueAttribute, over: Ballot?)
+  /// The open file gets the version and the fields that `change` makes of the present ones, if it is still the key's.
+  case setFields(SharedFile, change: (ValueAttribute, ValueFields) -> Store.ChangedFields?)
+  /// A check has exchanged it for a mark already.
+  case noteMark(ListedValue)
+
+  var removesKey: Bool {
+    switch self {
+    case .remove, .moveAside: true
+    case .replace, .setBallot, .setFields, .noteMark: false
+    }
+  }
+
+  /// Whether readers get another answer afterwards.
+  var isVisible: Bool { if case .setBallot = self { false } else { true } }
+}
+
+/// The system calls of each edit.
+extension Store {
+  /// Nil if the file that the edit is for is no longer the key's. Only for `change`, which holds the locks.
+  func apply(
+    _ edit: KeyEdit, of key: Key, in place: borrowing Place, for reason: ChangeReason
+  ) throws(SystemError) -> KeyChange? {
+    let name = place.path.fileName
+    var change = KeyChange()
+    switch edit {
+    case .replace(let staged, let listed):
+      try noteOldValue(in: place, &change)
+      try dataDirectory.staging.rename(staged, to: name, in: place.directory)
+      change.listed = listed
+    case .remove:
+      try noteOldValue(in: place, &change)
+      _ = try place.directory.removeFile(name)
+    case .moveAside:
+      // A file that cannot be read is kept too.
+      change.oldSize = try? place.directory.size(of: name, mayBePacked: mayHavePacked)
+      try moveAside(key, from: place, for: reason)
+    case .setBallot(let shared, let attribute, let before):
+      // A check may have put a mark in its place, which has the same ballot.
+      guard try place.directory.status(of: name)?.inode == shared.file.status().inode,
+        try ValueAttribute.read(shared.file)?.ballot == before
+      else { return nil }
+      try shared.file.setAttribute(ValueAttribute.name, attribute.encoded)
+      change.editedFile = shared
+    case .setFields(let shared, let newFields):
+      guard let changed = try setFields(of: shared.file, in: place, newFields) else { return nil }
+      (change.editedFile, change.fields) = (shared, changed)
+      change.listed = ListedValue(key, changed.attribute, changed.fields)
+    case .noteMark(let listed): change.listed = listed
+    }
+    return change
+  }
+
+  /// Measures the value that is about to lose its name.
+  ///
+  /// The kernel frees a file's space when its last name and its last descriptor are gone. For a large one that takes
+  /// milliseconds, during which rename(2) holds up all other renames of the file system, and this the locks: so a large
+  /// file is left open. Where commits are asynchronous every file is: blocks that are free may be written by others before a
+  /// power cut gives the file its name back.
+  private func noteOldValue(in place: borrowing Place, _ change: inout KeyChange) throws(SystemError) {
+    change.oldSize = try place.directory.size(of: place.path.fileName, mayBePacked: mayHavePacked)
+    guard let size = change.oldSize, size.valueBytes >= keptOpenBytesMin,
+      let file = try? place.directory.openFile(place.path.fileName)
+    else { return }
+    change.oldFile = Handoff(file)
+  }
+
+  private func moveAside(_ key: Key, from place: borrowing Place, for reason: ChangeReason) throws(SystemError) {
+    if case .outdated = reason {
+      let aside = try dataDirectory.root.existing(StoreName.aside)
+      return try place.directory.move(place.path.fileName, of: key, toAside: aside)
+    }
+    let aside = try dataDirectory.makeAside()
+    try place.directory.move(place.path.fileName, of: key, toAside: aside)
+    try aside.sync()
+  }
+
+  /// Records a version and its fields, if the file is the key's alone, or leaves all as it was. If neither can be done, the store
+  /// takes no more changes.
+  private func setFields(
+    of file: borrowing File, in place: borrowing Place, _ change: (ValueAttribute, ValueFields) -> ChangedFields?
+  ) throws(SystemError) -> ChangedFields? {
+    let status = try file.status()
+    guard status.isRegular, status.linkCount == 1,
+      try place.directory.status(of: place.path.fileName)?.inode == status.inode,
+      try Quarantine.markedName(file, status) == nil, let present = try ValueAttribute.read(file),
+      !present.isDeletion, try present.fits(file, status),
+      let changed = change(present, try ValueFields.read(file) ?? ValueFields())
+    else { return nil }
+    try file.setAttribute(ValueAttribute.name, changed.attribute.encoded)
+    do throws(SystemError) { try file.set(changed.fields) } catch {
+      do throws(SystemError) { try file.setAttribute(ValueAttribute.name, present.encoded) } catch {
+        throw syncs.failed(error)
+      }
+      throw error
+    }
+    return changed
+  }
+}
