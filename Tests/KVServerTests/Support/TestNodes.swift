@@ -57,6 +57,10 @@ struct TestNodes: Sendable {
     try await withThrowingTaskGroup { group in
       for (node, socket) in zip(nodes, listening) {
         group.addTask(executorPreference: executors.network) { await node.listen([socket]) }
+        // They send the batches of relayed reads.
+        group.addTask(executorPreference: executors.network) {
+          await node.parts.replica.coordinator.backgroundTasks.run()
+        }
       }
       defer { group.cancelAll() }
       try await Wire.test { try await test(running) }
