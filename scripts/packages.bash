@@ -25,11 +25,14 @@ require_packages() {
 
 # Like require_packages, for packages whose daemons must not run: neither under systemd, nor by their init scripts.
 require_packages_unstarted() {
-  local package
+  local package missing=()
   for package in "$@"; do
     if is_installed "$package"; then continue; fi
     as_root ln -sf /dev/null "/etc/systemd/system/$package.service"
-    require_packages "$package"
+    missing+=("$package")
+  done
+  require_packages "${missing[@]}"
+  for package in "${missing[@]}"; do
     if [[ ! -d /run/systemd/system && -x /etc/init.d/$package ]]; then
       as_root invoke-rc.d --quiet "$package" stop || true
     fi
