@@ -2,28 +2,19 @@
 # Builds kvnode and runs its tests. The last line says how they went; before it stand a line a step and suite, and
 # what failed. All that was written is kept, in a directory that is named, if something failed.
 #
-# usage: [KVNODE_LONG=1] test.sh [--all]
+# usage: [KVNODE_LONG=1] test.sh [--all | --sixth 1…6]
 #
-# Tests with the tag `slow` run only with --all. The long form includes them, runs loads and faults for longer, also on five
-# booted machines, upgrades from earlier releases, and repeats more suites with encryption.
+# Tests with the tag `slow` or `needs:PROGRAM` are left out; --all runs them too. --sixth runs only tests that are left out
+# otherwise: that sixth of the slow ones, and all that are not slow. The long form implies --all unless a sixth is named, runs loads
+# and faults for longer, also on five booted machines, upgrades from earlier releases, and repeats more suites with encryption.
 #
-# Needs Debian with a Swift toolchain on PATH, and port 7776 of 127.0.0.1…4 free. What else is missing is installed
+# Needs Debian with a Swift toolchain on PATH, and port 7776 of 127.0.0.1…4 free. What else the chosen tests need is installed
 # with apt, as root or through sudo.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 
 source scripts/packages.bash
-
-readonly TEST_PACKAGES=(
-  attr awscli bats chromium chromium-driver curl dnsutils duplicity e2fsprogs fish golang-github-minio-minio-go-v7-dev
-  golang-go iproute2 jq mount ncat netcat-openbsd netcat-traditional nftables procps python3 python3-boto3 python3-pip
-  python3-requests python3-selenium rclone restic s3cmd s3fs shellcheck skopeo socat strace testssl.sh util-linux wget
-  rsync xxhash zsh zstd
-)
-# Prometheus brings promtool, which judges the metrics; it, the proxies and Docker's registry bring unwanted daemons.
-readonly UNSTARTED_PACKAGES=(docker-registry haproxy nginx prometheus varnish)
-# What building the package and booting machines needs.
-readonly MACHINE_PACKAGES=(lintian man-db mmdebstrap systemd-container)
+source Tests/EndToEnd/helpers/lib/needs.bash
 
 # Only root may give each suite a network of its own; without that they would take each other's ports. More at once end no
 # sooner, as the processors are busy already.
@@ -32,6 +23,7 @@ readonly SUITES_AT_ONCE=$((EUID == 0 ? 2 * $(nproc) : 1))
 readonly LONG_SUITES=(
   cluster/layout cluster/copies-moves faults/disks cluster/copies-repair kvctl/commands security/hostile page/page protocol/limits cluster/configuration
   simulation/simulation security/fuzzing kvctl/compress protocol/parts cluster/cache cluster/cache-crowd faults/network
+  security/tls
 )
 # These set short timeouts: when they do want a processor, they come first.
 readonly PROMPT_SUITES=(protocol/errors faults/failures kvctl/hung faults/network faults/leaks)
@@ -41,26 +33,32 @@ readonly ENCRYPTED_SUITES=(protocol/errors protocol/both-dialects ${KVNODE_LONG:
 export KVNODE_SCRATCH_PATH=${KVNODE_SCRATCH_PATH:-$PWD/.build-package}
 
 passed=0 failed=0 skipped=0 all_passed=0
-# Which tests bats runs.
-selection=(--filter-tags '!slow')
+# Which tests run: quick, all, or the number of a sixth.
+selection=quick
+# The suites that have such tests, the options that make bats run only these, and the programs in their tags.
+suites=() needs=()
+declare -A filters
 
 main() {
   read_arguments "$@"
   require_swift
   export PATH=$BUILD_PATH
-  require_packages "${BUILD_PACKAGES[@]}" "${PACKAGE_BUILD_PACKAGES[@]}" "${TEST_PACKAGES[@]}" "${MACHINE_PACKAGES[@]}"
-  require_packages_unstarted "${UNSTARTED_PACKAGES[@]}"
+  install_common_packages
+  select_tests
+  install_needed_packages "${needs[@]}"
   results=$(mktemp -d -t kvnode-test.XXXXXX)
   trap clear_up EXIT
   # What runs beside this shell does not hear of Ctrl-C, nor of the end of this shell.
   trap 'trap "" TERM; kill 0; exit 130' INT TERM
 
-  step "format" check_format
+  if ! is_sixth; then step "format" check_format; fi
   # An optimized build keeps only one processor busy for most of its time, and takes longest: the other build gives way to it.
   build_package >"$results/package-build.log" 2>&1 &
   packager=$!
-  step "build" nice swift build --build-tests -debug-info-format none
-  run_unit_tests
+  if ! is_sixth; then
+    step "build" nice swift build --build-tests -debug-info-format none
+    run_unit_tests
+  fi
   step "package" unpack_package
   run_suites
   all_passed=$((failed == 0 && passed > 0))
@@ -69,21 +67,38 @@ main() {
 }
 
 read_arguments() {
-  if (($# > 1)) || [[ ${1---all} != --all ]]; then
-    echo "test.sh: unknown arguments: $*; usage: [KVNODE_LONG=1] test.sh [--all]" >&2
-    exit 64
-  fi
-  if [[ ${1-} || ${KVNODE_LONG-} ]]; then
-    selection=()
-  else
+  case "$#:$*" in
+    0:) if [[ ${KVNODE_LONG-} ]]; then selection=all; fi ;;
+    1:--all) selection=all ;;
+    '2:--sixth '[1-6]) selection=$2 ;;
+    *)
+      echo "test.sh: unknown arguments: $*; usage: [KVNODE_LONG=1] test.sh [--all | --sixth 1…6]" >&2
+      exit 64
+      ;;
+  esac
+  if [[ $selection != all && -z ${KVNODE_LONG-} ]]; then
     # At its usual level xz takes over a minute for each build of the packages.
     export DPKG_DEB_COMPRESSOR_LEVEL=0 KVNODE_NODE_SCHEDULES=${KVNODE_NODE_SCHEDULES:-2}
   fi
 }
 
+is_sixth() { [[ $selection == [1-6] ]]; }
+
+select_tests() {
+  local listed suite options
+  listed=$(Tests/EndToEnd/helpers/lib/selection.py suites "$selection")
+  while read -r suite options; do
+    suites+=("$suite")
+    filters[$suite]=$options
+  done <<<"$listed"
+  listed=$(Tests/EndToEnd/helpers/lib/selection.py needs "$selection")
+  read -ra needs <<<"$listed"
+  if is_sixth; then Tests/EndToEnd/helpers/lib/selection.py describe "$selection"; fi
+}
+
 # step NAME COMMAND...: a step without which the rest makes no sense.
 step() {
-  echo "== $1"
+  announce "$1"
   if ! "${@:2}" >"$results/$1.log" 2>&1; then
     cat "$results/$1.log" >&2
     echo "test.sh: $1 failed: $results/$1.log" >&2
@@ -92,6 +107,8 @@ step() {
     exit 1
   fi
 }
+
+announce() { printf '== %s, at %d:%02d\n' "$1" $((SECONDS / 60)) $((SECONDS % 60)); }
 
 clear_up() { if ((all_passed)); then rm -rf "$results"; fi; }
 
@@ -122,7 +139,7 @@ unpack_package() {
 
 run_unit_tests() {
   local status=0 report log=$results/unit.log verdict=ok start=$SECONDS
-  echo "== unit tests"
+  announce "unit tests"
   # No report is left by a test process that crashes; the status tells.
   # A test that blocks a thread for good is beyond the limit that it has inside.
   # If all began at once, those that compute would keep the others from their threads until their sockets time out.
@@ -171,46 +188,43 @@ PYTHON
 
 # All suites, several at a time.
 run_suites() {
-  local suite own_mounts=() machine_files=()
-  if ((EUID == 0)); then own_mounts=(unshare --mount); fi
-  echo "== suites"
-  fetch_clients
-  for suite in Tests/EndToEnd/machines/*.bats; do
-    if ! is_left_out "$suite"; then machine_files+=("$suite"); fi
-  done
-  start_suite machines in_session "${own_mounts[@]}" env BATS_FORMATTER=cat "BATS_OPTIONS=${selection[*]}" \
-    Tests/EndToEnd/machines/run "${machine_files[@]}"
+  local suite
+  announce "suites"
+  fetch_clients "$results" "${needs[@]}"
+  hide_other_programs "$results/hidden" "${needs[@]}"
+  start_machines
   for suite in "${LONG_SUITES[@]}"; do start_file "$suite" "$suite"; done
   for suite in "${ENCRYPTED_SUITES[@]}"; do start_file "encrypted-$suite" "$suite" KVNODE_TLS=1; done
-  for suite in Tests/EndToEnd/*/*.bats; do
-    suite=${suite#Tests/EndToEnd/} && suite=${suite%.bats}
+  for suite in "${suites[@]}"; do
     if [[ $suite != machines/* && " ${LONG_SUITES[*]} " != *" $suite "* ]]; then start_file "$suite" "$suite"; fi
   done
   wait
   for suite in "$results"/*.suite; do count_suite "$suite"; done
   echo "the slowest: $(sort -rn "$results"/*.seconds | head -n 10 | paste -sd , | sed 's/,/, /g')"
-  if ((${#selection[@]} > 0)); then echo "the slow tests were left out: ./test.sh --all runs them too"; fi
+  sed -nE 's/^ok [0-9]+ .* # skip ?//p' "$results"/*.suite | sort | uniq -c | sed -E 's/^ *([0-9]+) /skipped (\1): /'
+  if [[ $selection == quick ]]; then echo "tests that are slow or need further programs were left out: ./test.sh --all runs them too"; fi
 }
 
-# What Debian does not have. A test that needs what cannot be fetched is skipped; an older jq only takes longer.
-fetch_clients() {
-  local client jq
-  Tests/EndToEnd/helpers/lib/fetch-axe >"$results/axe.log" 2>&1 || true
-  for client in mc s5cmd awscrt polars tus-js-client ${S3TESTS:+s3-tests}; do
-    Tests/EndToEnd/helpers/lib/fetch-client "$client" >"$results/$client.log" 2>&1 || true
+# The suites on booted machines run one after the other. They have no tag needs:, so the options of one fit all.
+start_machines() {
+  local suite options own_mounts=() files=()
+  if ((EUID == 0)); then own_mounts=(unshare --mount); fi
+  for suite in Tests/EndToEnd/machines/*.bats; do
+    suite=${suite#Tests/EndToEnd/} && suite=${suite%.bats}
+    if [[ -v filters[$suite] ]]; then files+=("Tests/EndToEnd/$suite.bats") options=${filters[$suite]}; fi
   done
-  if jq=$(Tests/EndToEnd/helpers/lib/fetch-client jq 2>"$results/jq.log"); then PATH=${jq%/*}:$PATH; fi
+  if ((${#files[@]} == 0)); then return; fi
+  start_suite machines in_session "${own_mounts[@]}" env BATS_FORMATTER=cat "BATS_OPTIONS=$options" \
+    Tests/EndToEnd/machines/run "${files[@]}"
 }
 
-# start_file NAME SUITE [VARIABLE=VALUE]: runs a file of Tests/EndToEnd, unless all of it is left out.
+# start_file NAME SUITE [VARIABLE=VALUE]: runs a file of Tests/EndToEnd, unless all of it is left out: an empty suite counts as a failure.
 start_file() {
-  local file=Tests/EndToEnd/$2.bats
-  if is_left_out "$file"; then return; fi
-  start_suite "$1" apart env "${@:3}" bats --formatter cat --timing "${selection[@]}" "$file"
+  local options
+  if [[ ! -v filters[$2] ]]; then return; fi
+  read -ra options <<<"${filters[$2]}"
+  start_suite "$1" apart env "${@:3}" bats --formatter cat --timing "${options[@]}" "Tests/EndToEnd/$2.bats"
 }
-
-# is_left_out FILE: none of its tests is to run. bats would report it as an empty suite, which counts as a failure.
-is_left_out() { ((${#selection[@]} > 0)) && grep -qx '# bats file_tags=slow' "$1"; }
 
 # start_suite NAME COMMAND...: runs bats suites once there are not too many running. bats must say which suite it is at.
 start_suite() {

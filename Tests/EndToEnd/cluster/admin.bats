@@ -85,6 +85,7 @@ accesses() { access_lines "$1" | wc -l; }
   assert_equal 201 "$(http -T small "$(url 1 "$own")")"
 }
 
+# bats test_tags=needs:promtool
 @test "promtool finds nothing to object to in /metrics, before any request and after many kinds" {
   start_cluster
   curl --silent http://127.0.0.1:7777/metrics >fresh

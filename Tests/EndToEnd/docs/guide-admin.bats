@@ -88,6 +88,7 @@ adds_host() {
   grep 'given up: node2, node3' printed
 }
 
+# bats test_tags=needs:promtool
 @test "operating.md: Prometheus takes its configuration" {
   command -v promtool >/dev/null || skip "promtool is not installed"
   snippet docs/operating.md '## Prometheus' >prometheus.yml

@@ -85,6 +85,7 @@ passes_uploads() {
   passes_uploads 8081
 }
 
+# bats test_tags=needs:varnishd
 @test "Varnish" {
   command -v varnishd >/dev/null || skip 'Varnish is not installed'
   snippet docs/network.md 'Varnish,' >values.vcl

@@ -57,10 +57,10 @@ kvctl_script() { "$KVCTL" --generate-completion-script "$1"; }
   [[ ! -e marker ]]
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,needs:zsh
 @test "zsh inserts keys quoted" { completes zsh; }
 
-# bats test_tags=slow
+# bats test_tags=slow,needs:fish
 @test "fish inserts keys quoted" { completes fish; }
 
 @test "a script of an earlier release, which evaluates keys, is offered only harmless ones; none looks like an option" {

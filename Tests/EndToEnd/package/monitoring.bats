@@ -28,6 +28,7 @@ asked_metrics() { grep -ohE '\b(kvnode|process)_[a-z_]+' "$@" | sed -E 's/_(buck
 
 tells_of_values() { told_metrics | grep -qx kvnode_store_values; }
 
+# bats test_tags=needs:promtool
 @test "promtool finds the alerts well-formed, and right by their tests" {
   promtool check rules "$REPOSITORY/monitoring/alerts.yml"
   promtool test rules "$REPOSITORY/monitoring/alerts.test.yml"
@@ -89,6 +90,7 @@ rules_are_evaluated() { [[ $(rules '[.data.groups[].rules[].health] | unique | .
 
 dashboard_is_answered() { "$HELPERS/lib/dashboard.py" "$REPOSITORY/monitoring/dashboard.json" http://127.0.0.5:9090; }
 
+# bats test_tags=needs:prometheus
 @test "a Prometheus that scrapes nodes answers each query of the dashboard, and evaluates each alert" {
   start_checked_node
   for node in 2 3 4; do start_node $node; done

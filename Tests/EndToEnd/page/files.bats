@@ -1,6 +1,6 @@
 # The values on the page, used like files in a file manager, in a real browser (helpers/clients/page_files.py).
 
-# bats file_tags=slow
+# bats file_tags=slow,needs:chromium
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 

@@ -1,5 +1,7 @@
 # The page for people, in a real browser (helpers/clients/page_*.py): the cluster at a glance, and values stored and fetched.
 
+# bats file_tags=needs:chromium
+
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
@@ -212,7 +214,7 @@ EOF
   look values many
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,needs:axe
 @test "axe-core objects to nothing, in any view, light and dark, wide and narrow" {
   axe=$("$HELPERS/lib/fetch-axe") || skip 'axe-core cannot be had from PyPI'
   start_cluster

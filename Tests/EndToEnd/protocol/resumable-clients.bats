@@ -234,7 +234,7 @@ END
   gives 2 key value
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,needs:tus-js-client
 @test "what tus-js-client reports as stored is there, and what it sends in parallel is refused" {
   NODE_PATH=$("$HELPERS/lib/fetch-client" tus-js-client 2>fetched)${NODE_PATH:+:$NODE_PATH} || skip "$(tail -n 1 fetched)"
   export NODE_PATH

@@ -177,7 +177,7 @@ completes() { state 1 >/dev/null && [[ $(append 1 "$(field Upload-Offset)" "$LAR
 
 has_bytes() { [[ $(state 1) =~ ^204\ ..\ [1-9] ]]; }
 
-# bats test_tags=slow
+# bats test_tags=slow,needs:chromium
 @test "the page brings a file whole over such a link" {
   configure all page '[HTTP]' Page=yes
   start_cluster

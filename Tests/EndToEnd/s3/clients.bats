@@ -81,7 +81,7 @@ print(client.generate_presigned_url(sys.argv[2], Params={"Bucket": "presigned", 
   rclone purge k:rclone
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,needs:restic
 @test "restic: backup, check, restore, prune" {
   export RESTIC_REPOSITORY=s3:$ENDPOINT/restic RESTIC_PASSWORD=secret
   restic init --quiet
@@ -100,7 +100,7 @@ as_adder() {
     --header 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "${@:2}" "$ENDPOINT/$1"
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,needs:restic
 @test "restic with a token that can only add: whoever steals it destroys no snapshot" {
   export RESTIC_REPOSITORY=s3:$ENDPOINT/restic RESTIC_PASSWORD=secret AWS_ACCESS_KEY_ID=adder
   restic snapshots --quiet >/dev/null 2>&1 || restic init --quiet
@@ -120,7 +120,7 @@ as_adder() {
   done
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,needs:s3cmd
 @test "s3cmd: put in parts, list, get, delete" {
   printf '[default]\naccess_key = main\nsecret_key = %s\nhost_base = 127.0.0.2:%s\nhost_bucket = 127.0.0.2:%s\nuse_https = False\n' \
     "$SECRET" "$PORT" "$PORT" >s3cfg
@@ -138,7 +138,7 @@ as_adder() {
   s3cmd rb s3://s3cmd
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,needs:s3fs
 @test "s3fs: files as files" {
   if [[ ! -w /dev/fuse ]]; then skip "needs /dev/fuse"; fi
   s3_curl -X PUT "$ENDPOINT/s3fs"
@@ -155,7 +155,7 @@ as_adder() {
   curl --silent --fail "http://127.0.0.1:$PORT/s3fs/directory/text" | grep -qx text
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,needs:duplicity
 @test "duplicity: full and incremental, restored" {
   duplicity() { command duplicity --s3-endpoint-url "$ENDPOINT" --no-encryption --archive-dir "$PWD/archive" --verbosity error "$@"; }
   s3_curl -X PUT "$ENDPOINT/duplicity"
@@ -173,7 +173,7 @@ as_adder() {
   s3_curl "$ENDPOINT/curl/big" | cmp - "$TREE/big"
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,needs:docker-registry,needs:skopeo
 @test "Docker's registry: an image is pushed and pulled" {
   s3_curl -X PUT "$ENDPOINT/docker"
   {

@@ -58,18 +58,21 @@ teardown() { kill_started; }
   mc rb k/by-mc
 }
 
+# bats test_tags=needs:awscrt
 @test "awscrt: empty, small and large objects, by ranges and by parts" {
   fetched_client awscrt
   s3_curl -X PUT "$ENDPOINT/by-crt"
   PYTHONPATH=$client killing 3 /usr/bin/python3 "$HELPERS/clients/s3_crt.py" "${ENDPOINT#http://}" by-crt
 }
 
+# bats test_tags=needs:go
 @test "minio-go: streams, parts, checksums, copies, presigned URLs and forms" {
   # What it is made of is built once.
   HOME=$USERS_HOME GOPATH=/usr/share/gocode GO111MODULE=off go build -o client "$HELPERS/clients/minio.go"
   killing 1 ./client "127.0.0.2:$PORT" "$TREE/big"
 }
 
+# bats test_tags=needs:s5cmd
 @test "s5cmd: many files at once, both ways, and a public bucket without a key" {
   fetched_client s5cmd
   s5cmd() { "$client" --endpoint-url "$ENDPOINT" "$@"; }
@@ -95,12 +98,14 @@ teardown() { kill_started; }
   s5cmd --no-sign-request cat s3://public/text.txt | cmp - "$TREE/photos/text.txt"
 }
 
+# bats test_tags=needs:polars
 @test "polars: tables in parts, read by ranges, and without a key" {
   fetched_client polars
   s3_curl -X PUT "$ENDPOINT/public"
   PYTHONPATH=$client killing 3 /usr/bin/python3 "$HELPERS/clients/s3_polars.py" "$ENDPOINT"
 }
 
+# bats test_tags=needs:chromium
 @test "a browser uploads by an URL and by a form that another site has signed" {
   timeout 200 /usr/bin/python3 "$HELPERS/clients/s3_browser.py" "$ENDPOINT" "$SITE_PORT" 3>&-
 }

@@ -54,6 +54,7 @@ PYTHON
   assert_equal 5 "$status"
 }
 
+# bats test_tags=needs:go
 @test "Go stores and fetches, and its sessions are taken up again" {
   require go
   start_cluster
@@ -64,7 +65,7 @@ PYTHON
   get 4 gone | cmp - value
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,needs:ncat
 @test "the classic dialect by openssl s_client, ncat and socat" {
   start_cluster
   random_file value 10000000
@@ -164,7 +165,7 @@ CONFIGURATION
   done
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,needs:testssl
 @test "testssl.sh finds nothing above a remark" {
   require testssl
   start_node 1

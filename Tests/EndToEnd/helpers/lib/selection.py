@@ -1,0 +1,113 @@
+#!/usr/bin/python3
+"""The end-to-end tests that test.sh runs, chosen by their tags.
+
+    selection.py suites SELECTION [DIRECTORY]    a line for each suite with such tests: its name and the options for bats
+    selection.py needs SELECTION [DIRECTORY]     the programs that their tags needs:PROGRAM name
+    selection.py describe SELECTION [DIRECTORY]  how many tests of which suites these are
+
+SELECTION is `all`, `quick` (neither `slow` nor `needs:`), or 1 to 6: that sixth of the slow tests, and all tests that only their
+`needs:` keeps out of `quick`. DIRECTORY is Tests/EndToEnd by default.
+
+The slow tests of a suite stay together, because some share a build or continue one another. The sixths take about equally long by
+helpers/data/slow-seconds.txt.
+"""
+
+import re
+import sys
+from pathlib import Path
+
+SIXTHS = ["1", "2", "3", "4", "5", "6"]
+# For a suite that slow-seconds.txt does not list.
+USUAL_SECONDS = 40
+
+TAGS = re.compile(r"\s*#\s*bats\s+(file|test)_tags=(.*)")
+TEST = re.compile(r"\s*@test\s.*\s\{")
+
+
+def read_tests(file):
+    """The tags of each test, as bats reads them."""
+    tags = {"file": set(), "test": set()}
+    for line in file.read_text().split("\n"):
+        if match := TAGS.match(line):
+            tags[match[1]] = set(match[2].replace(",", " ").split())
+        elif TEST.match(line):
+            yield tags["file"] | tags["test"]
+            tags["test"] = set()
+
+
+def read_suites(directory):
+    suites = {f"{file.parent.name}/{file.stem}": list(read_tests(file)) for file in sorted(directory.glob("*/*.bats"))}
+    for name, tests in suites.items():
+        if not tests:
+            sys.exit(f"{name} has no test")
+        if name.startswith("machines/") and needs(tests):
+            sys.exit(f"{name} has a tag needs:, but the suites on booted machines all run with the same options")
+    return suites
+
+
+def read_seconds(directory, suites):
+    """How long the slow tests take, for each suite that has any, the longest first."""
+    lines = (directory / "helpers/data/slow-seconds.txt").read_text().splitlines()
+    listed = {name: int(seconds) for seconds, name in (line.split() for line in lines if line and not line.startswith("#"))}
+    if unknown := sorted(listed.keys() - suites.keys()):
+        sys.exit(f"slow-seconds.txt lists suites that do not exist: {' '.join(unknown)}")
+    slow = [name for name, tests in suites.items() if any("slow" in tags for tags in tests)]
+    return dict(sorted(((name, listed.get(name, USUAL_SECONDS)) for name in slow), key=lambda pair: -pair[1]))
+
+
+def divide(seconds):
+    """The suites of each sixth. Each suite in turn goes to the sixth that is shortest so far."""
+    sixths = {sixth: [] for sixth in SIXTHS}
+    for name in seconds:
+        min(sixths.values(), key=lambda names: sum(seconds[each] for each in names)).append(name)
+    return sixths
+
+
+def needs(tests):
+    return sorted({tag for tags in tests for tag in tags if tag.startswith("needs:")})
+
+
+def filters(selection, tests, with_slow):
+    """Lists of tags, as bats takes them: a test runs if it fits all tags of one list."""
+    if selection == "all":
+        return [["slow"], ["!slow"]]
+    if selection == "quick":
+        return [["!slow", *(f"!{tag}" for tag in needs(tests))]]
+    return [["slow"]] * with_slow + [["!slow", tag] for tag in needs(tests)]
+
+
+def fits(tags, wanted):
+    return all((tag.removeprefix("!") in tags) != tag.startswith("!") for tag in wanted)
+
+
+def select(selection, directory):
+    """Yields each suite that has tests to run, with its filters and those tests. Long slow suites come first."""
+    suites = read_suites(directory)
+    seconds = read_seconds(directory, suites)
+    slow = {"quick": [], "all": list(seconds), **divide(seconds)}[selection]
+    for name in slow + [name for name in suites if name not in slow]:
+        lists = filters(selection, suites[name], name in slow)
+        if tests := [tags for tags in suites[name] if any(fits(tags, wanted) for wanted in lists)]:
+            yield name, lists, tests
+
+
+def describe(chosen):
+    for title, is_slow in (("slow tests", True), ("tests that are not slow", False)):
+        counts = {name: sum(("slow" in tags) == is_slow for tags in tests) for name, _, tests in chosen}
+        print(f"{sum(counts.values())} {title}:", ", ".join(f"{name} ({count})" for name, count in counts.items() if count))
+
+
+def main(verb=None, selection=None, directory=Path(__file__).resolve().parents[2]):
+    if verb not in ("suites", "needs", "describe") or selection not in ("quick", "all", *SIXTHS):
+        sys.exit(__doc__)
+    chosen = list(select(selection, Path(directory)))
+    if verb == "suites":
+        for name, lists, _ in chosen:
+            print(name, *(f"--filter-tags {','.join(wanted)}" for wanted in lists))
+    elif verb == "needs":
+        print(*(tag.removeprefix("needs:") for tag in needs(tags for _, _, tests in chosen for tags in tests)))
+    else:
+        describe(chosen)
+
+
+main(*sys.argv[1:4])
