@@ -9,7 +9,7 @@ setup() { cd "$BATS_TEST_TMPDIR" || return; }
 selection() { "$HELPERS/lib/selection.py" "$@"; }
 
 # slow_counts SELECTION: a line for each suite with slow tests in it, with their number.
-slow_counts() { selection describe "$1" | head -n 1 | grep -oP '\S+ \(\d+\)'; }
+slow_counts() { selection describe "$1" | sed -n 1p | grep -oP '\S+ \(\d+\)'; }
 
 @test "every slow test belongs to exactly one sixth" {
   local sixth
