@@ -44,8 +44,7 @@ at() { printf '%%00kvnode/at/%04x/%s' "$(slot_of "$1")" "$2"; }
 # store_part NODE PATH FILE: puts a part through the node that owns it, and prints the line that names all of it.
 store_part() {
   assert_matches '^20[14]$' "$(http -T "$3" "${node[@]}" "$(url "$1" "$2")")" >&2
-  # A node that names no layout is told the bare digits.
-  echo "$2 xxh3-$(field ETag | tr -d '"') 0-$(($(stat -c %s "$3") - 1))"
+  echo "$2 $(field ETag | tr -d '"') 0-$(($(stat -c %s "$3") - 1))"
 }
 
 # compose NODE KEY CURL-ARGUMENT...: makes a value as the file `list` says.
