@@ -357,7 +357,8 @@ OUTDATED='node2 runs 0.1.0 and must be upgraded; this version does not serve bes
   eventually 30 has_status 1 progress "no layout yet: $OUTDATED"
   assert_matches "$OUTDATED" "$("$KVCTL" --config "$CLUSTER/node1.conf" layout 2>&1)"
   assert_equal "ERROR: DEL $key: no layout yet: $OUTDATED" "$(del 1 "$key")"
-  assert_equal 1 "$(grep -c "$OUTDATED" "$CLUSTER/node1.log")"
+  # The refused request has a line of its own.
+  assert_equal 1 "$(grep -v "refused: DEL $key" "$CLUSTER/node1.log" | grep -c "$OUTDATED")"
   kill_node 2
   eventually 30 has_status 1 progress "no layout yet: no answer from node2"
   # When it is back it is of this version.
