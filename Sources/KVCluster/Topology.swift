@@ -152,7 +152,7 @@ package final class Topology: Sendable {
       if let failure = disagreement(with: mark, about: subject()) { return .refused(failure) }
     }
     guard let layout else {
-      if mark == nil, isAlone || peers.count <= 1 { return .own(.alone) }
+      if peers.count <= 1 || isAlone && mark == nil { return .own(.alone) }
       return .refused(Failure(.unavailable, "\(subject()): \(nodeName) has no layout yet"))
     }
     if isGivenUp, !layout.hasCopies, layout.coordinator(of: slot).disk == ownDisk {

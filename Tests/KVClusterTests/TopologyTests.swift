@@ -85,6 +85,7 @@ import Testing
   @Test func aSingleNodeOwnsEverything() throws {
     let single = cluster("alone", peers: [])
     #expect(try route("hashmetoo", single) == "own")
+    #expect(try route("hashmetoo", single, by: single.relayMark) == "own")
     #expect(single.ownSlotCount == 65_536)
   }
 
