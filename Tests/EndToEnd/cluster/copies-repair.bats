@@ -31,8 +31,6 @@ is_founded() {
   for node in 1 2 3; do [[ $(status "$node" layout) == 1 ]] || return 1; done
 }
 
-has_status() { [[ $(status "$1" "$2") == "$3" ]]; }
-
 tree() { "$HELPERS/lib/tree.py" "$CLUSTER/node$1"; }
 
 # hold_the_same [COUNT]: all hosts have the same files, so many.

@@ -30,8 +30,6 @@ list() {
   mv "$CLUSTER/new" "$CLUSTER/node$node.conf"
 }
 
-has_status() { [[ $(status "$1" "$2") == "$3" ]]; }
-
 # start_listed N...: starts nodes that list each other, and waits until they have a layout.
 start_listed() {
   local node

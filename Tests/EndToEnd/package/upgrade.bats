@@ -230,7 +230,8 @@ files_of() { find "$CLUSTER/node$1/values" -type f -exec md5sum {} + | sort; }
   key=$(still_value_of 1)
   assert_equal "ERROR: GET $key: no layout yet: $line" "$(get 1 "$key")"
   assert_matches "^ERROR: .*$line" "$(del 2 "$key")"
-  assert_equal 3 "$(grep -c 'runs 0.1.0 and must be upgraded' "$CLUSTER/node1.log")"
+  # Each refused request has a line of its own.
+  assert_equal 3 "$(grep -v ' refused: ' "$CLUSTER/node1.log" | grep -c 'runs 0.1.0 and must be upgraded')"
   files_of 1 | diff before -
   for node in 2 3 4; do
     stop_node "$node"

@@ -7,6 +7,9 @@ told() { curl --silent --fail "http://$(node_address "$1"):$PORT/?status"; }
 # status N MEMBER: one thing of that, or null.
 status() { told "$1" | jq -r ".$2"; }
 
+# has_status N MEMBER VALUE
+has_status() { [[ $(status "$1" "$2") == "$3" ]]; }
+
 reload() { kill -HUP "$(node_pid "$1")"; }
 
 # is_settled VERSION N...: the nodes go by one layout later than that version, and have nothing left to do. Tests ask for this over
