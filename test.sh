@@ -196,7 +196,7 @@ run_suites() {
   for suite in "${LONG_SUITES[@]}"; do start_file "$suite" "$suite"; done
   for suite in "${ENCRYPTED_SUITES[@]}"; do start_file "encrypted-$suite" "$suite" KVNODE_TLS=1; done
   for suite in "${suites[@]}"; do
-    if [[ $suite != machines/* && " ${LONG_SUITES[*]} " != *" $suite "* ]]; then start_file "$suite" "$suite"; fi
+    if [[ $suite != machines/* ]] && ! is_among "$suite" "${LONG_SUITES[@]}"; then start_file "$suite" "$suite"; fi
   done
   wait
   for suite in "$results"/*.suite; do count_suite "$suite"; done
@@ -234,7 +234,7 @@ start_suite() {
 
 run_suite() {
   local status=0 report=$results/${1//\//-}.suite start=$SECONDS told niceness=0
-  if [[ " ${PROMPT_SUITES[*]} " == *" ${1#encrypted-} "* ]]; then niceness=-5; fi
+  if is_among "${1#encrypted-}" "${PROMPT_SUITES[@]}"; then niceness=-5; fi
   told=$("${@:2}" 2>&1 | Tests/EndToEnd/helpers/lib/brief.py "$report") || status=$?
   # A suite that cannot even be read, or a test that did not run, fails without a line of its own.
   if ((status != 0)) && ! grep -q '^not ok ' "$report"; then
