@@ -14,7 +14,13 @@ helpers/data/slow-seconds.txt.
 
 import re
 import sys
+from collections.abc import Iterable, Iterator
 from pathlib import Path
+
+# A test is known by its tags.
+Tags = set[str]
+# A suite's name, its filters, and the tests that fit them.
+Choice = tuple[str, list[list[str]], list[Tags]]
 
 SIXTHS = ["1", "2", "3", "4", "5", "6"]
 # For a suite that slow-seconds.txt does not list.
@@ -24,9 +30,9 @@ TAGS = re.compile(r"\s*#\s*bats\s+(file|test)_tags=(.*)")
 TEST = re.compile(r"\s*@test\s.*\s\{")
 
 
-def read_tests(file):
+def read_tests(file: Path) -> Iterator[Tags]:
     """The tags of each test, as bats reads them."""
-    tags = {"file": set(), "test": set()}
+    tags: dict[str, Tags] = {"file": set(), "test": set()}
     for line in file.read_text().split("\n"):
         if match := TAGS.match(line):
             tags[match[1]] = set(match[2].replace(",", " ").split())
@@ -35,7 +41,7 @@ def read_tests(file):
             tags["test"] = set()
 
 
-def read_suites(directory):
+def read_suites(directory: Path) -> dict[str, list[Tags]]:
     suites = {f"{file.parent.name}/{file.stem}": list(read_tests(file)) for file in sorted(directory.glob("*/*.bats"))}
     for name, tests in suites.items():
         if not tests:
@@ -45,7 +51,7 @@ def read_suites(directory):
     return suites
 
 
-def read_seconds(directory, suites):
+def read_seconds(directory: Path, suites: dict[str, list[Tags]]) -> dict[str, int]:
     """How long the slow tests take, for each suite that has any, the longest first."""
     lines = (directory / "helpers/data/slow-seconds.txt").read_text().splitlines()
     listed = {name: int(seconds) for seconds, name in (line.split() for line in lines if line and not line.startswith("#"))}
@@ -55,19 +61,19 @@ def read_seconds(directory, suites):
     return dict(sorted(((name, listed.get(name, USUAL_SECONDS)) for name in slow), key=lambda pair: -pair[1]))
 
 
-def divide(seconds):
+def divide(seconds: dict[str, int]) -> dict[str, list[str]]:
     """The suites of each sixth. Each suite in turn goes to the sixth that is shortest so far."""
-    sixths = {sixth: [] for sixth in SIXTHS}
+    sixths: dict[str, list[str]] = {sixth: [] for sixth in SIXTHS}
     for name in seconds:
         min(sixths.values(), key=lambda names: sum(seconds[each] for each in names)).append(name)
     return sixths
 
 
-def needs(tests):
+def needs(tests: Iterable[Tags]) -> list[str]:
     return sorted({tag for tags in tests for tag in tags if tag.startswith("needs:")})
 
 
-def filters(selection, tests, with_slow):
+def filters(selection: str, tests: list[Tags], with_slow: bool) -> list[list[str]]:
     """Lists of tags, as bats takes them: a test runs if it fits all tags of one list."""
     if selection == "all":
         return [["slow"], ["!slow"]]
@@ -76,11 +82,11 @@ def filters(selection, tests, with_slow):
     return [["slow"]] * with_slow + [["!slow", tag] for tag in needs(tests)]
 
 
-def fits(tags, wanted):
+def fits(tags: Tags, wanted: list[str]) -> bool:
     return all((tag.removeprefix("!") in tags) != tag.startswith("!") for tag in wanted)
 
 
-def select(selection, directory):
+def select(selection: str, directory: Path) -> Iterator[Choice]:
     """Yields each suite that has tests to run, with its filters and those tests. Long slow suites come first."""
     suites = read_suites(directory)
     seconds = read_seconds(directory, suites)
@@ -91,13 +97,13 @@ def select(selection, directory):
             yield name, lists, tests
 
 
-def describe(chosen):
+def describe(chosen: list[Choice]) -> None:
     for title, is_slow in (("slow tests", True), ("tests that are not slow", False)):
         counts = {name: sum(("slow" in tags) == is_slow for tags in tests) for name, _, tests in chosen}
         print(f"{sum(counts.values())} {title}:", ", ".join(f"{name} ({count})" for name, count in counts.items() if count))
 
 
-def main(verb=None, selection=None, directory=Path(__file__).resolve().parents[2]):
+def main(verb: str = "", selection: str = "", directory: str | Path = Path(__file__).resolve().parents[2]) -> None:
     if verb not in ("suites", "needs", "describe") or selection not in ("quick", "all", *SIXTHS):
         sys.exit(__doc__)
     chosen = list(select(selection, Path(directory)))
