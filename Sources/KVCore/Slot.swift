@@ -1,10 +1,6 @@
-import Synchronization
-
 /// Where a key falls: the first two bytes, big-endian, of MD5(key + LF), 0 through 65535. The first byte is its group.
 package struct Slot: Hashable, Comparable, Sendable {
-  /// The bits of a group's number, and also of a slot's place in its group.
-  private static let halfBits = Atomic(8)
-  private static var bits: Int { halfBits.load(ordering: .relaxed) }
+  private static var bits: Int { Geometry.slotHalfBits }
 
   /// How many groups there are.
   package static var groupCount: Int { 1 << bits }
@@ -12,10 +8,6 @@ package struct Slot: Hashable, Comparable, Sendable {
   package static var countPerGroup: Int { 1 << bits }
   /// How many slots there are.
   package static var count: Int { groupCount * countPerGroup }
-
-  /// Makes this process use 8 groups of 8 slots. Only a simulation calls it, before anything else: with its few keys, nearly
-  /// all of 256 groups would be moved and compared for nothing.
-  package static func useSmallGeometry() { halfBits.store(3, ordering: .relaxed) }
 
   /// The slot's number.
   package let number: Int

@@ -6,8 +6,8 @@ import Logging
 /// The worker that starts a `GroupComparison`: after a change of the layout or a restore, when an owner is back, and every ten minutes.
 struct ComparisonWorker: Worker {
   /// How long after a comparison the next one begins, and how long after one that was cut short.
-  private static let comparisonPause = Duration.seconds(600)
-  private static let retryPause = Duration.seconds(60)
+  private static let comparisonPause = Geometry.period(seconds: 600)
+  private static let retryPause = Geometry.period(seconds: 60)
   /// The same at first after a restore, when other owners may get their votes a moment later.
   private static let restoredRetryPause = Duration.seconds(2)
 

@@ -90,12 +90,12 @@ extension S3Gateway {
       }
       parts.append(value)
     }
-    for (part, value) in zip(wanted.parts, parts).dropLast() where value.byteCount < partBytesMin {
+    for (part, value) in zip(wanted.parts, parts).dropLast() where value.byteCount < Geometry.partBytesMin {
       throw S3Error(
         .entityTooSmall,
         details: [
           .partNumber: "\(part.number)", .entityTag: part.tag, .proposedSize: "\(value.byteCount)",
-          .minSizeAllowed: "\(partBytesMin)",
+          .minSizeAllowed: "\(Geometry.partBytesMin)",
         ])
     }
     let byteCount = parts.reduce(0) { $0 + $1.byteCount }
@@ -104,9 +104,6 @@ extension S3Gateway {
     }
     return parts
   }
-
-  /// All parts but the last have so many bytes, as S3 demands.
-  private static let partBytesMin = 5 << 20
 
   /// The object that is to be made of the parts.
   private func kind(

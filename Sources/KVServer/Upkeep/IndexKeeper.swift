@@ -10,7 +10,7 @@ struct IndexKeeper: Worker {
   /// How long after one the next index is made in any case.
   private static let ageMax = Duration.seconds(7 * 24 * 3600)
   /// How long after a failure, or after one that was mended, it is tried again.
-  private static let retryPause = Duration.seconds(60)
+  private static let retryPause = Geometry.period(seconds: 60)
 
   let store: Store
   let logger: Logger

@@ -12,7 +12,7 @@ import Logging
 struct QuarantineWatch: Worker {
   /// How many damaged values are named in the log at a time.
   private static let namedMax = 20
-  private static let recountPause = Duration.seconds(60)
+  private static let recountPause = Geometry.period(seconds: 60)
 
   let store: Store
   let lastCheck: LastCheck

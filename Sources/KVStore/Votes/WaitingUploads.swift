@@ -9,7 +9,7 @@ import KVLinux
 /// The times are those of a clock that nothing sets. The times of the files are the wall clock's, which may jump.
 package struct WaitingUploads: Sendable {
   /// How long a file stays after it was last changed or needed. A slow owner may still be asked to accept it, or fetch it.
-  package static let lease = Duration.seconds(60)
+  package static let lease = Geometry.period(seconds: 60)
   /// How long a file stays unchanged at most, for whatever reason.
   package static let ageMax = Duration.seconds(24 * 3600)
 
