@@ -77,8 +77,8 @@ let package = Package(
     .executableTarget(
       name: "simulate-nodes",
       dependencies: [
-        "SimulationSupport", "SimulatedSystem", "KVServer", "KVReplica", "KVWire", "KVLinux", "KVCore", "KVHTTP",
-        logging,
+        "SimulationSupport", "SimulatedSystem", "KVServer", "KVReplica", "KVStore", "KVWire", "KVLinux", "KVCore",
+        "KVHTTP", logging,
       ],
       path: "Tests/NodeSimulation", swiftSettings: safe),
     .target(

@@ -1,20 +1,61 @@
+import KVCore
 import KVLinux
-import Logging
 import SimulatedSystem
 
-// See scripts/simulate, which builds and runs this.
-let words = CommandLine.arguments.dropFirst()
-guard let seed = words.first.flatMap(UInt64.init), let directory = words.dropFirst().first, words.count <= 3 else {
-  Process.writeError("usage: simulate-nodes SEED DIRECTORY [story]\n")
+/// The command line. See scripts/simulate, which builds and runs this.
+struct Arguments {
+  let seeds: Range<UInt64>
+  private(set) var features: Set<Feature>?
+  let tellsStory: Bool
+
+  init?(_ words: [String]) {
+    guard words.count >= 2, let first = UInt64(words[0]), let count = UInt32(words[1]), first < 1 << 63 else {
+      return nil
+    }
+    (seeds, tellsStory) = (first..<first + UInt64(count), words.last == "history")
+    let rest = Array(words.dropFirst(2).dropLast(tellsStory ? 1 : 0))
+    if rest.isEmpty { return }
+    guard rest.count == 2, rest[0] == "with" else { return nil }
+    let named = rest[1].split(separator: ",").map { Feature(rawValue: String($0)) }
+    guard !named.contains(nil) else { return nil }
+    features = Set(named.compactMap(\.self))
+  }
+}
+
+/// Runs one schedule and reports it. False if it went wrong.
+func runSchedule(_ seed: UInt64, _ arguments: Arguments) -> Bool {
+  simulated_system_seed(seed)
+  SystemCalls.intercept()
+  let driver = Driver(seed: seed, tellsStory: arguments.tellsStory)
+  let setting = driver.draw { Setting(arguments.features, &$0) }
+  if setting.has(.fullSize) { driver.note("schedules at full size", "at full size") } else { Geometry.shrink() }
+  driver.tell("\(setting)")
+  var violations: [String] = []
+  do { try NodeWorld(driver, setting).run() } catch { violations = ["seed \(seed): \(error) (\(setting))"] }
+  let counts =
+    driver.counts.map { "  \($0.key): \($0.value)" }.sorted() + ["  simulated seconds: \(Int(driver.seconds))"]
+  Process.writeOutput(
+    (violations + ["1 schedules, \(violations.count) violations"] + counts + [""]).joined(separator: "\n"))
+  return violations.isEmpty
+}
+
+guard let arguments = Arguments(Array(CommandLine.arguments.dropFirst())) else {
+  let names = Feature.allCases.map(\.rawValue).joined(separator: " ")
+  Process.writeError("usage: simulate-nodes FIRST COUNT [with FEATURE,…] [history]; the features are: \(names)\n")
   Process.exit(64)
 }
-let isTold = words.count == 3
+_ = try Process.raiseOpenFilesLimit()
 
-simulated_system_seed(seed)
-let world = try NodeWorld(seed: seed, in: directory) { driver in
-  Logger(label: "node") { _ in StoryLog(isTold: isTold) { driver.seconds } }
+/// How long a schedule may take on a busy machine.
+let scheduleSecondsMax: UInt32 = 1200
+var hasFailed = false
+for seed in arguments.seeds {
+  // Killed nodes never free their memory and descriptors, so each schedule has a process of its own.
+  let status = simulated_system_fork(scheduleSecondsMax)
+  if status < 0 { Process.exit(runSchedule(seed, arguments) ? 0 : 1) }
+  if status > 1 {
+    Process.writeOutput("seed \(seed): it has crashed or hung, with status \(status)\n1 schedules, 1 violations\n")
+  }
+  hasFailed = hasFailed || status != 0
 }
-let problem = world.run()
-if isTold { for line in world.story { Process.writeOutput("\(line)\n") } }
-if let problem { Process.writeOutput("seed \(seed): \(problem)\n") }
-Process.exit(problem == nil ? 0 : 1)
+Process.exit(hasFailed ? 1 : 0)

@@ -1,79 +1,151 @@
-// What the kernel says of files, without the machine's clock and free space: a seed would not repeat its schedule otherwise.
+// The calls by which a node reads and changes files. The kernel carries them out; the simulated disks may refuse them, and record
+// them for a power cut.
+#undef _FORTIFY_SOURCE
 #define _GNU_SOURCE
+#include "kernel.h"
 
+#include <errno.h>
 #include <fcntl.h>
-#include <search.h>
-#include <stdlib.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
-#include <sys/syscall.h>
 #include <sys/xattr.h>
-#include <time.h>
-#include <unistd.h>
 
-// A file as it was last seen. A change gets the simulated time at which it is first seen.
-struct seen_file {
-  ino_t inode;
-  off_t size;
-  nlink_t link_count;
-  struct timespec modified, changed;
-};
+struct SimulatedDisks simulated_disks;
 
-// One thread runs all hosts, so this needs no lock.
-static void *seen_files;
+void simulated_system_set_disks(struct SimulatedDisks disks) { simulated_disks = disks; }
 
-static int compare(const void *left, const void *right) {
-  ino_t first = ((const struct seen_file *)left)->inode, second = ((const struct seen_file *)right)->inode;
-  return (first > second) - (first < second);
+static bool is_admitted(struct SimulatedCall call) {
+  int code = simulated_disks.admit ? simulated_disks.admit(call) : 0;
+  if (code) errno = code;
+  return !code;
 }
 
-static struct seen_file *see(const struct stat *status) {
-  struct seen_file unseen = {.inode = status->st_ino, .size = -1};
-  struct seen_file **found = tfind(&unseen, &seen_files, compare);
-  if (!found) {
-    struct seen_file *kept = malloc(sizeof *kept);
-    if (!kept) abort();
-    *kept = unseen;
-    if (!(found = tsearch(kept, &seen_files, compare))) abort();
-  }
-  struct seen_file *file = *found;
-  if (file->size != status->st_size) clock_gettime(CLOCK_REALTIME, &file->modified);
-  if (file->size != status->st_size || file->link_count != status->st_nlink) clock_gettime(CLOCK_REALTIME, &file->changed);
-  file->size = status->st_size;
-  file->link_count = status->st_nlink;
+static long recorded(struct SimulatedCall call, long result) {
+  if (result >= 0 && simulated_disks.record) simulated_disks.record(call);
+  return result;
+}
+
+#define CALL(which, descriptor, ...) \
+  struct SimulatedCall call = {.kind = SimulatedKind##which, .inode = kernel_inode(descriptor, ""), __VA_ARGS__}; \
+  if (!is_admitted(call)) return -1
+
+static int open_text(const char *text) {
+  int file = memfd_create("text", MFD_CLOEXEC);
+  KERNEL(pwrite64, file, text, strlen(text), 0);
   return file;
 }
 
-int fstatat(int directory, const char *restrict path, struct stat *restrict status, int flags) {
-  if (syscall(SYS_newfstatat, (long)directory, (long)path, (long)status, (long)flags, 0L, 0L) != 0) return -1;
-  if (!S_ISREG(status->st_mode) && !S_ISDIR(status->st_mode)) return 0;
-  const struct seen_file *file = see(status);
-  status->st_mtim = file->modified;
-  status->st_ctim = file->changed;
-  return 0;
+int openat(int directory, const char *name, int flags, ...) {
+  const char *text = simulated_system_file(name);
+  if (text) return open_text(text);
+  bool is_unnamed = (flags & O_TMPFILE) == O_TMPFILE;
+  if (!is_unnamed && (!(flags & O_CREAT) || kernel_inode(directory, name))) {
+    int file = (int)KERNEL(openat, directory, name, flags & ~O_TRUNC, 0);
+    if (file < 0 || !(flags & O_TRUNC) || ftruncate(file, 0) == 0) return file;
+    close(file);
+    return -1;
+  }
+  va_list list;
+  va_start(list, flags);
+  mode_t mode = va_arg(list, mode_t);
+  va_end(list);
+  CALL(CreateFile, directory, .name = is_unnamed ? NULL : name);
+  int file = (int)KERNEL(openat, directory, name, flags, mode);
+  if (file >= 0) call.other_inode = kernel_inode(file, "");
+  return (int)recorded(call, file);
 }
 
-int fstat(int descriptor, struct stat *status) { return fstatat(descriptor, "", status, AT_EMPTY_PATH); }
+// What a hardened build calls if the flags are no constant.
+int __openat_2(int directory, const char *name, int flags) { return openat(directory, name, flags, 0); }
 
-// Passes on the result of a call that has changed a file's attributes.
-static int changed(int descriptor, long result) {
-  struct stat status;
-  if (result == 0 && fstat(descriptor, &status) == 0) clock_gettime(CLOCK_REALTIME, &see(&status)->changed);
-  return (int)result;
+// Only LMDB creates files so. They are on no simulated disk, since a node discards its index after a crash; but they may get the
+// inode of a deleted file that was.
+int open(const char *path, int flags, ...) {
+  int file = (int)KERNEL(openat, AT_FDCWD, path, flags, 0600);
+  if (file < 0 || !(flags & O_CREAT)) return file;
+  return (int)recorded((struct SimulatedCall){.kind = SimulatedKindCreateFile, .other_inode = kernel_inode(file, "")}, file);
 }
 
-int fsetxattr(int descriptor, const char *name, const void *value, size_t size, int flags) {
-  return changed(descriptor, syscall(SYS_fsetxattr, (long)descriptor, (long)name, (long)value, (long)size, (long)flags, 0L));
+int mkdirat(int directory, const char *name, mode_t mode) {
+  if (kernel_inode(directory, name)) return errno = EEXIST, -1;
+  CALL(CreateDirectory, directory, .name = name);
+  if (KERNEL(mkdirat, directory, name, mode) < 0) return -1;
+  call.other_inode = kernel_inode(directory, name);
+  return (int)recorded(call, 0);
 }
 
-int fremovexattr(int descriptor, const char *name) {
-  return changed(descriptor, syscall(SYS_fremovexattr, (long)descriptor, (long)name, 0L, 0L, 0L, 0L));
+int linkat(int source, const char *path, int directory, const char *name, int flags) {
+  CALL(Link, directory, .name = name, .other_inode = kernel_inode(source, path));
+  return (int)recorded(call, KERNEL(linkat, source, path, directory, name, flags));
 }
 
-// Each disk has 4 GiB, of which half is free.
-int fstatvfs(int descriptor, struct statvfs *status) {
-  (void)descriptor;
-  *status = (struct statvfs){
-    .f_bsize = 4096, .f_frsize = 4096, .f_blocks = 1 << 20, .f_bfree = 1 << 19, .f_bavail = 1 << 19, .f_namemax = 255};
-  return 0;
+int unlinkat(int directory, const char *name, int flags) {
+  CALL(Unlink, directory, .name = name);
+  return (int)recorded(call, KERNEL(unlinkat, directory, name, flags));
+}
+
+int renameat2(int directory, const char *name, int other, const char *other_name, unsigned flags) {
+  CALL(Rename, directory, .name = name, .other_inode = kernel_inode(other, ""), .other_name = other_name);
+  if (flags & RENAME_EXCHANGE) call.kind = SimulatedKindExchange;
+  return (int)recorded(call, KERNEL(renameat2, directory, name, other, other_name, flags));
+}
+
+int renameat(int directory, const char *name, int other, const char *other_name) {
+  return renameat2(directory, name, other, other_name, 0);
+}
+
+ssize_t pread(int file, void *bytes, size_t count, off_t offset) {
+  CALL(Read, file);
+  return KERNEL(pread64, file, bytes, count, offset);
+}
+
+ssize_t fgetxattr(int file, const char *name, void *bytes, size_t count) {
+  CALL(Read, file);
+  return KERNEL(fgetxattr, file, name, bytes, count);
+}
+
+ssize_t pwrite(int file, const void *bytes, size_t count, off_t offset) {
+  CALL(Write, file, .bytes = bytes, .count = (long)count, .offset = offset);
+  call.count = KERNEL(pwrite64, file, bytes, count, offset);
+  return recorded(call, call.count);
+}
+
+int ftruncate(int file, off_t count) {
+  CALL(Truncate, file, .count = count);
+  return (int)recorded(call, KERNEL(ftruncate, file, count));
+}
+
+int fallocate(int file, int mode, off_t offset, off_t count) {
+  CALL(Allocate, file, .count = offset + count);
+  return (int)recorded(call, KERNEL(fallocate, file, mode, offset, count));
+}
+
+int fsetxattr(int file, const char *name, const void *bytes, size_t count, int flags) {
+  CALL(SetAttribute, file, .name = name, .bytes = bytes, .count = (long)count);
+  return (int)recorded(call, KERNEL(fsetxattr, file, name, bytes, count, flags));
+}
+
+int fremovexattr(int file, const char *name) {
+  CALL(RemoveAttribute, file, .name = name);
+  return (int)recorded(call, KERNEL(fremovexattr, file, name));
+}
+
+int sync_file_range(int file, off64_t offset, off64_t count, unsigned flags) {
+  // Any other call promises nothing about the whole file.
+  if (offset || count || !(flags & SYNC_FILE_RANGE_WAIT_AFTER)) return 0;
+  CALL(WriteOut, file);
+  return (int)recorded(call, 0);
+}
+
+int fsync(int file) {
+  CALL(Sync, file);
+  return (int)recorded(call, 0);
+}
+
+int syncfs(int file) {
+  CALL(SyncAll, file);
+  return (int)recorded(call, 0);
 }

@@ -261,7 +261,7 @@ extension ClientOperation.Kind {
   var canBeRepeated: Bool {
     switch self {
     case .put, .create, .exchange: true
-    case .get, .delete, .loss: false
+    case .get, .delete, .loss, .remove, .relabel: false
     }
   }
 
@@ -271,6 +271,8 @@ extension ClientOperation.Kind {
     case .get, .put, .delete, .loss: true
     case .create: value == nil
     case .exchange(let expected): value == expected
+    case .remove(let expected): value == expected
+    case .relabel: value != nil
     }
   }
 }

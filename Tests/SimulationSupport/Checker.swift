@@ -3,6 +3,10 @@ package struct ClientOperation: Sendable {
   package enum Kind: Sendable {
     case get, put, delete, create
     case exchange(expected: Int?)
+    /// A deletion of that value only.
+    case remove(expected: Int)
+    /// A change of the value's label, which stands for its tags.
+    case relabel
     /// No client's: most copies are gone, and the value is now what one of these hosts had that are left.
     case loss(to: [Int?])
   }
@@ -28,6 +32,8 @@ package struct ClientOperation: Sendable {
   package let value: Int
   /// Whether the client has asked for the very same before, and was not told what came of it.
   package var isRepeat = false
+  /// What `relabel` sets, what a get has seen, or the highest that a loss may bring back. A new value has 0.
+  package var label: Int?
   package let begun: Double
   package var ended = Double.infinity
   package var result = Result.unknown
@@ -46,27 +52,32 @@ package struct ClientOperation: Sendable {
 /// Gong's search (1993) with Lowe's memory of where it has been (2017).
 package struct Checker {
   private struct Place: Hashable {
-    let taken: UInt64
+    let taken: UInt128
     let state: Int?
 
     /// States are few and small.
-    func hash(into hasher: inout Hasher) { hasher.combine(taken ^ UInt64(state ?? 0) << 58) }
+    func hash(into hasher: inout Hasher) {
+      hasher.combine(UInt64(truncatingIfNeeded: taken ^ taken >> 64) ^ UInt64(state ?? 0) << 58)
+    }
   }
+
+  /// A state is a value plus so many times its label.
+  private static let labelUnit = 1 << 32
 
   private let operations: [ClientOperation]
 
   /// The operations on one key.
   package init(_ operations: [ClientOperation]) {
     self.operations = operations.filter { $0.result != .nothing }
-    precondition(self.operations.count <= 64, "a history has at most 64 operations")
+    precondition(self.operations.count <= 128, "a history has at most 128 operations")
   }
 
   /// Whether that is so.
   package var isLinearizable: Bool {
-    var required: UInt64 = 0
+    var required: UInt128 = 0
     for (index, operation) in operations.enumerated() where operation.ended < .infinity { required |= 1 << index }
     // For each set of answered operations and state, the sets of unanswered ones with which it was reached.
-    var seen: [Place: [UInt64]] = [:]
+    var seen: [Place: [UInt128]] = [:]
     // Places with fewer unanswered operations are all visited before those with one more.
     var (stack, later) = ([Place(taken: 0, state: nil)], [Place]())
     while !stack.isEmpty || !later.isEmpty {
@@ -94,27 +105,34 @@ package struct Checker {
   }
 
   private static func states(after operation: ClientOperation, _ state: Int?) -> [Int?] {
-    if case .loss(let left) = operation.kind { return left }
+    if case .loss(let left) = operation.kind {
+      return left.flatMap { value in (0...(operation.label ?? 0)).map { label in value.map { $0 + label * labelUnit } }
+      }
+    }
     return step(operation, state).map { [$0] } ?? []
   }
 
   /// The state after the operation, or nil (of two) where it cannot have answered so.
   private static func step(_ operation: ClientOperation, _ state: Int?) -> Int?? {
+    let present = state.map { $0 % labelUnit }
     var fits: Bool
     var after: Int? = operation.value
     switch operation.kind {
     case .get:
-      if case .found(let value) = operation.result, value != state { return nil }
+      if case .found(let value) = operation.result, value != present { return nil }
+      if let label = operation.label, let state, state / labelUnit != label { return nil }
       return .some(state)
     case .put, .loss: fits = true
     case .delete:
       fits = true
       after = nil
     case .create: fits = state == nil
-    case .exchange(let expected): fits = state == expected
+    case .exchange(let expected): fits = present == expected
+    case .remove(let expected): (fits, after) = (present == expected, nil)
+    case .relabel: (fits, after) = (state != nil, present.map { $0 + (operation.label ?? 0) * labelUnit })
     }
     // While an earlier attempt's value is there, it is done.
-    if operation.isRepeat, state == operation.value { fits = true }
+    if operation.isRepeat, present == operation.value { fits = true }
     switch operation.result {
     case .done: return fits ? .some(after) : nil
     case .refused: return fits ? nil : .some(state)

@@ -5,10 +5,12 @@ import KVCore
 /// An executor without threads: its tasks run on the thread that asks for it, one piece of work at a time, in the order that
 /// the caller chooses. A simulation drives the executors of many nodes so, and a clock of its own decides which waits end.
 extension IOExecutor {
-  /// Queues the tasks whose descriptors are ready, whose deadlines have passed or that let others go first. Returns how many
-  /// pieces of work can be run.
-  package func gather(at now: Instant) -> Int {
-    var ready = readyTasks()
+  /// The number of a descriptor that is readable while one that a task waits for is ready.
+  package var readinessNumber: CInt { epoll.number }
+
+  /// Queues the tasks whose deadlines have passed or that let others go first, and with `polling` those whose descriptors are ready.
+  package func gather(at now: Instant, polling: Bool) {
+    var ready = polling ? readyTasks() : []
     let overdue = state.withLock { state in
       ready += state.yielding + state.bulk
       state.yielding = []
@@ -17,7 +19,6 @@ extension IOExecutor {
     }
     for continuation in ready { continuation.resume(returning: .ready) }
     for continuation in overdue { continuation.resume(returning: .timedOut) }
-    return queuedCount
   }
 
   /// How many pieces of work have been queued.
@@ -30,9 +31,12 @@ extension IOExecutor {
     ThreadLocals.withContext(context) { job.runSynchronously(on: asUnownedTaskExecutor()) }
   }
 
-  /// When the next wait ends by itself.
+  /// When `gather` will next queue a task whose descriptor is not ready.
   package var nextDeadline: Instant? {
-    state.withLock { state in state.deadlines.earliest { state.waiters[$0] != nil } }
+    state.withLock { state in
+      guard state.yielding.isEmpty, state.bulk.isEmpty else { return Instant(nanoseconds: 0) }
+      return state.deadlines.earliest { state.waiters[$0] != nil }
+    }
   }
 
   private func readyTasks() -> [UnsafeContinuation<Wakeup, Never>] {

@@ -58,7 +58,7 @@ package final class IOExecutor: TaskExecutor {
   /// How long a task runs on before others of its threads must have had a turn.
   private static let turnMax = Duration.microseconds(500)
 
-  /// Whether it has one thread alone: a call that blocks holds up all its tasks then.
+  /// Whether it has one thread at most: a call that blocks holds up all its tasks then.
   package let isSingle: Bool
   /// Whether it has none: then `DrivenExecutor.swift` has what runs its tasks.
   private let isDriven: Bool
@@ -71,7 +71,7 @@ package final class IOExecutor: TaskExecutor {
 
   /// Starts the threads. Without any, a simulation runs the tasks.
   package init(name: String, threadCount: Int) throws(SystemError) {
-    isSingle = threadCount == 1
+    isSingle = threadCount <= 1
     isDriven = threadCount == 0
     epoll = FileDescriptor(owning: try systemCall("epoll_create1") { clinux_epoll_create() })
     wake = FileDescriptor(owning: try systemCall("eventfd") { clinux_event_descriptor() })

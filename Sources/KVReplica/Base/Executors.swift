@@ -68,11 +68,11 @@ package struct Executors: Sendable {
     outside = try IOExecutor(name: "outside", threadCount: 4)
   }
 
-  /// Has two executors do everything: those of a node in a simulation, which drives them.
-  package init(network: IOExecutor, disk: IOExecutor, closer: FileCloser) {
+  /// Has three executors do everything: those of a node in a simulation, which drives them.
+  package init(network: IOExecutor, disk: IOExecutor, sync: IOExecutor, closer: FileCloser) {
     let lanes = Lanes([network])
     (connections, transfers, relays, self.network) = (lanes, lanes, lanes, network)
-    (self.disk, arrivals, sync, self.closer) = (disk, Lanes([disk]), disk, closer)
+    (self.disk, arrivals, self.sync, self.closer) = (disk, Lanes([disk]), sync, closer)
     (probe, outside, digests) = (disk, disk, DigestThreads(on: disk))
   }
 

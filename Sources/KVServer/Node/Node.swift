@@ -94,7 +94,7 @@ package final class Node: Sendable {
   package func serve(
     _ sockets: [ListeningSocket], signals: Signals, reload: @escaping @Sendable () -> Reload
   ) async {
-    await selfCheck.begin()
+    await prepare()
     await withTaskGroup(of: Event.self) { events in
       events.addTask {
         await self.listen(sockets)
@@ -184,6 +184,9 @@ package final class Node: Sendable {
         lanes: executors.connections, logger: logger, serve: { [admin] in await admin.serve($0, $1) })
     }
   }
+
+  /// Finds out the health and the free space, before anything is served.
+  package func prepare() async { await selfCheck.begin() }
 
   /// Does what the node does for itself, until the task is cancelled.
   package func work() async {

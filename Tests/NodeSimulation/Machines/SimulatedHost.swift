@@ -7,114 +7,151 @@ import Logging
 import SimulationSupport
 import Synchronization
 
-/// A host with its disk, and the node that runs there if one does.
+/// A host with its disks, and the node that runs there if one does.
 final class SimulatedHost: Sendable {
-  /// What runs on the host.
-  private struct Process: Sendable {
-    let node: Node
-    let threads: IOExecutor
-    let crew: Int
-  }
-
   private struct State {
-    var process: Process?
+    /// The driver's number for what runs on the host.
+    var process: Int?
+    /// Nil while it starts.
+    var node: Node?
     var configuration: Configuration
-    /// How often the disk was taken over by another process.
-    var turn = 0
+    var changeCount = 0
     var isInstalled = false
+    var startFailure: String?
+    var slowSeconds = 0.0
+    var stalledUntilSeconds = 0.0
   }
 
   let index: Int
+  let fuse = Fuse()
+  let dataDisk: SimulatedDisk
+  private let systemDisk: SimulatedDisk
   private let driver: Driver
   private let network: SimulatedNetwork
-  private let directory: String
   private let closer: FileCloser
   private let skewNanoseconds: Int64
-  private let logger: Logger
   private let state: Mutex<State>
 
-  init(
-    _ index: Int, _ configuration: Configuration, in directory: String, _ driver: Driver, _ network: SimulatedNetwork,
-    _ closer: FileCloser, _ logger: Logger
-  ) {
+  init(_ index: Int, _ setting: Setting, _ driver: Driver, _ network: SimulatedNetwork, _ closer: FileCloser) {
     (self.index, self.driver, self.network, self.closer) = (index, driver, network, closer)
-    (self.directory, self.logger) = ("\(directory)/node\(index + 1)", logger)
+    let order: DiskJournal.Order = setting.has(.journal) ? .journal : .eachFile
+    dataDisk = SimulatedDisk(path: "data\(index + 1)", order, driver, fuse)
+    systemDisk = SimulatedDisk(path: "state\(index + 1)", order, driver, fuse)
     skewNanoseconds = driver.draw { random in Int64(random.ticks(-0.5...0.5) * 1e9) }
+    var configuration = setting.configuration(ofHost: index)
+    configuration.dataDirectory = dataDisk.path
     state = Mutex(State(configuration: configuration))
   }
 
   var name: String { "node\(index + 1)" }
-  var isUp: Bool { state.withLock { $0.process != nil } }
+  var isUp: Bool { state.withLock { $0.node != nil } }
   /// Whether a node has ever run here.
   var isInstalled: Bool { state.withLock { $0.isInstalled } }
-  private var dataPath: String { state.withLock { "\(directory)-\($0.turn)" } }
 
-  /// Starts a node on the disk.
-  func start() throws {
-    let network = try IOExecutor(name: "network", threadCount: 0)
-    let disk = try IOExecutor(name: "disk", threadCount: 0)
-    var configuration = state.withLock { $0.configuration }
-    configuration.dataDirectory = dataPath
-    let node = try Node(
-      configuration, version: "simulated", openFilesMax: 4096, logger: logger,
-      executors: Executors(network: network, disk: disk, closer: closer)
-    ) { [index, self] addresses, timeout, idleTimeout throws(StreamError) in
-      try await self.network.connect(
-        .host(index), to: Self.index(of: addresses[0]), within: timeout, idleTimeout: idleTimeout)
+  /// How long a sync takes at most beyond the usual.
+  var slowSeconds: Double {
+    get { state.withLock { $0.slowSeconds } }
+    set { state.withLock { $0.slowSeconds = newValue } }
+  }
+
+  private var stallSeconds: Double { max(state.withLock { $0.stalledUntilSeconds } - driver.seconds, 0) }
+
+  /// Has the node stand still for so long, as between SIGSTOP and SIGCONT.
+  func stall(for seconds: Double) async {
+    driver.note("stalls", "\(name) stands still for \(seconds) s")
+    state.withLock { $0.stalledUntilSeconds = driver.seconds + seconds }
+    await pause(seconds)
+  }
+
+  /// Starts a node unless one runs, and returns when it serves or was killed.
+  func start() async throws {
+    guard state.withLock({ $0.process == nil }) else { return }
+    for disk in [dataDisk, systemDisk] { try disk.mount() }
+    var lanes = try ["network", "disk", "sync"].map {
+      Driver.Lane(executor: try IOExecutor(name: $0, threadCount: 0), fuse: fuse, skewNanoseconds: skewNanoseconds)
     }
-    let crew = driver.add(Driver.Crew(executors: [network, disk], skewNanoseconds: skewNanoseconds))
-    Task(executorPreference: network) { await node.work() }
-    state.withLock { ($0.process, $0.isInstalled) = (Process(node: node, threads: network, crew: crew), true) }
+    lanes[0].delaySeconds = { [self] _ in stallSeconds }
+    lanes[1].delaySeconds = { [self] in stallSeconds + $0.ticks(0...slowSeconds / 10) }
+    lanes[2].delaySeconds = { [self] in stallSeconds + $0.ticks(0...0.004 + slowSeconds) }
+    let executors = Executors(
+      network: lanes[0].executor, disk: lanes[1].executor, sync: lanes[2].executor, closer: closer)
+    let process = driver.add(lanes)
+    state.withLock { ($0.process, $0.isInstalled, $0.startFailure) = (process, true, nil) }
+    driver.start(in: process) { await self.runNode(on: executors) }
+    while state.withLock({ $0.process == process && $0.node == nil && $0.startFailure == nil }) { await pause(0.005) }
+    if let failure = state.withLock({ $0.startFailure }) { throw Violation("\(name) does not start: \(failure)") }
   }
 
-  /// Kills the node: nothing of what it was about to do is done, and what it has done is on the disk.
-  func kill() throws {
-    guard let process = state.withLock({ $0.process.take() }) else { return }
-    driver.dismiss(process.crew)
-    network.cutConnections(of: index)
-    try moveData()
-  }
-
-  /// Puts an empty disk in, while no node runs.
-  func replaceDisk() { state.withLock { $0.turn += 1 } }
-
-  /// Goes by other settings, at once if the node runs.
-  func take(_ change: @Sendable (inout Configuration) -> Void) {
-    let (process, configuration) = state.withLock { state in
-      change(&state.configuration)
-      return (state.process, state.configuration)
-    }
-    guard let process else { return }
-    Task(executorPreference: process.threads) { await process.node.take(configuration) }
-  }
-
-  /// The names of the files with parts. Those of deletions have no bytes.
-  var partFiles: [String] {
-    let values = "\(dataPath)/values"
-    return ((try? Directory(path: values).names()) ?? []).flatMap { group in
-      ((try? Directory(path: "\(values)/\(group)").names()) ?? []).filter { name in
-        name.hasPrefix("%00kvnode%2Fpart%2F")
-          && (try? File.status(ofPath: "\(values)/\(group)/\(name)"))?.byteCount != 0
+  private func runNode(on executors: Executors) async {
+    let changeCount = state.withLock { $0.changeCount }
+    do {
+      let node = try Node(
+        state.withLock { $0.configuration }, version: "simulated", openFilesMax: 4096,
+        logger: Logger(label: name) { StoryLog(host: $0, driver: driver) }, stateDirectory: systemDisk.path,
+        executors: executors
+      ) { [index, network] addresses, timeout, idleTimeout throws(StreamError) in
+        try await network.connect(
+          .host(index), to: Self.index(of: addresses[0]), within: timeout, idleTimeout: idleTimeout)
       }
+      await node.prepare()
+      state.withLock { $0.node = node }
+      // A reload may have come meanwhile.
+      if state.withLock({ $0.changeCount }) != changeCount { take { _ in } }
+      await node.work()
+    } catch {
+      if !fuse.isBlown { state.withLock { $0.startFailure = "\(error)" } }
     }
+  }
+
+  /// Kills the node. What it has written stays visible, and may still be lost with the power.
+  func kill() {
+    guard let process = state.withLock({ $0.process.take() }) else { return }
+    driver.note("kills", "\(name) is killed\(fuse.isBlown ? " in a system call" : "")")
+    driver.dismiss(process)
+    state.withLock { $0.node = nil }
+    network.cutConnections(of: index, deliveringSent: !fuse.isBlown)
+    for disk in [dataDisk, systemDisk] { disk.unmount() }
+  }
+
+  func losePower() {
+    kill()
+    driver.note("power cuts", "\(name) loses power")
+    for disk in [dataDisk, systemDisk] { disk.losePower() }
+  }
+
+  /// Kills the node, puts in a disk with that content, and confirms the change as docs/disks.md says.
+  func replaceDisk(by image: DiskImage) {
+    kill()
+    dataDisk.replace(by: image)
+    systemDisk.replace(by: DiskImage())
+  }
+
+  /// Changes the settings, at once if the node runs.
+  func take(_ change: @Sendable (inout Configuration) -> Void) {
+    state.withLock { state in
+      change(&state.configuration)
+      state.changeCount += 1
+    }
+    run { node in await node.take(self.state.withLock { $0.configuration }) }
   }
 
   /// Serves a connection.
-  func accept(_ socket: Handoff<Socket>) {
-    guard let process = state.withLock({ $0.process }) else { return }
-    Task(executorPreference: process.threads) { await process.node.serve(socket.take()) }
+  func accept(_ socket: Handoff<Socket>) { run { await $0.serve(socket.take()) } }
+
+  /// Runs a program such as `kvctl check` on the data directory, beside the node. Returns when it has ended or died with the node.
+  func runTool(_ tool: @escaping @Sendable (String) async throws -> Void) async {
+    final class End: Sendable { let isReached = Atomic(false) }
+    let (end, process) = (End(), state.withLock { $0.process })
+    run { [self] _ in
+      do { try await tool(dataDisk.path) } catch { driver.tell("a tool on \(name) fails: \(error)") }
+      end.isReached.store(true, ordering: .relaxed)
+    }
+    while isUp, state.withLock({ $0.process }) == process, !end.isReached.load(ordering: .relaxed) { await pause(0.05) }
   }
 
-  /// The process still has the directory open and locked, and the next one is not to wait for that. The index is made anew
-  /// after a crash anyway.
-  private func moveData() throws {
-    let before = dataPath
-    state.withLock { $0.turn += 1 }
-    let names = try Directory(path: before).names()
-    _ = try Directory(path: dataPath, making: true)
-    for name in names where name != "index" {
-      try KVLinux.Process.rename("\(before)/\(name)", to: "\(dataPath)/\(name)")
-    }
+  private func run(_ work: @escaping @Sendable (Node) async -> Void) {
+    guard case (let process?, let node?) = state.withLock({ ($0.process, $0.node) }) else { return }
+    driver.start(in: process) { await work(node) }
   }
 
   /// Where the hosts are found.

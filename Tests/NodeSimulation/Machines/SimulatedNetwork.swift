@@ -17,6 +17,8 @@ final class SimulatedNetwork: Sendable {
     /// Hosts that no byte of other hosts reaches, nor theirs the others.
     var isolated: Set<Int> = []
     var wires: [Int: (ends: Set<End>, task: Task<Void, Never>)] = [:]
+    /// Wires that deliver nothing any more.
+    var severed: Set<Int> = []
     var lastNumber = 0
   }
 
@@ -24,10 +26,10 @@ final class SimulatedNetwork: Sendable {
   private static let patience = Duration.seconds(1_000_000)
 
   private let driver: Driver
-  private let threads: IOExecutor
+  private let process: Int
   private let state = Mutex(State())
 
-  init(_ driver: Driver, on threads: IOExecutor) { (self.driver, self.threads) = (driver, threads) }
+  init(_ driver: Driver, in process: Int) { (self.driver, self.process) = (driver, process) }
 
   func add(_ host: SimulatedHost) { state.withLock { $0.hosts[host.index] = host } }
 
@@ -38,10 +40,12 @@ final class SimulatedNetwork: Sendable {
     }
   }
 
-  /// Ends all connections of a host whose process has died.
-  func cutConnections(of host: Int) {
-    let tasks = state.withLock { state in state.wires.values.filter { $0.ends.contains(.host(host)) }.map(\.task) }
-    for task in tasks { task.cancel() }
+  /// Ends all connections of a host whose process has died. What it has sent may still arrive, if that is allowed.
+  func cutConnections(of host: Int, deliveringSent: Bool) {
+    let wires = state.withLock { $0.wires.filter { $0.value.ends.contains(.host(host)) } }
+    if !deliveringSent { state.withLock { $0.severed.formUnion(wires.keys) } }
+    for wire in wires.values { wire.task.cancel() }
+    driver.refresh(process)
   }
 
   /// Connects to the host with that number, as connect(2) does.
@@ -88,11 +92,11 @@ final class SimulatedNetwork: Sendable {
       state.lastNumber += 1
       return state.lastNumber
     }
-    let task = Task(executorPreference: threads) {
+    let task = driver.start(in: process) {
       do throws(StreamError) {
         try await self.carry(
           Stream(first.take(), idleTimeout: Self.patience), Stream(second.take(), idleTimeout: Self.patience)
-        ) { self.isCut(source, target) }
+        ) { self.isCut(source, target) || self.state.withLock { $0.severed.contains(number) } }
       } catch {
         // What is left unread resets the connection.
       }

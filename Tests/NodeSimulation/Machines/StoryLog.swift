@@ -1,18 +1,15 @@
-import KVLinux
 import Logging
 
-/// Tells what nodes log, with the simulation's time.
+/// The log of a node, which goes into the story.
 struct StoryLog: LogHandler {
-  let isTold: Bool
-  let seconds: @Sendable () -> Double
-
-  var logLevel: Logger.Level {
-    get { isTold ? .debug : .critical }
-    set { _ = newValue }
-  }
+  let host: String
+  let driver: Driver
   var metadata: Logger.Metadata = [:]
 
-  init(isTold: Bool, seconds: @escaping @Sendable () -> Double) { (self.isTold, self.seconds) = (isTold, seconds) }
+  var logLevel: Logger.Level {
+    get { driver.tellsStory ? .debug : .critical }
+    set { _ = newValue }
+  }
 
   subscript(metadataKey key: String) -> Logger.Metadata.Value? {
     get { metadata[key] }
@@ -20,7 +17,6 @@ struct StoryLog: LogHandler {
   }
 
   func log(event: LogEvent) {
-    let fields = event.metadata.map { " \($0)" } ?? ""
-    Process.writeOutput("\(seconds()): \(event.level) \(event.message)\(fields)\n")
+    driver.tell("\(host) \(event.level): \(event.message)\(event.metadata.map { " \($0)" } ?? "")")
   }
 }

@@ -14,59 +14,69 @@ final class Administrator: Sendable {
   private let driver: Driver
   private let hosts: [SimulatedHost]
   private let setting: Setting
-  private let wish: Mutex<DesiredMembers>
+  private let desired: Mutex<DesiredMembers>
 
   init(of hosts: [SimulatedHost], _ setting: Setting, _ driver: Driver) {
     (self.hosts, self.setting, self.driver) = (hosts, setting, driver)
-    wish = Mutex(DesiredMembers(members: Array(0..<setting.memberCount), copies: setting.copies))
+    desired = Mutex(DesiredMembers(members: Array(0..<setting.memberCount), copies: setting.copies))
   }
 
   /// The hosts that are listed.
-  var members: [SimulatedHost] { wish.withLock { $0.members }.map { hosts[$0] } }
-  var copies: Int { wish.withLock { $0.copies } }
+  var members: [SimulatedHost] { desired.withLock { $0.members }.map { hosts[$0] } }
+  var copies: Int { desired.withLock { $0.copies } }
 
   /// Makes changes until that second.
   func run(until endSeconds: Double) async throws {
-    while driver.seconds < endSeconds {
-      await pause(driver.draw { $0.ticks(setting.changesMembers ? 2...20 : 5...30) })
-      if setting.changesMembers { try await changeMembers() } else { await reorder() }
+    while setting.has(.members) || setting.has(.reorders) {
+      let seconds = driver.draw { $0.ticks(0.5...8) }
+      guard driver.seconds + seconds < endSeconds else { return }
+      await pause(seconds)
+      if setting.has(.members) { try await changeMembers() } else { await reorder() }
     }
   }
 
   /// Gives all hosts the same list in another order.
   func reorder(within seconds: Double = 2) async {
-    wish.withLock { wish in
-      let members = wish.members
-      wish.members = driver.draw { $0.shuffled(members) }
+    desired.withLock { desired in
+      let members = desired.members
+      desired.members = driver.draw { $0.shuffled(members) }
     }
     await publish(within: seconds)
+  }
+
+  func replace(_ host: SimulatedHost, by other: SimulatedHost) async throws {
+    desired.withLock { $0.members = $0.members.map { $0 == host.index ? other.index : $0 } }
+    await publish(within: 2)
+    try await other.start()
   }
 
   /// Adds, removes or replaces a host, or changes the number of copies. A host that was removed goes on running, and may be added again.
   private func changeMembers() async throws {
     let (change, outsider, place) = driver.draw { [hosts] random in
-      let members = wish.withLock { $0.members }
+      let members = desired.withLock { $0.members }
       let outsiders = hosts.indices.filter { !members.contains($0) }
       return (random.below(4), outsiders.isEmpty ? nil : random.pick(outsiders), random.below(members.count))
     }
-    wish.withLock { wish in
+    desired.withLock { desired in
       switch (change, outsider) {
-      case (0, _) where !setting.losesDisk: wish.copies = wish.copies == 1 ? 3 : 1
-      case (1, let outsider?): wish.members[place] = outsider
-      case (2, _) where wish.members.count > Setting.memberCountMin, (_, nil): wish.members.remove(at: place)
-      case (_, let outsider?): wish.members.append(outsider)
+      case (0, _) where setting.mayChangeCopies: desired.copies = desired.copies == 1 ? 3 : 1
+      case (1, let outsider?): desired.members[place] = outsider
+      case (2, _) where desired.members.count > Setting.memberCountMin, (_, nil): desired.members.remove(at: place)
+      case (_, let outsider?): desired.members.append(outsider)
       }
     }
     await publish(within: 2)
-    for host in members where !host.isInstalled { try host.start() }
+    for host in members where !host.isInstalled { try await host.start() }
   }
 
   private func publish(within seconds: Double) async {
-    let said = wish.withLock { $0 }
-    driver.note("list \(said.members.map { hosts[$0].name }.joined(separator: " ")), \(said.copies) copies")
+    let said = desired.withLock { $0 }
+    driver.note(
+      "changes of the list", "list \(said.members.map { hosts[$0].name }.joined(separator: " ")), \(said.copies) copies"
+    )
     for host in hosts {
       // Another change may have overtaken this one.
-      let (peers, copies) = wish.withLock { ($0.members.map(SimulatedHost.peer), $0.copies) }
+      let (peers, copies) = desired.withLock { ($0.members.map(SimulatedHost.peer), $0.copies) }
       host.take { ($0.peers, $0.cluster.copies) = (peers, copies) }
       await pause(driver.draw { $0.ticks(0...seconds / 8) })
     }

@@ -1,76 +1,116 @@
 import SimulationSupport
 
-/// Kills hosts, cuts them off and takes a disk, one fault after another. Each fault is over before the next begins.
-struct Faults: Sendable {
-  let driver: Driver
-  let network: SimulatedNetwork
-  let hosts: [SimulatedHost]
-  let administrator: Administrator
-  let workload: Workload
-  let setting: Setting
-
+/// What happens to hosts. Each fault is over before the next begins, but the cluster may not have recovered.
+extension NodeWorld {
   /// Causes faults until that second.
-  func run(until endSeconds: Double) async throws {
-    // Only one disk: a second may go only when the first has been made up for.
-    var lossSeconds = setting.losesDisk ? driver.draw { $0.ticks(0...endSeconds) } : nil
-    while driver.seconds < endSeconds || lossSeconds != nil {
-      await pause(driver.draw { $0.ticks(1...12) })
-      let (host, seconds) = driver.draw { ($0.pick(hosts.filter(\.isInstalled)), $0.ticks(0.1...15)) }
-      if let due = lossSeconds, driver.seconds >= due {
-        lossSeconds = nil
-        try await kill(host, for: seconds) { loseDisk(of: host) }
-        continue
+  func causeFaults(until endSeconds: Double) async throws {
+    var faults = [
+      .kills, .powerCuts, .blackouts, .partitions, .stalls, .failsInTurn, .missesChanges, .errors, .fullDisk,
+      .emptyDisk, .restore,
+    ].filter(setting.has)
+    while driver.seconds < endSeconds, !faults.isEmpty {
+      await pause(driver.draw { $0.ticks(0...2.5) })
+      let (fault, host) = driver.draw { ($0.pick(faults), $0.pick(installed)) }
+      let seconds = driver.draw { $0.ticks($0.pick([0...0.2, 0...3, 0...3, 0...12])) }
+      switch fault {
+      case .kills: try await crash(host, for: seconds) { host.kill() }
+      case .powerCuts: try await crash(host, for: seconds) { host.losePower() }
+      case .blackouts: try await crash(host, for: seconds / 10) { for host in self.installed { host.losePower() } }
+      case .partitions: await isolate(host, for: seconds)
+      case .stalls: await host.stall(for: seconds)
+      case .missesChanges: try await replaceWhileDown()
+      case .errors: try await impair(host, .init(errorShare: driver.draw { $0.pick([0.01, 0.05, 0.3]) }), for: seconds)
+      case .fullDisk: try await impair(host, .init(isFull: true), for: seconds)
+      case .emptyDisk: try await loseDisk(of: host, for: seconds)
+      case .restore: try await restore(host, after: seconds)
+      default: try await killInTurn()
       }
-      switch setting.failsInTurn ? 0 : driver.draw({ $0.below(3) }) {
-      case 0: try await killInTurn()
-      case 1: try await kill(host, for: seconds)
-      default: await isolate(host, for: seconds)
+      // A second disk may go only when the first has been made up for.
+      if [.emptyDisk, .restore, .missesChanges].contains(fault) { faults.removeAll { $0 == fault } }
+    }
+  }
+
+  /// Strikes at one of a host's next system calls, or between two; and sometimes again while the host starts.
+  private func crash(_ host: SimulatedHost, for seconds: Double, _ strike: @escaping @Sendable () -> Void) async throws
+  {
+    repeat {
+      let deadline = driver.seconds + driver.draw { $0.pick([0, 1, 2]) }
+      host.fuse.light(callCount: driver.draw { $0.below($0.pick([10, 60])) }, strike)
+      try await startAll()
+      while host.fuse.isLit, driver.seconds < deadline { await pause(0.05) }
+      host.fuse.strike()
+    } while driver.draw({ $0.chance(0.15) })
+    await pause(seconds)
+    try await startAll()
+  }
+
+  /// Starts the nodes that are down. Whatever has ended them, each value on their disks must be whole.
+  func startAll() async throws {
+    for host in installed where !host.isUp {
+      try await host.start()
+      guard host.isUp, !setting.has(.rot) || host !== rottingHost else { continue }
+      if let file = try host.storedFiles().first(where: { $0.content == nil }) {
+        throw Violation("a crash has torn \(file.path)")
       }
     }
   }
 
-  private func kill(_ host: SimulatedHost, for seconds: Double, meanwhile: () async -> Void = {}) async throws {
-    driver.note("kill \(host.name)")
-    try host.kill()
-    await meanwhile()
-    await pause(seconds)
-    try host.start()
-    driver.note("\(host.name) is back")
-  }
-
-  private func loseDisk(of host: SimulatedHost) {
-    driver.note("\(host.name) gets an empty disk")
-    host.replaceDisk()
-  }
-
   private func isolate(_ host: SimulatedHost, for seconds: Double) async {
-    driver.note("isolate \(host.name)")
+    driver.note("partitions", "\(host.name) is cut off")
     network.isolate(host.index, true)
     await pause(seconds)
     network.isolate(host.index, false)
-    driver.note("\(host.name) is reached again")
+    driver.tell("\(host.name) is reached again")
+  }
+
+  private func impair(_ host: SimulatedHost, _ defects: SimulatedDisk.Defects, for seconds: Double) async throws {
+    driver.note(defects.isFull ? "disks full" : "disks failing", "\(host.name) has \(defects)")
+    host.dataDisk.defects = defects
+    await pause(seconds)
+    host.dataDisk.defects = SimulatedDisk.Defects()
+    driver.tell("the disk of \(host.name) works again")
+    guard host.dataDisk.hasFailedSync else { return }
+    if driver.draw({ $0.chance(0.5) }) { host.kill() } else { host.losePower() }
+    try await startAll()
+  }
+
+  private func loseDisk(of host: SimulatedHost, for seconds: Double) async throws {
+    driver.note("disks lost", "\(host.name) gets an empty disk")
+    host.replaceDisk(by: DiskImage())
+    await pause(seconds)
+    try await startAll()
+  }
+
+  /// Replaces a host while it is down, deletes values that it has, and changes the list again. The host is killed once more as it
+  /// learns of that.
+  private func replaceWhileDown() async throws {
+    let host = hosts[0]
+    host.kill()
+    try await administrator.replace(host, by: hosts[setting.memberCount])
+    await pause(8)
+    for key in Keys.cold { await workload.delete(key) }
+    await administrator.reorder()
+    await pause(4)
+    try await startAll()
+    await pause(driver.draw { $0.ticks(0...1) })
+    host.kill()
+    try await startAll()
   }
 
   /// Kills one host after another: the next one when the last is back, and still lacks what it has missed. The list changes twice
   /// while the second is down. The cold keys are written while the first is down, and read while the third is.
   private func killInTurn() async throws {
-    for (place, host) in driver.draw({ $0.shuffled(hosts.filter(\.isInstalled)) }).enumerated() {
-      let (seconds, rest) = driver.draw { ($0.ticks(2...9), $0.ticks(0...0.5)) }
-      try await kill(host, for: seconds) {
-        switch place {
-        case 0: await useColdKeys(.put)
-        case 1: for _ in 0..<2 { await administrator.reorder(within: 5) }
-        case 2: await useColdKeys(.get)
-        default: break
-        }
+    for (place, host) in driver.draw({ $0.shuffled(installed) }).enumerated() {
+      host.kill()
+      let other = driver.draw { $0.pick(hosts.filter(\.isUp)) }.index
+      switch place {
+      case 0: for key in Keys.cold { await workload.write(.put, key, at: other, isLarge: true) }
+      case 1: for _ in 0..<2 { await administrator.reorder(within: 5) }
+      default: for key in Keys.cold { try await workload.read(key, at: other) }
       }
-      await pause(rest)
-    }
-  }
-
-  private func useColdKeys(_ kind: ClientOperation.Kind) async {
-    for key in Workload.coldKeys {
-      await workload.operate(kind, key, at: driver.draw { $0.pick(hosts.filter(\.isUp)) }.index, isLarge: true)
+      await pause(driver.draw { $0.ticks(2...9) })
+      try await startAll()
+      await pause(driver.draw { $0.ticks(0...0.5) })
     }
   }
 }

@@ -1,156 +1,185 @@
 import KVCore
 import KVLinux
-import KVServer
-import Logging
 import SimulationSupport
 import Synchronization
 
-/// A cluster of nodes as they are shipped, with clients and faults, and what must be true of it in the end.
-final class NodeWorld: Sendable {
-  /// What went wrong.
-  struct Violation: Error, CustomStringConvertible {
-    let description: String
+/// What went wrong.
+struct Violation: Error, CustomStringConvertible {
+  let description: String
+
+  init(_ description: String) { self.description = description }
+
+  static func certified(_ key: Int) -> Violation {
+    Violation("key \(key) has wrong bytes with a checksum that fits them")
   }
+}
 
-  private static let faultSeconds = 45.0
-  private static let startSeconds = 120.0
-  /// How long each thing that must come true may take once no fault is left.
-  private static let patienceSeconds = 300.0
+/// What is a violation only if it lasts.
+struct Unsettled: Error {
+  let description: String
 
-  private let driver: Driver
-  private let network: SimulatedNetwork
-  private let client: SimulatedClient
-  private let hosts: [SimulatedHost]
-  private let setting: Setting
-  private let workload: Workload
-  private let administrator: Administrator
-  private let threads: IOExecutor
+  init(_ description: String) { self.description = description }
+}
+
+/// A cluster of nodes as they are shipped, with its clients, and the course of one schedule.
+final class NodeWorld: Sendable {
+  private static let faultSeconds = 15.0
+
+  let driver: Driver
+  let setting: Setting
+  let network: SimulatedNetwork
+  let client: SimulatedClient
+  let hosts: [SimulatedHost]
+  let workload: Workload
+  let administrator: Administrator
+  private let process: Int
   private let outcome = Mutex<Result<Void, any Error>?>(nil)
 
-  init(seed: UInt64, in directory: String, _ logger: @escaping @Sendable (Driver) -> Logger) throws {
-    let driver = Driver(seed: seed)
-    let threads = try IOExecutor(name: "world", threadCount: 0)
-    let network = SimulatedNetwork(driver, on: threads)
+  init(_ driver: Driver, _ setting: Setting) throws {
+    process = driver.add([Driver.Lane(executor: try IOExecutor(name: "world", threadCount: 0), fuse: Fuse())])
+    let network = SimulatedNetwork(driver, in: process)
     let closer = try FileCloser()
-    let setting = driver.draw { Setting(seed: seed, &$0) }
-    (self.driver, self.threads, self.network, self.setting) = (driver, threads, network, setting)
-    client = SimulatedClient(network: network, resumesUploads: setting.splitsValues)
-    hosts = (0..<setting.hostCount).map { index in
-      SimulatedHost(index, setting.configuration(ofHost: index), in: directory, driver, network, closer, logger(driver))
-    }
-    workload = Workload(driver, client)
+    (self.driver, self.network, self.setting) = (driver, network, setting)
+    client = SimulatedClient(network: network, driver: driver)
+    hosts = (0..<setting.hostCount).map { SimulatedHost($0, setting, driver, network, closer) }
+    workload = Workload(driver: driver, client: client, history: History(driver), setting: setting)
     administrator = Administrator(of: hosts, setting, driver)
     for host in hosts { network.add(host) }
   }
 
-  /// Nil if all went well, or what went wrong.
-  func run() -> String? {
-    _ = driver.add(Driver.Crew(executors: [threads], skewNanoseconds: 0))
-    Task(executorPreference: threads) { [self] in
-      do {
-        try await live()
-        outcome.withLock { $0 = .success(()) }
-      } catch {
-        outcome.withLock { $0 = .failure(error) }
-      }
+  var installed: [SimulatedHost] { hosts.filter(\.isInstalled) }
+  var formerMembers: [SimulatedHost] { installed.filter { host in !administrator.members.contains { $0 === host } } }
+
+  /// Runs the schedule, and throws what went wrong.
+  func run() throws {
+    driver.start(in: process) { [self] in
+      await endingOnError(live)
+      outcome.withLock { $0 = $0 ?? .success(()) }
     }
-    guard driver.run(until: { outcome.withLock { $0 != nil } }) else { return "nothing would ever happen again" }
-    if let key = workload.wrongKey { return "the history of key \(key) is not linearizable" }
-    return outcome.withLock { if case .failure(let error) = $0 { "\(error)" } else { nil } }
+    guard driver.run(until: { outcome.withLock { $0 != nil } }) else {
+      throw Violation("nothing would ever happen again")
+    }
+    try workload.history.check()
+    try outcome.withLock { $0 }?.get()
   }
 
-  /// What happened, for people.
-  var story: [String] { driver.notes + workload.lines }
+  private func endingOnError(_ work: () async throws -> Void) async {
+    do { try await work() } catch { outcome.withLock { $0 = $0 ?? .failure(error) } }
+  }
 
   private func live() async throws {
-    for host in administrator.members { try host.start() }
-    try await readAll(at: administrator.members, within: Self.startSeconds)
-    driver.note("serves, with \(setting.copies) copies on \(setting.memberCount) hosts")
-    let faults = Faults(
-      driver: driver, network: network, hosts: hosts, administrator: administrator, workload: workload, setting: setting
-    )
-    try await withThrowingDiscardingTaskGroup { group in
-      for _ in 0..<Workload.clientCount {
-        group.addTask { await self.workload.run(at: self.hosts, until: Self.faultSeconds) }
+    try await found()
+    let end = driver.seconds + Self.faultSeconds
+    let clients = Array(repeating: workload.run, count: Workload.clientCount)
+    await withDiscardingTaskGroup { group in
+      for actor in clients + [causeFaults, tendDisks, administrator.run] {
+        group.addTask { await self.endingOnError { try await actor(end) } }
       }
-      group.addTask { try await faults.run(until: Self.faultSeconds) }
-      group.addTask { try await self.administrator.run(until: Self.faultSeconds) }
     }
-    driver.note("calm")
+    driver.tell("calm")
     // A pace below the least that a configuration may ask for is one of the faults.
-    if setting.failsInTurn { for host in hosts { host.take { $0.moveBytesPerSecondMax = nil } } }
-    try await readAll(at: administrator.members)
-    try await eventually { await self.unsettled() }
-    driver.note("settled")
-    await overwriteCachedValue()
-    if setting.splitsValues { try await eventually { try await self.problemWithParts() } }
+    if setting.has(.failsInTurn) { for host in hosts { host.take { $0.moveBytesPerSecondMax = nil } } }
+    if setting.has(.rot) {
+      // Moves and repair must not wait for the weekly check.
+      try await eventually { try await settledStatuses() }
+      await check(rottingHost)
+    }
+    let values = try await readAtRest()
+    if setting.has(.disaster) { try await restoreAll(from: values) }
+    if setting.has(.cache) { try await overwriteCachedValue() }
+    if setting.has(.crowd) { try await crowdOneKey() }
     try await readWithoutSpareCopies()
   }
 
-  /// Waits until nothing is wrong any more.
-  private func eventually(by deadline: Double? = nil, _ problem: () async throws -> String?) async throws {
-    let deadline = deadline ?? driver.seconds + Self.patienceSeconds
-    while let problem = try await problem() {
-      guard driver.seconds < deadline else { throw Violation(description: problem) }
-      await pause(2)
+  private func found() async throws {
+    for host in administrator.members { try await host.start() }
+    try await eventually(pauseSeconds: 0.3) {
+      try await settledStatuses()
+      guard await client.send("PUT", Keys.bucket, [SimulatedClient.s3], to: 0).status == 200 else {
+        throw Unsettled("the bucket cannot be created")
+      }
     }
+    for key in Keys.cold { await workload.write(.put, key, at: 0) }
+  }
+
+  /// Repeats a check until nothing is unsettled. The longest period of a node's background work passes at least twice meanwhile.
+  @discardableResult
+  func eventually<Found>(pauseSeconds: Double = 3, _ check: () async throws -> Found) async throws -> Found {
+    let deadline = driver.seconds + 300 + Geometry.period(seconds: 1200).inSeconds
+    var counts: [String: Int] = [:]
+    while true {
+      do { return try await check() } catch let unsettled as Unsettled {
+        counts[unsettled.description, default: 0] += 1
+        // The last finding may be a passing one, such as a periodic comparison.
+        if driver.seconds >= deadline, let lasting = counts.max(by: { $0.value < $1.value }) {
+          throw Violation(lasting.value > 10 ? lasting.key : unsettled.description)
+        }
+        driver.tell("not yet: \(unsettled.description)")
+      }
+      await pause(pauseSeconds)
+    }
+  }
+
+  /// Clients must get the values that the files have at rest. Returns these.
+  @discardableResult
+  func readAtRest() async throws -> [Int?] {
+    let values = try await awaitRest()
+    driver.tell("at rest")
+    guard try await readAll(at: administrator.members) == values else {
+      throw Violation("reads do not agree with the files")
+    }
+    return values
   }
 
   /// Each of these hosts must be able to read every key.
-  private func readAll(at hosts: [SimulatedHost], within seconds: Double = patienceSeconds) async throws {
-    let deadline = driver.seconds + seconds
-    for key in 0..<Workload.keyCount {
+  @discardableResult
+  private func readAll(at hosts: [SimulatedHost]) async throws -> [Int?] {
+    var values = [Int?](repeating: nil, count: Keys.all.count)
+    for key in Keys.all {
       for host in hosts {
-        try await eventually(by: deadline) {
-          if case .found = await workload.operate(.get, key, at: host.index) { return nil }
-          return "key \(key) cannot be read at \(host.name)"
+        values[key] = try await eventually(pauseSeconds: 1) {
+          if case .found(let value) = try await workload.read(key, at: host.index).result { return value }
+          throw Unsettled("key \(key) cannot be read at \(host.name)")
         }
       }
     }
-  }
-
-  /// What the cluster has still to do: follow its list and make its copies.
-  private func unsettled() async -> String? {
-    var layouts: Set<Int> = []
-    for host in hosts where host.isInstalled {
-      guard let status = await client.status(of: host.index) else { return "\(host.name) tells no status" }
-      if status.stranded > 0 { return "\(host.name) has stranded values" }
-      guard administrator.members.contains(where: { $0 === host }) else {
-        if status.values > 0 { return "\(host.name) has left, and still has values" }
-        continue
-      }
-      if let work = status.progress ?? status.repair { return "\(host.name) does not come to rest: \(work)" }
-      layouts.insert(status.layout)
-    }
-    return layouts.count == 1 ? nil : "the hosts have the layouts \(layouts.sorted())"
+    return values
   }
 
   /// Leaves an outdated value in every cache, and reads through each host.
-  private func overwriteCachedValue() async {
-    let (key, members) = (Workload.coldKeys.lowerBound, administrator.members.map(\.index))
-    await workload.operate(.put, key, at: members[0], isLarge: true)
-    for host in members { for _ in 0..<3 { await workload.operate(.get, key, at: host) } }
-    await workload.operate(.put, key, at: members[0], isLarge: true)
-    for host in members { await workload.operate(.get, key, at: host) }
-  }
-
-  /// The parts of the values in force must stay, and all others go.
-  private func problemWithParts() async throws -> String? {
-    var splitCount = 0
-    for key in 0..<Workload.keyCount {
-      guard case .found(let value) = await workload.operate(.get, key, at: administrator.members[0].index) else {
-        throw Violation(description: "key \(key) has lost a part")
-      }
-      if value.map(SimulatedClient.isLarge) == true { splitCount += 1 }
+  private func overwriteCachedValue() async throws {
+    let (key, members) = (Keys.cold.lowerBound, administrator.members.map(\.index))
+    for readCount in [3, 1] {
+      await workload.write(.put, key, at: members[0], isLarge: true)
+      for host in members { for _ in 0..<readCount { try await workload.read(key, at: host) } }
     }
-    let (found, wanted) = (Set(hosts.flatMap(\.partFiles)).count, 3 * splitCount)
-    return found == wanted ? nil : "\(found) parts are left for values that have \(wanted)"
   }
 
-  /// A cluster that says it is at rest needs no host that has left, and with three copies it can spare any one more.
+  /// A cluster that is at rest needs no host that has left, and with three copies it can spare any one more.
   private func readWithoutSpareCopies() async throws {
-    let needed = Array(driver.draw { $0.shuffled(administrator.members) }.dropFirst(administrator.copies == 3 ? 1 : 0))
-    for host in hosts where !needed.contains(where: { $0 === host }) { try host.kill() }
-    try await readAll(at: needed)
+    let members = driver.draw { $0.shuffled(administrator.members) }
+    let spareCount = administrator.copies == 3 ? 1 : 0
+    for host in formerMembers + members.prefix(spareCount) { host.kill() }
+    try await readAll(at: Array(members.dropFirst(spareCount)))
+  }
+
+  /// Has 32 clients write one key, while a host stands still for most of the time. The counts show how many stay in doubt.
+  private func crowdOneKey() async throws {
+    let members = driver.draw { $0.shuffled(administrator.members) }
+    let stalls = driver.start(in: process) { [driver] in
+      repeat { await members[0].stall(for: driver.draw { $0.ticks(0.5...1.5) }) } while await pause(0.1)
+    }
+    defer { stalls.cancel() }
+    let outcomes = await Array(0..<32).concurrentMap(on: .current) { [self] number in
+      await pause(driver.draw { $0.ticks(0...2) })
+      return await client.send("PUT", "crowded", [], [UInt8(number)], to: members[1 + number % 2].index).outcome
+    }
+    for outcome in outcomes { driver.note("crowded writes \(outcome)", "a crowded write: \(outcome)") }
+    let reply = await client.send("GET", "crowded", to: members[1].index)
+    if reply.status == 404 && outcomes.contains(.done)
+      || reply.status == 200 && outcomes[Int(reply.body[0])] == .nothing
+    {
+      throw Violation("the crowded key has not what its writers were told")
+    }
   }
 }

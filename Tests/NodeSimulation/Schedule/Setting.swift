@@ -1,34 +1,69 @@
 import KVCore
 import SimulationSupport
 
+/// Something that a schedule may have. Each schedule draws a few, so that rare pairs meet and no fault always hides another.
+enum Feature: String, CaseIterable, Sendable {
+  // The cluster.
+  case oneCopy, journal, relaxed, cache, parts, fullSize
+  // What clients and administrators do.
+  case multipart, resumable, copies, tags, listings, crowd, packing, members, reorders
+  // Faults.
+  case kills, powerCuts, blackouts, partitions, stalls, failsInTurn, missesChanges
+  case errors, fullDisk, slowDisk, rot, emptyDisk, restore, disaster
+
+  fileprivate var probability: Double {
+    switch self {
+    case .fullSize: 0.004
+    case .failsInTurn, .missesChanges, .crowd: 0.05
+    case .members, .reorders, .relaxed, .emptyDisk, .restore, .disaster: 0.15
+    case .journal, .multipart: 0.5
+    default: 0.3
+    }
+  }
+
+  /// Whether kvnode promises something about it only with three copies.
+  fileprivate var needsCopies: Bool {
+    [.relaxed, .failsInTurn, .missesChanges, .rot, .emptyDisk, .restore].contains(self)
+  }
+}
+
 /// What kind of cluster a schedule has.
-struct Setting: Sendable {
+struct Setting: Sendable, CustomStringConvertible {
   static let memberCountMin = 3
+  static let uploadExpirySeconds = 20.0
 
   /// How many hosts are listed at first.
   let memberCount: Int
-  let copies: Int
-  /// Whether each host fails just after the last one has come back, which takes long to fetch what it has missed.
-  let failsInTurn: Bool
-  /// Whether the large values are stored in parts.
-  let splitsValues: Bool
-  /// Whether hosts join and leave.
-  let changesMembers: Bool
-  /// Whether a host comes back with an empty disk. Then there are three copies all the time.
-  let losesDisk: Bool
+  private let features: Set<Feature>
   private let placement: PlacementRule
 
-  init(seed: UInt64, _ random: inout Randomness) {
-    (splitsValues, changesMembers) = (seed % 3 == 0, seed % 2 == 0)
-    failsInTurn = !changesMembers && random.chance(0.5)
-    memberCount = failsInTurn ? 3 : random.pick([3, 3, 4])
-    copies = failsInTurn ? 3 : random.pick([1, 3, 3])
-    losesDisk = copies == 3 && !failsInTurn && random.chance(0.5)
-    placement = changesMembers ? random.pick([.ranges, .rendezvous]) : .ranges
+  /// A setting with the chosen features, or else with drawn ones.
+  init(_ chosen: Set<Feature>?, _ random: inout Randomness) {
+    var features = Set(Feature.allCases.filter { random.chance($0.probability) })
+    features = chosen ?? features
+    if features.contains(.oneCopy) { features = features.filter { !$0.needsCopies } }
+    // Three copies survive the loss of one.
+    features.subtract([.restore, .emptyDisk, .rot].filter(features.contains).dropFirst())
+    if features.contains(.missesChanges) {
+      features.subtract([.restore, .emptyDisk, .rot, .failsInTurn, .members, .reorders])
+    }
+    if features.contains(.failsInTurn) { features.remove(.members) }
+    self.features = features
+    memberCount = features.contains(.failsInTurn) ? 3 : random.pick([3, 3, 3, 4])
+    placement = features.contains(.members) ? random.pick([.ranges, .rendezvous]) : .ranges
   }
 
-  /// With those that may join.
-  var hostCount: Int { changesMembers ? 5 : memberCount }
+  func has(_ feature: Feature) -> Bool { features.contains(feature) }
+
+  /// At first.
+  var copies: Int { has(.oneCopy) ? 1 : 3 }
+  var mayChangeCopies: Bool { !features.contains(where: \.needsCopies) }
+  /// With one that may join.
+  var hostCount: Int { has(.members) || has(.missesChanges) ? memberCount + 1 : memberCount }
+
+  var description: String {
+    "\(memberCount) hosts with " + Feature.allCases.filter(has).map(\.rawValue).joined(separator: ",")
+  }
 
   /// What the file of a host says at first.
   func configuration(ofHost index: Int) -> Configuration {
@@ -36,13 +71,14 @@ struct Setting: Sendable {
     configuration.peers = (0..<memberCount).map(SimulatedHost.peer)
     (configuration.cluster.copies, configuration.cluster.placement) = (copies, placement)
     configuration.minimumFree = .bytes(0)
-    configuration.moveBytesPerSecondMax = failsInTurn ? 5000 : 100 << 20
+    configuration.moveBytesPerSecondMax = has(.failsInTurn) ? 5000 : 100 << 20
+    (configuration.cluster.partRetention, configuration.s3.uploadExpiry) = (
+      .seconds(10), .seconds(Self.uploadExpirySeconds)
+    )
+    if has(.relaxed) { configuration.durability = .relaxed }
     // Room for two of the large values, so that they displace each other.
-    if index % 2 == 1 { configuration.cacheSize = .bytes(150_000) }
-    if splitsValues {
-      (configuration.cluster.splitAboveBytes, configuration.cluster.partRetention) = (30_000, .seconds(10))
-      configuration.s3.uploadExpiry = .seconds(60)
-    }
+    if has(.cache) { configuration.cacheSize = .bytes(150_000) }
+    if has(.parts) { configuration.cluster.splitAboveBytes = 30_000 }
     return configuration
   }
 }

@@ -1,0 +1,172 @@
+import KVCore
+import KVLinux
+import SimulatedSystem
+import SimulationSupport
+import Synchronization
+
+/// A disk that forgets and fails. While a node runs, its files are real ones in a directory, and each change is recorded.
+///
+/// Each node gets new files, made from the records: the one before it still has the old ones open and locked.
+final class SimulatedDisk: Sendable {
+  /// What is wrong with a disk.
+  struct Defects: Sendable {
+    var isFull = false
+    /// The share of calls that fail with EIO or ENOSPC.
+    var errorShare = 0.0
+  }
+
+  private struct State {
+    var journal: DiskJournal
+    var facts: [Int: SimulatedFacts] = [:]
+    var defects = Defects()
+    var hasFailedSync = false
+    var isMounted = false
+    var mountCount = 0
+  }
+
+  private static let (inputOutputError, noSpace): (CInt, CInt) = (5, 28)
+
+  let path: String
+  private let driver: Driver
+  private let fuse: Fuse
+  private let state: Mutex<State>
+
+  init(path: String, _ order: DiskJournal.Order, _ driver: Driver, _ fuse: Fuse) {
+    (self.path, self.driver, self.fuse) = (path, driver, fuse)
+    state = Mutex(State(journal: DiskJournal(DiskImage(), order)))
+  }
+
+  var isMounted: Bool { state.withLock { $0.isMounted } }
+  /// Whether the node has to be restarted before it takes changes again.
+  var hasFailedSync: Bool { state.withLock { $0.hasFailedSync } }
+  /// What programs see now, as in a snapshot of the file system.
+  var image: DiskImage { state.withLock { $0.journal.visible } }
+
+  var defects: Defects {
+    get { state.withLock { $0.defects } }
+    set { state.withLock { $0.defects = newValue } }
+  }
+
+  /// Replaces the disk by one with that content.
+  func replace(by image: DiskImage) { state.withLock { $0.journal = DiskJournal(image, $0.journal.order) } }
+
+  /// Keeps what was synced, and a choice of the rest.
+  func losePower() {
+    let journal = state.withLock { $0.journal }
+    replace(
+      by: driver.draw { random in
+        let share = random.pick([0, 0, 0.1, 0.5, 0.9])
+        return journal.afterPowerCut { random.chance(share) }
+      })
+  }
+
+  // MARK: Real files
+
+  func mount() throws {
+    let count = state.withLock { $0.mountCount }
+    if count > 0 { try Process.rename(path, to: "\(path)-\(count)") }
+    var paths: [Int: String] = [:]
+    try write(DiskImage.root, of: image, as: path, in: ".", &paths)
+    state.withLock { ($0.isMounted, $0.hasFailedSync, $0.mountCount) = (true, false, $0.mountCount + 1) }
+  }
+
+  func unmount() {
+    state.withLock { $0.isMounted = false }
+    SystemCalls.forget(self)
+  }
+
+  private func write(
+    _ number: Int, of image: DiskImage, as name: String, in parent: String, _ paths: inout [Int: String]
+  ) throws {
+    let (inode, path) = (image.inodes[number], "\(parent)/\(name)")
+    let directory = try Directory(path: parent)
+    if let first = paths.updateValue(path, forKey: number) { return try directory.link(File(path: first), as: name) }
+    SystemCalls.announce(number, of: self)
+    guard let entries = inode.entries else {
+      let file = try directory.createFile(name)
+      try inode.bytes.withBytes { try file.write($0, at: 0) }
+      for (name, bytes) in inode.attributes { try file.setAttribute(name, bytes) }
+      return
+    }
+    _ = try directory.makeDirectory(name)
+    for (name, inner) in entries { try write(inner, of: image, as: name, in: path, &paths) }
+  }
+
+  // MARK: System calls
+
+  func facts(of inode: Int) -> SimulatedFacts {
+    state.withLock { state in
+      var facts = state.facts[inode] ?? SimulatedFacts()
+      (facts.inode, facts.is_full, facts.syncs_in_order) = (
+        UInt64(inode), state.defects.isFull, state.journal.order == .journal
+      )
+      return facts
+    }
+  }
+
+  /// The errno with which a call fails, or 0. The simulation's own calls never fail.
+  func admit(_ call: DiskCall) -> CInt {
+    guard fuse.isNodeRunning else { return 0 }
+    if call.kind != .read, fuse.burn() { return Self.inputOutputError }
+    let defects = defects
+    let grows = [.write, .allocate].contains(call.kind) && needsBlock(call) || call.kind == .createDirectory
+    if defects.isFull, grows { return Self.noSpace }
+    guard driver.draw({ $0.chance(defects.errorShare) }) else { return 0 }
+    driver.note("calls failed", "\(path) fails a call of kind \(call.kind.rawValue)")
+    if [.sync, .syncAll, .writeOut].contains(call.kind) {
+      state.withLock { state in
+        state.journal.failSync(call.inode)
+        state.hasFailedSync = true
+      }
+    }
+    return call.kind == .read ? Self.inputOutputError : driver.draw { $0.pick([Self.inputOutputError, Self.noSpace]) }
+  }
+
+  private func needsBlock(_ call: DiskCall) -> Bool {
+    let byteCount = state.withLock { $0.journal.visible.inodes[call.inode].bytes.count }
+    return (call.offset + call.count + 4095) / 4096 > (byteCount + 4095) / 4096
+  }
+
+  /// Records a call that has succeeded. Returns the inode that it has created.
+  func record(_ call: DiskCall) -> Int? {
+    let (now, isOfNode) = (Instant.wallNanoseconds, fuse.isNodeRunning)
+    return state.withLock { state in
+      let created = state.journal.record(call)
+      // Rot leaves a file's times as they are.
+      guard isOfNode, ![.sync, .syncAll, .writeOut].contains(call.kind) else { return created }
+      if let created { state.facts[created, default: SimulatedFacts()].created = now }
+      for case let inode? in [call.inode, created ?? call.otherInode] {
+        state.facts[inode, default: SimulatedFacts()].changed = now
+        if ![.setAttribute, .removeAttribute].contains(call.kind) { state.facts[inode]?.modified = now }
+      }
+      return created
+    }
+  }
+}
+
+extension DiskJournal {
+  fileprivate mutating func record(_ call: DiskCall) -> Int? {
+    let entry = DiskImage.Entry(call.name ?? "", in: call.inode)
+    let other = DiskImage.Entry(call.otherName ?? "", in: call.otherInode ?? 0)
+    switch call.kind {
+    case .read: break
+    case .write: apply(.write(call.inode, offset: call.offset, call.bytes[...]))
+    case .truncate: apply(.resize(call.inode, byteCount: call.count))
+    case .allocate: apply(.resize(call.inode, byteCount: max(call.count, visible.inodes[call.inode].bytes.count)))
+    case .setAttribute: apply(.attribute(call.inode, name: call.name ?? "", call.bytes))
+    case .removeAttribute: apply(.attribute(call.inode, name: call.name ?? "", nil))
+    case .createFile, .createDirectory:
+      let created = create(isDirectory: call.kind == .createDirectory)
+      if call.name != nil { apply(.names([(entry, created)])) }
+      return created
+    case .link: apply(.names([(entry, call.otherInode)]))
+    case .unlink: apply(.names([(entry, nil)]))
+    case .rename: apply(.names([(entry, nil), (other, visible[entry])]))
+    case .exchange: apply(.names([(entry, visible[other]), (other, visible[entry])]))
+    case .writeOut: writeOut(call.inode)
+    case .sync: sync(call.inode)
+    case .syncAll: syncAll()
+    }
+    return nil
+  }
+}

@@ -1,0 +1,93 @@
+import KVCore
+import SimulationSupport
+
+/// What must come true by itself once faults and clients have stopped. No check reads a key, since that would repair it.
+extension NodeWorld {
+  /// Waits until the cluster is at rest, and returns the value that the files have for each key.
+  func awaitRest() async throws -> [Int?] {
+    try await eventually {
+      let statuses = try await settledStatuses()
+      let files = try administrator.members.map { try $0.storedFiles() }
+      let values = try values(in: try agreedContents(files.flatMap(\.self)))
+      for host in installed {
+        if let name = try host.stagedNames().first { throw Unsettled("staging/ of \(host.name) keeps \(name)") }
+      }
+      for (place, host) in administrator.members.enumerated() {
+        try await compareReports(of: host, statuses[place], with: files[place], values)
+      }
+      return values
+    }
+  }
+
+  /// The statuses of the listed hosts, if all have followed the list and report nothing left to do.
+  @discardableResult
+  func settledStatuses() async throws -> [NodeStatus] {
+    var statuses: [NodeStatus] = []
+    for host in administrator.members + formerMembers {
+      guard let status = await client.status(of: host.index) else { throw Unsettled("\(host.name) reports no status") }
+      if status.stranded > 0 { throw Unsettled("\(host.name) keeps values that have moved") }
+      if statuses.count < administrator.members.count {
+        if let work = status.progress ?? status.repair {
+          throw Unsettled("\(host.name) does not come to rest: \(work)")
+        }
+        statuses.append(status)
+      } else if try !host.storedFiles().isEmpty {
+        throw Unsettled("\(host.name) keeps values that have moved")
+      }
+    }
+    let layouts = Set(statuses.map(\.layout))
+    guard layouts.count == 1, layouts != [0] else { throw Unsettled("the hosts have the layouts \(layouts.sorted())") }
+    return statuses
+  }
+
+  private func agreedContents(_ files: [StoredFile]) throws -> [Key: StoredFile.Content] {
+    try Dictionary(grouping: files, by: \.key).mapValues { copies in
+      if let damaged = copies.first(where: { $0.content == nil }) { throw Unsettled("\(damaged.path) stays damaged") }
+      guard copies.count == administrator.copies else {
+        throw Unsettled("\(copies[0].path) has \(copies.count) copies")
+      }
+      guard let content = copies[0].content, copies.allSatisfy({ $0.content == content }) else {
+        throw Unsettled("the copies of \(copies[0].path) differ")
+      }
+      return content
+    }
+  }
+
+  /// The value of each key. Beside these and their parts, only the bucket may be stored.
+  private func values(in contents: [Key: StoredFile.Content]) throws -> [Int?] {
+    var others = contents
+    let values = try Keys.all.map { key -> Int? in
+      guard let content = others.removeValue(forKey: try Key(Keys.name(key).utf8)) else { return nil }
+      let joined = try content.parts?.flatMap { part in
+        guard let found = others.removeValue(forKey: part.name.key) else {
+          throw Unsettled("key \(key) has lost a part")
+        }
+        return found.bytes
+      }
+      guard let value = Values.value(of: joined ?? content.bytes) else { throw Violation.certified(key) }
+      return value
+    }
+    guard others.removeValue(forKey: try Key(Key.reservedPrefix + "bucket/\(Keys.bucket)".utf8)) != nil else {
+      throw Unsettled("the bucket is lost")
+    }
+    if let other = others.keys.first { throw Unsettled("an upload has left \(other)") }
+    return values
+  }
+
+  private func compareReports(of host: SimulatedHost, _ status: NodeStatus, with files: [StoredFile], _ values: [Int?])
+    async throws
+  {
+    let byteCount = files.reduce(0) { $0 + ($1.content?.bytes.count ?? 0) }
+    guard status.values == files.count, status.bytes == byteCount else {
+      throw Unsettled(
+        "\(host.name) counts \(status.values) values of \(status.bytes) bytes, and has \(files.count) of \(byteCount)")
+    }
+    guard status.takesValues else { throw Unsettled("\(host.name) stays unhealthy: \(status.health)") }
+    var tags: [String: String] = [:]
+    for key in Keys.all { tags[Keys.name(key)] = values[key].map(Values.tag) }
+    let own = tags.filter { name, _ in files.contains { $0.key.bytes.elementsEqual(name.utf8) } }
+    guard await client.list(scope: "node", at: host.index) == own, await client.list(at: host.index) == tags else {
+      throw Unsettled("a listing at \(host.name) does not agree with the files")
+    }
+  }
+}

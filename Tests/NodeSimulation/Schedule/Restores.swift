@@ -1,0 +1,59 @@
+import SimulationSupport
+
+/// Restores from backups, as far as docs/disks.md promises something about them.
+extension NodeWorld {
+  /// Puts one disk back to an earlier state while clients go on. The cluster must lose nothing.
+  ///
+  /// The other hosts notice a restore by the progress that the disk has reported since the backup, such as a start. So they get time to
+  /// hear of that, and no other fault follows before they have acted.
+  func restore(_ host: SimulatedHost, after seconds: Double) async throws {
+    let backup = host.dataDisk.image
+    driver.tell("\(host.name) is backed up")
+    host.kill()
+    try await startAll()
+    await pause(4 + seconds / 2)
+    driver.note("disks restored", "\(host.name) is restored")
+    host.replaceDisk(by: backup)
+    try await startAll()
+    await pause(4)
+    try await eventually { try await settledStatuses() }
+  }
+
+  /// Restores all hosts of a cluster at rest, which has these values, while clients stay away. One backup may be older than the others.
+  func restoreAll(from earlier: [Int?]) async throws {
+    for host in formerMembers { host.kill() }
+    let members = administrator.members
+    var (backups, values) = (members.map(\.dataDisk.image), earlier)
+    // Values in parts need backups of one time.
+    if administrator.copies == 3, !setting.has(.parts) {
+      await changeKeys()
+      for host in members { host.kill() }
+      try await startAll()
+      values = try await readAtRest()
+      for place in driver.draw({ $0.shuffled(Array(members.indices)) }).dropFirst() {
+        backups[place] = members[place].dataDisk.image
+      }
+    }
+    await changeKeys()
+    driver.note("clusters restored", "all hosts are restored")
+    for (host, backup) in zip(members, backups) { host.replaceDisk(by: backup) }
+    for key in Keys.all {
+      // A value that was deleted after the earliest backup may be back.
+      await workload.history.record(.loss(to: [values[key], values[key] ?? earlier[key]]), key) {
+        ($0.result, $0.label) = (.done, Workload.tagCountMax)
+      }
+    }
+    try await startAll()
+    try await readAtRest()
+  }
+
+  private func changeKeys() async {
+    for key in Keys.all {
+      switch driver.draw({ $0.below(4) }) {
+      case 0: await workload.delete(key)
+      case 1: break
+      default: await workload.write(.put, key, at: administrator.members[0].index)
+      }
+    }
+  }
+}

@@ -1,0 +1,56 @@
+import KVCore
+import KVLinux
+import KVStore
+
+/// A file below `values/` that is no tombstone, as the simulation finds it without asking the node.
+struct StoredFile: Sendable {
+  let key: Key
+  let path: String
+  /// Nil if the file is a mark of quarantine, or has not the bytes that its attribute records.
+  let content: Content?
+
+  /// What all copies of a version have in common.
+  struct Content: Equatable, Sendable {
+    let version: VersionID
+    let fields: ValueFields
+    let checksum: ValueChecksum
+    let bytes: [UInt8]
+
+    var parts: [ValuePart]? { fields.isPartList ? PartList(parsing: bytes)?.parts : nil }
+
+    static func == (left: Content, right: Content) -> Bool {
+      left.version == right.version && left.fields == right.fields && left.checksum == right.checksum
+    }
+  }
+}
+
+extension SimulatedHost {
+  /// The values on the disk. A node must run.
+  func storedFiles() throws -> [StoredFile] {
+    let values = try Directory(path: "\(dataDisk.path)/\(StoreName.values)")
+    var files: [StoredFile] = []
+    for shard in ValuePath.shards {
+      var walk = try Walk(values: values, shard: shard)
+      while let entry = walk.next() {
+        guard case .value(let key, let place, let name) = entry, let file = try place.directory.openFile(name) else {
+          throw Violation("\(self.name) has a stray file in values/\(shard)")
+        }
+        if try ValueAttribute.read(file)?.isDeletion == true { continue }
+        let path = ([dataDisk.path] + place.path + [name]).joined(separator: "/")
+        files.append(StoredFile(key: key, path: path, content: try? Self.content(of: file)))
+      }
+    }
+    return files
+  }
+
+  func stagedNames() throws -> [String] { try Directory(path: "\(dataDisk.path)/\(StoreName.staging)").names() }
+
+  private static func content(of file: consuming File) throws -> StoredFile.Content? {
+    let status = try file.status()
+    guard let value = try StoredValue.read(file, status), let attribute = value.attribute else { return nil }
+    let bytes = try PlainReader(value.label).bytes(value.file, 0..<attribute.valueBytes)
+    guard Values.checksum(of: bytes) == attribute.checksum else { return nil }
+    return StoredFile.Content(
+      version: attribute.upload, fields: value.head.fields, checksum: attribute.checksum, bytes: bytes)
+  }
+}
