@@ -31,7 +31,7 @@ struct BacklogWorker: Worker {
   private func look(at key: Key, _ layout: Layout) async {
     let outcome = await repair.repair(key, layout)
     record.obstacle = obstacle(outcome, layout)
-    let news = record.queue.withBacklog { $0.finish(key, outcome.forBacklog, at: .now) }
+    let news = record.queue.withBacklog { $0.finish(key, outcome, at: .now) }
     // This worker may be busy with a large value when the key is due again.
     record.queue.changes.signal()
     guard let news else { return }
@@ -47,24 +47,12 @@ struct BacklogWorker: Worker {
   }
 
   private func obstacle(_ outcome: KeyRepair.Outcome, _ layout: Layout) -> String? {
-    switch outcome.forBacklog {
+    switch outcome {
     case .done, .notBefore: return nil
     case .failed(let reason): return reason
     case .waiting(let members):
       let names = layout.members.filter { members.contains($0.member) }.map(\.name)
       return names.isEmpty ? nil : "no answer from \(names.joined(separator: ", "))"
-    }
-  }
-}
-
-extension KeyRepair.Outcome {
-  /// What the backlog is told.
-  var forBacklog: RepairBacklog.Outcome {
-    switch self {
-    case .whole, .told, .forgotten: .done
-    case .deleted(let age): .notBefore(.after(RepairQueue.deletionAge - age))
-    case .waiting(let members): .waiting(for: members)
-    case .stuck(let reason): .failed(reason)
     }
   }
 }
@@ -75,7 +63,7 @@ extension RepairStatus {
     let now = Instant.now
     let (kind, due): (RepairBacklog.Kind, Instant)
     var waitingFor: Set<Member> = []
-    switch outcome.forBacklog {
+    switch outcome {
     case .done: return false
     case .notBefore(let time): (kind, due) = (.deleted, time)
     case .waiting(let members):

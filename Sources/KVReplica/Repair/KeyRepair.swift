@@ -9,20 +9,7 @@ import Logging
 package struct KeyRepair: Sendable {
   private static let attemptsMax = 4
 
-  package enum Outcome: Sendable {
-    /// All owners hold the same.
-    case whole
-    /// Others were told what they lack, and see to it.
-    case told
-    case forgotten
-    /// All owners hold a deletion, which is not that old yet.
-    case deleted(for: Duration)
-    case waiting(for: [Member])
-    case stuck(String)
-
-    /// The key is to be looked at again soon, whichever owners answer.
-    fileprivate static let postponed = waiting(for: [])
-  }
+  package typealias Outcome = RepairBacklog.Outcome
 
   package let coordinator: Coordinator
   package let pace: MovePace
@@ -61,15 +48,16 @@ package struct KeyRepair: Sendable {
       switch reading.outcome {
       case .chosen(_, _, let behind) where behind.isEmpty:
         return await settled(key, layout, view, reading)
-      case .chosen(nil, _, _): return .whole
+      case .chosen(nil, _, _): return .done
       case .chosen(let held?, let holders, let behind):
         if behind.contains(own) {
           // Its bytes, which may be many, do not come twice for one try.
           if let failure = await learn(held, key, from: holders, layout, own, reading, &fetched) {
-            return .stuck(failure)
+            return .failed(failure)
           }
         } else if toldOthers {
-          return .told
+          // They fetch what they lack by themselves.
+          return .done
         } else {
           await teach(held, key, to: behind, layout)
           toldOthers = true
@@ -82,16 +70,18 @@ package struct KeyRepair: Sendable {
       case .unavailable: return .waiting(for: reading.silent)
       }
     }
-    return .stuck(trouble)
+    return .failed(trouble)
   }
 
   /// All that answered hold the same.
   private func settled(_ key: Key, _ layout: Layout, _ view: View, _ reading: OwnersReading) async -> Outcome {
     if !reading.silent.isEmpty, reading.highest != nil { return .waiting(for: reading.silent) }
-    guard let ballot = reading.deletionOfAll, let deletion = reading.highest?.descriptor else { return .whole }
+    guard let ballot = reading.deletionOfAll, let deletion = reading.highest?.descriptor else { return .done }
     let age = Duration.nanoseconds(Instant.wallNanoseconds - deletion.committedAtNanoseconds)
     // A clock that is ahead does not keep it for ever.
-    if age >= .zero - RepairQueue.deletionAge, age < RepairQueue.deletionAge { return .deleted(for: max(age, .zero)) }
+    if age >= .zero - RepairQueue.deletionAge, age < RepairQueue.deletionAge {
+      return .notBefore(.after(RepairQueue.deletionAge - max(age, .zero)))
+    }
     return await forget(ballot, key, layout, view)
   }
 
@@ -192,7 +182,7 @@ package struct KeyRepair: Sendable {
   private func forget(_ deletion: Ballot, _ key: Key, _ layout: Layout, _ view: View) async -> Outcome {
     await coordinator.turns.withTurn(of: key) {
       guard let promises = await promises(above: deletion, key, layout, view) else {
-        return .stuck("this node's disk gives no ballot")
+        return .failed("this node's disk gives no ballot")
       }
       let missing = view.voters.filter { voter in
         guard case .answer(.promised(let testimony), member: voter) = promises[voter] else { return true }
@@ -206,7 +196,7 @@ package struct KeyRepair: Sendable {
         if case .answer(.done, member: voter) = answers[voter] { return false }
         return true
       }
-      return late.isEmpty ? .forgotten : .waiting(for: late)
+      return late.isEmpty ? .done : .waiting(for: late)
     } ?? .postponed
   }
 
@@ -224,4 +214,9 @@ package struct KeyRepair: Sendable {
     }
     return replies
   }
+}
+
+extension RepairBacklog.Outcome {
+  /// The key is to be looked at again soon, whichever owners answer.
+  fileprivate static let postponed = waiting(for: [])
 }
