@@ -10,7 +10,7 @@ import Logging
 /// 3. `LayoutStore` votes about it, writes the decided layout and has the node follow it. The order of these steps ensures that a key
 ///    never has the owners of two layouts at the same time.
 /// 4. `GroupMover` fetches the groups that this host is to own: it asks a majority of the present owners for their keys, page by page,
-///    and finds out what is decided, key by key (`GroupSurvey`). `KeyMover` has a round settle what the owners do not agree on, and
+///    and finds out what is decided, key by key (`GroupSurvey`). `KeySync` has a round settle what the owners do not agree on, and
 ///    brings the bytes at the pace that `MovePace` allows.
 /// 5. A group switches once a majority of its next owners has all of it, and so has every other one that is there; one that is not is
 ///    waited for ten minutes. `GroupSweeper` then removes what has become others'.
@@ -52,13 +52,8 @@ package struct Replica: Sendable {
     let proposer = LayoutProposer(
       layouts: layouts, store: store, peers: peers, peerRequests: peerRequests, network: executors.network)
     orders = LayoutOrders(layouts: layouts, proposer: proposer)
-    let mover = GroupMover(
-      layouts: layouts,
-      keys: KeyMover(
-        acceptors: acceptors, coordinator: coordinator,
-        pace: MovePace(current, metrics) { metrics.countMoved(byteCount: $0) },
-        metrics: metrics), peerRequests: peerRequests,
-      network: executors.network)
+    let keys = KeySync(coordinator: coordinator, pace: MovePace(current, metrics) { metrics.countMoved(byteCount: $0) })
+    let mover = GroupMover(layouts: layouts, keys: keys, peerRequests: peerRequests, network: executors.network)
     repair = RepairLoop(coordinator, current, metrics, executors, logger)
     var onNetwork: [any Worker] = [exchange, LayoutWorker(proposer)]
     onNetwork += [any Worker](repeating: mover, count: GroupMover.groupWidth)

@@ -11,14 +11,14 @@ struct GroupMover: Worker {
   private static let width = 4
 
   package let layouts: LayoutStore
-  package let keys: KeyMover
+  package let keys: KeySync
   package let peerRequests: PeerRequestHandler
   package let network: IOExecutor
   /// Shared by the copies of this worker, of which there are `groupWidth`.
   private let claims = GroupClaims()
   private(set) var pace = Self.idlePace
 
-  init(layouts: LayoutStore, keys: KeyMover, peerRequests: PeerRequestHandler, network: IOExecutor) {
+  init(layouts: LayoutStore, keys: KeySync, peerRequests: PeerRequestHandler, network: IOExecutor) {
     (self.layouts, self.keys, self.peerRequests, self.network) = (layouts, keys, peerRequests, network)
   }
 

@@ -11,74 +11,114 @@ enum MoveObstacle: Error {
   case blocked(String)
 }
 
-/// Brings this node up to what the owners of a key have decided.
-struct KeyMover: Sendable {
+/// The steps that bring this disk up to the chosen version of a key, for moves and for repair: `bring` stages the bytes, then `learn`
+/// has the disk accept them. In this order, a client that writes the key meanwhile does not wait for the bytes.
+struct KeySync: Sendable {
+  /// The result of `bring`.
+  enum Bytes {
+    case fetched(from: Member)
+    /// They are here already, or there are none.
+    case present
+    /// The disk holds this version with its bytes, or a later version.
+    case current
+    case missing
+
+    var source: Member? { if case .fetched(let source) = self { source } else { nil } }
+  }
+
+  let coordinator: Coordinator
+  let pace: MovePace
+
+  var acceptors: Acceptors { coordinator.acceptors }
+  private var store: Store { coordinator.store }
+
+  /// Stages the bytes of a version, from the first other holder that sends them. The caller drops what was fetched.
+  func bring(_ held: HeldKey, from holders: [Member]) async -> Bytes {
+    let cluster = acceptors.layouts.current.value
+    do throws(StoreError) {
+      if let own = try await store.held(held.key) {
+        if own.ballot > held.ballot || own.ballot == held.ballot && own.hasBytes { return .current }
+        if own.descriptor.upload == held.descriptor.upload, own.hasBytes { return .present }
+      }
+      if try await store.findBytes(of: held.descriptor, held.key) { return .present }
+    } catch { return .missing }
+    guard held.descriptor.kind == .value else { return .present }
+    for holder in holders where holder != cluster.topology.ownMember {
+      guard let peer = cluster.topology.peer(of: holder) else { continue }
+      let fetch = UploadFetch(store: store, peers: acceptors.peers, cluster: cluster, peer: peer, pace: pace)
+      if await fetch.fetch(held.descriptor, of: held.key) { return .fetched(from: holder) }
+    }
+    return .missing
+  }
+
+  /// Has this disk accept a chosen version, under the layout in which the owners were asked (`datesLessons`). Nil if the disk has no
+  /// vote in that layout. If the staged bytes are gone, they are fetched again from `source`.
+  func learn(_ held: HeldKey, _ layout: Layout, source: Member? = nil) async -> RegisterAnswer? {
+    let question = RegisterQuestion(
+      .learn(held.ballot, held.descriptor), held.key, layout, source: source, content: nil)
+    guard case .register(let answer, _) = await acceptors.take(question) else { return nil }
+    return answer
+  }
+
+  /// Why the disk cannot take the bytes of a version; nil if it can.
+  func lackOfSpace(for held: HeldKey) -> String? {
+    do throws(StoreError) { try store.checkSpace(for: held.descriptor.valueBytes) } catch { return error.reason }
+    return nil
+  }
+}
+
+/// Keys that move here. Unlike `KeyRepair`, a move needs only a quorum of the owners, and does not repair the others.
+extension KeySync {
   private static let attemptsMax = 5
   /// Several new owners may settle one key: they do not go on in step.
   private static let pauseMilliseconds = 20
 
-  package let acceptors: Acceptors
-  package let coordinator: Coordinator
-  package let pace: MovePace
-  package let metrics: Metrics
-
-  /// What is decided about a key, and who may have its bytes.
-  private struct Decision {
-    let held: HeldKey
-    let holders: [Member]
-  }
+  /// What is decided about a key, and the owners that may have its bytes.
+  private typealias Chosen = (held: HeldKey, holders: [Member])
 
   /// Does what a survey has found to be done.
-  package func take(_ finding: GroupSurvey.Finding, _ layout: Layout) async throws(MoveObstacle) {
+  func take(_ finding: GroupSurvey.Finding, _ layout: Layout) async throws(MoveObstacle) {
     let key: Key
-    var decision: Decision?
+    var chosen: Chosen?
     switch finding {
-    case .decided(let held, let holders): (key, decision) = (held.key, Decision(held: held, holders: holders))
-    case .unsettled(let unsettled): (key, decision) = (unsettled, try await settle(unsettled, layout))
+    case .decided(let held, let holders): (key, chosen) = (held.key, (held, holders))
+    case .unsettled(let unsettled): (key, chosen) = (unsettled, try await settle(unsettled, layout))
     }
     for _ in 0..<Self.attemptsMax {
-      guard let known = decision else { return }
-      if try await learn(known.held, from: known.holders, layout) { return }
-      try checkSpace(for: known.held)
-      decision = try await settle(key, layout)
+      guard let (held, holders) = chosen else { return }
+      if try await take(held, from: holders, layout) { return }
+      if let reason = lackOfSpace(for: held) { throw .blocked(reason) }
+      chosen = try await settle(key, layout)
     }
     throw .blocked("no intact copy of '\(key)' is available")
   }
 
-  /// Has the disk here learn what is decided; its bytes come before: a client that wants to write the key meanwhile does not wait
-  /// for them. False if only a round can tell, or the bytes cannot be had from the hosts that have them.
-  private func learn(_ held: HeldKey, from holders: [Member], _ layout: Layout) async throws(MoveObstacle) -> Bool {
-    let own = acceptors.layouts.current.value.topology.ownMember
+  /// False if a round is needed, or no holder sends the bytes.
+  private func take(_ held: HeldKey, from holders: [Member], _ layout: Layout) async throws(MoveObstacle) -> Bool {
     // The owner that comes first is not asked for everything.
-    let sources = holders.filter { $0 != own && !layout.lost.contains($0) }.shuffled()
-    let (arrived, source) = await acceptors.bring(held, from: sources, pace)
-    if case .current = arrived { return true }
-    let question = RegisterQuestion(
-      version: layout.version, epoch: layout.groups[held.key.slot.group].epoch, key: held.key,
-      request: .learn(held.ballot, held.descriptor), source: source)
-    let answer = await acceptors.take(question)
-    await acceptors.drop([held.descriptor.upload], of: held.key)
+    let bytes = await bring(held, from: holders.filter { !layout.lost.contains($0) }.shuffled())
+    if case .current = bytes { return true }
+    let answer = await learn(held, layout, source: bytes.source)
+    await store.dropUpload(held.descriptor.upload, of: held.key)
     switch answer {
-    case .register(.done, _):
-      if arrived == .fetched { metrics.countMovedValue() }
+    case .done?:
+      if case .fetched = bytes { acceptors.peers.metrics.countMovedValue() }
       return true
     // It was written meanwhile, or so much was forgotten here that only a round can tell.
-    case .register(.outbid, _), .register(.lacksBytes, _): return false
-    case .register: throw .blocked("this node's store does not take '\(held.key)'")
-    default: throw .staleLayout
+    case .outbid?, .lacksBytes?: return false
+    case .some: throw .blocked("this node's store does not take '\(held.key)'")
+    case nil: throw .staleLayout
     }
   }
 
   /// Makes certain what is decided, and reads that: the round's quorum may be without this node. Nil if there is nothing.
-  private func settle(_ key: Key, _ layout: Layout) async throws(MoveObstacle) -> Decision? {
+  private func settle(_ key: Key, _ layout: Layout) async throws(MoveObstacle) -> Chosen? {
     for attempt in 1...Self.attemptsMax {
       switch await coordinator.run(.certainty, key, layout).outcome {
       case .chosen:
         switch try? await coordinator.read(key, layout, acceptors.layouts.current.value) {
         case .chosen(nil, _, _)?: return nil
-        case .chosen(let held?, let holders, _)?:
-          return Decision(
-            held: HeldKey(key: key, ballot: held.ballot, descriptor: held.descriptor), holders: holders)
+        case .chosen(let held?, let holders, _)?: return (HeldKey(key, held), holders)
         // A client has written since.
         case .unsettled?, .unavailable?: break
         case nil: throw .staleLayout
@@ -93,17 +133,8 @@ struct KeyMover: Sendable {
     }
     throw .blocked("the owners of '\(key)' do not come to a decision")
   }
-
-  private func checkSpace(for held: HeldKey) throws(MoveObstacle) {
-    do throws(StoreError) { try acceptors.store.checkSpace(for: held.descriptor.valueBytes) } catch {
-      throw .blocked(error.reason)
-    }
-  }
 }
 
-extension Acceptors {
-  /// Removes the bytes of uploads that are no longer needed.
-  package func drop(_ uploads: Set<VersionID>, of key: Key) async {
-    for upload in uploads { await store.dropUpload(upload, of: key) }
-  }
+extension HeldKey {
+  init(_ key: Key, _ held: AcceptedVersion) { self.init(key: key, ballot: held.ballot, descriptor: held.descriptor) }
 }

@@ -6,40 +6,6 @@ import KVLinux
 import KVStore
 import KVWire
 
-extension Acceptors {
-  /// What came of bringing bytes here.
-  enum Brought {
-    case fetched
-    /// They are here already, or there are none.
-    case present
-    /// All of it is here, or something later is.
-    case current
-    case missing
-  }
-
-  /// Brings a value's bytes here before the disk votes about them, at the pace of what moves: from the first of the owners that
-  /// have them that gives them, which is told.
-  func bring(
-    _ held: HeldKey, from sources: [Member], _ pace: MovePace
-  ) async -> (brought: Brought, source: Member?) {
-    let cluster = layouts.current.value
-    do throws(StoreError) {
-      if let own = try await store.held(held.key) {
-        if own.ballot > held.ballot || own.ballot == held.ballot && own.hasBytes { return (.current, nil) }
-        if own.descriptor.upload == held.descriptor.upload, own.hasBytes { return (.present, nil) }
-      }
-      if try await store.findBytes(of: held.descriptor, held.key) { return (.present, nil) }
-    } catch { return (.missing, nil) }
-    guard held.descriptor.kind == .value else { return (.present, nil) }
-    for source in sources {
-      guard let peer = cluster.topology.peer(of: source) else { continue }
-      let fetch = UploadFetch(store: store, peers: peers, cluster: cluster, peer: peer, pace: pace)
-      if await fetch.fetch(held.descriptor, of: held.key) { return (.fetched, source) }
-    }
-    return (.missing, nil)
-  }
-}
-
 /// Brings the bytes of an upload from another node into the staging area.
 package struct UploadFetch: Sendable {
   package let store: Store

@@ -59,7 +59,7 @@ struct BacklogWorker: Worker {
 
 extension RepairStatus {
   /// Takes note of a key that is not done with; whether that is so.
-  package func leave(_ key: Key, _ outcome: KeyRepair.Outcome) -> Bool {
+  func leave(_ key: Key, _ outcome: KeyRepair.Outcome) -> Bool {
     let now = Instant.now
     let (kind, due): (RepairBacklog.Kind, Instant)
     var waitingFor: Set<Member> = []

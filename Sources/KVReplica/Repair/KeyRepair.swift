@@ -4,28 +4,24 @@ import KVLinux
 import KVStore
 import Logging
 
-/// Brings the owners of a key to the same state, and forgets deletions that all of them hold. What this node lacks it fetches;
-/// what others lack they are told, and fetch it themselves.
-package struct KeyRepair: Sendable {
+/// Brings the owners of a key to the same state, and forgets deletions that all of them hold. What this node lacks it fetches
+/// (`KeySync`); what others lack they are told, and fetch it themselves.
+struct KeyRepair: Sendable {
   private static let attemptsMax = 4
 
-  package typealias Outcome = RepairBacklog.Outcome
+  typealias Outcome = RepairBacklog.Outcome
 
-  package let coordinator: Coordinator
-  package let pace: MovePace
-  package let record: RepairStatus
-  package let logger: Logger
+  let sync: KeySync
+  let record: RepairStatus
+  let logger: Logger
   /// One at a time repairs a key, so that its bytes come once.
   private let turns = KeyLocks()
 
-  init(coordinator: Coordinator, pace: MovePace, record: RepairStatus, logger: Logger) {
-    (self.coordinator, self.pace, self.record, self.logger) = (coordinator, pace, record, logger)
-  }
-
+  var coordinator: Coordinator { sync.coordinator }
   private var acceptors: Acceptors { coordinator.acceptors }
 
   /// Repairs a key by a layout: what is found is told under it, and under no newer one.
-  package func repair(_ key: Key, _ layout: Layout) async -> Outcome {
+  func repair(_ key: Key, _ layout: Layout) async -> Outcome {
     await turns.withTurn(of: key) { await repairInTurn(key, layout) } ?? .postponed
   }
 
@@ -33,7 +29,7 @@ package struct KeyRepair: Sendable {
     // What came is kept until the end: a round may be over before this node's disk has taken part.
     var fetched: Set<VersionID> = []
     let outcome = await repair(key, layout, &fetched)
-    await acceptors.drop(fetched, of: key)
+    for upload in fetched { await coordinator.store.dropUpload(upload, of: key) }
     return outcome
   }
 
@@ -52,14 +48,13 @@ package struct KeyRepair: Sendable {
       case .chosen(let held?, let holders, let behind):
         if behind.contains(own) {
           // Its bytes, which may be many, do not come twice for one try.
-          if let failure = await learn(held, key, from: holders, layout, own, reading, &fetched) {
-            return .failed(failure)
-          }
+          let failure = await learn(HeldKey(key, held), from: holders, over: reading.held(by: own), layout, &fetched)
+          if let failure { return .failed(failure) }
         } else if toldOthers {
-          // They fetch what they lack by themselves.
           return .done
         } else {
-          await teach(held, key, to: behind, layout)
+          // What they cannot learn at once they note, and look at by themselves.
+          _ = await coordinator.answers(to: .learn(held.ballot, held.descriptor), key, of: behind, layout)
           toldOthers = true
         }
       // Restored owners get their votes one after the other, and the last one may have the newest value.
@@ -89,54 +84,34 @@ package struct KeyRepair: Sendable {
 
   /// Has this node hold what is decided. Returns why it does not.
   private func learn(
-    _ held: AcceptedVersion, _ key: Key, from holders: [Member], _ layout: Layout, _ own: Member,
-    _ reading: OwnersReading,
+    _ missed: HeldKey, from holders: [Member], over had: AcceptedVersion?, _ layout: Layout,
     _ fetched: inout Set<VersionID>
   ) async -> String? {
-    let missed = HeldKey(key: key, ballot: held.ballot, descriptor: held.descriptor)
-    let obstacle = await bring(missed, from: holders, own, &fetched)
-    let question = RegisterQuestion(
-      version: layout.version, epoch: layout.groups[key.slot.group].epoch, key: key,
-      request: .learn(held.ballot, held.descriptor), source: nil)
-    switch await acceptors.take(question) {
-    case .register(.done, _):
-      tellMended(key, had: reading.held(by: own), now: held)
+    let obstacle = await bring(missed, from: holders, &fetched)
+    switch await sync.learn(missed, layout) {
+    case .done?:
+      record.countMended()
+      if let had, !had.hasBytes, had.ballot == missed.ballot {
+        logger.warning("a damaged value was replaced by another owner's copy", metadata: ["key": "\(missed.key)"])
+      }
       return nil
     // So much was forgotten here that only a round can tell.
-    case .register(.outbid, _): return await decide(key, layout)
-    case .register(.lacksBytes, _): return obstacle ?? "its bytes are gone again"
-    case .register: return obstacle ?? "this node's store does not take it"
-    default: return "the layout is changing"
+    case .outbid?: return await decide(missed.key, layout)
+    case .lacksBytes?: return obstacle ?? "its bytes are gone again"
+    case .some: return obstacle ?? "this node's store does not take it"
+    case nil: return "the layout is changing"
     }
   }
 
-  private func tellMended(_ key: Key, had: AcceptedVersion?, now held: AcceptedVersion) {
-    record.countMended()
-    guard let had, !had.hasBytes, had.ballot == held.ballot else { return }
-    logger.warning("a damaged value was replaced by another owner's copy", metadata: ["key": "\(key)"])
-  }
-
-  /// Brings the bytes of what is missed here before the disk votes about them, from an owner that has them. Returns why it does not.
-  private func bring(
-    _ missed: HeldKey, from holders: [Member], _ own: Member, _ fetched: inout Set<VersionID>
-  ) async -> String? {
+  /// Stages the bytes of a missed version. Returns why that failed.
+  private func bring(_ missed: HeldKey, from holders: [Member], _ fetched: inout Set<VersionID>) async -> String? {
     guard missed.descriptor.kind == .value else { return nil }
-    switch await acceptors.bring(missed, from: holders.filter { $0 != own }, pace).brought {
-    case .fetched:
-      fetched.insert(missed.descriptor.upload)
-      return nil
-    case .present, .current: return nil
-    case .missing: break
+    switch await sync.bring(missed, from: holders) {
+    case .fetched: fetched.insert(missed.descriptor.upload)
+    case .present, .current: break
+    case .missing: return sync.lackOfSpace(for: missed) ?? "no intact copy is available"
     }
-    do throws(StoreError) { try acceptors.store.checkSpace(for: missed.descriptor.valueBytes) } catch {
-      return error.reason
-    }
-    return "no intact copy is available"
-  }
-
-  private func teach(_ held: AcceptedVersion, _ key: Key, to behind: [Member], _ layout: Layout) async {
-    // What they cannot learn at once they note, and look at by themselves.
-    _ = await coordinator.answers(to: .learn(held.ballot, held.descriptor), key, of: behind, layout)
+    return nil
   }
 
   // MARK: What is undecided
@@ -151,8 +126,7 @@ package struct KeyRepair: Sendable {
     if !holders.contains(own) {
       // A round hears of it that is run by the owner that holds it: its own word comes first.
       if !isFirst { await haveLook(key, holders) }
-      let missed = HeldKey(key: key, ballot: highest.ballot, descriptor: highest.descriptor)
-      if let obstacle = await bring(missed, from: holders, own, &fetched), holders.isEmpty { return obstacle }
+      if let obstacle = await bring(HeldKey(key, highest), from: holders, &fetched), holders.isEmpty { return obstacle }
     }
     return await decide(key, layout, atLeast: highest.ballot)
   }

@@ -28,7 +28,7 @@ package struct RepairLoop: Sendable {
   ) {
     let record = RepairStatus(coordinator.missed)
     let pace = MovePace(current, metrics) { record.countFetched(byteCount: $0) }
-    let repair = KeyRepair(coordinator: coordinator, pace: pace, record: record, logger: logger)
+    let repair = KeyRepair(sync: KeySync(coordinator: coordinator, pace: pace), record: record, logger: logger)
     let comparison = GroupComparison(
       layouts: coordinator.acceptors.layouts, repair: repair, record: record, metrics: metrics,
       network: executors.network)
