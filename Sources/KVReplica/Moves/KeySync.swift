@@ -43,10 +43,9 @@ struct KeySync: Sendable {
       if try await store.findBytes(of: held.descriptor, held.key) { return .present }
     } catch { return .missing }
     guard held.descriptor.kind == .value else { return .present }
-    for holder in holders where holder != cluster.topology.ownMember {
-      guard let peer = cluster.topology.peer(of: holder) else { continue }
-      let fetch = UploadFetch(store: store, peers: acceptors.peers, cluster: cluster, peer: peer, pace: pace)
-      if await fetch.fetch(held.descriptor, of: held.key) { return .fetched(from: holder) }
+    for holder in holders where await acceptors.fetch(held.descriptor, of: held.key, from: holder, cluster, pace: pace)
+    {
+      return .fetched(from: holder)
     }
     return .missing
   }

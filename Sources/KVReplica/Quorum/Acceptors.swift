@@ -93,15 +93,13 @@ package struct Acceptors: Sendable {
   nonisolated(nonsending) func voteOnDisk(_ question: RegisterQuestion) async -> NodeAnswer {
     let group = question.key.slot.group
     let isCurrent: @Sendable () -> Bool = { layouts.epoch(of: group) == question.epoch }
-    let topology = layouts.current.value.topology
     guard let member = voter(about: question.key, isCurrent) else { return await refusal(of: question) }
     let source = question.source == member ? nil : question.source
     let answer = await registers.answer(
       question.request, question.key, question.content, isCurrent: isCurrent, from: source
     ) { descriptor in
-      guard let peer = source.flatMap(topology.peer(of:)) else { return false }
-      return await UploadFetch(store: store, peers: peers, cluster: layouts.current.value, peer: peer, pace: nil)
-        .fetch(descriptor, of: question.key)
+      guard let source else { return false }
+      return await fetch(descriptor, of: question.key, from: source, layouts.current.value)
     }
     guard let answer else { return await refusal(of: question) }
     return .register(answer, member)

@@ -6,27 +6,22 @@ import KVLinux
 import KVStore
 import KVWire
 
-/// Brings the bytes of an upload from another node into the staging area.
-package struct UploadFetch: Sendable {
-  package let store: Store
-  package let peers: PeerClient
-  package let cluster: Cluster
-  package let peer: Peer
-  /// Nil if a client waits for the bytes.
-  package let pace: MovePace?
-
-  /// Fetches uploads of a node.
-  package init(store: Store, peers: PeerClient, cluster: Cluster, peer: Peer, pace: MovePace?) {
-    (self.store, self.peers, self.cluster, self.peer, self.pace) = (store, peers, cluster, peer, pace)
-  }
-
-  /// False if they are not to be had, or are not what they should be.
-  package func fetch(_ descriptor: KVCluster.ValueVersion, of key: Key) async -> Bool {
-    await store.receiving(from: .cluster) { (try? await receive(descriptor, of: key)) != nil }
+/// The one way in which a node fetches the bytes of a version: for a vote, a move, a repair or a composed value.
+extension Acceptors {
+  /// Stages the bytes that another member has. False if they are unavailable or damaged. If a client waits, there is no `pace`.
+  package func fetch(
+    _ descriptor: ValueVersion, of key: Key, from source: Member, _ cluster: Cluster, pace: MovePace? = nil
+  ) async -> Bool {
+    guard source != cluster.topology.ownMember, let peer = cluster.topology.peer(of: source) else { return false }
+    return await store.receiving(from: .cluster) {
+      (try? await receive(descriptor, of: key, from: peer, cluster, pace)) != nil
+    }
   }
 
   /// Fails as a relayed GET would, or as a PUT.
-  private func receive(_ descriptor: KVCluster.ValueVersion, of key: Key) async throws(ExchangeError) {
+  private func receive(
+    _ descriptor: ValueVersion, of key: Key, from peer: Peer, _ cluster: Cluster, _ pace: MovePace?
+  ) async throws(ExchangeError) {
     var request = ValueRequest(.get, key)
     request.options.upload = descriptor.upload
     // First, so that a full disk does not have its source begin the value again and again.

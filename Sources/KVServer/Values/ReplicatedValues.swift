@@ -85,10 +85,8 @@ struct ReplicatedValues: Sendable {
     guard let chosen = found, chosen.held.descriptor.checksum == part.checksum else { return nil }
     defer { coordinator.acceptors.missed.note(part.key) }
     let (cluster, descriptor) = (current.value, chosen.held.descriptor)
-    for holder in chosen.holders where holder != cluster.topology.ownMember {
-      guard let peer = cluster.topology.peer(of: holder) else { continue }
-      let fetch = UploadFetch(store: own.store, peers: relay.peers, cluster: cluster, peer: peer, pace: nil)
-      guard await fetch.fetch(descriptor, of: part.key) else { continue }
+    for holder in chosen.holders {
+      guard await coordinator.acceptors.fetch(descriptor, of: part.key, from: holder, cluster) else { continue }
       if let value = try? await own.store.takeUpload(descriptor.upload, of: part.key) { return value }
     }
     return nil
