@@ -48,7 +48,7 @@ struct ReplicatedValues: Sendable {
     let upload = try await newUpload(request)
     if let byteCount = request.storedBytes, byteCount <= Self.sentBytesMax {
       let (received, content) = try await own.receiveToSend(request, cluster.limits, as: upload, &body)
-      return try await decidePut(request, received, content, isStaged: false, telling: body).answer
+      return try await decidePut(request, received, content, isStaged: false, telling: body)
     }
     own.store.uploadUses.begin(upload)
     defer { own.store.uploadUses.end(upload) }
@@ -62,14 +62,10 @@ struct ReplicatedValues: Sendable {
         if body.reader.isPaused { throw await own.handBack(received, of: request, to: &body) }
         return received
       }
-      let (answer, isNeeded) = try await finishPut(request, received, push, telling: body)
-      if !isNeeded, let push { _ = coordinator.backgroundTasks.take(about: nil) { await push.takeBack(request) } }
-      return answer
+      return try await finishPut(request, received, push, telling: body)
     } catch {
       // No round needs the bytes any more. If the outcome is unknown, a round may still be at work: `UploadSweeper` removes them.
-      if let push, case .refused(let failure) = error, failure.outcome != .unknown {
-        _ = coordinator.backgroundTasks.take(about: nil) { await push.takeBack(request) }
-      }
+      if case .refused(let failure) = error, failure.outcome != .unknown { push?.takeBack(request) }
       throw error
     }
   }
@@ -135,9 +131,7 @@ struct ReplicatedValues: Sendable {
   func push(as upload: VersionID, to owners: [Peer], countMin: Int, _ cluster: Cluster) -> UploadFanout {
     UploadFanout(
       peers: relay.peers, pipes: relay.pipes, backgroundTasks: coordinator.backgroundTasks, cluster: cluster,
-      upload: upload,
-      owners: owners,
-      countMin: countMin)
+      upload: upload, owners: owners, countMin: countMin)
   }
 
   /// Refuses a PUT whose condition fails already, before its bytes are sent.
@@ -154,12 +148,11 @@ struct ReplicatedValues: Sendable {
     }
   }
 
-  /// Has the owners decide about a value whose bytes are here, and which `push` has offered to other owners. `isNeeded` is
-  /// false if an earlier attempt has stored the same value.
+  /// Has the owners decide about a value whose bytes are here, and which `push` has offered to other owners.
   func finishPut(
     _ request: ValueRequest, _ received: ReceivedValue, _ push: UploadFanout? = nil,
     telling body: borrowing RequestBody
-  ) async throws(ExchangeError) -> (answer: Answer, isNeeded: Bool) {
+  ) async throws(ExchangeError) -> Answer {
     own.store.uploadUses.begin(received.descriptor.upload)
     defer { own.store.uploadUses.end(received.descriptor.upload) }
     let content = try await mappingStoreErrors(request) { () async throws(StoreError) in
@@ -170,9 +163,8 @@ struct ReplicatedValues: Sendable {
 
   nonisolated(nonsending) private func decidePut(
     _ request: ValueRequest, _ received: ReceivedValue, _ content: SmallContent?, isStaged: Bool,
-    _ push: UploadFanout? = nil,
-    telling body: borrowing RequestBody
-  ) async throws(ExchangeError) -> (answer: Answer, isNeeded: Bool) {
+    _ push: UploadFanout? = nil, telling body: borrowing RequestBody
+  ) async throws(ExchangeError) -> Answer {
     let descriptor = received.descriptor
     var supply = content == nil ? UploadSupply(self, request, descriptor, after: push) : nil
     let written: Written
@@ -191,11 +183,12 @@ struct ReplicatedValues: Sendable {
     if isStaged, !written.isNew {
       await own.store.dropUpload(descriptor.upload, of: request.key)
       supply?.takeBack()
+      push?.takeBack(request)
     }
     let created = written.existed.map { !$0 }
     let response = Response.stored(
       request.key, checksum: descriptor.checksum, created: created, digests: received.digests)
-    return (Answer(response, receivedBytes: descriptor.valueBytes), isNeeded: written.isNew)
+    return Answer(response, receivedBytes: descriptor.valueBytes)
   }
 
   nonisolated(nonsending) private func delete(_ request: ValueRequest) async throws(ExchangeError) -> Answer {

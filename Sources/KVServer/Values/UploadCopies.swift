@@ -53,6 +53,12 @@ final class UploadCopies: Sendable {
   /// Has the owners throw away what they make: the value is not to be.
   func giveUp() { state.withLock { $0.isGivenUp = true } }
 
+  /// The same, also for the copies that are complete.
+  func takeBack() {
+    giveUp()
+    push.takeBack(request)
+  }
+
   private var isGivenUp: Bool { state.withLock { $0.isGivenUp } }
 
   private func note(_ peer: Peer, isMade: Bool) {

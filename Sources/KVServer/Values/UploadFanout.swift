@@ -153,10 +153,12 @@ struct UploadFanout: Sendable {
     link.release(connection)
   }
 
-  /// Has all owners throw the bytes away. An owner that does not hear of it does so later by itself.
-  func takeBack(_ request: ValueRequest) async {
-    await withDiscardingTaskGroup { group in
-      for peer in owners { group.addTask { await takeBack(request, from: peer) } }
+  /// Has all owners throw the bytes away, in the background. An owner that does not hear of it does so later by itself.
+  func takeBack(_ request: ValueRequest) {
+    _ = backgroundTasks.take(about: nil) {
+      await withDiscardingTaskGroup { group in
+        for peer in owners { group.addTask { await takeBack(request, from: peer) } }
+      }
     }
   }
 

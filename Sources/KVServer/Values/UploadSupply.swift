@@ -13,18 +13,14 @@ struct UploadSupply {
   /// Owners that were offered the bytes, whether they have taken them or not.
   private var offered: Set<Peer>
   private var copies: [UploadCopies] = []
-  private var pushes: [UploadFanout] = []
 
   /// `push` has offered the bytes to the owners that the key had when they came.
   init(
     _ values: ReplicatedValues, _ request: ValueRequest, _ descriptor: KVCluster.ValueVersion, after push: UploadFanout?
   ) {
     (self.values, self.descriptor, offered) = (values, descriptor, Set(push?.owners ?? []))
-    var asked = request
-    (asked.body, asked.valueBytes) = (.length(descriptor.valueBytes), descriptor.valueBytes)
     // The value is here whole, whatever it was made of.
-    asked.options.isComposed = false
-    self.request = asked
+    self.request = request.streaming(descriptor.valueBytes)
   }
 
   /// Returns once a round by this layout need not wait for the bytes, or no further owner takes them. Another node that has
@@ -48,7 +44,6 @@ struct UploadSupply {
     }
     offered.formUnion(missing)
     self.copies.append(copies)
-    pushes.append(push)
     var progress = ProgressNotes(every: cluster.limits.idleTimeout / 3)
     // A client that has left does not keep the value from being stored, as after any other PUT.
     try? await copies.wait { () async throws(ExchangeError) in
@@ -57,10 +52,7 @@ struct UploadSupply {
   }
 
   /// Has the owners that were sent the bytes here throw them away: no round wants them any more.
-  func takeBack() {
-    for copies in copies { copies.giveUp() }
-    for push in pushes { _ = push.backgroundTasks.take(about: nil) { [request] in await push.takeBack(request) } }
-  }
+  func takeBack() { for copies in copies { copies.takeBack() } }
 }
 
 extension LocalValues {

@@ -167,7 +167,7 @@ final class ValueService: Sendable {
   ) async throws(ExchangeError) -> Answer {
     let cluster = current.value
     if cluster.topology.ownMember != nil {
-      return try await shared.finishPut(request, received, telling: body).answer
+      return try await shared.finishPut(request, received, telling: body)
     }
     // The client has spoken to this node, so it is the one that relays.
     let route = cluster.topology.route(request.key.slot, relayedBy: nil, about: request.subject)
