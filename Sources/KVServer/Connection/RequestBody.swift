@@ -4,22 +4,11 @@ import KVDialect
 import KVHTTP
 import KVLinux
 import KVReplica
-import KVStore
 import KVWire
 
 /// The body of a request, for the handler that carries the request out: it reads the bytes when it needs them, and has the client told that this
 /// takes a while. It cannot answer.
 struct RequestBody: ~Copyable {
-  /// How far a value of unknown length has come that may turn out too large for one file.
-  indirect enum Overflow {
-    /// The handler can store it in parts.
-    case allowed(splitAboveBytes: Int)
-    /// This node receives it into a file, up to a multiple of that size.
-    case limited(partBytes: Int)
-    /// The file is full, and the rest is still to be read.
-    case begun(Handoff<StoredValue>, byteCount: Int, partBytes: Int)
-  }
-
   /// What the bytes come on.
   var stream: Stream
   /// Follows them.
@@ -30,8 +19,8 @@ struct RequestBody: ~Copyable {
   var hearsProgress = false
   /// Whether the handler has asked for the bytes. Until then another may take its place.
   var isInvited = false
-  /// Nil for all other bodies.
-  var overflow: Overflow?
+  /// The limit of one file, if the length is unknown and the handler can store the value in parts.
+  var splitAboveBytes: Int?
   /// What the answer carries besides, also if it is a failure.
   var answerFields: HTTPFields?
   /// What the request holds in memory, until it is answered.

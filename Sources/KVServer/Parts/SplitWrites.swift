@@ -78,31 +78,29 @@ extension LargeValues {
   private func putUnmeasured(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
-    if !request.key.isPart { body.overflow = .allowed(splitAboveBytes: cluster.configuration.cluster.splitAboveBytes) }
-    defer { body.overflow = nil }
-    do throws(ExchangeError) {
-      return request.relayed == nil
-        ? try await singleFiles.write(request, &body) : try await singleFiles.answer(request, &body)
-    } catch {
-      guard case .begun(let file, let byteCount, let partBytes)? = body.overflow else { throw error }
-      return try await putRest(of: request, behind: file, byteCount, partBytes, &body)
+    func put(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError) -> FileOutcome {
+      try await singleFiles.putFirstFile(request, splitAboveBytes: cluster.configuration.cluster.splitAboveBytes, &body)
+    }
+    switch request.relayed == nil ? try await singleFiles.write(request, &body, by: put) : try await put(request, &body)
+    {
+    case .done(let answer): return answer
+    case .outgrown(let first): return try await putRest(of: request, after: first, &body)
     }
   }
 
   /// Goes on with the client's bytes first, so that its connection does not stand still, and then turns the file into parts.
   private func putRest(
-    of request: ValueRequest, behind file: Handoff<StoredValue>, _ fileBytes: Int, _ partBytes: Int,
-    _ body: inout RequestBody
+    of request: ValueRequest, after first: FirstFile, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
-    var source = PartSource(request: request, offset: fileBytes)
-    var unread: Handoff<StoredValue>? = file
+    var source = PartSource(request: request, offset: first.byteCount)
+    var unread: Handoff<StoredValue>? = first.file
     let outcome = await Result(of: { () async throws(ExchangeError) in
-      var upload = try await begin(request, partBytes: partBytes, current.value)
+      var upload = try await begin(request, partBytes: first.partBytes, current.value)
       return try await upload.run(self) { upload throws(ExchangeError) in
         try await upload.append(&body, &source)
         unread = nil
         let committed = try await body.keepInformed(if: request.relayed != nil) { [upload] in
-          await self.commit(upload, request, beginningWith: file)
+          await self.commit(upload, request, beginningWith: first.file)
         }
         upload = committed.upload
         return try committed.outcome.get()

@@ -9,8 +9,16 @@ import KVStore
 extension ValueService {
   /// Carries out a PUT or DELETE. Only an If-Match that fails, and the rare If-None-Match with a checksum, cost a further read.
   func write(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError) -> Answer {
-    try await write(request) { request throws(ExchangeError) in
-      do throws(ExchangeError) { return .success(try await answer(request, &body)) } catch {
+    try await write(request, &body) { request, body throws(ExchangeError) in try await answer(request, &body) }
+  }
+
+  /// The same with the caller's own attempt, which is repeated only while the body is unread.
+  func write<Outcome>(
+    _ request: ValueRequest, _ body: inout RequestBody,
+    by attempt: (ValueRequest, inout RequestBody) async throws(ExchangeError) -> Outcome
+  ) async throws(ExchangeError) -> Outcome {
+    try await write(request) { request throws(ExchangeError) -> Result<Outcome, ExchangeError> in
+      do throws(ExchangeError) { return .success(try await attempt(request, &body)) } catch {
         guard !body.isInvited else { throw error }
         return .failure(error)
       }
@@ -25,9 +33,9 @@ extension ValueService {
   }
 
   /// `attempt` returns a failure if it can be called again, and throws it otherwise.
-  private func write(
-    _ request: ValueRequest, by attempt: (ValueRequest) async throws(ExchangeError) -> Result<Answer, ExchangeError>
-  ) async throws(ExchangeError) -> Answer {
+  private func write<Outcome>(
+    _ request: ValueRequest, by attempt: (ValueRequest) async throws(ExchangeError) -> Result<Outcome, ExchangeError>
+  ) async throws(ExchangeError) -> Outcome {
     let names = request.preconditions.namesChecksum
     if names.inNoneMatch { return try await attempt(try await namingList(request) ?? request).get() }
     let outcome = try await attempt(request)

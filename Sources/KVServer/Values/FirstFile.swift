@@ -1,29 +1,56 @@
+import KVCluster
 import KVCore
 import KVLinux
 import KVReplica
 import KVStore
 
-/// How a value of unknown length begins as one file, and is handed back if it turns out too large for one.
+/// The start of a value of unknown length that has outgrown one file. Nothing is stored yet, and the rest of the body is unread.
+struct FirstFile: Sendable {
+  let file: Handoff<StoredValue>
+  /// A multiple of `partBytes`.
+  let byteCount: Int
+  let partBytes: Int
+}
+
+/// The result of a request to store or read one file.
+enum FileOutcome: Sendable {
+  case done(Answer)
+  /// Only for `putFirstFile`.
+  case outgrown(FirstFile)
+}
+
+extension ValueService {
+  /// Carries out a PUT of unknown length, for a caller that can continue in parts.
+  func putFirstFile(
+    _ request: ValueRequest, splitAboveBytes: Int, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> FileOutcome {
+    if !request.key.isPart { body.splitAboveBytes = splitAboveBytes }
+    defer { body.splitAboveBytes = nil }
+    let cluster = current.value
+    let route = cluster.topology.route(request.key.slot, relayedBy: request.relayed, about: request.subject)
+    return try await outcome(of: request, route, cluster, &body)
+  }
+}
+
 extension LocalValues {
-  /// Pauses the body behind as many bytes as one file may have here, if the caller can store the rest in parts.
-  func limitToOneFile(_ body: inout RequestBody) {
-    guard case .allowed(let splitAboveBytes)? = body.overflow, let space = try? store.space() else { return }
+  /// Pauses the body after as many bytes as one file may have here, if the caller can store the rest in parts. Returns their size.
+  func limitToOneFile(_ body: inout RequestBody) -> Int? {
+    guard let splitAboveBytes = body.splitAboveBytes, let space = try? store.space() else { return nil }
     let (bytes, partBytes) = PartSize.firstFile(
       splitAboveBytes: splitAboveBytes, roomBytes: store.room(in: space), diskBytes: space.totalBytes)
     body.reader.pause(after: bytes)
-    body.overflow = .limited(partBytes: partBytes)
+    return partBytes
   }
 
-  /// Leaves what was received before the pause with the body, and returns the error that leads back to the caller.
-  func handBack(_ received: ReceivedValue, of request: ValueRequest, to body: inout RequestBody) async -> ExchangeError
-  {
-    let descriptor = received.descriptor
-    let file = try? await store.takeUpload(descriptor.upload, of: request.key)
-    if case .limited(let partBytes)? = body.overflow, let file {
-      body.overflow = .begun(file, byteCount: descriptor.valueBytes, partBytes: partBytes)
+  /// Takes the bytes that were received before the pause out of the staging area.
+  func takeFirstFile(
+    _ received: ReceivedValue, of request: ValueRequest, partBytes: Int?
+  ) async throws(ExchangeError) -> FirstFile {
+    guard let file = try? await store.takeUpload(received.descriptor.upload, of: request.key), let partBytes else {
+      throw .refused(
+        Failure(
+          .storeFailed, "\(request.subject): it cannot go on in parts; nothing was done", outcome: WriteOutcome.none))
     }
-    return .refused(
-      Failure(
-        .storeFailed, "\(request.subject): it cannot go on in parts; nothing was done", outcome: WriteOutcome.none))
+    return FirstFile(file: file, byteCount: received.descriptor.valueBytes, partBytes: partBytes)
   }
 }

@@ -18,6 +18,7 @@ enum LocalOutcome {
   case done(Answer)
   /// The value is here, but its key has got other owners meanwhile.
   case shared(ReceivedValue)
+  case outgrown(FirstFile)
 }
 
 /// Serves requests about the keys that this node owns, from its own store.

@@ -24,11 +24,12 @@ extension LocalValues {
     }
     if request.options.isComposed { return try await putComposed(request, limits, condition, epoch, &body) }
     var value = try await stage(request, epoch)
-    limitToOneFile(&body)
+    let partBytes = limitToOneFile(&body)
     defer { body.reader.resume() }
     let fields = try await receive(&value, request, size, &body)
-    if body.reader.isPaused { throw await handBack(try await seal(&value, fields, request), of: request, to: &body) }
-    return try await finishPut(&value, fields, condition, request, epoch)
+    guard body.reader.isPaused else { return try await finishPut(&value, fields, condition, request, epoch) }
+    return .outgrown(
+      try await takeFirstFile(try await seal(&value, fields, request), of: request, partBytes: partBytes))
   }
 
   /// Begins a value. This node may commit it alone if it has decided about the key since that epoch.

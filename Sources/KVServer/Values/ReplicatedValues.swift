@@ -32,37 +32,40 @@ struct ReplicatedValues: Sendable {
   /// Carries a request out.
   nonisolated(nonsending) func serve(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
-  ) async throws(ExchangeError) -> Answer {
+  ) async throws(ExchangeError) -> FileOutcome {
     switch request.operation {
-    case .get, .head: return try await get(request, cluster, &body)
+    case .get, .head: return .done(try await get(request, cluster, &body))
     case .put: return try await put(request, cluster, &body)
-    case .delete: return try await delete(request)
+    case .delete: return .done(try await delete(request))
     }
   }
 
   private func put(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
-  ) async throws(ExchangeError) -> Answer {
+  ) async throws(ExchangeError) -> FileOutcome {
     try await checkEarly(request, cluster)
-    if let answer = try await putElsewhere(request, cluster, &body) { return answer }
+    if let answer = try await putElsewhere(request, cluster, &body) { return .done(answer) }
     let upload = try await newUpload(request)
     if let byteCount = request.storedBytes, byteCount <= Self.sentBytesMax {
       let (received, content) = try await own.receiveToSend(request, cluster.limits, as: upload, &body)
-      return try await decidePut(request, received, content, isStaged: false, telling: body)
+      return .done(try await decidePut(request, received, content, isStaged: false, telling: body))
     }
     own.store.uploadUses.begin(upload)
     defer { own.store.uploadUses.end(upload) }
     let push = push(of: request, as: upload, cluster)
     do throws(ExchangeError) {
-      let received = try await own.store.receiving(from: request.origin) { () async throws(ExchangeError) in
-        own.limitToOneFile(&body)
+      let (received, first) = try await own.store.receiving(from: request.origin) {
+        () async throws(ExchangeError) -> (ReceivedValue, FirstFile?) in
+        let partBytes = own.limitToOneFile(&body)
         defer { body.reader.resume() }
         let received = try await own.receiveToSeal(
           request, cluster.limits, as: upload, push, finding: { await find($0) }, &body)
-        if body.reader.isPaused { throw await own.handBack(received, of: request, to: &body) }
-        return received
+        guard body.reader.isPaused else { return (received, nil) }
+        return (received, try await own.takeFirstFile(received, of: request, partBytes: partBytes))
       }
-      return try await finishPut(request, received, push, telling: body)
+      guard let first else { return .done(try await finishPut(request, received, push, telling: body)) }
+      push?.takeBack(request)
+      return .outgrown(first)
     } catch {
       // No round needs the bytes any more. If the outcome is unknown, a round may still be at work: `UploadSweeper` removes them.
       if case .refused(let failure) = error, failure.outcome != .unknown { push?.takeBack(request) }

@@ -35,7 +35,17 @@ final class ValueService: Sendable {
   nonisolated(nonsending) func answer(
     _ request: ValueRequest, _ route: Topology.Route, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
-    if let upload = request.options.upload { return try await answer(upload, request, cluster, &body) }
+    guard case .done(let answer) = try await outcome(of: request, route, cluster, &body) else {
+      preconditionFailure("only putFirstFile limits a body to one file")
+    }
+    return answer
+  }
+
+  /// The same for a value that may outgrow one file.
+  nonisolated(nonsending) func outcome(
+    of request: ValueRequest, _ route: Topology.Route, _ cluster: Cluster, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> FileOutcome {
+    if let upload = request.options.upload { return .done(try await answer(upload, request, cluster, &body)) }
     var request = request
     if request.operation.isRead, request.consistency == nil, request.relayed == nil {
       // The node that was asked uses its own setting, whichever owner answers for it.
@@ -82,7 +92,7 @@ final class ValueService: Sendable {
   /// Routes a request by one snapshot of the cluster, and anew by the next if that was stale.
   nonisolated(nonsending) private func answerByLayout(
     _ request: ValueRequest, _ firstRoute: Topology.Route, _ first: Cluster, _ body: inout RequestBody
-  ) async throws(ExchangeError) -> Answer {
+  ) async throws(ExchangeError) -> FileOutcome {
     var (isRetry, isCoordinator) = (false, false)
     do throws(ExchangeError) {
       return try await current.retryingIfStale(first) { snapshot throws(ExchangeError) in
@@ -102,7 +112,7 @@ final class ValueService: Sendable {
         case .refused(let failure) = error, failure.kind == .unavailable,
         let answer = try await shared.getAnyCopy(request, current.value, &body)
       else { throw error }
-      return answer
+      return .done(answer)
     }
   }
 
@@ -138,22 +148,23 @@ final class ValueService: Sendable {
   /// Answers by one snapshot of the cluster.
   nonisolated(nonsending) private func answerOnce(
     _ request: ValueRequest, _ route: Topology.Route, _ cluster: Cluster, _ body: inout RequestBody
-  ) async throws(ExchangeError) -> Answer {
+  ) async throws(ExchangeError) -> FileOutcome {
     switch route {
     case .own(let ownership) where ownership.isShared:
       return try await shared.serve(request, cluster, &body)
     case .own(let ownership):
       switch try await own.serve(request, cluster.limits, since: ownership.epoch, &body) {
-      case .done(let answer): return answer
-      case .shared(let received): return try await finishPut(request, received, telling: body)
+      case .done(let answer): return .done(answer)
+      case .outgrown(let first): return .outgrown(first)
+      case .shared(let received): return .done(try await finishPut(request, received, telling: body))
       }
     case .peer(let owner, let others)
     where request.operation.isRead && cluster.configuration.hasCache && !request.options.isInternal:
-      return try await cached.read(request, of: [owner] + others, cluster, &body)
+      return .done(try await cached.read(request, of: [owner] + others, cluster, &body))
     case .peer(let owner, let others) where request.operation == .get && !others.isEmpty:
-      return try await relaySpreading(request, at: owner, or: others, cluster, &body)
+      return .done(try await relaySpreading(request, at: owner, or: others, cluster, &body))
     case .peer(let owner, let others):
-      return try await relay.serve(request, at: owner, or: others, cluster, &body)
+      return .done(try await relay.serve(request, at: owner, or: others, cluster, &body))
     case .refused(let failure): throw .refused(failure)
     case .behind(let name):
       await peerRequests.catchUp(with: name, cluster)
