@@ -11,9 +11,7 @@ extension LocalValues {
   func put(
     _ request: ValueRequest, _ limits: Limits, _ epoch: UInt64, _ body: inout RequestBody
   ) async throws(ExchangeError) -> LocalOutcome {
-    let size = ValueSize(of: request, limits: limits)
-    try mappingFailures { () throws(Failure) in try size.checkStated() }
-    try checkFields(of: request)
+    let size = try checkHead(of: request, limits)
     let condition = WriteCondition(request.preconditions, for: .put, repeating: request.token)
     do throws(StoreError) { try await store.check(condition, request.key) } catch {
       // What is here may be out of date, and nothing has been received yet.
@@ -79,9 +77,7 @@ extension LocalValues {
     if request.options.isComposed {
       return try await composeToSeal(request, limits, as: upload, push, find, &body)
     }
-    let size = ValueSize(of: request, limits: limits)
-    try mappingFailures { () throws(Failure) in try size.checkStated() }
-    try checkFields(of: request)
+    let size = try checkHead(of: request, limits)
     var value = try await stage(request, 0)
     var offered = request
     offered.options.hasDigestTrailer = !request.options.wantedDigests.isEmpty
@@ -119,9 +115,7 @@ extension LocalValues {
   func receiveToSend(
     _ request: ValueRequest, _ limits: Limits, as upload: VersionID, _ body: inout RequestBody
   ) async throws(ExchangeError) -> (ReceivedValue, SmallContent) {
-    let size = ValueSize(of: request, limits: limits)
-    try mappingFailures { () throws(Failure) in try size.checkStated() }
-    try checkFields(of: request)
+    let size = try checkHead(of: request, limits)
     let checksum = Checksum()
     var value: [UInt8] = []
     let fields = try await receive(request, size, &body) { bytes in
@@ -138,13 +132,16 @@ extension LocalValues {
     )
   }
 
-  /// Fails before any byte of a value is received whose fields the disk cannot keep.
-  private func checkFields(of request: ValueRequest) throws(ExchangeError) {
+  /// Refuses a value before its first byte if its stated length or its fields are too large. Returns the check for its bytes.
+  private func checkHead(of request: ValueRequest, _ limits: Limits) throws(ExchangeError) -> ValueSize {
+    let size = ValueSize(of: request, limits: limits)
+    try mappingFailures { () throws(Failure) in try size.checkStated() }
     let options = request.options
-    if options.fields.isEmpty, options.wantedDigests.isEmpty { return }
+    if options.fields.isEmpty, options.wantedDigests.isEmpty { return size }
     try mappingStoreErrors(request) { () throws(StoreError) in
       try store.checkFields(byteCount: options.fields.byteCount(with: options.wantedDigests))
     }
+    return size
   }
 
   /// Small values are made durable when they are accepted, which is soon.
