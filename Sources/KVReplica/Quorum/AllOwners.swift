@@ -10,10 +10,10 @@ extension Acceptors {
     let gone = layout.members.filter { lostVotes.isGone($0, of: layout, heard: heard) }.map(\.member)
     var holdings: [AcceptedVersion?] = []
     for voter in layout.view(of: key.slot).voters where !gone.contains(voter) {
-      guard case .answer(.holds(let testimony), voter) = await ask(.read, key, of: voter, layout, source: nil) else {
+      guard case .answer(.holds(let state), voter) = await ask(.read, key, of: voter, layout, source: nil) else {
         return nil
       }
-      holdings.append(testimony.held)
+      holdings.append(state.held)
     }
     return holdings.isEmpty ? nil : holdings
   }

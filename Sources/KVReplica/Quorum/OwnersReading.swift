@@ -18,9 +18,9 @@ struct OwnersReading: Sendable {
     var held: [Member: AcceptedVersion] = [:]
     for member in reading.asked {
       switch replies[member] {
-      case .answer(.holds(let testimony), let disk):
-        _ = reading.take(.holds(testimony), asked: member, member: disk)
-        held[disk] = testimony.held
+      case .answer(.holds(let state), let disk):
+        _ = reading.take(.holds(state), asked: member, member: disk)
+        held[disk] = state.held
         if disk != member { silent.append(member) }
       case .staleLayout: throw StaleLayout()
       default: silent.append(member)

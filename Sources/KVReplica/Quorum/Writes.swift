@@ -11,13 +11,13 @@ package struct Writes: Sendable {
   /// What is to be written.
   package struct Order: Sendable {
     package let key: Key
-    package let descriptor: KVCluster.ValueVersion
+    package let descriptor: ValueVersion
     /// The bytes, where they are few; else this node has them.
     package let content: SmallContent?
     package let preconditions: Preconditions
 
     /// What is to be written to a key, and when.
-    package init(key: Key, descriptor: KVCluster.ValueVersion, content: SmallContent?, preconditions: Preconditions) {
+    package init(key: Key, descriptor: ValueVersion, content: SmallContent?, preconditions: Preconditions) {
       (self.key, self.descriptor, self.content, self.preconditions) = (key, descriptor, content, preconditions)
     }
   }
@@ -126,7 +126,7 @@ package struct Writes: Sendable {
 
 extension WriteCondition {
   /// Whether it holds for what a key's owners agree on.
-  package func holds(_ present: KVCluster.ValueVersion?) -> Bool {
+  package func holds(_ present: ValueVersion?) -> Bool {
     let state = present.map { descriptor in
       ValueState(
         checksum: descriptor.checksum,

@@ -159,8 +159,8 @@ struct KeyRepair: Sendable {
         return .failed("this node's disk gives no ballot")
       }
       let missing = view.voters.filter { voter in
-        guard case .answer(.promised(let testimony), member: voter) = promises[voter] else { return true }
-        return testimony.ballot != deletion
+        guard case .answer(.promised(let state), member: voter) = promises[voter] else { return true }
+        return state.ballot != deletion
       }
       guard missing.isEmpty else { return .waiting(for: missing) }
       let answers = await coordinator.answers(to: .purge(deletion), key, of: view.voters, layout)

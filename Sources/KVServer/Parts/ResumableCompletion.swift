@@ -13,7 +13,7 @@ private struct ResumableKind: UploadKind {
   /// Its conditions are those of the first request.
   let restatesConditions = false
 
-  func finding(_ present: KeyState) -> Completion.Finding {
+  func finding(_ present: CurrentValue) -> Completion.Finding {
     // The fence takes the place of the client's conditions. If they fail, the owners may still recognise its idempotency key.
     let holds = put.preconditions.evaluate(present.value?.state, for: .put) == .proceed
     return .other(fence: holds ? present.fence : nil, conditions: put.preconditions)

@@ -10,7 +10,7 @@ protocol UploadKind {
   var restatesConditions: Bool { get }
 
   /// What the key's value means for the upload. Throws if the client is refused without an attempt.
-  mutating func finding(_ present: KeyState) throws(ExchangeError) -> Completion.Finding
+  mutating func finding(_ present: CurrentValue) throws(ExchangeError) -> Completion.Finding
 
   /// Stores the value under those conditions and with that idempotency key, unless the client has one of its own.
   mutating func store(
@@ -22,7 +22,7 @@ protocol UploadKind {
 }
 
 /// What a key holds.
-struct KeyState: Sendable {
+struct CurrentValue: Sendable {
   /// As clients see it.
   let value: ValueHead?
   /// Why the value cannot be read. It can be replaced all the same.
@@ -39,13 +39,14 @@ struct KeyState: Sendable {
 
 extension ValueService {
   /// What a majority of its owners say of a key.
-  func state(of key: Key) async throws(ExchangeError) -> KeyState {
+  func state(of key: Key) async throws(ExchangeError) -> CurrentValue {
     do throws(ExchangeError) {
       let head = try await head(key, consistency: .majority)
-      return KeyState(value: head?.whole ?? head, damage: nil, listChecksum: head?.whole == nil ? nil : head?.checksum)
+      return CurrentValue(
+        value: head?.whole ?? head, damage: nil, listChecksum: head?.whole == nil ? nil : head?.checksum)
     } catch {
       guard case .refused(let failure) = error else { throw error }
-      if failure.kind == .storeFailed { return KeyState(value: nil, damage: failure) }
+      if failure.kind == .storeFailed { return CurrentValue(value: nil, damage: failure) }
       throw .refused(Failure(failure.kind, failure.message, outcome: WriteOutcome.none))
     }
   }

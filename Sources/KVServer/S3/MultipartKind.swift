@@ -17,7 +17,7 @@ struct MultipartKind: UploadKind {
 
   var restatesConditions: Bool { !condition.isEmpty }
 
-  mutating func finding(_ present: KeyState) throws(ExchangeError) -> Completion.Finding {
+  mutating func finding(_ present: CurrentValue) throws(ExchangeError) -> Completion.Finding {
     object = S3Object(present, madeBy: id)
     if object != nil { return .result }
     return .other(fence: present.fence, conditions: try Preconditions(s3: try condition.fields(given: present)))
@@ -45,7 +45,7 @@ struct MultipartKind: UploadKind {
 
 extension S3Object {
   /// Nil unless that upload has made the key's value.
-  init?(_ present: KeyState, madeBy upload: String) {
+  init?(_ present: CurrentValue, madeBy upload: String) {
     guard let value = present.value, S3Properties(value.fields).uploadID == upload else { return nil }
     self.init(value)
   }

@@ -31,11 +31,11 @@ struct S3Condition {
     if ifMatch == nil, ifNoneMatch.map({ $0 == "*" }) ?? true {
       return ifNoneMatch == nil ? [:] : ["If-None-Match": "*"]
     }
-    return try fields(given: KeyState(value: try await values.head(key), damage: nil))
+    return try fields(given: CurrentValue(value: try await values.head(key), damage: nil))
   }
 
   /// The fields of a request that writes only over the bytes of that state, if the client has conditions; or why it must not be made.
-  func fields(given present: KeyState) throws(ExchangeError) -> HTTPFields {
+  func fields(given present: CurrentValue) throws(ExchangeError) -> HTTPFields {
     if isEmpty { return [:] }
     if let damage = present.damage { throw .refused(damage) }
     guard let value = present.value else {

@@ -8,7 +8,7 @@ import KVWire
 
 /// A value whose bytes are here, and wait for what is decided about them.
 struct ReceivedValue: Sendable {
-  let descriptor: KVCluster.ValueVersion
+  let descriptor: ValueVersion
   /// The digests that are kept beside it, as a field says them.
   let digests: String?
 }

@@ -123,7 +123,7 @@ extension LocalValues {
       value.append(copying: bytes)
       return nil
     }
-    let descriptor = KVCluster.ValueVersion(
+    let descriptor = ValueVersion(
       upload: upload, kind: .value, valueBytes: value.count,
       committedAtNanoseconds: request.options.storedAtNanoseconds ?? Instant.wallNanoseconds, checksum: checksum.value,
       request: request.token)

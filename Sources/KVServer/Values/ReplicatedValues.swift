@@ -195,7 +195,7 @@ struct ReplicatedValues: Sendable {
   }
 
   nonisolated(nonsending) private func delete(_ request: ValueRequest) async throws(ExchangeError) -> Answer {
-    let deletion = KVCluster.ValueVersion(
+    let deletion = ValueVersion(
       upload: try await newUpload(request), kind: .deletion, valueBytes: 0,
       committedAtNanoseconds: Instant.wallNanoseconds, checksum: ValueChecksum(high: 0, low: 0))
     let written = try await write(deletion, nil, request)
@@ -212,7 +212,7 @@ struct ReplicatedValues: Sendable {
 
   /// Writes if the condition holds. A DELETE without a value changes nothing. `prepare` is called before each round.
   nonisolated(nonsending) private func write(
-    _ descriptor: KVCluster.ValueVersion, _ content: SmallContent?, _ request: ValueRequest,
+    _ descriptor: ValueVersion, _ content: SmallContent?, _ request: ValueRequest,
     preparing prepare: (Cluster) async -> Void = { _ in }
   ) async throws(ExchangeError) -> Written {
     let order = Writes.Order(

@@ -9,14 +9,14 @@ import KVStore
 struct UploadSupply {
   private let values: ReplicatedValues
   private let request: ValueRequest
-  private let descriptor: KVCluster.ValueVersion
+  private let descriptor: ValueVersion
   /// Owners that were offered the bytes, whether they have taken them or not.
   private var offered: Set<Peer>
   private var copies: [UploadCopies] = []
 
   /// `push` has offered the bytes to the owners that the key had when they came.
   init(
-    _ values: ReplicatedValues, _ request: ValueRequest, _ descriptor: KVCluster.ValueVersion, after push: UploadFanout?
+    _ values: ReplicatedValues, _ request: ValueRequest, _ descriptor: ValueVersion, after push: UploadFanout?
   ) {
     (self.values, self.descriptor, offered) = (values, descriptor, Set(push?.owners ?? []))
     // The value is here whole, whatever it was made of.
@@ -58,7 +58,7 @@ struct UploadSupply {
 extension LocalValues {
   /// Sends an upload that waits here to another owner.
   fileprivate func send(
-    _ descriptor: KVCluster.ValueVersion, _ request: ValueRequest, to peer: Peer, by push: UploadFanout
+    _ descriptor: ValueVersion, _ request: ValueRequest, to peer: Peer, by push: UploadFanout
   ) async -> Bool {
     guard let file = try? await store.openUpload(descriptor.upload, of: request.key) else { return false }
     return await store.using(file) { value in

@@ -132,7 +132,7 @@ final class CachedValues: Sendable {
 
 extension ValueRequest {
   /// Whether bytes of that version may be sent. A client that only checks its own copy wants none.
-  fileprivate func needsBytes(of descriptor: KVCluster.ValueVersion) -> Bool {
+  fileprivate func needsBytes(of descriptor: ValueVersion) -> Bool {
     let state = ValueState(
       checksum: descriptor.checksum, modifiedAt: .init(nanosecondsSince1970: descriptor.committedAtNanoseconds))
     return operation == .get && preconditions.evaluate(state, for: operation) != .notModified
