@@ -27,8 +27,7 @@ extension ValueService {
     if !request.key.isPart { body.splitAboveBytes = splitAboveBytes }
     defer { body.splitAboveBytes = nil }
     let cluster = current.value
-    let route = cluster.topology.route(request.key.slot, relayedBy: request.relayed, about: request.subject)
-    return try await outcome(of: request, route, cluster, &body)
+    return try await outcome(of: request, cluster.route(request), cluster, &body)
   }
 }
 

@@ -16,8 +16,7 @@ protocol ValueAnswering: Sendable {
 extension ValueService: ValueAnswering {
   func answer(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError) -> Answer {
     let cluster = current.value
-    let route = cluster.topology.route(request.key.slot, relayedBy: request.relayed, about: request.subject)
-    return try await answer(request, route, cluster, &body)
+    return try await answer(request, cluster.route(request), cluster, &body)
   }
 }
 

@@ -99,9 +99,7 @@ final class ValueService: Sendable {
         defer { isRetry = true }
         isCoordinator = false
         let cluster = try await ready(snapshot, for: request, isRetry: isRetry)
-        let route =
-          cluster !== first
-          ? cluster.topology.route(request.key.slot, relayedBy: request.relayed, about: request.subject) : firstRoute
+        let route = cluster !== first ? cluster.route(request) : firstRoute
         if case .own(let ownership) = route { isCoordinator = ownership.isShared }
         do throws(ExchangeError) { return try await answerOnce(request, route, cluster, &body) } catch {
           throw await staleIfOutdated(error, cluster, route)
@@ -225,5 +223,11 @@ final class ValueService: Sendable {
       for owner in [first] + others where isCurrent(cluster) { await peerRequests.catchUp(with: owner.name, cluster) }
     }
     return isCurrent(cluster) ? error : .staleLayout(failure)
+  }
+}
+
+extension Cluster {
+  func route(_ request: ValueRequest) -> Topology.Route {
+    topology.route(request.key.slot, relayedBy: request.relayed, about: request.subject)
   }
 }
