@@ -233,6 +233,24 @@ has_swept_beside() { grep -h 'that no value needs' "$CLUSTER"/node[!"$1"].log | 
   eventually 120 has_part_files 0
 }
 
+# bats test_tags=slow
+@test "with three copies a value of unknown length replaces one in parts by its checksum, and no owner keeps its first file" {
+  local node
+  rm -rf "$CLUSTER"/node?
+  configure all copies '[Cluster]' Replicas=3
+  start_cluster
+  eventually 60 has_layout
+  bytes_of "$LARGE" 0 $((PART_BYTES + 1)) >above
+  assert_equal key "$(put 1 key above)"
+  for node in "${NODES[@]}"; do
+    assert_equal 412 "$(http -T - -H "If-Match: $LARGE_TAG" "$(url "$node" key)" <above)"
+    assert_equal 204 "$(http -T - -H "If-Match: $(tag_of above)" "$(url "$node" key)" <above)"
+  done
+  assert_equal "$PART_BYTES 1" "$(part_sizes key)"
+  gives 3 key above
+  for node in "${NODES[@]}"; do eventually 10 staging_is_empty "$node"; done
+}
+
 has_layout() { curl --silent "$(url 1 '?cluster')" | jq -e '.nodes | all(.layout and (.progress | not))' >/dev/null; }
 
 # bats test_tags=slow
