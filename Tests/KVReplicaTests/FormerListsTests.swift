@@ -1,5 +1,7 @@
 import KVCluster
 import KVCore
+import KVStore
+import TestSupport
 import Testing
 
 @testable import KVReplica
@@ -38,6 +40,23 @@ import Testing
 
   @Test func theLastChangeIsKnownAfterARestart() {
     #expect(following(changed(start, to: Self.list(1, 3))).hasOwned(last, Self.disk(2)))
+  }
+
+  @Test func missedChangesAreKnownAfterARestart() throws {
+    let fixture = try StoreFixture()
+    try FormerListsFile(following(start).lists, upTo: start).write(in: fixture.store.dataDirectory.root)
+    let saved = FormerListsFile(in: fixture.store.dataDirectory.root)
+    func hasOwned(restartingAt layout: Layout, _ saved: FormerListsFile?) -> Bool {
+      var lists = FormerLists(saved, before: layout)
+      lists.follow(layout)
+      return lists.hasOwned(last, Self.disk(2))
+    }
+    let later = changed(changed(start, to: Self.list(1, 3)), to: Self.list(1, 4))
+    #expect(hasOwned(restartingAt: later, saved))
+    #expect(!hasOwned(restartingAt: later, nil))
+    #expect(!hasOwned(restartingAt: changed(later.losing([Member(4)], proposal: .none), to: Self.list(1)), saved))
+    // The layout was restored from a backup, and the file was not.
+    #expect(!hasOwned(restartingAt: later, FormerListsFile(start.lists, upTo: changed(later, to: Self.list(1)))))
   }
 
   @Test func nothingCountsOnceAHostWasGivenUp() {

@@ -1,14 +1,19 @@
 import KVCluster
 import KVCore
+import KVStore
 
-/// The lists of the layouts that this process has followed. What a disk had as an owner by one of them was handed over in a move:
+/// The lists of the layouts that this disk has followed. What a disk had as an owner by one of them was handed over in a move:
 /// if the present owners lack it, it was deleted since, or never decided.
 struct FormerLists: Sendable {
-  /// A value that is not looked at during so many lists stays, and counts as stranded.
-  private static let countMax = 16
-
-  private var lists: [MemberList] = []
+  /// A value that is not looked at before its list is dropped from these stays, and counts as stranded.
+  private(set) var lists: [MemberList] = []
   private var version: UInt64?
+
+  /// What an earlier process has saved, if it leads up to the layout that the disk has.
+  init(_ saved: FormerListsFile? = nil, before layout: Layout? = nil) {
+    guard let saved, let layout, saved.cluster == layout.cluster, saved.version <= layout.version else { return }
+    (lists, version) = (saved.lists, saved.version)
+  }
 
   /// Takes note of a layout that comes into force.
   mutating func follow(_ layout: Layout) {
@@ -20,7 +25,7 @@ struct FormerLists: Sendable {
     // After that only a change counts that is seen from its beginning.
     guard layout.lost.isEmpty, !lists.isEmpty || layout.next == nil else { return }
     for list in layout.lists where !lists.contains(list) { lists.append(list) }
-    lists = lists.suffix(Self.countMax)
+    lists = lists.suffix(FormerListsFile.countMax)
   }
 
   /// Whether one of them makes the disk an owner of the slot.

@@ -87,7 +87,8 @@ package final class LayoutStore: Sendable {
       State(
         file: file, acceptor: LayoutAcceptor(file.record, horizon: store.votes.begunAbove),
         isMarkedAlone: try store.isMarkedAlone(),
-        unswept: Set(0..<Slot.groupCount)))
+        unswept: Set(0..<Slot.groupCount),
+        formerLists: FormerLists(FormerListsFile(in: store.dataDirectory.root), before: file.record.known)))
     if let layout = file.record.known {
       enforce(layout, file, state.withLock { $0.acceptor })
     } else if state.withLock({ $0.isMarkedAlone }) {

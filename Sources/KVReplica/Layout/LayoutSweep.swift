@@ -1,4 +1,6 @@
+import KVCluster
 import KVCore
+import KVStore
 import Synchronization
 
 /// Which groups `GroupSweeper` has to look at.
@@ -24,6 +26,15 @@ extension LayoutStore {
 
   /// Has a group looked at again.
   func sweepAgain(_ group: Int) { state.withLock { _ = $0.unswept.insert(group) } }
+
+  /// Keeps the lists so far for the next process, which may have to finish the sweep. A full disk must not keep the next layout from
+  /// coming into force, since that may free it.
+  func saveFormerLists(upTo layout: Layout) {
+    let file = FormerListsFile(state.withLock { $0.formerLists.lists }, upTo: layout)
+    do { try file.write(in: store.dataDirectory.root) } catch {
+      logger.warning("the data directory's file 'former' cannot be written: \(error)")
+    }
+  }
 
   /// Whether this disk is known to have been an owner of a slot, with no host given up since.
   func hasOwned(_ slot: Slot) -> Bool { state.withLock { $0.formerLists }.hasOwned(slot, ownDisk) }

@@ -31,6 +31,9 @@ package enum StoreName {
   /// The file with the cluster's layout, and the same on its way.
   package static let layout = "layout"
   package static let newLayout = "layout.new"
+  /// The file with earlier lists of hosts, and the same on its way.
+  static let former = "former"
+  static let newFormer = "former.new"
   /// The file that says that the node has stored values on its own, and the same on its way.
   static let alone = "alone"
   static let newAlone = "alone.new"

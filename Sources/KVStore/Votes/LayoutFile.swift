@@ -79,16 +79,11 @@ package enum LayoutFile {
       writer.write("\(peer.address)")
     }
     writer.write(contents.remembered) { $1.write(to: &$0) }
-    return heading + checksum(writer.bytes[...]).bytes + writer.bytes
+    return framed(writer.bytes, after: heading)
   }
 
   static func decode(_ bytes: [UInt8]) -> Contents? {
-    guard bytes.count <= bytesMax, bytes.starts(with: heading), bytes.count >= heading.count + checksumBytes else {
-      return nil
-    }
-    let body = bytes[(heading.count + checksumBytes)...]
-    guard checksum(body).bytes.elementsEqual(bytes[heading.count..<(heading.count + checksumBytes)]) else { return nil }
-    var reader = ByteReader(Array(body))
+    guard bytes.count <= bytesMax, var reader = body(of: bytes, after: heading) else { return nil }
     do throws(ByteReader.Malformed) {
       var contents = Contents(record: try LayoutAcceptor.Record(reading: &reader))
       contents.addresses = try reader.list(max: hostsMax) { reader throws(ByteReader.Malformed) in
@@ -106,6 +101,15 @@ package enum LayoutFile {
     } catch {
       return nil
     }
+  }
+
+  /// A heading, the checksum of the body, and the body.
+  static func framed(_ body: [UInt8], after heading: [UInt8]) -> [UInt8] { heading + checksum(body[...]).bytes + body }
+
+  /// Nil if the heading or the checksum is wrong.
+  static func body(of bytes: [UInt8], after heading: [UInt8]) -> ByteReader? {
+    let body = bytes.dropFirst(heading.count + checksumBytes)
+    return bytes.starts(with: heading + checksum(body).bytes) ? ByteReader(Array(body)) : nil
   }
 
   private static func checksum(_ bytes: ArraySlice<UInt8>) -> ValueChecksum {

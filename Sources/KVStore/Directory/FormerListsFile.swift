@@ -1,0 +1,41 @@
+import KVCluster
+import KVCore
+import KVLinux
+
+/// The file `former`: the lists of hosts that a disk has followed up to a layout. docs/value-format.md specifies it.
+package struct FormerListsFile: Equatable, Sendable {
+  package static let countMax = 16
+  private static let heading = Array("kvnode former 1\n".utf8)
+
+  package let cluster: ClusterID
+  package let version: UInt64
+  package let lists: [MemberList]
+
+  package init(_ lists: [MemberList], upTo layout: Layout) {
+    (cluster, version, self.lists) = (layout.cluster, layout.version, lists)
+  }
+
+  /// Nil if there is none that can be read. Values that it would account for then stay, and count as stranded.
+  package init?(in root: borrowing Directory) {
+    guard let bytes = try? root.contents(of: StoreName.former, bytesMax: Layout.writtenBytesMax),
+      var reader = LayoutFile.body(of: bytes, after: Self.heading)
+    else { return nil }
+    do throws(ByteReader.Malformed) {
+      cluster = ClusterID(high: try reader.integer64(), low: try reader.integer64())
+      version = try reader.integer64()
+      lists = try reader.list(max: Self.countMax, MemberList.init(reading:))
+      try reader.end()
+    } catch {
+      return nil
+    }
+  }
+
+  /// Writes it, durably.
+  package func write(in root: borrowing Directory) throws(SystemError) {
+    var writer = ByteWriter()
+    for number in [cluster.high, cluster.low, version] { writer.write(number) }
+    writer.write(lists) { $1.write(to: &$0) }
+    try root.replaceFile(
+      StoreName.former, by: StoreName.newFormer, LayoutFile.framed(writer.bytes, after: Self.heading), spareBytes: 4096)
+  }
+}
