@@ -179,9 +179,9 @@ package final class Store: Sendable {
     set { state.withLock { $0.mayHavePacked = newValue } }
   }
 
-  /// When another process last packed or unpacked a value, in nanoseconds since 1970; nil if none ever has.
-  package var packedAtNanoseconds: Int64? {
-    (try? dataDirectory.root.status(of: StoreName.packing))?.modifiedAtNanoseconds
+  /// When a packer and a check last exchanged a value's file, in nanoseconds since 1970. The counts do not follow these exchanges.
+  package var exchangeTimes: [Int64?] {
+    [StoreName.packing, StoreName.quarantine].map { (try? dataDirectory.root.status(of: $0))?.modifiedAtNanoseconds }
   }
 
   /// Why the store takes no changes, if it does not.

@@ -26,7 +26,7 @@ struct QuarantineWatch: Worker {
   /// When the values are counted again, because some could not be.
   private var recount: Instant?
   private var countTrouble = RepeatedError()
-  private var packedAtNanoseconds: Int64?
+  private var exchangeTimes: [Int64?] = []
   /// A packer changes something all the time; counting takes a tenth of the time at most.
   private var earliestRecount = Instant.now
 
@@ -54,7 +54,8 @@ struct QuarantineWatch: Worker {
   mutating func step() async {
     lastCheck.look()
     guard let names = look(knowing: known ?? []), names != known else {
-      if store.packedAtNanoseconds != packedAtNanoseconds { recount = earliestRecount }
+      // A damaged value may have come and gone since the last look, if it was repaired at once.
+      if store.exchangeTimes != exchangeTimes { recount = earliestRecount }
       if let recount, .now >= recount { await countValues() }
       return
     }
@@ -116,7 +117,7 @@ struct QuarantineWatch: Worker {
   private mutating func countValues() async {
     let start = Instant.now
     defer { earliestRecount = .after(Instant.now.since(start) * 9) }
-    packedAtNanoseconds = store.packedAtNanoseconds
+    exchangeTimes = store.exchangeTimes
     var failure: SystemError?
     for number in ValuePath.shards.indices where !Task.isCancelled {
       do throws(SystemError) { try store.count(shard: number) } catch { failure = failure ?? error }
