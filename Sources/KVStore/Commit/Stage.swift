@@ -47,8 +47,7 @@ package struct StagedValue: ~Copyable {
   }
 
   deinit {
-    // A file that cannot be removed now is removed at the next start.
-    if !isCommitted { _ = try? store.dataDirectory.staging.removeFile(name) }
+    if !isCommitted { store.discardStaged(name) }
     if let replaced { store.free(replaced) }
   }
 

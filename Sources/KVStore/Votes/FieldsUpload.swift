@@ -88,8 +88,9 @@ extension Store {
     }
     let accepted = FieldsUpload(key: key, attribute: attribute, fields: value.head.fields)
     let name = FieldsUpload.acceptedPrefix + StoreName.upload(attribute.upload, of: key)
+    uploadUses.discarded.withLock { _ = $0.remove(name) }
     // After a failure of the disk, the next start may need it.
-    defer { if readOnlyReason == nil { _ = try? dataDirectory.staging.removeFile(name) } }
+    defer { if readOnlyReason == nil { discardStaged(name) } }
     do throws(SystemError) {
       let file = try accepted.write(name, in: dataDirectory.staging)
       try await syncs.sync(file)

@@ -6,6 +6,8 @@ package final class UploadUses: Sendable {
   private let requestCounts = Mutex<[VersionID: Int]>([:])
   /// The names of files that came from `aside/`, until they are gone.
   let recalled = Mutex<Set<String>>([])
+  /// The names of files that are of no use, and that the disk has failed to remove.
+  let discarded = Mutex<Set<String>>([])
 
   /// Says that a request on this node is at work on an upload, until `end`. The other owners keep its bytes so long too.
   package func begin(_ upload: VersionID) { requestCounts.withLock { $0[upload, default: 0] += 1 } }

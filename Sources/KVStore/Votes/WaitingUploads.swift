@@ -60,6 +60,15 @@ package struct WaitingUploads: Sendable {
 }
 
 extension Store {
+  /// Further files that cannot be removed stay until the next start.
+  private static let discardedMax = 1000
+
+  /// Removes a file from the staging area: now, or with the expired uploads if the disk fails.
+  func discardStaged(_ name: String) {
+    guard (try? dataDirectory.staging.removeFile(name)) == nil else { return }
+    uploadUses.discarded.withLock { if $0.count < Self.discardedMax { $0.insert(name) } }
+  }
+
   /// Notes which uploads wait now. A file that cannot be looked at is left for the next time.
   package func look(for waiting: inout WaitingUploads, at now: Instant) throws(SystemError) {
     let recalledBefore = uploadUses.recalled.withLock { $0 }
@@ -72,6 +81,9 @@ extension Store {
 
   /// Removes the uploads whose time is over, and returns how many. Those that cannot be removed are found again.
   package func removeExpired(_ waiting: WaitingUploads, at now: Instant) -> Int {
+    // Under the lock, so that no name is used again meanwhile.
+    uploadUses.discarded.withLock { names in names = names.filter { (try? dataDirectory.staging.removeFile($0)) == nil }
+    }
     // What came from aside/ may be the last intact copy of a decided value, which repair has yet to put in place.
     let names = waiting.expired(at: now, kept: uploadUses.recalled.withLock { $0 })
     return names.count { (try? dataDirectory.staging.removeFile($0)) == true }
