@@ -48,7 +48,7 @@ package struct UploadRecord: Equatable, Sendable {
 
   /// What the record is stored under: beside the value, so that the upload needs no other host to be up.
   package static func key(of handle: UploadHandle, at slot: Slot) -> Key {
-    let digits = Hexadecimal.digits(BigEndian.bytes(UInt16(slot.number)))
+    let digits = Hexadecimal.digits([UInt8(slot.group), UInt8(slot.place)])
     return Key(reserved: Key.reservedPrefix + "at/\(digits)".utf8 + recordInfix + handle.description.utf8)
   }
 

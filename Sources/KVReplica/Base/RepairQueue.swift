@@ -7,7 +7,7 @@ import Synchronization
 /// all of them too, so the queue drops keys if it is full.
 package final class RepairQueue: Sendable {
   /// How old a deletion gets: written over soon, it need not be forgotten. It is there to save work and keeps nothing safe.
-  static let deletionAge = Duration.seconds(30)
+  static let deletionAge = Geometry.period(seconds: 30)
   /// An owner that seems to be behind mostly has the write in flight.
   private static let grace = Duration.milliseconds(250)
 
