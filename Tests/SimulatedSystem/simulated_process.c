@@ -5,6 +5,7 @@
 #include <err.h>
 #include <ftw.h>
 #include <limits.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
@@ -25,6 +26,7 @@ int simulated_system_fork(unsigned seconds_max) {
   pid_t child = fork();
   if (child == 0) {
     if (chdir(directory) != 0) err(EX_OSERR, "%s", directory);
+    signal(SIGPIPE, SIG_IGN);
     alarm(seconds_max);
     return -1;
   }

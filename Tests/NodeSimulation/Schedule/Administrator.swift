@@ -39,7 +39,8 @@ final class Administrator: Sendable {
   func reorder(within seconds: Double = 2) async {
     desired.withLock { desired in
       let members = desired.members
-      desired.members = driver.draw { $0.shuffled(members) }
+      let shift = driver.draw { 1 + $0.below(members.count - 1) }
+      desired.members = Array(members[shift...] + members[..<shift])
     }
     await publish(within: seconds)
   }

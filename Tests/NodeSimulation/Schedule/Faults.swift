@@ -13,9 +13,7 @@ extension NodeWorld {
       let (fault, host) = driver.draw { ($0.pick(faults), $0.pick(installed)) }
       let seconds = driver.draw { $0.ticks($0.pick([0...0.2, 0...3, 0...3, 0...12])) }
       switch fault {
-      case .kills: try await crash(host, for: seconds) { host.kill() }
-      case .powerCuts: try await crash(host, for: seconds) { host.losePower() }
-      case .blackouts: try await crash(host, for: seconds / 10) { for host in self.installed { host.losePower() } }
+      case .kills, .powerCuts, .blackouts: try await crash(host, by: fault, for: seconds)
       case .partitions: await isolate(host, for: seconds)
       case .stalls: await host.stall(for: seconds)
       case .missesChanges: try await replaceWhileDown()
@@ -30,27 +28,48 @@ extension NodeWorld {
     }
   }
 
-  /// Strikes at one of a host's next system calls, or between two; and sometimes again while the host starts.
-  private func crash(_ host: SimulatedHost, for seconds: Double, _ strike: @escaping @Sendable () -> Void) async throws
-  {
-    repeat {
+  /// Strikes at one of a host's next system calls, or between two. Sometimes another crash follows while the host starts, or once
+  /// clients have seen what it has.
+  private func crash(_ host: SimulatedHost, by fault: Feature, for seconds: Double) async throws {
+    var fault = fault
+    for _ in 0..<5 {
       let deadline = driver.seconds + driver.draw { $0.pick([0, 1, 2]) }
-      host.fuse.light(callCount: driver.draw { $0.below($0.pick([10, 60])) }, strike)
+      host.fuse.light(callCount: driver.draw { $0.below($0.pick([10, 60])) }) { [self, fault] in
+        guard fault != .kills else { return host.kill() }
+        for host in fault == .blackouts ? installed : [host] { host.losePower() }
+      }
       try await startAll()
       while host.fuse.isLit, driver.seconds < deadline { await pause(0.05) }
       host.fuse.strike()
-    } while driver.draw({ $0.chance(0.15) })
-    await pause(seconds)
+      guard driver.draw({ $0.chance(0.4) }) else { break }
+      fault = driver.draw { $0.pick([.kills, .powerCuts, .blackouts].filter(setting.has)) }
+      guard driver.draw({ $0.chance(0.5) }) else { continue }
+      try await startAll()
+      for key in Keys.hot where workload.history.hasRoom(for: key) { try await workload.read(key, at: host.index) }
+    }
+    await pause(fault == .blackouts ? seconds / 10 : seconds)
     try await startAll()
   }
 
-  /// Starts the nodes that are down. Whatever has ended them, each value on their disks must be whole.
+  /// Starts the nodes that are down. Whatever has ended them, each file on their disks must be whole, and one version must have the
+  /// same fields everywhere. This is checked at once, before clients overwrite the evidence.
   func startAll() async throws {
+    var started: [StoredFile] = []
     for host in installed where !host.isUp {
       try await host.start()
-      guard host.isUp, !setting.has(.rot) || host !== rottingHost else { continue }
-      if let file = try host.storedFiles().first(where: { $0.content == nil }) {
+      guard host.isUp else { continue }
+      let (files, mayRot) = (try host.storedFiles(), setting.has(.rot) && host === rottingHost)
+      if let file = files.first(where: { mayRot ? !$0.isDescribed : $0.content == nil }) {
         throw Violation("a crash has torn \(file.path)")
+      }
+      started += files
+    }
+    guard setting.has(.tags), !started.isEmpty else { return }
+    for other in try hosts.filter(\.isUp).flatMap({ try $0.storedFiles() }) {
+      if started.contains(where: {
+        $0.key == other.key && $0.content?.version == other.content?.version && $0.content != other.content
+      }) {
+        throw Violation("the copies of \(other.path) differ")
       }
     }
   }

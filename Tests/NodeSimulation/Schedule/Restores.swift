@@ -19,18 +19,19 @@ extension NodeWorld {
     try await eventually { try await settledStatuses() }
   }
 
-  /// Restores all hosts of a cluster at rest, which has these values, while clients stay away. One backup may be older than the others.
+  /// Restores all hosts of a cluster at rest, which has these values, while clients stay away. Some backups may be older than the others.
   func restoreAll(from earlier: [Int?]) async throws {
     for host in formerMembers { host.kill() }
     let members = administrator.members
     var (backups, values) = (members.map(\.dataDisk.image), earlier)
+    let olderCount = driver.draw { 1 + $0.below(members.count - 1) }
     // Values in parts need backups of one time.
     if administrator.copies == 3, !setting.has(.parts) {
       await changeKeys()
       for host in members { host.kill() }
       try await startAll()
       values = try await readAtRest()
-      for place in driver.draw({ $0.shuffled(Array(members.indices)) }).dropFirst() {
+      for place in driver.draw({ $0.shuffled(Array(members.indices)) }).dropFirst(olderCount) {
         backups[place] = members[place].dataDisk.image
       }
     }
@@ -38,8 +39,9 @@ extension NodeWorld {
     driver.note("clusters restored", "all hosts are restored")
     for (host, backup) in zip(members, backups) { host.replaceDisk(by: backup) }
     for key in Keys.all {
-      // A value that was deleted after the earliest backup may be back.
-      await workload.history.record(.loss(to: [values[key], values[key] ?? earlier[key]]), key) {
+      // What most backups have must stay, but a value that was deleted after the earliest one may be back.
+      let fallback = olderCount == 1 ? values[key] ?? earlier[key] : earlier[key]
+      await workload.history.record(.loss(to: [values[key], fallback]), key) {
         ($0.result, $0.label) = (.done, Workload.tagCountMax)
       }
     }

@@ -13,7 +13,7 @@ enum Feature: String, CaseIterable, Sendable {
 
   fileprivate var probability: Double {
     switch self {
-    case .fullSize: 0.004
+    case .fullSize: 0.002
     case .failsInTurn, .missesChanges, .crowd: 0.05
     case .members, .reorders, .relaxed, .emptyDisk, .restore, .disaster: 0.15
     case .journal, .multipart: 0.5

@@ -6,6 +6,8 @@ import KVStore
 struct StoredFile: Sendable {
   let key: Key
   let path: String
+  /// Whether it has attributes, as each value and each mark must.
+  let isDescribed: Bool
   /// Nil if the file is a mark of quarantine, or has not the bytes that its attribute records.
   let content: Content?
 
@@ -37,7 +39,8 @@ extension SimulatedHost {
         }
         if try ValueAttribute.read(file)?.isDeletion == true { continue }
         let path = ([dataDisk.path] + place.path + [name]).joined(separator: "/")
-        files.append(StoredFile(key: key, path: path, content: try? Self.content(of: file)))
+        let isDescribed = try !file.ownAttributes().isEmpty
+        files.append(StoredFile(key: key, path: path, isDescribed: isDescribed, content: try? Self.content(of: file)))
       }
     }
     return files
