@@ -1,0 +1,136 @@
+import ArgumentParser
+import KVCore
+import KVLinux
+
+/// The options that say who asks.
+struct TokenOption: ParsableArguments {
+  static let variable = "KVNODE_TOKEN"
+  static let fileVariable = "KVNODE_TOKEN_FILE"
+  private static let bytesMax = 2048
+  private static let fileBytesMax = 2 * bytesMax
+
+  @Option(
+    name: .customLong("token-file"),
+    help: ArgumentHelp(
+      """
+      Read the token from FILE, which must be private to its owner (default: KVNODE_TOKEN_FILE, else the token in \
+      KVNODE_TOKEN).
+      """,
+      valueName: "file"),
+    completion: .file())
+  var file: String?
+
+  /// The token, or nil if nothing is said of one.
+  func load() throws(CommandError) -> String? {
+    if let file = file ?? Process.environment(Self.fileVariable) { return try Self.checked(Self.read(file), file) }
+    guard let text = Process.environment(Self.variable) else { return nil }
+    return try Self.checked(Array(text.utf8), Self.variable)
+  }
+
+  private static func read(_ path: String) throws(CommandError) -> [UInt8] {
+    let file = try SecretFile.open(path, with: "token")
+    return try CommandError.naming(path) { () throws(SystemError) in try file.contents(bytesMax: fileBytesMax + 1) }
+  }
+
+  private static func checked(_ contents: [UInt8], _ source: String) throws(CommandError) -> String {
+    if let problem = TextFile.encodingProblem(of: contents) {
+      throw CommandError(.configuration, "\(source): \(problem)")
+    }
+    let lines = TextFile.lines(of: contents).map(TextFile.trimmed).filter { !$0.isEmpty }
+    guard contents.count <= fileBytesMax, lines.count == 1, let token = lines.first, token.count <= bytesMax,
+      token.allSatisfy({ (0x21...0x7E).contains($0) })
+    else {
+      throw CommandError(.configuration, "\(source): expected a token, in one line of at most \(bytesMax) characters")
+    }
+    return String(decoding: token, as: UTF8.self)
+  }
+}
+
+/// A file that only its owner may read.
+enum SecretFile {
+  /// Opens it; `secret` is what it has, for the message that refuses one which others may read or write.
+  static func open(_ path: String, with secret: String) throws(CommandError) -> File {
+    let file = try CommandError.naming(path) { () throws(SystemError) in try File(path: path) }
+    let status = try CommandError.naming(path) { () throws(SystemError) in try file.status() }
+    guard !status.isOpenToOthers else {
+      throw CommandError(
+        .configuration, "others can read or write the \(secret) in \(path); run chmod 600 \(ShellWord(path))")
+    }
+    return file
+  }
+}
+
+/// The options that say how nodes are spoken to.
+struct MannerOptions: ParsableArguments {
+  static let authoritiesVariable = "KVNODE_CA"
+  static let certificateVariable = "KVNODE_CERT"
+  static let keyVariable = "KVNODE_KEY"
+
+  @OptionGroup var tokenOption: TokenOption
+
+  @Option(
+    name: .customLong("ca"),
+    help: ArgumentHelp(
+      """
+      Use TLS, and trust the certificate authorities in this PEM file (default: KVNODE_CA, else the system's \
+      authorities and PeerAuthorities= of the configuration).
+      """,
+      valueName: "file"),
+    completion: .file())
+  var authorities: String?
+
+  @Option(
+    name: .customLong("cert"),
+    help: ArgumentHelp(
+      """
+      Use TLS, and authenticate with the client certificate in this PEM file instead of a token (default: \
+      KVNODE_CERT).
+      """,
+      valueName: "file"),
+    completion: .file())
+  var certificate: String?
+
+  @Option(
+    name: .customLong("key"),
+    help: ArgumentHelp(
+      "The private key of --cert, in a PEM file that is private to its owner (default: KVNODE_KEY).",
+      valueName: "file"),
+    completion: .file())
+  var key: String?
+
+  /// What they say. Nodes that turn away what is not encrypted are not spoken to otherwise.
+  func load(_ configuration: Configuration, _ nodes: [NodeAddress] = []) throws(CommandError) -> Endpoint.Manner {
+    let file = authorities ?? Process.environment(Self.authoritiesVariable)
+    var manner = Endpoint.Manner(token: try tokenOption.load())
+    // A user who names one so does not want the others to be asked, and shown a token, in clear text.
+    let isAsked = nodes.contains { $0.isEncrypted == true }
+    let shown = try shownCertificate()
+    guard file != nil || shown != nil || configuration.tls.required != .no || isAsked else { return manner }
+    // A certificate that has signed itself is its own authority.
+    let configured = configuration.tls.peerAuthoritiesFile ?? configuration.tls.certificateFile
+    if let file {
+      manner.authorityAdvice = "its authority is not in \(file): name another file with --ca"
+    } else if let configured {
+      do throws(SystemError) { _ = try File(path: configured) } catch {
+        manner.authorityAdvice = "\(configured) cannot be read (\(error.reason)): \(manner.authorityAdvice)"
+      }
+    }
+    do throws(TLSError) {
+      manner.tls = try TLSContext(connectingTo: file, furtherAuthoritiesFile: configured, showing: shown)
+    } catch {
+      throw CommandError(.configuration, "\(error)")
+    }
+    return manner
+  }
+
+  private func shownCertificate() throws(CommandError) -> TLSContext.Certificate? {
+    let certificate = certificate ?? Process.environment(Self.certificateVariable)
+    let key = key ?? Process.environment(Self.keyVariable)
+    guard let certificate, let key else {
+      guard certificate == nil, key == nil else { throw CommandError(.usage, "--cert and --key need each other") }
+      return nil
+    }
+    _ = try SecretFile.open(key, with: "key")
+    return TLSContext.Certificate(file: certificate, privateKeyFile: key)
+  }
+}
