@@ -27,6 +27,14 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
     case diskFull = 507
   }
 
+  /// Why a request to another node failed. Clients get 503 in either case.
+  package enum PeerCause: Sendable {
+    /// The node did not answer in time.
+    case silence
+    /// The node does not accept this one as a member of its cluster.
+    case accessDenied
+  }
+
   /// What the client can do about it.
   package let kind: Kind
   /// One line: what failed, about which key.
@@ -43,6 +51,9 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
   /// The elements that S3 adds to that error, by name.
   package let s3Details: [String: String]
 
+  /// Known only on the node that sent the request.
+  package var peerCause: PeerCause?
+
   /// A failure to be told in one line.
   package init(
     _ kind: Kind, _ message: String, outcome: WriteOutcome? = nil, wrongDigest: StatedDigest.Algorithm? = nil,
@@ -58,6 +69,10 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
 
   /// Whether the cluster is to blame, and not the client that asked.
   package var isOurs: Bool { kind.rawValue >= 500 || kind == .misdirected }
+
+  /// The message without the subject of the failed request. Other nodes send both as one line, so only the caller knows
+  /// where the subject ends.
+  package func reason(about subject: String) -> String { String(message.trimmingPrefix("\(subject): ")) }
 
   /// What a client is told past `MaxConnections=` of a node.
   package static func tooManyConnections(at nodeName: String) -> Failure {

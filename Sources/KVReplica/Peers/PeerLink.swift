@@ -102,9 +102,9 @@ package struct PeerLink: Sendable {
       throw failed(error)
     }
     guard answer.status == 200 else {
-      throw failed(
-        .refused,
-        PeerProtocol.failure(status: answer.status, answer.fields, text: text[...], from: peer))
+      var failure = PeerProtocol.failure(status: answer.status, answer.fields, text: text[...], from: peer)
+      if answer.status == Failure.Kind.forbidden.rawValue { failure.peerCause = .accessDenied }
+      throw failed(.refused, failure)
     }
     release(connection)
     return text
@@ -136,6 +136,8 @@ package struct PeerLink: Sendable {
 
   private func failed(_ kind: PeerFailure, _ failure: Failure) -> ExchangeError {
     count(kind)
+    var failure = failure
+    if kind == .silent || kind == .suspect { failure.peerCause = .silence }
     return .refused(failure)
   }
 

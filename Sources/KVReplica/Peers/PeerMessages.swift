@@ -54,7 +54,7 @@ extension PeerClient {
       watch.answered(peer, refusal: nil)
     } catch {
       guard case .refused(let failure) = error else { return .silence }
-      if let refusal = failure.accessRefusal { watch.answered(peer, refusal: refusal) }
+      if failure.peerCause == .accessDenied { watch.answered(peer, refusal: failure.reason(about: link.subject)) }
       // A release that knows messages, but not this one, cannot read it.
       if question.hasFallback, failure.kind == .badRequest { return .notUnderstood }
       return failure.kind == .methodNotAllowed ? .notUnderstood : .silence
@@ -109,15 +109,6 @@ extension PeerClient {
 
   /// How long a node may take to say that it hears.
   private static let hearingTimeout = Duration.seconds(1)
-}
-
-extension Failure {
-  /// Why a node does not take this one for a node of its cluster, if that is because of settings that do not fit on the two.
-  fileprivate var accessRefusal: String? {
-    guard ["(Secret=", "(AllowedPeers=", "in [TLS])"].contains(where: message.contains) else { return nil }
-    let subject = "MESSAGE: "
-    return message.hasPrefix(subject) ? String(message.dropFirst(subject.count)) : message
-  }
 }
 
 extension NodeQuestion {

@@ -74,7 +74,7 @@ struct PartUpload: Sendable {
         (record, stored, changedAt) = (next, checksum, .now)
         return
       } catch {
-        guard error.kind == .unavailable, attempt < Self.saveAttemptsMax else { throw told(error) }
+        guard error.kind == .unavailable, attempt < Self.saveAttemptsMax else { throw told(error, of: request) }
       }
     }
   }
@@ -102,7 +102,7 @@ struct PartUpload: Sendable {
   func removeRecord() async throws(ExchangeError) -> Bool {
     do throws(ExchangeError) {
       return try await values.delete(address.recordKey, if: Preconditions(holding: stored))
-    } catch { throw told(error) }
+    } catch { throw told(error, of: ValueRequest(.delete, address.recordKey)) }
   }
 
   /// What cannot be removed now is left to `UploadCollector`.
@@ -117,10 +117,10 @@ struct PartUpload: Sendable {
   }
 
   /// A failure about the record or a part, as the client is told it. Nothing has been done to its value.
-  func told(_ error: ExchangeError) -> ExchangeError {
+  func told(_ error: ExchangeError, of request: ValueRequest) -> ExchangeError {
     guard case .refused(let failure) = error, !failure.message.hasPrefix("\(subject):") else { return error }
     if failure.kind == .preconditionFailed { return .refused(overtaken) }
-    let reason = failure.message.firstRange(of: ": ").map { failure.message[$0.upperBound...] } ?? failure.message[...]
+    let reason = failure.reason(about: request.subject)
     return .refused(
       Failure(failure.kind, "\(subject): \(reason)", outcome: failure.kind == .unavailable ? WriteOutcome.none : nil))
   }

@@ -157,7 +157,7 @@ extension PartUpload {
         return piece?[...]
       }
     } catch {
-      throw told(error)
+      throw told(error, of: request)
     }
     guard case .stored(_, checksum.value, _, _) = response else {
       throw .refused(Failure(.storeFailed, "\(subject): a part has arrived at its host with a wrong checksum"))
