@@ -76,7 +76,7 @@ package struct FlatJSONObject: Equatable, Sendable {
   /// The most members, so that no sender makes us hold more.
   package static let membersMax = 256
 
-  private var members: [String: Value] = [:]
+  private(set) var members: [String: Value] = [:]
 
   /// Reads a text that holds one such object and no more than white space around it.
   ///

@@ -4,8 +4,6 @@ import KVHTTP
 package struct NodeStatus: Equatable, Sendable {
   /// The most bytes that such an answer has.
   package static let bytesMax = 16 << 10
-  /// How `attention` introduces lines of the configuration that have no effect.
-  package static let ignoredLinesOpening = "check the configuration: "
 
   package var node: String
   package var version: String
@@ -51,6 +49,8 @@ package struct NodeStatus: Equatable, Sendable {
   package var isOnlyNoted = false
   /// What clients on other machines need; nil for a node of an earlier release, which does not tell.
   package var access: AccessRule?
+  /// Empty for a node of an earlier release.
+  private var reported: [Problem] = []
 
   /// A status to be told.
   package init(
@@ -105,6 +105,34 @@ package struct NodeStatus: Equatable, Sendable {
     isOnlyNoted = object.integer("noted") == 1
     fullInDays = object.integer("full_in_days")
     access = object.string("access").flatMap(AccessRule.init)
+    reported = [Problem](in: object, host: node)
+  }
+
+  /// What is wrong with the host. If it reports no codes, its other members are used, without interpreting their text.
+  package var problems: [Problem] {
+    guard reported.isEmpty else { return reported }
+    let sickness = isHealthy ? nil : Problem(takesValues ? .starting : .unhealthy, health)
+    let notice = attention.map { Problem(.other, $0, severity: isOnlyNoted ? .note : .warning) }
+    return completing([sickness, notice].compactMap(\.self))
+  }
+
+  /// Sets the problems, and the members from which earlier releases learn of them. Call it after setting all others.
+  package mutating func report(_ problems: [Problem]) {
+    reported = completing(problems)
+    (attention, isOnlyNoted) = (reported.attention?.text, reported.attention?.isOnlyNoted ?? false)
+    // Readers would take a host with a longer status for one that is down.
+    if !reported.isEmpty, json.bytes.count >= Self.bytesMax { reported = [] }
+  }
+
+  /// Adds the host's name, and the problems that follow from the status's figures.
+  private func completing(_ problems: [Problem]) -> [Problem] {
+    var all = problems
+    if behind > 0 { all.append(Problem(.copiesMissing, repair ?? "", figures: ["count": behind])) }
+    if isHealthy, totalBytes > 0, freeBytes < totalBytes / 10 {
+      all.append(Problem(.diskNearlyFull, figures: ["free": max(freeBytes, 0), "total": totalBytes]))
+    }
+    for index in all.indices { all[index].host = node }
+    return all
   }
 
   /// The status as it is told.
@@ -144,6 +172,7 @@ package struct NodeStatus: Equatable, Sendable {
     if isOnlyNoted { object.add("noted", 1) }
     if let fullInDays { object.add("full_in_days", fullInDays) }
     if let access { object.add("access", access.rawValue) }
+    reported.add(to: &object)
   }
 
   /// Whether the values are still being counted, as after a start.

@@ -21,7 +21,7 @@ package final class Store: Sendable {
   }
 
   package let dataDirectory: DataDirectory
-  let minimumFree: DiskAmount
+  package let minimumFree: DiskAmount
   /// How many values there are, and of how many bytes.
   package let usage = StoreUsage()
   /// Copies of values that other hosts own, which give way to those of this one.

@@ -73,7 +73,9 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   func whateverStandsAgainstItIsSaid(others: [Hello], expected: String) {
     let plan = plan(Hosts.hello("a", wishes: "abc"), others)
     #expect(plan.founding == nil)
-    #expect(plan.progress == LayoutProgress(text: expected, isWaiting: true))
+    #expect(plan.progress?.text == expected)
+    #expect(plan.progress?.problem?.isFounding == true)
+    #expect(plan.progress?.problem?.code == expectedCause(of: expected))
   }
 
   @Test func copiesOfOneDataDirectoryAreFoundOut() {
@@ -167,7 +169,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let plan = LayoutPlan(known: layout, own: hello("a", in: layout), heard: heard, gone: [], digest: MD5.digest)
     #expect(
       plan.progress
-        == LayoutProgress(text: "b has a new disk: copies are being made, 0 of 256 groups", isWaiting: false))
+        == LayoutProgress(text: "b has a new disk: copies are being made, 0 of 256 groups"))
   }
 
   /// A host that has been gone for long does not hold up the others.
@@ -181,7 +183,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     #expect(
       plan.progress
         == LayoutProgress(
-          text: "b has a new disk: copies are being made, 0 of 256 groups, \(words)", isWaiting: isWaiting))
+          text: "b has a new disk: copies are being made, 0 of 256 groups, \(words)",
+          cause: isWaiting ? .waitingForHost : nil))
   }
 
   @Test func moreCopiesAreToldOf() {
@@ -299,7 +302,9 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let plan = plan(layout, wishes)
     #expect(plan.following(layout, ballot) == nil)
     #expect(
-      plan.progress == LayoutProgress(text: "[Peers] differs from the layout in force: \(obstacle)", isWaiting: true))
+      plan.progress
+        == LayoutProgress(
+          text: "[Peers] differs from the layout in force: \(obstacle)", cause: expectedCause(of: obstacle)))
   }
 
   @Test func aHostOfAnotherClusterIsNotTakenIn() {
@@ -435,7 +440,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     #expect(plan(back, still).following(back, ballot) == nil)
     #expect(
       plan(back, still).progress
-        == LayoutProgress(text: "the change that [Peers] asks for was called off: edit it", isWaiting: true))
+        == LayoutProgress(text: "the change that [Peers] asks for was called off: edit it", cause: .changeBlocked))
     #expect(plan(back, ["a": "ab", "b": "abc"]).following(back, ballot) == nil)
     let free = try #require(plan(back, ["a": "ab", "b": "ab"]).following(back, ballot))
     #expect(free.refused == nil)
@@ -1068,4 +1073,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
 extension Key {
   fileprivate static var vectors: Key { (try? Key(Array("a key".utf8))) ?? { preconditionFailure("it is a key") }() }
+}
+
+private func expectedCause(of text: String) -> Problem.Code {
+  text.contains("no answer") ? .waitingForHost : text.hasSuffix(" hosts") ? .waitingForLists : .changeBlocked
 }

@@ -1,3 +1,4 @@
+import KVCluster
 import KVCore
 import Testing
 
@@ -39,25 +40,30 @@ import Testing
   @Test func showsTroubleFirstAndEqualThingsTogether() throws {
     let report = try report([
       .up(try status("node1", free: 5)), .down(reason: "node2 cannot be reached"), .up(try status("node3", free: 5)),
-      .down(reason: "node4 accepts connections, but does not answer"),
+      .down(reason: "node4 accepts connections, but does not answer", code: .hostSilent),
     ])
     #expect(
       report.alarms.map(\.sentence) == [
-        "node2 is down.", "node4 does not answer.", "node1 and node3 have only 5.0 GiB free, 5 % of the disk.",
+        "node2 is down.", "node4 is not responding.", "node1 and node3 have less than 10 % of their disks free.",
       ])
+    #expect(report.alarms.last?.details == ["5.0 GiB free of 100 GiB"])
     let hosts = StatusScreen(report, columns: 80).text.split(separator: "\n").suffix(4).map { $0.prefix(5) }
     #expect(hosts == ["node2", "node4", "node1", "node3"])
   }
 
   @Test(
     arguments: [
-      ("no layout yet: no answer from node3", "Start that host"),
-      ("no layout yet: node2 lists other hosts", "Make [Peers] the same"),
-      ("[Peers] differs from the layout in force: most of a, b must list the same hosts", "Make [Peers] the same"),
-      ("node2 has a copy of this host's data directory: stop one of them", "Look at the log"),
+      (LayoutProgress(founding: "no answer from node3", cause: .waitingForHost), "Start kvnode on every host"),
+      (LayoutProgress(founding: "node2 lists other hosts", cause: .waitingForLists), "Make [Peers] the same"),
+      (LayoutProgress(text: "most of a, b must list the same hosts", cause: .waitingForLists), "Make [Peers] the same"),
+      (
+        LayoutProgress(text: "node2 has a copy of this host's data directory", cause: .changeBlocked), "Look at the log"
+      ),
     ])
-  func advisesWhatHelps(attention: String, advice: String) throws {
-    let alarms = try report([.up(try status("node1", attention: attention))]).alarms
+  func advisesWhatHelps(progress: LayoutProgress, advice: String) throws {
+    var status = try status("node1")
+    status.report([try #require(progress.problem)])
+    let alarms = try report([.up(status)]).alarms
     #expect(alarms.count == 1)
     #expect(alarms[0].remedy.hasPrefix(advice))
   }
@@ -69,6 +75,30 @@ import Testing
     let lines = StatusScreen(report, columns: columns).text.split(separator: "\n")
     let longestWord = text.split(separator: " ").map(\.count).max() ?? 0
     #expect(lines.allSatisfy { $0.count <= max(min(columns, 80), longestWord + 2) })
+  }
+
+  @Test(
+    arguments: [
+      (#""attention":"a sentence""#, "a sentence"), (#""problem.0.code":"later","problem.0.ms":7"#, "later ms=7"),
+    ])
+  func doesNotTakeOtherReleasesForHealthy(members: String, detail: String) throws {
+    let text = "\(try status("node1").json.description.dropLast()),\(members)}"
+    let report = try report([.up(try NodeStatus(parsing: Array(text.utf8)))])
+    #expect(report.problems == ["node1: \(detail)"])
+    let screen = StatusScreen(report, columns: 80).text
+    #expect(screen.hasPrefix("node1 needs attention.\n  \(detail)\n"))
+    #expect(screen.contains("\nnode1  needs attention  7"))
+  }
+
+  @Test func scriptsDoNotFailForNotesMissingCopiesOrANearlyFullDisk() throws {
+    var status = try status("node1", free: 5)
+    status.behind = 1
+    status.report([Problem(.quarantined, figures: ["count": 1])])
+    let report = try report([.up(status)])
+    #expect(report.alarms.count == 3)
+    #expect(report.problems == [])
+    #expect(
+      report.notes == ["node1: 1 damaged value lies in quarantine/", "node1 has less than 10 % of its disk free"])
   }
 
   @Test func leavesOutWhatAScreenHasNoRoomFor() throws {
@@ -92,12 +122,12 @@ import Testing
   @Test func doesNotWaitForAHostThatWantsAnotherToken() throws {
     let needed = "a token is needed (--token-file FILE, or KVNODE_TOKEN_FILE)"
     for reason in [needed, "the token is not known here", "nobody has status permission (Anonymous=)"] {
-      let report = try report([.up(try status("node1")), .down(reason: reason, isRefusal: true)])
+      let report = try report([.up(try status("node1")), .down(reason: reason, code: .statusDenied)])
       #expect(report.lackOfPermission == "node2 does not say how it is: \(reason)")
     }
     // Its administrator may be about to set it up.
     let strange = "192.0.2.1 is not node2's own host, and no other is allowed yet: set Tokens= in [Access]"
-    #expect(try report([.down(reason: strange, isRefusal: true)]).lackOfPermission == nil)
+    #expect(try report([.down(reason: strange, code: .statusDenied)]).lackOfPermission == nil)
     #expect(try report([.down(reason: "192.0.2.1:7776 cannot be reached")]).lackOfPermission == nil)
   }
 
@@ -105,7 +135,8 @@ import Testing
     let move = "moving to node1, node2: 94 %"
     var healthy = try status("node1")
     healthy.progress = "\(move), less than a minute left"
-    var full = try status("node2", attention: "\(move); group dd: no space")
+    var full = try status("node2")
+    full.report([Problem(.moveBlocked, "\(move); group dd: no space")])
     full.progress = full.attention
     #expect(try report([.up(healthy)]).progress == ["\(move), less than a minute left"])
     let blocked = try report([.up(healthy), .up(full)])

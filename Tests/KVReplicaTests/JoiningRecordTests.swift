@@ -16,14 +16,14 @@ import Testing
     #expect(record.waitingCount == 1)
     record.end(since: record.beginnings)
     #expect(record.waitingCount == 0)
-    #expect(record.lines == [])
+    #expect(record.problems.map(\.line) == [])
   }
 
   @Test func saysHowManyAreNotInTheClusterAndWhy() {
     record.begin(count: 1)
     record.refusedCounts = ["damaged": 1, "the cluster has another value": 2]
     #expect(
-      record.lines == [
+      record.problems.map(\.line) == [
         "1 value from before this host joined is still being taken into the cluster",
         "3 values on this host are not in the cluster (2: the cluster has another value; 1: damaged): "
           + "kvctl adopt lists them",

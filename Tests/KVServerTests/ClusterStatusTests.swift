@@ -43,7 +43,26 @@ import TestSupport
       + "\"free\":5,\"total\":6,\"uptime\":7,\"connections\":8,\"health\":\"ok\"}"
     try await Wire.test {
       let text = await status(["node2": answer.dropLast() + ",\"newer\":1}"])
-      #expect(text.hasSuffix("},\(answer)]}"))
+      #expect(text.contains("},\(answer)],\"problems\":["))
+    }
+  }
+
+  @Test(
+    arguments: [
+      (#""attention":"a sentence""#, #"{"code":"other","severity":"warning","hosts":["node2"],"#),
+      (
+        #""problem.0.code":"later","problem.0.severity":"critical""#,
+        #"{"code":"later","severity":"critical","hosts":["node2"],"#
+      ),
+    ])
+  func problemsOfOtherReleasesAreShown(members: String, expected: String) async throws {
+    let answer =
+      #"{"node":"node2","version":"9","fingerprint":"ab","peers":2,"values":3,"bytes":4,"#
+      + #""free":5,"total":6,"uptime":7,"connections":8,"health":"ok",\#(members)}"#
+    try await Wire.test {
+      let text = await status(["node2": answer])
+      #expect(text.contains(#"\#(members),"state":"needs attention"}"#))
+      #expect(text.contains(expected))
     }
   }
 }

@@ -71,7 +71,7 @@ private func clock(steps: Int, _ beforeStep: @escaping @Sendable (Int) -> Void) 
     let check = SelfCheck(
       store: store, health: health, metrics: Metrics(), lanes: [threads], disk: threads, probe: threads,
       tell: { verdict in told.verdicts.withLock { $0.append(verdict) } })
-    #expect(health.verdict == .unhealthy("starting"))
+    #expect(health.verdict == .unhealthy("starting", .starting))
     try await Wire.test {
       await check.begin()
       #expect(health.verdict == .healthy)
@@ -79,8 +79,8 @@ private func clock(steps: Int, _ beforeStep: @escaping @Sendable (Int) -> Void) 
       store.fail(.full(detail: "no space"))
       await check.run(.seconds(1), clock(steps: 1) { _ in })
     }
-    #expect(health.verdict == .unhealthy("no space"))
-    #expect(told.verdicts.withLock { $0 } == [.healthy, .unhealthy("no space")])
+    #expect(health.verdict == .unhealthy("no space", .diskFull))
+    #expect(told.verdicts.withLock { $0 } == [.healthy, .unhealthy("no space", .diskFull)])
   }
 
   @Test func aVerdictIsGoodForAWhileOnly() {

@@ -5,6 +5,7 @@ extension LayoutPlan {
   /// Why something that is wished does not happen.
   struct Obstacle: Error {
     let text: String
+    var cause = Problem.Code.changeBlocked
   }
 
   /// What is wished, the wish of most first.
@@ -28,7 +29,9 @@ extension LayoutPlan {
     if isComplete, wish == layout.current.wish { return .success(layout.current) }
     let wishing = Set(all.filter { $0.wish == wish }.map(\.disk))
     guard layout.current.isMajority(wishing, without: layout.lost) else {
-      return .failure(Obstacle(text: "most of \(Self.listing(members.map(\.name))) must list the same hosts"))
+      return .failure(
+        Obstacle(text: "most of \(Self.listing(members.map(\.name))) must list the same hosts", cause: .waitingForLists)
+      )
     }
     var disks: [DiskID] = []
     for name in wish.names {
@@ -44,7 +47,8 @@ extension LayoutPlan {
       return .failure(Obstacle(text: "no numbers are left for new disks"))
     }
     guard View.isMajority(wishing, of: disks) else {
-      return .failure(Obstacle(text: "most of \(Self.listing(wish.names)) must list the same hosts"))
+      return .failure(
+        Obstacle(text: "most of \(Self.listing(wish.names)) must list the same hosts", cause: .waitingForLists))
     }
     return .success(list(of: wish, on: disks, layout))
   }
@@ -53,7 +57,7 @@ extension LayoutPlan {
   private func disk(of name: String, _ layout: Layout) -> Result<DiskID, Obstacle> {
     let member = layout.current.members.first { $0.name == name }
     guard let disk = hello(name)?.disk ?? member?.disk else {
-      return .failure(Obstacle(text: "no answer from \(name)"))
+      return .failure(Obstacle(text: "no answer from \(name)", cause: .waitingForHost))
     }
     if let cluster = hello(name)?.cluster, cluster != layout.cluster {
       return .failure(Obstacle(text: "\(name) belongs to another cluster"))

@@ -22,21 +22,26 @@ extension LayoutPlan {
 
   /// What keeps the hosts from their first layout, in words. All that are listed must be there and of one mind: a host
   /// that only looks as if it were new may be the one that has the values.
-  var foundingObstacle: String? {
-    guard own.wish.names.contains(own.name) else { return "\(own.name) is not in its own list" }
+  var foundingObstacle: Obstacle? {
+    guard own.wish.names.contains(own.name) else { return Obstacle(text: "\(own.name) is not in its own list") }
     // All that are listed may have lost their disks.
     if let member = all.first(where: { $0.cluster != nil && !own.wish.names.contains($0.name) }) {
-      return "\(member.name), which is not listed, has hosts of this list in its cluster"
+      return Obstacle(text: "\(member.name), which is not listed, has hosts of this list in its cluster")
     }
     let missing = own.wish.names.filter { hello($0) == nil }
-    if !missing.isEmpty { return "no answer from \(Self.listing(missing))" }
+    if !missing.isEmpty { return Obstacle(text: "no answer from \(Self.listing(missing))", cause: .waitingForHost) }
     let hellos = own.wish.names.compactMap(hello)
-    if let member = hellos.first(where: { $0.cluster != nil }) { return "\(member.name) belongs to a cluster already" }
+    if let member = hellos.first(where: { $0.cluster != nil }) {
+      return Obstacle(text: "\(member.name) belongs to a cluster already")
+    }
     let others = hellos.filter { $0.wish != own.wish }.map(\.name)
-    if !others.isEmpty { return "\(Self.listing(others)) \(others.count == 1 ? "lists" : "list") other hosts" }
-    if let twin = twins(hellos) { return twin }
+    if !others.isEmpty {
+      return Obstacle(
+        text: "\(Self.listing(others)) \(others.count == 1 ? "lists" : "list") other hosts", cause: .waitingForLists)
+    }
+    if let twin = twins(hellos) { return Obstacle(text: twin) }
     let counting = hellos.filter { $0.valueCount == nil }.map(\.name)
-    return counting.isEmpty ? nil : "\(Self.listing(counting)) still counting values"
+    return counting.isEmpty ? nil : Obstacle(text: "\(Self.listing(counting)) still counting values")
   }
 
   /// Two hosts with one disk's id have the copy of one data directory.

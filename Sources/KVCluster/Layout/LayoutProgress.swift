@@ -1,17 +1,25 @@
 import KVCore
 
 /// How a change of the layout gets on, in words.
-package struct LayoutProgress: Hashable, Sendable {
+package struct LayoutProgress: Equatable, Sendable {
   package var text: String
-  /// Whether nothing goes on before the operator does something.
-  package var isWaiting: Bool
+  /// What the operator has to resolve before anything goes on.
+  package let problem: Problem?
   /// How long it will still take, as far as can be told.
   package var secondsLeft: Int?
 
-  package init(text: String, isWaiting: Bool) {
-    self.text = text
-    self.isWaiting = isWaiting
+  /// Without a cause, the change goes on by itself.
+  package init(text: String, cause: Problem.Code? = nil) {
+    (self.text, problem) = (text, cause.map { Problem($0, text) })
   }
+
+  /// The hosts cannot agree on their first layout.
+  package init(founding reason: String, cause: Problem.Code = .changeBlocked) {
+    let problem = Problem(cause, reason, figures: ["founding": 1])
+    (text, self.problem) = (problem.line, problem)
+  }
+
+  package var isWaiting: Bool { problem != nil }
 }
 
 extension LayoutPlan {
@@ -20,23 +28,23 @@ extension LayoutPlan {
     guard let known else {
       if own.wish.names.isEmpty { return nil }
       guard let obstacle = foundingObstacle else {
-        return LayoutProgress(text: "the first layout is being decided", isWaiting: false)
+        return LayoutProgress(text: "the first layout is being decided")
       }
-      return LayoutProgress(text: "no layout yet: \(obstacle)", isWaiting: true)
+      return LayoutProgress(founding: obstacle.text, cause: obstacle.cause)
     }
-    if known.next != nil, let reason = replaced(known) { return LayoutProgress(text: reason, isWaiting: true) }
+    if known.next != nil, let reason = replaced(known) { return LayoutProgress(text: reason, cause: .changeBlocked) }
     guard let next = known.next else {
       if own.wish == known.refused {
-        return LayoutProgress(text: "the change that [Peers] asks for was called off: edit it", isWaiting: true)
+        return LayoutProgress(text: "the change that [Peers] asks for was called off: edit it", cause: .changeBlocked)
       }
       guard case .failure(let obstacle) = list(of: own.wish, known) else { return nil }
-      return LayoutProgress(text: "[Peers] differs from the layout in force: \(obstacle.text)", isWaiting: true)
+      return LayoutProgress(text: "[Peers] differs from the layout in force: \(obstacle.text)", cause: obstacle.cause)
     }
     if isImpassable(known), let lost = next.members.first(where: { isGivenUp($0, known) }) {
       return LayoutProgress(
         text: "\(lost.name) was given up while values moved to it: "
           + (known.hasCopies ? "" : "start it with an empty data directory, or ") + "go back (kvctl layout cancel)",
-        isWaiting: true)
+        cause: .changeBlocked)
     }
     let silent = known.members.filter { member in
       !isGivenUp(member, known) && !all.contains { $0.name == member.name }
@@ -45,7 +53,8 @@ extension LayoutPlan {
     let left = Set(silent.map(\.name)).subtracting(awaited)
     return LayoutProgress(
       text: change(from: known, to: next) + (awaited.isEmpty ? "" : ", waiting for \(Self.listing(awaited.sorted()))")
-        + (left.isEmpty ? "" : ", without \(Self.listing(left.sorted())) for now"), isWaiting: !awaited.isEmpty)
+        + (left.isEmpty ? "" : ", without \(Self.listing(left.sorted())) for now"),
+      cause: awaited.isEmpty ? nil : .waitingForHost)
   }
 
   /// What goes on, and how far it is.

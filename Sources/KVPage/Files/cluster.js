@@ -22,10 +22,12 @@ async function refreshCluster() {
   cluster.askedAt ??= Date.now();
   try {
     const signal = AbortSignal.timeout(30_000);
-    const { nodes, availability } = await askForJSON("/?cluster", { signal });
+    const { nodes, availability, problems } = await askForJSON("/?cluster", { signal });
+    // Behind a balancer, a host that is not upgraded yet may answer. It must not look as if all were well.
+    if (!problems) throw new RequestError(501, "it runs an earlier release; load the page again.");
     const layout = await currentLayout(nodes, signal);
     for (const node of nodes) if (!node.error) cluster.known.set(node.node, { ...node, toldAt: Date.now() });
-    Object.assign(cluster, { nodes, availability, layout, answeredAt: new Date(), error: undefined });
+    Object.assign(cluster, { nodes, availability, alarms: problems, layout, answeredAt: new Date(), error: undefined });
   } catch (error) {
     cluster.error = error;
   }
@@ -47,11 +49,10 @@ function showCluster() {
   showFreshness();
   if (!cluster.answeredAt) return;
   const { nodes, layout, availability } = cluster;
-  cluster.alarms = alarmsOf(nodes, layout, availability);
   showAlarms(cluster.alarms, headline(cluster.alarms, nodes, availability));
   showTitle();
   fill(byID("figures"), figures(nodes, layout, availability));
-  showMove(nodes, layout);
+  showMove(nodes, cluster.alarms, layout);
   showHistoryHosts(nodes);
   showHosts(nodes, layout);
 }
@@ -89,31 +90,11 @@ function otherNodes() {
   return links.length > 0 && element("p", {}, "The same page on another host: ", links.flatMap((link) => [link, " "]));
 }
 
-function showAlarms(alarms, summary) {
-  const list = byID("alarms");
-  const shown = JSON.stringify(alarms);
-  if (list.dataset.shown === shown && byID("alarm-summary").textContent === summary) return;
-  list.dataset.shown = shown;
-  byID("alarm-summary").textContent = summary;
-  byID("attention").dataset.severity = alarms[0]?.severity ?? "none";
-  fill(list, alarms.map(alarmRow));
-}
-
-function alarmRow({ severity, hosts, one, many, details, remedy, guide }) {
-  return element("li", { class: `alarm ${severity}` },
-    element("p", {}, element("span", { class: "severity" }, severity), " ",
-      hosts.length > 0 && [element("strong", {}, hostLinks(hosts)), " "], hosts.length > 1 ? many : one),
-    details.length > 0 && element("p", { class: "detail" }, printable(fewText([...new Set(details)], "; "))),
-    element("p", { class: "remedy" }, remedy, " ", element("a", { href: `#guide-${guide}` }, `Guide: ${guideTitle(guide)}`)));
-}
-
-const guideTitle = (name) => byID(`guide-${name}`)?.querySelector("h3").textContent ?? name;
-
 /** The progress of a change of hosts, or what it waits for. Why a new cluster does not serve yet is an alarm. */
-function showMove(nodes, layout) {
+function showMove(nodes, alarms, layout) {
   const plain = (text) => text.replace(/^moving to [^:]+:/, layout?.next ? `Spreading values over ${counted(layout.next.members.length, "host")}:` : "$&");
   // Only a host that cannot move values knows of it: the others still estimate the time left.
-  const isBlocked = nodes.some((node) => node.progress?.includes("; group "));
+  const isBlocked = alarms.some(({ code }) => code === "move_blocked");
   const progress = (node) => (isBlocked ? node.progress?.replace(/, [^,]+ left$/, "") : node.progress);
   const lines = [...new Set(nodes.map(progress).filter((text) => text && !text.startsWith("no layout yet")).map(plain))];
   byID("move").hidden = lines.length === 0;

@@ -51,7 +51,7 @@ function storedOnce(nodes, layout) {
   const isFilling = (node) => layout?.next && hostState(node, layout)[0] === "filling" && members.some((member) => member.name === node.node);
   const copies = layout?.current?.replicas ?? 1;
   const known = nodes.filter((node) => valuesOf(node) !== undefined && !isFilling(node));
-  const writable = known.filter((node) => !isFull(node) && !isReadOnly(node));
+  const writable = known.filter((node) => node.error || node.health === "ok");
   const complete = copies > 1 && writable.some((node) => !node.error && node.values > 0) ? writable : known;
   const sum = (hosts, measure) => hosts.reduce((total, node) => total + measure(node), 0);
   const scale = sum(nodes, weight) / (sum(complete, weight) || 1) / copies;

@@ -33,25 +33,21 @@ function hostLink(name) {
 
 /** The state of a host in a word, and whether that is good. */
 function hostState(node, layout) {
-  if (node.error) return isSilent(node) ? ["not responding", "bad"] : ["down", "bad"];
-  if (node.health === "starting") return ["starting", "busy"];
-  if (isFull(node)) return ["disk full", "bad"];
-  if (node.health !== "ok") return [isReadOnly(node) ? "disk error" : "not healthy", "bad"];
+  if (node.health !== "ok") return [node.state, node.health === "starting" ? "busy" : "bad"];
   if (layout?.next) {
     const disk = (list) => list.members.find((member) => member.name === node.node)?.disk;
     const [before, after] = [disk(layout.current), disk(layout.next)];
     if (after && before !== after) return ["filling", "busy"];
     return before && !after ? ["leaving", "busy"] : ["moving", "busy"];
   }
-  if (node.behind > 0) return ["repairing", "busy"];
-  if (isNearlyFull(node)) return ["disk nearly full", "busy"];
-  return node.attention ? ["needs attention", "busy"] : ["up", "good"];
+  return node.state ? [node.state, "busy"] : ["up", "good"];
 }
 
 /** When the disk will be full if it goes on filling as in the last month; nothing if that is more than a year off. */
 function fullText(node) {
   const days = node.full_in_days;
-  if (days === undefined || days > 365 || isFull(node)) return "";
+  const isFull = cluster.alarms.some(({ code, hosts }) => code === "disk_full" && hosts.includes(node.node));
+  if (days === undefined || days > 365 || isFull) return "";
   if (days < 1) return ", full within a day";
   const [count, unit] = days < 14 ? [days, "day"] : days < 90 ? [Math.round(days / 7), "week"] : [Math.round(days / 30), "month"];
   return `, full in about ${counted(count, unit)}`;

@@ -99,25 +99,20 @@ package final class JoiningRecord: Sendable {
   /// Whether a client waits for a key's value, so that it is taken as fast as possible.
   package func isAwaited(_ key: Key) -> Bool { state.withLock { $0.awaited[key] != nil } }
 
-  /// What an administrator has to know of them, a line each.
-  package var lines: [String] {
+  /// The values that still wait, and those that the cluster has not taken.
+  package var problems: [Problem] {
     let state = state.withLock { $0 }
-    var lines: [String] = []
+    var problems: [Problem] = []
     if state.waitingCount > 0 {
-      let trouble = state.trouble.map { ", but not all can be stored now: \($0)" } ?? ""
-      lines.append(
-        "\(Counted(state.waitingCount, "value")) from before this host joined "
-          + "\(state.waitingCount == 1 ? "is" : "are") still being taken into the cluster\(trouble)")
+      problems.append(Problem(.joining, state.trouble ?? "", figures: ["count": state.waitingCount]))
     }
     let refusedCount = state.refusedCounts.values.reduce(0, +)
     if refusedCount > 0 {
       let reasons = state.refusedCounts.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.prefix(Self.reasonsMax)
         .map { "\($0.value): \($0.key)" }
-      lines.append(
-        "\(Counted(refusedCount, "value")) on this host \(refusedCount == 1 ? "is" : "are") not in the cluster "
-          + "(\(reasons.joined(separator: "; "))): kvctl adopt lists them")
+      problems.append(Problem(.notAdopted, reasons.joined(separator: "; "), figures: ["count": refusedCount]))
     }
-    return lines
+    return problems
   }
 
   private static let reasonsMax = 3

@@ -25,52 +25,53 @@ extension LayoutStore {
   package var progress: LayoutProgress? {
     switch reasonNotVoting {
     case .twin(let name):
-      return LayoutProgress(text: "\(name) has a copy of this host's data directory: stop one of them", isWaiting: true)
+      return LayoutProgress(
+        text: "\(name) has a copy of this host's data directory: stop one of them", cause: .changeBlocked)
     case _ where !isFound && Instant.now < introductionEnd:
-      return LayoutProgress(text: "the other hosts have not reached this one yet", isWaiting: false)
+      return LayoutProgress(text: "the other hosts have not reached this one yet")
     case _ where !isFound:
       return LayoutProgress(
         text:
           "the other hosts do not reach this one at the address that they have for it, so they ignore it: is this a copy "
-          + "of its data directory?", isWaiting: true)
-    case .putBack: return LayoutProgress(text: LayoutReport.restoredPrefix + awaitedAfterRestore, isWaiting: true)
+          + "of its data directory?", cause: .changeBlocked)
+    case .putBack: return LayoutProgress(text: LayoutReport.restoredPrefix + awaitedAfterRestore, cause: .changeBlocked)
     case nil: break
     }
-    if let outdatedHosts { return LayoutProgress(text: outdatedHosts, isWaiting: true) }
+    if let outdatedHosts { return outdatedHosts }
     if let name = heard.putBackNames.first {
       return LayoutProgress(
         text:
           "\(name) was restored from a backup and has not rejoined yet: kvctl status on \(name) shows what it waits for",
-        isWaiting: true)
+        cause: .changeBlocked)
     }
-    if let obstacle = state.withLock({ $0.obstacle.text }) { return LayoutProgress(text: obstacle, isWaiting: true) }
+    if let obstacle = state.withLock({ $0.obstacle.text }) {
+      return LayoutProgress(text: obstacle, cause: .changeBlocked)
+    }
     if known == nil, current.value.configuration.onlyRelays(current.value.configuration.nodeName) {
-      return LayoutProgress(text: "no layout yet: the hosts that store values have not reported one", isWaiting: true)
+      return LayoutProgress(founding: "the hosts that store values have not reported one")
     }
     guard current.value.configuration.peers.count > 1 || known != nil, var progress = plan.progress else {
       guard needsComparison else { return nil }
       let name = current.value.configuration.nodeName
-      return LayoutProgress(text: "\(name) was restored from a backup and compares its copies", isWaiting: false)
+      return LayoutProgress(text: "\(name) was restored from a backup and compares its copies")
     }
     guard !progress.isWaiting || isCompared else {
-      return LayoutProgress(text: "the other hosts are being asked for their lists", isWaiting: false)
+      return LayoutProgress(text: "the other hosts are being asked for their lists")
     }
     let (trouble, estimate) = state.withLock { ($0.troubles.min { $0.key < $1.key }, $0.estimate) }
     if let known, trouble == nil, !progress.isWaiting, let seconds = estimate?.secondsLeft(known, at: .now) {
       progress.secondsLeft = seconds
       progress.text += ", \(MoveEstimate.words(secondsLeft: seconds))"
     }
-    if let trouble {
-      progress.text += "; group \(ValuePath.shards[trouble.key]): \(trouble.value)"
-      progress.isWaiting = true
-    }
-    return progress
+    guard let (group, reason) = trouble else { return progress }
+    return LayoutProgress(text: "\(progress.text); group \(ValuePath.shards[group]): \(reason)", cause: .moveBlocked)
   }
 
   /// What to say of the listed hosts that run 0.1.0; nil if there is none.
-  private var outdatedHosts: String? {
+  private var outdatedHosts: LayoutProgress? {
     guard let names = state.withLock({ $0.asked?.outdated }), !names.isEmpty else { return nil }
-    return (known == nil ? "no layout yet: " : "") + PeerWatch.outdated(names)
+    let text = PeerWatch.outdated(names)
+    return known == nil ? LayoutProgress(founding: text) : LayoutProgress(text: text, cause: .changeBlocked)
   }
 
   /// The silent hosts without whose answers a restored disk does not get its vote.

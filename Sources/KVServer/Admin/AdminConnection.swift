@@ -82,7 +82,7 @@ struct AdminConnection: Sendable {
     switch String(decoding: head.target.path, as: UTF8.self) {
     case "/healthz":
       let reason = health.verdict.reason
-      let lines = [reason ?? "ok"] + (Self.isVerbose(head.target) ? notices.lines : [])
+      let lines = [reason ?? "ok"] + (Self.isVerbose(head.target) ? notices.problems.map(\.line) : [])
       return AdminPage(status: reason == nil ? 200 : 503, text: lines.map { "\($0)\n" }.joined())
     case "/metrics":
       return AdminPage(

@@ -21,8 +21,9 @@ struct MetricsPage: Sendable {
   let lastCheck: LastCheck
   let repair: RepairStatus
   let stranded: StrandedValues
-  /// How many log lines no reader took in time.
   let notices: Notices
+  let status: OwnStatus
+  /// How many log lines no reader took in time.
   let droppedLogLines: @Sendable () -> Int
   let certificateEnd: @Sendable () -> Int?
 
@@ -34,6 +35,7 @@ struct MetricsPage: Sendable {
     let cluster = current.value
     metrics.write(to: &text, peers: Set(cluster.configuration.peers.map(\.name)))
     writeConfiguration(cluster, to: &text)
+    writeProblems(cluster, to: &text)
     writeConnections(to: &text)
     writeStore(to: &text)
     writeCache(to: &text)
@@ -41,6 +43,15 @@ struct MetricsPage: Sendable {
     repair.write(to: &text)
     writeProcess(to: &text)
     return text.text
+  }
+
+  private func writeProblems(_ cluster: Cluster, to text: inout PrometheusText) {
+    text.begin("kvnode_problem", .gauge, "1 for each kind of problem that this node reports in its status.")
+    var written: Set<[String]> = []
+    for problem in status.now(cluster).problems
+    where written.insert([problem.name, problem.severity.rawValue]).inserted {
+      text.sample("kvnode_problem", [("code", problem.name), ("severity", problem.severity.rawValue)], 1)
+    }
   }
 
   private func writeConfiguration(_ cluster: Cluster, to text: inout PrometheusText) {

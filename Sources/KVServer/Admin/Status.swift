@@ -21,13 +21,13 @@ struct OwnStatus: Sendable {
 
   /// The status now.
   func now(_ cluster: Cluster) -> NodeStatus {
-    let space = health.space
+    let (space, verdict) = (health.space, health.verdict)
     let usage = store.usage.total.count
     var status = NodeStatus(
       node: cluster.configuration.nodeName, version: version, fingerprint: cluster.topology.fingerprint,
       peers: cluster.configuration.peers.count, values: usage.values, bytes: usage.bytes, freeBytes: space.freeBytes,
       totalBytes: space.totalBytes, uptimeSeconds: Int(Instant.now.since(startedAt).components.seconds),
-      connections: admission.servedCount, health: health.verdict.reason ?? "ok")
+      connections: admission.servedCount, health: verdict.reason ?? "ok")
     status.uncountedParts = store.usage.uncountedCount
     status.savedBytes = usage.savedBytes
     let cache = store.cache.counts
@@ -41,9 +41,15 @@ struct OwnStatus: Sendable {
     status.behind = repair.behindCount
     status.repair = repair.text
     status.fullInDays = growth.value.days(untilUsed: store.room(in: space))
-    (status.attention, status.isOnlyNoted) = (notices.text, notices.areOnlyNotes)
     status.access = cluster.configuration.access.rule
+    status.report(problems(of: verdict, space) + notices.problems)
     return status
+  }
+
+  private func problems(of verdict: Health.Verdict, _ space: Directory.Space) -> [Problem] {
+    guard case .unhealthy(let reason, let code) = verdict else { return [] }
+    let reserved = store.minimumFree.bytes(filesystemBytes: space.totalBytes)
+    return [Problem(code, reason, figures: code == .diskFull ? ["free": space.freeBytes, "reserved": reserved] : [:])]
   }
 }
 
@@ -59,22 +65,30 @@ struct ClusterStatus: Sendable {
 
   /// What a host has told of itself, or why it has not.
   private struct Entry: Sendable {
-    let json: JSONObject
+    private(set) var json: JSONObject
     let status: NodeStatus?
+    let problems: [Problem]
 
-    init(_ status: NodeStatus) { (json, self.status) = (status.json, status) }
+    init(_ status: NodeStatus) { self.init(status.json, status, status.problems) }
 
-    init(failed json: JSONObject) { (self.json, status) = (json, nil) }
+    init(_ json: JSONObject, _ status: NodeStatus?, _ problems: [Problem]) {
+      (self.json, self.status, self.problems) = (json, status, problems)
+      if let state = problems.state { self.json.add("state", state) }
+    }
   }
 
-  /// `{"nodes":[…]}`, an entry for each node in the order of the peer list; then, with a layout, how much of the keys can be used.
+  /// `{"nodes":[…]}`, an entry for each node in the order of the peer list; then, with a layout, how much of the keys can be
+  /// used; then the problems in words.
   func json(_ cluster: Cluster) async -> JSONObject {
     let entries = await entries(cluster)
+    let statuses = entries.compactMap(\.status)
     var object = JSONObject()
     object.add("nodes", entries.map(\.json))
-    if let layout = cluster.topology.layout {
-      object.add("availability", await Self.availability(layout, entries.compactMap(\.status)).json)
-    }
+    var availability: Availability?
+    if let layout = cluster.topology.layout { availability = await Self.availability(layout, statuses) }
+    if let availability { object.add("availability", availability.json) }
+    let problems = entries.flatMap(\.problems) + Problem.differences(of: statuses.map { ($0.node, $0) })
+    object.add("problems", Alarm.all(problems, statuses, availability).map(\.json))
     return object
   }
 
@@ -112,19 +126,21 @@ struct ClusterStatus: Sendable {
       }
     } catch {
       switch error {
-      case .refused(let failure), .staleLayout(let failure): return Entry(failed: failed(peer, failure.message))
-      case .broken(let reason): return Entry(failed: failed(peer, reason))
+      case .refused(let failure), .staleLayout(let failure):
+        return failed(peer, failure.message, failure.peerCause == .silence ? .hostSilent : .hostDown)
+      case .broken(let reason): return failed(peer, reason, .hostDown)
       }
     }
   }
 
   /// Why a host gives no status, and how many values it had when it was last heard of.
-  private func failed(_ peer: Peer, _ reason: String) -> JSONObject {
+  private func failed(_ peer: Peer, _ reason: String, _ code: Problem.Code) -> Entry {
     var object = JSONObject()
     object.add("node", peer.name)
     object.add("error", reason)
     let heard = own.layout()?.hosts.filter { $0.name == peer.name }.min { $0.ageSeconds < $1.ageSeconds }
     if let count = heard?.valueCount { object.add("values", Int(clamping: count)) }
-    return object
+    object.add("code", code.rawValue)
+    return Entry(object, nil, [Problem(code, host: peer.name)])
   }
 }

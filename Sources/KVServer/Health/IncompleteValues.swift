@@ -75,12 +75,4 @@ final class IncompleteValues: Sendable {
     }
     return ListPage(entries: entries, next: page.next)
   }
-
-  /// What an administrator is told; nil if all are whole.
-  var notice: String? {
-    let count = count
-    guard count > 0 else { return nil }
-    let values = Counted(count, "value in parts lacks", "values in parts lack")
-    return "\(count < PartsReport.gapsMax ? "" : "at least ")\(values) a part (kvctl check names the keys)"
-  }
 }

@@ -25,10 +25,10 @@ struct Notices: Sendable {
   private static let ignoredCountMax = 3
   private static let ignoredCharactersMax = 300
 
-  /// A line for each, none where all is well.
-  var lines: [String] { troubles + ignored }
+  /// None if all is well.
+  var problems: [Problem] { troubles + ignored }
 
-  private var ignored: [String] {
+  private var ignored: [Problem] {
     let all = ignoredLines()
     // A line about security must be among those shown. The first may be the error that causes the others.
     let ordered =
@@ -38,50 +38,38 @@ struct Notices: Sendable {
       return text.count > Self.ignoredCharactersMax ? text.prefix(Self.ignoredCharactersMax - 1) + "…" : text
     }
     if all.count > lines.count { lines.append("kvnode --check-config shows \(all.count - lines.count) more") }
-    if let first = lines.first { lines[0] = NodeStatus.ignoredLinesOpening + first }
-    return lines
+    if let first = lines.first { lines[0] = "check the configuration: \(first)" }
+    let severity: Problem.Severity = all.contains(where: \.isAboutSecurity) ? .warning : .note
+    return lines.map { Problem(.lineIgnored, $0, severity: severity) }
   }
 
-  private var troubles: [String] {
-    var lines: [String] = []
-    if let refusal = configuration.refusal {
-      lines.append("configuration refused at \(refusal.time): \(refusal.reason)")
-    }
-    if let certificate = certificate() { lines.append(certificate) }
+  private var troubles: [Problem] {
+    let lacking = incomplete.count
+    let found: [Problem?] = [
+      configuration.refusal.map { Problem(.configurationRefused, "configuration refused at \($0.time): \($0.reason)") },
+      certificate().map { Problem(.certificate, $0) },
+      refusal,
+      store.mountNotice.map { Problem(.slowMount, $0) },
+      progress()?.problem,
+      lacking > 0 ? Problem(.partsMissing, figures: ["count": lacking, "limit": PartsReport.gapsMax]) : nil,
+      Self.counting(.quarantined, store.quarantinedCount),
+      store.index.unreadable.text.map { Problem(.unreadableFiles, $0) },
+    ]
+    let stranded = stranded.last.flatMap { Self.counting(.stranded, $0.total, $0.description) }
+    return found.compactMap(\.self) + joining.problems + [stranded].compactMap(\.self)
+  }
+
+  private var refusal: Problem? {
     let refusals = refusals()
-    if let (host, reason) = refusals.first {
-      let others = refusals.count > 1 ? " and \(Counted(refusals.count - 1, "other host")) refuse" : " refuses"
-      lines.append("\(host)\(others) this host: \(reason)")
-    }
-    if let mount = store.mountNotice { lines.append(mount) }
-    if let progress = progress(), progress.isWaiting { lines.append(progress.text) }
-    if let text = incomplete.notice { lines.append(text) }
-    if store.quarantinedCount > 0 { lines.append(Self.damaged(store.quarantinedCount)) }
-    if let text = store.index.unreadable.text { lines.append(text) }
-    lines += joining.lines
-    if let stranded = stranded.last, stranded.total > 0 {
-      lines.append(
-        "\(Counted(stranded.total, "stranded value")) (\(stranded.description)), which no GET finds")
-    }
-    return lines
+    guard let (host, reason) = refusals.first else { return nil }
+    let others = refusals.count > 1 ? " and \(Counted(refusals.count - 1, "other host")) refuse" : " refuses"
+    return Self.counting(.refusedByHosts, refusals.count, "\(host)\(others) this host: \(reason)")
   }
 
-  /// Whether there are some, and none is urgent: a damaged value in quarantine keeps, and so does an ignored line that leaves
-  /// nothing open.
-  var areOnlyNotes: Bool {
-    let (troubles, ignored) = (troubles, ignoredLines())
-    guard !ignored.contains(where: \.isAboutSecurity) else { return false }
-    return troubles.isEmpty ? !ignored.isEmpty : troubles == [Self.damaged(store.quarantinedCount)]
-  }
-
-  /// That so many values have been moved away.
-  static func damaged(_ count: Int) -> String {
-    count == 1 ? "1 damaged value lies in quarantine/" : "\(count) damaged values lie in quarantine/"
+  private static func counting(_ code: Problem.Code, _ count: Int, _ reason: String = "") -> Problem? {
+    count > 0 ? Problem(code, reason, figures: ["count": count]) : nil
   }
 
   /// All in one line, or nil if all is well.
-  var text: String? {
-    let lines = lines
-    return lines.isEmpty ? nil : lines.joined(separator: "; ")
-  }
+  var text: String? { problems.attention?.text }
 }

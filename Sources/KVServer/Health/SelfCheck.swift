@@ -86,7 +86,11 @@ final class SelfCheck: Sendable {
         try store.probe()
         verdict = .healthy
       } catch {
-        verdict = .unhealthy(error.reason)
+        switch error {
+        case .full: verdict = .unhealthy(error.reason, .diskFull)
+        case .readOnly: verdict = .unhealthy(error.reason, .diskFailed)
+        default: verdict = .unhealthy(error.reason)
+        }
       }
       return (verdict, (try? store.space()) ?? Directory.Space(freeBytes: 0, totalBytes: 0))
     }
@@ -111,15 +115,15 @@ final class Health: Sendable {
   /// What a check found.
   enum Verdict: Equatable, Sendable {
     case healthy
-    /// The reason, in words.
-    case unhealthy(String)
+    /// The reason in words, and its kind.
+    case unhealthy(String, Problem.Code = .unhealthy)
 
     /// What is wrong, if something is.
-    var reason: String? { if case .unhealthy(let reason) = self { reason } else { nil } }
+    var reason: String? { if case .unhealthy(let reason, _) = self { reason } else { nil } }
   }
 
   private struct State {
-    var verdict = Verdict.unhealthy("starting")
+    var verdict = Verdict.unhealthy("starting", .starting)
     var checkedAt = Instant.now
     var space = Directory.Space(freeBytes: 0, totalBytes: 0)
   }

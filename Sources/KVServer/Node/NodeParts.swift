@@ -111,7 +111,7 @@ struct NodeParts: Sendable {
       version: version, startedAt: startedAt, openFilesMax: openFilesMax, current: current,
       configuration: configurationRecord, metrics: metrics, admission: admission, pipes: pipes, store: store,
       health: health,
-      lastCheck: lastCheck, repair: replica.repair.record, stranded: stranded, notices: notices,
+      lastCheck: lastCheck, repair: replica.repair.record, stranded: stranded, notices: notices, status: info.own,
       droppedLogLines: droppedLogLines, certificateEnd: { [certificate] in certificate.expiresAtSeconds })
     return AdminConnection(
       health: health, notices: notices, metrics: page, answers: info, orders: replica.orders, current: current,

@@ -46,7 +46,7 @@ struct QuarantineWatch: Worker {
   mutating func begin() async {
     known = look(knowing: [])
     lastCheck.look()
-    if let known, !known.isEmpty { logger.warning("\(Notices.damaged(known.count))") }
+    if let known, !known.isEmpty { logger.warning("\(Problem(.quarantined, figures: ["count": known.count]).line)") }
     for name in known ?? [] { note(name) }
     await countValues()
   }

@@ -8,7 +8,7 @@ struct ClusterReport: Equatable, Sendable {
     enum Answer: Equatable, Sendable {
       case up(NodeStatus)
       /// Why there is no answer, in a sentence that names the node; or why it says nothing, although it runs.
-      case down(reason: String, isRefusal: Bool = false)
+      case down(reason: String, code: Problem.Code = .hostDown)
     }
 
     let endpoint: Endpoint
@@ -18,6 +18,16 @@ struct ClusterReport: Equatable, Sendable {
 
     /// What the node is called where we know it, or what it calls itself.
     var name: String { endpoint.name ?? status?.node ?? "\(endpoint.address)" }
+
+    /// Why it does not tell this client; nil if it does, or does not answer.
+    var refusal: String? { if case .down(let reason, .statusDenied) = answer { reason } else { nil } }
+
+    var problems: [Problem] {
+      if case .down(_, let code) = answer { return [Problem(code, refusal ?? "", host: name)] }
+      var problems = status?.problems ?? []
+      for index in problems.indices { problems[index].host = name }
+      return problems
+    }
   }
 
   /// In the order of the peer list.
@@ -27,18 +37,34 @@ struct ClusterReport: Equatable, Sendable {
   /// Which hosts store what, as one of them knows it.
   var layout: LayoutReport?
 
-  /// What is wrong, a sentence each; empty if all is well.
-  var problems: [String] {
-    downNodes + unhealthyNodes + attention(isOnlyNoted: false) + wrongNames + fingerprintDifferences
-      + accessDifferences
+  /// What is wrong, for people.
+  var alarms: [Alarm] {
+    Alarm.all(entries.flatMap(\.problems) + disagreements, entries.compactMap(\.status), availability)
   }
 
-  /// What is good to know, and nothing wrong: while hosts are upgraded one by one, their versions differ.
-  var notes: [String] { attention(isOnlyNoted: true) + nearlyFull + versionDifferences }
+  /// What is wrong, for scripts: a sentence each; empty if all is well.
+  var problems: [String] {
+    downNodes + unhealthyNodes + attention(isOnlyNoted: false)
+      + disagreements.filter { $0.severity != .note }.map(\.line)
+  }
 
-  /// No problem for scripts, to which `kvctl status` has always ended with 0 while all hosts take values.
-  private var nearlyFull: [String] {
-    entries.filter { $0.state == .ok && $0.isNearlyFull }.map { "\($0.name) has less than 10 % of its disk free" }
+  /// What does not change the exit status. Scripts rely on 0 while a disk is only nearly full.
+  var notes: [String] {
+    let nearlyFull = entries.flatMap { entry in
+      entry.problems.filter { $0.code == .diskNearlyFull }.map { "\(entry.name) \($0.wording.one)" }
+    }
+    return attention(isOnlyNoted: true) + nearlyFull + disagreements.filter { $0.severity == .note }.map(\.line)
+  }
+
+  /// Nil if it is not known which values the hosts have.
+  private var availability: Availability? {
+    guard let layout = layout?.layout else { return nil }
+    let away = Set(entries.filter { $0.problems.contains(where: \.isAbsence) }.map(\.name))
+    let closed = away.union(entries.filter { $0.status?.takesValues == false }.map(\.name))
+    let others = { (names: Set<String>) in Set(layout.members.filter { !names.contains($0.name) }.map(\.member)) }
+    var slots = Availability()
+    if !closed.isEmpty { slots.count(0..<Slot.count, of: layout, answering: others(away), writable: others(closed)) }
+    return slots
   }
 
   /// Whether every node answered.
@@ -55,7 +81,7 @@ struct ClusterReport: Equatable, Sendable {
   /// The host that cannot move values, and why; nil if there is none. The others do not know, and still estimate the time left.
   var blockedMove: String? {
     for entry in entries {
-      if let text = entry.status?.progress, text.contains("; group ") { return "\(entry.name): \(text)" }
+      if let move = entry.problems.first(where: { $0.code == .moveBlocked }) { return "\(entry.name): \(move.line)" }
     }
     return nil
   }
@@ -72,8 +98,8 @@ struct ClusterReport: Equatable, Sendable {
 
   private var downNodes: [String] {
     entries.compactMap { entry in
-      guard case .down(let reason, let isRefusal) = entry.answer else { return nil }
-      return isRefusal && !reason.contains(entry.name) ? "\(entry.name): \(reason)" : reason
+      guard case .down(let reason, let code) = entry.answer else { return nil }
+      return code == .statusDenied && !reason.contains(entry.name) ? "\(entry.name): \(reason)" : reason
     }
   }
 
@@ -86,63 +112,25 @@ struct ClusterReport: Equatable, Sendable {
 
   private func attention(isOnlyNoted: Bool) -> [String] {
     entries.compactMap { entry in
-      guard let status = entry.status, status.isOnlyNoted == isOnlyNoted else { return nil }
-      return status.attention.map { "\(entry.name): \($0)" }
+      guard let attention = entry.status?.problems.attention, attention.isOnlyNoted == isOnlyNoted else { return nil }
+      return "\(entry.name): \(attention.text)"
     }
   }
 
-  var fingerprintDifferences: [String] {
-    differences("peer list", fingerprint, "this configuration") { $0.fingerprint }
+  private var disagreements: [Problem] {
+    let hosts = entries.compactMap { entry in entry.status.map { (name: entry.name, status: $0) } }
+    return wrongNames.map { Problem(.wrongName, $0) } + Problem.differences(of: hosts, fingerprint: fingerprint)
   }
 
-  var versionDifferences: [String] { differences("version") { $0.version } }
-
-  /// Most likely a host was left out when `[Access]` was copied: it serves every client, or refuses the clients that have a token.
-  var accessDifferences: [String] { differences("access setting") { $0.access?.description } }
-
-  var wrongNames: [String] {
+  private var wrongNames: [String] {
     let misnamed: [String] = entries.compactMap { entry in
       guard let status = entry.status, let name = entry.endpoint.name, status.node != name else { return nil }
       return "the node at \(entry.endpoint.address) calls itself \(status.node), and [Peers] calls it \(name)"
     }
     let byName = Dictionary(grouping: entries.filter { $0.status != nil }) { $0.status?.node ?? "" }
     let doubled = byName.filter { $0.value.count > 1 }.sorted { $0.key < $1.key }.map { name, entries in
-      "\(Self.listed(entries.map { "\($0.endpoint.address)" })) all call themselves \(name)"
+      "\(entries.map { "\($0.endpoint.address)" }.listed) all call themselves \(name)"
     }
     return misnamed + doubled
-  }
-
-  /// A sentence if the nodes, and our own configuration if it counts, do not all have the same.
-  private func differences(
-    _ what: String, _ own: String? = nil, _ ownName: String = "", _ property: (NodeStatus) -> String?
-  ) -> [String] {
-    var holders: [(value: String, names: [String])] = own.map { [($0, [ownName])] } ?? []
-    for entry in entries {
-      guard let value = entry.status.flatMap(property) else { continue }
-      if let index = holders.firstIndex(where: { $0.value == value }) {
-        holders[index].names.append(entry.name)
-      } else {
-        holders.append((value, [entry.name]))
-      }
-    }
-    guard holders.count > 1 else { return [] }
-    let parts = holders.map { "\($0.value) on \(Self.listed($0.names))" }
-    return ["the \(what)s differ: \(parts.joined(separator: "; "))"]
-  }
-
-  /// `node1, node2 and node3`.
-  static func listed(_ names: [String]) -> String {
-    guard names.count > 1 else { return names.joined() }
-    return names.dropLast().joined(separator: ", ") + " and " + names[names.count - 1]
-  }
-}
-
-extension AccessRule {
-  fileprivate var description: String {
-    switch self {
-    case .open: "no token needed"
-    case .tokens: "tokens needed"
-    case .anonymous: "Anonymous= and no tokens"
-    }
   }
 }

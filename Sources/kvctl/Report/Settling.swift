@@ -8,9 +8,7 @@ extension ClusterReport {
   /// Which host does not tell this client how it is, and why, if waiting does not change that.
   var lackOfPermission: String? {
     for entry in entries {
-      guard case .down(let reason, isRefusal: true) = entry.answer,
-        Self.lacksOfPermission.contains(where: reason.contains)
-      else { continue }
+      guard let reason = entry.refusal, Self.lacksOfPermission.contains(where: reason.contains) else { continue }
       return "\(entry.name) does not say how it is: \(reason)"
     }
     return nil
@@ -19,10 +17,10 @@ extension ClusterReport {
   /// Why not all copies are where they belong, or nil if they are and nothing moves. A script that replaces disks one by one
   /// must not go on before.
   var unsettled: String? {
-    if let entry = entries.first(where: { $0.state != .ok }) {
+    if let entry = entries.first(where: { $0.status?.isHealthy != true }) {
       let reason = entry.status?.health ?? entry.refusal
       return reason.map { "\(entry.name): \($0)" }
-        ?? "\(entry.name) \(entry.state == .silent ? "does not answer" : "is down")"
+        ?? "\(entry.name) \(entry.problems.first?.code == .hostSilent ? "does not answer" : "is down")"
     }
     if let text = blockedMove ?? progress.first { return text }
     for entry in entries {

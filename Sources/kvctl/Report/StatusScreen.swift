@@ -1,3 +1,4 @@
+import KVCluster
 import KVCore
 
 /// A report on the cluster as people read it on a terminal: trouble first, then a line for each host.
@@ -5,6 +6,7 @@ struct StatusScreen {
   /// The columns by importance: those that do not fit are left out.
   private static let header = ["HOST", "STATE", "VALUES", "SIZE", "FREE", "UPTIME", "ADDRESS", "VERSION"]
   private static let columnsMax = 80
+  private static let detailsMax = 5
 
   let report: ClusterReport
   let width: Int
@@ -30,10 +32,12 @@ struct StatusScreen {
     let jointEffect = effects.count > 1 ? effects[0] : nil
     let trouble = alarms.flatMap { alarm in
       let effect = jointEffect == nil ? alarm.effect.map { " \($0)" } : nil
-      return Self.wrapped(alarm.sentence + (effect ?? ""), width)
-        + Self.wrapped(alarm.remedy, width - 2).map { "  \($0)" }
+      var details = Array(alarm.details.prefix(Self.detailsMax))
+      if details.count < alarm.details.count { details.append("and \(alarm.details.count - details.count) more") }
+      let below = (details + [alarm.remedy]).flatMap { Self.wrapped($0, width - 2) }
+      return Self.wrapped(alarm.sentence + (effect ?? ""), width) + below.map { "  \($0)" }
     }
-    let isWell = alarms.allSatisfy { $0.severity == .note }
+    let isWell = alarms.allSatisfy { $0.problem.severity == .note }
     let moves = (report.progress + StatusText.savings(report)).flatMap { Self.wrapped($0, width) }
     return (isWell ? Self.wrapped(praise, width) : []) + Self.wrapped(jointEffect ?? "", width) + trouble + moves + [""]
       + table
@@ -52,9 +56,8 @@ struct StatusScreen {
   }
 
   private var table: [String] {
-    let well = report.entries.filter { $0.state == .ok }
-    let entries =
-      report.entries.filter { $0.state != .ok } + well.filter(\.isNearlyFull) + well.filter { !$0.isNearlyFull }
+    let rank = { (entry: ClusterReport.Entry) in entry.status?.isHealthy != true ? 0 : entry.problems.isEmpty ? 2 : 1 }
+    let entries = (0...2).flatMap { place in report.entries.filter { rank($0) == place } }
     let rows = [Self.header] + entries.map(Self.row)
     var (room, shown) = (width, 0)
     for column in Self.header.indices {
@@ -66,13 +69,13 @@ struct StatusScreen {
   }
 
   private static func row(_ entry: ClusterReport.Entry) -> [String] {
-    let address = "\(entry.endpoint.address)"
+    let (address, state) = ("\(entry.endpoint.address)", entry.problems.state ?? "ok")
     guard let status = entry.status else {
-      return [entry.name, entry.state.rawValue, "-", "-", "-", "-", address, "-"]
+      return [entry.name, state, "-", "-", "-", "-", address, "-"]
     }
     let share = status.totalBytes > 0 ? " (\(status.freeBytes * 100 / status.totalBytes) %)" : ""
     return [
-      entry.name, entry.state.rawValue, status.isCounting ? "counting" : "\(status.values)",
+      entry.name, state, status.isCounting ? "counting" : "\(status.values)",
       status.isCounting ? "counting" : Quantity.bytes(status.bytes), Quantity.bytes(status.freeBytes) + share,
       Quantity.age(seconds: status.uptimeSeconds), address, status.version,
     ]

@@ -37,7 +37,7 @@ enum StatusText {
   private static func row(_ entry: ClusterReport.Entry) -> [String] {
     let address = "\(entry.endpoint.address)"
     guard let status = entry.status else {
-      return [entry.endpoint.name ?? "?", address, entry.state == .unknown ? "?" : "no"]
+      return [entry.endpoint.name ?? "?", address, entry.refusal != nil ? "?" : "no"]
         + [String](repeating: "-", count: header.count - 3)
     }
     return [

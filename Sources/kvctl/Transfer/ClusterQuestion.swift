@@ -28,8 +28,10 @@ struct ClusterQuestion: Sendable {
 
   /// What one node says of itself.
   static func answer(of endpoint: Endpoint, _ limits: Limits) async -> ClusterReport.Entry.Answer {
+    var isSilent = false
     do throws(CommandError) {
       let connection = try await NodeConnection.open([endpoint], limits.forState, subject: "STATUS")
+      defer { isSilent = connection.hasTimedOut }
       let text = try await connection.text(StatusRequest.head(to: endpoint.address), bytesMax: NodeStatus.bytesMax)
       do throws(NodeStatusError) {
         return .up(try NodeStatus(parsing: text))
@@ -39,7 +41,8 @@ struct ClusterQuestion: Sendable {
     } catch {
       let message = reason(error.message)
       let hasReason = message != error.message
-      return .down(reason: hasReason ? message : "\(endpoint): \(message)", isRefusal: error.status != .unreachable)
+      let code: Problem.Code = error.status != .unreachable ? .statusDenied : isSilent ? .hostSilent : .hostDown
+      return .down(reason: hasReason ? message : "\(endpoint): \(message)", code: code)
     }
   }
 
@@ -89,7 +92,7 @@ struct ClusterQuestion: Sendable {
         let answer: ClusterReport.Entry.Answer =
           switch host.state {
           case .success(let status): .up(status)
-          case .failure(let silence): .down(reason: reason(silence.reason))
+          case .failure(let silence): .down(reason: reason(silence.reason), code: silence.code)
           }
         return ClusterReport.Entry(endpoint: Endpoint(peer), answer: answer)
       }
@@ -103,7 +106,10 @@ struct ClusterAnswer {
     let state: Result<NodeStatus, Silence>
   }
 
-  struct Silence: Error { let reason: String }
+  struct Silence: Error {
+    let reason: String
+    var code = Problem.Code.hostDown
+  }
 
   private(set) var hosts: [Host] = []
 
@@ -125,7 +131,7 @@ struct ClusterAnswer {
   }
 
   private static func host(_ reader: inout JSONReader) throws(JSONError) -> Host {
-    var (object, name, reason) = (JSONObject(), "?", String?.none)
+    var (object, name, reason, code) = (JSONObject(), "?", String?.none, Problem.Code.hostDown)
     try reader.take(UInt8(ascii: "{"))
     repeat {
       let member = try reader.takeString()
@@ -134,13 +140,14 @@ struct ClusterAnswer {
       case .integer(let number): object.add(member, number)
       case .string(let text):
         object.add(member, text)
+        if member == "code", text == Problem.Code.hostSilent.rawValue { code = .hostSilent }
         // They go to a terminal.
         if member == "node" { name = PrintableText.escape(Array(text.utf8)) }
         if member == "error" { reason = PrintableText.escape(Array(text.utf8)) }
       }
     } while reader.takeIfNext(UInt8(ascii: ","))
     try reader.take(UInt8(ascii: "}"))
-    if let reason { return Host(name: name, state: .failure(Silence(reason: reason))) }
+    if let reason { return Host(name: name, state: .failure(Silence(reason: reason, code: code))) }
     do throws(NodeStatusError) {
       return Host(name: name, state: .success(try NodeStatus(parsing: object.bytes)))
     } catch {

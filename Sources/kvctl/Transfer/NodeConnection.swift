@@ -14,7 +14,7 @@ final class NodeConnection {
   private var stream: Stream
   /// Whether the node has sent anything.
   private var hasAnswered = false
-  private var hasTimedOut = false
+  private(set) var hasTimedOut = false
 
   /// How long a node is waited for if there are others to ask.
   private static let firstByteTimeout = Duration.seconds(3)

@@ -59,6 +59,8 @@ agrees() { /usr/bin/python3 "$HELPERS/lib/reference.py" "$1" "$REPOSITORY" "${KV
 
 @test "protocol.md has the members of the status in their order, and every message and header" { agrees protocol; }
 
+@test "every kind of problem is documented, and has a section in the guide of the page" { agrees problems; }
+
 @test "the manual pages are formatted without warnings" {
   local page
   for page in "$REPOSITORY"/docs/man/*; do

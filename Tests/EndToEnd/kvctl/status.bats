@@ -1,6 +1,6 @@
 # kvctl status, as people see it on a terminal and as scripts wait for it: on four hosts with three copies of each value.
 
-# shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
+# shellcheck disable=SC2030,SC2031,SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
 load ../helpers/lib/kvctl
@@ -41,11 +41,11 @@ is_narrow() { ! LC_ALL=C.UTF-8 grep -E '.{81}' <<<"$output"; }
   kill_node 4
   on_terminal "$KVCTL" status --config "$CLUSTER/node1.conf"
   # By ranges, both are among the three hosts of every other key.
-  assert_equal "node3 and node4 are down. 50 % of the keys cannot be read or written." "${output%%$'\n'*}"
+  assert_equal "node3 and node4 are down. 50 % of all values cannot be read or written." "${output%%$'\n'*}"
   is_narrow
   # The same if the user has named them by their addresses.
   on_terminal "$KVCTL" status --node 127.0.0.3 --node 127.0.0.4 --node 127.0.0.1
-  assert_equal "node3 and node4 are down. 50 % of the keys cannot be read or written." "${output%%$'\n'*}"
+  assert_equal "node3 and node4 are down. 50 % of all values cannot be read or written." "${output%%$'\n'*}"
   assert_equal 4 "$(grep -Ec '^[^ ]+ +(ok|down) ' <<<"$output")"
 }
 
@@ -55,13 +55,56 @@ is_narrow() { ! LC_ALL=C.UTF-8 grep -E '.{81}' <<<"$output"; }
   start_node 2
   eventually 30 is_full 2
   on_terminal "$KVCTL" status --node 127.0.0.1
-  assert_matches "^node2 takes no more values: no space.* All values can still be read and written." "${output//$'\n'/ }"
+  assert_matches "^node2 has a full disk and accepts no uploads. All values can still be read and written. .* must stay free" "${output//$'\n'/ }"
   kvctl_via 127.0.0.1 put "$(key_owned_by 2 key)" value
   eventually 30 lacks_copies 'no space'
   kill_node 3
   on_terminal "$KVCTL" status --node 127.0.0.1
-  assert_equal "50 % of the keys cannot be written; all can be read." "${output%%$'\n'*}"
+  assert_equal "All values can still be read, but 50 % of uploads fail." "${output%%$'\n'*}"
   is_narrow
+}
+
+@test "the status, the metrics, the page's data and kvctl show the same problems" {
+  assert_equal '[]' "$(curl --silent "$(url 1 '?cluster')" | jq -c .problems)"
+  configure 2 full '[Node]' MinFree=99%
+  kill_node 2
+  start_node 2
+  configure 3 slip '[Cluster]' Replcas=3
+  configure 4 wrong '[Node]' MinFree=much
+  reload 3
+  reload 4
+  local node expected=('' '' 'disk_full critical' 'line_ignored note' 'configuration_refused warning')
+  for node in 1 2 3 4; do eventually 30 reports "$node" "${expected[node]}"; done
+  curl --silent "$(url 1 '?cluster')" >cluster.json
+  for node in 1 2 3 4; do
+    assert_equal "${expected[node]}" "$(curl --silent "http://127.0.0.$node:7777/metrics" |
+      sed -n 's/^kvnode_problem{code="\(.*\)",severity="\(.*\)"} 1$/\1 \2/p')"
+    assert_equal "${expected[node]}" "$(jq -r --arg host "node$node" \
+      '.problems[] | select(.hosts == [$host]) | "\(.code) \(.severity)"' cluster.json)"
+    assert_equal "${expected[node]}" "$(kvctl status --json | jq ".nodes[$node - 1]" | codes)"
+  done
+  # Earlier releases refuse a status with other kinds of values.
+  jq -e '[.nodes[][] | type] | unique == ["number", "string"]' cluster.json
+  kvctl_agrees 1
+  kill -STOP "$(node_pid 2)"
+  kvctl_agrees 4
+  assert_matches '^node2 is not responding' "$output"
+}
+
+# codes: the code and the severity of each problem in the status on standard input.
+codes() { jq -r 'to_entries[] | select(.key | test("^problem[.].*[.](code|severity)$")).value' | xargs; }
+
+reports() { [[ $(told "$1" | codes) == "$2" ]]; }
+
+# kvctl_agrees STATUS: a terminal shows the words that the page gets. Free space may change in between.
+kvctl_agrees() {
+  local words plain='s/[0-9.]+ .iB free/some free/; s/ +/ /g'
+  words=$(curl --silent "$(url 1 '?cluster')" |
+    jq -r '[.problems[] | .hosts[], .text + ".", .effect // empty, .details[], .remedy] | join(" ")')
+  on_terminal "$KVCTL" status --config "$CLUSTER/node1.conf"
+  assert_equal "$1" "$status"
+  output=${output%%$'\n\nHOST'*}
+  assert_equal "$(sed -E "$plain" <<<"$words")" "$(sed -E "$plain" <<<"${output//$'\n'/ }")"
 }
 
 # lacks_copies REASON: status gives that reason for missing copies.
@@ -76,7 +119,7 @@ is_full() { [[ $(status "$1" health) == *"no space"* ]]; }
   reload 3
   eventually 20 wants_token 3
   on_terminal "$KVCTL" status --config "$CLUSTER/node1.conf"
-  assert_matches "node3 does not say how it is: a token is needed" "$output"
+  assert_matches $'node3 does not say how it is.\n  a token is needed' "$output"
   assert_matches "\\-\\-token-file" "$output"
   assert_matches $'\nnode3 +\\?' "$output"
   on_terminal "$KVCTL" status --config "$CLUSTER/node1.conf" --token-file token

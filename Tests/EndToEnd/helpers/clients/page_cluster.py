@@ -82,17 +82,10 @@ def troubles(silent, dead, lists):
             subprocess.run([lists, node], check=True)
         page.until_text("#alarms", "wait for another host")
         page.until_text("#alarms", "waiting for node4")
-        words = page.run("""
-            const node = { node: "one", health: "ok", version: "1", fingerprint: "a", total: 100, free: 50 };
-            const others = [{ ...node, node: "two", version: "2" }, { ...node, health: "no space: 1 byte is free" },
-              { ...node, health: "read-only since a sync failed" }, { ...node, free: 5 },
-              ...["1 damaged value lies in quarantine/", "configuration refused", "1 stranded value", "the certificate ends"]
-                .map((attention) => ({ ...node, attention }))];
-            return others.map((other) => alarmsOf([node, other])
-              .map(({ one, details, guide, remedy }) =>
-                [`${one} ${details}`, remedy, document.getElementById(`guide-${guide}`)?.innerHTML]));""")
-        assert "different versions. 1 on one; 2 on two" in words[0][0][0], words
-        assert all(len(alarms) == 1 and all(alarms[0]) for alarms in words), words
+        shown = page.run("""
+            return cluster.alarms.map(({ text, details, remedy }, index) =>
+              [[text, ...details, remedy], document.querySelectorAll("#alarms li")[index].textContent]);""")
+        assert shown and all(word in row for words, row in shown for word in words), shown
 
 
 def disks():
@@ -171,8 +164,10 @@ def pretend_crowd(page):
         if (cluster.askedAt) return false;
         const own = { ...cluster.nodes[0], total: 100, free: 50 };
         const nodes = Array.from({ length: 50 }, (_, index) => ({ ...own, node: `host${index + 1}` }));
-        for (const index of [9, 19, 29, 39, 44, 47, 49]) nodes[index] = { node: nodes[index].node, error: "STATUS: cannot be reached" };
-        const answer = { nodes, availability: { slots: 65536, unreadable: 0, unwritable: 1311 } };
+        const hosts = [9, 19, 29, 39, 44, 47, 49].map((index) =>
+          (nodes[index] = { node: nodes[index].node, error: "STATUS: cannot be reached", state: "down" }).node);
+        const problems = [{ code: "host_down", severity: "critical", hosts, text: "are down", details: [], remedy: "Start them.", guide: "down" }];
+        const answer = { nodes, problems, availability: { slots: 65536, unreadable: 0, unwritable: 1311 } };
         const ask = askForJSON;
         window.askForJSON = (path, options) => (path === "/?cluster" ? Promise.resolve(answer) : ask(path, options));
         return refreshCluster().then(() => true);"""))
@@ -190,7 +185,8 @@ def moving(*nodes):
         progress = page.run("const bar = document.querySelector('#move-progress progress'); return [bar.value, bar.max]")
         assert 0 < progress[0] < progress[1], progress
         blocked = page.run("""
-            showMove([", less than a minute left", "; group dd: no space"].map((end) => ({ progress: `moving to a, b: 94 %${end}` })));
+            showMove([", less than a minute left", "; group dd: no space"].map((end) => ({ progress: `moving to a, b: 94 %${end}` })),
+              [{ code: "move_blocked" }]);
             return byID("move-progress").innerText;""")
         assert "no space" in blocked and " left" not in blocked, blocked
 

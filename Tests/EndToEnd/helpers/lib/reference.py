@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares the reference pages with the programs, and prints a line for each difference.
 
-usage: reference.py commands|settings|words|protocol REPOSITORY PROGRAMS-DIRECTORY
+usage: reference.py commands|settings|words|protocol|problems REPOSITORY PROGRAMS-DIRECTORY
 """
 
 import json
@@ -121,7 +121,19 @@ def protocol(product: Product) -> Iterator[str]:
     yield from lacking("docs/", pages, found(r'"(Kvnode-[\w-]*\w)"', product.source("**/*.swift")))
 
 
+def problems(product: Product) -> Iterator[str]:
+    """Each code is documented with its severity, and the page has each section of the guide that a problem links to."""
+    page, source = product.page("docs/operating.md"), product.source("KVCore/Problems/*.swift")
+    for entry in found(r"^    \.(\w+: Wording\(\s*\.\w+)", source):
+        name, _, severity = found(r"\w+", entry)
+        code = re.sub("([A-Z])", r"_\1", name).lower()
+        if not re.search(rf"^\|[^|]*`{code}`[^|]*\| {severity}", page, re.M):
+            yield f"operating.md lacks {code} as {severity}"
+    guides = found(r"enum Guide\b.*case (.*) \}", source)[0].split(", ")
+    yield from lacking("the page", product.source("KVPage/Files/page.html"), (f'id="guide-{each}"' for each in guides))
+
+
 if __name__ == "__main__":
-    check = {"commands": commands, "settings": settings, "words": words, "protocol": protocol}[sys.argv[1]]
+    check = {"commands": commands, "settings": settings, "words": words, "protocol": protocol, "problems": problems}[sys.argv[1]]
     differences = list(check(Product(Path(sys.argv[2]), Path(sys.argv[3]))))
     sys.exit("\n".join(differences) or None)

@@ -1,11 +1,9 @@
-import KVCore
-
 /// Numbers as people read them.
-enum Quantity {
+package enum Quantity {
   private static let units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"]
 
   /// `0 B`, `999 B`, `1.5 KiB`, `128 MiB`: three digits at most, but for 1000 to 1023.
-  static func bytes(_ count: Double) -> String {
+  package static func bytes(_ count: Double) -> String {
     var value = count
     var unit = 0
     // What would be rounded to 1024 is one of the next unit.
@@ -18,25 +16,25 @@ enum Quantity {
     return "\(tenths / 10).\(tenths % 10) \(units[unit])"
   }
 
-  static func bytes(_ count: Int) -> String { bytes(Double(count)) }
+  package static func bytes(_ count: Int) -> String { bytes(Double(count)) }
 
   /// `1 byte`, `1536 bytes`.
-  static func exactBytes(_ count: Int) -> String { Counted(count, "byte").description }
+  package static func exactBytes(_ count: Int) -> String { Counted(count, "byte").description }
 
   /// `1 value`, `2 values`.
-  static func values(_ count: Int) -> String { Counted(count, "value").description }
+  package static func values(_ count: Int) -> String { Counted(count, "value").description }
 
   /// `118 MiB/s`.
-  static func rate(_ bytesPerSecond: Double) -> String { "\(bytes(bytesPerSecond))/s" }
+  package static func rate(_ bytesPerSecond: Double) -> String { "\(bytes(bytesPerSecond))/s" }
 
   /// `0:07`, `12:34`, `1:02:03`, for what is watched while it passes.
-  static func clock(seconds: Int) -> String {
+  package static func clock(seconds: Int) -> String {
     let (hours, minutes, rest) = (seconds / 3600, seconds / 60 % 60, seconds % 60)
     return hours > 0 ? "\(hours):\(padded(minutes)):\(padded(rest))" : "\(minutes):\(padded(rest))"
   }
 
   /// `12 s`, `3 min`, `5 h`, `12 d`, for what has passed.
-  static func age(seconds: Int) -> String {
+  package static func age(seconds: Int) -> String {
     switch seconds {
     case ..<120: "\(seconds) s"
     case ..<7200: "\(seconds / 60) min"
@@ -46,7 +44,7 @@ enum Quantity {
   }
 
   /// `850 µs`, `1.25 ms`, `12.5 ms`, `1.20 s`.
-  static func latency(microseconds: Int) -> String {
+  package static func latency(microseconds: Int) -> String {
     switch microseconds {
     case ..<1000: "\(microseconds) µs"
     case ..<1_000_000: "\(threeDigits(Double(microseconds) / 1000)) ms"

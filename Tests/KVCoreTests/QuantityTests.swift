@@ -1,6 +1,6 @@
 import Testing
 
-@testable import kvctl
+@testable import KVCore
 
 @Suite struct QuantityTests {
   @Test(arguments: [

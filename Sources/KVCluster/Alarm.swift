@@ -1,0 +1,121 @@
+import KVCore
+
+/// Equal problems of any number of hosts, in words: what is wrong, its effect, and what to do.
+package struct Alarm: Sendable {
+  /// The first of the problems. All have its code and severity.
+  package let problem: Problem
+  package private(set) var hosts: [String] = []
+  private var lines: [(text: String, hosts: [String])] = []
+  /// What clients notice of all hosts that are away or accept no uploads, if this is about such a host.
+  package let effect: String?
+  package let remedy: String
+
+  /// What follows the names of the hosts.
+  package var text: String { hosts.count > 1 ? problem.wording.many : problem.wording.one }
+
+  /// Each once, after the names of its hosts unless it holds for all.
+  package var details: [String] {
+    lines.map { $0.hosts.count < hosts.count ? "\($0.hosts.listed): \($0.text)" : $0.text }
+  }
+
+  package var sentence: String { hosts.isEmpty ? "\(text)." : "\(hosts.listed) \(text)." }
+
+  /// The alarms of a cluster, the worst first. `statuses` are those of the hosts that answered.
+  package static func all(_ problems: [Problem], _ statuses: [NodeStatus], _ availability: Availability?) -> [Alarm] {
+    // Hosts that had values before they had a layout serve them.
+    let isNew = problems.contains(where: \.isFounding) && statuses.allSatisfy { $0.layout == 0 && $0.values == 0 }
+    // Missing hosts cause much of the rest, so they come first. In a new cluster they are the reason why it does not serve.
+    let absences = isNew ? [] : problems.filter(\.isAbsence)
+    var alarms: [Alarm] = []
+    for var problem in absences + problems.filter({ !$0.isAbsence }) {
+      let remedy = problem.wording.remedy
+      if isNew, problem.isFounding { problem = Problem(.notServing, problem.reason) }
+      if problem.isAbsence, availability?.unwritable == 0 { problem.severity = .warning }
+      let key = (problem.name, problem.severity, remedy)
+      let index = alarms.firstIndex { ($0.problem.name, $0.problem.severity, $0.remedy) == key } ?? alarms.count
+      if index == alarms.count {
+        let hasEffect = problem.isAbsence || [.diskFull, .diskFailed, .unhealthy].contains(problem.code)
+        alarms.append(Alarm(problem: problem, effect: hasEffect ? availability?.effect : nil, remedy: remedy))
+      }
+      alarms[index].add(problem)
+    }
+    return Problem.Severity.allCases.flatMap { severity in alarms.filter { $0.problem.severity == severity } }
+  }
+
+  private mutating func add(_ problem: Problem) {
+    if let host = problem.host, !hosts.contains(host) { hosts.append(host) }
+    let (detail, names) = (problem.detail, problem.host.map { [$0] } ?? [])
+    guard !detail.isEmpty else { return }
+    let index = lines.firstIndex { $0.text == detail }
+    if let index { lines[index].hosts += names } else { lines.append((detail, names)) }
+  }
+
+  /// An entry of `problems` in the answer to `GET /?cluster`.
+  package var json: JSONObject {
+    var object = JSONObject()
+    object.add("code", problem.name)
+    object.add("severity", problem.severity.rawValue)
+    object.add("hosts", hosts)
+    object.add("text", text)
+    if let effect { object.add("effect", effect) }
+    object.add("details", details)
+    object.add("remedy", remedy)
+    object.add("guide", problem.wording.guide.rawValue)
+    return object
+  }
+}
+
+extension Problem {
+  package var isAbsence: Bool { code == .hostDown || code == .hostSilent }
+
+  /// What should be the same on all hosts but is not. `fingerprint` is that of a client's own configuration.
+  package static func differences(of hosts: [(name: String, status: NodeStatus)], fingerprint: String? = nil)
+    -> [Problem]
+  {
+    func compare(_ code: Code, own: String? = nil, _ property: (NodeStatus) -> String?) -> [Problem] {
+      var holders: [(value: String, names: [String])] = own.map { [($0, ["this configuration"])] } ?? []
+      for (name, status) in hosts {
+        guard let value = property(status) else { continue }
+        let index = holders.firstIndex { $0.value == value }
+        if let index { holders[index].names.append(name) } else { holders.append((value, [name])) }
+      }
+      let parts = holders.map { "\($0.value) on \($0.names.listed)" }
+      return parts.count > 1 ? [Problem(code, parts.joined(separator: "; "))] : []
+    }
+    return compare(.listsDiffer, own: fingerprint, \.fingerprint) + compare(.accessDiffers, \.access?.description)
+      + compare(.versionsDiffer, \.version)
+  }
+}
+
+extension [Problem] {
+  /// The state of a host with these problems, by the worst of them; nil without any.
+  package var state: String? {
+    Problem.Severity.allCases.compactMap { severity in first { $0.severity == severity } }.first?.wording.state
+  }
+}
+
+extension AccessRule {
+  fileprivate var description: String {
+    switch self {
+    case .open: "no token needed"
+    case .tokens: "tokens needed"
+    case .anonymous: "Anonymous= and no tokens"
+    }
+  }
+}
+
+extension Availability {
+  fileprivate var effect: String {
+    let (reads, writes) = (Self.share(unreadable), Self.share(unwritable))
+    if unwritable == 0 { return "All values can still be read and written." }
+    if unreadable == 0 { return "All values can still be read, but \(writes) of uploads fail." }
+    if unreadable == unwritable { return "\(reads) of all values cannot be read or written." }
+    return "\(reads) of all values cannot be read, and \(writes) of uploads fail."
+  }
+
+  /// Never 0 % of something, nor all of it if a part is left.
+  private static func share(_ slotCount: Int) -> String {
+    if slotCount * 100 < Slot.count { return "less than 1 %" }
+    return "\(slotCount == Slot.count ? 100 : min((slotCount * 100 + Slot.count / 2) / Slot.count, 99)) %"
+  }
+}

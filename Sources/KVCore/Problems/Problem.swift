@@ -1,0 +1,105 @@
+import KVHTTP
+
+/// Something that is wrong with a host or a cluster. A new kind needs a `Code` and a row in `Wording.table`.
+package struct Problem: Equatable, Sendable {
+  /// The kinds of problems. Programs rely on the raw values.
+  package enum Code: String, CaseIterable, Sendable {
+    // A node reports these about itself.
+    case starting, unhealthy, certificate, quarantined, stranded, joining
+    case diskFull = "disk_full"
+    case diskFailed = "disk_failed"
+    case diskNearlyFull = "disk_nearly_full"
+    case slowMount = "slow_mount"
+    case unreadableFiles = "unreadable_files"
+    case partsMissing = "parts_missing"
+    case copiesMissing = "copies_missing"
+    case notAdopted = "not_adopted"
+    case configurationRefused = "configuration_refused"
+    case lineIgnored = "line_ignored"
+    case refusedByHosts = "refused_by_hosts"
+    case waitingForHost = "waiting_for_host"
+    case waitingForLists = "waiting_for_lists"
+    case changeBlocked = "change_blocked"
+    case moveBlocked = "move_blocked"
+    // These are found by asking all hosts.
+    case hostDown = "host_down"
+    case hostSilent = "host_silent"
+    case statusDenied = "status_denied"
+    case notServing = "not_serving"
+    case wrongName = "wrong_name"
+    case listsDiffer = "lists_differ"
+    case accessDiffers = "access_differs"
+    case versionsDiffer = "versions_differ"
+    /// A sentence of an earlier release, or a code of a later one.
+    case other
+  }
+
+  /// The worst comes first.
+  package enum Severity: String, CaseIterable, Sendable { case critical, warning, note }
+
+  /// The code as it was reported, even if this release does not know it.
+  package private(set) var name: String
+  package var severity: Severity
+  /// Nil if the problem is about the whole cluster.
+  package var host: String?
+  /// What no figure can say, such as an error of the system. It is shown, never interpreted.
+  package let reason: String
+  package let figures: [String: Int]
+
+  /// Without a severity, the problem has the usual one of its code.
+  package init(
+    _ code: Code, _ reason: String = "", figures: [String: Int] = [:], severity: Severity? = nil, host: String? = nil
+  ) {
+    (name, self.reason, self.figures, self.host) = (code.rawValue, reason, figures, host)
+    self.severity = severity ?? Wording.of(code).severity
+  }
+
+  package var code: Code { Code(rawValue: name) ?? .other }
+
+  /// Whether it keeps the hosts from agreeing on their first layout.
+  package var isFounding: Bool { figures["founding"] == 1 }
+
+  /// Whether the status has it in `attention`. The others are in `health`, `free` and `behind`.
+  package var isInAttention: Bool {
+    ![.starting, .unhealthy, .diskFull, .diskFailed, .diskNearlyFull, .copiesMissing].contains(code)
+  }
+}
+
+/// A status has its problems as members such as `problem.0.code`, because earlier releases refuse nested values in it.
+extension [Problem] {
+  init(in object: FlatJSONObject, host: String) {
+    self = []
+    while let problem = Problem(in: object, prefix: "problem.\(count).", host: host) { append(problem) }
+  }
+
+  func add(to object: inout JSONObject) {
+    for (index, problem) in enumerated() {
+      let prefix = "problem.\(index)."
+      object.add(prefix + "code", problem.name)
+      object.add(prefix + "severity", problem.severity.rawValue)
+      if !problem.reason.isEmpty { object.add(prefix + "reason", problem.reason) }
+      for (name, figure) in problem.figures.sorted(by: <) { object.add(prefix + name, figure) }
+    }
+  }
+
+  /// The status's `attention` and `noted`; nil if no problem belongs there.
+  package var attention: (text: String, isOnlyNoted: Bool)? {
+    let shown = filter(\.isInAttention)
+    return shown.isEmpty ? nil : (shown.map(\.line).joined(separator: "; "), shown.allSatisfy { $0.severity == .note })
+  }
+}
+
+extension Problem {
+  fileprivate init?(in object: FlatJSONObject, prefix: String, host: String) {
+    // The texts go to a terminal.
+    let text = { (name: String) in object.string(prefix + name).map { PrintableText.escape(Array($0.utf8)) } }
+    guard let code = text("code") else { return nil }
+    var figures: [String: Int] = [:]
+    for member in object.members.keys where member.hasPrefix(prefix) && member != prefix + "severity" {
+      figures[PrintableText.escape(Array(member.utf8.dropFirst(prefix.utf8.count)))] = object.integer(member)
+    }
+    let severity = text("severity").flatMap(Severity.init) ?? .warning
+    self.init(.other, text("reason") ?? "", figures: figures, severity: severity, host: host)
+    name = code
+  }
+}

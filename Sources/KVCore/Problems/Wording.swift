@@ -1,0 +1,154 @@
+/// The words for one kind of problem, which kvctl and the page both show.
+package struct Wording: Equatable, Sendable {
+  /// The sections of the page's guide.
+  package enum Guide: String, Sendable { case start, down, space, disk, damage, copies, list }
+
+  let severity: Problem.Severity
+  package let guide: Guide
+  /// What follows the name of one host, and the names of several; a whole sentence if there is no host.
+  package let one: String
+  package let many: String
+  package let remedy: String
+  /// The host's state in a table.
+  package let state: String
+
+  private init(
+    _ severity: Problem.Severity, _ guide: Guide, _ one: String, _ many: String? = nil, remedy: String,
+    state: String = "needs attention"
+  ) {
+    (self.severity, self.guide, self.one, self.many) = (severity, guide, one, many ?? one)
+    (self.remedy, self.state) = (remedy, state)
+  }
+
+  package static func of(_ code: Problem.Code) -> Wording {
+    table[code] ?? Wording(.warning, .list, "needs attention", "need attention", remedy: readLog)
+  }
+
+  private static let readLog = "Look at the log of that host: journalctl -u kvnode -p warning"
+  private static let makeSpace = "Delete values, grow the file system, or add a host."
+  private static let reload = "then reload: systemctl reload kvnode"
+  private static let alignLists = "Make [Peers] the same on every host (kvctl layout shows whose differs), \(reload)"
+
+  private static let table: [Problem.Code: Wording] = [
+    .starting: Wording(.warning, .disk, "is starting", "are starting", remedy: "Wait a moment.", state: "starting"),
+    .unhealthy: Wording(.critical, .disk, "is not healthy", "are not healthy", remedy: readLog, state: "not healthy"),
+    .diskFull: Wording(
+      .critical, .space, "has a full disk and accepts no uploads", "have full disks and accept no uploads",
+      remedy: makeSpace, state: "disk full"),
+    .diskFailed: Wording(
+      .critical, .disk, "has a disk error and accepts no uploads", "have disk errors and accept no uploads",
+      remedy: "Check the disk (dmesg), then restart the service.", state: "disk error"),
+    .diskNearlyFull: Wording(
+      .warning, .space, "has less than 10 % of its disk free", "have less than 10 % of their disks free",
+      remedy: makeSpace, state: "disk nearly full"),
+    .slowMount: Wording(
+      .warning, .disk, "has a mount option that slows writes", "have mount options that slow writes",
+      remedy: "Mount the file system without it, then restart the service."),
+    .unreadableFiles: Wording(
+      .warning, .disk, "cannot read some files", remedy: "Check their owner and permissions, and the disk (dmesg)."),
+    .quarantined: Wording(
+      .note, .damage, "has damaged values", "have damaged values",
+      remedy: "Upload the value again, from its source or a backup, and check the disk."),
+    .partsMissing: Wording(
+      .critical, .damage, "has incomplete values", "have incomplete values",
+      remedy: "Upload the values again, from their source or a backup: kvctl sync sends just these."),
+    .stranded: Wording(
+      .warning, .damage, "has values that requests do not find", "have values that requests do not find",
+      remedy: "Find them with kvctl where --find KEY, and store them again."),
+    .copiesMissing: Wording(
+      .warning, .copies, "found values with too few copies",
+      remedy: "They are copied automatically once all hosts answer and have space.", state: "repairing"),
+    .joining: Wording(
+      .warning, .list, "is importing its earlier values", "are importing their earlier values",
+      remedy: "This ends automatically if all hosts answer and have space."),
+    .notAdopted: Wording(
+      .warning, .list, "has values that are not in the cluster", "have values that are not in the cluster",
+      remedy: "kvctl adopt, on that host, lists them and says why."),
+    .configurationRefused: Wording(
+      .warning, .list, "refused a new configuration and kept the one before",
+      remedy: "Run kvnode --check-config there, correct the file and reload."),
+    .lineIgnored: Wording(
+      .note, .list, "ignores lines of its configuration", "ignore lines of their configurations",
+      remedy: "Correct the file there, \(reload)"),
+    .certificate: Wording(
+      .warning, .list, "has a problem with its certificate", "have problems with their certificates",
+      remedy: "Renew the certificate; the node loads it automatically."),
+    .refusedByHosts: Wording(
+      .critical, .list, "is refused by other hosts", "are refused by other hosts",
+      remedy: "Make [Peers], Secret=, AllowedPeers= and [TLS] fit on all hosts, \(reload)"),
+    .waitingForHost: Wording(
+      .warning, .list, "waits for another host", "wait for another host",
+      remedy: "Start kvnode on every host in [Peers] and open its port to the others, or correct [Peers]."),
+    .waitingForLists: Wording(
+      .warning, .list, "waits for the lists of hosts to agree", "wait for the lists of hosts to agree",
+      remedy: alignLists),
+    .changeBlocked: Wording(.warning, .list, "cannot complete a change of the cluster", remedy: readLog),
+    .moveBlocked: Wording(
+      .warning, .list, "cannot move some values",
+      remedy: "If a disk is full, delete values or grow its file system. If a host is down, start it."),
+    .hostDown: Wording(
+      .critical, .down, "is down", "are down",
+      remedy: "Check that the machine runs, then its service: systemctl status kvnode", state: "down"),
+    .hostSilent: Wording(
+      .critical, .down, "is not responding", "are not responding",
+      remedy: "Check for overload, a hanging disk or a broken network.", state: "not responding"),
+    .statusDenied: Wording(
+      .warning, .list, "does not say how it is", "do not say how they are",
+      remedy: "Use a token that allows status: --token-file FILE", state: "?"),
+    .notServing: Wording(.critical, .start, "The cluster does not serve yet", remedy: readLog),
+    .wrongName: Wording(
+      .warning, .list, "A host has the wrong name", remedy: "Correct Name= or [Peers], so that each host has one name."),
+    .listsDiffer: Wording(.warning, .list, "The hosts have different lists of hosts", remedy: alignLists),
+    .accessDiffers: Wording(
+      .critical, .list, "The hosts' access settings differ",
+      remedy: "Copy the settings of [Access] and the file of Tokens= to every host, \(reload)"),
+    .versionsDiffer: Wording(
+      .note, .list, "The hosts run different versions", remedy: "Upgrade the others too, one at a time."),
+  ]
+}
+
+extension Problem {
+  package var wording: Wording { .of(code) }
+
+  /// The figures and the reason in words, to be shown below the wording.
+  package var detail: String {
+    let (count, free, reserved) = (figures["count"] ?? 0, figures["free"] ?? 0, figures["reserved"] ?? 0)
+    let (values, are) = (Counted(count, "value"), count == 1 ? "is" : "are")
+    switch code {
+    case .diskFull where free < reserved:
+      return "\(Quantity.bytes(free)) free, and \(Quantity.bytes(reserved)) must stay free (MinFree=)"
+    case .diskNearlyFull: return "\(Quantity.bytes(free)) free of \(Quantity.bytes(figures["total"] ?? 0))"
+    case .quarantined: return "\(Counted(count, "damaged value lies", "damaged values lie")) in quarantine/"
+    case .partsMissing:
+      let lack = Counted(count, "value in parts lacks", "values in parts lack")
+      return "\(count < figures["limit"] ?? .max ? "" : "at least ")\(lack) a part (kvctl check names the keys)"
+    case .stranded: return "\(Counted(count, "stranded value")) (\(reason)), which no GET finds"
+    case .joining:
+      let trouble = reason.isEmpty ? "" : ", but not all can be stored now: \(reason)"
+      return "\(values) from before this host joined \(are) still being taken into the cluster\(trouble)"
+    case .notAdopted: return "\(values) on this host \(are) not in the cluster (\(reason)): kvctl adopt lists them"
+    case .other where name != code.rawValue:
+      let facts = [name] + figures.sorted(by: <).map { "\($0.key)=\($0.value)" }
+      return facts.joined(separator: " ") + (reason.isEmpty ? "" : ": \(reason)")
+    default: return reason
+    }
+  }
+
+  /// The detail as it stands alone: in `attention`, in logs and in the output for scripts.
+  package var line: String {
+    switch code {
+    case .listsDiffer: "the peer lists differ: \(detail)"
+    case .accessDiffers: "the access settings differ: \(detail)"
+    case .versionsDiffer: "the versions differ: \(detail)"
+    case _ where isFounding: "no layout yet: \(detail)"
+    default: detail.isEmpty ? wording.one : detail
+    }
+  }
+}
+
+extension [String] {
+  /// `node1, node2 and node3`.
+  package var listed: String {
+    count > 1 ? "\(dropLast().joined(separator: ", ")) and \(self[count - 1])" : joined()
+  }
+}
