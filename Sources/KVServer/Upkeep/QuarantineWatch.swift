@@ -25,6 +25,7 @@ struct QuarantineWatch: Worker {
   private var trouble = RepeatedError()
   /// When the values are counted again, because some could not be.
   private var recount: Instant?
+  private var nextCorrection = Instant.now
   private var countTrouble = RepeatedError()
   private var exchangeTimes: [Int64?] = []
   /// A packer changes something all the time; counting takes a tenth of the time at most.
@@ -53,6 +54,7 @@ struct QuarantineWatch: Worker {
 
   mutating func step() async {
     lastCheck.look()
+    correctGuess()
     guard let names = look(knowing: known ?? []), names != known else {
       // A damaged value may have come and gone since the last look, if it was repaired at once.
       if store.exchangeTimes != exchangeTimes { recount = earliestRecount }
@@ -112,6 +114,13 @@ struct QuarantineWatch: Worker {
 
   private func key(of name: String) -> Key? {
     (try? MovedKey.read(of: name, in: store.dataDirectory.quarantine)) ?? nil
+  }
+
+  /// Counts one shard again in which a read has failed. The error may last, so this is done seldom.
+  private mutating func correctGuess() {
+    guard .now >= nextCorrection, let shard = store.usage.takeGuessedShard() else { return }
+    if (try? store.count(shard: shard)) == nil { store.usage.noteGuess(shard: shard) }
+    nextCorrection = .after(Self.recountPause)
   }
 
   private mutating func countValues() async {

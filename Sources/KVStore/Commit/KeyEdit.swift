@@ -46,7 +46,7 @@ extension Store {
       _ = try place.directory.removeFile(name)
     case .moveAside:
       // A file that cannot be read is kept too.
-      change.oldSize = try? place.directory.size(of: name, mayBePacked: mayHavePacked)
+      change.oldSize = try? size(of: name, in: place.directory, shard: place.path.shardNumber)
       try moveAside(key, from: place, for: reason)
     case .setBallot(let shared, let attribute, let before):
       // A check may have put a mark in its place, which has the same ballot.
@@ -71,7 +71,7 @@ extension Store {
   /// file is left open. Where commits are asynchronous every file is: blocks that are free may be written by others before a
   /// power cut gives the file its name back.
   private func noteOldValue(in place: borrowing Place, _ change: inout KeyChange) throws(SystemError) {
-    change.oldSize = try place.directory.size(of: place.path.fileName, mayBePacked: mayHavePacked)
+    change.oldSize = try size(of: place.path.fileName, in: place.directory, shard: place.path.shardNumber)
     guard let size = change.oldSize, size.valueBytes >= keptOpenBytesMin,
       let file = try? place.directory.openFile(place.path.fileName)
     else { return }

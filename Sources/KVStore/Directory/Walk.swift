@@ -97,10 +97,28 @@ extension Walk {
 extension Store {
   private static let countAttemptsMax = 100
 
+  /// The length of the value under a name, and how much shorter its file is; nil if there is none. To tell a packed file takes a
+  /// look into it, which stores without any are spared.
+  func size(of name: String, in directory: borrowing Directory, shard: Int) throws(SystemError) -> (
+    valueBytes: Int, savedBytes: Int
+  )? {
+    guard let status = try directory.status(of: name), try !directory.isDeletion(name, status) else { return nil }
+    do throws(SystemError) {
+      if mayHavePacked, let file = try directory.openFile(name),
+        let label = try PackedLabel.read(file, file.status(), ValueAttribute.read(file))
+      {
+        return (label.valueBytes, label.valueBytes - label.fileBytes)
+      }
+    } catch {
+      // A file that cannot be read is still counted, and can be replaced.
+      if error.isDiskFault { usage.noteGuess(shard: shard) }
+    }
+    return (status.byteCount, 0)
+  }
+
   /// Counts the values of a shard anew.
   package func count(shard number: Int) throws(SystemError) {
-    let mayBePacked = try DataDirectory.allowsPacked(dataDirectory.root)
-    mayHavePacked = mayBePacked
+    mayHavePacked = try DataDirectory.allowsPacked(dataDirectory.root)
     // One that changes all the time is counted again and again, but not for ever.
     for _ in 0..<Self.countAttemptsMax {
       let changeStamp = usage.changeStamp(shard: number)
@@ -109,7 +127,7 @@ extension Store {
       while let entry = walk.next() {
         switch entry {
         case .value(_, let place, let name):
-          guard let size = try place.directory.size(of: name, mayBePacked: mayBePacked) else { continue }
+          guard let size = try size(of: name, in: place.directory, shard: number) else { continue }
           count.values += 1
           count.bytes += size.valueBytes
           count.savedBytes += size.savedBytes

@@ -26,6 +26,7 @@ package final class StoreUsage: Sendable {
   }
 
   private let shards = Mutex([Int: Shard]())
+  private let guessed = Mutex<Set<Int>>([])
 
   /// The sum over the shards counted so far, and how many those are.
   package var total: (count: Count, shardCount: Int) {
@@ -80,6 +81,14 @@ package final class StoreUsage: Sendable {
   package func noteChange(shard: Int) {
     beginChange(shard: shard)
     endChange(shard: shard, from: nil, to: nil)
+  }
+
+  /// Takes note that the shard's count includes a size that the disk has failed to give.
+  package func noteGuess(shard: Int) { guessed.withLock { _ = $0.insert(shard) } }
+
+  /// One of those shards, for the caller to count again.
+  package func takeGuessedShard() -> Int? {
+    guessed.withLock { shards in shards.randomElement().flatMap { shards.remove($0) } }
   }
 
   /// Takes in a count, unless the shard was changing when it began or has changed since: then false, and it must be

@@ -117,17 +117,6 @@ extension ValueFields {
 }
 
 extension Directory {
-  /// The length of the value under a name, and how much shorter its file is; nil if there is none. To tell a packed file takes a
-  /// look into it, which stores without any are spared.
-  func size(of name: String, mayBePacked: Bool) throws(SystemError) -> (valueBytes: Int, savedBytes: Int)? {
-    guard let status = try status(of: name), try !isDeletion(name, status) else { return nil }
-    // A file that cannot be read is still counted, and can be replaced.
-    guard mayBePacked, let file = try? openFile(name),
-      let label = try? PackedLabel.read(file, file.status(), ValueAttribute.read(file))
-    else { return (status.byteCount, 0) }
-    return (label.valueBytes, label.valueBytes - label.fileBytes)
-  }
-
   /// Whether a file stands for a key that was deleted. Only one without bytes can.
   func isDeletion(_ name: String, _ status: File.Status) throws(SystemError) -> Bool {
     guard status.isRegular, status.byteCount == 0, let file = try openFile(name) else { return false }
