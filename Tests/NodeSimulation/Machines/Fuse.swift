@@ -7,6 +7,7 @@ import Synchronization
 final class Fuse: Sendable {
   private struct State {
     var callCount: Int?
+    var countsOnlySyncs = false
     var strike: (@Sendable () -> Void)?
   }
 
@@ -20,9 +21,9 @@ final class Fuse: Sendable {
   var isBlown: Bool { blown.load(ordering: .relaxed) }
   var isLit: Bool { state.withLock { $0.strike != nil } }
 
-  /// Lets so many further calls change files. `strike` has to kill the node.
-  func light(callCount: Int, _ strike: @escaping @Sendable () -> Void) {
-    state.withLock { $0 = State(callCount: callCount, strike: strike) }
+  /// Lets so many further calls change files, or sync them: most is at stake just before a sync. `strike` has to kill the node.
+  func light(callCount: Int, countsOnlySyncs: Bool, _ strike: @escaping @Sendable () -> Void) {
+    state.withLock { $0 = State(callCount: callCount, countsOnlySyncs: countsOnlySyncs, strike: strike) }
   }
 
   /// Strikes now, unless that has happened.
@@ -32,8 +33,9 @@ final class Fuse: Sendable {
   }
 
   /// Counts a call. True if the node is dead.
-  func burn() -> Bool {
+  func burn(isSync: Bool) -> Bool {
     state.withLock { state in
+      guard isSync || !state.countsOnlySyncs else { return }
       if state.callCount == 0 { blown.store(true, ordering: .relaxed) } else { state.callCount? -= 1 }
     }
     return isBlown

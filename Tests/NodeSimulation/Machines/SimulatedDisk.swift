@@ -107,13 +107,13 @@ final class SimulatedDisk: Sendable {
   /// The errno with which a call fails, or 0. The simulation's own calls never fail.
   func admit(_ call: DiskCall) -> CInt {
     guard fuse.isNodeRunning else { return 0 }
-    if call.kind != .read, fuse.burn() { return Self.inputOutputError }
+    if call.kind != .read, fuse.burn(isSync: call.isSync) { return Self.inputOutputError }
     let defects = defects
     let grows = [.write, .allocate].contains(call.kind) && needsBlock(call) || call.kind == .createDirectory
     if defects.isFull, grows { return Self.noSpace }
     guard driver.draw({ $0.chance(defects.errorShare) }) else { return 0 }
     driver.note("calls failed", "\(path) fails a call of kind \(call.kind.rawValue)")
-    if [.sync, .syncAll, .writeOut].contains(call.kind) {
+    if call.isSync {
       state.withLock { state in
         state.journal.failSync(call.inode)
         state.hasFailedSync = true
@@ -133,7 +133,7 @@ final class SimulatedDisk: Sendable {
     return state.withLock { state in
       let created = state.journal.record(call)
       // Rot leaves a file's times as they are.
-      guard isOfNode, ![.sync, .syncAll, .writeOut].contains(call.kind) else { return created }
+      guard isOfNode, !call.isSync else { return created }
       if let created { state.facts[created, default: SimulatedFacts()].created = now }
       for case let inode? in [call.inode, created ?? call.otherInode] {
         state.facts[inode, default: SimulatedFacts()].changed = now

@@ -12,6 +12,8 @@ struct DiskCall {
   var bytes: [UInt8] = []
   let count: Int
   let offset: Int
+
+  var isSync: Bool { kind == .sync || kind == .syncAll || kind == .writeOut }
 }
 
 /// The bridge from the replaced functions of libc to the disk that a file lies on.

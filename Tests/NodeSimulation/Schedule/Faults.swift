@@ -34,7 +34,9 @@ extension NodeWorld {
     var fault = fault
     for _ in 0..<5 {
       let deadline = driver.seconds + driver.draw { $0.pick([0, 1, 2]) }
-      host.fuse.light(callCount: driver.draw { $0.below($0.pick([10, 60])) }) { [self, fault] in
+      let (callsMax, countsOnlySyncs) = driver.draw { $0.pick([(10, false), (60, false), (3, true), (10, true)]) }
+      host.fuse.light(callCount: driver.draw { $0.below(callsMax) }, countsOnlySyncs: countsOnlySyncs) {
+        [self, fault] in
         guard fault != .kills else { return host.kill() }
         for host in fault == .blackouts ? installed : [host] { host.losePower() }
       }

@@ -31,6 +31,9 @@ extension NodeWorld {
       for host in members { host.kill() }
       try await startAll()
       values = try await readAtRest()
+      // A reload has each host write down how far the others have come, by which it recognizes their older backups.
+      for host in members { host.take { _ in } }
+      await pause(0.1)
       for place in driver.draw({ $0.shuffled(Array(members.indices)) }).dropFirst(olderCount) {
         backups[place] = members[place].dataDisk.image
       }
