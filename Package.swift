@@ -84,6 +84,7 @@ let package = Package(
     .target(
       name: "TestSupport", dependencies: ["KVStore", "KVWire", "KVLinux", "KVCore", "KVHTTP"], path: "Tests/Support",
       resources: [.copy("Vectors")], swiftSettings: strict),
+    .testTarget(name: "SimulationSupportTests", dependencies: ["SimulationSupport"], swiftSettings: strict),
     .testTarget(name: "KVHTTPTests", dependencies: ["KVHTTP", "TestSupport"], swiftSettings: strict),
     .testTarget(name: "KVCoreTests", dependencies: ["KVCore", "KVHTTP", "TestSupport"], swiftSettings: strict),
     .testTarget(
