@@ -44,7 +44,9 @@ extension NodeWorld {
       while host.fuse.isLit, driver.seconds < deadline { await pause(0.05) }
       host.fuse.strike()
       guard driver.draw({ $0.chance(0.4) }) else { break }
-      fault = driver.draw { $0.pick([.kills, .powerCuts, .blackouts].filter(setting.has)) }
+      fault = driver.draw { [fault] in
+        $0.pick([.kills, .powerCuts, .blackouts].filter { setting.has($0) || $0 == fault })
+      }
       guard driver.draw({ $0.chance(0.5) }) else { continue }
       try await startAll()
       for key in Keys.hot where workload.history.hasRoom(for: key) { try await workload.read(key, at: host.index) }
@@ -91,8 +93,9 @@ extension NodeWorld {
     host.dataDisk.defects = SimulatedDisk.Defects()
     driver.tell("the disk of \(host.name) works again")
     guard host.dataDisk.hasFailedSync else { return }
-    if driver.draw({ $0.chance(0.5) }) { host.kill() } else { host.losePower() }
-    try await startAll()
+    // The node takes no changes before it is restarted. An administrator may try a reload first.
+    host.take { _ in }
+    try await crash(host, by: driver.draw { $0.pick([.kills, .powerCuts]) }, for: 0)
   }
 
   private func loseDisk(of host: SimulatedHost, for seconds: Double) async throws {
