@@ -78,7 +78,7 @@ read_arguments() {
   esac
   if [[ $selection != all && -z ${KVNODE_LONG-} ]]; then
     # At its usual level xz takes over a minute for each build of the packages.
-    export DPKG_DEB_COMPRESSOR_LEVEL=0 KVNODE_NODE_SCHEDULES=${KVNODE_NODE_SCHEDULES:-2}
+    export DPKG_DEB_COMPRESSOR_LEVEL=0
   fi
 }
 

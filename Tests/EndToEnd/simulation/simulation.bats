@@ -1,5 +1,5 @@
 # The registers of keys and of the layout in simulated clusters: see scripts/simulate. The seeds are fixed, so that each run
-# is the same. KVNODE_SCHEDULES says how many schedules are run (15000), and KVNODE_NODE_SCHEDULES how many of whole nodes (12).
+# is the same. KVNODE_SCHEDULES says how many schedules are run (15000), and KVNODE_NODE_SCHEDULES how many of whole nodes (150).
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
@@ -37,22 +37,37 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   assert_matches 'seed 1: it or one of the next 9 has crashed with status 132' "$output"
 }
 
-@test "nodes that are killed, cut off, added, removed and given empty disks lose nothing, and say nothing that is not so" {
-  run simulate --nodes --first 1 --count "${KVNODE_NODE_SCHEDULES:-12}"
+@test "whole nodes lose nothing and report nothing false, whatever happens to their hosts and disks" {
+  run simulate --nodes --first 1 --count "${KVNODE_NODE_SCHEDULES:-150}"
   echo "$output"
   assert_equal 0 "$status"
-  assert_matches "${KVNODE_NODE_SCHEDULES:-12} schedules, 0 violations" "$output"
+  assert_matches "${KVNODE_NODE_SCHEDULES:-150} schedules, 0 violations" "$output"
+  for event in kills 'power cuts' partitions stalls 'calls failed' 'disks full' 'disks slowed' 'bits flipped' 'disks lost' \
+    'disks restored' 'clusters restored' 'changes of the list' 'uploads completed' 'completions repeated' 'uploads aborted' \
+    'objects copied' 'tags changed' listings 'values packed or unpacked' 'findings of checks'; do
+    assert_matches "$event: [1-9]" "$output"
+  done
 }
 
 # bats test_tags=slow
+@test "whole nodes also pass at full size, with 256 groups and their real leases" {
+  run simulate --nodes --with fullSize,journal,multipart,members,powerCuts --first 1 --count 2
+  assert_matches '2 schedules, 0 violations.*schedules at full size: 2' "$output"
+}
+
 @test "a seed repeats a schedule of whole nodes, whatever else the machine does" {
+  local features=parts,multipart,packing,members,powerCuts,errors,rot
   cd "$BATS_TEST_TMPDIR" || return
-  # With parts, which go where there is most room.
-  simulate --nodes --seed 6 >first &
-  simulate --nodes --seed 6 >second
+  simulate --nodes --with "$features" --seed 6 >first &
+  simulate --nodes --with "$features" --seed 6 >second
   wait $!
-  assert_matches 'settled' "$(cat first)"
+  assert_matches 'at rest' "$(cat first)"
   diff first second
+}
+
+@test "an unknown feature is refused, with the names of the others" {
+  run -64 simulate --nodes --with powerCuts,floods
+  assert_matches 'the features are: .* powerCuts ' "$output"
 }
 
 @test "no part of a value in force is removed, nor one that a reader needs, and no other is left" {
@@ -78,16 +93,16 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
 }
 
 @test "control: faults in the nodes' own code come out in the simulation of whole nodes" {
-  if [[ -z ${KVNODE_LONG-} ]]; then skip 'each takes a build: KVNODE_LONG=1'; fi
+  if [[ -z ${KVNODE_LONG-} ]]; then skip 'it takes a build of its own: KVNODE_LONG=1'; fi
   run "$REPOSITORY/scripts/mutate-nodes"
   echo "$output"
   assert_equal 0 "$status"
-  assert_equal "$(find "$REPOSITORY/Tests/NodeMutants" -name '*.patch' | wc -l)" "$(grep -c ': caught with seed ' <<<"$output")"
+  assert_equal "$("$REPOSITORY/scripts/mutate-nodes" --list | wc -l)" "$(grep -c ': caught with seed ' <<<"$output")"
 }
 
 @test "the mutants of the nodes fit today's sources" {
-  cd "$REPOSITORY" || return
-  for mutant in Tests/NodeMutants/*.patch; do patch --dry-run --strip 1 --fuzz 0 <"$mutant"; done
+  run -0 "$REPOSITORY/scripts/mutate-nodes" --list
+  assert_matches no-sync-of-name "$output"
 }
 
 # bats test_tags=slow
