@@ -96,7 +96,11 @@ extension KeySync {
   private func take(_ held: HeldKey, from holders: [Member], _ layout: Layout) async throws(MoveObstacle) -> Bool {
     // The owner that comes first is not asked for everything.
     let bytes = await bring(held, from: holders.filter { !layout.lost.contains($0) }.shuffled())
-    if case .current = bytes { return true }
+    if case .current = bytes {
+      // The old owners delete their copies on this word, and a file can be seen before its sync has succeeded.
+      guard await isDurable(held.key) else { throw .blocked("this node's store does not take '\(held.key)'") }
+      return true
+    }
     let answer = await learn(held, layout, source: bytes.source)
     await store.dropUpload(held.descriptor.upload, of: held.key)
     switch answer {
@@ -108,6 +112,11 @@ extension KeySync {
     case .some: throw .blocked("this node's store does not take '\(held.key)'")
     case nil: throw .staleLayout
     }
+  }
+
+  /// Waits for a change of the key that is in progress. False if a sync has failed.
+  private func isDurable(_ key: Key) async -> Bool {
+    await acceptors.registers.heldBallot(of: key) != nil && store.readOnlyReason == nil
   }
 
   /// Makes certain what is decided, and reads that: the round's quorum may be without this node. Nil if there is nothing.

@@ -65,6 +65,11 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   diff first second
 }
 
+@test "a value does not count as moved to a disk that has failed to sync it" {
+  run -0 simulate --nodes --with oneCopy,reorders,errors --first 129 --count 1
+  assert_matches '1 schedules, 0 violations.*calls failed: [1-9]' "$output"
+}
+
 @test "an unknown feature is refused, with the names of the others" {
   run -64 simulate --nodes --with powerCuts,floods
   assert_matches 'the features are: .* powerCuts ' "$output"
