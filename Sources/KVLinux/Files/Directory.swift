@@ -123,7 +123,11 @@ package struct Directory: ~Copyable, Sendable {
     // Some file systems cannot exchange; there, and at the first call, the other name is free again.
     let isExchanged = (try? exchange(name, with: otherName, in: self)) ?? false
     if !isExchanged { try rename(otherName, to: name, in: self) }
-    try sync()
+    do throws(SystemError) { try sync() } catch {
+      // A power cut may bring the old file back, so the next call must not write over it.
+      _ = try? removeFile(otherName)
+      throw error
+    }
     // What is written is safe; whether the next will be is as the disk has it.
     if let spare = try? openSpare(otherName) { _ = try? spare.preallocate(byteCount: spareBytes) }
   }

@@ -380,6 +380,18 @@ has_name() { cmp -s "$(value_path "$1")" "$2"; }
   assert_equal 503 "$(http_status PUT 1 "$key" -T value)"
 }
 
+@test "after a failed fsync of the data directory, the file that a power cut would bring back is not written to" {
+  prepare_injection
+  inject 2 fsync:error=EIO "$DISK/data"
+  ln "$DISK/data/layout" "$DISK/durable"
+  touch --date=@0 "$DISK/durable"
+  # Each reload writes the layout.
+  reload_and_wait 2
+  reload_and_wait 2
+  eventually 60 awk '/INJECTED/ { count++ } END { exit count < 2 }' injected
+  assert_equal 0 "$(stat --format=%Y "$DISK/durable")"
+}
+
 @test "an fsync that finds the disk full (delayed allocation) counts as failed too" {
   prepare_injection
   inject 2 "$SETTLING:error=ENOSPC:when=1" "$(content_of 2)"
