@@ -31,7 +31,7 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
   package enum PeerCause: Sendable {
     /// The node did not answer in time.
     case silence
-    /// The node does not accept this one as a member of its cluster.
+    /// The node's access settings shut this one out.
     case accessDenied
   }
 

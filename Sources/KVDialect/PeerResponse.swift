@@ -86,8 +86,13 @@ extension PeerProtocol {
     let message = line.isEmpty ? "\(owner) answered with status \(status)" : line
     // The client was admitted by this node: it is not at fault if the other node refuses this one.
     let kind = [401, 403].contains(status) ? .unavailable : Failure.Kind(rawValue: status) ?? .unavailable
-    return Failure(kind, message, telling: fields)
+    var failure = Failure(kind, message, telling: fields)
+    if status == 403, accessSettings.contains(where: message.contains) { failure.peerCause = .accessDenied }
+    return failure
   }
+
+  /// How all releases name the settings that must fit on two nodes. Other refusals are usual while a host is being added.
+  private static let accessSettings = ["(Secret=", "(AllowedPeers=", "in [TLS])"]
 
   private static let quote = UInt8(ascii: "\"")
 

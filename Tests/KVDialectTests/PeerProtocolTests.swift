@@ -201,6 +201,18 @@ private func lines(_ lines: String...) -> String { lines.map { $0 + "\r\n" }.joi
     #expect(failure == Failure(kind, message))
   }
 
+  @Test(arguments: [
+    ("node1 does not show that it knows the secret of node2 (Secret=)", true),
+    ("192.0.2.11 is not allowed (AllowedPeers=)", true),
+    ("the connection must be encrypted (Required= in [TLS])", true),
+    ("only nodes of this cluster may ask that", false),
+    ("192.0.2.11 is not node2's own host, and no other is allowed yet: on node2 list [Peers]", false),
+  ])
+  func aHostThatDoesNotListThisOneYetDeniesNoAccess(reason: String, isDenied: Bool) {
+    let failure = PeerProtocol.failure(status: 403, text: Array("MESSAGE: \(reason)\n".utf8)[...], from: owner)
+    #expect(failure.peerCause == (isDenied ? .accessDenied : nil))
+  }
+
   @Test func whatMoreAnOwnerSaysOfAFailureIsTakenOver() throws {
     let said = Failure(.badRequest, "PUT a: no", outcome: WriteOutcome.none, wrongDigest: .sha256)
     let bytes = HTTPDialect.encode(.failure(said), keepAlive: true, headOnly: true, now: HTTPDate(secondsSince1970: 0))

@@ -102,9 +102,7 @@ package struct PeerLink: Sendable {
       throw failed(error)
     }
     guard answer.status == 200 else {
-      var failure = PeerProtocol.failure(status: answer.status, answer.fields, text: text[...], from: peer)
-      if answer.status == Failure.Kind.forbidden.rawValue { failure.peerCause = .accessDenied }
-      throw failed(.refused, failure)
+      throw failed(.refused, PeerProtocol.failure(status: answer.status, answer.fields, text: text[...], from: peer))
     }
     release(connection)
     return text
