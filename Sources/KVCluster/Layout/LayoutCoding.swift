@@ -161,7 +161,7 @@ extension ByteWriter {
     write(code)
   }
 
-  mutating func write(_ cluster: ClusterID) {
+  package mutating func write(_ cluster: ClusterID) {
     write(cluster.high)
     write(cluster.low)
   }
@@ -191,7 +191,7 @@ extension ByteReader {
     try optional { reader throws(Malformed) in try reader.hostName() }
   }
 
-  mutating func cluster() throws(Malformed) -> ClusterID {
+  package mutating func cluster() throws(Malformed) -> ClusterID {
     let high = try integer64()
     return ClusterID(high: high, low: try integer64())
   }

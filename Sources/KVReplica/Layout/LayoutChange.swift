@@ -19,8 +19,9 @@ extension LayoutStore {
       }
       let isFirst = before.known == nil
       if isFirst, !leaveForCluster(layout, since: before) { return }
-      if let earlier = before.known, earlier.lists != layout.lists { saveFormerLists(upTo: earlier) }
-      guard setAsideMissed(layout, since: before), let file = write(acceptor) else {
+      let isReady = setAsideMissed(layout, since: before)
+      if isReady, let earlier = before.known, earlier.lists != layout.lists { saveFormerLists(upTo: earlier) }
+      guard isReady, let file = write(acceptor) else {
         if isFirst { stayAlone() }
         return
       }

@@ -20,6 +20,8 @@ package final class LayoutStore: Sendable {
     var obstacle = RepeatedError()
     /// Why the file `layout` cannot be written.
     var unwritable = RepeatedError()
+    /// Why the file `former` cannot be written.
+    var unsavedLists = RepeatedError()
     /// Why others cannot be told what the disk holds of a group.
     package var unreadable = RepeatedError()
     /// Why a group cannot be moved here now.

@@ -31,8 +31,11 @@ extension LayoutStore {
   /// coming into force, since that may free it.
   func saveFormerLists(upTo layout: Layout) {
     let file = FormerListsFile(state.withLock { $0.formerLists.lists }, upTo: layout)
-    do { try file.write(in: store.dataDirectory.root) } catch {
-      logger.warning("the data directory's file 'former' cannot be written: \(error)")
+    do {
+      try file.write(in: store.dataDirectory.root)
+      note(nil, as: \.unsavedLists)
+    } catch {
+      note("the data directory's file 'former' cannot be written: \(error)", as: \.unsavedLists)
     }
   }
 

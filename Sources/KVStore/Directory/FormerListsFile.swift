@@ -21,7 +21,7 @@ package struct FormerListsFile: Equatable, Sendable {
       var reader = LayoutFile.body(of: bytes, after: Self.heading)
     else { return nil }
     do throws(ByteReader.Malformed) {
-      cluster = ClusterID(high: try reader.integer64(), low: try reader.integer64())
+      cluster = try reader.cluster()
       version = try reader.integer64()
       lists = try reader.list(max: Self.countMax, MemberList.init(reading:))
       try reader.end()
@@ -33,7 +33,8 @@ package struct FormerListsFile: Equatable, Sendable {
   /// Writes it, durably.
   package func write(in root: borrowing Directory) throws(SystemError) {
     var writer = ByteWriter()
-    for number in [cluster.high, cluster.low, version] { writer.write(number) }
+    writer.write(cluster)
+    writer.write(version)
     writer.write(lists) { $1.write(to: &$0) }
     try root.replaceFile(
       StoreName.former, by: StoreName.newFormer, LayoutFile.framed(writer.bytes, after: Self.heading), spareBytes: 4096)
