@@ -106,7 +106,7 @@ extension Store {
       case .unreadable(let path, let error): throw error.naming(path)
       }
     }
-    guard count > 0 else { return 0 }
+    // Also if there were none: an earlier call may have moved them, and then failed.
     try aside.sync()
     if let shard = try dataDirectory.values.directory(ValuePath.shards[group]) { try shard.sync() }
     return count

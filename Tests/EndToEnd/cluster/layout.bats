@@ -263,6 +263,31 @@ has_aside() { (($(find "$CLUSTER/node$1/aside" -type f ! -name '*.key' 2>/dev/nu
   if log_has 1 'cannot switch to layout'; then return 1; fi
 }
 
+@test "a layout does not come into force before the move of outdated values is durable" {
+  cd "$BATS_TEST_TMPDIR"
+  start_listed 1 2
+  for node in 1 2 3; do list "$node" 1 2 3; done
+  start_node 3
+  reload 1
+  reload 2
+  eventually 120 is_settled 1 1 2 3
+  echo value >value
+  put 1 "$(key_owned_by 1 key)" value
+  assert_equal 1 "$(values_on 1)"
+  for node in 1 2 3; do kill_node "$node"; done
+  rm "$CLUSTER/node1/layout"
+  mkdir -p "$CLUSTER/node1/aside"
+  start_node 1
+  inject 1 fsync:error=EIO "$CLUSTER/node1/aside"
+  start_node 2
+  start_node 3
+  eventually 30 has_injected 2
+  has_status 1 layout 0
+  end_injection
+  eventually 120 is_settled 1 1 2 3
+  has_aside 1 1
+}
+
 # bats test_tags=slow
 @test "two hosts with copies of one data directory both say so, and neither answers" {
   start_listed 1 2 3

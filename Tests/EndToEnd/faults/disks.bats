@@ -388,7 +388,7 @@ has_name() { cmp -s "$(value_path "$1")" "$2"; }
   # Each reload writes the layout.
   reload_and_wait 2
   reload_and_wait 2
-  eventually 60 awk '/INJECTED/ { count++ } END { exit count < 2 }' injected
+  eventually 60 has_injected 2
   assert_equal 0 "$(stat --format=%Y "$DISK/durable")"
 }
 

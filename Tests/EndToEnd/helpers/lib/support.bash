@@ -246,6 +246,9 @@ inject() {
   eventually 10 is_traced "$pid"
 }
 
+# has_injected COUNT: whether at least so many calls have failed.
+has_injected() { (($(grep -c INJECTED injected) >= $1)); }
+
 # stands_still N: with all its threads.
 stands_still() { ! grep -q '^State:\s[^T]' /proc/"$(node_pid "$1")"/task/*/status; }
 
