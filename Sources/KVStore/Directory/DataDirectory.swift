@@ -129,7 +129,7 @@ package struct DataDirectory: ~Copyable, Sendable {
   }
 
   /// Whether the format of a data directory allows packed files.
-  static func allowsPacked(_ root: borrowing Directory) throws(SystemError) -> Bool {
+  package static func allowsPacked(_ root: borrowing Directory) throws(SystemError) -> Bool {
     try root.contents(of: StoreName.format, bytesMax: formatBytesMax) == Array(packedFormat.utf8)
   }
 

@@ -64,7 +64,7 @@ package final class Unpacker {
 extension PackedLabel {
   /// The label of a packed file; nil if the file is plain, or its label contradicts what is recorded of it. A file of the recorded
   /// length is plain whatever it begins with, and is not read.
-  static func read(
+  package static func read(
     _ file: borrowing File, _ status: File.Status, _ attribute: ValueAttribute?
   ) throws(SystemError) -> PackedLabel? {
     guard attribute?.valueBytes != status.byteCount, status.isRegular, status.byteCount >= byteCount,

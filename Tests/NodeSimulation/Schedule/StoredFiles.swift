@@ -30,6 +30,7 @@ extension SimulatedHost {
   /// The values on the disk. A node must run.
   func storedFiles() throws -> [StoredFile] {
     let values = try Directory(path: "\(dataDisk.path)/\(StoreName.values)")
+    let allowsPacked = try DataDirectory.allowsPacked(Directory(path: dataDisk.path))
     var files: [StoredFile] = []
     for shard in ValuePath.shards {
       var walk = try Walk(values: values, shard: shard)
@@ -39,6 +40,9 @@ extension SimulatedHost {
         }
         if try ValueAttribute.read(file)?.isDeletion == true { continue }
         let path = ([dataDisk.path] + place.path + [name]).joined(separator: "/")
+        if !allowsPacked, (try? PackedLabel.read(file, file.status(), ValueAttribute.read(file))) != nil {
+          throw Violation("\(path) is packed, which the file 'format' does not allow")
+        }
         let isDescribed = try !file.ownAttributes().isEmpty
         files.append(StoredFile(key: key, path: path, isDescribed: isDescribed, content: try? Self.content(of: file)))
       }
