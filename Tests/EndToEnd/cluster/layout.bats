@@ -282,7 +282,7 @@ has_aside() { (($(find "$CLUSTER/node$1/aside" -type f ! -name '*.key' 2>/dev/nu
   start_node 2
   start_node 3
   eventually 30 has_injected 2
-  has_status 1 layout 0
+  has_status 1 layout null
   end_injection
   eventually 120 is_settled 1 1 2 3
   has_aside 1 1
