@@ -263,6 +263,7 @@ has_aside() { (($(find "$CLUSTER/node$1/aside" -type f ! -name '*.key' 2>/dev/nu
   if log_has 1 'cannot switch to layout'; then return 1; fi
 }
 
+# bats test_tags=slow
 @test "a layout does not come into force before the move of outdated values is durable" {
   cd "$BATS_TEST_TMPDIR"
   start_listed 1 2
