@@ -240,7 +240,7 @@ flip() { printf 'not so' | dd of="$1" bs=1 seek="$2" conv=notrunc status=none; }
   inject 2 unlinkat:error=EIO "$CLUSTER/node2/cache"
   ask 1 "$key" -X DELETE
   assert_equal 404 "$(code 2 "$key")"
-  eventually 30 grep -q INJECTED injected
+  eventually 30 has_injected 1
   end_injection
   eventually 30 has_cached 0
 }

@@ -420,7 +420,7 @@ has_name() { cmp -s "$(value_path "$1")" "$2"; }
     inject 2 "$fault" "$path"
     assert_equal "$expected" "$(http_status PUT 1 "$key" -T value)"
     end_injection
-    grep -q INJECTED injected
+    has_injected 1
     if ((expected >= 500)); then unharmed; else get 1 "$key" | cmp - value; fi
     kill_node 2
   done <<'EOF'
@@ -463,7 +463,7 @@ EOF
       echo "fault: $error at $when" >&2
       inject 1 "splice:error=$error:when=$when"
       answer=$(put 1 "$key" value)
-      if ((when == 1)); then eventually 5 grep -q INJECTED injected; fi
+      if ((when == 1)); then eventually 5 has_injected 1; fi
       assert_matches "^(|$key|ERROR: .*)$" "$answer"
       get 2 "$key" >stored
       if [[ $answer == "$key" ]]; then cmp value stored; else cmp before stored; fi
