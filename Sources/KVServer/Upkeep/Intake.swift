@@ -109,10 +109,7 @@ struct Intake: Sendable {
     }
     guard let checksum = present?.checksum else { return isFree }
     let tag = "\"\(checksum.entityTag)\""
-    do throws(SystemError) {
-      try value.file.setAttribute(StoreName.replacedAttribute, Array(tag.utf8))
-      try value.file.sync()
-    } catch {
+    do throws(SystemError) { try value.noteReplaced(entityTag: tag) } catch {
       throw .refused(Failure(.storeFailed, "\(error)"))
     }
     return ["If-Match": tag]

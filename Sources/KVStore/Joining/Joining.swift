@@ -206,3 +206,11 @@ extension Store {
     _ = try parent.removeDirectory(name)
   }
 }
+
+extension StoredValue {
+  /// Notes durably which of the cluster's values this one, which waits in `joining/`, is to replace.
+  package func noteReplaced(entityTag: String) throws(SystemError) {
+    try file.setAttribute(StoreName.replacedAttribute, Array(entityTag.utf8))
+    try file.sync()
+  }
+}
