@@ -115,9 +115,7 @@ extension KeySync {
   }
 
   /// Waits for a change of the key that is in progress. False if a sync has failed.
-  private func isDurable(_ key: Key) async -> Bool {
-    await acceptors.registers.heldBallot(of: key) != nil && store.readOnlyReason == nil
-  }
+  private func isDurable(_ key: Key) async -> Bool { await acceptors.registers.heldBallot(of: key) != nil }
 
   /// Makes certain what is decided, and reads that: the round's quorum may be without this node. Nil if there is nothing.
   private func settle(_ key: Key, _ layout: Layout) async throws(MoveObstacle) -> Chosen? {

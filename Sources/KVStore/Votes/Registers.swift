@@ -94,18 +94,17 @@ package final class Registers: Sendable {
     }
   }
 
-  /// Returns the page, or fails after a failed sync: files may then look as if they were on the disk.
-  private func certain(_ page: [HeldKey]) throws(StoreError) -> [HeldKey] {
+  /// Returns what was read, or fails after a failed sync: files may then look as if they were on the disk.
+  private func certain<Held>(_ held: Held) throws(StoreError) -> Held {
     try store.checkWritable()
-    return page
+    return held
   }
 
   /// The ballot of what the disk holds of a key, or up to which it may have forgotten something; nil if it cannot tell.
   package func heldBallot(of key: Key) async -> Ballot? {
     await store.perform {
       do throws(StoreError) {
-        try store.checkWritable()
-        return try await heldInTurn(key)?.ballot ?? store.votes.floor(of: UInt8(key.slot.group))
+        return try certain(await heldInTurn(key))?.ballot ?? store.votes.floor(of: UInt8(key.slot.group))
       } catch { return nil }
     }
   }
