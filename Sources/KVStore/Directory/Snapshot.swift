@@ -48,9 +48,9 @@ package struct Snapshot: ~Copyable, Sendable {
       }
       var count = 0
       for name in Self.linkedNames { count += try link(name, in: root, to: target, [name]) { _ in true } }
+      try root.syncFileSystem()
       // It comes last, as it may have changed to allow packed files, and shows that this step is complete.
       try copy(StoreName.format, to: target)
-      try root.syncFileSystem()
       return count
     }
   }
@@ -158,8 +158,8 @@ package struct Snapshot: ~Copyable, Sendable {
     guard try parent.status(of: name)?.isDirectory == true, let directory = try parent.directory(name) else {
       return _ = try parent.removeFile(name)
     }
-    // First, so that what is left after a kill is not taken for a store.
-    _ = try directory.removeFile(StoreName.format)
+    // First, so that what is left after a crash is not taken for a store.
+    if try directory.removeFile(StoreName.format) { try directory.sync() }
     for inner in try directory.names() { try remove(inner, in: directory) }
     _ = try parent.removeDirectory(name)
   }
