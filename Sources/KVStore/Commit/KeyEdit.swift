@@ -83,7 +83,7 @@ extension Store {
       let aside = try dataDirectory.root.existing(StoreName.aside)
       return try place.directory.move(place.path.fileName, of: key, toAside: aside)
     }
-    let aside = try dataDirectory.makeAside()
+    let aside = try dataDirectory.root.makeDurably(StoreName.aside)
     try place.directory.move(place.path.fileName, of: key, toAside: aside)
     try aside.sync()
   }

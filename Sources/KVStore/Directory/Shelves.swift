@@ -38,21 +38,23 @@ extension Directory {
     return (Walk.Place(directory, [name] + path.directories), path.fileName)
   }
 
-  /// The same for a value that is to come there: makes what is missing on the way, durably. What root makes `forOwner`
-  /// belongs to the owner of this directory.
+  /// The same for a value that is to come there: makes what is missing on the way, durably.
   func makePlace(
     of key: Key, in name: String, forOwner: Bool = false
   ) throws(SystemError) -> (place: Walk.Place, name: String) {
     let path = ValuePath(key: key, slot: key.slot)
-    var directory = try makeAndOpen(name)
-    if forOwner { try directory.give(toOwnerOf: self) }
-    try sync()
-    for name in path.directories {
-      let next = try directory.makeAndOpen(name)
-      if forOwner { try next.give(toOwnerOf: self) }
-      try directory.sync()
-      directory = next
-    }
+    var directory = try makeDurably(name, forOwner: forOwner)
+    for name in path.directories { directory = try directory.makeDurably(name, forOwner: forOwner) }
     return (Walk.Place(directory, [name] + path.directories), path.fileName)
+  }
+
+  /// Opens a directory that files are to move into, which a power cut must not take away with them. What root makes `forOwner`
+  /// belongs to the owner of this directory.
+  func makeDurably(_ name: String, forOwner: Bool = false) throws(SystemError) -> Directory {
+    let directory = try makeAndOpen(name)
+    if forOwner { try directory.give(toOwnerOf: self) }
+    // Also if it was there: whoever made it may have failed to sync.
+    try sync()
+    return directory
   }
 }

@@ -15,7 +15,7 @@ extension Store {
       let slots = Slot.all(inGroup: group)
       let keptCount = slots.count(where: isKept)
       guard keptCount < slots.count, try hasFiles(dataDirectory.values, group) else { continue }
-      let joining = try dataDirectory.root.makeAndOpen(StoreName.joining)
+      let joining = try dataDirectory.root.makeDurably(StoreName.joining)
       // One rename moves them all, however many there are.
       if try keptCount > 0 ? true : !exchange(group, with: joining) {
         try moveValues(of: group, from: dataDirectory.values, to: joining) { !isKept($0) }
@@ -58,26 +58,24 @@ extension Store {
   private func moveValues(
     of group: Int, from source: borrowing Directory, to target: borrowing Directory, where isMoved: (Slot) -> Bool
   ) throws(SystemError) {
+    let shard = try target.makeDurably(ValuePath.shards[group])
     var walk = try Walk(values: source, shard: ValuePath.shards[group])
     while let entry = walk.next() {
       guard case .value(let key, let place, let name) = entry, isMoved(key.slot) else { continue }
       try move(key, name, from: place, to: target)
     }
-    try target.makeAndOpen(ValuePath.shards[group]).sync()
+    try shard.sync()
     if let directory = try source.directory(ValuePath.shards[group]) { try directory.sync() }
   }
 
-  /// Moves a value to where its key belongs below another directory. Where one lies there already, it goes to `aside/`.
+  /// Moves a value to where its key belongs below another directory, which has a durable one for its group. Where one lies there
+  /// already, it goes to `aside/`.
   private func move(
     _ key: Key, _ name: String, from place: Walk.Place, to target: borrowing Directory
   ) throws(SystemError) {
     let path = ValuePath(key: key, slot: key.slot)
-    var directory = try target.makeAndOpen(path.directories[0])
-    for name in path.directories.dropFirst() {
-      let next = try directory.makeAndOpen(name)
-      try directory.sync()
-      directory = next
-    }
+    var directory = try target.existing(path.directories[0])
+    for name in path.directories.dropFirst() { directory = try directory.makeDurably(name) }
     if try directory.status(of: path.fileName) == nil {
       try place.directory.rename(name, to: path.fileName, in: directory)
     } else {
@@ -92,18 +90,18 @@ extension Store {
   /// Moves a file to `aside/`: one that is no value, or for whose name there is no place.
   package func putAside(_ name: String, of key: Key? = nil, in place: Walk.Place) throws(SystemError) {
     guard let status = try place.directory.status(of: name) else { return }
-    let aside = try dataDirectory.root.makeAndOpen(StoreName.aside)
+    let aside = try dataDirectory.root.makeDurably(StoreName.aside)
     let newName = "\(name.prefix(Self.asideNameMax)).\(status.inode)"
     if let key { try MovedKey.write(key, of: name, in: place.directory, as: newName, in: aside) }
     try place.directory.rename(name, to: newName, in: aside)
     try aside.sync()
+    try place.directory.sync()
   }
 
   /// Makes durable what was moved, and has it forgotten what was known of the groups.
   private func settle(_ groups: [Int]) throws(SystemError) {
     if let joining = try dataDirectory.root.directory(StoreName.joining) { try joining.sync() }
     try dataDirectory.values.sync()
-    try dataDirectory.root.sync()
     knownValues.removeAll()
     index.markStale()
     for group in groups {
@@ -156,11 +154,11 @@ extension Store {
     try file.removeAttribute(StoreName.replacedAttribute)
     // Where there is no room for an attribute, the value counts.
     _ = try? file.setAttribute(StoreName.refusalAttribute, Array(reason.utf8.prefix(Self.refusalBytesMax)))
-    let refused = try dataDirectory.root.makeAndOpen(StoreName.refused)
+    try file.sync()
+    let refused = try dataDirectory.root.makeDurably(StoreName.refused)
+    let shard = try refused.makeDurably(ValuePath.shards[key.slot.group])
     try move(key, name, from: place, to: refused)
-    try refused.makeAndOpen(ValuePath.shards[key.slot.group]).sync()
-    try refused.sync()
-    try dataDirectory.root.sync()
+    try shard.sync()
     try place.directory.sync()
   }
 

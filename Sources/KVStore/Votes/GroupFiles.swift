@@ -92,7 +92,7 @@ extension Store {
   /// Moves a group's files out of the way, durably: other hosts owned their keys meanwhile, and may have deleted
   /// some. None is lost, and none served. Returns how many there were.
   package func setAside(group: Int, where isMissed: (Slot) -> Bool) throws(SystemError) -> Int {
-    let aside = try dataDirectory.makeAside()
+    let aside = try dataDirectory.root.makeDurably(StoreName.aside)
     var count = 0
     var walk = try Walk(values: dataDirectory.values, shard: ValuePath.shards[group])
     while let entry = walk.next() {
@@ -101,6 +101,7 @@ extension Store {
         let slot = key.slot
         guard slot.group == group, isMissed(slot), try place.directory.status(of: name) != nil else { continue }
         try setAside(outdated: key)
+        if ValuePath(key: key, slot: slot).directories.count > 1 { try place.directory.sync() }
         count += 1
       case .stray: continue
       case .unreadable(let path, let error): throw error.naming(path)
@@ -145,15 +146,6 @@ extension Store {
     } catch {
       throw .failed(error)
     }
-  }
-}
-
-extension DataDirectory {
-  /// Opens `aside/`, which is made durably if it is missing.
-  func makeAside() throws(SystemError) -> Directory {
-    let aside = try root.makeAndOpen(StoreName.aside)
-    try root.sync()
-    return aside
   }
 }
 
