@@ -78,7 +78,7 @@ let package = Package(
       name: "simulate-nodes",
       dependencies: [
         "SimulationSupport", "SimulatedSystem", "KVServer", "KVReplica", "KVStore", "KVWire", "KVLinux", "KVCore",
-        "KVHTTP", logging,
+        "KVHTTP", "KVCluster", logging,
       ],
       path: "Tests/NodeSimulation", swiftSettings: safe),
     .target(

@@ -6,11 +6,13 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/uio.h>
 #include <sys/xattr.h>
 
 struct SimulatedDisks simulated_disks;
@@ -61,12 +63,32 @@ int openat(int directory, const char *name, int flags, ...) {
 // What a hardened build calls if the flags are no constant.
 int __openat_2(int directory, const char *name, int flags) { return openat(directory, name, flags, 0); }
 
-// Only LMDB creates files so. They are on no simulated disk, since a node discards its index after a crash; but they may get the
-// inode of a deleted file that was.
+// The inode of the directory that has the last name of a path.
+static uint64_t parent_inode(const char *path) {
+  char parent[PATH_MAX];
+  snprintf(parent, sizeof parent, "%.*s", (int)(basename(path) - path), path);
+  return kernel_inode(AT_FDCWD, parent);
+}
+
+static long created(SimulatedKind kind, uint64_t parent, const char *path, long result) {
+  if (result < 0) return result;
+  struct SimulatedCall call = {.kind = kind, .inode = parent, .name = basename(path), .other_inode = kernel_inode(AT_FDCWD, path)};
+  return recorded(call, result);
+}
+
+int mkdir(const char *path, mode_t mode) {
+  uint64_t parent = parent_inode(path);
+  return (int)created(SimulatedKindCreateDirectory, parent, path, KERNEL(mkdirat, AT_FDCWD, path, mode));
+}
+
+// Only LMDB creates files so. Those that are on no simulated disk are reported too: they may get the inode of a deleted file that was.
 int open(const char *path, int flags, ...) {
+  bool is_new = flags & O_CREAT && !kernel_inode(AT_FDCWD, path);
   int file = (int)KERNEL(openat, AT_FDCWD, path, flags, 0600);
-  if (file < 0 || !(flags & O_CREAT)) return file;
-  return (int)recorded((struct SimulatedCall){.kind = SimulatedKindCreateFile, .other_inode = kernel_inode(file, "")}, file);
+  if (file < 0 || !(flags & O_CREAT) || !simulated_disks.describe) return file;
+  uint64_t parent = parent_inode(path);
+  if (!simulated_disks.describe(parent).has_index) return (int)created(SimulatedKindCreateFile, 0, path, file);
+  return is_new ? (int)created(SimulatedKindCreateFile, parent, path, file) : file;
 }
 
 int mkdirat(int directory, const char *name, mode_t mode) {
@@ -113,6 +135,15 @@ ssize_t pwrite(int file, const void *bytes, size_t count, off_t offset) {
   return recorded(call, call.count);
 }
 
+ssize_t writev(int file, const struct iovec *pieces, int count) {
+  off_t start = lseek(file, 0, SEEK_CUR), end = start;
+  if (start < 0) return KERNEL(writev, file, pieces, count);
+  for (int index = 0; index < count; end += (off_t)pieces[index++].iov_len) {
+    if (pwrite(file, pieces[index].iov_base, pieces[index].iov_len, end) != (ssize_t)pieces[index].iov_len) return -1;
+  }
+  return lseek(file, end, SEEK_SET) - start;
+}
+
 int ftruncate(int file, off_t count) {
   CALL(Truncate, file, .count = count);
   return (int)recorded(call, KERNEL(ftruncate, file, count));
@@ -144,6 +175,9 @@ int fsync(int file) {
   CALL(Sync, file);
   return (int)recorded(call, 0);
 }
+
+// Only LMDB calls it, whose file has no attributes.
+int fdatasync(int file) { return fsync(file); }
 
 int syncfs(int file) {
   CALL(SyncAll, file);

@@ -28,7 +28,7 @@ package struct DiskImage: Sendable {
   }
 
   /// By their numbers, of which 0 is unused. Those without a name stay.
-  package private(set) var inodes = [Inode(), Inode(entries: [:])]
+  package internal(set) var inodes = [Inode(), Inode(entries: [:])]
 
   /// An empty disk.
   package init() {}

@@ -91,5 +91,28 @@ package struct DiskJournal: Sendable {
     return kept.reversed().reduce(into: initial) { $0.apply($1) }
   }
 
+  /// The journal as it was at first, and after each record.
+  package var moments: [DiskJournal] {
+    var moment = DiskJournal(initial, order)
+    return [moment]
+      + records.map { record in
+        moment.records.append(record)
+        if let change = record.change { moment.visible.apply(change) }
+        return moment
+      }
+  }
+
+  /// Each file and directory as it was at its own last sync. Unlike a power cut, this may have half of a rename.
+  package var synced: DiskImage {
+    var (present, synced) = (initial, initial)
+    for record in records {
+      if let change = record.change { present.apply(change) }
+      guard record.isSync else { continue }
+      if record.needs.contains(.all) { synced = present }
+      for case .inode(let number) in record.needs { synced.inodes[number] = present.inodes[number] }
+    }
+    return synced
+  }
+
   private var ordering: [Scope] { order == .journal ? [.journal] : [] }
 }

@@ -40,6 +40,23 @@ import Testing
     #expect(outcomes(unsynced) == [[1]])
   }
 
+  @Test func eachFileCountsAsItWasAtItsOwnLastSync() throws {
+    var journal = committed(.eachFile) { $0.sync($1) }
+    let file = try #require(journal.visible[named])
+    journal.apply(.write(file, offset: 0, [2]))
+    #expect(journal.synced[named] == nil)
+    journal.sync(DiskImage.root)
+    #expect(journal.synced[named] == file && journal.synced.inodes[file].bytes == [1])
+    journal.syncAll()
+    #expect(journal.synced.inodes == journal.visible.inodes)
+  }
+
+  @Test func aMomentKnowsNothingOfLaterSyncs() {
+    var journal = committed(.eachFile) { $0.sync($1) }
+    journal.sync(DiskImage.root)
+    #expect(journal.moments.map(outcomes) == [[nil], [nil], [nil], [nil], [nil, [1]], [[1]]])
+  }
+
   @Test func writingOutIsEnoughOnlyWithAJournal() {
     #expect(outcomes(committed(.journal) { $0.writeOut($1) }) == [nil, [1]])
     #expect(outcomes(committed(.eachFile) { $0.writeOut($1) }) == [nil, [], [1]])

@@ -22,6 +22,7 @@ final class SimulatedDisk: Sendable {
     var hasFailedSync = false
     var isMounted = false
     var mountCount = 0
+    var interruptions: [SimulatedKind: @Sendable () throws -> Void] = [:]
   }
 
   private static let (inputOutputError, noSpace): (CInt, CInt) = (5, 28)
@@ -29,10 +30,12 @@ final class SimulatedDisk: Sendable {
   let path: String
   private let driver: Driver
   private let fuse: Fuse
+  private let hasIndex: Bool
   private let state: Mutex<State>
 
-  init(path: String, _ order: DiskJournal.Order, _ driver: Driver, _ fuse: Fuse) {
-    (self.path, self.driver, self.fuse) = (path, driver, fuse)
+  /// Without `hasIndex`, the file of the index is not recorded: a node discards it after a crash.
+  init(path: String, _ order: DiskJournal.Order, _ driver: Driver, _ fuse: Fuse, hasIndex: Bool = false) {
+    (self.path, self.driver, self.fuse, self.hasIndex) = (path, driver, fuse, hasIndex)
     state = Mutex(State(journal: DiskJournal(DiskImage(), order)))
   }
 
@@ -41,6 +44,7 @@ final class SimulatedDisk: Sendable {
   var hasFailedSync: Bool { state.withLock { $0.hasFailedSync } }
   /// What programs see now, as in a snapshot of the file system.
   var image: DiskImage { state.withLock { $0.journal.visible } }
+  var journal: DiskJournal { state.withLock { $0.journal } }
 
   var defects: Defects {
     get { state.withLock { $0.defects } }
@@ -52,7 +56,6 @@ final class SimulatedDisk: Sendable {
 
   /// Keeps what was synced, and a choice of the rest.
   func losePower() {
-    let journal = state.withLock { $0.journal }
     replace(
       by: driver.draw { random in
         let share = random.pick([0, 0, 0.1, 0.5, 0.9])
@@ -100,12 +103,19 @@ final class SimulatedDisk: Sendable {
       (facts.inode, facts.is_full, facts.syncs_in_order) = (
         UInt64(inode), state.defects.isFull, state.journal.order == .journal
       )
+      facts.has_index = hasIndex
       return facts
     }
   }
 
-  /// The errno with which a call fails, or 0. The simulation's own calls never fail.
+  /// Has another program act just before the next call of a kind. If it throws, that call fails.
+  func before(_ kind: SimulatedKind, _ interruption: @escaping @Sendable () throws -> Void) {
+    state.withLock { $0.interruptions[kind] = interruption }
+  }
+
+  /// The errno with which a call fails, or 0. Defects spare the simulation's own calls.
   func admit(_ call: DiskCall) -> CInt {
+    do { try state.withLock { $0.interruptions.removeValue(forKey: call.kind) }?() } catch { return Self.noSpace }
     guard fuse.isNodeRunning else { return 0 }
     if call.kind != .read, fuse.burn(isSync: call.isSync) { return Self.inputOutputError }
     let defects = defects

@@ -33,10 +33,11 @@ final class NodeWorld: Sendable {
   let workload: Workload
   let administrator: Administrator
   private let process: Int
+  private let fuse = Fuse()
   private let outcome = Mutex<Result<Void, any Error>?>(nil)
 
   init(_ driver: Driver, _ setting: Setting) throws {
-    process = driver.add([Driver.Lane(executor: try IOExecutor(name: "world", threadCount: 0), fuse: Fuse())])
+    process = driver.add([Driver.Lane(executor: try IOExecutor(name: "world", threadCount: 0), fuse: fuse)])
     let network = SimulatedNetwork(driver, in: process)
     let closer = try FileCloser()
     (self.driver, self.network, self.setting) = (driver, network, setting)
@@ -68,6 +69,7 @@ final class NodeWorld: Sendable {
   }
 
   private func live() async throws {
+    if setting.has(.maintenance) { return try await Maintenance.run(driver, fuse) }
     try await found()
     let end = driver.seconds + Self.faultSeconds
     let clients = Array(repeating: workload.run, count: Workload.clientCount)

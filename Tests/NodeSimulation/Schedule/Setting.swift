@@ -10,9 +10,12 @@ enum Feature: String, CaseIterable, Sendable {
   // Faults.
   case kills, powerCuts, blackouts, partitions, stalls, failsInTurn, missesChanges
   case errors, fullDisk, slowDisk, rot, emptyDisk, restore, disaster
+  // In place of all others, and only if chosen.
+  case maintenance
 
   fileprivate var probability: Double {
     switch self {
+    case .maintenance: 0
     case .fullSize: 0.002
     case .failsInTurn, .missesChanges, .crowd: 0.05
     case .members, .reorders, .relaxed, .emptyDisk, .restore, .disaster: 0.15
@@ -62,7 +65,8 @@ struct Setting: Sendable, CustomStringConvertible {
   var hostCount: Int { has(.members) || has(.missesChanges) ? memberCount + 1 : memberCount }
 
   var description: String {
-    "\(memberCount) hosts with " + Feature.allCases.filter(has).map(\.rawValue).joined(separator: ",")
+    if has(.maintenance) { return "one store" }
+    return "\(memberCount) hosts with " + Feature.allCases.filter(has).map(\.rawValue).joined(separator: ",")
   }
 
   /// What the file of a host says at first.

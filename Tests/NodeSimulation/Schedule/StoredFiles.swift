@@ -38,9 +38,10 @@ extension SimulatedHost {
         guard case .value(let key, let place, let name) = entry, let file = try place.directory.openFile(name) else {
           throw Violation("\(self.name) has a stray file in values/\(shard)")
         }
-        if try ValueAttribute.read(file)?.isDeletion == true { continue }
+        let attribute = try ValueAttribute.read(file)
+        if attribute?.isDeletion == true { continue }
         let path = ([dataDisk.path] + place.path + [name]).joined(separator: "/")
-        if !allowsPacked, (try? PackedLabel.read(file, file.status(), ValueAttribute.read(file))) != nil {
+        if !allowsPacked, (try? PackedLabel.read(file, file.status(), attribute)) != nil {
           throw Violation("\(path) is packed, which the file 'format' does not allow")
         }
         let isDescribed = try !file.ownAttributes().isEmpty

@@ -57,7 +57,7 @@ struct SimulatedCall {
 struct SimulatedFacts {
   uint64_t inode;
   int64_t created, modified, changed;
-  bool is_full, syncs_in_order;
+  bool is_full, syncs_in_order, has_index;
 };
 
 struct SimulatedDisks {

@@ -1,0 +1,128 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVStore
+import SimulationSupport
+
+/// A schedule of one store, for operations that are too rare for a cluster's power cuts to meet each of their system calls.
+struct Maintenance {
+  static let bytes = [UInt8](repeating: 7, count: SmallContent.bytesMax + 1)
+
+  let check: PowerCutCheck
+  /// A short one, and one whose file lies in a directory of its own.
+  let keys: [Key]
+
+  /// `fuse` is that of the calling task, so that the disks take its calls for a node's.
+  static func run(_ driver: Driver, _ fuse: Fuse) async throws {
+    let courses = [
+      startAndStop, completeTags, leaveRelaxedMode, setAside, quarantine, quarantineDespiteWriter, pack, snapshot, join,
+      adopt,
+    ]
+    for (number, course) in courses.enumerated() {
+      let disk = SimulatedDisk(path: "disk\(number)", .eachFile, driver, fuse, hasIndex: true)
+      try disk.mount()
+      _ = try Directory(path: disk.path).makeDirectory("state")
+      let name = "key\(driver.draw { $0.below(1000) })"
+      let keys = try [name, name + String(repeating: "-", count: 240)].map { try Key(Array($0.utf8)) }
+      try await course(Maintenance(check: PowerCutCheck(disk: disk, driver: driver), keys: keys))()
+    }
+  }
+
+  var path: String { "\(check.disk.path)/data" }
+  var statePath: String { "\(check.disk.path)/state" }
+
+  func open(_ durability: Durability = .full) throws -> Store {
+    try Store(path: path, durability: durability, minimumFree: .bytes(0), stateDirectory: statePath)
+  }
+
+  /// Opens the store, and gives each key a value.
+  func openFilled() async throws -> Store {
+    let store = try open()
+    for key in keys { try await put(key, in: store) }
+    return store
+  }
+
+  @discardableResult
+  func put(_ key: Key, in store: Store, storedAtNanoseconds: Int64? = nil) async throws -> ValueAttribute {
+    var value = try store.stage(key, byteCount: nil)
+    value.storedAtNanoseconds = storedAtNanoseconds
+    try Self.bytes.withBytes { try value.append($0) }
+    return try await value.commit().attribute
+  }
+
+  /// Where a key's file lies below `values/`.
+  func place(of key: Key) -> (directory: String, name: String) {
+    let names = ValuePath(key: key, slot: key.slot)
+    return (([path, StoreName.values] + names.directories).joined(separator: "/"), names.fileName)
+  }
+
+  func file(of key: Key) throws -> File { try File(writingPath: "\(place(of: key).directory)/\(place(of: key).name)") }
+
+  /// Writes a durable file without attributes, as an administrator would.
+  func write(_ name: String, in directory: String) throws {
+    let file = try Directory(path: directory).createFile(name)
+    try Self.bytes.withBytes { try file.write($0, at: 0) }
+    try file.sync()
+  }
+}
+
+/// Starts and stops.
+extension Maintenance {
+  private func startAndStop() async throws {
+    try await check.expectSafe("the first start") { _ = try DataDirectory.open(path: path, stateDirectory: statePath) }
+    let cleanMark = ("data/index/clean", "data/index/")
+    do {
+      let store = try open()
+      try await store.buildIndex()
+      try await check.expectSafe("a write") { try await put(keys[1], in: store) }
+      try write(place(of: keys[0]).name, in: place(of: keys[0]).directory)
+      try await check.expectSafe("the description of a plain file") { _ = try await store.held(keys[0]) }
+      try await check.expectSafe("a stop", marker: cleanMark) {
+        try await put(keys[0], in: store)
+        try store.close()
+      }
+    }
+    // Otherwise the sync of the whole file system would hide what is missing on ext4, where there is none.
+    try await check.expectSafe("a start after a stop") { _ = try open(.relaxed) }
+    _ = try Directory(path: statePath).removeFile("store")
+    try await check.expectSafe("a start after a restore", marker: ("state/store", "state/")) {
+      _ = try DataDirectory.open(path: path, stateDirectory: statePath)
+    }
+  }
+
+  /// Goes back to the moment at which a value has a new version and still its old tags.
+  private func completeTags() async throws {
+    let store = try open()
+    let stored = try await put(keys[0], in: store)
+    let fields = try ValueFields(["Kvnode-Meta-A": "b"])
+    let change = FieldsChange(ofValueWith: stored.checksum, byteCount: stored.valueBytes, to: fields)
+    let sealed = try required(store.seal(change, of: keys[0], as: VersionID(member: Member(9), counter: 1)))
+    store.set(ValuePath.shards.map { _ in GroupOwnership(epoch: 1, isShared: true) })
+    let request = RegisterRequest.accept(try store.votes.ballot(above: .none), sealed.descriptor)
+    check.disk.replace(by: check.disk.image)
+    let answer = await Registers(store).answer(request, keys[0], isCurrent: { true }, from: nil, fetch: { _ in false })
+    guard answer == .done else { throw Violation("new tags are not accepted: \(answer.debugDescription)") }
+    let images = check.disk.journal.moments.map(\.visible)
+    let values = { DiskTree($0).files(below: "data/values/") }
+    check.disk.unmount()
+    check.disk.replace(by: try required(images.first { values($0) != values(images[0]) }))
+    try check.disk.mount()
+    try await check.expectSafe("a start amid a change of tags") { _ = try DataDirectory.open(path: path) }
+  }
+
+  private func leaveRelaxedMode() async throws {
+    let store = try open(.relaxed)
+    try await check.expectDurable("a relaxed write of a joining value") {
+      try await put(keys[0], in: store, storedAtNanoseconds: 1)
+    }
+    try await check.expectDurable("the first vote of a relaxed store") {
+      try await put(keys[1], in: store)
+      await store.prepareToVote()
+    }
+  }
+}
+
+func required<Value>(_ value: Value?, file: String = #fileID, line: Int = #line) throws -> Value {
+  guard let value else { throw Violation("\(file):\(line) has found nothing") }
+  return value
+}

@@ -1,0 +1,63 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVStore
+
+/// Values that leave `values/` or wait to get there.
+extension Maintenance {
+  func setAside() async throws {
+    let store = try open()
+    for key in keys {
+      let stored = try await put(key, in: store)
+      try await check.expectSafe("the setting aside of a key") {
+        _ = try await store.setAside(key, holding: stored.ballot) { true }
+      }
+      try await put(key, in: store)
+      // So that the key is written into a file of its own.
+      check.disk.before(.setAttribute) { throw Violation("no room") }
+      try await check.expectSafe("the setting aside of a group") {
+        _ = try store.setAside(group: key.slot.group) { _ in true }
+      }
+    }
+  }
+
+  func join() async throws {
+    let store = try await openFilled()
+    let slots = keys.map(\.slot)
+    try await check.expectSafe("the joining of some slots") { _ = try store.leaveForCluster { !slots.contains($0) } }
+    for key in keys { try await put(key, in: store) }
+    try await check.expectSafe("a return to taken names") { try store.returnFromJoining() }
+    try await check.expectSafe("the joining of whole groups") { _ = try store.leaveForCluster { _ in false } }
+    try await check.expectSafe("a return from joining") { try store.returnFromJoining() }
+    _ = try store.leaveForCluster { _ in false }
+    let taken = try await required(store.joiningPlace(of: keys[0]))
+    try await check.expectSafe("the removal of a joined value") {
+      try await store.removeTaken(taken.name, in: taken.place)
+    }
+    let outdated = try await required(store.joiningPlace(of: keys[1]))
+    try await check.expectSafe("the setting aside of a joining value") {
+      try store.putAside(outdated.name, of: keys[1], in: outdated.place)
+    }
+  }
+
+  func adopt() async throws {
+    let store = try open()
+    let adoption = try Adoption(dataDirectory: path)
+    try write("source", in: check.disk.path)
+    for key in keys {
+      try await check.expectSafe("an adoption") {
+        try adoption.take(File(path: "\(check.disk.path)/source"), as: key, leaving: .bytes(0))
+      }
+      let (place, name) = try await required(store.joiningPlace(of: key))
+      try await check.expectSafe("a refusal") { try store.refuse(key, name, in: place, because: "it differs") }
+      try await check.expectSafe("the retry of a refused value") {
+        _ = try adoption.retry(key, as: key, replacing: true)
+      }
+      try await check.expectSafe("the choice of the value to replace") {
+        try store.open(name, in: place)?.noteReplaced(entityTag: "\"0\"")
+      }
+      try store.refuse(key, name, in: place, because: "it differs")
+      try await check.expectSafe("the removal of a refused value") { _ = try adoption.remove(key) }
+    }
+  }
+}
