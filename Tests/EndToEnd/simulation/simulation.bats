@@ -49,6 +49,11 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   done
 }
 
+@test "a power cut at any system call of a store's maintenance does no harm" {
+  run simulate --nodes --with maintenance --first 1 --count 20
+  assert_matches '20 schedules, 0 violations.*maintenance operations: [1-9]' "$output"
+}
+
 # bats test_tags=slow
 @test "whole nodes also pass at full size, with 256 groups and their real leases" {
   run simulate --nodes --with fullSize,journal,multipart,members,powerCuts --first 1 --count 2
@@ -105,7 +110,7 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   assert_equal "$("$REPOSITORY/scripts/mutate-nodes" --list | wc -l)" "$(grep -c ': caught with seed ' <<<"$output")"
 }
 
-@test "the mutants of the nodes fit today's sources" {
+@test "the mutants of the nodes fit today's sources, and each sync has one" {
   run -0 "$REPOSITORY/scripts/mutate-nodes" --list
   assert_matches no-sync-of-name "$output"
 }
