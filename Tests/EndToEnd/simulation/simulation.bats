@@ -71,7 +71,7 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
 }
 
 @test "a value does not count as moved to a disk that has failed to sync it" {
-  run -0 simulate --nodes --with oneCopy,reorders,errors --first 129 --count 1
+  run -0 simulate --nodes --with oneCopy,reorders,errors --first 666 --count 1
   assert_matches '1 schedules, 0 violations.*calls failed: [1-9]' "$output"
 }
 
