@@ -151,7 +151,7 @@ extension Store {
     _ key: Key, _ name: String, in place: Walk.Place, because reason: String
   ) throws(SystemError) {
     guard let file = try place.directory.openFile(name) else { return }
-    try file.removeAttribute(StoreName.replacedAttribute)
+    // The note of which value it replaces stays: without it, a value that fails to move would bring a deleted key back.
     // Where there is no room for an attribute, the value counts.
     _ = try? file.setAttribute(StoreName.refusalAttribute, Array(reason.utf8.prefix(Self.refusalBytesMax)))
     try file.sync()
