@@ -53,7 +53,7 @@ extension Directory {
   func makeDurably(_ name: String, forOwner: Bool = false) throws(SystemError) -> Directory {
     let directory = try makeAndOpen(name)
     if forOwner { try directory.give(toOwnerOf: self) }
-    // Also if it was there: whoever made it may have failed to sync.
+    // Also if it was there: an earlier call may have failed to sync.
     try sync()
     return directory
   }

@@ -40,7 +40,7 @@ package struct Snapshot: ~Copyable, Sendable {
   package borrowing func begin() throws(Failure) -> Int {
     guard try layout(in: root)?.next == nil else { throw Self.moved }
     return try naming { () throws(SystemError) in
-      for name in [Self.name, Self.begunName] { try Self.remove(name, in: root) }
+      for name in [Self.name, Self.begunName] { try discard(name) }
       let target = try make(Self.begunName, in: root)
       // These come first: the disk must not seem to have come further than its values.
       for name in [StoreName.identifier, StoreName.node, StoreName.layout, StoreName.alone, StoreName.growth] {
@@ -154,12 +154,19 @@ package struct Snapshot: ~Copyable, Sendable {
     throw .absent(call: "linkat")
   }
 
+  private borrowing func discard(_ name: String) throws(SystemError) {
+    if try root.status(of: name)?.isDirectory == true, let directory = try root.directory(name) {
+      // First, so that what is left after a crash is not taken for a store.
+      _ = try directory.removeFile(StoreName.format)
+      try directory.sync()
+    }
+    try Self.remove(name, in: root)
+  }
+
   private static func remove(_ name: String, in parent: borrowing Directory) throws(SystemError) {
     guard try parent.status(of: name)?.isDirectory == true, let directory = try parent.directory(name) else {
       return _ = try parent.removeFile(name)
     }
-    // First, so that what is left after a crash is not taken for a store.
-    if try directory.removeFile(StoreName.format) { try directory.sync() }
     for inner in try directory.names() { try remove(inner, in: directory) }
     _ = try parent.removeDirectory(name)
   }

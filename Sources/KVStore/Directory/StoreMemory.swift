@@ -89,7 +89,8 @@ final class StoreMemory: Sendable {
     if case (identifier, true)? = try marker() { return }
     do throws(SystemError) {
       let state = try Directory(path: statePath)
-      if try state.removeFile(Self.progressName) { try state.sync() }
+      _ = try state.removeFile(Self.progressName)
+      try state.sync()
       try state.replaceFile(Self.markerName, by: "\(Self.markerName).new", Array("\(identifier) \(dataPath)\n".utf8))
     } catch {
       throw .stateUnusable(path: statePath, error)

@@ -10,35 +10,32 @@ extension Store {
   /// Moves the values whose slots are not kept to `joining/`, durably. Returns whether there were any. No value may be
   /// committed alone any more in their groups.
   package func leaveForCluster(keeping isKept: (Slot) -> Bool) throws(SystemError) -> Bool {
-    var groups: [Int] = []
+    var hasMoved = false
     for group in ValuePath.shards.indices {
       let slots = Slot.all(inGroup: group)
       let keptCount = slots.count(where: isKept)
       guard keptCount < slots.count, try hasFiles(dataDirectory.values, group) else { continue }
-      let joining = try dataDirectory.root.makeDurably(StoreName.joining)
+      if !hasMoved { _ = try dataDirectory.root.makeDurably(StoreName.joining) }
+      let joining = try dataDirectory.root.existing(StoreName.joining)
       // One rename moves them all, however many there are.
       if try keptCount > 0 ? true : !exchange(group, with: joining) {
         try moveValues(of: group, from: dataDirectory.values, to: joining) { !isKept($0) }
       }
-      groups.append(group)
+      hasMoved = true
     }
-    guard !groups.isEmpty else { return false }
-    try settle(groups)
-    return true
+    try settle()
+    return hasMoved
   }
 
   /// Undoes that, as long as the host has not come to belong to a cluster.
   package func returnFromJoining() throws(SystemError) {
     guard let joining = try dataDirectory.root.directory(StoreName.joining) else { return }
-    var groups: [Int] = []
     for group in ValuePath.shards.indices where try hasFiles(joining, group) {
       if try !exchange(group, with: joining) {
         try moveValues(of: group, from: joining, to: dataDirectory.values) { _ in true }
       }
-      groups.append(group)
     }
-    guard !groups.isEmpty else { return }
-    try settle(groups)
+    try settle()
     try pruneJoining()
   }
 
@@ -58,21 +55,19 @@ extension Store {
   private func moveValues(
     of group: Int, from source: borrowing Directory, to target: borrowing Directory, where isMoved: (Slot) -> Bool
   ) throws(SystemError) {
-    let shard = try target.makeDurably(ValuePath.shards[group])
+    _ = try target.makeDurably(ValuePath.shards[group])
     var walk = try Walk(values: source, shard: ValuePath.shards[group])
     while let entry = walk.next() {
       guard case .value(let key, let place, let name) = entry, isMoved(key.slot) else { continue }
-      try move(key, name, from: place, to: target)
+      _ = try move(key, name, from: place, to: target)
     }
-    try shard.sync()
-    if let directory = try source.directory(ValuePath.shards[group]) { try directory.sync() }
   }
 
-  /// Moves a value to where its key belongs below another directory, which has a durable one for its group. Where one lies there
-  /// already, it goes to `aside/`.
+  /// Moves a value to where its key belongs below another directory, and returns that place. The group's directory in `target` must be
+  /// durable. If the name is taken, the value goes to `aside/`.
   private func move(
     _ key: Key, _ name: String, from place: Walk.Place, to target: borrowing Directory
-  ) throws(SystemError) {
+  ) throws(SystemError) -> Directory {
     let path = ValuePath(key: key, slot: key.slot)
     var directory = try target.existing(path.directories[0])
     for name in path.directories.dropFirst() { directory = try directory.makeDurably(name) }
@@ -81,10 +76,7 @@ extension Store {
     } else {
       try putAside(name, of: key, in: place)
     }
-    // The group's own directory is synced once for all.
-    guard path.directories.count > 1 else { return }
-    try directory.sync()
-    try place.directory.sync()
+    return directory
   }
 
   /// Moves a file to `aside/`: one that is no value, or for whose name there is no place.
@@ -98,10 +90,11 @@ extension Store {
     try place.directory.sync()
   }
 
-  /// Makes durable what was moved, and has it forgotten what was known of the groups.
-  private func settle(_ groups: [Int]) throws(SystemError) {
-    if let joining = try dataDirectory.root.directory(StoreName.joining) { try joining.sync() }
-    try dataDirectory.values.sync()
+  /// Makes durable what was moved, also by an earlier call that has failed, and forgets what was known of the groups.
+  private func settle() throws(SystemError) {
+    let groups = try groups(in: StoreName.joining)
+    guard !groups.isEmpty else { return }
+    try dataDirectory.root.syncFileSystem()
     knownValues.removeAll()
     index.markStale()
     for group in groups {
@@ -156,9 +149,9 @@ extension Store {
     _ = try? file.setAttribute(StoreName.refusalAttribute, Array(reason.utf8.prefix(Self.refusalBytesMax)))
     try file.sync()
     let refused = try dataDirectory.root.makeDurably(StoreName.refused)
-    let shard = try refused.makeDurably(ValuePath.shards[key.slot.group])
-    try move(key, name, from: place, to: refused)
-    try shard.sync()
+    _ = try refused.makeDurably(ValuePath.shards[key.slot.group])
+    let target = try move(key, name, from: place, to: refused)
+    try target.sync()
     try place.directory.sync()
   }
 

@@ -22,7 +22,7 @@ final class SimulatedDisk: Sendable {
     var hasFailedSync = false
     var isMounted = false
     var mountCount = 0
-    var interruptions: [SimulatedKind: @Sendable () throws -> Void] = [:]
+    var interruption: (kinds: [SimulatedKind], act: @Sendable () throws -> Void)?
   }
 
   private static let (inputOutputError, noSpace): (CInt, CInt) = (5, 28)
@@ -108,14 +108,17 @@ final class SimulatedDisk: Sendable {
     }
   }
 
-  /// Has another program act just before the next call of a kind. If it throws, that call fails.
-  func before(_ kind: SimulatedKind, _ interruption: @escaping @Sendable () throws -> Void) {
-    state.withLock { $0.interruptions[kind] = interruption }
+  /// Has another program act just before the next call of these kinds. If it throws, that call fails.
+  func before(_ kinds: SimulatedKind..., act: @escaping @Sendable () throws -> Void) {
+    state.withLock { $0.interruption = (kinds, act) }
   }
 
   /// The errno with which a call fails, or 0. Defects spare the simulation's own calls.
   func admit(_ call: DiskCall) -> CInt {
-    do { try state.withLock { $0.interruptions.removeValue(forKey: call.kind) }?() } catch { return Self.noSpace }
+    let interruption = state.withLock {
+      $0.interruption?.kinds.contains(call.kind) == true ? $0.interruption.take() : nil
+    }
+    do { try interruption?.act() } catch { return Self.noSpace }
     guard fuse.isNodeRunning else { return 0 }
     if call.kind != .read, fuse.burn(isSync: call.isSync) { return Self.inputOutputError }
     let defects = defects

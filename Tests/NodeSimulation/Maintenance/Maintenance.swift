@@ -15,7 +15,8 @@ struct Maintenance {
   /// `fuse` is that of the calling task, so that the disks take its calls for a node's.
   static func run(_ driver: Driver, _ fuse: Fuse) async throws {
     let courses = [
-      startAndStop, completeTags, leaveRelaxedMode, setAside, quarantine, quarantineDespiteWriter, pack, snapshot, join,
+      startAndStop, completeTags, probe, leaveRelaxedMode, setAside, quarantine, quarantineDespiteWriter, pack,
+      snapshot, join,
       adopt,
     ]
     for (number, course) in courses.enumerated() {
@@ -77,16 +78,16 @@ extension Maintenance {
       try await check.expectSafe("a write") { try await put(keys[1], in: store) }
       try write(place(of: keys[0]).name, in: place(of: keys[0]).directory)
       try await check.expectSafe("the description of a plain file") { _ = try await store.held(keys[0]) }
-      try await check.expectSafe("a stop", marker: cleanMark) {
+      try await check.expectSafe("a stop", marker: cleanMark, discards: true) {
         try await put(keys[0], in: store)
         try store.close()
       }
     }
-    // Otherwise the sync of the whole file system would hide what is missing on ext4, where there is none.
+    // A relaxed start, like one on ext4, does not sync the whole file system, which would hide a missing sync.
     try await check.expectSafe("a start after a stop") { _ = try open(.relaxed) }
     _ = try Directory(path: statePath).removeFile("store")
     try await check.expectSafe("a start after a restore", marker: ("state/store", "state/")) {
-      _ = try DataDirectory.open(path: path, stateDirectory: statePath)
+      try check.retrying(after: .unlink) { _ = try DataDirectory.open(path: path, stateDirectory: statePath) }
     }
   }
 
@@ -108,6 +109,12 @@ extension Maintenance {
     check.disk.replace(by: try required(images.first { values($0) != values(images[0]) }))
     try check.disk.mount()
     try await check.expectSafe("a start amid a change of tags") { _ = try DataDirectory.open(path: path) }
+  }
+
+  private func probe() async throws {
+    let store = try open()
+    check.disk.before(.sync) { throw Violation("no room") }
+    guard (try? store.probe()) == nil else { throw Violation("a disk that cannot sync passes the probe") }
   }
 
   private func leaveRelaxedMode() async throws {

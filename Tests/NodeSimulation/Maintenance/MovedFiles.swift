@@ -29,9 +29,13 @@ extension Maintenance {
     try await check.expectSafe("a return to taken names") { try store.returnFromJoining() }
     try await check.expectSafe("the joining of whole groups") { _ = try store.leaveForCluster { _ in false } }
     try await check.expectSafe("a return from joining") { try store.returnFromJoining() }
+    try await check.expectSafe("a repeated joining") {
+      try check.retrying(after: .rename) { _ = try store.leaveForCluster { _ in false } }
+    }
+    try await check.expectSafe("a repeated return") { try check.retrying(after: .rename, store.returnFromJoining) }
     _ = try store.leaveForCluster { _ in false }
     let taken = try await required(store.joiningPlace(of: keys[0]))
-    try await check.expectSafe("the removal of a joined value") {
+    try await check.expectSafe("the removal of a joined value", discards: true) {
       try await store.removeTaken(taken.name, in: taken.place)
     }
     let outdated = try await required(store.joiningPlace(of: keys[1]))
@@ -56,8 +60,13 @@ extension Maintenance {
       try await check.expectSafe("the choice of the value to replace") {
         try store.open(name, in: place)?.noteReplaced(entityTag: "\"0\"")
       }
-      try store.refuse(key, name, in: place, because: "it differs")
-      try await check.expectSafe("the removal of a refused value") { _ = try adoption.remove(key) }
+      check.disk.before(.rename) { throw Violation("no room") }
+      try? store.refuse(key, name, in: place, because: "it is late")
+      if try place.directory.openFile(name)?.attribute(StoreName.replacedAttribute, bytesMax: 64) == nil {
+        throw Violation("a failed refusal forgets which value was to be replaced")
+      }
+      try store.refuse(key, name, in: place, because: "it is late")
+      try await check.expectSafe("the removal of a refused value", discards: true) { _ = try adoption.remove(key) }
     }
   }
 }

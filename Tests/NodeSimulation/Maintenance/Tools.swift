@@ -35,7 +35,9 @@ extension Maintenance {
       // Another check's sync, before the copy is put back.
       check.disk.before(.rename) { try Directory(path: "\(path)/quarantine").sync() }
     }
-    try await check.expectSafe("a quarantine beside an administrator") { try await store.verify(version, of: key) }
+    try await check.expectSafe("a quarantine beside an administrator", discards: true) {
+      try await store.verify(version, of: key)
+    }
   }
 
   private func putDamaged(_ key: Key, in store: Store) async throws -> ValueAttribute {
@@ -48,7 +50,7 @@ extension Maintenance {
     _ = try await openFilled()
     try await check.expectSafe("a packer's first start") { _ = try packer(.unpack) }
     for goal in [PackingSelection.Goal.pack(storedBeforeNanoseconds: .max), .unpack] {
-      try await check.expectSafe("a packer's run") {
+      try await check.expectSafe("a packer's run", discards: true) {
         var packer = try packer(goal)
         _ = await packer.run()
       }
@@ -77,6 +79,8 @@ extension Maintenance {
     try await check.expectSafe("a snapshot's end", marker: finished) {
       _ = try snapshot.finish(partRetention: .seconds(3600))
     }
-    try await check.expectSafe("a snapshot's replacement", marker: finished) { _ = try snapshot.begin() }
+    try await check.expectSafe("a snapshot's replacement", marker: finished) {
+      try check.retrying(after: .unlink) { _ = try snapshot.begin() }
+    }
   }
 }
