@@ -26,7 +26,7 @@ extension NodeQuestion {
       writer.write(UInt8(4))
       layout.write(to: &writer)
     case .register(let question):
-      writer.write(UInt8(5))
+      writer.write(UInt8(question.mayLackBytes ? 19 : 5))
       question.write(to: &writer)
     case .registers(let questions):
       writer.write(UInt8(18))
@@ -97,6 +97,10 @@ extension NodeQuestion {
     case 16: self = .renewLayout(try RenewalQuestion(reading: &reader))
     case 17: self = .uploads(try VersionID.list(reading: &reader))
     case 18: self = .registers(try reader.list(max: ReadQuestion.countMax, RegisterQuestion.init(reading:)))
+    case 19:
+      var question = try RegisterQuestion(reading: &reader)
+      question.mayLackBytes = true
+      self = .register(question)
     case let other: throw ByteReader.Malformed("the question \(other)")
     }
     try reader.end()

@@ -97,6 +97,8 @@ package struct RegisterQuestion: Hashable, Sendable {
   package let source: Member?
   /// The bytes themselves, where they are few.
   package let content: SmallContent?
+  /// Whether an owner that has no room for the bytes may record the version without them. Such a question is never in a batch.
+  package var mayLackBytes = false
 
   package init(
     version: UInt64, epoch: UInt64, key: Key, request: RegisterRequest, source: Member?, content: SmallContent? = nil

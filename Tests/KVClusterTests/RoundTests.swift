@@ -323,3 +323,64 @@ private func askToAccept(_ counter: UInt64, _ descriptor: ValueVersion) -> [Roun
     #expect(play.round.step(.moved) == [])
   }
 }
+
+/// Owner 1 has a value, owner 2 is full and has an older one, and owner 3 is away.
+@Suite struct FullOwnerRoundTests {
+  private let found = held(6, value(2))
+
+  /// A round that has proposed what it found, and that only owner 1 has accepted.
+  private func lacking(_ purpose: Round.Purpose, mayBeWritten: Bool = false) -> Play {
+    var play = Play(purpose, mayBeWritten: mayBeWritten)
+    play.begin(9)
+    play.promise(1, found)
+    play.promise(2, old)
+    play.accept(1, value(2))
+    play.last = play.round.step(.unsupplied(Member(2)))
+    #expect(play.last == [])
+    return play
+  }
+
+  @Test(arguments: [true, false]) func aClientGetsTheValueOnceTheFullOwnerHasVotedForIt(isRead: Bool) {
+    var play = lacking(isRead ? .reading : write(3) { _ in false })
+    if isRead { play.accept(3, value(2), .unable) } else { play.timeOut() }
+    #expect(play.last == [.sendWithoutBytes(.accept(ballot(9), value(2)), to: members(2))])
+    play.accept(2, value(2))
+    #expect(play.last == [.finish(isRead ? .chosen(held(9, value(2))) : .refused(held(9, value(2))))])
+    #expect(play.round.withoutBytes == members(2))
+  }
+
+  @Test func anOwnerThatIsNotFullIsAskedOnlyOnce() {
+    var play = lacking(.reading)
+    play.accept(3, value(2), .unable)
+    #expect(play.round.step(.unsupplied(Member(2))) == [.wantBallot(above: ballot(9), attempt: 2)])
+  }
+
+  @Test(arguments: [true, false]) func neitherRepairNorTheWriterDoesWithoutTheBytes(isWriter: Bool) {
+    var play = lacking(isWriter ? write(2) : .certainty, mayBeWritten: isWriter)
+    play.accept(3, value(2), .unable)
+    #expect(play.last == [.wantBallot(above: ballot(9), attempt: 2)])
+  }
+
+  @Test func aValueThatTwoOwnersLackReplacesNothing() {
+    var play = lacking(.reading)
+    #expect(play.round.step(.unsupplied(Member(3))) == [.wantBallot(above: ballot(9), attempt: 2)])
+  }
+
+  @Test(arguments: [true, false]) func aVoteWithoutBytesAcknowledgesNoWrite(isRepeated: Bool) {
+    let first = value(2, request: 7)
+    var play = Play(
+      Round.Purpose(write: isRepeated ? value(3, bytes: 2, request: 7) : first), mayBeWritten: !isRepeated)
+    play.begin(9)
+    play.promise(1, held(6, first))
+    play.promise(2, held(6, first, hasBytes: false))
+    #expect(play.last == askToAccept(9, first))
+  }
+
+  @Test func theBytesAreFetchedFromAnOwnerThatHasThemAtAnEarlierBallot() {
+    var play = Play(.reading)
+    play.begin(9)
+    play.promise(2, held(7, value(2), hasBytes: false))
+    play.promise(3, found)
+    #expect(play.round.holder == Member(3))
+  }
+}

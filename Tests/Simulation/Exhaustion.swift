@@ -158,7 +158,7 @@ struct Exhaustion {
         for member in members {
           moment.inFlight.insert(InFlight(owner: Int(member.number) - 1, request: request, proposer: proposer))
         }
-      case .supply: break
+      case .supply, .sendWithoutBytes: break
       case .finish(let outcome): moment.results[proposer] = result(of: outcome, proposer)
       }
     }

@@ -38,6 +38,7 @@ final class RoundRun {
       switch effect {
       case .wantBallot(let above, let attempt): wantBallot(above, attempt)
       case .send(let request, let members): send(request, members)
+      case .sendWithoutBytes: preconditionFailure("no disk is full here, so no round hears `unsupplied`")
       case .supply(let upload, let member): supply(upload, member)
       case .finish(let outcome):
         phase += 1

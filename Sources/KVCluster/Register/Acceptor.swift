@@ -109,16 +109,20 @@ package struct Acceptor: Hashable, Sendable {
   package var highest: UInt64 { highestCounter }
 
   /// What a request about a key makes the disk do. `testimony` is what it holds, and `isStaged` whether the bytes of the
-  /// request's descriptor wait in the staging area.
+  /// request's descriptor wait in the staging area. With `mayLackBytes` the disk records the version even without them.
   package mutating func step(
-    _ request: RegisterRequest, _ key: Key, group: UInt8, _ testimony: AcceptorState, isStaged: Bool
+    _ request: RegisterRequest, _ key: Key, group: UInt8, _ testimony: AcceptorState, isStaged: Bool,
+    mayLackBytes: Bool = false
   ) -> [Effect] {
     if isIll { return [.answer(.unable)] }
     switch request {
     case .read: return [.answer(.holds(testimony))]
     case .prepare(let ballot): return prepare(ballot, key, group, testimony)
-    case .accept(let ballot, let descriptor): return accept(ballot, descriptor, key, group, testimony, isStaged)
-    case .learn(let ballot, let descriptor): return learn(ballot, descriptor, testimony, isStaged)
+    case .accept(let ballot, let descriptor):
+      let mayLackBytes = mayLackBytes || !rules.contains(.acceptsOnlyBytes)
+      return accept(ballot, key, group, testimony, by: store(ballot, descriptor, testimony, isStaged, mayLackBytes))
+    case .learn(let ballot, let descriptor):
+      return learn(ballot, testimony, by: store(ballot, descriptor, testimony, isStaged, mayLackBytes))
     case .purge(let ballot): return purge(ballot, key, group, testimony)
     }
   }
@@ -137,8 +141,7 @@ package struct Acceptor: Hashable, Sendable {
   }
 
   private mutating func accept(
-    _ ballot: Ballot, _ descriptor: ValueVersion, _ key: Key, _ group: UInt8, _ testimony: AcceptorState,
-    _ isStaged: Bool
+    _ ballot: Ballot, _ key: Key, _ group: UInt8, _ testimony: AcceptorState, by store: Effect?
   ) -> [Effect] {
     // The same request may come twice; refusing the second would say that the first was not taken.
     if ballot == testimony.ballot, rules.contains(.wantsProof) { return [.answer(.done)] }
@@ -147,16 +150,12 @@ package struct Acceptor: Hashable, Sendable {
       // Where nothing is, what was taken may have been forgotten since: that proves no more than the floor does.
       return [.answer(.outbid(highest: highest, accepted: testimony.held?.ballot ?? testimony.floor))]
     }
-    guard let store = store(ballot, descriptor, testimony.held, isStaged) ?? bareVote(ballot, descriptor) else {
-      return [.answer(.lacksBytes)]
-    }
+    guard let store else { return [.answer(.lacksBytes)] }
     promise(ballot, key, group)
     return reach(ballot.counter) + [store, .answer(.done)]
   }
 
-  private mutating func learn(
-    _ ballot: Ballot, _ descriptor: ValueVersion, _ testimony: AcceptorState, _ isStaged: Bool
-  ) -> [Effect] {
+  private mutating func learn(_ ballot: Ballot, _ testimony: AcceptorState, by store: Effect?) -> [Effect] {
     if ballot <= testimony.ballot, !lacks(ballot, testimony.held) { return [.answer(.done)] }
     // It may have been deleted since and forgotten; then again another key of the group may have raised the floor. Only a
     // round can tell.
@@ -164,7 +163,7 @@ package struct Acceptor: Hashable, Sendable {
       return [.answer(.outbid(highest: testimony.floor, accepted: .none))]
     }
     // The promise is not looked at: a proposer that was promised more has seen, or will see, what is decided.
-    guard let store = store(ballot, descriptor, testimony.held, isStaged) else { return [.answer(.lacksBytes)] }
+    guard let store else { return [.answer(.lacksBytes)] }
     highestCounter = max(highestCounter, ballot.counter)
     // After a restart the horizon is the floor of what is absent: it must be above all that may be forgotten.
     return reach(ballot.counter) + [store, .answer(.done)]
@@ -219,20 +218,12 @@ package struct Acceptor: Hashable, Sendable {
   }
 
   /// How the descriptor is stored, or nil if its bytes are missing.
-  private func store(_ ballot: Ballot, _ descriptor: ValueVersion, _ held: AcceptedVersion?, _ isStaged: Bool)
-    -> Effect?
-  {
-    let isInPlace = held.map { $0.hasBytes && $0.descriptor.hasBytes(of: descriptor) } ?? false
-    if descriptor.kind == .deletion || isInPlace {
-      return .store(AcceptedVersion(ballot: ballot, descriptor: descriptor, hasBytes: true), from: .place)
-    }
-    return isStaged
-      ? .store(AcceptedVersion(ballot: ballot, descriptor: descriptor, hasBytes: true), from: .staging) : nil
-  }
-
-  /// A vote for what is not here: against the rules.
-  private func bareVote(_ ballot: Ballot, _ descriptor: ValueVersion) -> Effect? {
-    guard !rules.contains(.acceptsOnlyBytes) else { return nil }
-    return .store(AcceptedVersion(ballot: ballot, descriptor: descriptor, hasBytes: false), from: .place)
+  private func store(
+    _ ballot: Ballot, _ descriptor: ValueVersion, _ testimony: AcceptorState, _ isStaged: Bool, _ mayLackBytes: Bool
+  ) -> Effect? {
+    let isInPlace = descriptor.kind == .deletion || testimony.hasBytes(of: descriptor)
+    guard isInPlace || isStaged || mayLackBytes else { return nil }
+    let held = AcceptedVersion(ballot: ballot, descriptor: descriptor, hasBytes: isInPlace || isStaged)
+    return .store(held, from: isStaged && !isInPlace ? .staging : .place)
   }
 }

@@ -19,12 +19,18 @@ package struct Round: Sendable {
     let held: AcceptedVersion
     /// What a quorum makes true.
     let outcome: Outcome
+    /// Whether the outcome acknowledges no write, and a client waits for it.
+    let mayLackBytes: Bool
     var answers = Tally<Answer>()
 
     enum Answer {
       case done
       /// It holds something older, and will not take it.
       case outbid
+      /// It cannot get the bytes.
+      case lacking
+      /// It was asked again, to accept without them.
+      case askedAgain
       case other
     }
   }
@@ -49,6 +55,8 @@ package struct Round: Sendable {
   private var attempt = 1
   /// The owner that has promised and holds, with its bytes, what the round found.
   private(set) package var holder: Member?
+  /// The owners that were asked to accept the last proposal without its bytes.
+  private(set) package var withoutBytes: [Member] = []
   /// Whether the write may have been taken somewhere.
   private(set) package var mayBeWritten: Bool
 
@@ -75,6 +83,7 @@ package struct Round: Sendable {
     case .answer(let answer, let request, let asked, let member):
       return take(answer, to: request, from: rules.contains(.countsDisks) ? member : asked)
     case .supplied(let member): return repeatAccept(to: member)
+    case .unsupplied(let member): return takeLack(of: member)
     case .timedOut: return giveUpWaiting()
     case .moved: return move()
     }
@@ -124,67 +133,94 @@ package struct Round: Sendable {
     case .outbid(_, let accepted) where accepted < tally.held.ballot || !rules.contains(.wantsProof):
       if tally.answers[member] != .done { tally.answers.set(member, .outbid) }
     case .lacksBytes: return [.supply(tally.held.descriptor.upload, to: member)]
-    default: if tally.answers[member] == nil { tally.answers.set(member, .other) }
+    default: if tally.answers[member] ?? .askedAgain == .askedAgain { tally.answers.set(member, .other) }
     }
+    return count(tally)
+  }
+
+  private mutating func takeLack(of member: Member) -> [Effect] {
+    guard case .accepting(var tally) = state, tally.answers[member] ?? .askedAgain == .askedAgain else { return [] }
+    tally.answers.set(member, withoutBytes.isEmpty ? .lacking : .other)
+    return count(tally)
+  }
+
+  private mutating func count(_ tally: Acceptances) -> [Effect] {
     state = .accepting(tally)
     if tally.answers.isQuorum(of: view, where: { $0 == .done }) { return finish(tally.outcome) }
-    return tally.answers.count == view.voters.count ? again() : []
+    guard tally.answers.count(where: { $0 != .askedAgain }) == view.voters.count else { return [] }
+    return askWithoutBytes(tally) ?? again()
+  }
+
+  /// The last resort for a value that one owner has, while another is full and a third is away: the full one gives its vote alone.
+  /// Without it the value could not be read, although it may have been acknowledged. Nil if that does not help.
+  private mutating func askWithoutBytes(_ tally: Acceptances) -> [Effect]? {
+    let lacking = tally.answers.members { $0 == .lacking }
+    guard tally.mayLackBytes, !lacking.isEmpty, tally.answers.count(where: { $0 == .outbid }) == 0,
+      tally.answers.isQuorum(of: view, where: { $0 == .done || $0 == .lacking })
+    else { return nil }
+    // A value that too many owners lack was never acknowledged, and must not replace one that has its copies.
+    guard view.isQuorum(where: { !lacking.contains($0) }) else { return nil }
+    var tally = tally
+    for member in lacking { tally.answers.set(member, .askedAgain) }
+    (state, withoutBytes) = (.accepting(tally), lacking)
+    return [.sendWithoutBytes(.accept(tally.held.ballot, tally.held.descriptor), to: lacking)]
   }
 
   /// A quorum has promised: what it holds decides what goes on.
   private mutating func decide(_ ballot: Ballot, _ promises: Tally<AcceptorState>) -> [Effect] {
     let current = promises.highest?.held
-    holder = promises.entries.first { $0.vote.ballot == current?.ballot && $0.vote.held?.hasBytes == true }?.member
+    holder = current.flatMap { current in promises.members { $0.hasBytes(of: current.descriptor) }.first }
     let isChosen = promises.entries.allSatisfy { $0.vote.ballot == current?.ballot ?? .none }
     guard let write = purpose.write else {
-      return isChosen ? finish(.chosen(current)) : confirm(current, at: ballot, promises, then: nil)
+      return isChosen ? finish(.chosen(current)) : confirm(current, at: ballot, mayLackBytes: purpose.isForReader)
     }
+    // A write is acknowledged only if a quorum has its bytes.
+    let isStored = isChosen && promises.isQuorum(of: view) { $0.held?.hasBytes == true }
     let isRepeat = current.map { write.repeats($0.descriptor) } == true && rules.contains(.recognisesRepeats)
     if mayBeWritten, rules.contains(.triesOnce), !isRepeat || rules.contains(.recognisesOnlyUntried) {
       guard current?.descriptor.upload == write.upload else { return finish(.unknown) }
-      return isChosen ? finish(.chosen(current)) : confirm(current, at: ballot, promises, then: nil)
+      return isStored ? finish(.chosen(current)) : confirm(current, at: ballot)
     }
     if let current, isRepeat {
-      return recognise(current, as: write, isChosen, at: ballot, promises)
+      return recognise(current, as: write, current.descriptor.hasContent(of: write) ? isStored : isChosen, at: ballot)
     }
     let visible = current?.descriptor.kind == .value ? current?.descriptor : nil
     if purpose.condition(visible) { return propose(write, at: ballot) }
     if isChosen || !rules.contains(.refusesOnlyOnChosen) { return finish(.refused(current)) }
-    return confirm(current, at: ballot, promises, then: Outcome.refused)
+    return confirm(current, at: ballot, mayLackBytes: true, then: Outcome.refused)
   }
 
   /// The client has asked for this before, and it is in force, or will be: with other bytes it is not the same. Where this
   /// write itself may be made yet, it does not come to that: it could come after whatever the client does next.
   private mutating func recognise(
-    _ current: AcceptedVersion, as write: ValueVersion, _ isChosen: Bool, at ballot: Ballot,
-    _ promises: Tally<AcceptorState>
+    _ current: AcceptedVersion, as write: ValueVersion, _ isChosen: Bool, at ballot: Ballot
   ) -> [Effect] {
     let isSame = current.descriptor.hasContent(of: write)
     // Where no owner is known to have the bytes, those that have come now are as good.
     if isSame, holder == nil { return propose(write, at: ballot) }
     let outcome = isSame ? Outcome.chosen : Outcome.refused
     if isChosen || !rules.contains(.recognisesOnlyChosen) { return finish(outcome(current)) }
-    return confirm(current, at: ballot, promises, then: outcome)
+    return confirm(current, at: ballot, then: outcome)
   }
 
   private mutating func propose(_ write: ValueVersion, at ballot: Ballot) -> [Effect] {
     let held = AcceptedVersion(ballot: ballot, descriptor: write, hasBytes: true)
-    return accept(held, .chosen(held))
+    return accept(Acceptances(held: held, outcome: .chosen(held), mayLackBytes: false))
   }
 
   /// What may be held by too few is proposed once more, so that it is certain.
   private mutating func confirm(
-    _ current: AcceptedVersion?, at ballot: Ballot, _ promises: Tally<AcceptorState>,
-    then outcome: ((AcceptedVersion?) -> Outcome)?
+    _ current: AcceptedVersion?, at ballot: Ballot, mayLackBytes: Bool = false,
+    then outcome: (AcceptedVersion?) -> Outcome = Outcome.chosen
   ) -> [Effect] {
     guard let current else { return finish(.chosen(nil)) }
     let held = AcceptedVersion(ballot: ballot, descriptor: current.descriptor, hasBytes: true)
-    return accept(held, outcome?(held) ?? .chosen(held))
+    return accept(Acceptances(held: held, outcome: outcome(held), mayLackBytes: mayLackBytes))
   }
 
-  private mutating func accept(_ held: AcceptedVersion, _ outcome: Outcome) -> [Effect] {
-    state = .accepting(Acceptances(held: held, outcome: outcome))
-    return [.send(.accept(held.ballot, held.descriptor), to: view.voters)]
+  private mutating func accept(_ tally: Acceptances) -> [Effect] {
+    (state, withoutBytes) = (.accepting(tally), [])
+    return [.send(.accept(tally.held.ballot, tally.held.descriptor), to: view.voters)]
   }
 
   private mutating func repeatAccept(to member: Member) -> [Effect] {
@@ -194,7 +230,8 @@ package struct Round: Sendable {
 
   private mutating func giveUpWaiting() -> [Effect] {
     switch state {
-    case .preparing, .accepting: again()
+    case .preparing: again()
+    case .accepting(let tally): askWithoutBytes(tally) ?? again()
     case .waiting, .finished: []
     }
   }

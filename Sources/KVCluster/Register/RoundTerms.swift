@@ -10,6 +10,8 @@ extension Round {
     package let condition: @Sendable (ValueVersion?) -> Bool
     /// A ballot that an owner is known to hold. The round waits for that owner's promise even if it has a quorum.
     private(set) var awaited = Ballot.none
+    /// Whether a client waits to read the result. Repair and moves can wait for a silent owner instead.
+    private(set) var isForReader = false
 
     package init(write: ValueVersion?, if condition: @escaping @Sendable (ValueVersion?) -> Bool = { _ in true }) {
       self.write = write
@@ -18,6 +20,13 @@ extension Round {
 
     /// What is there is made certain.
     package static let certainty = Purpose(write: nil)
+
+    /// The same for a client that reads.
+    package static var reading: Purpose {
+      var purpose = certainty
+      purpose.isForReader = true
+      return purpose
+    }
 
     /// The same, if an owner was seen to hold something at that ballot. A quorum of disks that were restored from backups
     /// would otherwise replace it with an older value.
@@ -35,6 +44,8 @@ extension Round {
     case answer(RegisterAnswer, to: RegisterRequest, asked: Member, member: Member)
     /// The bytes that an owner lacked are there.
     case supplied(Member)
+    /// The owner answers, but cannot get them.
+    case unsupplied(Member)
     /// No other owner will answer in time.
     case timedOut
     /// The owners are others by now.
@@ -45,7 +56,9 @@ extension Round {
     /// `begin` follows, after a pause where this is not the first.
     case wantBallot(above: Ballot, attempt: Int)
     case send(RegisterRequest, to: [Member])
-    /// `supplied` follows, if it works.
+    /// The same, but an owner that has no room for the bytes may accept without them.
+    case sendWithoutBytes(RegisterRequest, to: [Member])
+    /// `supplied` follows if it works, and `unsupplied` may follow if not.
     case supply(VersionID, to: Member)
     case finish(Outcome)
   }

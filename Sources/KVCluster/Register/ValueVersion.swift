@@ -84,4 +84,9 @@ package struct AcceptorState: Hashable, Sendable {
 
   /// The ballot of what is held.
   package var ballot: Ballot { held?.ballot ?? .none }
+
+  /// Whether the disk has the bytes of that version, at any ballot.
+  func hasBytes(of version: ValueVersion) -> Bool {
+    held.map { $0.hasBytes && $0.descriptor.hasBytes(of: version) } ?? false
+  }
 }

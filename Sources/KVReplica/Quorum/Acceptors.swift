@@ -96,7 +96,8 @@ package struct Acceptors: Sendable {
     guard let member = voter(about: question.key, isCurrent) else { return await refusal(of: question) }
     let source = question.source == member ? nil : question.source
     let answer = await registers.answer(
-      question.request, question.key, question.content, isCurrent: isCurrent, from: source
+      question.request, question.key, question.content, mayLackBytes: question.mayLackBytes, isCurrent: isCurrent,
+      from: source
     ) { descriptor in
       guard let source else { return false }
       return await fetch(descriptor, of: question.key, from: source, layouts.current.value)

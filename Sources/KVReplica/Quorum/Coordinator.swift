@@ -28,6 +28,8 @@ package final class Coordinator: Sendable {
     package let outcome: Round.Outcome
     /// Whether the write may have been taken somewhere, where the outcome is not certain.
     let mayBeWritten: Bool
+    /// The owners that have voted for the outcome without having its bytes.
+    var withoutBytes: [Member] = []
 
     init(outcome: Round.Outcome, mayBeWritten: Bool) {
       self.outcome = outcome
@@ -46,6 +48,8 @@ package final class Coordinator: Sendable {
     package let source: Member?
     /// They themselves, where they are few.
     package var content: SmallContent?
+    /// Whether an owner that has no room for them may do without.
+    var mayBeLacking = false
 
     /// There are none, or the owner that holds what is found has them.
     package static let none = Bytes(source: nil)
@@ -85,13 +89,17 @@ package final class Coordinator: Sendable {
       case .send(let request, let members):
         let isWrite = request.descriptor?.upload == purpose.write?.upload
         talk.send(request, to: members, isWrite ? bytes : Bytes(source: round.holder), isWrite: isWrite)
-      // An owner that lacks bytes asks for them itself, and says that it cannot where that does not help.
-      case .supply: continue
+      case .sendWithoutBytes(let request, let members):
+        talk.send(request, to: members, Bytes(source: nil, mayBeLacking: true), isWrite: false)
+      // An owner that lacks bytes has tried to fetch them before it says so.
+      case .supply(_, let member): effects += round.step(.unsupplied(member))
       case .finish(let outcome):
         if case .chosen(let held?) = outcome, held.descriptor.kind == .deletion { missed.noteDeleted(key) }
         // An owner that gives no vote yet may do so in a moment.
         let isPassing = outcome == .notWritten && talk.hasAside
-        return Result(outcome: isPassing ? .moved : outcome, mayBeWritten: round.mayBeWritten)
+        var result = Result(outcome: isPassing ? .moved : outcome, mayBeWritten: round.mayBeWritten)
+        result.withoutBytes = round.withoutBytes
+        return result
       }
     }
   }

@@ -46,8 +46,10 @@ extension Coordinator: KeyDecisions {
     guard let layout = cluster.topology.layout else { throw StaleLayout() }
     // No other disk may ever have run a round at the same ballot.
     guard acceptors.layouts.current.value.topology.ownMember != nil else { return .unavailable }
-    switch await run(.certainty, key, layout).outcome {
-    case .chosen(let held): return .chosen(held, holders: layout.view(of: key.slot).voters)
+    let result = await run(.reading, key, layout)
+    switch result.outcome {
+    case .chosen(let held):
+      return .chosen(held, holders: layout.view(of: key.slot).voters.filter { !result.withoutBytes.contains($0) })
     case .moved: throw StaleLayout()
     case .refused, .notWritten, .unknown: return .unsettled
     }

@@ -66,14 +66,15 @@ extension Coordinator {
     _ request: RegisterRequest, _ key: Key, of member: Member, _ layout: Layout, _ bytes: Bytes = .none,
     _ tell: @escaping @Sendable (Acceptors.Reply) -> Void
   ) {
-    let question = RegisterQuestion(request, key, layout, source: bytes.source, content: bytes.content)
+    var question = RegisterQuestion(request, key, layout, source: bytes.source, content: bytes.content)
+    question.mayLackBytes = bytes.mayBeLacking
     let (cluster, version) = (acceptors.layouts.current.value, layout.version)
     let listener: VoteBatches.Votes.Listener = { tell(.init($0, at: version)) }
     guard member == cluster.topology.ownMember else {
       return acceptors.peers.vote(question, of: member, cluster, listener)
     }
     if let answer = acceptors.voteAtOnce(question) { return listener(ReadAnswer(answer)) }
-    let isTaken = backgroundTasks.take(about: member) {
+    let isTaken = backgroundTasks.take(about: member) { [question] in
       listener(ReadAnswer(await self.acceptors.voteOnDisk(question)))
     }
     if !isTaken { tell(.silence) }

@@ -61,7 +61,8 @@ struct RoundTalk {
 
   private mutating func goOn(after answer: RegisterAnswer, asked: Member, member: Member) {
     guard let (request, bytes, _) = acceptance else { return }
-    switch acceptance?.order.take(answer, asked: asked, member: member) {
+    // No bytes are supplied to an owner that has failed to fetch them.
+    switch acceptance?.order.take(answer == .lacksBytes ? .unable : answer, asked: asked, member: member) {
     case .wait?, nil: return
     case .ask(let others)?: ask(request, others, bytes)
     case .spare(let others)?:
@@ -86,7 +87,6 @@ struct RoundTalk {
 
   private static func news(_ reply: Acceptors.Reply, _ request: RegisterRequest, _ asked: Member) -> News {
     switch reply {
-    case .answer(.lacksBytes, let member): (.answer(.unable, to: request, asked: asked, member: member), false)
     case .answer(let answer, let member): (.answer(answer, to: request, asked: asked, member: member), false)
     case .staleLayout: (.moved, false)
     case .silence: (.answer(.unable, to: request, asked: asked, member: asked), false)

@@ -12,6 +12,9 @@ package struct Quarantine: ~Copyable, Sendable {
   private static let nameCharactersMax = 200
   private static let attemptsMax = 16
 
+  /// What a mark says in place of a name if the disk had no room for the value. Names in quarantine all have a dot.
+  package static let noRoomName = Array("no-room".utf8)
+
   package let directory: Directory
 
   /// The name in quarantine of the value that a file stands for, or nil if the file is a value itself.

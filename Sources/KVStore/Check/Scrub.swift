@@ -112,6 +112,8 @@ package struct Scrub: ~Copyable, Sendable {
         throw .denied(call: "openat by the owner of values/")
       }
       if let markedName = try Quarantine.markedName(file, status) {
+        // Nothing was damaged, and the node's health reports the missing copy.
+        if markedName == Quarantine.noRoomName { return nil }
         return .lost(key, path: namedPath, quarantinePath: "quarantine/\(PrintableText.escape(markedName))")
       }
       if status.byteCount == 0, try ValueAttribute.read(file)?.isDeletion == true { return nil }

@@ -11,6 +11,14 @@ extension Store {
     try await perform { () throws(StoreError) in try awaitSpace(for: byteCount) }
   }
 
+  /// Why a value of so many bytes does not fit; nil if it does, or the disk has another fault.
+  package func lackOfRoom(for byteCount: Int) async -> String? {
+    do throws(StoreError) { try await checkRoom(for: byteCount) } catch {
+      if case .full = error { return error.reason }
+    }
+    return nil
+  }
+
   /// The space of the file system with the values. What the cache takes counts as free.
   package func space() throws(SystemError) -> Directory.Space {
     let space = try dataDirectory.values.space()

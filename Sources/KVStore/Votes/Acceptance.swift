@@ -27,13 +27,39 @@ extension Store {
     case (.place, .deletion):
       let name = "\(StoreName.upload(held.descriptor.upload, of: key))-deletion"
       defer { _ = try? dataDirectory.staging.removeFile(name) }
-      try freeingSpace { () throws(SystemError) in
-        _ = try dataDirectory.staging.removeFile(name)
-        _ = try dataDirectory.staging.createFile(name)
-      }
+      _ = try freeingSpace { () throws(SystemError) in try stageEmptyFile(name) }
       return try await rename(name, attribute, to: key, over: before, for: reason)
-    case (.place, .value): return try await note(attribute, of: key, over: before, for: reason)
+    case (.place, .value) where held.hasBytes: return try await note(attribute, of: key, over: before, for: reason)
+    case (.place, .value): return try await putMark(attribute, of: key, over: before, for: reason)
     }
+  }
+
+  private func stageEmptyFile(_ name: String) throws(SystemError) -> File {
+    _ = try dataDirectory.staging.removeFile(name)
+    return try dataDirectory.staging.createFile(name)
+  }
+
+  /// Records a version for whose bytes there is no room. The file is a mark like that of a damaged value, so repair replaces it.
+  private func putMark(
+    _ attribute: ValueAttribute, of key: Key, over before: Ballot?, for reason: ChangeReason
+  ) async throws(StoreError) -> Bool {
+    let name = "\(StoreName.upload(attribute.upload, of: key))-mark"
+    defer { _ = try? dataDirectory.staging.removeFile(name) }
+    let mark = try freeingSpace { () throws(SystemError) in
+      let mark = try stageEmptyFile(name)
+      try mark.setAttribute(StoreName.markAttribute, Quarantine.noRoomName)
+      try mark.setAttribute(StoreName.markedRecordAttribute, attribute.encoded)
+      return mark
+    }
+    let modifiedAt: HTTPDate
+    do throws(SystemError) {
+      try await syncs.settle(mark)
+      modifiedAt = HTTPDate(nanosecondsSince1970: try mark.status().modifiedAtNanoseconds)
+    } catch {
+      throw StoreError(writing: error)
+    }
+    let listed = ListedValue(damaged: key.bytes, byteCount: 0, modifiedAt: modifiedAt)
+    return try await rename(name, nil, listed, to: key, over: before, for: reason) { true }
   }
 
   /// The same of bytes that came along with the request. They are written once, and get their name with the vote.
@@ -57,8 +83,9 @@ extension Store {
     }
   }
 
+  /// `attribute` is nil for a mark.
   private func rename(
-    _ name: String, _ attribute: ValueAttribute, _ listed: ListedValue?, to key: Key, over before: Ballot?,
+    _ name: String, _ attribute: ValueAttribute?, _ listed: ListedValue?, to key: Key, over before: Ballot?,
     for reason: ChangeReason, isStaged: () throws(StoreError) -> Bool
   ) async throws(StoreError) -> Bool {
     for _ in 0..<Self.placeAttemptsMax {
@@ -73,7 +100,7 @@ extension Store {
         }
         guard let made else { return false }
         try await makeDurable(made, in: place)
-        if let markedName { dropHealed(markedName, attribute) }
+        if let markedName, let attribute { dropHealed(markedName, attribute) }
         return true
       } catch {
         guard case .failed(let failure) = error, failure.isAbsent else { throw error }

@@ -161,12 +161,13 @@ package final class BallotStore: Sendable {
 
   /// What a request about a key makes the disk do.
   func step(
-    _ request: RegisterRequest, _ key: Key, group: UInt8, _ held: AcceptedVersion?, isStaged: Bool
+    _ request: RegisterRequest, _ key: Key, group: UInt8, _ held: AcceptedVersion?, isStaged: Bool,
+    mayLackBytes: Bool = false
   ) -> [Acceptor.Effect] {
     state.withLock { state in
       if request != .read { state.hasVoted = true }
       let testimony = AcceptorState(held: held, floor: state.floors.floor(of: group))
-      return state.acceptor.step(request, key, group: group, testimony, isStaged: isStaged)
+      return state.acceptor.step(request, key, group: group, testimony, isStaged: isStaged, mayLackBytes: mayLackBytes)
     }
   }
 

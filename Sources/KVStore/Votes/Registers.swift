@@ -17,16 +17,20 @@ package final class Registers: Sendable {
   /// Answers a request about a key, one at a time. `fetch` brings the bytes of an upload from `source` into the staging area;
   /// other requests about the key are answered meanwhile. Nil if the request was made by another layout than the one that
   /// this node uses: `isCurrent` tells, also at the moment at which something is stored. `content` has the bytes that the
-  /// request is about, if they came along.
+  /// request is about, if they came along. With `mayLackBytes`, a disk that has no room for them records the version alone.
   package func answer(
-    _ request: RegisterRequest, _ key: Key, _ content: SmallContent? = nil,
+    _ request: RegisterRequest, _ key: Key, _ content: SmallContent? = nil, mayLackBytes: Bool = false,
     isCurrent: @escaping @Sendable () -> Bool, from source: Member?, fetch: (ValueVersion) async -> Bool
   ) async -> RegisterAnswer? {
     await store.perform {
       // What is not what it should be may still be fetched.
       let content = content.flatMap { $0.isContent(of: request.descriptor) ? $0 : nil }
       let answer = await answerInTurn(request, key, content, isCurrent)
-      guard answer == .lacksBytes, let descriptor = request.descriptor, let source else { return answer }
+      guard answer == .lacksBytes, let descriptor = request.descriptor else { return answer }
+      if mayLackBytes, await store.lackOfRoom(for: descriptor.valueBytes) != nil {
+        return await answerInTurn(request, key, nil, isCurrent, mayLackBytes: true)
+      }
+      guard let source else { return answer }
       return await fetches.answer(descriptor, of: key, from: source, fetch: fetch) {
         await answerInTurn(request, key, content, isCurrent)
       }
@@ -34,9 +38,10 @@ package final class Registers: Sendable {
   }
 
   nonisolated(nonsending) private func answerInTurn(
-    _ request: RegisterRequest, _ key: Key, _ content: SmallContent?, _ isCurrent: @escaping @Sendable () -> Bool
+    _ request: RegisterRequest, _ key: Key, _ content: SmallContent?, _ isCurrent: @escaping @Sendable () -> Bool,
+    mayLackBytes: Bool = false
   ) async -> RegisterAnswer? {
-    await turns.withTurn(of: key) { await self.take(request, key, content, isCurrent) } ?? .unable
+    await turns.withTurn(of: key) { await self.take(request, key, content, isCurrent, mayLackBytes) } ?? .unable
   }
 
   /// An answer that takes no disk; nil if it does, or another request is at the key, or the layout has changed. On any thread.
@@ -145,7 +150,8 @@ package final class Registers: Sendable {
   }
 
   nonisolated(nonsending) private func take(
-    _ request: RegisterRequest, _ key: Key, _ content: SmallContent?, _ isCurrent: @escaping @Sendable () -> Bool
+    _ request: RegisterRequest, _ key: Key, _ content: SmallContent?, _ isCurrent: @escaping @Sendable () -> Bool,
+    _ mayLackBytes: Bool
   ) async -> RegisterAnswer? {
     let group = UInt8(key.slot.group)
     for _ in 1...Self.attemptsMax {
@@ -158,7 +164,8 @@ package final class Registers: Sendable {
         // They may be here already, where a client has sent them.
         let isStaged = try store.isStaged(request.descriptor, key)
         let content = isStaged ? nil : content
-        let effects = store.votes.step(request, key, group: group, held, isStaged: isStaged || content != nil)
+        let effects = store.votes.step(
+          request, key, group: group, held, isStaged: isStaged || content != nil, mayLackBytes: mayLackBytes)
         if let answer = try await perform(effects, key, content, over: held?.ballot, isCurrent) { return answer }
       } catch {
         if case .shared = error { return nil }

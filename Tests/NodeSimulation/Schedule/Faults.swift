@@ -57,13 +57,13 @@ extension NodeWorld {
 
   /// Starts the nodes that are down. Whatever has ended them, each file on their disks must be whole, and one version must have the
   /// same fields everywhere. This is checked at once, before clients overwrite the evidence.
-  func startAll() async throws {
+  func startAll(but spared: SimulatedHost? = nil) async throws {
     var started: [StoredFile] = []
-    for host in installed where !host.isUp {
+    for host in installed where !host.isUp && host !== spared {
       try await host.start()
       guard host.isUp else { continue }
       let (files, mayRot) = (try host.storedFiles(), setting.has(.rot) && host === rottingHost)
-      if let file = files.first(where: { mayRot ? !$0.isDescribed : $0.content == nil }) {
+      if let file = files.first(where: { mayRot ? !$0.isDescribed : $0.content == nil && !$0.lacksRoom }) {
         throw Violation("a crash has torn \(file.path)")
       }
       started += files

@@ -89,6 +89,7 @@ final class NodeWorld: Sendable {
     let values = try await readAtRest()
     if setting.has(.disaster) { try await restoreAll(from: values) }
     if setting.has(.cache) { try await overwriteCachedValue() }
+    if setting.has(.fullOwner) { try await liveWithFullOwners() }
     if setting.has(.crowd) { try await crowdOneKey() }
     try await readWithoutSpareCopies()
   }

@@ -10,6 +10,8 @@ enum Feature: String, CaseIterable, Sendable {
   // Faults.
   case kills, powerCuts, blackouts, partitions, stalls, failsInTurn, missesChanges
   case errors, fullDisk, slowDisk, rot, emptyDisk, restore, disaster
+  // Stories that follow the faults.
+  case fullOwner
   // In place of all others, and only if chosen.
   case maintenance
 
@@ -17,7 +19,7 @@ enum Feature: String, CaseIterable, Sendable {
     switch self {
     case .maintenance: 0
     case .fullSize: 0.002
-    case .failsInTurn, .missesChanges, .crowd: 0.05
+    case .failsInTurn, .missesChanges, .crowd, .fullOwner: 0.05
     case .members, .reorders, .relaxed, .emptyDisk, .restore, .disaster: 0.15
     case .journal, .multipart: 0.5
     default: 0.3
@@ -26,7 +28,7 @@ enum Feature: String, CaseIterable, Sendable {
 
   /// Whether kvnode promises something about it only with three copies.
   fileprivate var needsCopies: Bool {
-    [.relaxed, .failsInTurn, .missesChanges, .rot, .emptyDisk, .restore].contains(self)
+    [.relaxed, .failsInTurn, .missesChanges, .rot, .emptyDisk, .restore, .fullOwner].contains(self)
   }
 }
 

@@ -8,7 +8,9 @@ struct StoredFile: Sendable {
   let path: String
   /// Whether it has attributes, as each value and each mark must.
   let isDescribed: Bool
-  /// Nil if the file is a mark of quarantine, or has not the bytes that its attribute records.
+  /// Whether it records a version for whose bytes the disk had no room.
+  let lacksRoom: Bool
+  /// Nil if the file is a mark, or has not the bytes that its attribute records.
   let content: Content?
 
   /// What all copies of a version have in common.
@@ -45,7 +47,10 @@ extension SimulatedHost {
           throw Violation("\(path) is packed, which the file 'format' does not allow")
         }
         let isDescribed = try !file.ownAttributes().isEmpty
-        files.append(StoredFile(key: key, path: path, isDescribed: isDescribed, content: try? Self.content(of: file)))
+        let lacksRoom = try Quarantine.markedName(file, file.status()) == Quarantine.noRoomName
+        files.append(
+          StoredFile(
+            key: key, path: path, isDescribed: isDescribed, lacksRoom: lacksRoom, content: try? Self.content(of: file)))
       }
     }
     return files

@@ -1,0 +1,98 @@
+import KVCore
+import SimulationSupport
+
+/// What must hold with three copies while disks are full. Each story begins and ends at rest.
+extension NodeWorld {
+  private static let key = "beside-a-full-disk"
+
+  func liveWithFullOwners() async throws {
+    try await readBesideFullOwnerAndDeadOne()
+    try await keepValueBesideTwoFullOwners()
+  }
+
+  /// The owners of the story's key, in a drawn order.
+  private func drawOwners() async throws -> [SimulatedHost] {
+    try await eventually(pauseSeconds: 1) {
+      let text = await client.send("GET", "\(Self.key)?owners", to: administrator.members[0].index).text
+      let owners = administrator.members.filter { text.contains("\"\($0.name)\"") }
+      guard owners.count == 3 else { throw Unsettled("the owners are \(text)") }
+      return driver.draw { $0.shuffled(owners) }
+    }
+  }
+
+  /// Repeats a request until it has one of these statuses.
+  @discardableResult
+  func insist(
+    _ method: String, _ key: String, _ body: [UInt8] = [], at host: SimulatedHost,
+    on statuses: Set<Int> = [200, 201, 204]
+  ) async throws -> Reply {
+    try await eventually(pauseSeconds: 5) {
+      let reply = await client.send(method, key, [], body, to: host.index)
+      guard reply.status.map(statuses.contains) == true else { throw Unsettled("\(method) \(key) keeps failing") }
+      return reply
+    }
+  }
+
+  func copyCount(of key: String, _ bytes: [UInt8]) throws -> Int {
+    try hosts.filter(\.isUp).flatMap { try $0.storedFiles() }
+      .count { $0.key.bytes.elementsEqual(key.utf8) && $0.content?.bytes == bytes }
+  }
+
+  /// A value that the full owner has missed can be read and deleted, and no new one is acknowledged with a single copy.
+  private func readBesideFullOwnerAndDeadOne() async throws {
+    let owners = try await drawOwners()
+    let (full, dead, last) = (owners[0], owners[1], owners[2])
+    let value = Values.bytes(of: driver.draw { $0.pick([1, 2]) })
+    driver.note("owners full", "\(full.name) is full, and \(dead.name) dies")
+    full.dataDisk.defects.isFull = true
+    try await insist("PUT", Self.key, value, at: last)
+    dead.kill()
+    for host in [last, full] {
+      guard try await insist("GET", Self.key, at: host).body == value else {
+        throw Violation("a full owner hides a value")
+      }
+      full.losePower()
+      try await startAll(but: dead)
+    }
+    if driver.draw({ $0.chance(0.5) }) {
+      try await insist("DELETE", Self.key, at: last, on: [204, 404])
+      try await insist("GET", Self.key, at: full, on: [404])
+    }
+    for _ in 0..<2 {
+      let reply = await client.send("PUT", Self.key, ["Idempotency-Key: alone"], Values.bytes(of: 3), to: last.index)
+      if reply.outcome == .done { throw Violation("a value is acknowledged with one copy") }
+      _ = await client.send("GET", Self.key, to: last.index)
+    }
+    try await recover(owners)
+  }
+
+  /// A write that only one owner could take does not displace the value that all have.
+  private func keepValueBesideTwoFullOwners() async throws {
+    let (owners, value) = (try await drawOwners(), Values.bytes(of: 5))
+    try await insist("PUT", Self.key, value, at: owners[0])
+    try await eventually(pauseSeconds: 1) {
+      guard try copyCount(of: Self.key, value) == 3 else { throw Unsettled("a value does not get its copies") }
+    }
+    for host in owners.dropFirst() { host.dataDisk.defects.isFull = true }
+    // A full owner that is late looks like one that is away, and may have the write. So the write is judged only if none was.
+    let begun = driver.seconds
+    _ = await client.send("PUT", Self.key, [], Values.bytes(of: 7), to: owners[0].index)
+    _ = await client.send("DELETE", Self.key, ["If-Match: \"\(Values.tag(of: 9))\""], to: owners[0].index)
+    guard try copyCount(of: Self.key, value) >= 2 || driver.seconds - begun > 3 else {
+      throw Violation("a value with one copy has displaced one with three")
+    }
+    try await recover(owners)
+  }
+
+  /// Once all have room, what the key holds gets three copies without a read.
+  private func recover(_ owners: [SimulatedHost]) async throws {
+    for host in owners { host.dataDisk.defects.isFull = false }
+    try await startAll()
+    try await eventually {
+      let files = try owners.flatMap { try $0.storedFiles() }.filter { $0.key.bytes.elementsEqual(Self.key.utf8) }
+      guard files.allSatisfy({ $0.content != nil }) else { throw Unsettled("an owner with room stays without a copy") }
+    }
+    try await insist("DELETE", Self.key, at: owners[0], on: [204, 404])
+    try await readAtRest()
+  }
+}
