@@ -43,6 +43,8 @@ package struct NodeStatus: Equatable, Sendable {
   package var repair: String?
   /// In how many days the disk will be full if its use grows as in the last month.
   package var fullInDays: Int?
+  /// How many more bytes of values the whole cluster can take until this disk is full; nil if it gets none, or does not say.
+  package var roomBytes: Int?
   /// What an administrator has to know of although the node does its work.
   package var attention: String?
   /// Whether nothing of that waits for the operator.
@@ -104,6 +106,7 @@ package struct NodeStatus: Equatable, Sendable {
     attention = object.string("attention").map { PrintableText.escape(Array($0.utf8)) }
     isOnlyNoted = object.integer("noted") == 1
     fullInDays = object.integer("full_in_days")
+    roomBytes = object.integer("room")
     access = object.string("access").flatMap(AccessRule.init)
     reported = [Problem](in: object, host: node)
   }
@@ -171,6 +174,7 @@ package struct NodeStatus: Equatable, Sendable {
     if let attention { object.add("attention", attention) }
     if isOnlyNoted { object.add("noted", 1) }
     if let fullInDays { object.add("full_in_days", fullInDays) }
+    if let roomBytes { object.add("room", roomBytes) }
     if let access { object.add("access", access.rawValue) }
     reported.add(to: &object)
   }

@@ -88,3 +88,27 @@ import Testing
     #expect(backlog.take(at: at(30), silent: []) == sampleKey)
   }
 }
+
+@Suite struct LackOfRoomTests {
+  private let start = Instant(nanoseconds: 0)
+
+  @Test func aValueCountsUntilItFitsAndIsThenDueAtOnce() {
+    var backlog = RepairBacklog()
+    backlog.note(sampleKey, .behind, at: start, due: start)
+    _ = backlog.finish(sampleKey, .lacksRoom(byteCount: 100, "no space"), at: start)
+    _ = backlog.finish(sampleKey, .waiting(for: []), at: start)
+    backlog.haveRoom(for: 99, at: start)
+    #expect(backlog.lackingRoomCount == 1 && backlog.nextDue != start)
+    backlog.haveRoom(for: 100, at: start)
+    #expect(backlog.lackingRoomCount == 0 && backlog.nextDue == start)
+  }
+
+  @Test func aFewSuchValuesAreLookedAtOftenBecauseTheyMayBeDeleted() {
+    var backlog = RepairBacklog()
+    backlog.note(sampleKey, .behind, at: start, due: start)
+    for _ in 0..<20 { _ = backlog.finish(sampleKey, .lacksRoom(byteCount: 100, "no space"), at: start) }
+    #expect(backlog.nextDue == start.advanced(by: .seconds(10)))
+    _ = backlog.finish(sampleKey, .notBefore(start), at: start)
+    #expect(backlog.lackingRoomCount == 0)
+  }
+}

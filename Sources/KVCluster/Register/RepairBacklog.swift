@@ -13,6 +13,8 @@ package struct RepairBacklog: Sendable {
     case waiting(for: [Member])
     /// It did not work; why.
     case failed(String)
+    /// This disk has no room for so many bytes; why.
+    case lacksRoom(byteCount: Int, String)
   }
 
   package enum Kind: Hashable, Sendable {
@@ -29,6 +31,8 @@ package struct RepairBacklog: Sendable {
     var failures = 0
     /// The owners that had no word for it when it was looked at last.
     var waitingFor: Set<Member> = []
+    /// How many bytes this disk had no room for.
+    var neededBytes: Int?
     var isTold = false
     var isInHand = false
     /// When it is due again, if it was noted while it was in hand.
@@ -40,6 +44,7 @@ package struct RepairBacklog: Sendable {
   /// How long after a failure a key is looked at again: twice as long each time, up to the longest.
   package static let firstPause = Duration.seconds(1)
   package static let longestPause = Duration.seconds(600)
+  private static let roomPause = Duration.seconds(10)
 
   private let countMax: Int
   private(set) var entries: [Key: Entry] = [:]
@@ -50,6 +55,9 @@ package struct RepairBacklog: Sendable {
 
   /// How many keys have an owner that may hold less than the others.
   package var behindCount: Int { entries.values.count { $0.kind == .behind } }
+
+  /// How many of them wait for room on this disk.
+  package var lackingRoomCount: Int { entries.values.count { $0.neededBytes != nil } }
 
   /// Since when the first of them has been known.
   package var behindSince: Instant? { entries.values.lazy.filter { $0.kind == .behind }.map(\.since).min() }
@@ -98,11 +106,21 @@ package struct RepairBacklog: Sendable {
     }
   }
 
+  /// The disk has room for so many bytes: the values that fit are due.
+  package mutating func haveRoom(for byteCount: Int, at now: Instant) {
+    for key in entries.compactMap({ $0.value.neededBytes ?? .max <= byteCount ? $0.key : nil }) {
+      entries[key]?.neededBytes = nil
+      entries[key]?.due = now
+    }
+  }
+
   /// A key that was taken has been looked at. Why it failed, where it has for the second time and that was not told.
   package mutating func finish(_ key: Key, _ outcome: Outcome, at now: Instant) -> String? {
     guard var entry = entries[key] else { return nil }
     let renewedDue = entry.renewedDue
     (entry.isInHand, entry.renewedDue) = (false, nil)
+    // An attempt that found no quorum has learned nothing about the room.
+    if case .waiting = outcome {} else { entry.neededBytes = nil }
     switch outcome {
     case .done:
       entry.due = min(renewedDue ?? now, now.advanced(by: Self.firstPause))
@@ -117,8 +135,9 @@ package struct RepairBacklog: Sendable {
       entry.waitingFor = Set(members)
       postpone(key, entry, at: now)
       return nil
-    case .failed(let reason):
+    case .failed(let reason), .lacksRoom(_, let reason):
       entry.waitingFor = []
+      if case .lacksRoom(let byteCount, _) = outcome { entry.neededBytes = byteCount }
       let isNews = entry.failures > 0 && !entry.isTold
       if isNews { entry.isTold = true }
       postpone(key, entry, at: now)
@@ -131,7 +150,12 @@ package struct RepairBacklog: Sendable {
 
   private mutating func postpone(_ key: Key, _ entry: Entry, at now: Instant) {
     var entry = entry
-    entry.due = now.advanced(by: Self.pause(afterFailures: entry.failures))
+    var pause = Self.pause(afterFailures: entry.failures)
+    // Such a key makes the host unhealthy, and may have been deleted since. The more there are, the less often each is tried.
+    if entry.neededBytes != nil {
+      pause = min(pause, max(Self.roomPause, Self.longestPause * entries.count / countMax))
+    }
+    entry.due = now.advanced(by: pause)
     entry.failures += 1
     entries[key] = entry
   }

@@ -110,6 +110,10 @@ package struct Wording: Equatable, Sendable {
 extension Problem {
   package var wording: Wording { .of(code) }
 
+  package static func lackingCopies(_ count: Int) -> String {
+    "\(Counted(count, "value lacks its copy", "values lack their copies")) on this host"
+  }
+
   /// The figures and the reason in words, to be shown below the wording.
   package var detail: String {
     let (count, free, reserved) = (figures["count"] ?? 0, figures["free"] ?? 0, figures["reserved"] ?? 0)
@@ -117,6 +121,7 @@ extension Problem {
     switch code {
     case .diskFull where free < reserved:
       return "\(Quantity.bytes(free)) free, and \(Quantity.bytes(reserved)) must stay free (MinFree=)"
+        + (count > 0 ? "; \(Self.lackingCopies(count))" : "")
     case .diskNearlyFull: return "\(Quantity.bytes(free)) free of \(Quantity.bytes(figures["total"] ?? 0))"
     case .quarantined: return "\(Counted(count, "damaged value lies", "damaged values lie")) in quarantine/"
     case .partsMissing:

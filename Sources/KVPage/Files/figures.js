@@ -4,16 +4,16 @@ function figures(nodes, layout, availability) {
   const told = nodes.filter((node) => !node.error);
   const sum = (member) => told.reduce((total, node) => total + (node[member] ?? 0), 0);
   const usedPart = sum("total") ? 1 - sum("free") / sum("total") : 0;
-  const part = (node) => (node.total ? (node.total - node.free) / node.total : 0);
-  const fullest = told.toSorted((one, other) => part(other) - part(one))[0];
+  // Hosts of earlier releases do not report their room.
+  const first = told.filter((node) => node.room !== undefined).toSorted((one, other) => one.room - other.room)[0];
   const copies = layout?.current?.replicas ?? 1;
   const { values, bytes, isEstimate } = storedOnce(nodes, layout);
   const about = isEstimate ? "about " : "";
   const saved = sum("saved") ? `; packing saves ${bytesText(sum("saved"))}` : "";
   return [
     figure("Hosts answering", `${told.length} of ${nodes.length}`, copies > 1 ? `${copies} copies of each value` : "one copy of each value"),
-    figure("Disk space free", bytesText(sum("free")),
-      `${Math.round(100 * usedPart)} % used${told.length > 1 ? `, most on ${printable(fullest.node)}: ${Math.round(100 * part(fullest))} %` : ""}`, usedPart),
+    figure("Room for values", first ? bytesText(first.room) : "–",
+      `${first && told.length > 1 ? `until ${printable(first.node)} is full; ` : ""}${Math.round(100 * usedPart)} % of all disks used`, usedPart),
     figure("Values stored", told.some((node) => node.counting) ? "counting…" : about + countText(values),
       `${about}${bytesText(bytes)}${copies > 1 ? `, on disk ${copies} times` : ""}${saved}`),
     availabilityFigure(nodes, copies, availability),

@@ -17,6 +17,7 @@ struct BacklogWorker: Worker {
   var delay: Duration { RepairLoop.shortestPause }
 
   mutating func step() async {
+    await retryIfRoom()
     while !Task.isCancelled, let layout = layouts.known, layout.hasCopies, layouts.mayVote,
       let key = record.queue.take(silent: layouts.silentMembers(of: layout))
     {
@@ -26,6 +27,11 @@ struct BacklogWorker: Worker {
     noteSilentHosts()
     // A key stays overdue while the disk has no vote, whose return is not always an event.
     pace = record.queue.withBacklog { $0.nextDue }.map(RepairLoop.pause(until:)) ?? Self.idlePace
+  }
+
+  private func retryIfRoom() async {
+    guard record.lackingRoomCount > 0, let roomBytes = await layouts.store.roomBytes() else { return }
+    record.queue.withBacklog { $0.haveRoom(for: roomBytes, at: .now) }
   }
 
   private func look(at key: Key, _ layout: Layout) async {
@@ -49,7 +55,7 @@ struct BacklogWorker: Worker {
   private func obstacle(_ outcome: KeyRepair.Outcome, _ layout: Layout) -> String? {
     switch outcome {
     case .done, .notBefore: return nil
-    case .failed(let reason): return reason
+    case .failed(let reason), .lacksRoom(_, let reason): return reason
     case .waiting(let members):
       let names = layout.members.filter { members.contains($0.member) }.map(\.name)
       return names.isEmpty ? nil : "no answer from \(names.joined(separator: ", "))"
@@ -69,7 +75,7 @@ extension RepairStatus {
     case .waiting(let members):
       (kind, due) = (.behind, now.advanced(by: RepairBacklog.firstPause))
       waitingFor = Set(members)
-    case .failed: (kind, due) = (.behind, now.advanced(by: RepairBacklog.firstPause))
+    case .failed, .lacksRoom: (kind, due) = (.behind, now.advanced(by: RepairBacklog.firstPause))
     }
     queue.withBacklog { $0.note(key, kind, at: now, due: due, waitingFor: waitingFor) }
     queue.changes.signal()

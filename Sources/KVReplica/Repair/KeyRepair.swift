@@ -49,7 +49,7 @@ struct KeyRepair: Sendable {
         if behind.contains(own) {
           // Its bytes, which may be many, do not come twice for one try.
           let failure = await learn(HeldKey(key, held), from: holders, over: reading.held(by: own), layout, &fetched)
-          if let failure { return .failed(failure) }
+          if let failure { return await outcome(failing: failure, held.descriptor) }
         } else if toldOthers {
           return .done
         } else {
@@ -66,6 +66,13 @@ struct KeyRepair: Sendable {
       }
     }
     return .failed(trouble)
+  }
+
+  private func outcome(failing reason: String, _ version: ValueVersion) async -> Outcome {
+    guard version.kind == .value, let lack = await coordinator.store.lackOfRoom(for: version.valueBytes) else {
+      return .failed(reason)
+    }
+    return .lacksRoom(byteCount: version.valueBytes, lack)
   }
 
   /// All that answered hold the same.
@@ -109,7 +116,7 @@ struct KeyRepair: Sendable {
     switch await sync.bring(missed, from: holders) {
     case .fetched: fetched.insert(missed.descriptor.upload)
     case .present, .current: break
-    case .missing: return sync.lackOfSpace(for: missed) ?? "no intact copy is available"
+    case .missing: return "no intact copy is available"
     }
     return nil
   }

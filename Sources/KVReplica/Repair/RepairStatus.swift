@@ -48,7 +48,10 @@ package final class RepairStatus: Sendable {
   /// How many keys have an owner that may hold less than the others.
   package var behindCount: Int { queue.withBacklog { $0.behindCount } }
 
-  /// The same in a sentence, since when and why; nil if there is none.
+  /// How many values lack their copy on this host because it has no room for them.
+  package var lackingRoomCount: Int { queue.withBacklog { $0.lackingRoomCount } }
+
+  /// The keys that are behind in a sentence, since when and why; nil if there is none.
   package var text: String? {
     let (count, since, isIncomplete) = queue.withBacklog { ($0.behindCount, $0.behindSince, $0.isIncomplete) }
     let (progress, obstacle) = state.withLock { ($0.progress, $0.obstacle) }

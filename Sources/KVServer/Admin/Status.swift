@@ -18,6 +18,7 @@ struct OwnStatus: Sendable {
   var layout: @Sendable () -> LayoutReport? = { nil }
   var repair = RepairStatus(RepairQueue { false })
   var growth = GrowthRecord()
+  let share = OwnShare()
 
   /// The status now.
   func now(_ cluster: Cluster) -> NodeStatus {
@@ -41,6 +42,7 @@ struct OwnStatus: Sendable {
     status.behind = repair.behindCount
     status.repair = repair.text
     status.fullInDays = growth.value.days(untilUsed: store.room(in: space))
+    if space.totalBytes > 0 { status.roomBytes = share.valueBytes(filling: store.room(in: space), cluster.topology) }
     status.access = cluster.configuration.access.rule
     status.report(problems(of: verdict, space) + notices.problems)
     return status
@@ -49,7 +51,11 @@ struct OwnStatus: Sendable {
   private func problems(of verdict: Health.Verdict, _ space: Directory.Space) -> [Problem] {
     guard case .unhealthy(let reason, let code) = verdict else { return [] }
     let reserved = store.minimumFree.bytes(filesystemBytes: space.totalBytes)
-    return [Problem(code, reason, figures: code == .diskFull ? ["free": space.freeBytes, "reserved": reserved] : [:])]
+    guard code == .diskFull else { return [Problem(code, reason)] }
+    var figures = ["free": space.freeBytes, "reserved": reserved]
+    let count = repair.lackingRoomCount
+    if count > 0 { figures["count"] = count }
+    return [Problem(code, reason, figures: figures)]
   }
 }
 

@@ -40,11 +40,14 @@ final class SelfCheck: Sendable {
   private let probe: IOExecutor
   /// Tells the service manager that the node lives, and how it does.
   private let tell: @Sendable (Health.Verdict) -> Void
+  /// How many values lack their copy here for want of room.
+  private let lackingRoomCount: @Sendable () -> Int
   private let liveness = Mutex(Liveness())
 
   init(
     store: any CheckedStore, health: Health, metrics: Metrics, lanes: [IOExecutor], disk: IOExecutor,
-    probe: IOExecutor, tell: @escaping @Sendable (Health.Verdict) -> Void
+    probe: IOExecutor, lackingRoomCount: @escaping @Sendable () -> Int = { 0 },
+    tell: @escaping @Sendable (Health.Verdict) -> Void
   ) {
     self.store = store
     self.health = health
@@ -52,6 +55,7 @@ final class SelfCheck: Sendable {
     self.lanes = lanes
     self.disk = disk
     self.probe = probe
+    self.lackingRoomCount = lackingRoomCount
     self.tell = tell
   }
 
@@ -67,7 +71,7 @@ final class SelfCheck: Sendable {
       while await clock.sleep(due) {
         let beat = beat()
         if beat.sendsCheck { checks.addTask { await self.check() } }
-        if beat.isBusy { report(.healthy, health.space) }
+        if beat.isBusy { report(verdictOfWritableDisk, health.space) }
         due = clock.now().advanced(by: pace)
       }
     }
@@ -84,7 +88,7 @@ final class SelfCheck: Sendable {
       let verdict: Health.Verdict
       do throws(StoreError) {
         try store.probe()
-        verdict = .healthy
+        verdict = verdictOfWritableDisk
       } catch {
         switch error {
         case .full: verdict = .unhealthy(error.reason, .diskFull)
@@ -96,6 +100,12 @@ final class SelfCheck: Sendable {
     }
     liveness.withLock { $0.cameBack() }
     report(verdict, space)
+  }
+
+  /// The probe's few bytes may fit on a disk that refuses every value.
+  private var verdictOfWritableDisk: Health.Verdict {
+    let count = lackingRoomCount()
+    return count > 0 ? .unhealthy("no space: \(Problem.lackingCopies(count))", .diskFull) : .healthy
   }
 
   /// How long a task waits for a thread of it.

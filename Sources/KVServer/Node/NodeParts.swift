@@ -131,7 +131,7 @@ struct NodeParts: Sendable {
   func makeSelfCheck(_ statusLine: StatusLine) -> SelfCheck {
     SelfCheck(
       store: store, health: health, metrics: metrics, lanes: executors.lanes, disk: executors.disk,
-      probe: executors.probe,
+      probe: executors.probe, lackingRoomCount: { [record = replica.repair.record] in record.lackingRoomCount },
       tell: { ServiceManager.notify("WATCHDOG=1", "STATUS=\(statusLine.text($0))") })
   }
 

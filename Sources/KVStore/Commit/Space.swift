@@ -19,6 +19,11 @@ extension Store {
     return nil
   }
 
+  /// How many bytes of values fit above the reserve; nil if not even an empty one does, or the disk does not say.
+  package func roomBytes() async -> Int? {
+    await perform { (try? space()).map(room(in:)).flatMap { $0 > 0 ? $0 : nil } }
+  }
+
   /// The space of the file system with the values. What the cache takes counts as free.
   package func space() throws(SystemError) -> Directory.Space {
     let space = try dataDirectory.values.space()

@@ -67,6 +67,14 @@ struct ClusterReport: Equatable, Sendable {
     return slots
   }
 
+  /// The room that is left for values, by the host whose disk fills first; nil if no host says.
+  var room: String? {
+    let rooms = entries.compactMap { entry in entry.status?.roomBytes.map { (name: entry.name, bytes: $0) } }
+    guard let least = rooms.min(by: { $0.bytes < $1.bytes }) else { return nil }
+    let limit = rooms.count > 1 ? ", until the disk of \(least.name) is full" : ""
+    return "Room for \(Quantity.bytes(max(least.bytes, 0))) of values\(limit)"
+  }
+
   /// Whether every node answered.
   var isReached: Bool { downNodes.isEmpty }
 

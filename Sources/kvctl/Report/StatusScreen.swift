@@ -38,7 +38,7 @@ struct StatusScreen {
       return Self.wrapped(alarm.sentence + (effect ?? ""), width) + below.map { "  \($0)" }
     }
     let isWell = alarms.allSatisfy { $0.problem.severity == .note }
-    let moves = (report.progress + StatusText.savings(report)).flatMap { Self.wrapped($0, width) }
+    let moves = (report.progress + StatusText.savings(report) + [report.room ?? ""]).flatMap { Self.wrapped($0, width) }
     return (isWell ? Self.wrapped(praise, width) : []) + Self.wrapped(jointEffect ?? "", width) + trouble + moves + [""]
       + table
   }

@@ -1,0 +1,29 @@
+import KVCluster
+import KVCore
+import Synchronization
+
+/// This host's share of all values, computed once for each list of hosts.
+final class OwnShare: Sendable {
+  /// Every so many-th slot is looked at. All would take too long for a thread that serves.
+  private static let slotStride = 7
+
+  private let known = Mutex<(list: MemberList, member: Member, share: Double)?>(nil)
+
+  /// How many bytes of values clients can store in the cluster until this host has used that room, each value counted once. Nil
+  /// if it gets none of them. While values move, the new list counts.
+  func valueBytes(filling roomBytes: Int, _ topology: Topology) -> Int? {
+    guard let layout = topology.layout else { return topology.peers.count <= 1 || topology.isAlone ? roomBytes : nil }
+    guard let member = topology.ownMember else { return nil }
+    let share = share(of: member, in: layout.next ?? layout.current)
+    return share > 0 ? Int(min(Double(roomBytes) / share, 0x1p62)) : nil
+  }
+
+  private func share(of member: Member, in list: MemberList) -> Double {
+    if let known = known.withLock({ $0 }), known.list == list, known.member == member { return known.share }
+    let slots = stride(from: 0, to: Slot.count, by: Self.slotStride)
+    let ownCount = slots.count { list.owners(of: Slot(number: $0)).contains(member) }
+    let share = Double(ownCount) / Double(slots.underestimatedCount)
+    known.withLock { $0 = (list, member, share) }
+    return share
+  }
+}
