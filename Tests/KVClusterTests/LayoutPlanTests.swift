@@ -1078,3 +1078,56 @@ extension Key {
 private func expectedCause(of text: String) -> Problem.Code {
   text.contains("no answer") ? .waitingForHost : text.hasSuffix(" hosts") ? .waitingForLists : .changeBlocked
 }
+
+/// Host d joins a, b and c, with one copy by ranges: groups 64 to 85 move from a to b, 128 to 170 from b to c, and 192 on from c to d.
+@Suite struct BlockedMoveTests {
+  private let change = Hosts.layout("abc").changing(to: Hosts.list("abcd"), proposal: ballot)
+
+  /// The plan of host a, while these hosts have no room for these groups.
+  private func plan(_ layout: Layout, full: [Character: [Int]]) -> LayoutPlan {
+    let hellos = "abcd".map { name in
+      var hello = Hosts.hello(name, wishes: "abcd", in: layout)
+      hello.withoutRoom = (full[name] ?? []).map { SyncedGroup(group: UInt8($0), epoch: layout.groups[$0].epoch) }
+      return hello
+    }
+    return LayoutPlan(known: layout, own: hellos[0], heard: hellos, digest: MD5.digest)
+  }
+
+  private func moving(after layout: Layout, full: [Character: [Int]]) -> [Int]? {
+    plan(layout, full: full).following(layout, ballot).map { next in
+      next.groups.indices.filter { next.groups[$0].phase == .moving }
+    }
+  }
+
+  @Test func allButOneOfTheGroupsThatWaitForADiskAreSetBack() {
+    #expect(
+      moving(after: change.moving([65, 66, 67, 200], proposal: ballot), full: ["b": [67, 65, 66]]) == [65, 200])
+  }
+
+  @Test func whatFreesAFullHostMovesFirst() {
+    #expect(moving(after: change.moving([130], proposal: ballot), full: ["c": [130]]) == [130, 192, 193, 194, 195])
+    let both = change.moving([65, 130], proposal: ballot)
+    #expect(moving(after: both, full: ["b": [65], "c": [130]]) == [65, 130, 192, 193, 194, 195])
+  }
+
+  @Test func ifNoOrderHelpsTheHostsAreNamed() throws {
+    let layout = change.moving([65, 130, 200], proposal: ballot)
+    let full: [Character: [Int]] = ["b": [65], "c": [130], "d": [200]]
+    #expect(moving(after: layout, full: full) == nil)
+    let progress = try #require(plan(layout, full: full).progress)
+    #expect(progress.problem?.code == .moveBlocked && progress.text.contains("no space: b, c, d must get more values"))
+    #expect(plan(layout, full: ["b": [65]]).progress?.problem == nil)
+  }
+
+  @Test func aGreetingKeepsGroupsWithoutRoomApartFromSyncedOnes() throws {
+    var hello = Hosts.hello("a", wishes: "ab", synced: [SyncedGroup(group: 1, epoch: 7)])
+    hello.withoutRoom = [SyncedGroup(group: 2, epoch: 7)]
+    #expect(try NodeQuestion(NodeQuestion.hello(hello).bytes) == .hello(hello))
+  }
+
+  @Test func onlyAnOwnerThatStaysAmongAsManyMayLackBytes() {
+    let view = View(epoch: 1, owners: members(1, 2, 3), nextOwners: members(1, 2, 4))
+    #expect(view.mayStayWithoutBytes(Member(1)) && !view.mayStayWithoutBytes(Member(4)))
+    #expect(!View(epoch: 1, owners: members(1, 2, 3), nextOwners: members(1)).mayStayWithoutBytes(Member(1)))
+  }
+}

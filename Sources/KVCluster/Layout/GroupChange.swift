@@ -36,6 +36,26 @@ package struct GroupChange: Sendable {
     }
   }
 
+  /// Whether one of these members becomes an owner of a slot.
+  func gives(to members: some Collection<Member>) -> Bool {
+    hasOwner(among: members, by: layout.next, notBy: layout.current)
+  }
+
+  /// Whether one of these members stops being an owner of a slot.
+  func takes(from members: some Collection<Member>) -> Bool {
+    hasOwner(among: members, by: layout.current, notBy: layout.next)
+  }
+
+  private func hasOwner(among members: some Collection<Member>, by list: MemberList?, notBy other: MemberList?) -> Bool
+  {
+    guard let list, let other else { return false }
+    return Self.exampleSlots(of: group, list, other).contains { slot in
+      list.owners(of: slot, without: layout.lost).contains {
+        members.contains($0) && !other.owners(of: slot, without: layout.lost).contains($0)
+      }
+    }
+  }
+
   /// Slots of a group that moves are compared even if their own owners stay: the switch counts for the whole group, and an
   /// owner that misses two of them drops its copies, so the others must have what it has. Only a sole owner never does.
   private func isCompared(_ owners: [Member], _ next: [Member]) -> Bool {

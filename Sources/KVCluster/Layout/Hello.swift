@@ -59,6 +59,8 @@ package struct Hello: Hashable, Sendable {
   /// How many of them the wished list gives to others.
   package var strandedCount: UInt64
   package var synced: [SyncedGroup]
+  /// The moving groups for which the disk has no room. None of them is among `synced`.
+  package var withoutRoom: [SyncedGroup] = []
   /// Whether nothing is left on the disk that others had to be asked about whether it is theirs by now.
   package var isSwept: Bool
   /// Where the hosts of the layout are to be found: one that joins may not list those that leave.
@@ -76,6 +78,9 @@ package struct Hello: Hashable, Sendable {
     (self.isSwept, self.addresses) = (isSwept, addresses)
   }
 
+  /// Marks a group without room in the list of those that are synced. Earlier releases ignore it, since no group has such an epoch.
+  private static let withoutRoomBit: UInt64 = 1 << 63
+
   package func write(to writer: inout ByteWriter) {
     writer.write(name)
     writer.write(disk)
@@ -86,7 +91,8 @@ package struct Hello: Hashable, Sendable {
     wish.write(to: &writer)
     writer.write(valueCount) { $0.write($1) }
     writer.write(strandedCount)
-    writer.write(synced) { writer, synced in
+    let marked = withoutRoom.map { SyncedGroup(group: $0.group, epoch: $0.epoch | Self.withoutRoomBit) }
+    writer.write(synced + marked) { writer, synced in
       writer.write(synced.group)
       writer.write(synced.epoch)
     }
@@ -106,10 +112,13 @@ package struct Hello: Hashable, Sendable {
     wish = try DesiredMembers(reading: &reader)
     valueCount = try reader.optional { reader throws(ByteReader.Malformed) in try reader.integer64() }
     strandedCount = try reader.integer64()
-    synced = try reader.list(max: Slot.groupCount) { reader throws(ByteReader.Malformed) in
+    let groups = try reader.list(max: Slot.groupCount) { reader throws(ByteReader.Malformed) in
       let group = try reader.byte()
       return SyncedGroup(group: group, epoch: try reader.integer64())
     }
+    synced = groups.filter { $0.epoch < Self.withoutRoomBit }
+    withoutRoom = groups.filter { $0.epoch >= Self.withoutRoomBit }
+      .map { SyncedGroup(group: $0.group, epoch: $0.epoch - Self.withoutRoomBit) }
     isSwept = try reader.bool()
     addresses = try HostAddress.read(&reader)
     _ = try reader.list(max: Layout.membersMax) { reader throws(ByteReader.Malformed) in try reader.hostName() }

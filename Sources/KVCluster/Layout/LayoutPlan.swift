@@ -63,12 +63,14 @@ package struct LayoutPlan: Sendable {
       return layout.substituting(member, by: disk, proposal: ballot)
     }
     if isTakenBack(layout) { return layout.reversing(proposal: ballot) }
-    let room = (layout.hasCopies ? Self.copiedFactor * movingMax : movingMax) - moving.count
+    let blocked = BlockedMoves(layout, all)
+    if !blocked.surplus.isEmpty { return layout.cancelling(blocked.surplus, proposal: ballot) }
+    let room = (layout.hasCopies ? Self.copiedFactor * movingMax : movingMax) - moving.count + blocked.groups.count
     guard room > 0 else { return nil }
-    let leaving = Array(old.lazy.filter { GroupChange(of: $0, layout).isMove }.prefix(room))
+    let leaving = blocked.next(of: old, countMax: room)
     if !leaving.isEmpty { return layout.moving(leaving, proposal: ballot) }
     // Those whose owners stay have nothing to move, and go last, all at once.
-    if !old.isEmpty { return layout.moving(old, proposal: ballot) }
+    if !old.isEmpty, blocked.groups.isEmpty { return layout.moving(old, proposal: ballot) }
     return moving.isEmpty && isSwept(layout) ? layout.finished(proposal: ballot) : nil
   }
 

@@ -46,6 +46,13 @@ extension LayoutPlan {
           + (known.hasCopies ? "" : "start it with an empty data directory, or ") + "go back (kvctl layout cancel)",
         cause: .changeBlocked)
     }
+    let full = BlockedMoves(known, all).stoppingNames
+    if !full.isEmpty {
+      return LayoutProgress(
+        text:
+          "\(change(from: known, to: next)); no space: \(Self.listing(full)) must get more values, and no other move makes "
+          + "room for them: delete values, grow the file system, or go back (kvctl layout cancel)", cause: .moveBlocked)
+    }
     let silent = known.members.filter { member in
       !isGivenUp(member, known) && !all.contains { $0.name == member.name }
     }

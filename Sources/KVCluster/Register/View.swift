@@ -27,6 +27,12 @@ package struct View: Hashable, Sendable {
   /// Whether the group is moving.
   package var isMoving: Bool { nextOwners != nil }
 
+  /// Whether a next owner that has no room for a value it has missed may count as having it. Each owner that leaves is replaced by
+  /// one that fetches the bytes, so the value keeps as many copies as it had.
+  package func mayStayWithoutBytes(_ member: Member) -> Bool {
+    owners.contains(member) && nextOwners?.count ?? 0 >= owners.count
+  }
+
   /// Whether the member votes.
   package func hasVoter(_ member: Member) -> Bool {
     !lost.contains(member) && (owners.contains(member) || nextOwners?.contains(member) == true)

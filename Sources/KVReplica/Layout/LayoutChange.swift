@@ -123,7 +123,12 @@ extension LayoutStore {
       if state.estimate?.isAbout(layout) != true { state.estimate = MoveEstimate(layout, at: .now) }
       state.estimate?.follow(layout, at: .now)
       state.synced = state.synced.filter { layout.groups[Int($0.group)].epoch == $0.epoch }
+      state.withoutRoom = state.withoutRoom.filter { layout.groups[Int($0.group)].epoch == $0.epoch }
       state.formerLists.follow(layout)
+      // What has arrived of a group that is set back takes the room that others need.
+      state.unswept.formUnion(
+        layout.groups.indices.filter { state.answering?.groups[$0].phase == .moving && layout.groups[$0].phase == .old }
+      )
       state.unswept.formUnion(layout.groups.indices.filter { layout.groups[$0].phase == .new })
       if layout.next == nil { state.unswept = Set(0..<Slot.groupCount) }
     }

@@ -16,6 +16,8 @@ package final class LayoutStore: Sendable {
     /// under the one before.
     var answering: Layout?
     var synced: Set<SyncedGroup> = []
+    /// The moving groups for which the disk has no room.
+    var withoutRoom: Set<SyncedGroup> = []
     /// Why this host cannot switch to the newest layout.
     var obstacle = RepeatedError()
     /// Why the file `layout` cannot be written.
@@ -118,7 +120,7 @@ package final class LayoutStore: Sendable {
     let known = record.known
     let valueCount = store.usage.isCounted ? UInt64(store.usage.total.count.values) : nil
     let isAlone = current.value.topology.isAlone
-    return Hello(
+    var hello = Hello(
       name: configuration.nodeName, disk: ownDisk, process: heard.process,
       history: store.votes.history(accepted: record.accepted),
       cluster: known?.cluster, version: known?.version ?? 0, wish: DesiredMembers(configuration),
@@ -128,6 +130,8 @@ package final class LayoutStore: Sendable {
       strandedCount: isAlone ? valueCount ?? 0 : UInt64(stranded.last?.total ?? 0), synced: Array(synced),
       isSwept: isSwept,
       addresses: book.map { HostAddress(name: $0.name, address: "\($0.address)") })
+    hello.withoutRoom = state.withLock { $0.withoutRoom }.subtracting(synced).sorted { $0.group < $1.group }
+    return hello
   }
 
   /// What should be decided next, from all that is known now.
@@ -214,25 +218,5 @@ package final class LayoutStore: Sendable {
     heard.all.flatMap(\.hello.addresses).compactMap { host in
       (try? PeerAddress(parsing: host.address)).map { Peer(name: host.name, address: $0) }
     }
-  }
-
-  /// Takes note that this node has all of a group.
-  func synced(_ group: SyncedGroup) {
-    state.withLock { _ = $0.synced.insert(group) }
-    heard.news.signal()
-  }
-
-  func isSynced(_ group: SyncedGroup) -> Bool { state.withLock { $0.synced.contains(group) } }
-
-  /// Takes note of why a group cannot be moved here now, or that it can.
-  package func note(trouble: String?, group: Int) {
-    let isNew = state.withLock { state in
-      defer { state.troubles[group] = trouble }
-      return trouble != nil && state.troubles[group] != trouble
-    }
-    guard let trouble, isNew else { return }
-    logger.warning(
-      "a group of values cannot be moved yet, and is tried again: \(trouble)",
-      metadata: ["group": "\(ValuePath.shards[group])"])
   }
 }

@@ -58,8 +58,11 @@ struct GroupMover: Worker {
       layouts.note(trouble: nil, group: group)
       return .arrived
     } catch {
-      guard case .blocked(let text) = error else { return .staleLayout }
-      if layouts.known?.version == layout.version { layouts.note(trouble: text, group: group) }
+      switch error {
+      case .staleLayout: return .staleLayout
+      case .noRoom(let text): layouts.noteLackOfRoom(text, for: goal)
+      case .blocked(let text): if layouts.known?.version == layout.version { layouts.note(trouble: text, group: group) }
+      }
       return .obstructed
     }
   }

@@ -9,6 +9,8 @@ enum MoveObstacle: Error {
   case staleLayout
   /// Something that the administrator is told of.
   case blocked(String)
+  /// The same, if it is that this disk is full. Other groups may make room.
+  case noRoom(String)
 }
 
 /// The steps that bring this disk up to the chosen version of a key, for moves and for repair: `bring` stages the bytes, then `learn`
@@ -52,17 +54,14 @@ struct KeySync: Sendable {
 
   /// Has this disk accept a chosen version, under the layout in which the owners were asked (`datesLessons`). Nil if the disk has no
   /// vote in that layout. If the staged bytes are gone, they are fetched again from `source`.
-  func learn(_ held: HeldKey, _ layout: Layout, source: Member? = nil) async -> RegisterAnswer? {
-    let question = RegisterQuestion(
+  func learn(_ held: HeldKey, _ layout: Layout, source: Member? = nil, mayLackBytes: Bool = false) async
+    -> RegisterAnswer?
+  {
+    var question = RegisterQuestion(
       .learn(held.ballot, held.descriptor), held.key, layout, source: source, content: nil)
+    question.mayLackBytes = mayLackBytes
     guard case .register(let answer, _) = await acceptors.take(question) else { return nil }
     return answer
-  }
-
-  /// Why the disk cannot take the bytes of a version; nil if it can.
-  func lackOfSpace(for held: HeldKey) -> String? {
-    do throws(StoreError) { try store.checkSpace(for: held.descriptor.valueBytes) } catch { return error.reason }
-    return nil
   }
 }
 
@@ -86,7 +85,10 @@ extension KeySync {
     for _ in 0..<Self.attemptsMax {
       guard let (held, holders) = chosen else { return }
       if try await take(held, from: holders, layout) { return }
-      if let reason = lackOfSpace(for: held) { throw .blocked(reason) }
+      if let reason = await store.lackOfRoom(for: held.descriptor.valueBytes) {
+        if await stayWithoutBytes(held, layout) { return }
+        throw .noRoom(reason)
+      }
       chosen = try await settle(key, layout)
     }
     throw .blocked("no intact copy of '\(key)' is available")
@@ -112,6 +114,16 @@ extension KeySync {
     case .some: throw .blocked("this node's store does not take '\(held.key)'")
     case nil: throw .staleLayout
     }
+  }
+
+  /// Records a version that this owner had missed before the move, and still has no room for. Otherwise a full host would block
+  /// the very groups that make room on it. Repair fetches the bytes later.
+  private func stayWithoutBytes(_ held: HeldKey, _ layout: Layout) async -> Bool {
+    guard let own = acceptors.layouts.current.value.topology.ownMember,
+      layout.view(of: held.key.slot).mayStayWithoutBytes(own), await learn(held, layout, mayLackBytes: true) == .done
+    else { return false }
+    acceptors.missed.note(held.key)
+    return true
   }
 
   /// Waits for a change of the key that is in progress. False if a sync has failed.

@@ -8,6 +8,7 @@ extension NodeWorld {
   func liveWithFullOwners() async throws {
     try await readBesideFullOwnerAndDeadOne()
     try await keepValueBesideTwoFullOwners()
+    try await moveBesideFullHost()
   }
 
   /// The owners of the story's key, in a drawn order.
@@ -82,6 +83,33 @@ extension NodeWorld {
       throw Violation("a value with one copy has displaced one with three")
     }
     try await recover(owners)
+  }
+
+  /// A full host that stays an owner does not hold up a change of the list, and one that becomes an owner costs no value a copy.
+  private func moveBesideFullHost() async throws {
+    let (owners, value) = (try await drawOwners(), Values.bytes(of: 4))
+    let isStaying = administrator.members.count == 3
+    let full = administrator.members.first { host in isStaying || !owners.contains { $0 === host } } ?? owners[0]
+    full.dataDisk.defects.isFull = true
+    try await insist("PUT", Self.key, value, at: owners[0])
+    // With three hosts another order would move nothing.
+    let spare = hosts.first { host in !administrator.members.contains { $0 === host } }
+    if isStaying, let spare {
+      try await administrator.replace(administrator.members[1], by: spare)
+    } else {
+      await administrator.reorder()
+    }
+    let asked = administrator.members[0]
+    try await eventually {
+      let status = await client.status(of: asked.index)
+      guard let status,
+        status.progress == nil || !isStaying && status.problems.contains(where: { $0.code == .moveBlocked })
+      else { throw Unsettled("a full host holds up a move without saying so") }
+    }
+    await pause(5)
+    let files = try full.storedFiles().filter(\.lacksRoom)
+    guard isStaying || files.isEmpty else { throw Violation("a value has moved to a host without its bytes") }
+    try await recover(administrator.members)
   }
 
   /// Once all have room, what the key holds gets three copies without a read.

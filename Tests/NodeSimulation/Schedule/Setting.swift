@@ -64,7 +64,7 @@ struct Setting: Sendable, CustomStringConvertible {
   var copies: Int { has(.oneCopy) ? 1 : 3 }
   var mayChangeCopies: Bool { !features.contains(where: \.needsCopies) }
   /// With one that may join.
-  var hostCount: Int { has(.members) || has(.missesChanges) ? memberCount + 1 : memberCount }
+  var hostCount: Int { has(.members) || has(.missesChanges) || has(.fullOwner) ? memberCount + 1 : memberCount }
 
   var description: String {
     if has(.maintenance) { return "one store" }
