@@ -90,3 +90,15 @@ tests:
           - exp_labels: {severity: warning, job: kvnode, instance: node1}
             exp_annotations:
               summary: "The values of node1 have not been compared with their checksums for two weeks."
+  # A mount option is no sickness.
+  - interval: 15s
+    input_series:
+      - {series: 'kvnode_problem{job="kvnode",instance="node1",code="slow_mount",severity="warning"}', values: '1x4'}
+      - {series: 'kvnode_problem{job="kvnode",instance="node3",code="slow_link",severity="warning"}', values: '1x4'}
+    alert_rule_test:
+      - alertname: KvnodeHostSlow
+        eval_time: 0s
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kvnode, instance: node3, code: slow_link}
+            exp_annotations:
+              summary: "node3 is much slower than the other hosts: slow_link."

@@ -59,6 +59,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} knows of keys that have had too few copies for {{ $value | humanizeDuration }}."
+      # The node has waited ten seconds already.
+      - alert: KvnodeHostSlow
+        expr: kvnode_problem{code=~"slow_disk|slow_link|slow_host"} == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is much slower than the other hosts: {{ $labels.code }}."
+      - alert: KvnodeWritesSlowed
+        expr: kvnode_problem{code="writes_slowed"} == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "Writes through {{ $labels.instance }} wait for a slow host that keeps falling behind."
       - alert: KvnodeConfigurationRefused
         expr: kvnode_configuration_refused == 1
         for: 5m

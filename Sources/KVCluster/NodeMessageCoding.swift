@@ -31,6 +31,10 @@ extension NodeQuestion {
     case .registers(let questions):
       writer.write(UInt8(18))
       writer.write(questions) { $1.write(to: &$0) }
+    case .slow(let note):
+      writer.write(UInt8(20))
+      writer.write(note.isLasting)
+      writer.write(note.syncMicroseconds)
     case .held(let question):
       writer.write(UInt8(6))
       question.write(to: &writer)
@@ -101,6 +105,7 @@ extension NodeQuestion {
       var question = try RegisterQuestion(reading: &reader)
       question.mayLackBytes = true
       self = .register(question)
+    case 20: self = .slow(SlownessNote(isLasting: try reader.bool(), syncMicroseconds: try reader.integer32()))
     case let other: throw ByteReader.Malformed("the question \(other)")
     }
     try reader.end()
@@ -165,6 +170,9 @@ extension NodeAnswer {
     case .uploads(let uploads):
       writer.write(UInt8(13))
       writer.write(uploads) { $0.write($1) }
+    case .backlog(let count):
+      writer.write(UInt8(14))
+      writer.write(count)
     case .values(let answers):
       writer.write(UInt8(11))
       writer.write(answers) { $1.write(to: &$0) }
@@ -212,6 +220,7 @@ extension NodeAnswer {
     case 11: self = .values(try reader.list(max: ReadQuestion.countMax, ValueAnswer.init(reading:)))
     case 12: self = .source(TransferSource(host: try reader.hostName(), depth: try reader.byte()))
     case 13: self = .uploads(try VersionID.list(reading: &reader))
+    case 14: self = .backlog(try reader.integer32())
     case let other: throw ByteReader.Malformed("the answer \(other)")
     }
     try reader.end()

@@ -36,6 +36,8 @@ package enum NodeQuestion: Hashable, Sendable {
   case uploads([VersionID])
   /// Vote on each of these. Answered by `reads`.
   case registers([RegisterQuestion])
+  /// You are much slower than the other hosts. Answered by `backlog`.
+  case slow(SlownessNote)
 }
 
 /// A question about what is held of a key, which changes nothing: such are put together.
@@ -160,6 +162,8 @@ package enum NodeAnswer: Hashable, Sendable {
   case source(TransferSource)
   /// Those of the uploads that are in progress.
   case uploads([VersionID])
+  /// How many keys wait for repair here.
+  case backlog(UInt32)
   /// The peer uses another layout, of that version.
   case otherLayout(UInt64)
 }

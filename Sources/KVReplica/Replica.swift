@@ -55,7 +55,7 @@ package struct Replica: Sendable {
     let keys = KeySync(coordinator: coordinator, pace: MovePace(current, metrics) { metrics.countMoved(byteCount: $0) })
     let mover = GroupMover(layouts: layouts, keys: keys, peerRequests: peerRequests, network: executors.network)
     repair = RepairLoop(coordinator, current, metrics, executors, logger)
-    var onNetwork: [any Worker] = [exchange, LayoutWorker(proposer)]
+    var onNetwork: [any Worker] = [exchange, LayoutWorker(proposer), SpeedWatch(acceptors)]
     onNetwork += [any Worker](repeating: mover, count: GroupMover.groupWidth)
     onNetwork += [GroupSweeper(layouts: layouts, acceptors: acceptors, stranded: stranded)]
     let uploadSweeper = UploadSweeper(store: store, peers: peers, current: current, network: executors.network)

@@ -159,7 +159,9 @@ package final class Store: Sendable {
       defer { _ = try? dataDirectory.staging.removeFile(StoreName.probe) }
       let file = try dataDirectory.staging.createFile(StoreName.probe)
       try Array("probe\n".utf8).withBytes { bytes throws(SystemError) in try file.write(bytes, at: 0) }
+      let began = Instant.now
       try syncs.now(file)
+      syncs.noteDuration(since: began)
       if fieldsBytesMax == nil { fieldsBytesMax = (try? file.fieldsBytesMax()) ?? nil }
     } catch {
       throw StoreError(writing: error)

@@ -64,6 +64,7 @@ package struct Fan {
         do throws(BodyError) { try body.advance(result) } catch { throw .source(error) }
         if case .moved(let count) = result {
           byteCount += count
+          for sink in sinks { sink.count(count) }
           try await flush(byteCount)
           await pace(byteCount)
           await turn.moved(count)

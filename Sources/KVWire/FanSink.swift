@@ -7,11 +7,18 @@ extension Fan {
     private var stream: Stream?
     private var outbox: Outbox
     private var lag = Lag()
+    private let meter: WaitMeter?
+    private let holdMax: (Duration) -> Duration?
     /// Whether it was left out.
     package private(set) var isLeftOut = false
 
-    /// A connection that waits for the body.
-    package init(_ stream: consuming Stream, pipes: PipePool?) {
+    /// A connection that waits for the body. If it has a meter, `holdMax` may limit for how long it holds up the others in all,
+    /// given the time that they have needed so far.
+    package init(
+      _ stream: consuming Stream, pipes: PipePool?, meter: WaitMeter? = nil,
+      holdMax: @escaping (Duration) -> Duration? = { _ in nil }
+    ) {
+      (self.meter, self.holdMax) = (meter, holdMax)
       self.stream = consume stream
       outbox = Outbox(pipes: pipes)
     }
@@ -51,6 +58,16 @@ extension Fan {
       return isShared
     }
 
+    func count(_ byteCount: Int) { meter?.moved(byteCount) }
+
+    /// How long the next wait may take.
+    private func waitMax(_ patience: Patience, at now: Instant) -> Duration {
+      guard let held = meter?.total, let holdMax = holdMax(now.since(patience.began) - held) else {
+        return patience.lagMax
+      }
+      return min(patience.lagMax, holdMax - held)
+    }
+
     /// Whether it has yet to take what it was sent.
     var isBehind: Bool { !isLeftOut && !outbox.isEmpty }
 
@@ -61,7 +78,10 @@ extension Fan {
         try outbox.flush(on: taken)
         while !outbox.isEmpty {
           let began = Instant.now
-          try await taken.wait(.writable, until: patience.map { began.advanced(by: $0.lagMax) }, urgency: .bulk)
+          let waitMax = patience.map { self.waitMax($0, at: began) }
+          if let waitMax, waitMax <= .zero { throw .timedOut }
+          defer { meter?.waited(Instant.now.since(began)) }
+          try await taken.wait(.writable, until: waitMax.map(began.advanced), urgency: .bulk)
           try outbox.flush(on: taken)
           guard let patience else { continue }
           let now = Instant.now

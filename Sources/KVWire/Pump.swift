@@ -13,6 +13,8 @@ package struct Pump {
     case complete(byteCount: Int)
     /// The sink spoke up, or failed, before it had everything: it may have an answer already.
     case sinkSpoke
+    /// The source crawls. All that was taken from it has been sent on.
+    case crawled
   }
 
   /// Whether the sink has something to say.
@@ -39,6 +41,12 @@ package struct Pump {
   /// For how long nothing may come from the source; nil for its own idle limit.
   package var stallMax: Duration?
 
+  /// They time the waits for one end.
+  package var sourceMeter: WaitMeter?
+  package var sinkMeter: WaitMeter?
+  /// Whether to stop after this piece of the source's meter.
+  package var isCrawling: @Sendable (WaitMeter.Sample) -> Bool = { _ in false }
+
   /// A pump for one body or several.
   package init(pipes: PipePool?, framesChunks: Bool, heedsSink: Bool, size: ValueSize?) {
     self.pipes = pipes
@@ -62,7 +70,7 @@ package struct Pump {
         if framesChunks, try await sendLastChunk(to: sink, isFirst: byteCount == 0) == .spoke { return .sinkSpoke }
         return .complete(byteCount: byteCount)
       case .wouldBlock:
-        if try await wait(for: &body, in: &source, orSink: sink) == .spoke { return .sinkSpoke }
+        if let end = try await pause(for: &body, in: &source, sink) { return end }
       case .data(let bytesMax):
         var sinkError: StreamError?
         let framing = Framing(isChunked: framesChunks, isFirst: byteCount == 0)
@@ -75,11 +83,13 @@ package struct Pump {
         if case .moved(let count) = result {
           if byteCount < Self.largeBytesMin, byteCount + count >= Self.largeBytesMin { sink.setFillsPackets(true) }
           byteCount += count
+          sourceMeter?.moved(count)
+          sinkMeter?.moved(count)
           try check(byteCount, isComplete: false)
           if !outbox.isEmpty, try await flush(&outbox, to: sink) == .spoke { return .sinkSpoke }
           await turn.moved(count)
         } else if result == .wouldBlock {
-          if try await wait(for: &body, in: &source, orSink: sink) == .spoke { return .sinkSpoke }
+          if let end = try await pause(for: &body, in: &source, sink) { return end }
         }
       }
     }
@@ -149,12 +159,28 @@ package struct Pump {
   }
 
   private func waitForSink(_ sink: borrowing Stream) async throws(PumpError) -> Sink {
+    let began = Instant.now
+    defer { sinkMeter?.waited(Instant.now.since(began)) }
     do throws(StreamError) {
       try await sink.wait(heedsSink ? .readableOrWritable : .writable, urgency: .bulk)
     } catch {
       throw .sink(error)
     }
     return heedsSink ? try listen(to: sink) : .quiet
+  }
+
+  /// Waits for the source; nil if the run goes on.
+  private func pause(
+    for body: inout BodyReader, in source: inout Stream, _ sink: borrowing Stream
+  ) async throws(PumpError) -> End? {
+    let began = Instant.now
+    let heard: Sink
+    do throws(PumpError) { heard = try await wait(for: &body, in: &source, orSink: sink) } catch {
+      sourceMeter?.waited(Instant.now.since(began))
+      throw error
+    }
+    if heard == .spoke { return .sinkSpoke }
+    return sourceMeter?.waited(Instant.now.since(began)).map(isCrawling) == true ? .crawled : nil
   }
 
   private func wait(

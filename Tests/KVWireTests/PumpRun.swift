@@ -85,6 +85,9 @@ struct PumpRun: Sendable {
       let answer = answerBytes == 0 ? [] : try await sink.receive(answerBytes)
       sink.reset()
       return .sinkSpoke(answer: answer)
+    case .crawled:
+      sink.reset()
+      return .failed("source crawled")
     }
   }
 

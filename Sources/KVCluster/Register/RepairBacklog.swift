@@ -59,6 +59,11 @@ package struct RepairBacklog: Sendable {
   /// How many of them wait for room on this disk.
   package var lackingRoomCount: Int { entries.values.count { $0.neededBytes != nil } }
 
+  /// How many of them wait only for their turn, neither for room nor for a silent owner.
+  package var pendingCount: Int {
+    entries.values.count { $0.kind == .behind && $0.neededBytes == nil && $0.waitingFor.isEmpty }
+  }
+
   /// Since when the first of them has been known.
   package var behindSince: Instant? { entries.values.lazy.filter { $0.kind == .behind }.map(\.since).min() }
 

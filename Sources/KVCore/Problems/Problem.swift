@@ -10,6 +10,10 @@ package struct Problem: Equatable, Sendable {
     case diskFailed = "disk_failed"
     case diskNearlyFull = "disk_nearly_full"
     case slowMount = "slow_mount"
+    case slowDisk = "slow_disk"
+    case slowLink = "slow_link"
+    case slowHost = "slow_host"
+    case writesSlowed = "writes_slowed"
     case unreadableFiles = "unreadable_files"
     case partsMissing = "parts_missing"
     case copiesMissing = "copies_missing"
@@ -59,9 +63,12 @@ package struct Problem: Equatable, Sendable {
   /// Whether it keeps the hosts from agreeing on their first layout.
   package var isFounding: Bool { figures["founding"] == 1 }
 
-  /// Whether the status has it in `attention`. The others are in `health`, `free` and `behind`.
+  /// Whether it is about a host that is slower than the others. The cluster works around that.
+  package var isAboutSpeed: Bool { [.slowDisk, .slowLink, .slowHost, .writesSlowed].contains(code) }
+
+  /// Whether the status has it in `attention`, which scripts take for a failure. Most others are in `health`, `free` and `behind`.
   package var isInAttention: Bool {
-    ![.starting, .unhealthy, .diskFull, .diskFailed, .diskNearlyFull, .copiesMissing].contains(code)
+    ![.starting, .unhealthy, .diskFull, .diskFailed, .diskNearlyFull, .copiesMissing].contains(code) && !isAboutSpeed
   }
 }
 

@@ -44,6 +44,20 @@ package struct Wording: Equatable, Sendable {
     .slowMount: Wording(
       .warning, .disk, "has a mount option that slows writes", "have mount options that slow writes",
       remedy: "Mount the file system without it, then restart the service."),
+    .slowDisk: Wording(
+      .warning, .disk, "has a slow disk, and is asked last", "have slow disks, and are asked last",
+      remedy: "Check the disk (iostat -x, smartctl -a, dmesg), and what else uses it.", state: "slow disk"),
+    .slowLink: Wording(
+      .warning, .down, "has a slow network link, and is asked last", "have slow network links, and are asked last",
+      remedy: "Check the link's speed, errors and load (ethtool, ip -s link).", state: "slow link"),
+    .slowHost: Wording(
+      .warning, .down, "stalls, and is asked last", "stall, and are asked last",
+      remedy: "Check for swapping, a processor quota, and other programs that use the processors.", state: "stalls"),
+    .writesSlowed: Wording(
+      .warning, .copies, "slows writes, so that values get all their copies",
+      "slow writes, so that values get all their copies",
+      remedy: "Repair or replace the slow host. Stopping it ends the wait, and values then have one copy less.",
+      state: "slows writes"),
     .unreadableFiles: Wording(
       .warning, .disk, "cannot read some files", remedy: "Check their owner and permissions, and the disk (dmesg)."),
     .quarantined: Wording(
@@ -123,6 +137,13 @@ extension Problem {
       return "\(Quantity.bytes(free)) free, and \(Quantity.bytes(reserved)) must stay free (MinFree=)"
         + (count > 0 ? "; \(Self.lackingCopies(count))" : "")
     case .diskNearlyFull: return "\(Quantity.bytes(free)) free of \(Quantity.bytes(figures["total"] ?? 0))"
+    case .slowDisk:
+      let (own, usual) = ((figures["sync_us"] ?? 0) / 1000, (figures["usual_us"] ?? 0) / 1000)
+      return "a sync takes \(own) ms, and \(usual < 1 ? "less than 1" : "\(usual)") ms on another host"
+    case .slowLink: return "other hosts wait for it, although its disk and its processors keep up"
+    case .slowHost: return "the node stands still for \(figures["percent"] ?? 0) % of the time"
+    case .writesSlowed:
+      return "\(reason) keeps falling behind: \(Counted(count, "write waits", "writes wait")) for repair"
     case .quarantined: return "\(Counted(count, "damaged value lies", "damaged values lie")) in quarantine/"
     case .partsMissing:
       let lack = Counted(count, "value in parts lacks", "values in parts lack")

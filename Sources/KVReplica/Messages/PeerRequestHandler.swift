@@ -94,6 +94,9 @@ package struct PeerRequestHandler: Sendable {
       return .uploads(acceptors.store.uploadUses.inProgress(of: uploads))
     case .transfer(let note):
       return await transfers.take(note)
+    case .slow(let note):
+      acceptors.peers.slow.state.withLock { $0.own.take(note, at: .now) }
+      return .backlog(UInt32(acceptors.missed.withBacklog { $0.pendingCount }))
     case .delete:
       // It is no vote: the caller has the means for it.
       return nil

@@ -9,6 +9,7 @@ import KVWire
 package final class PeerClient: Sendable {
   package let pool = PeerPool()
   package let watch: PeerWatch
+  package let slow = SlowPeers()
   package let names: PeerNames
   package let metrics: Metrics
   /// What this node shows the others, where they have agreed on that.
@@ -73,9 +74,17 @@ package protocol PeerQuestions: Sendable {
   func ask(_ question: PeerQuestion, of peer: Peer, _ limits: Limits) async throws(ExchangeError) -> [UInt8]
   /// The error that an answer amounts to which is not the protocol.
   func malformed(_ error: HTTPSyntaxError, _ question: PeerQuestion, of peer: Peer) -> ExchangeError
+  /// Whether that host is much slower than the others.
+  func isSlow(_ name: String) -> Bool
+}
+
+extension PeerQuestions {
+  package func isSlow(_ name: String) -> Bool { false }
 }
 
 extension PeerClient: PeerQuestions {
+  package func isSlow(_ name: String) -> Bool { slow.isSlow(name) }
+
   package func ask(_ question: PeerQuestion, of peer: Peer, _ limits: Limits) async throws(ExchangeError) -> [UInt8] {
     let link = PeerLink(peers: self, peer: peer, limits: limits, subject: question.subject)
     return try await link.text(question.head, bytesMax: question.answerBytesMax)

@@ -43,6 +43,7 @@ extension PeerClient {
     let body = question.bytes
     let head = messageHead(body, to: peer, cluster)
     let link = PeerLink(peers: self, peer: peer, limits: cluster.limits, subject: "MESSAGE", isLook: true)
+    let began = Instant.now
     let answer: [UInt8]
     do throws(ExchangeError) {
       var connection = try await link.connect(isRepeatable: true)
@@ -59,7 +60,11 @@ extension PeerClient {
       if question.hasFallback, failure.kind == .badRequest { return .notUnderstood }
       return failure.kind == .methodNotAllowed ? .notUnderstood : .silence
     }
-    do throws(ByteReader.Malformed) { return .answer(try NodeAnswer(answer)) } catch {
+    do throws(ByteReader.Malformed) {
+      let answer = try NodeAnswer(answer)
+      if let measure = question.measure(of: answer) { slow.note(measure, of: peer, waited: Instant.now.since(began)) }
+      return .answer(answer)
+    } catch {
       link.count(.malformed)
       return .silence
     }
@@ -115,8 +120,25 @@ extension NodeQuestion {
   /// Whether the caller can do without it at a node of an earlier release.
   fileprivate var hasFallback: Bool {
     switch self {
-    case .uploads, .registers: true
+    case .uploads, .registers, .slow: true
     default: false
+    }
+  }
+
+  /// What the time until this answer says of the host; nil if it depends on too much else.
+  fileprivate func measure(of answer: NodeAnswer) -> SpeedMeasure? {
+    let request: RegisterRequest?
+    switch (self, answer) {
+    case (.hello, _), (.reads, _): return .answer
+    case (.register, .register(.lacksBytes, _)), (.register, .register(.unable, _)): return nil
+    case (.register(let question), .register): request = question.request
+    case (.registers(let questions), _): request = questions.first?.request
+    default: return nil
+    }
+    switch request {
+    case .prepare: return .answer
+    case .accept: return .acceptance
+    default: return nil
     }
   }
 

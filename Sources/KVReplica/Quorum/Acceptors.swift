@@ -103,6 +103,8 @@ package struct Acceptors: Sendable {
       return await fetch(descriptor, of: question.key, from: source, layouts.current.value)
     }
     guard let answer else { return await refusal(of: question) }
+    // A slow host is left to fetch what it misses by itself.
+    if answer == .lacksBytes, question.source == nil, case .accept = question.request { missed.note(question.key) }
     return .register(answer, member)
   }
 

@@ -95,6 +95,7 @@ package final class Coordinator: Sendable {
       case .supply(_, let member): effects += round.step(.unsupplied(member))
       case .finish(let outcome):
         if case .chosen(let held?) = outcome, held.descriptor.kind == .deletion { missed.noteDeleted(key) }
+        if case .chosen = outcome { await talk.awaitLaggards() }
         // An owner that gives no vote yet may do so in a moment.
         let isPassing = outcome == .notWritten && talk.hasAside
         var result = Result(outcome: isPassing ? .moved : outcome, mayBeWritten: round.mayBeWritten)

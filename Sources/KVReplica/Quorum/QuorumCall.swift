@@ -44,6 +44,9 @@ struct QuorumCall<Answer: Sendable> {
   /// No other owner needs to be asked.
   mutating func spareOthers() { others = nil }
 
+  /// Stops waiting for answers after that time.
+  mutating func end(after duration: Duration) { (others, deadline) = (nil, .after(duration)) }
+
   /// Adds an answer.
   func tell(_ answer: Answer) { answers.put(answer) }
 

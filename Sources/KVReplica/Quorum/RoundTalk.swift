@@ -10,6 +10,11 @@ struct RoundTalk {
   private let coordinator: Coordinator
   private let key: Key
   private let layout: Layout
+  /// The members on slow hosts.
+  private let slow: [Member]
+  private let began = Instant.now
+  /// The slow owners that have not answered the write's ACCEPT.
+  private var unanswered: [Member] = []
   private var call = QuorumCall<News>()
   private var hasAsked = false
   /// What the owners are being asked to accept.
@@ -22,6 +27,7 @@ struct RoundTalk {
 
   init(_ coordinator: Coordinator, _ key: Key, _ layout: Layout) {
     (self.coordinator, self.key, self.layout) = (coordinator, key, layout)
+    slow = coordinator.acceptors.peers.slow.members(of: layout)
   }
 
   /// Asks members, whose answers may come when the round is over. `isWrite` says whether that is about what is to be written,
@@ -33,13 +39,36 @@ struct RoundTalk {
       call.spareOthers()
       guard isWrite, case .accept = request else { return ask(request, members, bytes) }
       let order = AcceptOrder(members, by: layout.view(of: key.slot))
-      acceptance = (request, bytes, order)
-      return ask(request, order.first, bytes)
+      let spared = acceptance == nil ? dispensable(among: order.first) : []
+      (acceptance, unanswered) = ((request, bytes, order), members.filter(slow.contains))
+      if !spared.isEmpty { ask(request, spared, Coordinator.Bytes(source: nil, content: bytes.content)) }
+      return ask(request, order.first.filter { !spared.contains($0) }, bytes)
     }
     hasAsked = true
     let own = coordinator.acceptors.layouts.current.value.topology.ownMember
-    let (first, others) = layout.view(of: key.slot).firstAsked(by: own)
+    let (first, others) = layout.view(of: key.slot).firstAsked(by: own, avoiding: slow)
     ask(request, first, then: others, bytes)
+  }
+
+  /// The slow owners, if a quorum of others answers. They are not told where to fetch the bytes: a fetch for each write would
+  /// swamp them, while repair goes at their pace. A second attempt tells them.
+  private func dispensable(among members: [Member]) -> [Member] {
+    guard !slow.isEmpty else { return [] }
+    let (view, layouts) = (layout.view(of: key.slot), coordinator.acceptors.layouts)
+    return view.isQuorum(view.voters.filter { !slow.contains($0) && !layouts.isSilent($0) })
+      ? members.filter(slow.contains) : []
+  }
+
+  /// Slows the writer down, if a slow owner's backlog keeps growing: waits for that owner too, for a limited time.
+  nonisolated(nonsending) mutating func awaitLaggards() async {
+    let peers = coordinator.acceptors.peers.slow
+    guard !unanswered.isEmpty,
+      let laggard = layout.members.first(where: { unanswered.contains($0.member) && peers.isAwaited($0.name) })
+    else { return }
+    call.end(after: peers.patience(with: laggard.name, after: Instant.now.since(began)))
+    while unanswered.contains(laggard.member), case .answer(let (event, _)) = await call.next() {
+      if case .answer(_, acceptance?.request, let asked, _) = event { unanswered.removeAll { $0 == asked } }
+    }
   }
 
   /// What happened next; nil if the node stops.
@@ -51,6 +80,7 @@ struct RoundTalk {
       call.askOthers()
       // An answer to an earlier ACCEPT may be late.
       if case .answer(let answer, to: let request, let asked, let member) = event, request == acceptance?.request {
+        unanswered.removeAll { $0 == asked }
         goOn(after: answer, asked: asked, member: member)
       }
       return event

@@ -5,7 +5,7 @@ import KVLinux
 import KVStore
 import Synchronization
 
-/// Has the owners of a key decide about a write. The first of them that answers runs the round, whichever node was asked: rounds of
+/// Has the owners of a key decide about a write. The first of them that answers and is not slow runs the round, whichever node was asked: rounds of
 /// several nodes about one key would outbid each other.
 package struct Writes: Sendable {
   /// What is to be written.
@@ -49,7 +49,8 @@ package struct Writes: Sendable {
   {
     var mayBeWritten = mayBeWritten
     var report = WriteReport.moved(mayBeWritten: mayBeWritten)
-    for owner in layout.view(of: order.key.slot).voters where !layout.lost.contains(owner) {
+    let slow = coordinator.acceptors.peers.slow.members(of: layout)
+    for owner in layout.view(of: order.key.slot).voters.putting(last: slow) where !layout.lost.contains(owner) {
       switch await ask(owner, order, layout, own, mayBeWritten) {
       case .report(.notWritten): report = .notWritten
       case .report(let final): return final

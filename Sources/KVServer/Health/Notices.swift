@@ -18,6 +18,8 @@ struct Notices: Sendable {
   var refusals: @Sendable () -> [(host: String, reason: String)] = { [] }
   /// How a change of the layout gets on.
   var progress: @Sendable () -> LayoutProgress? = { nil }
+  /// Whether this host is slow, or waits for one that is.
+  var slowness: @Sendable () -> [Problem] = { [] }
   /// The lines of the configuration in force that have no effect.
   var ignoredLines: @Sendable () -> [IgnoredLine] = { [] }
 
@@ -26,7 +28,7 @@ struct Notices: Sendable {
   private static let ignoredCharactersMax = 300
 
   /// None if all is well.
-  var problems: [Problem] { troubles + ignored }
+  var problems: [Problem] { troubles + slowness() + ignored }
 
   private var ignored: [Problem] {
     let all = ignoredLines()

@@ -59,14 +59,21 @@ struct ReplicatedListing: Sendable {
     Set(layout.members.filter { !layout.lost.contains($0.member) }.map(\.name))
   }
 
-  /// What each of them answers, by name.
+  /// What they answer, by name. Slow hosts are asked only if the others are not enough.
   private func parts(_ request: ListRequest) async -> [String: Part] {
-    let hosts = hosts
-    return await withTaskGroup(of: News.self) { group in
+    let slow = hosts.filter(listing.peers.isSlow)
+    let first = await parts(request, of: hosts.subtracting(slow), after: [:])
+    return slow.isEmpty || isWhole(first) ? first : await parts(request, of: slow, after: first)
+  }
+
+  private func parts(_ request: ListRequest, of hosts: Set<String>, after earlier: [String: Part]) async -> [String:
+    Part]
+  {
+    await withTaskGroup(of: News.self) { group in
       for host in hosts {
         group.addTask(executorPreference: listing.network) { .part(host, await part(request, of: host)) }
       }
-      var parts: [String: Part] = [:]
+      var parts = earlier
       var isPatient = false
       defer { group.cancelAll() }
       for await news in group {
@@ -74,7 +81,7 @@ struct ReplicatedListing: Sendable {
         case .part(let host, let part): parts[host] = part
         case .patienceIsOver: group.cancelAll()
         }
-        if parts.count == hosts.count { break }
+        if parts.count == earlier.count + hosts.count { break }
         guard !isPatient, isWhole(parts) else { continue }
         isPatient = true
         group.addTask(executorPreference: listing.network) {

@@ -92,6 +92,7 @@ struct NodeParts: Sendable {
         }
       },
       progress: { [layouts = replica.layouts] in layouts.progress },
+      slowness: { [peers, store] in peers.slow.problems(syncMicroseconds: store.syncs.usualMicroseconds) },
       ignoredLines: { [current] in current.value.configuration.ignoredLines })
   }
 

@@ -60,7 +60,7 @@ extension S3Gateway {
   }
 
   private func askFields(of keys: [Key], _ cluster: Cluster) async -> NodeAnswer? {
-    guard let slot = keys.first?.slot, !cluster.topology.owns(slot), let owner = cluster.topology.owner(of: slot) else {
+    guard let slot = keys.first?.slot, let owner = values.singleFiles.preferredOwner(of: slot, cluster) else {
       return await values.singleFiles.peerRequests.take(.fields(keys))
     }
     return await values.singleFiles.relay.peers.ask(.fields(keys), of: owner, cluster)

@@ -42,12 +42,20 @@ extension ValueService {
     guard missing.isEmpty || isOwnOnly else { throw .refused(.unlisted(by: missing.sorted())) }
   }
 
+  /// The first owner of a slot that is not slow; nil if this host is an owner.
+  func preferredOwner(of slot: Slot, _ cluster: Cluster) -> Peer? {
+    guard case .peer(let first, let others) = cluster.topology.route(slot, relayedBy: nil, about: "") else {
+      return nil
+    }
+    return ([first] + others).first { !relay.peers.slow.isSlow($0.name) } ?? first
+  }
+
   /// Deletes keys of one slot. Their first owner is sent them in batches.
   private func deleteNeighbours(_ keys: [Key]) async throws(ExchangeError) {
     var rest = keys[...]
     while let slot = rest.first?.slot {
       let (cluster, batch) = (current.value, Array(rest.prefix(ReadQuestion.countMax)))
-      guard !cluster.topology.owns(slot), let owner = cluster.topology.owner(of: slot),
+      guard let owner = preferredOwner(of: slot, cluster),
         await relay.peers.ask(.delete(batch), of: owner, cluster) == .noted
       else { break }
       rest = rest.dropFirst(batch.count)

@@ -1,10 +1,11 @@
 import KVCore
 import KVDialect
 import KVHTTP
+import KVLinux
 import KVReplica
 import KVWire
 
-/// Where the rest of a value is to be had whose source fails amid it: from other owners of the key that hold the very same.
+/// Where the rest of a value is to be had whose source fails or crawls amid it: from other owners of the key that hold the very same.
 struct Failover: Sendable {
   private let peers: PeerClient
   private let cluster: Cluster
@@ -20,16 +21,19 @@ struct Failover: Sendable {
   /// Whether another owner can be asked for the same value.
   var isToBeHad: Bool { upload != nil && !owners.isEmpty }
 
-  /// A connection on which those bytes of the value come next; nil if no owner has them.
-  mutating func next(_ offsets: Range<Int>) async -> PeerConnection? {
+  /// A connection on which those bytes of the value come next, and to whom; nil if no owner has them. Unless it `isNeeded`, the
+  /// present source still sends, and no owner is waited for long.
+  mutating func next(_ offsets: Range<Int>, isNeeded: Bool = true) async -> (
+    connection: Handoff<PeerConnection>, link: PeerLink
+  )? {
     guard upload != nil, !offsets.isEmpty else { return nil }
     // An owner that is only slow is waited for when all have been asked.
-    for timeout in [cluster.limits.connectTimeout, cluster.limits.idleTimeout] {
-      for (index, owner) in owners.enumerated() {
+    for timeout in isNeeded ? [cluster.limits.connectTimeout, cluster.limits.idleTimeout] : [RelayAttempts.stallMax] {
+      for (index, owner) in owners.enumerated() where isNeeded || !peers.slow.isSlow(owner.name) {
         do throws(ExchangeError) {
           let connection = try await connection(to: owner, offsets, within: timeout)
           owners.remove(at: index)
-          return connection
+          return (Handoff(connection), link(to: owner))
         } catch { continue }
       }
     }
@@ -39,11 +43,15 @@ struct Failover: Sendable {
   /// The same as a value to pass on.
   func relayed(_ offsets: Range<Int>) async -> RelayedValue? {
     var rest = self
-    guard let connection = await rest.next(offsets), let owner = owners.first(where: { !rest.owners.contains($0) })
-    else {
-      return nil
-    }
-    return RelayedValue(connection, offsets, rest, link(to: owner))
+    guard let (connection, link) = await rest.next(offsets) else { return nil }
+    return RelayedValue(connection.take(), offsets, rest, link, peers.slow.meter(.download, of: link.peer))
+  }
+
+  /// Whether the rest should come from another owner, after this piece from the present one. A host that is not known to be slow
+  /// gets some time first: its disk may have to seek.
+  func isCrawling(_ piece: WaitMeter.Sample, _ meter: WaitMeter, at source: Peer) -> Bool {
+    isToBeHad && (meter.total >= RelayAttempts.stallMax || peers.slow.isSlow(source.name))
+      && peers.slow.isCrawling(piece, beside: owners)
   }
 
   func link(to peer: Peer) -> PeerLink {

@@ -5,7 +5,6 @@ import KVHTTP
 import KVLinux
 import KVReplica
 import KVWire
-import Synchronization
 
 /// Serves requests by asking the owner of the key, and passes the bytes through as they come. Nothing is stored.
 struct Relay: Sendable {
@@ -55,7 +54,8 @@ struct Relay: Sendable {
     progress = request.operation == .delete ? .ordered : .asked
     connection.answerTimeout = attempts.answerTimeout
     let head = PeerProtocol.head(request, to: owner, mark: cluster.topology.relayMark)
-    var answer = try await link.ask(head, &connection)
+    let meter = meter(for: request, at: owner)
+    var answer = try await timing(meter) { () async throws(ExchangeError) in try await link.ask(head, &connection) }
     progress = max(progress, .answered)
     // How much of the client's value has gone, once all of it has.
     var sentBytes = request.operation == .put ? nil : 0
@@ -64,9 +64,11 @@ struct Relay: Sendable {
       try await body.invite()
       connection.bePatient()
       connection.answerTimeout = nil
-      sentBytes = try await forward(request, size, &body, to: &connection, link)
+      sentBytes = try await forward(request, size, &body, to: &connection, link, meter)
       // An owner takes half a value for none.
       if sentBytes != nil { progress = .ordered }
+      let sentAt = Instant.now
+      defer { meter?.waited(Instant.now.since(sentAt)) }
       answer = try await link.receiveAnswer(&connection) { () async throws(ExchangeError) in
         // Some clients of HTTP/1.1 take an answer of 102 for the last one; those that have a value composed expect it.
         if request.relayed != nil || request.options.isComposed { try await body.tellProgress() }
@@ -80,24 +82,38 @@ struct Relay: Sendable {
       throw .refused(failure)
     }
     let rest = Failover(peers, cluster, request.key, attempts.others)
-    return self.answer(response, to: request, from: connection, rest, link, receivedBytes: sentBytes ?? 0)
+    return self.answer(response, to: request, from: connection, rest, link, meter, receivedBytes: sentBytes ?? 0)
+  }
+
+  /// Nil if the owner's time depends on more than the bytes that pass here.
+  private func meter(for request: ValueRequest, at owner: Peer) -> WaitMeter? {
+    request.options.isComposed ? nil : peers.slow.meter(request.speedMeasure, of: owner)
+  }
+
+  nonisolated(nonsending) private func timing<Value>(
+    _ meter: WaitMeter?, _ wait: nonisolated(nonsending) () async throws(ExchangeError) -> Value
+  ) async throws(ExchangeError) -> Value {
+    let began = Instant.now
+    defer { meter?.waited(Instant.now.since(began)) }
+    return try await wait()
   }
 
   /// Moves the client's value to the owner, and returns how many bytes that were; nil if the owner has an answer
   /// before the end.
   private func forward(
     _ request: ValueRequest, _ size: ValueSize, _ body: inout RequestBody, to connection: inout PeerConnection,
-    _ link: PeerLink
+    _ link: PeerLink, _ meter: WaitMeter?
   ) async throws(ExchangeError) -> Int? {
-    let pump = Pump(
+    var pump = Pump(
       pipes: pipes, framesChunks: PeerProtocol.bodyFraming(request) == .chunked, heedsSink: true, size: size)
+    pump.sinkMeter = meter
     do throws(PumpError) {
       let end = try await lanes.move(request.valueBytes) { () async throws(PumpError) in
         try await pump.run(&body.reader, from: &body.stream, to: connection.stream)
       }
       switch end {
       case .complete(let byteCount): return byteCount
-      case .sinkSpoke: return nil
+      case .sinkSpoke, .crawled: return nil
       }
     } catch {
       switch error {
@@ -111,8 +127,10 @@ struct Relay: Sendable {
   /// The owner's answer as this node gives it. The bytes of a large value are still to come.
   private func answer(
     _ response: Response, to request: ValueRequest, from connection: consuming PeerConnection, _ rest: Failover,
-    _ link: PeerLink, receivedBytes: Int
+    _ link: PeerLink, _ meter: WaitMeter?, receivedBytes: Int
   ) -> Answer {
+    var isStreaming = false
+    defer { if !isStreaming { meter?.finish() } }
     guard case .value(var head) = response else {
       link.release(connection)
       return Answer(response, receivedBytes: receivedBytes)
@@ -126,72 +144,17 @@ struct Relay: Sendable {
     }
     peers.forecast.note(byteCount: head.byteCount, from: link.peer.name)
     guard head.offsets.count <= connection.stream.unread.count else {
-      return Answer(.value(head), .peer(RelayedValue(connection, head.offsets, rest, link)))
+      isStreaming = true
+      return Answer(.value(head), .peer(RelayedValue(connection, head.offsets, rest, link, meter)))
     }
     // A small value came along with its head, and goes on with it too.
     let value = Array(connection.stream.takeUnread(head.offsets.count))
     link.release(connection)
     return Answer(.value(head), .bytes(value))
   }
-
-  /// Passes a value on; where its source fails, or falls silent, the rest comes from another that has the same.
-  func pass(_ value: RelayedValue, to sink: borrowing Stream) async throws(ExchangeError) {
-    let link = value.link
-    var connection = value.connection.take()
-    var (rest, offsets) = (value.rest, value.offsets)
-    while true {
-      var body = BodyReader(.length(offsets.count))
-      var pump = Pump(pipes: pipes, framesChunks: false, heedsSink: false, size: nil)
-      if rest.isToBeHad { pump.stallMax = RelayAttempts.stallMax }
-      do throws(PumpError) {
-        _ = try await lanes.move(offsets.count) { () async throws(PumpError) in
-          try await pump.run(&body, from: &connection.stream, to: sink)
-        }
-        return link.release(connection)
-      } catch {
-        let failure = Self.failure(error, link)
-        guard case .source = error else { throw failure }
-        // What was taken from the source has been sent on.
-        offsets = offsets.upperBound - body.announcedBytes..<offsets.upperBound
-        guard var next = await rest.next(offsets) else { throw failure }
-        // It is another node's, and goes with its value.
-        next.spoil()
-        connection = next
-      }
-    }
-  }
-
-  private static func failure(_ error: PumpError, _ link: PeerLink) -> ExchangeError {
-    switch error {
-    case .source(.stream(let error)):
-      link.count(PeerError.stream(error).kind)
-      return .broken(reason: "\(link.peer) failed amid the value: \(error)")
-    case .source(.brokenOff):
-      link.count(.broken)
-      return .broken(reason: "\(link.peer) closed the connection amid the value")
-    case .sink(let error): return .broken(reason: "the client does not take the value: \(error)")
-    case .source(.malformed), .refused: preconditionFailure("a body of known length has no framing to be wrong")
-    }
-  }
 }
 
-/// A value that another node has begun to send.
-final class RelayedValue: Sendable {
-  /// What is sent of it.
-  let offsets: Range<Int>
-  let connection: Handoff<PeerConnection>
-  let rest: Failover
-  let link: PeerLink
-  private let ending = Mutex<(@Sendable () -> Void)?>(nil)
-
-  init(
-    _ connection: consuming PeerConnection, _ offsets: Range<Int>, _ rest: Failover, _ link: PeerLink
-  ) {
-    (self.connection, self.offsets, self.rest, self.link) = (Handoff(connection), offsets, rest, link)
-  }
-
-  deinit { ending.withLock { $0 }?() }
-
-  /// Has something done once the value has been passed on, or will not be.
-  func whenOver(_ action: @escaping @Sendable () -> Void) { ending.withLock { $0 = action } }
+extension ValueRequest {
+  /// What its time at an owner says of that host.
+  var speedMeasure: SpeedMeasure { operation.isRead ? .download : .relayedWrite }
 }

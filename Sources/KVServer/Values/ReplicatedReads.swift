@@ -81,6 +81,7 @@ extension ReplicatedValues {
   func ask(
     _ owners: [Peer], _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer? {
+    let owners = relay.peers.slow.slowLast(owners, for: request.speedMeasure)
     guard let first = owners.first else { return nil }
     return try await relay.serve(request, at: first, or: Array(owners.dropFirst()), cluster, &body)
   }

@@ -13,14 +13,10 @@ final class UploadCopies: Sendable {
   /// Makes the copy of one owner. False if that cannot be done.
   typealias Maker = @Sendable (Peer) async -> Bool
 
-  /// How long those are waited for at least that are slower than the others: they would fetch the whole value.
-  private static let patienceMin = Duration.seconds(2)
-  /// The same, as a part of the time that the others took.
-  private static let patienceShare = 4
   private static let pauseMax = Duration.milliseconds(100)
 
   private struct State {
-    var answeredCount = 0
+    var answered: Set<Peer> = []
     var made: Set<Peer> = []
     var isGivenUp = false
     /// Ends the wait for the next answer.
@@ -40,8 +36,16 @@ final class UploadCopies: Sendable {
   ) {
     (self.push, self.request, self.isEnough) = (push, request, isEnough)
     for peer in push.owners {
+      let others = push.owners.filter {
+        $0 != peer && !push.peers.slow.isSlow($0.name) && !push.peers.metrics.hasFailedToAnswer($0.name)
+      }
+      guard let offer = push.peers.slow.offer(to: peer, isNeeded: !isEnough(Set(others))) else {
+        note(peer, isMade: false)
+        continue
+      }
       let isTaken = push.backgroundTasks.take(about: nil) { [self] in
-        let isMade = await make(peer)
+        let isMade = await make(offer.peer)
+        if !isMade { offer.noteLeftOut() }
         note(peer, isMade: isMade)
         // An owner that is at it cannot be stopped, and keeps what it has made.
         if isMade, isGivenUp { await push.takeBack(request, from: peer) }
@@ -63,7 +67,7 @@ final class UploadCopies: Sendable {
 
   private func note(_ peer: Peer, isMade: Bool) {
     state.withLock { state in
-      state.answeredCount += 1
+      state.answered.insert(peer)
       if isMade { state.made.insert(peer) }
       return exchange(&state.news, with: Interrupter())
     }.interrupt()
@@ -71,19 +75,22 @@ final class UploadCopies: Sendable {
 
   /// Waits until so many have it that a round need not wait for a fetch, or all have answered. `tell` is called all the time.
   func wait(_ tell: () async throws(ExchangeError) -> Void) async throws(ExchangeError) {
-    var end: Instant?
+    var enoughAt: Instant?
     while true {
-      let (answeredCount, made, news) = state.withLock { ($0.answeredCount, $0.made, $0.news) }
-      if answeredCount == push.owners.count { return }
-      if isEnough(made) {
-        let patience = max(Self.patienceMin, Instant.now.since(began) / Self.patienceShare)
-        let deadline = end ?? .after(patience)
-        end = deadline
+      let (answered, made, news) = state.withLock { ($0.answered, $0.made, $0.news) }
+      if answered.count == push.owners.count { return }
+      if enoughAt == nil, isEnough(made) { enoughAt = .now }
+      var due = Instant.after(Self.pauseMax)
+      if let enoughAt {
+        let waits = push.owners.filter { !answered.contains($0) }
+          .map { push.peers.slow.patience(with: $0.name, after: enoughAt.since(began)) }
+        let deadline = enoughAt.advanced(by: waits.max() ?? .zero)
         if Instant.now >= deadline { return }
+        due = min(due, deadline)
       }
-      let wakeup = await IOExecutor.current.wait(until: .after(Self.pauseMax), interruptible: true, by: news)
+      let wakeup = await IOExecutor.current.wait(until: due, interruptible: true, by: news)
       // Without an answer, an interruption means that the node stops.
-      guard wakeup == .timedOut || state.withLock({ $0.answeredCount > answeredCount }) else { return }
+      guard wakeup == .timedOut || state.withLock({ $0.answered.count > answered.count }) else { return }
       try await tell()
     }
   }

@@ -8,10 +8,10 @@ import KVStore
 import KVWire
 
 /// Brings a value's bytes to the other owners of its key while they come from the client, each once. An owner that cannot take them
-/// is left out, and fetches them later.
+/// is left out, and fetches them later. So is one that takes much longer than a majority (`SlowPeers`).
 struct UploadFanout: Sendable {
   /// How long an owner that takes nothing holds up the others.
-  private static let lagMax = Duration.seconds(2)
+  private static let lagMax = SlowPeers.patienceMin
 
   let peers: PeerClient
   let pipes: PipePool
@@ -24,34 +24,48 @@ struct UploadFanout: Sendable {
 
   /// An owner that takes the bytes.
   struct Receiver {
-    let peer: Peer
+    let offer: SlowPeers.Offer
+    let meter: WaitMeter
     let sink: Fan.Sink
+    let began = Instant.now
   }
 
   /// What an owner says to being asked.
   private enum Readiness: Sendable {
-    case waiting(Peer, Handoff<PeerConnection>)
+    case waiting(SlowPeers.Offer, Handoff<PeerConnection>)
     case full
     case absent
+
+    var isWaiting: Bool { if case .waiting = self { true } else { false } }
   }
 
   /// Asks all owners at once; those that agree are waiting for the bytes. Fails if so many have no space that no majority
   /// could store the value.
   func begin(_ request: ValueRequest) async throws(ExchangeError) -> [Receiver] {
+    let offers = owners.compactMap { peers.slow.offer(to: $0) }
+    var answers = await readiness(for: offers, request, countMin: countMin)
+    let lackingCount = countMin - answers.count(where: \.isWaiting)
+    if lackingCount > 0 {
+      let busy = owners.filter { owner in !offers.contains { $0.peer == owner } }
+      let needed = busy.compactMap { peers.slow.offer(to: $0, isNeeded: true) }
+      answers += await readiness(for: needed, request, countMin: lackingCount)
+    }
     var receivers: [Receiver] = []
     var fullCount = 0
-    await withTaskGroup(of: Readiness.self) { group in
-      for peer in owners { group.addTask { await readiness(of: peer, request) } }
-      for await readiness in group {
-        switch readiness {
-        case .waiting(let peer, let connection):
-          let stream = connection.take().release()
-          // It may be slow to take the bytes, and a closed window counts as silence too.
-          stream.setAcknowledgementTimeout(stream.idleTimeout)
-          receivers.append(Receiver(peer: peer, sink: Fan.Sink(stream, pipes: pipes)))
-        case .full: fullCount += 1
-        case .absent: continue
-        }
+    for answer in answers {
+      switch answer {
+      case .waiting(let offer, let connection):
+        let stream = connection.take().release()
+        // It may be slow to take the bytes, and a closed window counts as silence too.
+        stream.setAcknowledgementTimeout(stream.idleTimeout)
+        let meter = peers.slow.meter(.upload, of: offer.peer)
+        let sink = Fan.Sink(stream, pipes: pipes, meter: meter, holdMax: offer.holdMax)
+        // A slow one is waited for last, so only the time that it alone costs is held against it.
+        receivers.insert(
+          Receiver(offer: offer, meter: meter, sink: sink), at: peers.slow.isSlow(offer.peer.name) ? receivers.count : 0
+        )
+      case .full: fullCount += 1
+      case .absent: continue
       }
     }
     // Also without any that is full there may be fewer than that: owners that were given up are not asked.
@@ -64,11 +78,23 @@ struct UploadFanout: Sendable {
     return receivers
   }
 
-  private func readiness(of peer: Peer, _ request: ValueRequest) async -> Readiness {
-    do throws(ExchangeError) { return .waiting(peer, Handoff(try await ask(peer, request))) } catch {
-      if case .refused(let failure) = error, failure.kind == .diskFull { return .full }
-      return .absent
+  private func readiness(for offers: [SlowPeers.Offer], _ request: ValueRequest, countMin: Int) async -> [Readiness] {
+    var answers = OwnerAnswers<Readiness>(peers.slow, backgroundTasks)
+    for offer in offers {
+      answers.ask(offer.peer, extraPatience: offer.extraPatience) {
+        let began = Instant.now
+        defer {
+          // An owner that is this late gets no bytes that could be timed. One that is quick has not shown yet how it takes them.
+          let waited = Instant.now.since(began)
+          if waited >= WaitMeter.pieceWait { peers.slow.note(.upload, of: offer.peer, waited: waited) }
+        }
+        do throws(ExchangeError) { return .waiting(offer, Handoff(try await ask(offer.peer, request))) } catch {
+          if case .refused(let failure) = error, failure.kind == .diskFull { return .full }
+          return .absent
+        }
+      }
     }
+    return await answers.gather(countMin, where: \.isWaiting)
   }
 
   /// A connection to an owner that waits for the request's body.
@@ -116,7 +142,7 @@ struct UploadFanout: Sendable {
       case .source(let error): throw ExchangeError(error, receiving: request.subject)
       case .stopped: throw .refused(failure ?? Failure(.storeFailed, "\(request.subject): the store takes no more"))
       case .tooFew:
-        let taking = receivers.filter { !$0.sink.isLeftOut }.map(\.peer)
+        let taking = receivers.filter { !$0.sink.isLeftOut }.map(\.offer.peer)
         let missing = owners.filter { !taking.contains($0) }.map(\.name).sorted().joined(separator: ", ")
         throw .refused(
           Failure(
@@ -128,16 +154,30 @@ struct UploadFanout: Sendable {
 
   /// Hears from the receivers that the bytes are all there, from each within so long.
   func finish(_ receivers: [Receiver], _ request: ValueRequest) async {
-    await withDiscardingTaskGroup { group in
-      for receiver in receivers where !receiver.sink.isLeftOut {
-        let (stream, peer) = (Handoff(receiver.sink.release()), receiver.peer)
-        group.addTask { await end(stream.take(), peer, request) }
+    var answers = OwnerAnswers<Bool>(peers.slow, backgroundTasks, since: receivers.first?.began ?? .now)
+    let longestWait = receivers.map(\.meter.total).max() ?? .zero
+    for receiver in receivers {
+      let (offer, meter) = (receiver.offer, receiver.meter)
+      guard !receiver.sink.isLeftOut else {
+        offer.noteLeftOut()
+        continue
+      }
+      // One that has gone at another's pace has not shown its own.
+      let isHeldBack = longestWait - meter.total > WaitMeter.pieceWait
+      let stream = Handoff(receiver.sink.release())
+      answers.ask(offer.peer) {
+        let began = Instant.now
+        let isStored = await end(stream.take(), offer.peer, request)
+        meter.waited(Instant.now.since(began))
+        if !isStored { offer.noteLeftOut() } else if !isHeldBack { meter.finish() }
+        return isStored
       }
     }
+    _ = await answers.gather(countMin) { $0 }
   }
 
   /// An owner that does not say so in time is asked to accept the value all the same, and says then what it lacks.
-  private func end(_ stream: consuming Stream, _ peer: Peer, _ request: ValueRequest) async {
+  private func end(_ stream: consuming Stream, _ peer: Peer, _ request: ValueRequest) async -> Bool {
     let link = link(to: peer, request)
     var connection = PeerConnection(
       stream, isReused: true, acknowledgementTimeout: cluster.limits.connectTimeout, signing: peers.signing(for: peer))
@@ -146,11 +186,13 @@ struct UploadFanout: Sendable {
     do throws(PeerError) {
       let head = try await connection.receiveHead()
       guard case .stored? = try await connection.response(head, to: ValueRequest(.put, request.key), peer) as Response?
-      else { return }
+      else { return false }
     } catch {
-      return link.count(error.kind)
+      link.count(error.kind)
+      return false
     }
     link.release(connection)
+    return true
   }
 
   /// Has all owners throw the bytes away, in the background. An owner that does not hear of it does so later by itself.

@@ -156,13 +156,16 @@ final class ValueService: Sendable {
       case .outgrown(let first): return .outgrown(first)
       case .shared(let received): return .done(try await finishPut(request, received, telling: body))
       }
-    case .peer(let owner, let others)
-    where request.operation.isRead && cluster.configuration.hasCache && !request.options.isInternal:
-      return .done(try await cached.read(request, of: [owner] + others, cluster, &body))
-    case .peer(let owner, let others) where request.operation == .get && !others.isEmpty:
-      return .done(try await relaySpreading(request, at: owner, or: others, cluster, &body))
     case .peer(let owner, let others):
-      return .done(try await relay.serve(request, at: owner, or: others, cluster, &body))
+      let owners = relay.peers.slow.slowLast([owner] + others, for: request.speedMeasure)
+      let (first, others) = (owners[0], Array(owners.dropFirst()))
+      if request.operation.isRead, cluster.configuration.hasCache, !request.options.isInternal {
+        return .done(try await cached.read(request, of: owners, cluster, &body))
+      }
+      if request.operation == .get, !others.isEmpty {
+        return .done(try await relaySpreading(request, at: first, or: others, cluster, &body))
+      }
+      return .done(try await relay.serve(request, at: first, or: others, cluster, &body))
     case .refused(let failure): throw .refused(failure)
     case .behind(let name):
       await peerRequests.catchUp(with: name, cluster)

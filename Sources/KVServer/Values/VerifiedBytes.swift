@@ -153,7 +153,7 @@ private final class SourcePieces {
       if piece.isEmpty {
         link?.count(.broken)
         guard let next = await others.next(rest) else { break }
-        (handed, link) = (Handoff(next), nil)
+        (handed, link) = (next.connection, next.link)
       } else if piece.count == rest.count {
         link?.release(connection)
         return piece

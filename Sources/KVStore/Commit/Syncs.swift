@@ -18,6 +18,7 @@ package final class Syncs: Sendable {
   private let isOrdered: Bool
   private let failure = Mutex<SystemError?>(nil)
   private let count = Atomic<Int>(0)
+  private let usualNanoseconds = Atomic<Int64>(0)
   private let inPlaceCount = Atomic<Int>(0)
 
   /// How many threads may be held up by syncs at once.
@@ -36,6 +37,9 @@ package final class Syncs: Sendable {
 
   /// How many syncs have come back: while it grows, the disk is at work.
   package var finishedCount: Int { count.load(ordering: .relaxed) }
+
+  /// How long the last few syncs have taken, with their wait for a thread.
+  package var usualMicroseconds: Int { Int(usualNanoseconds.load(ordering: .relaxed) / 1000) }
 
   /// Whether changes are made durable before they are acknowledged.
   var isWanted: Bool { isWantedNow.load(ordering: .acquiring) }
@@ -77,11 +81,19 @@ package final class Syncs: Sendable {
   /// Does what waits for the disk where that holds up nothing else.
   private func wait(for call: () throws(SystemError) -> Void) async throws(SystemError) {
     guard isWanted else { return }
+    let began = Instant.now
+    defer { noteDuration(since: began) }
     guard let threads = takePlace() else {
       defer { leavePlace() }
       return try call()
     }
     try await withTaskExecutorPreference(threads) { () async throws(SystemError) in try call() }
+  }
+
+  /// Of two concurrent samples one may be lost, which a mean can afford.
+  func noteDuration(since began: Instant) {
+    let (usual, taken) = (usualNanoseconds.load(ordering: .relaxed), Instant.now.nanoseconds - began.nanoseconds)
+    usualNanoseconds.store(usual == 0 ? taken : usual + (taken - usual) / 8, ordering: .relaxed)
   }
 
   /// Nil if the sync may be done on this thread, or else where it is to be done.

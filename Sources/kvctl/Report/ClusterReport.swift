@@ -48,12 +48,13 @@ struct ClusterReport: Equatable, Sendable {
       + disagreements.filter { $0.severity != .note }.map(\.line)
   }
 
-  /// What does not change the exit status. Scripts rely on 0 while a disk is only nearly full.
+  /// What does not change the exit status. Scripts rely on 0 while a disk is only nearly full, or a host is slow.
   var notes: [String] {
-    let nearlyFull = entries.flatMap { entry in
-      entry.problems.filter { $0.code == .diskNearlyFull }.map { "\(entry.name) \($0.wording.one)" }
+    let warnings = entries.flatMap { entry in
+      entry.problems.filter { $0.code == .diskNearlyFull || $0.isAboutSpeed }
+        .map { "\(entry.name) \($0.wording.one)" + ($0.isAboutSpeed ? ": \($0.detail)" : "") }
     }
-    return attention(isOnlyNoted: true) + nearlyFull + disagreements.filter { $0.severity == .note }.map(\.line)
+    return attention(isOnlyNoted: true) + warnings + disagreements.filter { $0.severity == .note }.map(\.line)
   }
 
   /// Nil if it is not known which values the hosts have.

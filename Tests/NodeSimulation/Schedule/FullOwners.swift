@@ -11,10 +11,10 @@ extension NodeWorld {
     try await moveBesideFullHost()
   }
 
-  /// The owners of the story's key, in a drawn order.
-  private func drawOwners() async throws -> [SimulatedHost] {
+  /// The owners of a key, in a drawn order.
+  func owners(of key: String) async throws -> [SimulatedHost] {
     try await eventually(pauseSeconds: 1) {
-      let text = await client.send("GET", "\(Self.key)?owners", to: administrator.members[0].index).text
+      let text = await client.send("GET", "\(key)?owners", to: administrator.members[0].index).text
       let owners = administrator.members.filter { text.contains("\"\($0.name)\"") }
       guard owners.count == 3 else { throw Unsettled("the owners are \(text)") }
       return driver.draw { $0.shuffled(owners) }
@@ -41,7 +41,7 @@ extension NodeWorld {
 
   /// A value that the full owner has missed can be read and deleted, and no new one is acknowledged with a single copy.
   private func readBesideFullOwnerAndDeadOne() async throws {
-    let owners = try await drawOwners()
+    let owners = try await self.owners(of: Self.key)
     let (full, dead, last) = (owners[0], owners[1], owners[2])
     let value = Values.bytes(of: driver.draw { $0.pick([1, 2]) })
     driver.note("owners full", "\(full.name) is full, and \(dead.name) dies")
@@ -69,7 +69,7 @@ extension NodeWorld {
 
   /// A write that only one owner could take does not displace the value that all have.
   private func keepValueBesideTwoFullOwners() async throws {
-    let (owners, value) = (try await drawOwners(), Values.bytes(of: 5))
+    let (owners, value) = (try await self.owners(of: Self.key), Values.bytes(of: 5))
     try await insist("PUT", Self.key, value, at: owners[0])
     try await eventually(pauseSeconds: 1) {
       guard try copyCount(of: Self.key, value) == 3 else { throw Unsettled("a value does not get its copies") }
@@ -87,7 +87,7 @@ extension NodeWorld {
 
   /// A full host that stays an owner does not hold up a change of the list, and one that becomes an owner costs no value a copy.
   private func moveBesideFullHost() async throws {
-    let (owners, value) = (try await drawOwners(), Values.bytes(of: 4))
+    let (owners, value) = (try await self.owners(of: Self.key), Values.bytes(of: 4))
     let isStaying = administrator.members.count == 3
     let full = administrator.members.first { host in isStaying || !owners.contains { $0 === host } } ?? owners[0]
     full.dataDisk.defects.isFull = true

@@ -90,6 +90,7 @@ final class NodeWorld: Sendable {
     if setting.has(.disaster) { try await restoreAll(from: values) }
     if setting.has(.cache) { try await overwriteCachedValue() }
     if setting.has(.fullOwner) { try await liveWithFullOwners() }
+    if setting.has(.sickHost) { try await liveWithSickHost() }
     if setting.has(.crowd) { try await crowdOneKey() }
     try await readWithoutSpareCopies()
   }

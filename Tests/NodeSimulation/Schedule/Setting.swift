@@ -11,7 +11,7 @@ enum Feature: String, CaseIterable, Sendable {
   case kills, powerCuts, blackouts, partitions, stalls, failsInTurn, missesChanges
   case errors, fullDisk, slowDisk, rot, emptyDisk, restore, disaster
   // Stories that follow the faults.
-  case fullOwner
+  case fullOwner, sickHost
   // In place of all others, and only if chosen.
   case maintenance
 
@@ -19,6 +19,7 @@ enum Feature: String, CaseIterable, Sendable {
     switch self {
     case .maintenance: 0
     case .fullSize: 0.002
+    case .sickHost: 0.02
     case .failsInTurn, .missesChanges, .crowd, .fullOwner: 0.05
     case .members, .reorders, .relaxed, .emptyDisk, .restore, .disaster: 0.15
     case .journal, .multipart: 0.5
@@ -28,7 +29,7 @@ enum Feature: String, CaseIterable, Sendable {
 
   /// Whether kvnode promises something about it only with three copies.
   fileprivate var needsCopies: Bool {
-    [.relaxed, .failsInTurn, .missesChanges, .rot, .emptyDisk, .restore, .fullOwner].contains(self)
+    [.relaxed, .failsInTurn, .missesChanges, .rot, .emptyDisk, .restore, .fullOwner, .sickHost].contains(self)
   }
 }
 

@@ -1,0 +1,69 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVStore
+import Logging
+import Synchronization
+
+/// The worker that judges each second which hosts are slow, and tells them so. While this host is told so, it also measures whether
+/// the process stalls.
+struct SpeedWatch: Worker {
+  private static let stallPace = Duration.milliseconds(50)
+
+  private let acceptors: Acceptors
+  private var nextJudgement = Instant.after(PeerSpeeds.period)
+  private var pausedAt = Instant.now
+  private(set) var pace = PeerSpeeds.period
+
+  init(_ acceptors: Acceptors) { self.acceptors = acceptors }
+
+  private var slow: SlowPeers { acceptors.peers.slow }
+
+  mutating func step() async {
+    let (now, slept, wanted) = (Instant.now, Instant.now.since(pausedAt), pace)
+    let isSlow = slow.state.withLock { state in
+      if wanted == Self.stallPace { state.own.slept(slept, inPlaceOf: wanted) }
+      return state.own.isSlow(at: now)
+    }
+    if now >= nextJudgement || wanted == PeerSpeeds.period {
+      judge(isOwnSlow: isSlow, at: now)
+      nextJudgement = now.advanced(by: PeerSpeeds.period)
+    }
+    (pace, pausedAt) = (isSlow ? Self.stallPace : PeerSpeeds.period, .now)
+  }
+
+  private func judge(isOwnSlow: Bool, at now: Instant) {
+    let (cluster, silent) = (acceptors.layouts.current.value, acceptors.layouts.silent)
+    let (before, names) = slow.state.withLock { state in
+      let before = state.speeds.slowNames
+      state.speeds.judge(at: now) { !silent.contains($0) && cluster.topology.peer(named: $0) != nil }
+      let names = state.speeds.slowNames
+      // This host then leaves its rounds to the same owner as the others do, which it would otherwise outbid.
+      state.names = names.union(isOwnSlow ? [cluster.configuration.nodeName] : [])
+      state.trends = state.trends.filter { names.contains($0.key) }
+      state.nextOffers = state.nextOffers.filter { names.contains($0.key) }
+      return (before, names)
+    }
+    for name in names.symmetricDifference(before).sorted() where !silent.contains(name) {
+      let news = names.contains(name) ? "is much slower than the other hosts, and is asked last" : "is no longer slow"
+      acceptors.layouts.logger.info("\(name) \(news)", metadata: ["peer": "\(name)"])
+    }
+    for peer in names.sorted().compactMap(cluster.topology.peer(named:)) {
+      _ = acceptors.peers.backgroundTasks.take(about: nil) { [self] in await tell(peer, cluster) }
+    }
+  }
+
+  /// What the host lacks is known partly there, and partly here.
+  private func tell(_ peer: Peer, _ cluster: Cluster) async {
+    let note = SlownessNote(
+      isLasting: slow.state.withLock { $0.speeds.isLasting(peer.name) },
+      syncMicroseconds: UInt32(clamping: acceptors.store.syncs.usualMicroseconds))
+    var count = acceptors.missed.withBacklog { $0.pendingCount }
+    switch await acceptors.peers.reply(to: .slow(note), of: peer, cluster) {
+    case .answer(.backlog(let theirs)): count += Int(theirs)
+    case .notUnderstood: break
+    case .answer, .silence: return
+    }
+    slow.state.withLock { [count] in $0.trends[peer.name, default: BacklogTrend()].take(count, at: .now) }
+  }
+}

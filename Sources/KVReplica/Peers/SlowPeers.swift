@@ -1,0 +1,129 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVWire
+import Synchronization
+
+/// Which hosts are slow, this one included, and what requests do about it: they ask these last, and hardly wait for them.
+package final class SlowPeers: Sendable {
+  /// How long a healthy host is waited for at least, once a majority is done.
+  package static let patienceMin = Duration.seconds(2)
+  /// The same for a slow one.
+  private static let slowPatienceMin = Duration.milliseconds(2)
+  /// Beyond that the rest get this share of the time so far; or, if their backlog keeps growing, so many times that time.
+  private static let patienceShare = 0.25
+  private static let awaitedShare = 9.0
+  /// A slow host is sent so many values at a time, and none for a while after it was left out. More would only queue.
+  private static let offersMax = 2
+  private static let offerPause = Duration.seconds(1)
+
+  struct State {
+    var speeds = PeerSpeeds()
+    var own = OwnSlowness()
+    /// Of the slow hosts.
+    var trends: [String: BacklogTrend] = [:]
+    /// The slow hosts, by the last judgement.
+    var names: Set<String> = []
+    fileprivate var offerCounts: [String: Int] = [:]
+    var nextOffers: [String: Instant] = [:]
+
+    fileprivate func isAwaited(_ name: String) -> Bool { trends[name]?.slowsWriters == true }
+  }
+
+  /// A value on its way to another owner. It counts for as long as this object lives.
+  package final class Offer: Sendable {
+    private let peers: SlowPeers
+    package let peer: Peer
+    /// How much longer than usual a slow host is waited for. Now and then it must be able to show how fast it is.
+    package let extraPatience: Duration
+
+    fileprivate init(_ peers: SlowPeers, _ peer: Peer, isTrial: Bool) {
+      (self.peers, self.peer, extraPatience) = (peers, peer, isTrial ? WaitMeter.pieceWait : .zero)
+    }
+
+    deinit {
+      peers.state.withLock { $0.offerCounts[peer.name] = $0.offerCounts[peer.name].flatMap { $0 > 1 ? $0 - 1 : nil } }
+    }
+
+    /// For how long the host may hold up the bytes of the others, which have needed so long; nil unless it is slow.
+    package func holdMax(after elapsed: Duration) -> Duration? {
+      guard peers.isSlow(peer.name) else { return nil }
+      return peers.patience(with: peer.name, after: elapsed) + extraPatience
+    }
+
+    package func noteLeftOut() {
+      peers.state.withLock {
+        if $0.names.contains(peer.name) { $0.nextOffers[peer.name] = .after(SlowPeers.offerPause) }
+      }
+    }
+  }
+
+  let state = Mutex(State())
+
+  init() {}
+
+  package func note(_ measure: SpeedMeasure, of peer: Peer, waited: Duration) {
+    state.withLock { $0.speeds.note(measure, of: peer.name, waited: waited) }
+  }
+
+  package func meter(_ measure: SpeedMeasure, of peer: Peer) -> WaitMeter {
+    WaitMeter { [self] sample in
+      state.withLock { $0.speeds.note(measure, of: peer.name, waited: sample.waited, byteCount: sample.byteCount) }
+    }
+  }
+
+  package func isSlow(_ name: String) -> Bool { state.withLock { $0.names.contains(name) } }
+
+  /// The members on slow hosts. Nearly always there is none.
+  func members(of layout: Layout) -> [Member] {
+    let names = state.withLock { $0.names }
+    return names.isEmpty ? [] : layout.members.filter { names.contains($0.name) }.map(\.member)
+  }
+
+  /// The same peers with the slow ones last. Now and then the first keeps its place, to show whether it has recovered.
+  package func slowLast(_ peers: [Peer], for measure: SpeedMeasure) -> [Peer] {
+    state.withLock { state in
+      guard !state.names.isEmpty, let first = peers.first, !state.speeds.takeTrial(measure, of: first.name, at: .now)
+      else { return peers }
+      return peers.filter { !state.names.contains($0.name) } + peers.filter { state.names.contains($0.name) }
+    }
+  }
+
+  /// How long a host is waited for once a majority is done, which took so long.
+  package func patience(with name: String, after elapsed: Duration) -> Duration {
+    state.withLock { state in
+      let share = state.isAwaited(name) ? Self.awaitedShare : Self.patienceShare
+      return max(elapsed * share, state.names.contains(name) ? Self.slowPatienceMin : Self.patienceMin)
+    }
+  }
+
+  /// Whether writers wait for a slow host, because its backlog keeps growing.
+  func isAwaited(_ name: String) -> Bool { state.withLock { $0.isAwaited(name) } }
+
+  /// Nil if a slow host has enough to do, unless no majority can do without it.
+  package func offer(to peer: Peer, isNeeded: Bool = false) -> Offer? {
+    let (name, now) = (peer.name, Instant.now)
+    let isTrial: Bool? = state.withLock { state in
+      let isBusy = state.offerCounts[name] ?? 0 >= Self.offersMax || now < state.nextOffers[name] ?? now
+      if isBusy, !isNeeded, state.names.contains(name), !state.isAwaited(name) { return nil }
+      state.offerCounts[name, default: 0] += 1
+      return state.speeds.takeTrial(.upload, of: name, at: now)
+    }
+    return isTrial.map { Offer(self, peer, isTrial: $0) }
+  }
+
+  /// Whether a read should go on at one of these owners.
+  package func isCrawling(_ sample: WaitMeter.Sample, beside owners: [Peer]) -> Bool {
+    state.withLock {
+      $0.speeds.isCrawling(waited: sample.waited, byteCount: sample.byteCount, beside: owners.map(\.name))
+    }
+  }
+
+  /// What the status says, if a sync takes so long here.
+  package func problems(syncMicroseconds: Int) -> [Problem] {
+    let (own, trends) = state.withLock { ($0.own, $0.trends) }
+    let awaited = trends.filter(\.value.slowsWriters).sorted { $0.key < $1.key }
+    return [own.problem(syncMicroseconds: syncMicroseconds, at: .now)].compactMap(\.self)
+      + awaited.map { Problem(.writesSlowed, $0.key, figures: ["count": $0.value.count]) }
+  }
+}

@@ -1,0 +1,82 @@
+import KVCore
+import KVLinux
+import KVReplica
+import KVWire
+import Synchronization
+
+/// A value that another node has begun to send.
+final class RelayedValue: Sendable {
+  /// What is sent of it.
+  let offsets: Range<Int>
+  let connection: Handoff<PeerConnection>
+  let rest: Failover
+  let link: PeerLink
+  /// Has the wait for the head already.
+  let meter: WaitMeter?
+  private let ending = Mutex<(@Sendable () -> Void)?>(nil)
+
+  init(
+    _ connection: consuming PeerConnection, _ offsets: Range<Int>, _ rest: Failover, _ link: PeerLink,
+    _ meter: WaitMeter?
+  ) {
+    (self.connection, self.offsets, self.rest, self.link, self.meter) = (
+      Handoff(connection), offsets, rest, link, meter
+    )
+  }
+
+  deinit { ending.withLock { $0 }?() }
+
+  /// Has something done once the value has been passed on, or will not be.
+  func whenOver(_ action: @escaping @Sendable () -> Void) { ending.withLock { $0 = action } }
+}
+
+extension Relay {
+  /// Passes a value on. If its source fails, falls silent or crawls, the rest comes from another owner that has the same.
+  func pass(_ value: RelayedValue, to sink: borrowing Stream) async throws(ExchangeError) {
+    var connection = value.connection.take()
+    var (rest, offsets, link, meter) = (value.rest, value.offsets, value.link, value.meter)
+    var mayLeave = true
+    while true {
+      var body = BodyReader(.length(offsets.count))
+      var pump = Pump(pipes: pipes, framesChunks: false, heedsSink: false, size: nil)
+      if rest.isToBeHad { pump.stallMax = RelayAttempts.stallMax }
+      pump.sourceMeter = meter
+      if mayLeave, let meter { pump.isCrawling = { [rest, link] in rest.isCrawling($0, meter, at: link.peer) } }
+      var failure: ExchangeError?
+      do throws(PumpError) {
+        let end = try await lanes.move(offsets.count) { () async throws(PumpError) in
+          try await pump.run(&body, from: &connection.stream, to: sink)
+        }
+        guard end == .crawled else {
+          meter?.finish()
+          return link.release(connection)
+        }
+      } catch {
+        guard case .source = error else { throw Self.failure(error, link) }
+        failure = Self.failure(error, link)
+      }
+      // What was taken from the source has been sent on.
+      offsets = offsets.upperBound - body.announcedBytes..<offsets.upperBound
+      guard let next = await rest.next(offsets, isNeeded: failure != nil) else {
+        if let failure { throw failure }
+        mayLeave = false
+        continue
+      }
+      connection = next.connection.take()
+      (link, meter) = (next.link, peers.slow.meter(.download, of: next.link.peer))
+    }
+  }
+
+  private static func failure(_ error: PumpError, _ link: PeerLink) -> ExchangeError {
+    switch error {
+    case .source(.stream(let error)):
+      link.count(PeerError.stream(error).kind)
+      return .broken(reason: "\(link.peer) failed amid the value: \(error)")
+    case .source(.brokenOff):
+      link.count(.broken)
+      return .broken(reason: "\(link.peer) closed the connection amid the value")
+    case .sink(let error): return .broken(reason: "the client does not take the value: \(error)")
+    case .source(.malformed), .refused: preconditionFailure("a body of known length has no framing to be wrong")
+    }
+  }
+}

@@ -1,0 +1,41 @@
+import KVCore
+import Synchronization
+
+/// How long a transfer waits for one of its ends, and how many bytes move meanwhile. A long transfer is reported in pieces, so that
+/// a slow host is noticed before its end.
+package final class WaitMeter: Sendable {
+  package struct Sample: Equatable, Sendable {
+    package var waited = Duration.zero
+    package var byteCount = 0
+  }
+
+  /// After so much waiting a piece is reported.
+  package static let pieceWait = Duration.milliseconds(250)
+
+  private let state = Mutex((piece: Sample(), total: Duration.zero))
+  private let report: @Sendable (Sample) -> Void
+
+  package init(report: @escaping @Sendable (Sample) -> Void) { self.report = report }
+
+  package var total: Duration { state.withLock { $0.total } }
+
+  package func moved(_ byteCount: Int) { state.withLock { $0.piece.byteCount += byteCount } }
+
+  /// Returns the piece that this wait has completed.
+  @discardableResult
+  package func waited(_ duration: Duration) -> Sample? {
+    let piece: Sample? = state.withLock { state in
+      state.total += duration
+      state.piece.waited += duration
+      return state.piece.waited < Self.pieceWait ? nil : exchange(&state.piece, with: Sample())
+    }
+    if let piece { report(piece) }
+    return piece
+  }
+
+  /// Reports the rest of a transfer that is complete.
+  package func finish() {
+    let piece = state.withLock { exchange(&$0.piece, with: Sample()) }
+    if piece != Sample() { report(piece) }
+  }
+}

@@ -1,0 +1,50 @@
+# A host that is slow, not dead, in a cluster with three copies. bench/sick-host measures what it costs.
+
+# shellcheck disable=SC2154 # support.bash and bats set variables.
+
+load ../helpers/lib/support
+load ../helpers/lib/layout
+
+KVCTL=${KVCTL:-${KVNODE%/*}/kvctl}
+
+setup() {
+  local node
+  prepare_test_cluster
+  cd "$BATS_TEST_TMPDIR" || return
+  rm -rf "$CLUSTER"/node?
+  be_patient
+  for node in 1 2 3; do
+    list_copies "$node" 3 1 2 3
+    start_node "$node"
+  done
+  eventually 60 is_settled 0 1 2 3
+  random_file value 300000
+  count=0
+}
+
+teardown() { kill_cluster; }
+
+# store_until COMMAND...: stores one more value, and tries the command.
+store_until() {
+  count=$((count + 1))
+  curl --silent --show-error --fail --upload-file value "$(url 1 "key$((count % 20))")" || exit
+  "$@"
+}
+
+reports() { [[ $(told "$1") == *".code\":\"$2"* ]]; }
+
+is_cleared() { ! reports 3 slow_; }
+
+hold_the_same() { [[ $("$HELPERS/lib/tree.py" "$CLUSTER/node1") == "$("$HELPERS/lib/tree.py" "$CLUSTER/node3")" ]]; }
+
+@test "a host with a slow disk is named with the cause, and gets its copies when it has recovered" {
+  inject 3 fsync:delay_enter=700000
+  eventually 120 store_until reports 3 slow_disk
+  run -0 "$KVCTL" status --node 127.0.0.2
+  assert_matches 'note: node3 has a slow disk, and is asked last: a sync takes [0-9]{3,} ms' "$output"
+  assert_equal '["node3"]' "$(curl --silent "$(url 1 '?cluster')" | jq -c '.problems[] | select(.code == "slow_disk") | .hosts')"
+  assert_metric 3 'kvnode_problem{code="slow_disk",severity="warning"}' 1
+  end_injection
+  eventually 120 store_until is_cleared
+  eventually 120 hold_the_same
+}

@@ -1,0 +1,117 @@
+import KVCore
+import Testing
+
+@testable import KVCluster
+
+private func time(_ seconds: Int) -> Instant { Instant(nanoseconds: 0).advanced(by: .seconds(seconds)) }
+
+/// The speeds of some hosts, second by second.
+private struct Clockwork {
+  var speeds = PeerSpeeds()
+  private(set) var seconds = 0
+
+  /// In each of so many seconds, the hosts take these milliseconds for their requests.
+  mutating func run(_ count: Int, of measure: SpeedMeasure = .acceptance, mebibytes: Int = 0, _ times: [String: [Int]])
+  {
+    for _ in 0..<count {
+      for (name, waits) in times {
+        for wait in waits { speeds.note(measure, of: name, waited: .milliseconds(wait), byteCount: mebibytes << 20) }
+      }
+      seconds += 1
+      speeds.judge(at: time(seconds)) { _ in true }
+    }
+  }
+}
+
+@Suite struct PeerSpeedsTests {
+  @Test(
+    arguments: [
+      (["a": [2], "b": [40]], ["b"]),
+      // Equally slow, merely unequal, fast enough, and without a yardstick.
+      (["a": [400], "b": [400]], []), (["a": [20], "b": [70]], []), (["a": [0], "b": [4]], []), (["b": [400]], []),
+      // It stands still for most of each second.
+      (["a": [1], "b": [900] + Array(repeating: 1, count: 1000)], ["b"]),
+      (["a": [2], "b": [2], "c": [2], "d": [90], "e": [90]], ["d", "e"]),
+    ] as [([String: [Int]], Set<String>)])
+  func aHostIsSlowIfItIsSeveralTimesWorseThanTheOthers(times: [String: [Int]], slow: Set<String>) {
+    var clock = Clockwork()
+    clock.run(3, times)
+    #expect(clock.speeds.slowNames == slow)
+  }
+
+  @Test func neitherOneStallNorOneQuickAnswerChangesTheVerdict() {
+    var clock = Clockwork()
+    for _ in 0..<10 {
+      clock.run(1, ["a": [2], "b": [3000]])
+      #expect(clock.speeds.slowNames.isEmpty)
+      clock.run(2, ["a": [2], "b": [2]])
+    }
+    clock.run(10, ["a": [2], "b": [100]])
+    #expect(!clock.speeds.isLasting("b"))
+    clock.run(1, ["a": [2], "b": [100]])
+    clock.run(2, ["a": [2], "b": [2]])
+    #expect(clock.speeds.slowNames == ["b"] && clock.speeds.isLasting("b"))
+    clock.run(1, ["a": [2], "b": [2]])
+    #expect(clock.speeds.slowNames.isEmpty && !clock.speeds.isLasting("b"))
+  }
+
+  @Test func aSlowHostIsTriedNowAndThenAndForgottenWithoutSamples() {
+    var clock = Clockwork()
+    clock.run(3, of: .download, ["a": [2], "b": [100]])
+    let trials = ["a", "b"].map { name in (3...13).filter { clock.speeds.takeTrial(.download, of: name, at: time($0)) }
+    }
+    #expect(trials == [[], [8, 13]])
+    clock.run(31, [:])
+    #expect(clock.speeds.slowNames.isEmpty)
+  }
+
+  @Test func aHostThatIsDownIsNotSlow() {
+    var clock = Clockwork()
+    clock.run(3, ["a": [2], "b": [100]])
+    clock.speeds.judge(at: time(4)) { $0 == "a" }
+    #expect(clock.speeds.slowNames.isEmpty)
+  }
+
+  @Test func aReadCrawlsOnlyBesideAFasterOwner() {
+    var clock = Clockwork()
+    clock.run(1, of: .download, mebibytes: 100, ["fast": [100], "equal": [9000]])
+    let crawls = { (mebibytes: Int, names: [String]) in
+      clock.speeds.isCrawling(waited: .seconds(1), byteCount: mebibytes << 20, beside: names)
+    }
+    #expect(crawls(12, ["fast"]) && !crawls(200, ["fast"]) && !crawls(12, ["equal"]) && !crawls(1, []))
+    #expect(crawls(4, ["unknown"]) && !crawls(12, ["unknown"]))
+  }
+}
+
+@Suite struct BacklogTrendTests {
+  /// The backlog in each minute, and in which minutes writers are slowed.
+  @Test(
+    arguments: [
+      ([0, 100, 200, 300, 400, 500, 400, 20, 16, 100], [5, 6, 7]),
+      // A burst, and what is always in flight.
+      ([0, 100, 200, 300, 400, 300, 400, 500], []), ([1, 2, 3, 4, 5, 6, 7], []),
+      ([10_000, 10_000, 9990, 10_000, 10_000, 10_000, 9000, 5000], [5, 6]),
+    ] as [([Int], [Int])])
+  func writersAreSlowedFromFiveMinutesOfGrowthUntilItIsUndone(counts: [Int], slowed: [Int]) {
+    var trend = BacklogTrend()
+    let minutes = counts.indices.filter { minute in
+      trend.take(counts[minute], at: time(60 * minute))
+      return trend.slowsWriters
+    }
+    #expect(minutes == slowed)
+  }
+}
+
+@Suite struct OwnSlownessTests {
+  @Test(
+    arguments: [(50, 1500, .slowLink), (50, 20_000, .slowDisk), (900, 20_000, .slowHost)] as [(Int, Int, Problem.Code)])
+  func theCauseIsFoundOnTheSlowHost(sleptMilliseconds: Int, syncMicroseconds: Int, code: Problem.Code) {
+    var own = OwnSlowness()
+    own.take(SlownessNote(isLasting: false, syncMicroseconds: 400), at: time(0))
+    own.slept(.milliseconds(sleptMilliseconds), inPlaceOf: .milliseconds(50))
+    #expect(own.isSlow(at: time(1)) && own.problem(syncMicroseconds: syncMicroseconds, at: time(1)) == nil)
+    own.take(SlownessNote(isLasting: true, syncMicroseconds: 400), at: time(1))
+    #expect(own.problem(syncMicroseconds: syncMicroseconds, at: time(2))?.code == code)
+    #expect(own.problem(syncMicroseconds: syncMicroseconds, at: time(6)) == nil)
+  }
+}

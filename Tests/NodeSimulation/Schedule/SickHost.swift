@@ -1,0 +1,62 @@
+import KVCore
+import SimulationSupport
+
+/// What must hold with three copies while one disk is slow. The times are those of the simulated clock.
+extension NodeWorld {
+  private static let syncSecondsMax = 2.0
+  private static let noticeSeconds = 10.0
+  private static let endSeconds = 75.0
+
+  /// A client stores one new key after another. At first it is spared the slow disk; once that has fallen behind for long, it waits.
+  func liveWithSickHost() async throws {
+    let members = driver.draw { $0.shuffled(administrator.members) }
+    let (sick, asked, value) = (members[0], members[1], Values.bytes(of: 2))
+    driver.note("sick hosts", "\(sick.name) gets a slow disk")
+    sick.slowSeconds = Self.syncSecondsMax
+    let begun = driver.seconds
+    var (keys, durations) = ([String](), [Double]())
+    var (isNamed, isSlowed) = (false, false)
+    while driver.seconds - begun < Self.endSeconds, !isSlowed {
+      let (key, start) = ("sick\(keys.count)", driver.seconds)
+      guard try await owners(of: key).filter({ $0 === sick || $0 === asked }).count == 2 else {
+        keys.append("")
+        continue
+      }
+      try await insist("PUT", key, value, at: asked)
+      keys.append(key)
+      if (Self.noticeSeconds..<2 * Self.noticeSeconds).contains(start - begun) {
+        durations.append(driver.seconds - start)
+      }
+      await pause(0.2)
+      if !isNamed, start - begun < 30 { isNamed = await reports(.slowDisk, sick) }
+      isSlowed = await reports(.writesSlowed, asked)
+    }
+    guard !durations.isEmpty, durations.sorted()[durations.count / 2] < Self.syncSecondsMax / 4 else {
+      throw Violation("writes wait for a slow disk")
+    }
+    guard isNamed else { throw Violation("the slow disk is not named") }
+    guard isSlowed else { throw Violation("a slow disk falls behind without limit") }
+    sick.slowSeconds = 0
+    try await catchUp(keys.filter { !$0.isEmpty }, value, at: asked)
+  }
+
+  private func reports(_ code: Problem.Code, _ host: SimulatedHost) async -> Bool {
+    await client.status(of: host.index)?.problems.contains { $0.code == code } ?? false
+  }
+
+  private func catchUp(_ keys: [String], _ value: [UInt8], at host: SimulatedHost) async throws {
+    try await eventually(pauseSeconds: 10) {
+      let files = try administrator.members.flatMap { try $0.storedFiles() }.filter { $0.content?.bytes == value }
+      guard files.count(where: { $0.key.bytes.starts(with: "sick".utf8) }) == 3 * keys.count else {
+        throw Unsettled("a host that was slow does not get its copies")
+      }
+      for member in administrator.members {
+        guard await client.status(of: member.index)?.problems.contains(where: \.isAboutSpeed) == false else {
+          throw Unsettled("\(member.name) still reports a slow host")
+        }
+      }
+    }
+    for key in keys { try await insist("DELETE", key, at: host, on: [204, 404]) }
+    try await readAtRest()
+  }
+}
