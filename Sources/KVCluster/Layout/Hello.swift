@@ -78,6 +78,13 @@ package struct Hello: Hashable, Sendable {
     (self.isSwept, self.addresses) = (isSwept, addresses)
   }
 
+  /// Whether it says more than an earlier one. Votes and counts of values change with every write.
+  package func isNews(after last: Hello) -> Bool {
+    var hello = self
+    (hello.history, hello.valueCount) = (last.history, last.valueCount)
+    return hello != last
+  }
+
   /// Marks a group without room in the list of those that are synced. Earlier releases ignore it, since no group has such an epoch.
   private static let withoutRoomBit: UInt64 = 1 << 63
 

@@ -48,6 +48,14 @@ package struct LayoutPlan: Sendable {
     }
   }
 
+  /// The host that proposes what follows, unless it is this one.
+  package var otherProposer: String? {
+    guard let known, !isProposer else { return nil }
+    return heard.values.compactMap { hello in known.member(of: hello.disk).map { ($0, hello.name) } }.min {
+      $0.0 < $1.0
+    }?.1
+  }
+
   /// What is to follow a layout, or nil if that is to stay.
   package func following(_ layout: Layout, _ ballot: Ballot) -> Layout? {
     guard layout.next != nil else {

@@ -18,11 +18,9 @@ package final class PeerReports: Sendable {
     /// Whether this process has answered at the address at which the host is to be found.
     var isFound: Bool
 
-    /// Whether it says more than an earlier report that still counts. Votes and counts of values change with every write.
+    /// Whether it says more than an earlier report that still counts.
     fileprivate func isNews(after last: Heard) -> Bool {
-      var hello = hello
-      (hello.history, hello.valueCount) = (last.hello.history, last.hello.valueCount)
-      return hello != last.hello || at.since(last.at) >= PeerReports.freshness
+      hello.isNews(after: last.hello) || at.since(last.at) >= PeerReports.freshness
     }
   }
 

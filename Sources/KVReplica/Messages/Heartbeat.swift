@@ -5,7 +5,7 @@ import KVLinux
 /// Tells the other hosts again and again how this one does, and hears how they do: so a layout reaches every host, and a wish
 /// every host that has to agree to it.
 struct Heartbeat: Worker {
-  /// How long between two rounds, while nothing changes and while something does.
+  /// How long between two rounds; and before the first layout, or between two looks for news while values move.
   private static let steadyPace = Duration.seconds(1)
   private static let quickPace = Duration.milliseconds(100)
   /// A power cut takes what was heard of other disks within this time.
@@ -15,12 +15,25 @@ struct Heartbeat: Worker {
   package let peerRequests: PeerRequestHandler
   var nextSaving = Instant.after(Self.savingInterval)
 
+  var nextRound = Instant.now
+  /// What the others were told last.
+  var told: Hello?
+
   var pace: Duration { isQuick ? Self.quickPace : Self.steadyPace }
 
   mutating func begin() async { await step() }
 
   mutating func step() async {
+    let hello = layouts.hello
+    defer { told = hello }
+    // While values move, only the proposer waits for news. Were all told each time, a change would cost each host more the more
+    // hosts there are.
+    guard layouts.known?.next == nil || Instant.now >= nextRound else {
+      if told.map(hello.isNews(after:)) ?? true { await peerRequests.exchangeWithProposer() }
+      return
+    }
     await tellAll()
+    nextRound = .after(Self.steadyPace)
     if Instant.now >= nextSaving, layouts.hasUnsavedHistories {
       await layouts.saveHistories()
       nextSaving = .after(Self.savingInterval)

@@ -175,6 +175,11 @@ package struct PeerRequestHandler: Sendable {
     }
   }
 
+  /// The same with the host that decides how a change goes on.
+  func exchangeWithProposer() async {
+    if let name = layouts.plan.otherProposer { await catchUp(with: name, layouts.current.value) }
+  }
+
   /// The same with all other nodes at once. Hosts that only relay ask by themselves: they may be many, and often off.
   @discardableResult
   func exchangeWithAll(_ cluster: Cluster) async -> [(name: String, Exchanged)] {

@@ -39,7 +39,7 @@ struct GroupMover: Worker {
       hasNews = hasNews || attempt == .arrived
     }
     // The host that decides what follows need not wait until every host is told anyway.
-    if hasNews, !Task.isCancelled { await peerRequests.exchangeWithAll(layouts.current.value) }
+    if hasNews, !Task.isCancelled { await peerRequests.exchangeWithProposer() }
     pace = claims.nextRetry(after: now).map { max($0.since(.now), .zero) } ?? Self.idlePace
   }
 
