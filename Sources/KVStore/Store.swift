@@ -39,7 +39,7 @@ package final class Store: Sendable {
   /// How the disk votes about its keys.
   package let votes: BallotStore
   let locks = CommitLocks()
-  /// What the groups hold in short, as far as it has been asked for.
+  /// What the groups hold in short, as far as their files had to be read for it.
   let summaries = GroupSummaries()
   /// Which groups have other owners too.
   let gates = OwnershipFence()
@@ -77,6 +77,7 @@ package final class Store: Sendable {
     mountNotice =
       commitsAsynchronously
       ? "\(path) is mounted with journal_async_commit, so that each value is synced twice: mount it without" : nil
+    lookAtDirectories()
     // The last process may have died between a rename and its sync. Where syncs are in order, that of the votes was enough.
     guard durability == .full, !isOrdered else { return }
     do throws(SystemError) { try dataDirectory.values.syncFileSystem() } catch { throw .unusable(path: path, error) }
@@ -111,7 +112,7 @@ package final class Store: Sendable {
 
   /// Leaves the directory in order: the next start finds what it needs. Nothing is stored after this.
   package func close() throws(SystemError) {
-    index.close()
+    closeIndex()
     try votes.close()
   }
 

@@ -17,10 +17,11 @@ import Testing
       #expect(!index.needsBuilding)
       try fixture.damageIndex()
       try await fixture.put(try Key(text: "a"), [1])
+      fixture.store.updateIndex()
       #expect(index.failure != nil)
       await keeper.step()
       #expect(index.failure == nil && !index.needsBuilding)
-      let page = try index.page(ListRequest(prefix: [])) { _ in true }
+      let page = try await fixture.store.page(ListRequest(prefix: [])) { _ in true }
       #expect(page.entries.map(\.name) == [Array("a".utf8)])
       // One that fails again and again is not made anew all the time.
       try fixture.damageIndex()

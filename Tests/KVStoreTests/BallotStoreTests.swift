@@ -207,7 +207,7 @@ import Testing
     #expect(fixture.store.usage.total.count == StoreUsage.Count(values: 0, bytes: 0))
     let store = fixture.store
     try await withTaskExecutorPreference(Wire.executor) { try await store.buildIndex() }
-    #expect(try fixture.store.index.page(ListRequest(prefix: [])) { _ in true }.entries == [])
+    #expect(try fixture.store.indexPage(ListRequest(prefix: [])) { _ in true }.entries == [])
     var stranded = Stranded()
     try stranded.add(shard: 0x12, of: fixture.store.dataDirectory.values) { _ in "node2" }
     #expect(stranded.total == 0)

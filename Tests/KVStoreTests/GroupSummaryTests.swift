@@ -56,14 +56,13 @@ import Testing
     #expect(try fixture.valuePaths() == [])
   }
 
-  /// A directory that has not changed is not scanned again: if another process changes a file, that shows only once the
-  /// store is told of a change.
-  @Test func aGroupIsGoneThroughAgainOnlyOnceItHasChanged() async throws {
+  /// If another process changes a file, that shows only once the store is told of it.
+  @Test func aFileIsReadAgainOnlyOnceItHasChanged() async throws {
     let stored = try await fixture.put(key, [1, 2])
     let before = try await digest()
     try File(writingPath: fixture.directory.path + "/data/values/12/hashme").truncate(byteCount: 1)
     #expect(try await digest() == before)
-    store.usage.noteChange(shard: group)
+    store.noteChange(of: key)
     #expect(try await digest() == expected(KeyState(key: key, ballot: stored.ballot, hasBytes: false)))
   }
 

@@ -20,7 +20,7 @@ import Testing
   }
 
   private func listed() throws -> [String] {
-    try fixture.store.index.page(ListRequest(prefix: [])) { _ in true }.entries.map { entry in
+    try fixture.store.indexPage(ListRequest(prefix: [])) { _ in true }.entries.map { entry in
       String(decoding: entry.name, as: UTF8.self)
     }
   }
@@ -38,6 +38,7 @@ import Testing
     #expect(!found.hidesKeys && !fixture.store.hasReadable(found))
     #expect(unlink("\(values)/12/hashme") == 0)
     #expect(fixture.store.hasReadable(found))
+    fixture.store.retryUnreadable()
     try await build()
     #expect(fixture.store.index.unreadable == UnreadableFiles())
   }
@@ -52,8 +53,9 @@ import Testing
     #expect(found.named.map(\.path) == [["values", "12"]])
     #expect(found.hidesKeys && !fixture.store.hasReadable(found))
     // The next start looks at it again.
-    fixture.store.index.close()
-    #expect(throws: SystemError.self) { _ = try File(path: "\(fixture.directory.path)/data/index/clean") }
+    fixture.store.closeIndex()
+    let next = ValueIndex(in: fixture.store.dataDirectory.root, path: "\(fixture.directory.path)/data")
+    #expect(next.state.withLock { state in state.groups.indices.filter { state.groups[$0].needsComparison } } == [0x12])
   }
 
   /// As where its disk is not mounted any more.

@@ -35,7 +35,7 @@ import Testing
     try await fixture.put(key, [1, 2, 3])
   }
 
-  private func listedCount() throws -> Int { try store.index.page(ListRequest(prefix: [])) { _ in true }.entries.count }
+  private func listedCount() throws -> Int { try store.indexPage(ListRequest(prefix: [])) { _ in true }.entries.count }
 
   private func expectUnchanged() throws {
     #expect(try fixture.get(key) == [1, 2, 3])

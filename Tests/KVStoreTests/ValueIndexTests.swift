@@ -12,7 +12,7 @@ import Testing
     var request = request
     var entries: [ListEntry] = []
     while true {
-      let page = try store.index.page(request) { _ in true }
+      let page = try store.indexPage(request) { _ in true }
       #expect(page.entries.count <= request.limit)
       entries += page.entries
       guard let next = page.next else { return entries }
@@ -23,6 +23,11 @@ import Testing
 
   private static func build(_ store: Store) async throws {
     try await withTaskExecutorPreference(Wire.executor) { try await store.buildIndex() }
+  }
+
+  private static func rebuild(_ store: Store) async throws {
+    if let map = store.index.state.withLock({ $0.map }) { store.index.fail(.broken(reason: "a test"), map) }
+    try await build(store)
   }
 
   /// What a listing should be of such keys.
@@ -59,7 +64,7 @@ import Testing
     }
     for round in 0..<60 {
       // What was made by request is the same as what is made from the files.
-      if round == 30 { try await Self.build(fixture.store) }
+      if round == 30 { try await Self.rebuild(fixture.store) }
       var request = ListRequest(prefix: [])
       let key = keys.randomElement(using: &generator) ?? []
       if Bool.random(using: &generator) {
@@ -87,9 +92,9 @@ import Testing
       modifiedAt: HTTPDate(secondsSince1970: Int(commit.attribute.committedAtNanoseconds / 1_000_000_000)),
       contentType: "text/plain", tag: "b-2")
     #expect(try Self.all(fixture.store, ListRequest(prefix: [])) == [.value(listed)])
-    try await Self.build(fixture.store)
+    try await Self.rebuild(fixture.store)
     #expect(try Self.all(fixture.store, ListRequest(prefix: [])) == [.value(listed)])
-    #expect(try fixture.store.index.page(ListRequest(prefix: [])) { _ in false } == ListPage(entries: [], next: nil))
+    #expect(try fixture.store.indexPage(ListRequest(prefix: [])) { _ in false } == ListPage(entries: [], next: nil))
   }
 
   @Test func onlyAnIndexThatWasClosedInOrderIsUsedAgain() async throws {
@@ -98,17 +103,17 @@ import Testing
     do {
       let fixture = try StoreFixture(directory)
       #expect(throws: ValueIndex.Unusable.building(shardCount: 0)) {
-        try fixture.store.index.page(ListRequest(prefix: [])) { _ in true }
+        try fixture.store.indexPage(ListRequest(prefix: [])) { _ in true }
       }
       try await Self.build(fixture.store)
       try await fixture.put(key, [1])
-      fixture.store.index.close()
+      fixture.store.closeIndex()
     }
     do {
       let fixture = try StoreFixture(directory)
       #expect(!fixture.store.index.needsBuilding)
       #expect(try Self.all(fixture.store, ListRequest(prefix: [])).map(\.name) == [key.bytes])
-      fixture.store.index.close()
+      fixture.store.closeIndex()
     }
     // A file that came while no node ran, as from a backup.
     let shard = ValuePath(key: key, slot: key.slot).directories[0]
@@ -124,8 +129,8 @@ import Testing
       try await Self.build(fixture.store)
       #expect(try Self.all(fixture.store, ListRequest(prefix: [])).map(\.name) == [key.bytes])
       // Closed, but after a change that the index has missed.
-      fixture.store.index.markStale()
-      fixture.store.index.close()
+      fixture.store.index.suspect([key.slot.group])
+      fixture.store.closeIndex()
     }
     #expect(try StoreFixture(directory).store.index.needsBuilding)
   }
@@ -140,7 +145,7 @@ import Testing
       try await fixture.put(try Key(key), key)
     }
     for _ in 0..<3 {
-      async let built: Void = Self.build(fixture.store)
+      async let built: Void = Self.rebuild(fixture.store)
       for _ in 0..<300 {
         let key = Array("key-\(Int.random(in: 0..<500, using: &generator))".utf8)
         if Bool.random(using: &generator) {
@@ -162,9 +167,11 @@ import Testing
     try await Self.build(fixture.store)
     let keys = ["a", "b", "c"].map { Array($0.utf8) }
     for key in keys.dropLast() { try await fixture.put(try Key(key), key) }
+    fixture.store.updateIndex()
     try fixture.damageIndex()
     // The value is stored all the same.
     try await fixture.put(try Key(keys[2]), keys[2])
+    fixture.store.updateIndex()
     #expect(fixture.store.index.failure != nil)
     #expect(fixture.store.index.needsBuilding)
     #expect(throws: ValueIndex.Unusable.building(shardCount: 0)) {
@@ -180,12 +187,12 @@ import Testing
     }
     try await Self.build(fixture.store)
     #expect(try Self.all(fixture.store, ListRequest(prefix: [])).map(\.name) == keys)
-    fixture.store.index.close()
+    fixture.store.closeIndex()
     #expect(try Directory(path: "\(fixture.directory.path)/data/index").status(of: "clean") != nil)
   }
 
-  /// The key's text stands before what is said of the value, whose first byte says how.
-  @Test(arguments: [0, "b-a-key".utf8.count])
+  /// The key's text stands before what is said of the value: a byte that says how, and later its size.
+  @Test(arguments: [0, "b-a-key".utf8.count, "b-a-key".utf8.count + 11])
   func whatNobodyWroteBreaksTheIndex(offset: Int) async throws {
     let fixture = try StoreFixture(durability: .relaxed)
     try await Self.build(fixture.store)
@@ -208,7 +215,7 @@ import Testing
     let others = try ["\0kvnodd", "\0kvnodf", "a"].map { try Key($0.utf8) }
     for key in reserved + others { try await fixture.put(key, [1]) }
     for isRebuilt in [false, true] {
-      if isRebuilt { try await Self.build(fixture.store) }
+      if isRebuilt { try await Self.rebuild(fixture.store) }
       for limit in [1, 3, 10] {
         for (prefix, keys) in [("", others), ("\0", Array(others.prefix(2))), ("\0kvnode/", reserved), ("b", [])] {
           var request = ListRequest(prefix: Array(prefix.utf8))

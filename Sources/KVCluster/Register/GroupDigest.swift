@@ -44,8 +44,9 @@ package struct GroupDigest: Hashable, Sendable {
     return differing
   }
 
-  /// FNV-1a (Fowler, Noll, Vo) of 64 bits, and the last step of SplitMix64 behind it, so that each bit depends on all.
-  private static func hash(_ state: KeyState) -> UInt64 {
+  /// A key's share in its slot's number: FNV-1a (Fowler, Noll, Vo) of 64 bits, and then the last step of SplitMix64, so that each
+  /// bit depends on all.
+  package static func hash(_ state: KeyState) -> UInt64 {
     var hash: UInt64 = 0xcbf2_9ce4_8422_2325
     func take(_ byte: UInt8) { hash = (hash ^ UInt64(byte)) &* 0x0000_0100_0000_01b3 }
     for byte in state.key.bytes { take(byte) }

@@ -229,12 +229,17 @@ package struct Directory: ~Copyable, Sendable {
   }
 
   /// The names in the directory, in no order, without `.` and `..`.
-  package func names() throws(SystemError) -> [String] { try names(max: .max) }
+  package func names() throws(SystemError) -> [String] { try names(max: .max).map(\.name) }
+
+  /// The same in the order of their inodes, which is how ext4 and XFS keep those on the disk.
+  package func namesByInode() throws(SystemError) -> [String] {
+    try names(max: .max).sorted { $0.inode < $1.inode }.map(\.name)
+  }
 
   /// Whether there is no name in it.
   package func isEmpty() throws(SystemError) -> Bool { try names(max: 1).isEmpty }
 
-  private func names(max countMax: Int) throws(SystemError) -> [String] {
+  private func names(max countMax: Int) throws(SystemError) -> [(name: String, inode: ino_t)] {
     let number = try systemCall("openat") {
       clinux_open_at(descriptor.number, ".", O_RDONLY | O_DIRECTORY, 0)
     }
@@ -244,7 +249,7 @@ package struct Directory: ~Copyable, Sendable {
       throw error
     }
     defer { closedir(stream) }
-    var names: [String] = []
+    var names: [(name: String, inode: ino_t)] = []
     while names.count < countMax {
       // Nothing else tells an error from the end (readdir(3)).
       errno = 0
@@ -254,7 +259,7 @@ package struct Directory: ~Copyable, Sendable {
         break
       }
       let name = withUnsafeBytes(of: &entry.pointee.d_name) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
-      if name != "." && name != ".." { names.append(name) }
+      if name != "." && name != ".." { names.append((name, entry.pointee.d_ino)) }
     }
     return names
   }

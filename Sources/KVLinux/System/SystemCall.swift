@@ -47,6 +47,9 @@ package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible 
   /// What a call says that wants a regular file.
   package static func isNoFile(call: String) -> SystemError { SystemError(call: call, code: EINVAL) }
 
+  /// What a call says that finds a wrong checksum.
+  package static func damaged(call: String) -> SystemError { SystemError(call: call, code: EBADMSG) }
+
   /// What flock(2) says where another process has the lock.
   package static let locked = SystemError(call: "flock", code: EWOULDBLOCK)
 

@@ -82,7 +82,6 @@ extension LayoutStore {
         let count = try store.setAside(group: group, where: Set(missed).contains)
         guard count > 0 else { continue }
         logSetAside(valueCount: count)
-        store.index.markStale()
       } catch {
         note(
           "cannot switch to layout \(layout.version): moving outdated values to aside/ failed: \(error)", as: \.obstacle

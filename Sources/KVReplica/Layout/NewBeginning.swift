@@ -27,7 +27,6 @@ extension LayoutStore {
       } catch {
         return logger.error("what is on a disk that was put back cannot be put aside, and is tried again: \(error)")
       }
-      store.index.markStale()
       logger.warning(
         "the data directory had gone back; the others have what counts, and bring this disk up to it as if it were new",
         metadata: ["put_aside": "\(count)"])

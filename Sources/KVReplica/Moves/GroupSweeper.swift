@@ -9,7 +9,7 @@ struct GroupSweeper: Worker {
   private static let layoutDelay = Duration.milliseconds(500)
   /// How long after owners gave no answer they are asked again.
   private static let retryPause = Duration.seconds(10)
-  /// After a disk error the pause is doubled up to this: the error may last, and each sweep walks the group.
+  /// After a disk error the pause is doubled up to this: the error may last, and each sweep may walk the group.
   private static let failurePauseMax = Duration.seconds(300)
 
   /// What its owners say of a key that lies here.

@@ -103,7 +103,7 @@ struct GroupComparison: Sendable {
         summary.isCutShort = true
         return
       }
-      summary.left += await mend(await repair.coordinator.store.keys(laggingBehind: page), layout)
+      summary.left += await mend(await repair.coordinator.store.keys(of: group, laggingBehind: page), layout)
       guard !isLast, let last = page.last else { return }
       // A page that does not go on is no page of the protocol, and would be asked for again and again.
       guard behind.map({ $0.bytes.lexicographicallyPrecedes(last.key.bytes) }) ?? true else { return }

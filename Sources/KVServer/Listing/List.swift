@@ -91,14 +91,12 @@ struct Listing: Sendable {
     return page
   }
 
-  /// How long a listing waits for an index that is being made.
-  private static let indexWait = Duration.seconds(10)
+  /// How often a listing looks whether an index that is being made is complete.
   private static let indexPause = Duration.milliseconds(20)
 
   /// The page of the values that lie here and belong here: what another peer list left behind is not shown, for no
   /// GET would find it.
   private func ownPage(_ request: ListRequest, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
-    let deadline = Instant.after(Self.indexWait)
     while true {
       do throws(ValueIndex.Unusable) {
         var page = incomplete.marking(
@@ -109,7 +107,7 @@ struct Listing: Sendable {
         switch error {
         case .failed(let reason): throw .refused(Failure(.storeFailed, "LIST: the index: \(reason)"))
         case .building(let shardCount):
-          guard Instant.now < deadline,
+          guard store.index.isWorthWaitingFor(at: .now),
             await IOExecutor.current.wait(until: .after(Self.indexPause), interruptible: true) == .timedOut
           else {
             let name = cluster.configuration.nodeName

@@ -150,6 +150,9 @@ package final class Node: Sendable {
     events.addTask(executorPreference: executors.outside) { [parts] in .reloaded(parts.certificate.take(reload())) }
   }
 
+  /// The node's values.
+  package var store: Store { parts.store }
+
   /// Leaves the data directory in order. Nothing is served after this.
   private func close() async {
     await parts.replica.layouts.saveHistories()

@@ -43,12 +43,12 @@ struct QuarantineWatch: Worker {
     self.pace = pace
   }
 
-  /// The first look, which takes as long as it takes to look at all values.
+  /// The first look, which waits for the groups that the index lacks.
   mutating func begin() async {
     known = look(knowing: [])
     lastCheck.look()
     if let known, !known.isEmpty { logger.warning("\(Problem(.quarantined, figures: ["count": known.count]).line)") }
-    for name in known ?? [] { note(name) }
+    for name in known ?? [] { _ = note(name) }
     await countValues()
   }
 
@@ -63,7 +63,8 @@ struct QuarantineWatch: Worker {
     }
     if let known { tell(names.subtracting(known).sorted()) }
     known = names
-    store.index.markStale()
+    // An operator who empties quarantine/ may take the marks away too.
+    store.lookAtDirectories()
     await countValues()
   }
 
@@ -89,16 +90,17 @@ struct QuarantineWatch: Worker {
     (try? Quarantine.isUnusedMark(name, in: store.dataDirectory.quarantine)) ?? false
   }
 
-  /// Has what is there of a damaged value looked at anew.
-  private func note(_ name: String) {
-    guard let key = key(of: name) else { return }
-    store.usage.noteChange(shard: key.slot.group)
+  /// Has the key of a damaged value looked at again. False if the key is not known.
+  private func note(_ name: String) -> Bool {
+    guard let key = key(of: name) else { return false }
+    store.noteChange(of: key)
     damaged(key)
     if let valueKey = store.noteQuarantined(name) { incomplete.suspect(valueKey) }
+    return true
   }
 
   private func tell(_ names: [String]) {
-    for name in names { note(name) }
+    if names.map(note).contains(false) { store.index.suspect(Array(ValuePath.shards.indices)) }
     for name in names.prefix(Self.namedMax) {
       let key = key(of: name)?.description ?? "unknown"
       logger.error(
@@ -129,6 +131,8 @@ struct QuarantineWatch: Worker {
     exchangeTimes = store.exchangeTimes
     var failure: SystemError?
     for number in ValuePath.shards.indices where !Task.isCancelled {
+      await store.prepareIndex(of: number)
+      if Task.isCancelled { return }
       do throws(SystemError) { try store.count(shard: number) } catch { failure = failure ?? error }
       await IOExecutor.pause()
     }

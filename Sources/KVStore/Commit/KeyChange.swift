@@ -55,6 +55,7 @@ extension Store {
     _ key: Key, in place: borrowing Place, for reason: ChangeReason, decide: () throws(StoreError) -> KeyEdit?
   ) throws(StoreError) -> KeyChange? {
     let group = place.path.shardNumber
+    defer { if index.isBehind { updateIndex() } }
     return try locks.withLock(for: key) { () throws(StoreError) -> KeyChange? in
       try checkFence(of: key, group: group, for: reason)
       guard let edit = try decide() else { return nil }
@@ -65,13 +66,14 @@ extension Store {
       let pending = reason.isAcknowledged && edit.isVisible ? pendingSyncs.begin(key) : nil
       defer {
         if made == nil, let pending { pendingSyncs.cancel(pending) }
+        // An edit that has failed may have changed the file too.
+        index.note(key, made.flatMap { edit.isVisible ? .set($0.listed) : nil } ?? .unchanged)
         let (old, newBytes) = (made?.oldSize, made?.newBytes(after: edit))
         usage.endChange(shard: group, from: old?.valueBytes, saving: old?.savedBytes ?? 0, to: newBytes)
       }
       made = try knownValues.changing(key) { () throws(StoreError) in try run(edit, of: key, in: place, for: reason) }
       made?.pending = pending
       made?.removesKey = edit.removesKey
-      if let made, edit.isVisible { index.note(key.bytes, made.listed) }
       return made
     }
   }

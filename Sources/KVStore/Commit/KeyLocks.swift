@@ -44,6 +44,9 @@ package final class Turns<Subject: Hashable & Sendable>: Sendable {
     return body()
   }
 
+  /// Whether a task waits for its turn.
+  func isAwaited(_ subject: Subject) -> Bool { turns.withLock { $0[subject]?.waiting.isEmpty == false } }
+
   nonisolated(nonsending) private func take(_ subject: Subject) async -> Bool {
     let isMine = turns.withLock { turns -> Bool? in
       guard let turn = turns[subject] else {

@@ -36,11 +36,11 @@ package struct Walk {
   /// A walk that has not begun; fails if the shard cannot be read, for without it nothing would be whole.
   package init(values: borrowing Directory, shard: String, in name: String = "values") throws(SystemError) {
     guard let directory = try values.directory(shard) else { throw .absent(call: "openat") }
-    let names = try directory.names()
+    let names = try directory.namesByInode()
     levels = [Level(place: Place(directory, [name, shard]), names: names[...])]
   }
 
-  /// The next entry, in no order, or nil after the last.
+  /// The next entry, or nil after the last. The order is that of the inodes, which spares a rotating disk most seeks.
   package mutating func next() -> Entry? {
     while let last = levels.indices.last {
       guard let name = levels[last].names.popFirst() else {
@@ -68,7 +68,7 @@ package struct Walk {
     guard name.hasSuffix("+"), place.path.count < Key.bytesMax,
       try place.directory.status(of: name)?.isDirectory == true, let directory = try place.directory.directory(name)
     else { return nil }
-    let names = try directory.names()
+    let names = try directory.namesByInode()
     return Level(place: Place(directory, place.path + [name]), names: names[...])
   }
 }
@@ -116,26 +116,29 @@ extension Store {
     return (status.byteCount, 0)
   }
 
-  /// Counts the values of a shard anew.
+  /// Counts the values of a shard again: by the index, or else by the files.
   package func count(shard number: Int) throws(SystemError) {
     mayHavePacked = try DataDirectory.allowsPacked(dataDirectory.root)
     // One that changes all the time is counted again and again, but not for ever.
     for _ in 0..<Self.countAttemptsMax {
       let changeStamp = usage.changeStamp(shard: number)
-      var count = StoreUsage.Count()
-      var walk = try Walk(values: dataDirectory.values, shard: ValuePath.shards[number])
-      while let entry = walk.next() {
-        switch entry {
-        case .value(_, let place, let name):
-          guard let size = try size(of: name, in: place.directory, shard: number) else { continue }
-          count.values += 1
-          count.bytes += size.valueBytes
-          count.savedBytes += size.savedBytes
-        case .stray: continue
-        case .unreadable(let path, let error): throw error.naming(path)
-        }
-      }
+      let count = if let count = indexedCount(of: number) { count } else { try countFiles(shard: number) }
       if usage.record(shard: number, count, since: changeStamp) { return }
     }
+  }
+
+  private func countFiles(shard number: Int) throws(SystemError) -> StoreUsage.Count {
+    var count = StoreUsage.Count()
+    var walk = try Walk(values: dataDirectory.values, shard: ValuePath.shards[number])
+    while let entry = walk.next() {
+      switch entry {
+      case .value(_, let place, let name):
+        guard let size = try size(of: name, in: place.directory, shard: number) else { continue }
+        count.add(StoreUsage.Count(values: 1, bytes: size.valueBytes, savedBytes: size.savedBytes))
+      case .stray: continue
+      case .unreadable(let path, let error): throw error.naming(path)
+      }
+    }
+    return count
   }
 }

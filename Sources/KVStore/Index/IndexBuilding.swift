@@ -2,97 +2,76 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// Rebuilding the index from the files.
-extension ValueIndex {
-  private static let batchEntries = 256
+/// Which groups of the index are compared with their files, and when.
+extension Store {
+  /// How long a group goes without a comparison: files may be put in, changed or taken out by hand.
+  private static let comparedAgeNanosecondsMax: Int64 = 7 * 24 * 3600 * 1_000_000_000
 
-  /// What a file says of a key.
-  typealias Reading = (key: Key, value: ListedValue)
-
-  /// Fills the other table from the files and then looks at that one. `read` gives what the files of a directory say, some
-  /// at a time, and adds what cannot be read. On the disk threads.
-  func build(
-    _ read: (
-      _ shard: Int, _ unreadable: inout UnreadableFiles, _ take: ([Reading]) throws(SystemError) -> Void
-    ) throws(SystemError) -> Void
-  ) async throws(SystemError) {
-    guard let place else { return }
-    let opened = try openedMap(in: place)
-    do throws(SystemError) {
-      let table = try opened.map.change { change throws(SystemError) in
-        let table = try opened.other(change)
-        try change.empty(table)
-        try change.empty(opened.touched)
-        state.withLock { state in
-          (state.isBuilding, state.isStale, state.shardCount) = (true, false, 0)
-        }
-        return table
-      }
-      var unreadable = UnreadableFiles()
-      for shard in ValuePath.shards.indices {
-        if Task.isCancelled { return state.withLock { ($0.isBuilding, $0.isStale) = (false, true) } }
-        try read(shard, &unreadable) { readings throws(SystemError) in
-          for start in stride(from: 0, to: readings.count, by: Self.batchEntries) {
-            try take(readings[start..<min(start + Self.batchEntries, readings.count)], into: table, opened)
-          }
-        }
-        state.withLock { $0.shardCount = shard + 1 }
-        await IOExecutor.pause()
-      }
-      // No page of the new table may look whole that is not.
-      if unreadable.hidesKeys { state.withLock { $0.unreadable = unreadable } }
-      try finish(opened)
-      state.withLock { $0.unreadable = unreadable }
-    } catch {
-      fail(.failed(reason: "\(error)"), opened)
+  /// Compares the groups that the index lacks or suspects, at full speed. A file that cannot be read does not keep the others
+  /// from being listed.
+  package func buildIndex() async throws(SystemError) {
+    try index.mend()
+    var hiddenCount = 0
+    for group in ValuePath.shards.indices where !Task.isCancelled {
+      await IOExecutor.pause()
+      guard let error = await compareIfNeeded(group) else { continue }
+      hiddenCount += 1
+      // If the directory is missing, or none can be read, the disk itself is missing.
+      guard error.isAbsent || hiddenCount == ValuePath.shards.count else { continue }
+      if let map = index.state.withLock({ $0.map }) { index.fail(.failed(reason: "\(error)"), map) }
       throw error
     }
   }
 
-  /// The map, or a new one in the place of one that has failed. A reader that still has that one goes on with it: its files have
-  /// no names any more. A change that goes into it meanwhile is not lost, for its file is looked at later.
-  private func openedMap(in place: IndexPlace) throws(SystemError) -> IndexMap {
-    let (map, isSound) = state.withLock { state in
-      switch state.condition {
-      case .missing, .usable: (state.map, true)
-      case .broken, .failed: (state.map, false)
-      }
+  /// A group that is to be compared at leisure: it is suspect, a packer has run, or its last comparison is a week old.
+  package func groupDueForComparison(atNanoseconds now: Int64 = Instant.wallNanoseconds) -> Int? {
+    let packedAt = packedAtNanoseconds
+    let groups = index.state.withLock { $0.groups }
+    let due = groups.indices.compactMap { number -> (comparedAt: Int64, number: Int)? in
+      guard let record = groups[number].record else { return nil }
+      let isOld = abs(now - record.comparedAtNanoseconds) >= Self.comparedAgeNanosecondsMax
+      let isDue = groups[number].isSuspect || isOld || record.packedAtNanoseconds != packedAt
+      return isDue ? (groups[number].isSuspect ? .min : record.comparedAtNanoseconds, number) : nil
     }
-    if let map, isSound { return map }
-    do throws(SystemError) {
-      let new = try IndexMap(in: place, isNew: true)
-      state.withLock { state in (state.map, state.condition, state.shardCount) = (new, .missing, 0) }
-      return new
-    } catch {
-      fail(.failed(reason: "\(error)"), map)
-      throw error
+    return due.min { $0 < $1 }?.number
+  }
+
+  /// Compares a group with its files, and rests so many times as long as it works.
+  package func compareIndex(of group: Int, restFactor: Int = 0) async {
+    _ = await index.comparisons.withTurn(of: group) {
+      var comparison = IndexComparison(self, group: group, restFactor: restFactor)
+      return await comparison.run()
     }
   }
 
-  private func take(
-    _ readings: ArraySlice<Reading>, into table: OrderedMap.Table, _ opened: IndexMap
-  ) throws(SystemError) {
-    try opened.map.change { change throws(SystemError) in
-      for (key, value) in readings
-      where try change.value(of: IndexEntry.name(key.bytes), in: opened.touched) == nil {
-        try Self.set(key.bytes, value, in: table, change)
-      }
+  /// Makes the index fit to answer for a group, if it can be. Otherwise the caller reads the files.
+  package func prepareIndex(of group: Int) async {
+    await perform {
+      updateIndex()
+      lookAtDirectories(of: [group])
+      // `buildIndex` judges a directory that cannot be read.
+      guard (try? dataDirectory.values.status(of: ValuePath.shards[group])) != nil else { return }
+      _ = await compareIfNeeded(group)
     }
   }
 
-  private func finish(_ opened: IndexMap) throws(SystemError) {
-    let failureCount = state.withLock { $0.failureCount }
-    let isWhole = try opened.map.change { change throws(SystemError) in
-      try change.empty(opened.touched)
-      // A change that could not be written meanwhile has ended this.
-      guard state.withLock({ $0.isBuilding }) else { return false }
-      try opened.setCurrent(try opened.other(change), change)
-      state.withLock { $0.isBuilding = false }
-      return true
-    }
-    guard isWhole else { return }
-    state.withLock { if $0.failureCount == failureCount { $0.condition = .usable } }
-    // What the old one holds is given back.
-    try opened.map.change { change throws(SystemError) in try change.empty(try opened.other(change)) }
+  /// Returns why the group's directory cannot be read.
+  private func compareIfNeeded(_ group: Int) async -> SystemError? {
+    let isNeeded = { self.index.state.withLock { $0.map != nil && $0.groups[group].needsComparison } }
+    guard isNeeded() else { return nil }
+    return await index.comparisons.withTurn(of: group) { () async -> SystemError? in
+      guard isNeeded() else { return nil }
+      var comparison = IndexComparison(self, group: group, restFactor: 0)
+      return await comparison.run()
+    } ?? nil
   }
+
+  /// Suspects the groups with a file or directory that could not be read, and can be by now or is gone.
+  package func retryUnreadable() {
+    let groups = index.state.withLock { $0.groups }
+    index.suspect(groups.indices.filter { hasReadable(groups[$0].unreadable) })
+  }
+
+  /// When a packer last exchanged a file; 0 if none has.
+  var packedAtNanoseconds: Int64 { (try? dataDirectory.root.status(of: StoreName.packing))?.modifiedAtNanoseconds ?? 0 }
 }

@@ -1,92 +1,117 @@
 import KVCore
-import KVHTTP
 import KVLinux
 
-/// An opened map of an index, and the tables in it.
+/// What the index has of a key.
+struct IndexedKey: Equatable {
+  /// Nil if the key has no file.
+  var record: KeyRecord?
+  /// Nil if it has no value.
+  var listed: ListedValue?
+}
+
+/// An opened map of an index, and the tables in it. docs/value-format.md describes them.
 final class IndexMap: Sendable {
   /// Address space for the map; the file grows with what is in it.
   private static let bytesMax = 64 << 30
-  private static let currentName = Array("current".utf8)
 
   let map: OrderedMap
-  let tables: [OrderedMap.Table]
-  /// Keys that were changed while a table is being made: what a file said before does not count for them.
-  let touched: OrderedMap.Table
-  /// Says which of the two tables is looked at.
-  let meta: OrderedMap.Table
+  /// An `IndexEntry` for each value, in the order of the keys.
+  let listing: OrderedMap.Table
+  /// A `KeyRecord` for each file, and once more for each tombstone, in the order of the slots.
+  let keys: OrderedMap.Table
+  let deletions: OrderedMap.Table
+  let slots: OrderedMap.Table
+  let groups: OrderedMap.Table
 
   /// Opens the map in its place; a new one begins with files of its own.
   init(in place: IndexPlace, isNew: Bool) throws(SystemError) {
     if isNew { try place.removeMap() }
-    map = try OrderedMap(directory: place.path, bytesMax: Self.bytesMax, tablesMax: 4)
-    tables = [try map.table("values 0"), try map.table("values 1")]
-    touched = try map.table("touched")
-    meta = try map.table("meta")
+    map = try OrderedMap(directory: place.path, bytesMax: Self.bytesMax, tablesMax: 5)
+    (listing, keys, deletions) = (try map.table("listing"), try map.table("keys"), try map.table("deletions"))
+    (slots, groups) = (try map.table("slots"), try map.table("groups"))
   }
 
-  func current(_ change: borrowing OrderedMap.Change) throws(SystemError) -> OrderedMap.Table {
-    tables[try Self.isSecond(change.value(of: Self.currentName, in: meta)) ? 1 : 0]
+  // MARK: Reading
+
+  func record(of key: Key, _ look: borrowing OrderedMap.Look) throws(SystemError) -> KeyRecord? {
+    let name = KeyRecord.name(key, key.slot)
+    return try Self.decode(look.value(of: name, in: keys), name)
   }
 
-  func current(_ look: borrowing OrderedMap.Look) throws(SystemError) -> OrderedMap.Table {
-    tables[try Self.isSecond(look.value(of: Self.currentName, in: meta)) ? 1 : 0]
+  func indexed(_ key: Key, _ look: borrowing OrderedMap.Look) throws(SystemError) -> IndexedKey {
+    let name = IndexEntry.name(key.bytes)
+    var indexed = IndexedKey(record: try record(of: key, look))
+    if let bytes = try look.value(of: name, in: listing) {
+      indexed.listed = IndexEntry.decode(name, try IndexSeal.opened(bytes, name: name))
+    }
+    return indexed
   }
 
-  func other(_ change: borrowing OrderedMap.Change) throws(SystemError) -> OrderedMap.Table {
-    tables[try current(change) == tables[0] ? 1 : 0]
+  /// Visits the records whose names begin with a prefix, until `visit` returns false.
+  func forEach<Record: IndexRecord>(
+    in table: OrderedMap.Table, prefix: [UInt8], _ visit: (_ name: [UInt8], Record) -> Bool
+  ) throws(SystemError) {
+    var (lastName, isDamaged) = ([UInt8](), false)
+    try map.look { look throws(SystemError) in
+      try look.forEach(in: table, from: prefix) { name, bytes in
+        // If bits have flipped in the file, the names may be in no order and have no end.
+        guard lastName.lexicographicallyPrecedes(name), let record: Record = try? Self.decode(bytes, name) else {
+          isDamaged = true
+          return .stop
+        }
+        lastName = name
+        return name.starts(with: prefix) && visit(name, record) ? .next : .stop
+      }
+    }
+    if isDamaged { throw IndexSeal.damage }
   }
 
-  func setCurrent(_ table: OrderedMap.Table, _ change: borrowing OrderedMap.Change) throws(SystemError) {
-    try change.put(Self.currentName, [table == tables[1] ? 1 : 0], in: meta)
+  private static func decode<Record: IndexRecord>(_ bytes: [UInt8]?, _ name: [UInt8]) throws(SystemError) -> Record? {
+    guard let bytes else { return nil }
+    var reader = ByteReader(try IndexSeal.opened(bytes, name: name))
+    do { return try Record(reading: &reader) } catch { throw IndexSeal.damage }
   }
 
-  private static func isSecond(_ value: [UInt8]?) -> Bool { value == [1] }
-}
+  // MARK: Writing
 
-/// Where an index lies: its directory, and the values that it is about.
-final class IndexPlace: Sendable {
-  private static let cleanText = "kvnode index 2 "
-
-  private let directory: Directory
-  private let values: Directory
-  let path: String
-
-  init(in root: borrowing Directory, path: String) throws(SystemError) {
-    directory = try root.makeAndOpen(StoreName.index)
-    guard let values = try root.directory(StoreName.values) else { throw SystemError.absent(call: "openat") }
-    self.values = values
-    self.path = "\(path)/\(StoreName.index)"
+  /// Sets what is known of a key, and keeps up the sums of its slot.
+  func set(_ indexed: IndexedKey, of key: Key, _ change: borrowing OrderedMap.Change) throws(SystemError) {
+    try list(indexed.listed, of: key, change)
+    let (slot, record) = (key.slot, indexed.record)
+    let name = KeyRecord.name(key, slot)
+    let old: KeyRecord? = try Self.decode(change.value(of: name, in: keys), name)
+    guard old != record else { return }
+    try put(record, name, in: keys, change)
+    let isDeletion = record?.isDeletion == true
+    if isDeletion || old?.isDeletion == true { try put(isDeletion ? record : nil, name, in: deletions, change) }
+    var sums = try Self.decode(change.value(of: slot.indexName, in: slots), slot.indexName) ?? SlotRecord()
+    if let old { sums.add(old, sign: -1) }
+    if let record { sums.add(record, sign: 1) }
+    try put(sums == SlotRecord() ? nil : sums, slot.indexName, in: slots, change)
   }
 
-  /// Removes the map's file. A reader that has it open keeps it.
-  func removeMap() throws(SystemError) { _ = try directory.removeFile(OrderedMap.fileName) }
-
-  /// Whether the index is whole. From now on it is not, until that is said again.
-  func takeCleanMark() throws(SystemError) -> Bool {
-    guard let text = try directory.contents(of: StoreName.cleanIndex, bytesMax: 128) else { return false }
-    _ = try directory.removeFile(StoreName.cleanIndex)
-    try directory.sync()
-    return try text == cleanMark()
+  func list(_ value: ListedValue?, of key: Key, _ change: borrowing OrderedMap.Change) throws(SystemError) {
+    let name = IndexEntry.name(key.bytes)
+    guard let value else { return _ = try change.remove(name, from: listing) }
+    try change.put(name, IndexSeal.sealed(IndexEntry.encode(value), name: name), in: listing)
   }
 
-  /// Says that the index is whole.
-  func writeCleanMark() throws(SystemError) {
-    let file = try directory.createFile(StoreName.cleanIndex)
-    try cleanMark().withBytes { bytes throws(SystemError) in try file.write(bytes, at: 0) }
-    try file.sync()
-    try directory.sync()
+  func contains(_ key: Key, _ change: borrowing OrderedMap.Change) throws(SystemError) -> Bool {
+    try change.value(of: KeyRecord.name(key, key.slot), in: keys) != nil
   }
 
-  /// What the mark says: a digest of the number and the time of change of the index's file and of the directories below
-  /// `values/`. An operator who restores a backup over them, or puts a file in, cannot but change one.
-  private func cleanMark() throws(SystemError) -> [UInt8] {
-    var facts = try Self.fact(of: OrderedMap.fileName, in: directory)
-    for shard in ValuePath.shards { facts += try Self.fact(of: shard, in: values) }
-    return Array("\(Self.cleanText)\(Hexadecimal.digits(SHA256.digest(Array(facts.utf8))))\n".utf8)
+  func set(_ record: GroupRecord?, ofGroups numbers: [Int]) throws(SystemError) {
+    try map.change { change throws(SystemError) in
+      for number in numbers { try put(record, [UInt8(number)], in: groups, change) }
+    }
   }
 
-  private static func fact(of name: String, in directory: borrowing Directory) throws(SystemError) -> String {
-    guard let status = try directory.status(of: name) else { return "none " }
-    return "\(status.inode) \(status.changedAtNanoseconds) "
+  private func put(
+    _ record: (some IndexRecord)?, _ name: [UInt8], in table: OrderedMap.Table, _ change: borrowing OrderedMap.Change
+  ) throws(SystemError) {
+    guard let record else { return _ = try change.remove(name, from: table) }
+    var writer = ByteWriter()
+    record.write(to: &writer)
+    try change.put(name, IndexSeal.sealed(writer.bytes, name: name), in: table)
   }
 }

@@ -8,7 +8,7 @@ extension ValueIndex {
   private static let passedMax = 20_000
 
   /// A page of the values of the keys that `isOwn` lets through.
-  package func page(_ request: ListRequest, isOwn: (Key) -> Bool) throws(Unusable) -> ListPage {
+  func page(_ request: ListRequest, isOwn: (Key) -> Bool) throws(Unusable) -> ListPage {
     let opened = try usable()
     var gathering = ListGathering(limit: request.limit)
     let start = request.from.lexicographicallyPrecedes(request.prefix) ? request.prefix : request.from
@@ -16,8 +16,10 @@ extension ValueIndex {
     var damage: String?
     do throws(SystemError) {
       try opened.map.look { look throws(SystemError) in
-        try look.forEach(in: try opened.current(look), from: IndexEntry.stem(start)) { name, bytes in
-          guard scan.isBehindLast(name), let value = IndexEntry.decode(name, bytes) else {
+        try look.forEach(in: opened.listing, from: IndexEntry.stem(start)) { name, bytes in
+          guard scan.isBehindLast(name), let entry = try? IndexSeal.opened(bytes, name: name),
+            let value = IndexEntry.decode(name, entry)
+          else {
             damage = "an entry that is none, or in no order"
             return .stop
           }
@@ -34,11 +36,11 @@ extension ValueIndex {
   }
 
   private func usable() throws(Unusable) -> IndexMap {
-    let state = state.withLock { $0 }
-    switch (state.condition, state.map) {
-    case (.usable, let opened?): return opened
-    case (.failed(let reason), _): throw .failed(reason: reason)
-    default: throw .building(shardCount: state.shardCount)
+    let (condition, groupCount) = state.withLock { ($0.condition, $0.listedGroupCount) }
+    switch condition {
+    case .open(let opened) where groupCount == Slot.groupCount: return opened
+    case .failed(let reason): throw .failed(reason: reason)
+    case .open, .broken, .closed: throw .building(shardCount: groupCount)
     }
   }
 

@@ -2,7 +2,7 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// The files and directories below `values/` that could not be read when the index was made: a few by name, and their number.
+/// The files and directories below `values/` that could not be read for the index: a few by name, and their number.
 package struct UnreadableFiles: Equatable, Sendable {
   /// One of them.
   package struct Entry: Equatable, Sendable {
@@ -31,6 +31,12 @@ package struct UnreadableFiles: Equatable, Sendable {
     if named.count < Self.namedMax { named.append(Entry(path: path, error: error)) }
   }
 
+  mutating func add(_ others: UnreadableFiles) {
+    count += others.count
+    hidesKeys = hidesKeys || others.hidesKeys
+    named += others.named.prefix(Self.namedMax - named.count)
+  }
+
   /// What an administrator is told; nil if there is none.
   package var text: String? {
     guard count > 0 else { return nil }
@@ -44,7 +50,7 @@ package struct UnreadableFiles: Equatable, Sendable {
 
 extension Store {
   /// Whether one of the files and directories that could not be read can be read by now, or is gone.
-  package func hasReadable(_ files: UnreadableFiles) -> Bool {
+  func hasReadable(_ files: UnreadableFiles) -> Bool {
     files.named.contains { entry in
       do throws(SystemError) {
         try checkReadable(entry.path.dropFirst())

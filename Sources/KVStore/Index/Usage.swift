@@ -78,7 +78,7 @@ package final class StoreUsage: Sendable {
   }
 
   /// Takes note that another process has changed something in the shard.
-  package func noteChange(shard: Int) {
+  func noteChange(shard: Int) {
     beginChange(shard: shard)
     endChange(shard: shard, from: nil, to: nil)
   }

@@ -3,12 +3,12 @@ import KVHTTP
 import KVLinux
 import Synchronization
 
-/// An ordered index of what the files say, for listings. It is never a truth: it is written after a value has its name,
-/// without a sync, and made anew from the files where it may not be whole.
+/// An index of what the files say, for listings, comparisons and counts. It is never the truth: no vote and no move relies on it.
 ///
-/// There are two tables. One is looked at; the other is empty, or is being made anew, and then every change goes into both.
+/// A change only notes its key. The files of the noted keys are read into the index in batches, and before each use of it. A group
+/// is used once it has been compared with its files.
 package final class ValueIndex: Sendable {
-  /// Why it cannot be looked at.
+  /// Why it cannot be listed.
   package enum Unusable: Error, Equatable, Sendable {
     /// It is being made; so many of the 256 directories are in it.
     case building(shardCount: Int)
@@ -16,120 +16,184 @@ package final class ValueIndex: Sendable {
   }
 
   enum Condition: Sendable {
-    case missing
-    case usable
+    case open(IndexMap)
     /// The map took a change or gave an entry no more. LMDB may never do so again, so that another has to be opened.
     case broken(reason: String)
     /// It could not be made.
     case failed(reason: String)
+    case closed
+  }
+
+  /// What is known of a group.
+  struct Group {
+    /// Nil until it has been compared with its files.
+    var record: GroupRecord?
+    /// Whether its files may have changed without the index. It is still listed.
+    var isSuspect = false
+    /// How often it has become missing or suspect, which outdates a comparison in progress.
+    var doubtCount = 0
+    /// What the last comparison could not read.
+    var unreadable = UnreadableFiles()
+    /// When its directory had last changed, and the node's own changes until then.
+    var directory: (changedAtNanoseconds: Int64, stamp: StoreUsage.ChangeStamp)?
+
+    var needsComparison: Bool { record == nil || isSuspect }
   }
 
   struct State {
-    var condition: Condition
-    var map: IndexMap?
-    var isBuilding = false
-    /// Whether something has changed that no request told of.
-    var isStale = false
-    var shardCount = 0
-    var failureCount = 0
-    /// What could not be read when it was made.
-    var unreadable = UnreadableFiles()
+    var condition = Condition.closed
+    var groups = [Group](repeating: Group(), count: Slot.groupCount)
+    /// When it was last whole, or opened.
+    var incompleteSince = Instant.now
+    var changes = IndexChanges()
+
+    var map: IndexMap? { if case .open(let map) = condition { map } else { nil } }
+    var listedGroupCount: Int { groups.count { $0.record != nil } }
+
+    /// Forgets what is known of groups.
+    mutating func forget(_ numbers: some Sequence<Int>) {
+      if listedGroupCount == groups.count { incompleteSince = .now }
+      for number in numbers { groups[number] = Group(doubtCount: groups[number].doubtCount + 1) }
+    }
   }
+
+  private static let waitMax = Duration.seconds(10)
 
   /// Nil if there is no place for one.
   let place: IndexPlace?
-  let state: Mutex<State>
+  let state = Mutex(State())
+  /// Held from reading files until the map says what they said, so that an older reading never replaces a newer one.
+  let writing = Mutex(())
+  /// One task at a time compares a group with its files.
+  let comparisons = Turns<Int>()
 
   /// Opens the index in a data directory. One that was not closed in order is thrown away: without syncs there is no
   /// telling what is in it.
   init(in root: borrowing Directory, path: String) {
-    var found: IndexPlace?
-    do throws(SystemError) {
-      let place = try IndexPlace(in: root, path: path)
-      found = place
-      let isClean = try place.takeCleanMark()
-      let map = try IndexMap(in: place, isNew: !isClean)
-      state = Mutex(State(condition: isClean ? .usable : .missing, map: map))
-    } catch {
-      state = Mutex(State(condition: .failed(reason: "\(error)")))
+    do throws(SystemError) { place = try IndexPlace(in: root, path: path) } catch {
+      place = nil
+      state.withLock { $0.condition = .failed(reason: "\(error)") }
     }
-    place = found
+    guard let place else { return }
+    do throws(SystemError) {
+      if let changed = try place.takeCleanMark(), (try? resume(in: place, without: changed)) == true { return }
+      try begin(in: place)
+    } catch {
+      state.withLock { $0.condition = .failed(reason: "\(error)") }
+    }
   }
 
-  /// Says that the index is whole, where it is: to be called last.
-  package func close() {
-    let whole = state.withLock { state -> IndexMap? in
-      // What could not be read is tried again at the next start.
-      guard case .usable = state.condition, !state.isStale, state.unreadable.count == 0 else { return nil }
-      state.condition = .missing
+  /// Goes on with the map of the last process, except for some groups. False if it has no other group.
+  private func resume(in place: IndexPlace, without changed: [Int]) throws(SystemError) -> Bool {
+    let map = try IndexMap(in: place, isNew: false)
+    try map.set(nil, ofGroups: changed)
+    var records: [Int: GroupRecord] = [:]
+    try map.forEach(in: map.groups, prefix: []) { (name, record: GroupRecord) in
+      records[Int(name[0])] = record
+      return true
+    }
+    guard !records.isEmpty else { return false }
+    state.withLock { state in
+      state.condition = .open(map)
+      for number in state.groups.indices { state.groups[number].record = records[number] }
+    }
+    return true
+  }
+
+  /// Begins with an empty map.
+  private func begin(in place: IndexPlace) throws(SystemError) {
+    let map = try IndexMap(in: place, isNew: true)
+    state.withLock { $0.condition = .open(map) }
+  }
+
+  /// Replaces a map that has failed. A reader that still has that one goes on with it: its file has no name any more.
+  func mend() throws(SystemError) {
+    try writing.withLock { _ throws(SystemError) in
+      guard let place, failure != nil else { return }
+      do throws(SystemError) { try begin(in: place) } catch {
+        state.withLock { $0.condition = .failed(reason: "\(error)") }
+        throw error
+      }
+    }
+  }
+
+  /// Takes note of a failure, unless another map has come into the place of the one that failed.
+  func fail(_ condition: Condition, _ map: IndexMap) {
+    state.withLock { state in
+      guard state.map === map else { return }
+      state.condition = condition
+      state.forget(state.groups.indices)
+    }
+  }
+
+  /// Lets the next start use the index. No change may be noted and unwritten.
+  func close() {
+    let map = state.withLock { state in
+      defer { state.condition = .closed }
       return state.map
     }
-    guard let whole, let place else { return }
-    // Where that fails, the index is made anew at the next start.
+    guard let map, let place else { return }
+    // If that fails, the index is rebuilt at the next start.
     do throws(SystemError) {
-      try whole.map.sync()
+      try map.map.sync()
       try place.writeCleanMark()
     } catch {
       return
     }
   }
 
-  /// Whether it should be made anew.
-  package var needsBuilding: Bool {
-    state.withLock { state in
-      if case .usable = state.condition { state.isStale } else { place != nil }
-    }
+  /// Whether listings have to wait for `Store.buildIndex`.
+  package var needsBuilding: Bool { place != nil && state.withLock { $0.listedGroupCount < $0.groups.count } }
+
+  /// Whether a listing should wait for that. If the index has been incomplete for long, it may stay so for hours: a listing then
+  /// fails at once, and one of the cluster goes on without this host.
+  package func isWorthWaitingFor(at now: Instant) -> Bool {
+    now.since(state.withLock { $0.incompleteSince }) < Self.waitMax
   }
 
-  /// Why it cannot be used as it is, where that is so; nil while it is only to be made.
+  /// Why it cannot be used as it is; nil while it is only to be made.
   package var failure: String? {
     state.withLock { state in
       switch state.condition {
-      case .missing, .usable: nil
+      case .open, .closed: nil
       case .broken(let reason), .failed(let reason): reason
       }
     }
   }
 
-  /// What could not be read when it was made.
-  package var unreadable: UnreadableFiles { state.withLock { $0.unreadable } }
+  /// What could not be read when the groups were last compared with their files.
+  package var unreadable: UnreadableFiles {
+    state.withLock { state in state.groups.reduce(into: UnreadableFiles()) { $0.add($1.unreadable) } }
+  }
 
-  /// Says that files have come or gone of which no request told.
-  package func markStale() { state.withLock { $0.isStale = true } }
-
-  /// Takes note of a key's new value, or of none.
-  func note(_ key: [UInt8], _ value: ListedValue?) {
-    guard let opened = state.withLock({ $0.map }) else { return }
-    do throws(SystemError) {
-      try opened.map.change { change throws(SystemError) in
-        let isBuilding = state.withLock { $0.isBuilding }
-        for table in isBuilding ? opened.tables : [try opened.current(change)] {
-          try Self.set(key, value, in: table, change)
-        }
-        if isBuilding { try change.put(IndexEntry.name(key), [], in: opened.touched) }
+  /// Says that files of these groups may have changed without a note. They are compared soon.
+  package func suspect(_ groups: [Int]) {
+    doubt(groups) { state in
+      for group in groups {
+        state.groups[group].isSuspect = true
+        state.groups[group].doubtCount += 1
       }
-    } catch {
-      fail(.broken(reason: "\(error)"), opened)
     }
   }
 
-  static func set(
-    _ key: [UInt8], _ value: ListedValue?, in table: OrderedMap.Table, _ change: borrowing OrderedMap.Change
-  ) throws(SystemError) {
-    if let value {
-      try change.put(IndexEntry.name(key), IndexEntry.encode(value), in: table)
-    } else {
-      _ = try change.remove(IndexEntry.name(key), from: table)
+  /// Says that many files of these groups have come or gone. Listings wait until the groups are compared.
+  func forget(_ groups: [Int]) { doubt(groups) { $0.forget(groups) } }
+
+  /// The next process must have the same doubt.
+  private func doubt(_ groups: [Int], _ note: (inout State) -> Void) {
+    guard !groups.isEmpty else { return }
+    writing.withLock { _ in
+      state.withLock { note(&$0) }
+      _ = use { map throws(SystemError) in try map.set(nil, ofGroups: groups) }
     }
   }
 
-  /// Takes note of a failure, unless another map has come into the place of the one that failed.
-  func fail(_ condition: Condition, _ map: IndexMap?) {
-    state.withLock { state in
-      guard state.map === map else { return }
-      state.failureCount += 1
-      state.condition = condition
-      (state.isBuilding, state.shardCount) = (false, 0)
+  /// Runs a call on the map. Nil if there is no map or the call fails, which breaks the map.
+  func use<Result>(_ call: (IndexMap) throws(SystemError) -> Result) -> Result? {
+    guard let map = state.withLock({ $0.map }) else { return nil }
+    do throws(SystemError) { return try call(map) } catch {
+      fail(.broken(reason: "\(error)"), map)
+      return nil
     }
   }
 }

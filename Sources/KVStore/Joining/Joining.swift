@@ -96,7 +96,7 @@ extension Store {
     guard !groups.isEmpty else { return }
     try dataDirectory.root.syncFileSystem()
     knownValues.removeAll()
-    index.markStale()
+    index.forget(groups)
     for group in groups {
       usage.noteChange(shard: group)
       try count(shard: group)

@@ -24,10 +24,23 @@ package struct Stranded: Equatable, Sendable {
   package mutating func add(
     shard number: Int, of values: borrowing Directory, otherOwner: (Slot) -> String?
   ) throws(SystemError) {
-    try Walk.forEachKey(shard: number, of: values) { _, slot in
-      valueCount += 1
-      if let owner = otherOwner(slot) { countsByOwner[owner, default: 0] += 1 }
+    try Walk.forEachKey(shard: number, of: values) { _, slot in add(1, owner: otherOwner(slot)) }
+  }
+
+  /// The same for a store that this process serves: by its index, if that can answer.
+  package mutating func add(
+    shard number: Int, of store: Store, otherOwner: (Slot) -> String?
+  ) async throws(SystemError) {
+    await store.prepareIndex(of: number)
+    guard let slots = store.indexedSlots(of: number) else {
+      return try add(shard: number, of: store.dataDirectory.values, otherOwner: otherOwner)
     }
+    for (slot, sums) in slots where sums.count.values > 0 { add(sums.count.values, owner: otherOwner(slot)) }
+  }
+
+  private mutating func add(_ count: Int, owner: String?) {
+    valueCount += count
+    if let owner { countsByOwner[owner, default: 0] += count }
   }
 
   /// Counts those of a whole data directory, whichever process serves it; nil if there is none.

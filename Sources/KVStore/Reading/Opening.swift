@@ -28,7 +28,13 @@ extension Store {
 
   /// A page of the values of the keys that `isOwn` lets through.
   package func page(_ request: ListRequest, isOwn: (Key) -> Bool) async throws(ValueIndex.Unusable) -> ListPage {
-    try await perform { () throws(ValueIndex.Unusable) in try index.page(request, isOwn: isOwn) }
+    try await perform { () throws(ValueIndex.Unusable) in try indexPage(request, isOwn: isOwn) }
+  }
+
+  /// The same on this thread.
+  func indexPage(_ request: ListRequest, isOwn: (Key) -> Bool) throws(ValueIndex.Unusable) -> ListPage {
+    updateIndex()
+    return try index.page(request, isOwn: isOwn)
   }
 
   /// `open` that waits until what it finds is durable. Inside a transfer.

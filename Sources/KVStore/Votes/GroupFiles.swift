@@ -23,9 +23,13 @@ extension Store {
     return false
   }
 
-  /// The keys of a group that have a file here, in order of their bytes.
+  /// The keys of a group that have a file here, in order of their bytes. It may lack a file that was put in by hand.
   package func keys(of group: Int, where isWanted: (Slot) -> Bool) async throws(SystemError) -> [Key] {
-    try await perform { () throws(SystemError) in try walkKeys(of: group, where: isWanted) }
+    try await perform { () async throws(SystemError) in
+      await prepareIndex(of: group)
+      if let states = indexedStates(of: group, where: isWanted) { return states.map(\.key) }
+      return try walkKeys(of: group, where: isWanted)
+    }
   }
 
   private func walkKeys(of group: Int, where isWanted: (Slot) -> Bool) throws(SystemError) -> [Key] {
@@ -67,8 +71,8 @@ extension Store {
   /// Removes the files of a group that say what was deleted.
   package func forgetDeletions(of group: Int, if isCurrent: @escaping () -> Bool) async throws(StoreError) {
     try await perform { () async throws(StoreError) in
-      let keys: [Key]
-      do throws(SystemError) { keys = try walkKeys(of: group) { _ in true } } catch { throw .failed(error) }
+      let keys =
+        if let keys = indexedDeletions(of: group) { keys[...] } else { try keys(of: group, behind: nil) { _ in true } }
       for key in keys {
         guard let held = try await deletion(of: key), held.descriptor.kind == .deletion else { continue }
         try await remove(key, holding: held.ballot, if: isCurrent)

@@ -21,7 +21,7 @@ package struct GroupSummary: Sendable {
   }
 }
 
-/// The summaries of groups that have not changed since.
+/// The summaries that were read from the files, of groups that have not changed since.
 final class GroupSummaries: Sendable {
   private struct Kept {
     let summary: GroupSummary
@@ -44,10 +44,13 @@ final class GroupSummaries: Sendable {
 
 /// What those need who compare what disks hold.
 extension Store {
-  /// What a group holds, in short. Its directory is gone through unless that was done since it changed last.
+  /// What a group holds, in short. Its files are read only if the index cannot answer for it.
   package func summary(of group: Int) async throws(StoreError) -> GroupSummary {
-    if let summary = summaries.summary(of: group, usage) { return summary }
-    return try await perform { () async throws(StoreError) in try await summarize(group) }
+    try await perform { () async throws(StoreError) in
+      await prepareIndex(of: group)
+      if let summary = indexedSummary(of: group) ?? summaries.summary(of: group, usage) { return summary }
+      return try await summarize(group)
+    }
   }
 
   private func summarize(_ group: Int) async throws(StoreError) -> GroupSummary {
@@ -87,11 +90,17 @@ extension Store {
     return try await held(file)
   }
 
-  /// The keys of which this disk holds less than another. One that cannot be read counts too: its repair says what is wrong.
-  package func keys(laggingBehind others: [KeyState]) async -> [Key] {
+  /// The keys of a group of which this disk holds less than another. One that cannot be read counts too: its repair says what is
+  /// wrong.
+  package func keys(of group: Int, laggingBehind others: [KeyState]) async -> [Key] {
     await perform {
       var keys: [Key] = []
-      for other in others where (try? await other.isAhead(of: held(other.key))) ?? true { keys.append(other.key) }
+      for other in unindexed(others, of: group) ?? others {
+        if (try? await other.isAhead(of: held(other.key))) ?? true { keys.append(other.key) }
+        // If the index is what differs, it does so no more.
+        index.note(other.key)
+        if index.isBehind { updateIndex() }
+      }
       return keys
     }
   }
@@ -101,6 +110,11 @@ extension Store {
     of group: Int, in slots: SlotSet, behind last: Key?, limit: Int
   ) async throws(StoreError) -> (page: [KeyState], isLast: Bool) {
     try await perform { () async throws(StoreError) in
+      await prepareIndex(of: group)
+      if let states = indexedStates(of: group, where: slots.contains) {
+        let rest = states.drop { state in last.map { !$0.bytes.lexicographicallyPrecedes(state.key.bytes) } ?? false }
+        return (Array(rest.prefix(limit)), rest.count <= limit)
+      }
       var page: [KeyState] = []
       for key in try keys(of: group, behind: last, where: { slots.contains($0) }) {
         guard page.count < limit else { return (page, false) }

@@ -51,9 +51,12 @@ extension Store {
   func recorded(_ key: Key) throws(StoreError) -> Recorded {
     let changeStamp = knownValues.changeStamp(of: key)
     guard let file = try openFile(of: key) else { return .held(nil) }
-    return try StoreError.reading { () throws(SystemError) in
-      try recorded(file) { knownValues.keep($0, of: key, since: changeStamp) }
+    let recorded = try StoreError.reading { () throws(SystemError) in
+      try self.recorded(file, file.status()) { knownValues.keep($0, of: key, since: changeStamp) }
     }
+    // The file may have been cut short without this node. Comparisons must show that.
+    if case .held(let held?) = recorded, !held.hasBytes, !index.isBehind { index.note(key) }
+    return recorded
   }
 
   /// The same, where telling it takes no disk.
@@ -80,10 +83,9 @@ extension Store {
   }
 
   /// `keep` gets what need not be read again.
-  private func recorded(
-    _ file: borrowing File, _ keep: (KnownValues.Record) -> Void = { _ in }
+  func recorded(
+    _ file: borrowing File, _ status: File.Status, _ keep: (KnownValues.Record) -> Void = { _ in }
   ) throws(SystemError) -> Recorded {
-    let status = try file.status()
     guard status.isRegular else { return .held(nil) }
     // A mark leads to another file.
     if let markedName = try Quarantine.markedName(file, status) {
@@ -97,7 +99,7 @@ extension Store {
 
   /// What a key's file stands for.
   func held(_ file: borrowing File) async throws(StoreError) -> AcceptedVersion? {
-    switch try StoreError.reading({ () throws(SystemError) in try recorded(file) }) {
+    switch try StoreError.reading({ () throws(SystemError) in try recorded(file, file.status()) }) {
     case .held(let held): held
     case .nothing(let status): try await describe(file, status)
     }

@@ -14,6 +14,7 @@ final class SimulatedHost: Sendable {
     var process: Int?
     /// Nil while it starts.
     var node: Node?
+    var diskThreads: IOExecutor?
     var configuration: Configuration
     var changeCount = 0
     var isInstalled = false
@@ -94,7 +95,7 @@ final class SimulatedHost: Sendable {
           .host(index), to: Self.index(of: addresses[0]), within: timeout, idleTimeout: idleTimeout)
       }
       await node.prepare()
-      state.withLock { $0.node = node }
+      state.withLock { ($0.node, $0.diskThreads) = (node, executors.disk) }
       // A reload may have come meanwhile.
       if state.withLock({ $0.changeCount }) != changeCount { take { _ in } }
       await node.work()
@@ -147,6 +148,19 @@ final class SimulatedHost: Sendable {
       end.isReached.store(true, ordering: .relaxed)
     }
     while isUp, state.withLock({ $0.process }) == process, !end.isReached.load(ordering: .relaxed) { await pause(0.05) }
+  }
+
+  /// How the node's index differs from its files; nil if it does not, or the node has died.
+  func indexDifference() async -> String? {
+    final class Finding: Sendable { let text = Mutex<String?>(nil) }
+    guard case (let node?, let threads?) = state.withLock({ ($0.node, $0.diskThreads) }) else { return nil }
+    let finding = Finding()
+    await runTool { _ in
+      // On these threads the store answers without a wait, in which the node could change a file.
+      let text = try await withTaskExecutorPreference(threads) { try await IndexCheck(store: node.store).difference() }
+      finding.text.withLock { $0 = text }
+    }
+    return finding.text.withLock { $0 }
   }
 
   private func run(_ work: @escaping @Sendable (Node) async -> Void) {

@@ -82,6 +82,7 @@ extension NodeWorld {
       throw Unsettled(
         "\(host.name) counts \(status.values) values of \(status.bytes) bytes, and has \(files.count) of \(byteCount)")
     }
+    if let difference = await host.indexDifference() { throw Unsettled("at \(host.name) \(difference)") }
     guard status.takesValues else { throw Unsettled("\(host.name) stays unhealthy: \(status.health)") }
     var tags: [String: String] = [:]
     for key in Keys.all { tags[Keys.name(key)] = values[key].map(Values.tag) }

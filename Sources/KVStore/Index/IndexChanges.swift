@@ -1,0 +1,105 @@
+import KVCore
+import KVLinux
+import Synchronization
+
+/// The keys whose files have changed since the index was last written.
+struct IndexChanges {
+  /// After so many changes the writer of the last one writes the batch.
+  static let countMax = 256
+
+  /// What an edit says of a key's listing. It counts only if the file cannot be read.
+  enum Listing {
+    case unchanged
+    case set(ListedValue?)
+  }
+
+  private(set) var keys: [Key: Listing] = [:]
+  private(set) var count = 0
+
+  mutating func add(_ key: Key, _ listing: Listing) {
+    count += 1
+    if case .unchanged = listing, keys[key] != nil { return }
+    keys[key] = listing
+  }
+}
+
+extension ValueIndex {
+  /// Takes note that a key's file may have changed. To be called after the change.
+  func note(_ key: Key, _ listing: IndexChanges.Listing = .unchanged) {
+    state.withLock { $0.changes.add(key, listing) }
+  }
+
+  /// Whether a whole batch of changes waits.
+  var isBehind: Bool { state.withLock { $0.changes.count >= IndexChanges.countMax } }
+}
+
+/// How changes get into the index.
+extension Store {
+  /// Takes note that another process has changed a key's file.
+  package func noteChange(of key: Key) {
+    usage.noteChange(shard: key.slot.group)
+    index.note(key)
+    if index.isBehind { updateIndex() }
+  }
+
+  /// Reads the files of the changed keys into the index. When this returns, it has all changes that were noted before.
+  package func updateIndex() {
+    let (changed, unreadable) = index.writing.withLock { _ in
+      let changes = index.state.withLock { state in
+        defer { state.changes = IndexChanges() }
+        return state.changes
+      }
+      let readings = writeToIndex(changes.keys.map { ($0.key, $0.value) })
+      let unreadable = readings.filter { $0.reading.failure != nil }
+      return (Set(changes.keys.keys.map(\.slot.group)), Set(unreadable.map(\.key.slot.group)))
+    }
+    index.suspect(unreadable.sorted())
+    lookAtDirectories(of: changed.sorted())
+  }
+
+  /// Reads files and writes what they say in one transaction. The caller holds `index.writing`.
+  func writeToIndex(_ keys: [(Key, IndexChanges.Listing)]) -> [(key: Key, reading: FileReading)] {
+    guard !keys.isEmpty, index.state.withLock({ $0.map != nil }) else { return [] }
+    let readings = keys.map { (key: $0.0, reading: reading(of: $0.0)) }
+    _ = index.use { map throws(SystemError) in
+      try map.map.change { change throws(SystemError) in
+        for ((key, reading), (_, listing)) in zip(readings, keys) {
+          guard reading.failure != nil, !reading.isNoFile else {
+            try map.set(reading.indexed, of: key, change)
+            continue
+          }
+          // What was known of the key stays. Without any record, no comparison would notice if the file goes.
+          if try !map.contains(key, change) {
+            try map.set(IndexedKey(record: KeyRecord(unreadable: key), listed: reading.indexed.listed), of: key, change)
+          }
+          if case .set(let listed) = listing { try map.list(listed, of: key, change) }
+        }
+      }
+    }
+    return readings
+  }
+
+  /// Suspects the groups whose directories have changed since the last look, although this node has changed nothing in them.
+  package func lookAtDirectories(of groups: [Int] = Array(ValuePath.shards.indices)) {
+    index.suspect(
+      groups.filter { group in
+        let stamp = usage.changeStamp(shard: group)
+        let changedAt = (try? dataDirectory.values.status(of: ValuePath.shards[group]))?.changedAtNanoseconds ?? 0
+        let last = index.state.withLock { state in
+          defer { state.groups[group].directory = (changedAt, stamp) }
+          return state.groups[group].directory
+        }
+        guard let last, last.changedAtNanoseconds != changedAt else { return false }
+        return usage.isUnchanged(shard: group, since: last.stamp)
+      })
+  }
+
+  /// Leaves the index to the next start. Nothing is stored after this.
+  func closeIndex() {
+    // After a failed sync the disk may not have what the files seem to say.
+    guard readOnlyReason == nil else { return }
+    updateIndex()
+    lookAtDirectories()
+    index.close()
+  }
+}

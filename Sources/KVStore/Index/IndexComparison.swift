@@ -1,0 +1,133 @@
+import KVCore
+import KVLinux
+import Synchronization
+
+/// One comparison of a group in the index with its files, in the order of their inodes. It corrects what differs, so it also
+/// fills an empty index. Values may change meanwhile.
+struct IndexComparison {
+  /// How many files are read while changes cannot be written.
+  private static let batchFilesMax = 64
+  private static let restMax = Duration.seconds(10)
+
+  private typealias Found = (key: Key, place: Walk.Place, name: String)
+
+  private let store: Store
+  private let group: Int
+  private let restFactor: Int
+  private var seen: Set<Key> = []
+  private var unreadable = UnreadableFiles()
+  private var misplaced = StoreUsage.Count()
+  private var workBegan = Instant.now
+
+  init(_ store: Store, group: Int, restFactor: Int) {
+    (self.store, self.group, self.restFactor) = (store, group, restFactor)
+  }
+
+  private var index: ValueIndex { store.index }
+
+  /// Returns why the group's directory cannot be read.
+  mutating func run() async -> SystemError? {
+    store.lookAtDirectories(of: [group])
+    let (map, doubtCount) = index.state.withLock { ($0.map, $0.groups[group].doubtCount) }
+    guard let map else { return nil }
+    let (began, packedAt) = (Instant.wallNanoseconds, store.packedAtNanoseconds)
+    var failure: SystemError?
+    do throws(SystemError) {
+      await compareFiles(try Walk(values: store.dataDirectory.values, shard: ValuePath.shards[group]))
+      await dropVanished()
+    } catch {
+      failure = error
+      unreadable.add(["values", ValuePath.shards[group]], error, hidesKeys: true)
+    }
+    guard !Task.isCancelled else { return nil }
+    let record = GroupRecord(comparedAtNanoseconds: began, packedAtNanoseconds: packedAt, misplaced: misplaced)
+    finish(record, in: map, doubtCount: doubtCount)
+    // `QuarantineWatch` reports a group that cannot be counted.
+    try? store.count(shard: group)
+    await rest()
+    return failure
+  }
+
+  private mutating func compareFiles(_ start: Walk) async {
+    var walk = start
+    var batch: [Found] = []
+    while !Task.isCancelled, let entry = walk.next() {
+      switch entry {
+      case .value(let key, let place, let name) where key.slot.group == group: batch.append((key, place, name))
+      case .value(let key, let place, let name):
+        if let record = store.reading(of: key, name, in: place.directory).indexed.record { misplaced.add(record.count) }
+      case .stray: continue
+      case .unreadable(let path, let error): unreadable.add(path, error, hidesKeys: true)
+      }
+      guard batch.count >= Self.batchFilesMax else { continue }
+      compare(batch)
+      batch = []
+      await rest()
+    }
+    compare(batch)
+  }
+
+  private mutating func compare(_ batch: [Found]) {
+    let indexed = index.use { map throws(SystemError) in
+      try map.map.look { look throws(SystemError) in
+        try batch.map { found throws(SystemError) in try map.indexed(found.key, look) }
+      }
+    }
+    // Most files agree with the index, and are read without holding up its writers.
+    let differing = zip(batch, indexed ?? []).filter { found, indexed in
+      indexed.record == nil || store.reading(of: found.key, found.name, in: found.place.directory).indexed != indexed
+    }
+    seen.formUnion(batch.map(\.key))
+    for (key, reading) in correct(differing.map(\.0.key)) {
+      guard let failure = reading.failure else { continue }
+      let path = ValuePath(key: key, slot: key.slot)
+      unreadable.add(["values"] + path.directories + [path.fileName], failure, hidesKeys: false)
+    }
+  }
+
+  /// Takes out the keys whose files were not found. Each is looked for again: it may have been stored since.
+  private mutating func dropVanished() async {
+    var vanished: [Key] = []
+    _ = index.use { map throws(SystemError) in
+      try map.forEach(in: map.keys, prefix: [UInt8(group)]) { (_, record: KeyRecord) in
+        if !seen.contains(record.state.key) { vanished.append(record.state.key) }
+        return true
+      }
+    }
+    for start in stride(from: 0, to: vanished.count, by: Self.batchFilesMax) where !Task.isCancelled {
+      _ = correct(Array(vanished[start...].prefix(Self.batchFilesMax)))
+      await rest()
+    }
+  }
+
+  private func correct(_ keys: [Key]) -> [(key: Key, reading: FileReading)] {
+    guard !keys.isEmpty else { return [] }
+    return index.writing.withLock { _ in store.writeToIndex(keys.map { ($0, .unchanged) }) }
+  }
+
+  /// Lets the index answer for the group, unless it was doubted or the map replaced meanwhile.
+  private func finish(_ record: GroupRecord, in map: IndexMap, doubtCount: Int) {
+    index.writing.withLock { _ in
+      let isCurrent = index.state.withLock { state in
+        guard state.map === map, state.groups[group].doubtCount == doubtCount else { return false }
+        (state.groups[group].record, state.groups[group].isSuspect) = (record, false)
+        state.groups[group].unreadable = unreadable
+        return true
+      }
+      // The next start tries again what could not be read.
+      let kept = unreadable.count == 0 ? record : nil
+      if isCurrent { _ = index.use { map throws(SystemError) in try map.set(kept, ofGroups: [group]) } }
+    }
+  }
+
+  /// Leaves the disk to others. There is no rest while a task waits for the group, or listings for another.
+  private mutating func rest() async {
+    if restFactor == 0 || index.comparisons.isAwaited(group) || index.needsBuilding {
+      if IOExecutor.turnIsOver { await IOExecutor.pause() }
+    } else {
+      let pause = min(Instant.now.since(workBegan) * restFactor, Self.restMax)
+      _ = await IOExecutor.current.wait(until: .after(pause))
+    }
+    workBegan = .now
+  }
+}

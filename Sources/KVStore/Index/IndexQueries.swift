@@ -1,0 +1,92 @@
+import KVCluster
+import KVCore
+import KVLinux
+import Synchronization
+
+/// What the index says of a group without a look at its files. Each answer is nil if the index cannot vouch for the group: the
+/// caller then reads the files.
+extension Store {
+  private func query<Answer>(_ group: Int, _ call: (IndexMap, GroupRecord) throws(SystemError) -> Answer) -> Answer? {
+    updateIndex()
+    let (map, known) = index.state.withLock { ($0.map, $0.groups[group]) }
+    guard let map, let record = known.record, !known.isSuspect, known.unreadable.count == 0 else { return nil }
+    do throws(SystemError) { return try call(map, record) } catch {
+      index.fail(.broken(reason: "\(error)"), map)
+      return nil
+    }
+  }
+
+  /// The sums of the slots that have keys.
+  func indexedSlots(of group: Int) -> [(slot: Slot, sums: SlotRecord)]? {
+    query(group) { map, _ throws(SystemError) in try map.slotRecords(of: group) }
+  }
+
+  func indexedCount(of group: Int) -> StoreUsage.Count? {
+    query(group) { map, record throws(SystemError) in
+      try map.slotRecords(of: group).reduce(into: record.misplaced) { $0.add($1.sums.count) }
+    }
+  }
+
+  func indexedSummary(of group: Int) -> GroupSummary? {
+    query(group) { map, _ throws(SystemError) in
+      var digests = GroupDigest().slots
+      for (slot, sums) in try map.slotRecords(of: group) { digests[slot.place] = sums.digest }
+      guard let digest = GroupDigest(slots: digests) else { preconditionFailure("each slot has a digest") }
+      var summary = GroupSummary(digest: digest)
+      try map.forEach(in: map.deletions, prefix: [UInt8(group)]) { (_, record: KeyRecord) in
+        summary.deletions.append(record.state.key)
+        return !summary.isFull
+      }
+      return summary
+    }
+  }
+
+  /// The tombstones of a group.
+  func indexedDeletions(of group: Int) -> [Key]? {
+    query(group) { map, _ throws(SystemError) in
+      try map.states(in: map.deletions, prefix: [UInt8(group)]).map(\.key)
+    }
+  }
+
+  /// The keys of some slots, in the order of their bytes.
+  func indexedStates(of group: Int, where isWanted: (Slot) -> Bool) -> [KeyState]? {
+    query(group) { map, _ throws(SystemError) in
+      var states: [KeyState] = []
+      for slot in Slot.all(inGroup: group) where isWanted(slot) {
+        states += try map.states(in: map.keys, prefix: slot.indexName)
+      }
+      return states.sorted { $0.key.bytes.lexicographicallyPrecedes($1.key.bytes) }
+    }
+  }
+
+  /// Those of another disk's keys of a group that the index does not have in the same state.
+  func unindexed(_ others: [KeyState], of group: Int) -> [KeyState]? {
+    query(group) { map, _ throws(SystemError) in
+      try map.map.look { look throws(SystemError) in
+        var differing: [KeyState] = []
+        for other in others where try map.record(of: other.key, look)?.state != other { differing.append(other) }
+        return differing
+      }
+    }
+  }
+}
+
+extension IndexMap {
+  fileprivate func slotRecords(of group: Int) throws(SystemError) -> [(slot: Slot, sums: SlotRecord)] {
+    var records: [(slot: Slot, sums: SlotRecord)] = []
+    try forEach(in: slots, prefix: [UInt8(group)]) { (name, sums: SlotRecord) in
+      records.append((Slot(group: group, place: Int(name[1])), sums))
+      return true
+    }
+    return records
+  }
+
+  fileprivate func states(in table: OrderedMap.Table, prefix: [UInt8]) throws(SystemError) -> [KeyState] {
+    var states: [KeyState] = []
+    try forEach(in: table, prefix: prefix) { (_, record: KeyRecord) in
+      states.append(record.state)
+      return true
+    }
+    return states
+  }
+}
