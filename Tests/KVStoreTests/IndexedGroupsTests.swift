@@ -77,6 +77,24 @@ import Testing
     #expect(await store.keys(of: Self.group, laggingBehind: states) == [])
   }
 
+  /// A store that is dropped is not closed.
+  @Test(.enabled(if: (try? Directory(path: TemporaryDirectory().path))?.mountIdentity != nil))
+  func aStartAfterAKillReadsOnlyWhatMayHaveChanged() async throws {
+    try await filled().put(keys[1], [1, 2, 3, 4])
+    try cutShort(keys[0])
+    // An entry is free to be written over once its change is in the index; until then its file is read again.
+    let changing = try File(writingPath: "\(directory.path)/data/index/changing")
+    let named = try changing.contents(bytesMax: 1 << 20).firstRange(of: keys[0].bytes)
+    try changing.write(([0] as [UInt8]).span.bytes, at: try #require(named).lowerBound)
+    do {
+      let store = try StoreFixture(directory, durability: .relaxed).store
+      #expect(!store.index.needsBuilding)
+      try store.count(shard: Self.group)
+      #expect(store.usage.total.count == StoreUsage.Count(values: 4, bytes: 13))
+    }
+    #expect(try StoreFixture(directory, durability: .relaxed).store.index.needsBuilding)
+  }
+
   @Test func aVoteThatFindsDamageCorrectsTheIndex() async throws {
     let store = try await filled().store
     for key in keys { try cutShort(key) }

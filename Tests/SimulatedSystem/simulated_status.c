@@ -13,7 +13,7 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
-// The devices 0:1, which looks like ext4 with a journal, and 0:2, of which nothing is known.
+// The devices 0:1, which looks like ext4 with a journal, and 0:2, of whose syncs nothing is known.
 enum { ORDERED_DEVICE = 1, OTHER_DEVICE = 2 };
 
 const char *simulated_system_file(const char *path) {
@@ -22,7 +22,21 @@ const char *simulated_system_file(const char *path) {
   if (!strcmp(path, "/proc/self/mountinfo")) return "1 1 0:1 / / rw - ext4 ordered rw\n2 1 0:2 / / rw - xfs other rw\n";
   if (!strcmp(path, "/sys/fs/ext4/ordered/journal_task")) return "1\n";
   if (!strcmp(path, "/sys/dev/block/0:1/uevent")) return "DEVNAME=ordered\n";
+  if (!strcmp(path, "/sys/dev/block/0:2/uevent")) return "DEVNAME=other\n";
+  if (!strcmp(path, "/proc/sys/kernel/random/boot_id")) return "simulated\n";
   return strncmp(path, devices, sizeof devices - 1) ? NULL : "";
+}
+
+static ino_t mount_count = 1;
+
+void simulated_system_mount_again(void) { mount_count++; }
+
+int stat(const char *restrict path, struct stat *restrict status) {
+  if (strcmp(path, "/sys/fs/ext4/ordered") && strcmp(path, "/sys/fs/xfs/other")) {
+    return (int)KERNEL(newfstatat, AT_FDCWD, path, status, 0);
+  }
+  *status = (struct stat){.st_ino = mount_count, .st_mode = S_IFDIR};
+  return 0;
 }
 
 int ioctl(int descriptor, unsigned long request, ...) {

@@ -25,6 +25,19 @@ extension Directory {
       .map { $0.contains("journal_async_commit") }
   }
 
+  /// A name for this boot and this mount of the file system. While it is the same, the kernel has all that was written here, synced
+  /// or not. Nil except on ext4 and XFS, whose directories in sysfs get a new inode with each mount.
+  package var mountIdentity: String? {
+    var status = stat()
+    // The service's sandbox hides /proc/sys, so its unit passes the id on.
+    guard let boot = Self.contents("/proc/sys/kernel/random/boot_id") ?? Process.environment("KVNODE_BOOT_ID"),
+      let line = boot.split(separator: "\n").first, fstat(descriptor.number, &status) == 0,
+      let disk = Self.diskName(status.st_dev),
+      let mount = ["ext4", "xfs"].compactMap({ try? File.status(ofPath: "/sys/fs/\($0)/\(disk)") }).first
+    else { return nil }
+    return "\(line.filter { $0 != "-" }) \(mount.inode)"
+  }
+
   /// The options of the file system on the device of that number, as /proc/self/mountinfo lists them last in a line.
   static func mountOptions(of device: String, in mounts: String) -> [Substring]? {
     for line in mounts.split(separator: "\n") {

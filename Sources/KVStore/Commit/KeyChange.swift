@@ -61,13 +61,15 @@ extension Store {
       guard let edit = try decide() else { return nil }
       // The ballot goes with the file, and the disk must not accept a lower one afterwards.
       if reason.isAcknowledged, edit.removesKey { votes.forget(group: UInt8(group)) }
+      let entry: Int?
+      do throws(SystemError) { entry = try index.changing?.announce(key) } catch { throw .failed(error) }
       var made: KeyChange?
       usage.beginChange(shard: group)
       let pending = reason.isAcknowledged && edit.isVisible ? pendingSyncs.begin(key) : nil
       defer {
         if made == nil, let pending { pendingSyncs.cancel(pending) }
         // An edit that has failed may have changed the file too.
-        index.note(key, made.flatMap { edit.isVisible ? .set($0.listed) : nil } ?? .unchanged)
+        index.note(key, made.flatMap { edit.isVisible ? .set($0.listed) : nil } ?? .unchanged, entry: entry)
         let (old, newBytes) = (made?.oldSize, made?.newBytes(after: edit))
         usage.endChange(shard: group, from: old?.valueBytes, saving: old?.savedBytes ?? 0, to: newBytes)
       }

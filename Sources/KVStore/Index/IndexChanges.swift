@@ -15,8 +15,11 @@ struct IndexChanges {
 
   private(set) var keys: [Key: Listing] = [:]
   private(set) var count = 0
+  /// Their entries in `ChangingKeys`.
+  private(set) var entries: [Int] = []
 
-  mutating func add(_ key: Key, _ listing: Listing) {
+  mutating func add(_ key: Key, _ listing: Listing, entry: Int?) {
+    if let entry { entries.append(entry) }
     count += 1
     if case .unchanged = listing, keys[key] != nil { return }
     keys[key] = listing
@@ -25,8 +28,22 @@ struct IndexChanges {
 
 extension ValueIndex {
   /// Takes note that a key's file may have changed. To be called after the change.
-  func note(_ key: Key, _ listing: IndexChanges.Listing = .unchanged) {
-    state.withLock { $0.changes.add(key, listing) }
+  func note(_ key: Key, _ listing: IndexChanges.Listing = .unchanged, entry: Int? = nil) {
+    state.withLock { $0.changes.add(key, listing, entry: entry) }
+  }
+
+  /// Lets the start after a kill use the map, unless that is on probation. The caller holds `writing`, and has written a batch.
+  fileprivate func vouch(after changes: IndexChanges) {
+    guard let changing else { return }
+    let isDue = state.withLock { state in
+      guard state.map != nil, state.probationEnd.map({ Instant.now >= $0 }) ?? (changes.count > 0) else { return false }
+      state.probationEnd = nil
+      return true
+    }
+    if isDue { changing.vouch() }
+    // The map may have failed just now, and then lacks this batch or the next.
+    if changes.count > 0 || isDue, failure != nil { changing.withdraw() }
+    changing.release(changes.entries)
   }
 
   /// Whether a whole batch of changes waits.
@@ -44,16 +61,18 @@ extension Store {
 
   /// Reads the files of the changed keys into the index. When this returns, it has all changes that were noted before.
   package func updateIndex() {
-    let (changed, unreadable) = index.writing.withLock { _ in
+    // After a failed sync the disk may not have what the files seem to say.
+    if readOnlyReason != nil { try? index.changing?.abandon() }
+    let changed = index.writing.withLock { _ in
       let changes = index.state.withLock { state in
         defer { state.changes = IndexChanges() }
         return state.changes
       }
-      let readings = writeToIndex(changes.keys.map { ($0.key, $0.value) })
-      let unreadable = readings.filter { $0.reading.failure != nil }
-      return (Set(changes.keys.keys.map(\.slot.group)), Set(unreadable.map(\.key.slot.group)))
+      let unreadable = writeToIndex(changes.keys.map { ($0.key, $0.value) }).filter { $0.reading.failure != nil }
+      index.suspectWhileWriting(unreadable.map(\.key.slot.group))
+      index.vouch(after: changes)
+      return Set(changes.keys.keys.map(\.slot.group))
     }
-    index.suspect(unreadable.sorted())
     lookAtDirectories(of: changed.sorted())
   }
 
@@ -96,9 +115,8 @@ extension Store {
 
   /// Leaves the index to the next start. Nothing is stored after this.
   func closeIndex() {
-    // After a failed sync the disk may not have what the files seem to say.
-    guard readOnlyReason == nil else { return }
     updateIndex()
+    guard readOnlyReason == nil else { return }
     lookAtDirectories()
     index.close()
   }

@@ -10,6 +10,7 @@ final class IndexPlace: Sendable {
   let directory: Directory
   let values: Directory
   let path: String
+  let mountIdentity: String?
   /// When the file `node` last got a new inode; 0 if that is not known. The node only writes over it and its spare.
   private let restoredAtNanoseconds: UInt64
 
@@ -17,6 +18,7 @@ final class IndexPlace: Sendable {
     directory = try root.makeAndOpen(StoreName.index)
     values = try root.existing(StoreName.values)
     self.path = "\(path)/\(StoreName.index)"
+    mountIdentity = root.mountIdentity
     restoredAtNanoseconds = max(
       root.createdAtNanoseconds(of: StoreName.node), root.createdAtNanoseconds(of: StoreName.newNode))
   }

@@ -46,6 +46,10 @@ package final class ValueIndex: Sendable {
     /// When it was last whole, or opened.
     var incompleteSince = Instant.now
     var changes = IndexChanges()
+    /// Nil if the start after a kill cannot use the index.
+    var changing: ChangingKeys?
+    /// From when on `changing` is to vouch for the map; nil once it does.
+    var probationEnd: Instant? = .now
 
     var map: IndexMap? { if case .open(let map) = condition { map } else { nil } }
     var listedGroupCount: Int { groups.count { $0.record != nil } }
@@ -67,79 +71,31 @@ package final class ValueIndex: Sendable {
   /// One task at a time compares a group with its files.
   let comparisons = Turns<Int>()
 
-  /// Opens the index in a data directory. One that was not closed in order is thrown away: without syncs there is no
-  /// telling what is in it.
+  /// Opens the index in a data directory.
   init(in root: borrowing Directory, path: String) {
     do throws(SystemError) { place = try IndexPlace(in: root, path: path) } catch {
       place = nil
       state.withLock { $0.condition = .failed(reason: "\(error)") }
     }
     guard let place else { return }
-    do throws(SystemError) {
-      if let changed = try place.takeCleanMark(), (try? resume(in: place, without: changed)) == true { return }
-      try begin(in: place)
-    } catch {
+    do throws(SystemError) { try open(in: place) } catch {
       state.withLock { $0.condition = .failed(reason: "\(error)") }
     }
+    let changing = ChangingKeys(in: place)
+    state.withLock { $0.changing = changing }
   }
 
-  /// Goes on with the map of the last process, except for some groups. False if it has no other group.
-  private func resume(in place: IndexPlace, without changed: [Int]) throws(SystemError) -> Bool {
-    let map = try IndexMap(in: place, isNew: false)
-    try map.set(nil, ofGroups: changed)
-    var records: [Int: GroupRecord] = [:]
-    try map.forEach(in: map.groups, prefix: []) { (name, record: GroupRecord) in
-      records[Int(name[0])] = record
-      return true
-    }
-    guard !records.isEmpty else { return false }
-    state.withLock { state in
-      state.condition = .open(map)
-      for number in state.groups.indices { state.groups[number].record = records[number] }
-    }
-    return true
-  }
-
-  /// Begins with an empty map.
-  private func begin(in place: IndexPlace) throws(SystemError) {
-    let map = try IndexMap(in: place, isNew: true)
-    state.withLock { $0.condition = .open(map) }
-  }
-
-  /// Replaces a map that has failed. A reader that still has that one goes on with it: its file has no name any more.
-  func mend() throws(SystemError) {
-    try writing.withLock { _ throws(SystemError) in
-      guard let place, failure != nil else { return }
-      do throws(SystemError) { try begin(in: place) } catch {
-        state.withLock { $0.condition = .failed(reason: "\(error)") }
-        throw error
-      }
-    }
-  }
+  var changing: ChangingKeys? { state.withLock { $0.changing } }
 
   /// Takes note of a failure, unless another map has come into the place of the one that failed.
   func fail(_ condition: Condition, _ map: IndexMap) {
-    state.withLock { state in
-      guard state.map === map else { return }
+    let isPresent = state.withLock { state in
+      guard state.map === map else { return false }
       state.condition = condition
       state.forget(state.groups.indices)
+      return true
     }
-  }
-
-  /// Lets the next start use the index. No change may be noted and unwritten.
-  func close() {
-    let map = state.withLock { state in
-      defer { state.condition = .closed }
-      return state.map
-    }
-    guard let map, let place else { return }
-    // If that fails, the index is rebuilt at the next start.
-    do throws(SystemError) {
-      try map.map.sync()
-      try place.writeCleanMark()
-    } catch {
-      return
-    }
+    if isPresent { changing?.withdraw() }
   }
 
   /// Whether listings have to wait for `Store.buildIndex`.
@@ -168,6 +124,11 @@ package final class ValueIndex: Sendable {
 
   /// Says that files of these groups may have changed without a note. They are compared soon.
   package func suspect(_ groups: [Int]) {
+    if !groups.isEmpty { writing.withLock { _ in suspectWhileWriting(groups) } }
+  }
+
+  /// The same for the holder of `writing`.
+  func suspectWhileWriting(_ groups: [Int]) {
     doubt(groups) { state in
       for group in groups {
         state.groups[group].isSuspect = true
@@ -177,15 +138,13 @@ package final class ValueIndex: Sendable {
   }
 
   /// Says that many files of these groups have come or gone. Listings wait until the groups are compared.
-  func forget(_ groups: [Int]) { doubt(groups) { $0.forget(groups) } }
+  func forget(_ groups: [Int]) { writing.withLock { _ in doubt(groups) { $0.forget(groups) } } }
 
   /// The next process must have the same doubt.
   private func doubt(_ groups: [Int], _ note: (inout State) -> Void) {
     guard !groups.isEmpty else { return }
-    writing.withLock { _ in
-      state.withLock { note(&$0) }
-      _ = use { map throws(SystemError) in try map.set(nil, ofGroups: groups) }
-    }
+    state.withLock { note(&$0) }
+    _ = use { map throws(SystemError) in try map.set(nil, ofGroups: groups) }
   }
 
   /// Runs a call on the map. Nil if there is no map or the call fails, which breaks the map.

@@ -187,6 +187,8 @@ put_full() {
   kill_node 1
   kill_node 2
   truncate -s 10 "$(file_of 2 key2)"
+  # A start reads no file that its index has.
+  rm -r "$CLUSTER/node2/index"
   start_node 2
   eventually 60 mended 2 "$before"
 }

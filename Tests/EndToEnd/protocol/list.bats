@@ -62,6 +62,43 @@ assert_list() { assert_equal "$3: $2" "$3: $(keys "$1" "$3")"; }
   eventually 10 log_has 1 'the index has failed, and is being rebuilt'
 }
 
+@test "an index that ends the node is given up at the second start at the latest" {
+  start_node 1
+  put_keys_of_one
+  assert_equal 200 "$(list 1 '?list&scope=node')"
+  cp body expected
+  kill_node 1
+  truncate -s 8192 "$CLUSTER/node1/index/data.mdb"
+  SWIFT_BACKTRACE=enable=no launch_node 1
+  eventually 30 has_ended_or_lists 1
+  kill_node 1
+  start_node 1
+  assert_equal 200 "$(list 1 '?list&scope=node')"
+  cmp body expected
+}
+
+has_ended_or_lists() { node_is_gone "$1" || [[ $(list "$1" '?list&scope=node') == 200 ]]; }
+
+# opened_values: the files of values that node 1 has named in a system call.
+opened_values() { grep -o '"kept[0-9]*"' calls | sort -u | wc -l; }
+
+@test "a start after a stop or a kill does not look at the files that have not changed" {
+  local end
+  start_cluster
+  put_keys kept{1..40}
+  for end in stop_node kill_node; do
+    if [[ $end == kill_node && $(findmnt -n -o FSTYPE -T "$CLUSTER") != @(ext4|xfs) ]]; then break; fi
+    assert_equal 200 "$(list 1 '?list')"
+    "$end" 1
+    start_node 1 strace -D -f -e trace=%file -o "$PWD/calls"
+    eventually 30 is_counted 1
+    assert_equal 200 "$(list 1 '?list')"
+    assert_equal "$end 40 0" "$end $(jq '.values | length' body) $(opened_values)"
+  done
+}
+
+is_counted() { [[ $(curl --silent "$(url "$1" '?status')" | jq .counting) == null ]]; }
+
 @test "no keys, some keys, a prefix, a first key, a limit, groups, and where the next page goes on" {
   local next
   start_cluster
@@ -161,6 +198,7 @@ assert_list() { assert_equal "$3: $2" "$3: $(keys "$1" "$3")"; }
   # What was put there by hand is looked at when the index is made anew.
   for node in "${NODES[@]}"; do
     kill_node "$node"
+    rm -r "$CLUSTER/node$node/index"
     start_node "$node"
   done
   assert_list 1 'a b []' '?list'
@@ -181,6 +219,7 @@ has_attention() { curl --silent "http://127.0.0.$1:7776/?status" | jq -r .attent
   node=$(owner_of $key)
   kill_node "$node"
   chmod 000 "$file"
+  rm -r "$CLUSTER/node$node/index"
   start_bound_node "$node"
   for number in 1 2 3 4; do
     assert_equal 200 "$(list "$number" '?list')" || { cat body >&2; return 1; }
@@ -203,6 +242,7 @@ has_attention() { curl --silent "http://127.0.0.$1:7776/?status" | jq -r .attent
   shard=$(printf '%s\n' "$long" | md5sum | cut -c 1-2)
   kill_node "$node"
   chmod 000 "$CLUSTER/node$node/values/$shard"/k*+
+  rm -r "$CLUSTER/node$node/index"
   start_bound_node "$node"
   for number in 1 2 3 4; do
     assert_equal 200 "$(list "$number" '?list')" || { cat body >&2; return 1; }

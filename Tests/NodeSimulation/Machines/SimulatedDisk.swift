@@ -33,7 +33,7 @@ final class SimulatedDisk: Sendable {
   private let hasIndex: Bool
   private let state: Mutex<State>
 
-  /// Without `hasIndex`, the file of the index is not recorded: a node discards it after a crash.
+  /// Without `hasIndex`, the file of the index is not recorded, and no node finds that of the last one.
   init(path: String, _ order: DiskJournal.Order, _ driver: Driver, _ fuse: Fuse, hasIndex: Bool = false) {
     (self.path, self.driver, self.fuse, self.hasIndex) = (path, driver, fuse, hasIndex)
     state = Mutex(State(journal: DiskJournal(DiskImage(), order)))
@@ -56,6 +56,7 @@ final class SimulatedDisk: Sendable {
 
   /// Keeps what was synced, and a choice of the rest.
   func losePower() {
+    simulated_system_mount_again()
     replace(
       by: driver.draw { random in
         let share = random.pick([0, 0, 0.1, 0.5, 0.9])

@@ -4,6 +4,7 @@ import KVReplica
 import KVServer
 import KVWire
 import Logging
+import SimulatedSystem
 import SimulationSupport
 import Synchronization
 
@@ -36,7 +37,7 @@ final class SimulatedHost: Sendable {
   init(_ index: Int, _ setting: Setting, _ driver: Driver, _ network: SimulatedNetwork, _ closer: FileCloser) {
     (self.index, self.driver, self.network, self.closer) = (index, driver, network, closer)
     let order: DiskJournal.Order = setting.has(.journal) ? .journal : .eachFile
-    dataDisk = SimulatedDisk(path: "data\(index + 1)", order, driver, fuse)
+    dataDisk = SimulatedDisk(path: "data\(index + 1)", order, driver, fuse, hasIndex: setting.has(.kills))
     systemDisk = SimulatedDisk(path: "state\(index + 1)", order, driver, fuse)
     skewNanoseconds = driver.draw { random in Int64(random.ticks(-0.5...0.5) * 1e9) }
     var configuration = setting.configuration(ofHost: index)
@@ -123,6 +124,7 @@ final class SimulatedHost: Sendable {
   /// Kills the node, puts in a disk with that content, and confirms the change as docs/disks.md says.
   func replaceDisk(by image: DiskImage) {
     kill()
+    simulated_system_mount_again()
     dataDisk.replace(by: image)
     systemDisk.replace(by: DiskImage())
   }

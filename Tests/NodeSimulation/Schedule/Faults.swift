@@ -67,6 +67,9 @@ extension NodeWorld {
         throw Violation("a crash has torn \(file.path)")
       }
       started += files
+      if let difference = await host.indexDifference() {
+        throw Violation("after a crash of \(host.name) \(difference)")
+      }
     }
     guard setting.has(.tags), !started.isEmpty else { return }
     for other in try hosts.filter(\.isUp).flatMap({ try $0.storedFiles() }) {

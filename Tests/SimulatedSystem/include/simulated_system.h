@@ -17,6 +17,8 @@ void simulated_system_seed(uint64_t seed);
 /// removes the directory, and returns the copy's exit status as a shell does.
 int simulated_system_fork(unsigned seconds_max);
 
+/// Makes all disks look as if they were mounted again, as after a power cut.
+void simulated_system_mount_again(void);
 /// Has `simulated_system_next_ready` return that number while the descriptor is readable, or no longer if it is negative.
 void simulated_system_watch(int descriptor, int number);
 

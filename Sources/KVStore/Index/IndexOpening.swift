@@ -1,0 +1,72 @@
+import KVCore
+import KVLinux
+import Synchronization
+
+/// What a process takes over from the last one, and leaves to the next.
+extension ValueIndex {
+  /// A damaged map can end the process. So after a kill, the index is only trusted again once it has worked for so long.
+  private static let probation = Geometry.period(seconds: 3600)
+
+  /// Goes on with the index of a process that was stopped or killed. After a power cut there is no telling what is in it.
+  func open(in place: IndexPlace) throws(SystemError) {
+    let remains = try ChangingKeys.takeRemains(in: place)
+    let changedSinceStop = try place.takeCleanMark()
+    if let changed = changedSinceStop ?? remains?.changedGroups, (try? resume(in: place, without: changed)) == true {
+      if changedSinceStop == nil { state.withLock { $0.probationEnd = .after(Self.probation) } }
+      for key in remains?.keys ?? [] { note(key) }
+    } else {
+      try begin(in: place)
+    }
+  }
+
+  /// Goes on with the map of the last process, except for some groups. False if it has no other group.
+  private func resume(in place: IndexPlace, without changed: [Int]) throws(SystemError) -> Bool {
+    let map = try IndexMap(in: place, isNew: false)
+    try map.set(nil, ofGroups: changed)
+    var records: [Int: GroupRecord] = [:]
+    try map.forEach(in: map.groups, prefix: []) { (name, record: GroupRecord) in
+      records[Int(name[0])] = record
+      return true
+    }
+    guard !records.isEmpty else { return false }
+    state.withLock { state in
+      state.condition = .open(map)
+      for number in state.groups.indices { state.groups[number].record = records[number] }
+    }
+    return true
+  }
+
+  /// Begins with an empty map.
+  private func begin(in place: IndexPlace) throws(SystemError) {
+    let map = try IndexMap(in: place, isNew: true)
+    state.withLock { ($0.condition, $0.probationEnd) = (.open(map), .now) }
+  }
+
+  /// Replaces a map that has failed. A reader that still has that one goes on with it: its file has no name any more.
+  func mend() throws(SystemError) {
+    try writing.withLock { _ throws(SystemError) in
+      guard let place, failure != nil else { return }
+      do throws(SystemError) { try begin(in: place) } catch {
+        state.withLock { $0.condition = .failed(reason: "\(error)") }
+        throw error
+      }
+    }
+  }
+
+  /// Lets the next start use the index. No change may be noted and unwritten.
+  func close() {
+    let map = state.withLock { state in
+      defer { state.condition = .closed }
+      return state.map
+    }
+    guard let map, let place else { return }
+    // If that fails, the index is rebuilt at the next start.
+    do throws(SystemError) {
+      try changing?.abandon()
+      try map.map.sync()
+      try place.writeCleanMark()
+    } catch {
+      return
+    }
+  }
+}
