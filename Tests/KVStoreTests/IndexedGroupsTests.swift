@@ -95,6 +95,28 @@ import Testing
     #expect(try StoreFixture(directory, durability: .relaxed).store.index.needsBuilding)
   }
 
+  /// Fields that are set by hand, without a new ballot, show whether they are read.
+  @Test func aRebuildReadsTheFieldsOnlyOfWhatWasNotSaved() async throws {
+    let fixture = try await filled()
+    let young = try await fixture.put(keys[1], [1, 2, 3])
+    fixture.store.updateIndex()
+    await fixture.store.saveListing(of: Self.group, atMicroseconds: young.ballot.counter + 60_000_000)
+    try await fixture.put(keys[2], [1, 2, 3])
+    let fields = try ValueFields(["Content-Type": "text/plain"])
+    for key in keys { try File(writingPath: path(of: key)).set(fields) }
+    func typed() throws -> Set<[UInt8]> {
+      let entries = try fixture.store.indexPage(ListRequest(prefix: [])) { _ in true }.entries
+      #expect(entries.count == keys.count)
+      return Set(
+        entries.compactMap { if case .value(let value) = $0, value.contentType != nil { value.key } else { nil } })
+    }
+    fixture.store.index.forget([Self.group])
+    try await fixture.store.buildIndex()
+    #expect(try typed() == [keys[1].bytes, keys[2].bytes])
+    await fixture.store.compareIndex(of: Self.group)
+    #expect(try typed().count == keys.count)
+  }
+
   @Test func aVoteThatFindsDamageCorrectsTheIndex() async throws {
     let store = try await filled().store
     for key in keys { try cutShort(key) }

@@ -5,7 +5,7 @@ import KVStore
 import Logging
 
 /// The worker that writes changes to the index, fills in the groups that it lacks, and compares the others with their files
-/// when they are due.
+/// and saves their listings when they are due.
 struct IndexKeeper: Worker {
   /// How long after a failure, or after one that was mended, it is tried again.
   private static let retryPause = Geometry.period(seconds: 60)
@@ -18,6 +18,7 @@ struct IndexKeeper: Worker {
   private var notBefore = Instant.now
   /// When the directories, and what could not be read, are looked at again.
   private var nextLook = Instant.after(Self.retryPause)
+  private var nextSaving = Instant.after(Self.retryPause)
   private var unreadable = RepeatedError()
 
   init(store: Store, logger: Logger, pace: Duration) {
@@ -36,6 +37,17 @@ struct IndexKeeper: Worker {
     }
     let text = store.index.unreadable.text
     if unreadable.note(text, at: .now), let text { logger.error("\(text)") }
+    if Instant.now >= nextSaving { await saveListings() }
+  }
+
+  private mutating func saveListings() async {
+    for group in ValuePath.shards.indices where !Task.isCancelled && store.isDueForSaving(group) {
+      let began = Instant.now
+      await store.saveListing(of: group)
+      _ = await IOExecutor.current.wait(until: .after(Instant.now.since(began) * Self.restFactor))
+      await keepUp()
+    }
+    nextSaving = .after(Self.retryPause)
   }
 
   private mutating func keepUp() async {

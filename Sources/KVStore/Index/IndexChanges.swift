@@ -77,9 +77,13 @@ extension Store {
   }
 
   /// Reads files and writes what they say in one transaction. The caller holds `index.writing`.
-  func writeToIndex(_ keys: [(Key, IndexChanges.Listing)]) -> [(key: Key, reading: FileReading)] {
+  func writeToIndex(_ keys: [(Key, IndexChanges.Listing)], saved: SavedListing = SavedListing()) -> [(
+    key: Key, reading: FileReading
+  )] {
     guard !keys.isEmpty, index.state.withLock({ $0.map != nil }) else { return [] }
-    let readings = keys.map { (key: $0.0, reading: reading(of: $0.0)) }
+    let readings = keys.map { (key: $0.0, reading: reading(of: $0.0, saved: saved)) }
+    let groups = keys.map(\.0.slot.group)
+    index.state.withLock { state in for group in groups { state.groups[group].unsavedCount += 1 } }
     _ = index.use { map throws(SystemError) in
       try map.map.change { change throws(SystemError) in
         for ((key, reading), (_, listing)) in zip(readings, keys) {

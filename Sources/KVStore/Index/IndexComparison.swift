@@ -14,6 +14,7 @@ struct IndexComparison {
   private let store: Store
   private let group: Int
   private let restFactor: Int
+  private var saved = SavedListing()
   private var seen: Set<Key> = []
   private var unreadable = UnreadableFiles()
   private var misplaced = StoreUsage.Count()
@@ -28,8 +29,9 @@ struct IndexComparison {
   /// Returns why the group's directory cannot be read.
   mutating func run() async -> SystemError? {
     store.lookAtDirectories(of: [group])
-    let (map, doubtCount) = index.state.withLock { ($0.map, $0.groups[group].doubtCount) }
-    guard let map else { return nil }
+    let (map, known) = index.state.withLock { ($0.map, $0.groups[group]) }
+    guard let map, let place = index.place else { return nil }
+    if known.record == nil { saved = SavedListing(group: group, in: place) }
     let (began, packedAt) = (Instant.wallNanoseconds, store.packedAtNanoseconds)
     var failure: SystemError?
     do throws(SystemError) {
@@ -41,7 +43,7 @@ struct IndexComparison {
     }
     guard !Task.isCancelled else { return nil }
     let record = GroupRecord(comparedAtNanoseconds: began, packedAtNanoseconds: packedAt, misplaced: misplaced)
-    finish(record, in: map, doubtCount: doubtCount)
+    finish(record, in: map, doubtCount: known.doubtCount)
     // `QuarantineWatch` reports a group that cannot be counted.
     try? store.count(shard: group)
     await rest()
@@ -75,7 +77,8 @@ struct IndexComparison {
     }
     // Most files agree with the index, and are read without holding up its writers.
     let differing = zip(batch, indexed ?? []).filter { found, indexed in
-      indexed.record == nil || store.reading(of: found.key, found.name, in: found.place.directory).indexed != indexed
+      guard indexed.record != nil else { return true }
+      return store.reading(of: found.key, found.name, in: found.place.directory, saved: saved).indexed != indexed
     }
     seen.formUnion(batch.map(\.key))
     for (key, reading) in correct(differing.map(\.0.key)) {
@@ -102,7 +105,7 @@ struct IndexComparison {
 
   private func correct(_ keys: [Key]) -> [(key: Key, reading: FileReading)] {
     guard !keys.isEmpty else { return [] }
-    return index.writing.withLock { _ in store.writeToIndex(keys.map { ($0, .unchanged) }) }
+    return index.writing.withLock { _ in store.writeToIndex(keys.map { ($0, .unchanged) }, saved: saved) }
   }
 
   /// Lets the index answer for the group, unless it was doubted or the map replaced meanwhile.

@@ -69,7 +69,7 @@ final class IndexMap: Sendable {
   private static func decode<Record: IndexRecord>(_ bytes: [UInt8]?, _ name: [UInt8]) throws(SystemError) -> Record? {
     guard let bytes else { return nil }
     var reader = ByteReader(try IndexSeal.opened(bytes, name: name))
-    do { return try Record(reading: &reader) } catch { throw IndexSeal.damage }
+    do { return try Record(named: name, reading: &reader) } catch { throw IndexSeal.damage }
   }
 
   // MARK: Writing

@@ -7,7 +7,7 @@ extension ValueIndex {
   /// A damaged map can end the process. So after a kill, the index is only trusted again once it has worked for so long.
   private static let probation = Geometry.period(seconds: 3600)
 
-  /// Goes on with the index of a process that was stopped or killed. After a power cut there is no telling what is in it.
+  /// Goes on with the index of a process that was stopped or killed. After a power cut there is no telling what is in its map.
   func open(in place: IndexPlace) throws(SystemError) {
     let remains = try ChangingKeys.takeRemains(in: place)
     let changedSinceStop = try place.takeCleanMark()
@@ -29,9 +29,13 @@ extension ValueIndex {
       return true
     }
     guard !records.isEmpty else { return false }
+    let savedNames = Set((try? place.directory.directory(SavedListing.directoryName)?.names()) ?? [])
     state.withLock { state in
       state.condition = .open(map)
-      for number in state.groups.indices { state.groups[number].record = records[number] }
+      for (number, shard) in ValuePath.shards.enumerated() {
+        state.groups[number].record = records[number]
+        if !savedNames.contains(shard) { state.groups[number].unsavedCount = ValueIndex.allUnsaved }
+      }
     }
     return true
   }

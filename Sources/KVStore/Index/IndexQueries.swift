@@ -81,7 +81,7 @@ extension IndexMap {
     return records
   }
 
-  fileprivate func states(in table: OrderedMap.Table, prefix: [UInt8]) throws(SystemError) -> [KeyState] {
+  func states(in table: OrderedMap.Table, prefix: [UInt8]) throws(SystemError) -> [KeyState] {
     var states: [KeyState] = []
     try forEach(in: table, prefix: prefix) { (_, record: KeyRecord) in
       states.append(record.state)

@@ -13,23 +13,28 @@ struct FileReading {
 }
 
 extension Store {
-  func reading(of key: Key) -> FileReading {
+  func reading(of key: Key, saved: SavedListing) -> FileReading {
     let path = ValuePath(key: key, slot: key.slot)
     do throws(SystemError) {
       guard let directory = try dataDirectory.directory(at: path.directories[...]) else { return FileReading() }
-      return reading(of: key, path.fileName, in: directory)
+      return reading(of: key, path.fileName, in: directory, saved: saved)
     } catch {
       return FileReading(failure: error)
     }
   }
 
-  func reading(of key: Key, _ name: String, in directory: borrowing Directory) -> FileReading {
+  func reading(of key: Key, _ name: String, in directory: borrowing Directory, saved: SavedListing = SavedListing())
+    -> FileReading
+  {
     do throws(SystemError) {
       guard let file = try directory.openFile(name) else { return FileReading() }
       let status = try file.status()
       guard let record = try record(of: key, file, status) else { return FileReading() }
-      let listed = record.isDeletion ? nil : try listed(key, file, status)
-      return FileReading(indexed: IndexedKey(record: record, listed: listed))
+      if record.isDeletion { return FileReading(indexed: IndexedKey(record: record)) }
+      if let listed = saved.listed(record.state), listed.byteCount == record.valueBytes {
+        return FileReading(indexed: IndexedKey(record: record, listed: listed))
+      }
+      return FileReading(indexed: IndexedKey(record: record, listed: try listed(key, file, status)))
     } catch {
       guard let status = try? directory.status(of: name) else { return FileReading(failure: error) }
       guard status.isRegular else { return FileReading(failure: error, isNoFile: true) }
@@ -57,9 +62,9 @@ extension Store {
       label = try PackedLabel.read(file, status, nil)
     }
     let valueBytes = label?.valueBytes ?? status.byteCount
-    let count = StoreUsage.Count(
-      values: isDeletion ? 0 : 1, bytes: valueBytes, savedBytes: valueBytes - (label?.fileBytes ?? valueBytes))
-    return KeyRecord(state: state, isDeletion: isDeletion, count: count)
+    return KeyRecord(
+      state: state, isDeletion: isDeletion, valueBytes: valueBytes,
+      savedBytes: valueBytes - (label?.fileBytes ?? valueBytes))
   }
 
   /// A damaged value is listed too, by what little can be said of it.

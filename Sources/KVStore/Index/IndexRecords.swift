@@ -5,17 +5,24 @@ import KVLinux
 /// A record of the index.
 protocol IndexRecord {
   func write(to writer: inout ByteWriter)
-  init(reading reader: inout ByteReader) throws(ByteReader.Malformed)
+  init(named name: [UInt8], reading reader: inout ByteReader) throws(ByteReader.Malformed)
 }
 
 /// What a key's file holds, be it a value, a tombstone or a mark: all that comparisons and counts need.
 struct KeyRecord: IndexRecord, Equatable {
   private static let nameKeyBytesMax = 400
+  private static let (bytesFlag, deletionFlag, packedFlag): (UInt8, UInt8, UInt8) = (1, 2, 4)
 
   let state: KeyState
   let isDeletion: Bool
+  /// The value's length, and how much shorter its file is because it is packed.
+  var valueBytes = 0
+  var savedBytes = 0
+
   /// What the file adds to the counts.
-  let count: StoreUsage.Count
+  var count: StoreUsage.Count {
+    StoreUsage.Count(values: isDeletion ? 0 : 1, bytes: valueBytes, savedBytes: savedBytes)
+  }
 
   /// Its name in the index: the slot, and the key or a digest of it.
   static func name(_ key: Key, _ slot: Slot) -> [UInt8] {
@@ -23,27 +30,32 @@ struct KeyRecord: IndexRecord, Equatable {
   }
 
   func write(to writer: inout ByteWriter) {
-    writer.write(state.key.bytes)
     writer.write(state.ballot)
-    writer.write(state.hasBytes)
-    writer.write(isDeletion)
-    count.write(to: &writer)
+    writer.write(
+      (state.hasBytes ? Self.bytesFlag : 0) | (isDeletion ? Self.deletionFlag : 0)
+        | (savedBytes != 0 ? Self.packedFlag : 0))
+    writer.write(Int64(valueBytes))
+    if savedBytes != 0 { writer.write(Int64(savedBytes)) }
+    if state.key.bytes.count > Self.nameKeyBytesMax { writer.write(state.key.bytes) }
   }
 }
 
 extension KeyRecord {
   /// Of a file that could not be read.
   init(unreadable key: Key) {
-    self.init(state: KeyState(key: key, ballot: .none, hasBytes: false), isDeletion: false, count: StoreUsage.Count())
+    self.init(state: KeyState(key: key, ballot: .none, hasBytes: false), isDeletion: false)
   }
 
-  init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
-    guard let key = try? Key(reader.bytes(max: Key.bytesMax)) else { throw ByteReader.Malformed("no key") }
+  init(named name: [UInt8], reading reader: inout ByteReader) throws(ByteReader.Malformed) {
     // Unlike a message, a file may have any counter.
     let ballot = Ballot(counter: try reader.integer64(), member: Member(try reader.integer16()))
-    state = KeyState(key: key, ballot: ballot, hasBytes: try reader.bool())
-    isDeletion = try reader.bool()
-    count = try StoreUsage.Count(reading: &reader)
+    let flags = try reader.byte()
+    valueBytes = Int(try reader.signed64())
+    savedBytes = flags & Self.packedFlag == 0 ? 0 : Int(try reader.signed64())
+    let bytes = name.dropFirst(2).first == 0 ? Array(name.dropFirst(3)) : try reader.bytes(max: Key.bytesMax)
+    guard let key = try? Key(bytes) else { throw ByteReader.Malformed("no key") }
+    state = KeyState(key: key, ballot: ballot, hasBytes: flags & Self.bytesFlag != 0)
+    isDeletion = flags & Self.deletionFlag != 0
   }
 }
 
@@ -66,7 +78,7 @@ struct SlotRecord: IndexRecord, Equatable {
 }
 
 extension SlotRecord {
-  init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
+  init(named _: [UInt8], reading reader: inout ByteReader) throws(ByteReader.Malformed) {
     (digest, count) = (try reader.integer64(), try StoreUsage.Count(reading: &reader))
   }
 }
@@ -88,7 +100,7 @@ struct GroupRecord: IndexRecord, Equatable {
 }
 
 extension GroupRecord {
-  init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
+  init(named _: [UInt8], reading reader: inout ByteReader) throws(ByteReader.Malformed) {
     (comparedAtNanoseconds, packedAtNanoseconds) = (try reader.signed64(), try reader.signed64())
     misplaced = try StoreUsage.Count(reading: &reader)
   }

@@ -32,6 +32,8 @@ package final class ValueIndex: Sendable {
     var isSuspect = false
     /// How often it has become missing or suspect, which outdates a comparison in progress.
     var doubtCount = 0
+    /// How many of its keys have changed since its `SavedListing` was written.
+    var unsavedCount = 0
     /// What the last comparison could not read.
     var unreadable = UnreadableFiles()
     /// When its directory had last changed, and the node's own changes until then.
@@ -61,6 +63,8 @@ package final class ValueIndex: Sendable {
     }
   }
 
+  /// More keys than a group has.
+  static let allUnsaved = 1 << 30
   private static let waitMax = Duration.seconds(10)
 
   /// Nil if there is no place for one.

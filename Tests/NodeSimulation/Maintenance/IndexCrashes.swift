@@ -33,6 +33,7 @@ extension Maintenance {
   private func momentsOfChanges() async throws -> [DiskJournal] {
     let store = try await openFilled()
     try await store.buildIndex()
+    for key in keys { await store.saveListing(of: key.slot.group, atMicroseconds: .max) }
     check.disk.replace(by: check.disk.image)
     let stored = try await put(keys[0], in: store)
     store.updateIndex()
@@ -41,6 +42,7 @@ extension Maintenance {
     _ = try required(await store.change(change, of: keys[0]))
     _ = try await store.delete(keys[1])
     store.updateIndex()
+    await store.saveListing(of: keys[0].slot.group, atMicroseconds: .max)
     return check.disk.journal.moments
   }
 

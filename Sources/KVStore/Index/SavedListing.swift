@@ -1,0 +1,107 @@
+import KVCluster
+import KVCore
+import KVLinux
+import Synchronization
+
+/// What listings said of a group's values at some time, for an index that is rebuilt after a power cut.
+///
+/// On ext4 a value's fields lie in a block of their own, which costs a seek; its ballot lies in the inode. A file that still has the
+/// saved ballot has the saved fields. So a copy of any age is safe to use, and it needs no sync: what is torn is not used.
+struct SavedListing {
+  static let directoryName = "saved"
+  fileprivate static let header = Array("kvnode saved 1\n".utf8)
+  /// Enough for a hundred million keys on the disk.
+  private static let bytesMax = 64 << 20
+  private static let entryBytesMax = 16 << 10
+
+  private var entries: [Key: (ballot: Ballot, bytes: [UInt8])] = [:]
+
+  /// Nothing.
+  init() {}
+
+  /// As much of a group's file as is intact.
+  init(group: Int, in place: IndexPlace) {
+    guard let directory = try? place.directory.directory(Self.directoryName),
+      let bytes = try? directory.contents(of: ValuePath.shards[group], bytesMax: Self.bytesMax),
+      bytes.starts(with: Self.header)
+    else { return }
+    var reader = ByteReader(Array(bytes.dropFirst(Self.header.count)))
+    while let sealed = try? reader.bytes(max: Self.entryBytesMax), let entry = try? IndexSeal.opened(sealed, name: []) {
+      var fields = ByteReader(entry)
+      guard let key = try? Key(fields.bytes(max: Key.bytesMax)), let ballot = try? fields.ballot(),
+        let listed = try? fields.bytes(max: Self.entryBytesMax)
+      else { return }
+      entries[key] = (ballot, listed)
+    }
+  }
+
+  /// What listings say of a file in that state; nil if that was not saved.
+  func listed(_ state: KeyState) -> ListedValue? {
+    guard let entry = entries[state.key], entry.ballot == state.ballot, state.hasBytes else { return nil }
+    return IndexEntry.decode(IndexEntry.name(state.key.bytes), entry.bytes)
+  }
+
+  fileprivate static func write(_ listed: ListedValue, at ballot: Ballot, to writer: inout ByteWriter) {
+    var fields = ByteWriter()
+    fields.write(listed.key)
+    fields.write(ballot)
+    fields.write(IndexEntry.encode(listed))
+    writer.write(IndexSeal.sealed(fields.bytes, name: []))
+  }
+}
+
+extension Store {
+  /// A group is saved again when so many of its keys have changed, and at least an eighth of them.
+  private static let unsavedCountMin = 64
+  /// The fields of a younger version may still be changing, or not be durable.
+  private static let savedAgeMicrosecondsMin: UInt64 = 60_000_000
+
+  /// Whether so much of a group has changed that its listing is worth saving.
+  package func isDueForSaving(_ group: Int) -> Bool {
+    let unsavedCount = index.state.withLock { $0.groups[group].unsavedCount }
+    guard unsavedCount >= Self.unsavedCountMin, let count = indexedCount(of: group) else { return false }
+    if count.values < Self.unsavedCountMin { index.state.withLock { $0.groups[group].unsavedCount = 0 } }
+    return count.values >= Self.unsavedCountMin && unsavedCount >= count.values / 8
+  }
+
+  /// Saves a group's listing from the index, if there is room. If that fails, a rebuild reads more.
+  package func saveListing(of group: Int, atMicroseconds now: UInt64 = Instant.wallMicroseconds) async {
+    guard let place = index.place, (try? checkSpace(for: 0)) != nil else { return }
+    index.state.withLock { $0.groups[group].unsavedCount = 0 }
+    do throws(SystemError) {
+      let directory = try place.directory.makeAndOpen(SavedListing.directoryName)
+      _ = try directory.removeFile(ValuePath.shards[group])
+      let file = try directory.createFile(ValuePath.shards[group])
+      var (bytes, offset) = (SavedListing.header, 0)
+      for slot in Slot.all(inGroup: group) where !Task.isCancelled {
+        bytes += savedEntries(of: slot, atMicroseconds: now)
+        try bytes.withBytes { bytes throws(SystemError) in try file.write(bytes, at: offset) }
+        (bytes, offset) = ([], offset + bytes.count)
+        if IOExecutor.turnIsOver { await IOExecutor.pause() }
+      }
+    } catch {
+      return
+    }
+  }
+
+  private func savedEntries(of slot: Slot, atMicroseconds now: UInt64) -> [UInt8] {
+    var (writer, youngCount) = (ByteWriter(), 0)
+    _ = index.use { map throws(SystemError) in
+      let keys = try map.states(in: map.keys, prefix: slot.indexName).map(\.key)
+      try map.map.look { look throws(SystemError) in
+        for key in keys {
+          let indexed = try map.indexed(key, look)
+          // A file without a checksum was put in by hand, and its ballot does not tell its versions apart.
+          guard let state = indexed.record?.state, let listed = indexed.listed, listed.checksum != nil else { continue }
+          if state.ballot.counter < now - min(now, Self.savedAgeMicrosecondsMin) {
+            SavedListing.write(listed, at: state.ballot, to: &writer)
+          } else {
+            youngCount += 1
+          }
+        }
+      }
+    }
+    index.state.withLock { $0.groups[slot.group].unsavedCount += youngCount }
+    return writer.bytes
+  }
+}
