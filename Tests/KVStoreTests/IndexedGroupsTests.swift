@@ -181,8 +181,8 @@ import Testing
     index.forget([1])
     let after = Instant.now
     index.forget([2])
-    #expect(index.isWorthWaitingFor(at: before.advanced(by: .seconds(9))))
-    #expect(!index.isWorthWaitingFor(at: after.advanced(by: .seconds(10))))
+    #expect(index.isWorthWaitingFor(at: before.advanced(by: .seconds(29))))
+    #expect(!index.isWorthWaitingFor(at: after.advanced(by: .seconds(30))))
   }
 
   @Test func theIndexIsNotUsedAfterARestore() async throws {

@@ -91,12 +91,14 @@ struct Listing: Sendable {
     return page
   }
 
-  /// How often a listing looks whether an index that is being made is complete.
+  /// How long a listing waits for an index that is being made.
+  private static let indexWait = Duration.seconds(10)
   private static let indexPause = Duration.milliseconds(20)
 
   /// The page of the values that lie here and belong here: what another peer list left behind is not shown, for no
   /// GET would find it.
   private func ownPage(_ request: ListRequest, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
+    let deadline = Instant.after(Self.indexWait)
     while true {
       do throws(ValueIndex.Unusable) {
         var page = incomplete.marking(
@@ -107,7 +109,7 @@ struct Listing: Sendable {
         switch error {
         case .failed(let reason): throw .refused(Failure(.storeFailed, "LIST: the index: \(reason)"))
         case .building(let shardCount):
-          guard store.index.isWorthWaitingFor(at: .now),
+          guard Instant.now < deadline, store.index.isWorthWaitingFor(at: .now),
             await IOExecutor.current.wait(until: .after(Self.indexPause), interruptible: true) == .timedOut
           else {
             let name = cluster.configuration.nodeName

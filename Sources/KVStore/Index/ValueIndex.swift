@@ -65,7 +65,7 @@ package final class ValueIndex: Sendable {
 
   /// More keys than a group has.
   static let allUnsaved = 1 << 30
-  private static let waitMax = Duration.seconds(10)
+  private static let waitMax = Duration.seconds(30)
 
   /// Nil if there is no place for one.
   let place: IndexPlace?

@@ -86,10 +86,11 @@ opened_values() { grep -o '"kept[0-9]*"' calls | sort -u | wc -l; }
   local end
   start_cluster
   put_keys kept{1..40}
-  for end in stop_node kill_node; do
-    if [[ $end == kill_node && $(findmnt -n -o FSTYPE -T "$CLUSTER") != @(ext4|xfs) ]]; then break; fi
+  for end in TERM KILL; do
+    if [[ $end == KILL && $(findmnt -n -o FSTYPE -T "$CLUSTER") != @(ext4|xfs) ]]; then break; fi
     assert_equal 200 "$(list 1 '?list')"
-    "$end" 1
+    kill "-$end" "$(node_pid 1)"
+    eventually 30 node_is_gone 1
     start_node 1 strace -D -f -e trace=%file -o "$PWD/calls"
     eventually 30 is_counted 1
     assert_equal 200 "$(list 1 '?list')"
