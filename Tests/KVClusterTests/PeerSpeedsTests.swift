@@ -89,7 +89,9 @@ private struct Clockwork {
     arguments: [
       ([0, 100, 200, 300, 400, 500, 400, 20, 16, 100], [5, 6, 7]),
       // A burst, and what is always in flight.
-      ([0, 100, 200, 300, 400, 300, 400, 500], []), ([1, 2, 3, 4, 5, 6, 7], []),
+      ([0, 100, 200, 300, 400, 300, 200, 300], []), ([1, 2, 3, 4, 5, 6, 7], []),
+      // A quiet minute only postpones it.
+      ([0, 100, 200, 300, 400, 300, 400, 500], [7]),
       ([10_000, 10_000, 9990, 10_000, 10_000, 10_000, 9000, 5000], [5, 6]),
     ] as [([Int], [Int])])
   func writersAreSlowedFromFiveMinutesOfGrowthUntilItIsUndone(counts: [Int], slowed: [Int]) {

@@ -33,18 +33,20 @@ struct SpeedWatch: Worker {
   }
 
   private func judge(isOwnSlow: Bool, at now: Instant) {
-    let (cluster, silent) = (acceptors.layouts.current.value, acceptors.layouts.silent)
+    let cluster = acceptors.layouts.current.value
+    // A very slow host misses a greeting now and then, and must not count as healthy afterwards.
+    let answering = Set(acceptors.layouts.heard.lately().map(\.name))
     let (before, names) = slow.state.withLock { state in
       let before = state.speeds.slowNames
-      state.speeds.judge(at: now) { !silent.contains($0) && cluster.topology.peer(named: $0) != nil }
+      state.speeds.judge(at: now) { answering.contains($0) }
       let names = state.speeds.slowNames
       // This host then leaves its rounds to the same owner as the others do, which it would otherwise outbid.
       state.names = names.union(isOwnSlow ? [cluster.configuration.nodeName] : [])
-      state.trends = state.trends.filter { names.contains($0.key) }
+      state.trends = state.trends.filter { $0.value.isRecent(at: now) }
       state.nextOffers = state.nextOffers.filter { names.contains($0.key) }
       return (before, names)
     }
-    for name in names.symmetricDifference(before).sorted() where !silent.contains(name) {
+    for name in names.symmetricDifference(before).sorted() where answering.contains(name) {
       let news = names.contains(name) ? "is much slower than the other hosts, and is asked last" : "is no longer slow"
       acceptors.layouts.logger.info("\(name) \(news)", metadata: ["peer": "\(name)"])
     }

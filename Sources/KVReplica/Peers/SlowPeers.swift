@@ -20,14 +20,14 @@ package final class SlowPeers: Sendable {
   struct State {
     var speeds = PeerSpeeds()
     var own = OwnSlowness()
-    /// Of the slow hosts.
+    /// Of the hosts that are slow, or were lately.
     var trends: [String: BacklogTrend] = [:]
     /// The slow hosts, by the last judgement.
     var names: Set<String> = []
     fileprivate var offerCounts: [String: Int] = [:]
     var nextOffers: [String: Instant] = [:]
 
-    fileprivate func isAwaited(_ name: String) -> Bool { trends[name]?.slowsWriters == true }
+    fileprivate func isAwaited(_ name: String) -> Bool { names.contains(name) && trends[name]?.slowsWriters == true }
   }
 
   /// A value on its way to another owner. It counts for as long as this object lives.
@@ -121,8 +121,9 @@ package final class SlowPeers: Sendable {
 
   /// What the status says, if a sync takes so long here.
   package func problems(syncMicroseconds: Int) -> [Problem] {
-    let (own, trends) = state.withLock { ($0.own, $0.trends) }
-    let awaited = trends.filter(\.value.slowsWriters).sorted { $0.key < $1.key }
+    let (own, awaited) = state.withLock { state in
+      (state.own, state.trends.filter { [state] in state.isAwaited($0.key) }.sorted { $0.key < $1.key })
+    }
     return [own.problem(syncMicroseconds: syncMicroseconds, at: .now)].compactMap(\.self)
       + awaited.map { Problem(.writesSlowed, $0.key, figures: ["count": $0.value.count]) }
   }
