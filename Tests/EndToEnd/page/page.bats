@@ -149,6 +149,8 @@ EOF
   done
   kill_node "$(owner_of "$long")"
   chmod 000 "$CLUSTER/node$(owner_of "$long")"/values/*/kkk*+
+  # With its index, the node would find that only in its weekly comparison.
+  rm -r "$CLUSTER/node$(owner_of "$long")/index"
   start_node "$(owner_of "$long")" setpriv --bounding-set=-dac_override,-dac_read_search
   look values marked '' "node$(owner_of "$long")"
 }
