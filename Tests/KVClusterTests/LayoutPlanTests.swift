@@ -1125,9 +1125,17 @@ private func expectedCause(of text: String) -> Problem.Code {
     #expect(try NodeQuestion(NodeQuestion.hello(hello).bytes) == .hello(hello))
   }
 
-  @Test func onlyAnOwnerThatStaysAmongAsManyMayLackBytes() {
+  @Test func onlyAnOwnerThatStaysMayLackBytesAndOnlyBesideAMajorityThatHasThem() {
     let view = View(epoch: 1, owners: members(1, 2, 3), nextOwners: members(1, 2, 4))
-    #expect(view.mayStayWithoutBytes(Member(1)) && !view.mayStayWithoutBytes(Member(4)))
-    #expect(!View(epoch: 1, owners: members(1, 2, 3), nextOwners: members(1)).mayStayWithoutBytes(Member(1)))
+    #expect(view.mayStayWithoutBytes(Member(1), holders: members(2, 4)))
+    #expect(!view.mayStayWithoutBytes(Member(1), holders: members(2, 3)))
+    #expect(!view.mayStayWithoutBytes(Member(4), holders: members(1, 2)))
+  }
+
+  /// From three copies to two, host a keeps the first and the last third of the groups, and must have all their bytes.
+  @Test func aHostThatCannotEvenKeepItsGroupsGetsNoneOfThemAgain() {
+    let lists = [3, 2].map { MemberList(Hosts.list("abc").members, copies: $0) }
+    let layout = Layout(first: lists[0], of: Hosts.cluster, proposal: .none).changing(to: lists[1], proposal: ballot)
+    #expect(moving(after: layout.moving([0], proposal: ballot), full: ["a": [0]]) == [0] + (86..<102))
   }
 }

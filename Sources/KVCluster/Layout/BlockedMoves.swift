@@ -8,6 +8,8 @@ struct BlockedMoves {
   private let layout: Layout
   /// The groups that wait, by the member that they wait for.
   private let waiting: [Member: [Int]]
+  /// For a member that cannot even complete what it keeps, a waiting group that shows it. None of its other groups may move.
+  private let kept: [Member: Int]
 
   init(_ layout: Layout, _ hellos: [Hello]) {
     var waiting: [Member: [Int]] = [:]
@@ -19,12 +21,15 @@ struct BlockedMoves {
       if !groups.isEmpty, let member = layout.member(of: hello.disk) { waiting[member] = groups.map { Int($0.group) } }
     }
     (self.layout, self.waiting) = (layout, waiting)
+    kept = waiting.reduce(into: [:]) { kept, entry in
+      kept[entry.key] = entry.value.sorted().first { !GroupChange(of: $0, layout).gives(to: [entry.key]) }
+    }
   }
 
   var groups: Set<Int> { Set(waiting.values.joined()) }
 
   /// The groups to set back.
-  var surplus: [Int] { groups.subtracting(waiting.values.compactMap { $0.min() }).sorted() }
+  var surplus: [Int] { groups.subtracting(waiting.compactMap { kept[$0.key] ?? $0.value.min() }).sorted() }
 
   /// The names of the full hosts, if no other group is moving.
   var stoppingNames: [String] {
@@ -43,7 +48,7 @@ struct BlockedMoves {
     var (freeing, others): ([Int], [Int]) = ([], [])
     for group in old where freeing.count < countMax {
       let change = GroupChange(of: group, layout)
-      guard change.isMove, !change.gives(to: waiting.keys) else { continue }
+      guard change.isMove, !change.gives(to: waiting.keys), !change.involves(kept.keys) else { continue }
       if change.takes(from: waiting.keys) { freeing.append(group) } else { others.append(group) }
     }
     return Array((freeing + others).prefix(countMax))

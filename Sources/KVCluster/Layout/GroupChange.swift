@@ -41,6 +41,14 @@ package struct GroupChange: Sendable {
     hasOwner(among: members, by: layout.next, notBy: layout.current)
   }
 
+  /// Whether one of these members is a next owner of a slot.
+  func involves(_ members: some Collection<Member>) -> Bool {
+    guard !members.isEmpty, let next = layout.next else { return false }
+    return Self.exampleSlots(of: group, next, nil).contains {
+      next.owners(of: $0, without: layout.lost).contains(where: members.contains)
+    }
+  }
+
   /// Whether one of these members stops being an owner of a slot.
   func takes(from members: some Collection<Member>) -> Bool {
     hasOwner(among: members, by: layout.current, notBy: layout.next)

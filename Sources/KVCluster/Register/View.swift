@@ -27,10 +27,11 @@ package struct View: Hashable, Sendable {
   /// Whether the group is moving.
   package var isMoving: Bool { nextOwners != nil }
 
-  /// Whether a next owner that has no room for a value it has missed may count as having it. Each owner that leaves is replaced by
-  /// one that fetches the bytes, so the value keeps as many copies as it had.
-  package func mayStayWithoutBytes(_ member: Member) -> Bool {
-    owners.contains(member) && nextOwners?.count ?? 0 >= owners.count
+  /// Whether a next owner that has no room for a value may count as having it, if these have its bytes. It must have missed the value
+  /// as a present owner, so that the move costs no copy.
+  package func mayStayWithoutBytes(_ member: Member, holders: [Member]) -> Bool {
+    guard let nextOwners, owners.contains(member) else { return false }
+    return Self.isMajority(holders, of: nextOwners)
   }
 
   /// Whether the member votes.

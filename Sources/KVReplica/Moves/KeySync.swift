@@ -5,7 +5,7 @@ import KVStore
 
 /// Why something that moves is not here yet.
 enum MoveObstacle: Error {
-  /// A `StaleLayout`, which passes by itself.
+  /// A `StaleLayout`, or something else that passes by itself.
   case staleLayout
   /// Something that the administrator is told of.
   case blocked(String)
@@ -85,9 +85,10 @@ extension KeySync {
     for _ in 0..<Self.attemptsMax {
       guard let (held, holders) = chosen else { return }
       if try await take(held, from: holders, layout) { return }
-      if let reason = await store.lackOfRoom(for: held.descriptor.valueBytes) {
-        if await stayWithoutBytes(held, layout) { return }
-        throw .noRoom(reason)
+      if let reason = await store.lackOfRoom(for: held.descriptor.valueBytes),
+        try await stayWithoutBytes(held, layout, reason)
+      {
+        return
       }
       chosen = try await settle(key, layout)
     }
@@ -101,7 +102,8 @@ extension KeySync {
     if case .current = bytes {
       // The old owners delete their copies on this word, and a file can be seen before its sync has succeeded.
       guard await isDurable(held.key) else { throw .blocked("this node's store does not take '\(held.key)'") }
-      return true
+      // A later version may be here without its bytes.
+      return (try? await store.held(held.key))?.hasBytes ?? true
     }
     let answer = await learn(held, layout, source: bytes.source)
     await store.dropUpload(held.descriptor.upload, of: held.key)
@@ -117,11 +119,28 @@ extension KeySync {
   }
 
   /// Records a version that this owner had missed before the move, and still has no room for. Otherwise a full host would block
-  /// the very groups that make room on it. Repair fetches the bytes later.
-  private func stayWithoutBytes(_ held: HeldKey, _ layout: Layout) async -> Bool {
-    guard let own = acceptors.layouts.current.value.topology.ownMember,
-      layout.view(of: held.key.slot).mayStayWithoutBytes(own), await learn(held, layout, mayLackBytes: true) == .done
-    else { return false }
+  /// the very groups that make room on it. Repair fetches the bytes later. False if a round is needed first.
+  private func stayWithoutBytes(_ held: HeldKey, _ layout: Layout, _ reason: String) async throws(MoveObstacle) -> Bool
+  {
+    let view = layout.view(of: held.key.slot)
+    guard let own = acceptors.layouts.current.value.topology.ownMember, let next = view.nextOwners,
+      view.mayStayWithoutBytes(own, holders: next.filter { $0 != own })
+    else { throw .noRoom(reason) }
+    var (holders, isAwaited) = ([Member](), false)
+    for (member, reply) in await coordinator.answers(to: .read, held.key, of: next, layout) {
+      if case .staleLayout = reply { throw .staleLayout }
+      // An owner that has not come as far as this layout will.
+      if case .aside = reply { isAwaited = true }
+      guard case .answer(.holds(let state), member) = reply else { continue }
+      if state.ballot >= held.ballot, state.held?.hasBytes == true {
+        holders.append(member)
+      } else if !view.owners.contains(member) {
+        isAwaited = true
+      }
+    }
+    // A new owner that still lacks the bytes reports it itself if it cannot fetch them.
+    guard view.mayStayWithoutBytes(own, holders: holders) else { throw isAwaited ? .staleLayout : .noRoom(reason) }
+    guard await learn(held, layout, mayLackBytes: true) == .done else { return false }
     acceptors.missed.note(held.key)
     return true
   }
