@@ -51,6 +51,7 @@ struct ReplicatedListing: Sendable {
 
   private enum News: Sendable {
     case part(String, Part)
+    case othersAreLate
     case patienceIsOver
   }
 
@@ -59,35 +60,42 @@ struct ReplicatedListing: Sendable {
     Set(layout.members.filter { !layout.lost.contains($0.member) }.map(\.name))
   }
 
-  /// What they answer, by name. Slow hosts are asked only if the others are not enough.
+  /// What they answer, by name. Slow hosts are asked only if another one fails, or takes its time.
   private func parts(_ request: ListRequest) async -> [String: Part] {
-    let slow = hosts.filter(listing.peers.isSlow)
-    let first = await parts(request, of: hosts.subtracting(slow), after: [:])
-    return slow.isEmpty || isWhole(first) ? first : await parts(request, of: slow, after: first)
-  }
-
-  private func parts(_ request: ListRequest, of hosts: Set<String>, after earlier: [String: Part]) async -> [String:
-    Part]
-  {
-    await withTaskGroup(of: News.self) { group in
-      for host in hosts {
-        group.addTask(executorPreference: listing.network) { .part(host, await part(request, of: host)) }
-      }
-      var parts = earlier
-      var isPatient = false
-      defer { group.cancelAll() }
-      for await news in group {
-        switch news {
-        case .part(let host, let part): parts[host] = part
-        case .patienceIsOver: group.cancelAll()
+    let hosts = hosts
+    return await withTaskGroup(of: News.self) { group in
+      func ask(_ hosts: Set<String>) {
+        for host in hosts {
+          group.addTask(executorPreference: listing.network) { .part(host, await part(request, of: host)) }
         }
-        if parts.count == earlier.count + hosts.count { break }
-        guard !isPatient, isWhole(parts) else { continue }
-        isPatient = true
+      }
+      func expect(_ news: News) {
         group.addTask(executorPreference: listing.network) {
           _ = await IOExecutor.current.wait(until: .after(Self.patience))
-          return .patienceIsOver
+          return news
         }
+      }
+      var unasked = hosts.filter(listing.peers.isSlow)
+      ask(hosts.subtracting(unasked))
+      if !unasked.isEmpty { expect(.othersAreLate) }
+      var parts: [String: Part] = [:]
+      var isPatient = false
+      defer { group.cancelAll() }
+      while let news = await group.next() {
+        var isShort = false
+        switch news {
+        case .part(let host, let part):
+          parts[host] = part
+          if case .failure = part { isShort = true }
+        case .othersAreLate: isShort = true
+        case .patienceIsOver: group.cancelAll()
+        }
+        let (isAnswered, isWhole) = (parts.count + unasked.count == hosts.count, isWhole(parts))
+        if isAnswered, isWhole || unasked.isEmpty { break }
+        if !isWhole, isShort || isAnswered { ask(exchange(&unasked, with: [])) }
+        guard !isPatient, isWhole else { continue }
+        isPatient = true
+        expect(.patienceIsOver)
       }
       return parts
     }

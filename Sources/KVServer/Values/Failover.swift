@@ -11,6 +11,8 @@ struct Failover: Sendable {
   private let cluster: Cluster
   private let key: Key
   private var owners: [Peer]
+  /// Owners that were left because they crawled. They are better than none.
+  private var crawlers: [Peer] = []
   /// Which value it is; nil if no owner can tell it from another.
   var upload: VersionID?
 
@@ -19,20 +21,22 @@ struct Failover: Sendable {
   }
 
   /// Whether another owner can be asked for the same value.
-  var isToBeHad: Bool { upload != nil && !owners.isEmpty }
+  var isToBeHad: Bool { upload != nil && !(owners.isEmpty && crawlers.isEmpty) }
 
-  /// A connection on which those bytes of the value come next, and to whom; nil if no owner has them. Unless it `isNeeded`, the
-  /// present source still sends, and no owner is waited for long.
-  mutating func next(_ offsets: Range<Int>, isNeeded: Bool = true) async -> (
+  /// A connection on which those bytes of the value come next, and to whom; nil if no owner has them. If the present source is a
+  /// `crawler`, it still sends, and no owner is waited for long.
+  mutating func next(_ offsets: Range<Int>, crawler: Peer? = nil) async -> (
     connection: Handoff<PeerConnection>, link: PeerLink
   )? {
     guard upload != nil, !offsets.isEmpty else { return nil }
+    let isNeeded = crawler == nil
     // An owner that is only slow is waited for when all have been asked.
     for timeout in isNeeded ? [cluster.limits.connectTimeout, cluster.limits.idleTimeout] : [RelayAttempts.stallMax] {
-      for (index, owner) in owners.enumerated() where isNeeded || !peers.slow.isSlow(owner.name) {
+      for owner in isNeeded ? owners + crawlers : owners.filter({ !peers.slow.isSlow($0.name) }) {
         do throws(ExchangeError) {
           let connection = try await connection(to: owner, offsets, within: timeout)
-          owners.remove(at: index)
+          owners.removeAll { $0 == owner }
+          crawlers = crawlers.filter { $0 != owner } + (crawler.map { [$0] } ?? [])
           return (Handoff(connection), link(to: owner))
         } catch { continue }
       }

@@ -57,7 +57,7 @@ extension Relay {
       }
       // What was taken from the source has been sent on.
       offsets = offsets.upperBound - body.announcedBytes..<offsets.upperBound
-      guard let next = await rest.next(offsets, isNeeded: failure != nil) else {
+      guard let next = await rest.next(offsets, crawler: failure == nil ? link.peer : nil) else {
         if let failure { throw failure }
         mayLeave = false
         continue
