@@ -92,7 +92,9 @@ package final class Coordinator: Sendable {
       case .sendWithoutBytes(let request, let members):
         talk.send(request, to: members, Bytes(source: nil, mayBeLacking: true), isWrite: false)
       // An owner that lacks bytes has tried to fetch them before it says so.
-      case .supply(_, let member): effects += round.step(.unsupplied(member))
+      case .supply(_, let member):
+        effects += round.step(.unsupplied(member))
+        talk.giveUpSilentOwners()
       case .finish(let outcome):
         if case .chosen(let held?) = outcome, held.descriptor.kind == .deletion { missed.noteDeleted(key) }
         if case .chosen = outcome { await talk.awaitLaggards() }

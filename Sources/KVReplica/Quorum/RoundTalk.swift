@@ -17,6 +17,8 @@ struct RoundTalk {
   private var unanswered: [Member] = []
   private var call = QuorumCall<News>()
   private var hasAsked = false
+  /// The last ACCEPT, if it is about what was there.
+  private var confirmation: RegisterRequest?
   /// What the owners are being asked to accept.
   private var acceptance: (request: RegisterRequest, bytes: Coordinator.Bytes, order: AcceptOrder)?
   /// Whether an owner gives no vote now.
@@ -37,6 +39,7 @@ struct RoundTalk {
   ) {
     guard case .prepare = request, !hasAsked else {
       call.spareOthers()
+      confirmation = isWrite || request.descriptor == nil ? nil : request
       guard isWrite, case .accept = request else { return ask(request, members, bytes) }
       let order = AcceptOrder(members, by: layout.view(of: key.slot))
       let spared = acceptance == nil ? dispensable(among: order.first) : []
@@ -57,6 +60,14 @@ struct RoundTalk {
     let (view, layouts) = (layout.view(of: key.slot), coordinator.acceptors.layouts)
     return view.isQuorum(view.voters.filter { !slow.contains($0) && !layouts.isSilent($0) })
       ? members.filter(slow.contains) : []
+  }
+
+  /// Stops waiting for owners that do not even answer greetings, so that a full owner is asked for its vote alone without delay.
+  mutating func giveUpSilentOwners() {
+    guard let request = confirmation.take() else { return }
+    for member in layout.view(of: key.slot).voters where coordinator.acceptors.layouts.isSilent(member) {
+      call.tell(Self.news(.silence, request, member))
+    }
   }
 
   /// Slows the writer down, if a slow owner's backlog keeps growing: waits for that owner too, for a limited time.
