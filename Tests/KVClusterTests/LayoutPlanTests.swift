@@ -932,7 +932,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
         Hello(
           name: "a", disk: Hosts.disk("a"), process: 11, cluster: Hosts.cluster, version: 3,
           wish: DesiredMembers(names: ["a", "b"]),
-          valueCount: nil, strandedCount: 4, synced: [SyncedGroup(group: 255, epoch: .max)],
+          valueCount: nil, strandedCount: 4, synced: [SyncedGroup(group: 255, epoch: 1 << 62)],
           addresses: [HostAddress(name: "b", address: "192.0.2.1:7776")])),
       .prepareLayout(ballot), .acceptLayout(ballot, changing), .learnLayout(Hosts.layout("a")),
       .learnLayout(drawn),
@@ -949,10 +949,17 @@ private let ballot = Ballot(counter: 9, member: Member(1))
       .reads([ReadQuestion(epoch: 2, key: key), ReadQuestion(epoch: .max, key: key)]),
       .registers(
         requests.map { RegisterQuestion(version: 1, epoch: 2, key: key, request: $0, source: nil, content: content) }),
-      .fields([key, key]), .delete([key, key]),
+      .fields([key, key]), .delete([key, key]), .slow(SlownessNote(isLasting: true, syncMicroseconds: 300)),
+      .register(acceptWithoutBytes),
       .transfer(TransferNote(.kept, key, VersionID(member: Member(2), counter: 7), host: "gpu1")),
       .values([ReadQuestion(epoch: 2, key: key), ReadQuestion(epoch: .max, key: key)]),
     ] + requests.map { .register(RegisterQuestion(version: 1, epoch: 2, key: key, request: $0, source: Member(9))) }
+
+  private static var acceptWithoutBytes: RegisterQuestion {
+    var question = RegisterQuestion(version: 1, epoch: 2, key: key, request: .accept(ballot, descriptor), source: nil)
+    question.mayLackBytes = true
+    return question
+  }
 
   private static let content = SmallContent(bytes: [1, 2, 3], fields: ValueFields(contentType: "a/b") ?? ValueFields())
 
@@ -976,7 +983,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     .held([HeldKey(key: key, ballot: ballot, descriptor: descriptor)], isLast: true),
     .digests(digest), .states([KeyState(key: key, ballot: ballot, hasBytes: false)], isLast: false),
     .reads([.register(.unable, Member(2)), .otherLayout(7), .busy]),
-    .source(TransferSource(host: "gpu1", depth: 3)),
+    .source(TransferSource(host: "gpu1", depth: 3)), .backlog(9),
     .values([
       .alone, .value(SmallValue(ValueHead(byteCount: 2, checksum: nil, modifiedAt: modifiedAt), [1, 2])),
       .value(
