@@ -523,7 +523,7 @@ EOF
   put_fails 'openat: No such file or directory'
   assert_equal "ERROR: GET $key: openat: No such file or directory" "$(get 1 "$key")"
   assert_equal "ERROR: DEL $key: openat: No such file or directory" "$(del 1 "$key")"
-  eventually 60 health_is 2 '^openat: No such file or directory 503$'
+  eventually 60 health_is 2 '^openat: No such file or directory [0-9]+ files or directories of values cannot be read: .* 503$'
   assert_equal "$other" "$(put 2 "$other" value)"
   get 2 "$other" | cmp - value
   kill_node 2
