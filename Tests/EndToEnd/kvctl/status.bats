@@ -56,6 +56,7 @@ is_narrow() { ! LC_ALL=C.UTF-8 grep -E '.{81}' <<<"$output"; }
   eventually 30 is_full 2
   on_terminal "$KVCTL" status --node 127.0.0.1
   assert_matches "^node2 has a full disk and accepts no uploads. All values can still be read and written. .* must stay free" "${output//$'\n'/ }"
+  assert_matches 'Room for 0 B of values, until the disk of node2 is full' "$output"
   kvctl_via 127.0.0.1 put "$(key_owned_by 2 key)" value
   eventually 30 lacks_copies 'no space'
   kill_node 3
@@ -103,7 +104,8 @@ kvctl_agrees() {
     jq -r '[.problems[] | .hosts[], .text + ".", .effect // empty, .details[], .remedy] | join(" ")')
   on_terminal "$KVCTL" status --config "$CLUSTER/node1.conf"
   assert_equal "$1" "$status"
-  output=${output%%$'\n\nHOST'*}
+  assert_matches $'\nRoom for [0-9.]+ .?i?B of values, until the disk of node[1-4] is full\n\nHOST' "$output"
+  output=${output%%$'\nRoom for '*}
   assert_equal "$(sed -E "$plain" <<<"$words")" "$(sed -E "$plain" <<<"${output//$'\n'/ }")"
 }
 

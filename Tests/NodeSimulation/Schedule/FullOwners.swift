@@ -92,6 +92,8 @@ extension NodeWorld {
     let full = administrator.members.first { host in isStaying || !owners.contains { $0 === host } } ?? owners[0]
     full.dataDisk.defects.isFull = true
     try await insist("PUT", Self.key, value, at: owners[0])
+    let asked = administrator.members[0]
+    let version = try await eventually { try await layoutVersion(at: asked) }
     // With three hosts another order would move nothing.
     let spare = hosts.first { host in !administrator.members.contains { $0 === host } }
     if isStaying, let spare {
@@ -99,10 +101,9 @@ extension NodeWorld {
     } else {
       await administrator.reorder()
     }
-    let asked = administrator.members[0]
     try await eventually {
       let status = await client.status(of: asked.index)
-      guard let status,
+      guard let status, status.layout > version,
         status.progress == nil || !isStaying && status.problems.contains(where: { $0.code == .moveBlocked })
       else { throw Unsettled("a full host holds up a move without saying so") }
     }
@@ -110,6 +111,11 @@ extension NodeWorld {
     let files = try full.storedFiles().filter(\.lacksRoom)
     guard isStaying || files.isEmpty else { throw Violation("a value has moved to a host without its bytes") }
     try await recover(administrator.members)
+  }
+
+  private func layoutVersion(at host: SimulatedHost) async throws -> Int {
+    guard let status = await client.status(of: host.index) else { throw Unsettled("\(host.name) reports no status") }
+    return status.layout
   }
 
   /// Once all have room, what the key holds gets three copies without a read.
