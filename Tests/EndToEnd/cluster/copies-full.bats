@@ -96,6 +96,22 @@ has_copies() { (($(copies_on "$1") == $2)); }
   serves_all 1
 }
 
+@test "a value that a full host has in an earlier version is read and listed in its new one" {
+  found 3 1 2 3
+  assert_equal 201 "$(ask 3 PUT key1 --data old)"
+  eventually 30 has_copies 1 1
+  configure 1 zz-full '[Node]' MinFree=99%
+  kill_node 1
+  start_node 1
+  assert_matches '^20[04]$' "$(ask 3 PUT key1 --upload-file value)"
+  kill_node 2
+  assert_equal 200 "$(ask 3 GET 'key?list')"
+  assert_equal '[["key1",null]]' "$(jq -c '[.values[] | [.key, .undecided]]' answer)"
+  stored=(key1)
+  serves_all 1
+  serves_all 3
+}
+
 # join COPIES: adds node4 to the first three.
 join() {
   local node version

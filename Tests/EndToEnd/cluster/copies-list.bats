@@ -171,9 +171,8 @@ has_all_owners() {
   done
   put_text 1 "${unknown[0]}" old
   eventually 30 have_copies 9
-  configure 2 full '[Node]' MinFree=99%
-  kill_node 2
-  start_node 2
+  # A disk that is only full would still record a vote.
+  inject 2 renameat,renameat2:error=EIO
   kill_node 3
   for key in "${unknown[@]}"; do
     if put_text 1 "$key" new; then return 1; fi
@@ -190,6 +189,7 @@ has_all_owners() {
   assert_equal 2 "$(grep -cE '^ +3  .*  folder/o[a-z]+$' <<<"$output")"
   assert_matches 'warning: 4 keys are undecided' "$stderr"
   # Once the hosts are back all is decided.
+  end_injection
   start_node 3
   eventually 60 nothing_undecided
 }

@@ -131,9 +131,8 @@ EOF
   until [[ $(curl --silent "http://127.0.0.1:$PORT/u$number?owners" | jq -c '.owners | sort') == '["node1","node2","node3"]' ]]; do
     number=$((number + 1))
   done
-  configure 2 full '[Node]' MinFree=99%
-  kill_node 2
-  start_node 2
+  # A disk that is only full would still record a vote.
+  inject 2 renameat,renameat2:error=EIO
   kill_node 3
   assert_equal 503 "$(curl --silent --output answer --write-out '%{http_code}' --upload-file "$HELPERS/clients/page.py" "http://127.0.0.1:$PORT/u$number")"
   look values marked "u$number" ''
