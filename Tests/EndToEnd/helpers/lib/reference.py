@@ -113,8 +113,8 @@ def protocol(product: Product) -> Iterator[str]:
     described = found(r"`(\w+)`", " ".join(found(r"^\| (`[^|]+)\|", table)))
     if described != members:
         yield f"the status has {' '.join(members)}, but protocol.md {' '.join(described)}"
-    questions, answers = product.source("KVCluster/NodeMessageCoding.swift").split("\nextension ")[1:3]
-    for kind, source in ("question", questions), ("answer", answers):
+    for kind in "question", "answer":
+        source = product.source(f"KVCluster/Node{kind.title()}Coding.swift").split("\nextension ")[1]
         rows = page.split(f"| {kind} | byte |")[1].split("\n\n")[0]
         yield from lacking(f"the table of {kind}s", " ".join(found(r"^\|[^|]+\| (\d+) \|", rows)), found(r"case (\d+):", source))
     pages = "".join(path.read_text() for path in (product.repository / "docs").glob("*.md"))

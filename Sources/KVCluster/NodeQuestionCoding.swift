@@ -1,0 +1,139 @@
+import KVCore
+import KVHTTP
+
+/// How the questions of nodes to each other are written.
+extension NodeQuestion {
+  /// No question is longer.
+  package static let writtenBytesMax = 2 * Layout.writtenBytesMax
+
+  package var bytes: [UInt8] {
+    var writer = ByteWriter()
+    switch self {
+    case .hello(let hello):
+      writer.write(UInt8(1))
+      hello.write(to: &writer)
+    case .prepareLayout(let ballot):
+      writer.write(UInt8(2))
+      writer.write(ballot)
+    case .renewLayout(let question):
+      writer.write(UInt8(16))
+      question.write(to: &writer)
+    case .acceptLayout(let ballot, let layout):
+      writer.write(UInt8(3))
+      writer.write(ballot)
+      layout.write(to: &writer)
+    case .learnLayout(let layout):
+      writer.write(UInt8(4))
+      layout.write(to: &writer)
+    case .register(let question):
+      writer.write(UInt8(question.mayLackBytes ? 19 : 5))
+      question.write(to: &writer)
+    case .registers(let questions):
+      writer.write(UInt8(18))
+      writer.write(questions) { $1.write(to: &$0) }
+    case .slow(let note):
+      writer.write(UInt8(20))
+      writer.write(note.isLasting)
+      writer.write(note.syncMicroseconds)
+    case .held(let question):
+      writer.write(UInt8(6))
+      question.write(to: &writer)
+    case .write(let order):
+      writer.write(UInt8(7))
+      order.write(to: &writer)
+    case .digests(let question):
+      writer.write(UInt8(8))
+      question.write(to: &writer)
+    case .states(let question, let slots, let behind):
+      writer.write(UInt8(9))
+      question.write(to: &writer)
+      slots.write(to: &writer)
+      writer.write(behind) { $0.write($1.bytes) }
+    case .look(let key):
+      writer.write(UInt8(10))
+      writer.write(key.bytes)
+    case .reads(let questions):
+      writer.write(UInt8(11))
+      writer.write(questions) { $1.write(to: &$0) }
+    case .transfer(let note):
+      writer.write(UInt8(13))
+      note.write(to: &writer)
+    case .fields(let keys):
+      writer.write(UInt8(14))
+      writer.write(keys) { $0.write($1.bytes) }
+    case .delete(let keys):
+      writer.write(UInt8(15))
+      writer.write(keys) { $0.write($1.bytes) }
+    case .uploads(let uploads):
+      writer.write(UInt8(17))
+      writer.write(uploads) { $0.write($1) }
+    case .values(let questions):
+      writer.write(UInt8(12))
+      writer.write(questions) { $1.write(to: &$0) }
+    }
+    return writer.bytes
+  }
+
+  package init(_ bytes: [UInt8]) throws(ByteReader.Malformed) {
+    var reader = ByteReader(bytes)
+    switch try reader.byte() {
+    case 1: self = .hello(try Hello(reading: &reader))
+    case 2: self = .prepareLayout(try reader.ballot())
+    case 3:
+      let ballot = try reader.ballot()
+      self = .acceptLayout(ballot, try Layout(reading: &reader))
+    case 4: self = .learnLayout(try Layout(reading: &reader))
+    case 5: self = .register(try RegisterQuestion(reading: &reader))
+    case 6: self = .held(try HeldQuestion(reading: &reader))
+    case 7: self = .write(try WriteOrder(reading: &reader))
+    case 8: self = .digests(try GroupQuestion(reading: &reader))
+    case 9:
+      let question = try GroupQuestion(reading: &reader)
+      let slots = try SlotSet(reading: &reader)
+      let behind = try reader.optional { reader throws(ByteReader.Malformed) in try reader.key() }
+      self = .states(question, slots, behind: behind)
+    case 10: self = .look(try reader.key())
+    case 11: self = .reads(try ReadQuestion.list(reading: &reader))
+    case 12: self = .values(try ReadQuestion.list(reading: &reader))
+    case 13: self = .transfer(try TransferNote(reading: &reader))
+    case 14: self = .fields(try Self.keys(reading: &reader))
+    case 15: self = .delete(try Self.keys(reading: &reader))
+    case 16: self = .renewLayout(try RenewalQuestion(reading: &reader))
+    case 17: self = .uploads(try VersionID.list(reading: &reader))
+    case 18: self = .registers(try reader.list(max: ReadQuestion.countMax, RegisterQuestion.init(reading:)))
+    case 19:
+      var question = try RegisterQuestion(reading: &reader)
+      question.mayLackBytes = true
+      self = .register(question)
+    case 20: self = .slow(SlownessNote(isLasting: try reader.bool(), syncMicroseconds: try reader.integer32()))
+    case let other: throw ByteReader.Malformed("the question \(other)")
+    }
+    try reader.end()
+  }
+
+  private static func keys(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> [Key] {
+    try reader.list(max: ReadQuestion.countMax) { reader throws(ByteReader.Malformed) in try reader.key() }
+  }
+}
+
+extension VersionID {
+  /// How many a message has at most.
+  package static let listedMax = 4096
+
+  static func list(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> [VersionID] {
+    try reader.list(max: listedMax) { reader throws(ByteReader.Malformed) in try reader.upload() }
+  }
+}
+
+extension ReadQuestion {
+  func write(to writer: inout ByteWriter) {
+    writer.write(epoch)
+    writer.write(key.bytes)
+  }
+
+  static func list(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> [ReadQuestion] {
+    try reader.list(max: countMax) { reader throws(ByteReader.Malformed) in
+      ReadQuestion(epoch: try reader.integer64(), key: try reader.key())
+    }
+  }
+}
