@@ -469,6 +469,13 @@ import Testing
     }
   }
 
+  /// A full disk could not make the directory.
+  @Test func settingNothingAsideNeedsNoRoom() async throws {
+    try await fixture.put(key, [1, 2])
+    #expect(try store.setAside(group: group) { _ in false } == 0)
+    #expect(try store.dataDirectory.root.status(of: StoreName.aside) == nil)
+  }
+
   @Test func whatIsPutAsideIsKeptAndNotServed() async throws {
     try await fixture.put(key, [1, 2])
     #expect(try store.setAside(group: group) { _ in false } == 0)

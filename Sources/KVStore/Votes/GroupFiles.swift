@@ -96,7 +96,6 @@ extension Store {
   /// Moves a group's files out of the way, durably: other hosts owned their keys meanwhile, and may have deleted
   /// some. None is lost, and none served. Returns how many there were.
   package func setAside(group: Int, where isMissed: (Slot) -> Bool) throws(SystemError) -> Int {
-    let aside = try dataDirectory.root.makeDurably(StoreName.aside)
     var count = 0
     var walk = try Walk(values: dataDirectory.values, shard: ValuePath.shards[group])
     while let entry = walk.next() {
@@ -104,6 +103,8 @@ extension Store {
       case .value(let key, let place, let name):
         let slot = key.slot
         guard slot.group == group, isMissed(slot), try place.directory.status(of: name) != nil else { continue }
+        // Not earlier: a full disk has no room for the directory, and must still adopt the layout that frees it.
+        if count == 0 { _ = try dataDirectory.root.makeDurably(StoreName.aside) }
         try setAside(outdated: key)
         if ValuePath(key: key, slot: slot).directories.count > 1 { try place.directory.sync() }
         count += 1
@@ -112,7 +113,7 @@ extension Store {
       }
     }
     // Also if there were none: an earlier call may have moved them, and then failed.
-    try aside.sync()
+    if let aside = try dataDirectory.root.directory(StoreName.aside) { try aside.sync() }
     if let shard = try dataDirectory.values.directory(ValuePath.shards[group]) { try shard.sync() }
     return count
   }
