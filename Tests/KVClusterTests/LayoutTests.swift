@@ -29,6 +29,27 @@ private let finished = switched.finished(proposal: ballot(4))
     #expect([first, changing, moving, switched, finished].map { $0.view(of: slot).epoch } == [1, 1, 3, 4, 4])
   }
 
+  @Test(arguments: [1, 3, 7])
+  func tablesGiveTheOwnersThatAreDrawn(copies: Int) {
+    func list(_ count: UInt16) -> MemberList {
+      let members = memberList(Array(1...count)).members.map { host in
+        let draw = LayoutMember.Draw(
+          seed: RendezvousDraw.mix(UInt64(host.member.number)), weight: Int(host.member.number))
+        return LayoutMember(member: host.member, name: host.name, disk: host.disk, draw: draw)
+      }
+      return MemberList(members, copies: copies, rule: .rendezvous)
+    }
+    let before = Layout(first: list(4), proposal: .none)
+    let drawn = before.changing(to: list(5), proposal: ballot(1)).moving(allGroups, proposal: ballot(2))
+    // One list takes the earlier table, and the other must not.
+    let tabulated = drawn.tabulated(like: before.tabulated(like: nil))
+    #expect(tabulated == drawn)
+    for slot in stride(from: 0, to: Slot.count, by: 51).map(Slot.init(number:)) {
+      #expect(tabulated.view(of: slot) == drawn.view(of: slot))
+      #expect(tabulated.coordinator(of: slot) == drawn.coordinator(of: slot))
+    }
+  }
+
   @Test func aGroupMovesByItself() {
     let one = changing.moving([1], proposal: ballot(2))
     #expect(one.view(of: Slot(number: 0x0100)).isMoving)

@@ -45,6 +45,14 @@ package struct Layout: Hashable, Sendable {
     members = Self.everybody(current, next)
   }
 
+  /// The same layout, which finds owners in a time that does not depend on the number of hosts. It shares the tables of an earlier one.
+  package func tabulated(like earlier: Layout?) -> Layout {
+    var layout = self
+    layout.current = current.tabulated(like: earlier?.lists ?? [])
+    layout.next = next?.tabulated(like: earlier?.lists ?? [])
+    return layout
+  }
+
   private static func everybody(_ current: MemberList, _ next: MemberList?) -> [LayoutMember] {
     let known = Set(current.members.map(\.disk))
     return current.members + (next?.members ?? []).filter { !known.contains($0.disk) }

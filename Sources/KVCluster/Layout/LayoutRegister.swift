@@ -25,6 +25,9 @@ package struct LayoutAcceptor: Sendable {
       self.layout = layout
       self.known = known
     }
+
+    /// Makes the known layout quick to use.
+    package mutating func tabulate() { known = known?.tabulated(like: nil) }
   }
 
   package private(set) var record: Record

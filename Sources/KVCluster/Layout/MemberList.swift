@@ -40,6 +40,8 @@ package struct MemberList: Sendable {
   package let copies: Int
   package let rule: PlacementRule
   private let placement: Placed
+  /// The owners of all slots, as `RendezvousPlacement.table` has them; empty unless the list is `tabulated`.
+  private var ownerTable: [UInt16] = []
 
   /// The rule made for these members.
   private enum Placed {
@@ -72,6 +74,15 @@ package struct MemberList: Sendable {
       }, copies: copies, rule: rule)
   }
 
+  /// The same list, which looks owners up. Drawing them takes time in proportion to the members, and a change of the layout asks for
+  /// each slot many times. The table is taken from an equal list among `others`, if one has it.
+  func tabulated(like others: [MemberList]) -> MemberList {
+    guard case .rendezvous(let placement) = placement, ownerTable.isEmpty else { return self }
+    var list = self
+    list.ownerTable = others.first { !$0.ownerTable.isEmpty && $0 == self }?.ownerTable ?? placement.table()
+    return list
+  }
+
   /// The slot's owners in order.
   package func owners(of slot: Slot) -> [Member] {
     switch placement {
@@ -79,6 +90,8 @@ package struct MemberList: Sendable {
       // The one that the ranges give, and the next ones in the list.
       let first = placement.owner(of: slot)
       return (0..<copies).map { members[(first + $0) % members.count].member }
+    case .rendezvous where !ownerTable.isEmpty:
+      return (0..<copies).map { members[Int(ownerTable[slot.number * copies + $0])].member }
     case .rendezvous(let placement):
       if copies == 1 { return [members[placement.firstOwner(of: slot)].member] }
       return placement.owners(of: slot).map { members[$0].member }
@@ -100,6 +113,7 @@ package struct MemberList: Sendable {
   package func firstOwner(of slot: Slot) -> LayoutMember {
     switch placement {
     case .ranges(let placement): members[placement.owner(of: slot)]
+    case .rendezvous where !ownerTable.isEmpty: members[Int(ownerTable[slot.number * copies])]
     case .rendezvous(let placement): members[placement.firstOwner(of: slot)]
     }
   }

@@ -14,9 +14,11 @@ extension LayoutStore {
     if layout.groups.indices.contains(where: layout.isShared) { await store.prepareToVote() }
     await store.changingLayout {
       var (acceptor, before) = state.withLock { ($0.acceptor, $0.file.record) }
-      guard before.known.map({ $0.cluster == layout.cluster }) ?? mayJoin(layout), acceptor.learn(layout) else {
+      guard before.known.map({ $0.cluster == layout.cluster && $0.version < layout.version }) ?? mayJoin(layout) else {
         return
       }
+      let layout = layout.tabulated(like: before.known)
+      guard acceptor.learn(layout) else { return }
       let isFirst = before.known == nil
       if isFirst, !leaveForCluster(layout, since: before) { return }
       let isReady = setAsideMissed(layout, since: before)

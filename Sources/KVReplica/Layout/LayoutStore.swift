@@ -73,10 +73,11 @@ package final class LayoutStore: Sendable {
     throws
   {
     let path = current.value.configuration.dataDirectory
-    let file: LayoutFile.Contents
+    var file: LayoutFile.Contents
     do throws(LayoutFile.Unusable) { file = try LayoutFile.read(in: store.dataDirectory.root, path) } catch {
       throw StoreRefusal(description: error.description)
     }
+    file.record.tabulate()
     self.store = store
     self.current = current
     (self.stranded, self.joining) = (stranded, joining)

@@ -34,7 +34,9 @@ struct LayoutProposer: Sendable {
   }
 
   func decide(_ known: Layout, above highest: Ballot) async -> Ballot {
-    await decide(known, above: highest, without: []) { layout, ballot in layouts.plan.following(layout, ballot) }
+    await decide(known, above: highest, without: []) { layout, ballot in
+      layouts.plan.following(layout.tabulated(like: known), ballot)
+    }
   }
 
   /// Returns the highest ballot that is known of.
