@@ -97,6 +97,15 @@ package final class SlowPeers: Sendable {
     }
   }
 
+  /// Until when the rest are waited for, if a majority was done at the end of that span. Some have extra time.
+  package func deadline(for rest: [(name: String, extraPatience: Duration)], after span: ClosedRange<Instant>)
+    -> Instant
+  {
+    let elapsed = span.upperBound.since(span.lowerBound)
+    return span.upperBound.advanced(
+      by: rest.map { patience(with: $0.name, after: elapsed) + $0.extraPatience }.max() ?? .zero)
+  }
+
   /// Whether writers wait for a slow host, because its backlog keeps growing.
   func isAwaited(_ name: String) -> Bool { state.withLock { $0.isAwaited(name) } }
 

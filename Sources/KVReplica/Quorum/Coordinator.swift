@@ -49,7 +49,7 @@ package final class Coordinator: Sendable {
     /// They themselves, where they are few.
     package var content: SmallContent?
     /// Whether an owner that has no room for them may do without.
-    var mayBeLacking = false
+    var mayLackBytes = false
 
     /// There are none, or the owner that holds what is found has them.
     package static let none = Bytes(source: nil)
@@ -90,7 +90,7 @@ package final class Coordinator: Sendable {
         let isWrite = request.descriptor?.upload == purpose.write?.upload
         talk.send(request, to: members, isWrite ? bytes : Bytes(source: round.holder), isWrite: isWrite)
       case .sendWithoutBytes(let request, let members):
-        talk.send(request, to: members, Bytes(source: nil, mayBeLacking: true), isWrite: false)
+        talk.send(request, to: members, Bytes(source: nil, mayLackBytes: true), isWrite: false)
       // An owner that lacks bytes has tried to fetch them before it says so.
       case .supply(_, let member):
         effects += round.step(.unsupplied(member))

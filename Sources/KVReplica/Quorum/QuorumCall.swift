@@ -70,7 +70,7 @@ extension Coordinator {
     _ tell: @escaping @Sendable (Acceptors.Reply) -> Void
   ) {
     var question = RegisterQuestion(request, key, layout, source: bytes.source, content: bytes.content)
-    question.mayLackBytes = bytes.mayBeLacking
+    question.mayLackBytes = bytes.mayLackBytes
     let (cluster, version) = (acceptors.layouts.current.value, layout.version)
     let listener: VoteBatches.Votes.Listener = { tell(.init($0, at: version)) }
     guard member == cluster.topology.ownMember else {

@@ -30,10 +30,7 @@ struct OwnerAnswers<Answer: Sendable> {
     var enoughAt: Instant?
     while !awaited.isEmpty {
       if enoughAt == nil, answers.count(where: isGood) >= countMin { enoughAt = .now }
-      let deadline = enoughAt.flatMap { time in
-        awaited.map { time.advanced(by: slow.patience(with: $0.name, after: time.since(began)) + $0.extraPatience) }
-          .max()
-      }
+      let deadline = enoughAt.map { slow.deadline(for: awaited, after: began...$0) }
       guard case .message(let (name, answer)) = await mailbox.next(until: deadline ?? .after(Self.waitMax)) else {
         break
       }

@@ -82,9 +82,8 @@ final class UploadCopies: Sendable {
       if enoughAt == nil, isEnough(made) { enoughAt = .now }
       var due = Instant.after(Self.pauseMax)
       if let enoughAt {
-        let waits = push.owners.filter { !answered.contains($0) }
-          .map { push.peers.slow.patience(with: $0.name, after: enoughAt.since(began)) }
-        let deadline = enoughAt.advanced(by: waits.max() ?? .zero)
+        let rest = push.owners.filter { !answered.contains($0) }.map { (name: $0.name, extraPatience: Duration.zero) }
+        let deadline = push.peers.slow.deadline(for: rest, after: began...enoughAt)
         if Instant.now >= deadline { return }
         due = min(due, deadline)
       }
