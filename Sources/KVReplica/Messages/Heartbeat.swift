@@ -16,7 +16,7 @@ struct Heartbeat: Worker {
   var nextSaving = Instant.after(Self.savingInterval)
 
   var nextRound = Instant.now
-  /// What the others were told last.
+  /// What the proposer was told last, between two rounds.
   var told: Hello?
 
   var pace: Duration { isQuick ? Self.quickPace : Self.steadyPace }
@@ -24,13 +24,12 @@ struct Heartbeat: Worker {
   mutating func begin() async { await step() }
 
   mutating func step() async {
-    let hello = layouts.hello
-    defer { told = hello }
     // While values move, only the proposer waits for news. Were all told each time, a change would cost each host more the more
     // hosts there are.
     guard layouts.known?.next == nil || Instant.now >= nextRound else {
+      let hello = layouts.hello
       if told.map(hello.isNews(after:)) ?? true { await peerRequests.exchangeWithProposer() }
-      return
+      return told = hello
     }
     await tellAll()
     nextRound = .after(Self.steadyPace)

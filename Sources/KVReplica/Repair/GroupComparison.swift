@@ -49,13 +49,14 @@ struct GroupComparison: Sendable {
         continue
       }
       let views = Slot.all(inGroup: group).map { layout.view(of: $0) }
+      var digest: GroupDigest?
       for (partner, slots) in Self.partners(own, views) {
         guard wanted?.contains(partner) ?? true, !layout.lost.contains(partner) else { continue }
         guard !layouts.isSilent(partner) else {
           summary.leftOut.insert(partner)
           continue
         }
-        await compare(group, slots, with: partner, layout, &summary)
+        await compare(group, slots, &digest, with: partner, layout, &summary)
       }
       await forgetDeletions(of: group, own, views, layout, &summary)
       await rest(after: Instant.now.since(began))
@@ -81,10 +82,13 @@ struct GroupComparison: Sendable {
     return partners.sorted { $0.key < $1.key }
   }
 
+  /// `kept` is this disk's digest of the group, for as long as all partners agree with it.
   private func compare(
-    _ group: Int, _ slots: SlotSet, with partner: Member, _ layout: Layout, _ summary: inout Summary
+    _ group: Int, _ slots: SlotSet, _ kept: inout GroupDigest?, with partner: Member, _ layout: Layout,
+    _ summary: inout Summary
   ) async {
-    guard let contents = await contents(of: group) else {
+    if kept == nil { kept = await contents(of: group)?.digest }
+    guard let own = kept else {
       summary.isCutShort = true
       return
     }
@@ -94,8 +98,9 @@ struct GroupComparison: Sendable {
       summary.isCutShort = true
       return
     }
-    let differing = contents.digest.differing(from: digest, among: slots)
+    let differing = own.differing(from: digest, among: slots)
     if differing.isEmpty { return }
+    kept = nil
     var behind: Key?
     while !Task.isCancelled {
       guard case .states(let page, let isLast)? = await ask(.states(question, differing, behind: behind), partner)

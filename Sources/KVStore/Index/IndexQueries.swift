@@ -52,7 +52,7 @@ extension Store {
   func indexedStates(of group: Int, where isWanted: (Slot) -> Bool) -> [KeyState]? {
     query(group) { map, _ throws(SystemError) in
       var states: [KeyState] = []
-      for slot in Slot.all(inGroup: group) where isWanted(slot) {
+      for (slot, _) in try map.slotRecords(of: group) where isWanted(slot) {
         states += try map.states(in: map.keys, prefix: slot.indexName)
       }
       return states.sorted { $0.key.bytes.lexicographicallyPrecedes($1.key.bytes) }
