@@ -5,7 +5,7 @@ import KVStore
 import Logging
 
 /// The worker that writes changes to the index, fills in the groups that it lacks, and compares the others with their files
-/// and saves their listings when they are due.
+/// and saves their listings when they are due. It syncs the index when the store is at rest.
 struct IndexKeeper: Worker {
   /// How long after a failure, or after one that was mended, it is tried again.
   private static let retryPause = Geometry.period(seconds: 60)
@@ -37,7 +37,9 @@ struct IndexKeeper: Worker {
     }
     let text = store.index.unreadable.text
     if unreadable.note(text, at: .now), let text { logger.error("\(text)") }
-    if Instant.now >= nextSaving { await saveListings() }
+    guard Instant.now >= nextSaving else { return }
+    await saveListings()
+    store.syncIndexAtRest()
   }
 
   private mutating func saveListings() async {

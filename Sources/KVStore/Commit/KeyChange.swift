@@ -61,6 +61,8 @@ extension Store {
       guard let edit = try decide() else { return nil }
       // The ballot goes with the file, and the disk must not accept a lower one afterwards.
       if reason.isAcknowledged, edit.removesKey { votes.forget(group: UInt8(group)) }
+      do throws(SystemError) { try index.cleanMark?.beginChange() } catch { throw .failed(error) }
+      defer { index.cleanMark?.endChange() }
       let entry: Int?
       do throws(SystemError) { entry = try index.changing?.announce(key) } catch { throw .failed(error) }
       var made: KeyChange?

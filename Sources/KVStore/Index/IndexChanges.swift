@@ -84,7 +84,7 @@ extension Store {
     let readings = keys.map { (key: $0.0, reading: reading(of: $0.0, saved: saved)) }
     let groups = keys.map(\.0.slot.group)
     index.state.withLock { state in for group in groups { state.groups[group].unsavedCount += 1 } }
-    _ = index.use { map throws(SystemError) in
+    index.change { map throws(SystemError) in
       try map.map.change { change throws(SystemError) in
         for ((key, reading), (_, listing)) in zip(readings, keys) {
           guard reading.failure != nil, !reading.isNoFile else {
@@ -115,6 +115,23 @@ extension Store {
         guard let last, last.changedAtNanoseconds != changedAt else { return false }
         return usage.isUnchanged(shard: group, since: last.stamp)
       })
+  }
+
+  /// Lets the index outlive a power cut, if nothing has changed since the last call. Under writes that would cost each of them a sync.
+  package func syncIndexAtRest() {
+    // Before the update, which then has all of these changes.
+    let changeCount = index.cleanMark?.unmarkedChangeCount
+    let map = index.state.withLock { state in
+      let isAtRest = exchange(&state.restingChangeCount, with: changeCount) == changeCount
+      return isAtRest && state.probationEnd ?? .now <= .now ? state.map : nil
+    }
+    guard let map, let changeCount, readOnlyReason == nil else { return }
+    updateIndex()
+    lookAtDirectories()
+    if !syncs.isWanted {
+      do throws(SystemError) { try dataDirectory.values.syncFileSystem() } catch { return }
+    }
+    index.markClean(map, changeCount: changeCount, isStop: false)
   }
 
   /// Leaves the index to the next start. Nothing is stored after this.

@@ -119,7 +119,7 @@ struct IndexComparison {
       }
       // The next start tries again what could not be read.
       let kept = unreadable.count == 0 ? record : nil
-      if isCurrent { _ = index.use { map throws(SystemError) in try map.set(kept, ofGroups: [group]) } }
+      if isCurrent { index.change { map throws(SystemError) in try map.set(kept, ofGroups: [group]) } }
     }
   }
 

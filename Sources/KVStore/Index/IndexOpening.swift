@@ -7,12 +7,14 @@ extension ValueIndex {
   /// A damaged map can end the process. So after a kill, the index is only trusted again once it has worked for so long.
   private static let probation = Geometry.period(seconds: 3600)
 
-  /// Goes on with the index of a process that was stopped or killed. After a power cut there is no telling what is in its map.
+  /// Goes on with the index of a process that was stopped, killed or at rest. After a power cut amid changes there is no telling what
+  /// is in its map.
   func open(in place: IndexPlace) throws(SystemError) {
     let remains = try ChangingKeys.takeRemains(in: place)
-    let changedSinceStop = try place.takeCleanMark()
-    if let changed = changedSinceStop ?? remains?.changedGroups, (try? resume(in: place, without: changed)) == true {
-      if changedSinceStop == nil { state.withLock { $0.probationEnd = .after(Self.probation) } }
+    let clean = try cleanMark?.takeRemains()
+    if let changed = clean?.changedGroups ?? remains?.changedGroups, (try? resume(in: place, without: changed)) == true
+    {
+      if clean?.isOfStop != true { state.withLock { $0.probationEnd = .after(Self.probation) } }
       for key in remains?.keys ?? [] { note(key) }
     } else {
       try begin(in: place)
@@ -63,14 +65,22 @@ extension ValueIndex {
       defer { state.condition = .closed }
       return state.map
     }
-    guard let map, let place else { return }
-    // If that fails, the index is rebuilt at the next start.
+    guard let map, let cleanMark else { return }
     do throws(SystemError) {
       try changing?.abandon()
-      try map.map.sync()
-      try place.writeCleanMark()
+      // A mark from a time of rest would pass for a crash.
+      try cleanMark.beginChange()
+      cleanMark.endChange()
     } catch {
       return
     }
+    if let changeCount = cleanMark.unmarkedChangeCount { markClean(map, changeCount: changeCount, isStop: true) }
+  }
+
+  /// Syncs a map that has so many changes. If the mark cannot be written, the next start may have to rebuild the index.
+  func markClean(_ map: IndexMap, changeCount: Int, isStop: Bool) {
+    // After a failure the kernel has dropped the pages, and a second sync would report success.
+    do throws(SystemError) { try map.map.sync() } catch { return fail(.broken(reason: "\(error)"), map) }
+    try? cleanMark?.write(changeCount: changeCount, isStop: isStop)
   }
 }

@@ -52,6 +52,8 @@ package final class ValueIndex: Sendable {
     var changing: ChangingKeys?
     /// From when on `changing` is to vouch for the map; nil once it does.
     var probationEnd: Instant? = .now
+    /// How many changes there had been when `Store.syncIndexAtRest` was last called.
+    var restingChangeCount: Int?
 
     var map: IndexMap? { if case .open(let map) = condition { map } else { nil } }
     var listedGroupCount: Int { groups.count { $0.record != nil } }
@@ -69,6 +71,7 @@ package final class ValueIndex: Sendable {
 
   /// Nil if there is no place for one.
   let place: IndexPlace?
+  let cleanMark: CleanMark?
   let state = Mutex(State())
   /// Held from reading files until the map says what they said, so that an older reading never replaces a newer one.
   let writing = Mutex(())
@@ -81,6 +84,7 @@ package final class ValueIndex: Sendable {
       place = nil
       state.withLock { $0.condition = .failed(reason: "\(error)") }
     }
+    cleanMark = place.map(CleanMark.init)
     guard let place else { return }
     do throws(SystemError) { try open(in: place) } catch {
       state.withLock { $0.condition = .failed(reason: "\(error)") }
@@ -148,7 +152,16 @@ package final class ValueIndex: Sendable {
   private func doubt(_ groups: [Int], _ note: (inout State) -> Void) {
     guard !groups.isEmpty else { return }
     state.withLock { note(&$0) }
-    _ = use { map throws(SystemError) in try map.set(nil, ofGroups: groups) }
+    change { map throws(SystemError) in try map.set(nil, ofGroups: groups) }
+  }
+
+  /// Runs a call that writes to the map. The caller holds `writing`.
+  func change(_ call: (IndexMap) throws(SystemError) -> Void) {
+    _ = use { map throws(SystemError) in
+      try cleanMark?.beginChange()
+      defer { cleanMark?.endChange() }
+      try call(map)
+    }
   }
 
   /// Runs a call on the map. Nil if there is no map or the call fails, which breaks the map.

@@ -21,9 +21,65 @@ extension Maintenance {
   }
 
   func cutPowerAmidChanges() async throws {
-    let moments = try await momentsOfChanges()
+    try await cutPower(at: try await momentsOfChanges())
+  }
+
+  /// Even a relaxed store keeps its index, but only once within the hour.
+  func cutPowerAtRest() async throws {
+    let store = try open(.relaxed)
+    try await store.buildIndex()
+    try await check.expectDurable("a rest") {
+      for key in keys { try await put(key, in: store) }
+      rest(store)
+    }
     simulated_system_mount_again()
-    for moment in moments {
+    let next = try restart(on: check.disk.journal.synced)
+    if next.index.needsBuilding { throw Violation("the index is rebuilt after a power cut at rest") }
+    try await expectTrueIndex(of: next, after: "a power cut")
+    rest(next)
+    guard try restart(on: check.disk.image).index.needsBuilding else {
+      throw Violation("the index outlives two crashes in a row")
+    }
+  }
+
+  /// The rest ends with a change of the map alone, and with one that no directory shows.
+  func cutPowerAfterRest() async throws {
+    let store = try open()
+    let stored = try await put(keys[0], in: store)
+    try await store.buildIndex()
+    rest(store)
+    try await check.expectSafe("a comparison at rest", marker: ("data/index/clean", "data/index/")) {
+      await store.compareIndex(of: 0)
+    }
+    // This change comes while the map is being synced.
+    check.disk.before(.sync) { store.index.suspect([0]) }
+    rest(store)
+    if DiskTree(check.disk.image).files["data/index/clean"] != nil {
+      throw Violation("a changed index counts as synced")
+    }
+    try await store.buildIndex()
+    check.disk.replace(by: check.disk.image)
+    rest(store)
+    try await changeFields(of: stored, in: store)
+    try await cutPower(at: check.disk.journal.moments)
+  }
+
+  /// Does what the node does in two minutes without a change.
+  private func rest(_ store: Store) {
+    store.updateIndex()
+    for _ in 0..<2 { store.syncIndexAtRest() }
+  }
+
+  private func changeFields(of stored: ValueAttribute, in store: Store) async throws {
+    let fields = try ValueFields(["Content-Type": "text/plain"])
+    let change = FieldsChange(ofValueWith: stored.checksum, byteCount: stored.valueBytes, to: fields)
+    _ = try required(await store.change(change, of: keys[0]))
+  }
+
+  /// The last moment comes first: each start changes the times of files, which the disk does not set back.
+  private func cutPower(at moments: [DiskJournal]) async throws {
+    simulated_system_mount_again()
+    for moment in moments.reversed() {
       let image = check.driver.draw { random in moment.afterPowerCut { random.chance(0.5) } }
       try await expectTrueIndex(of: try restart(on: image), after: "a power cut")
     }
@@ -37,9 +93,7 @@ extension Maintenance {
     check.disk.replace(by: check.disk.image)
     let stored = try await put(keys[0], in: store)
     store.updateIndex()
-    let fields = try ValueFields(["Content-Type": "text/plain"])
-    let change = FieldsChange(ofValueWith: stored.checksum, byteCount: stored.valueBytes, to: fields)
-    _ = try required(await store.change(change, of: keys[0]))
+    try await changeFields(of: stored, in: store)
     _ = try await store.delete(keys[1])
     store.updateIndex()
     await store.saveListing(of: keys[0].slot.group, atMicroseconds: .max)

@@ -17,7 +17,7 @@ struct Maintenance {
     let courses = [
       startAndStop, completeTags, probe, leaveRelaxedMode, setAside, quarantine, quarantineDespiteWriter, pack,
       snapshot, join,
-      adopt, killAmidChanges, cutPowerAmidChanges,
+      adopt, killAmidChanges, cutPowerAmidChanges, cutPowerAtRest, cutPowerAfterRest,
     ]
     for (number, course) in courses.enumerated() {
       let disk = SimulatedDisk(path: "disk\(number)", .eachFile, driver, fuse, hasIndex: true)

@@ -1,0 +1,91 @@
+import KVCore
+import KVLinux
+import Synchronization
+
+/// The file `index/clean`, which says that the index is synced and lacks no change. Only with it does the index outlive a power cut.
+///
+/// It is written at a stop and while the store is at rest. The next change of a value or of the map first removes it, durably.
+final class CleanMark: Sendable {
+  /// What the last process has left.
+  struct Remains {
+    /// The groups whose directories have changed since.
+    let changedGroups: [Int]
+    /// False if the process was at rest, and then crashed or lost power.
+    let isOfStop: Bool
+  }
+
+  private struct State {
+    var mayExist = false
+    var begunCount = 0
+    var endedCount = 0
+  }
+
+  private static let header = "kvnode index 3"
+  private static let runningLine = "running"
+  private static let bytesMax = 16 << 10
+
+  private let place: IndexPlace
+  /// Held while the file is written or removed, so that no change begins meanwhile.
+  private let state = Mutex(State())
+
+  init(in place: IndexPlace) { self.place = place }
+
+  /// Reads and removes the mark of the last process. Nil if there is none, or the map has changed since.
+  func takeRemains() throws(SystemError) -> Remains? {
+    guard let file = try place.directory.openFile(StoreName.cleanIndex) else { return nil }
+    let (text, isRestored) = (try file.contents(bytesMax: Self.bytesMax), place.isRestored(since: try file.status()))
+    try remove()
+    let (found, expected) = (String(decoding: text, as: UTF8.self).split(separator: "\n"), try lines())
+    guard !isRestored, found.count >= expected.count, found[0] == expected[0] else { return nil }
+    return Remains(
+      changedGroups: ValuePath.shards.indices.filter { found[$0 + 1] != expected[$0 + 1] },
+      isOfStop: found.count == expected.count)
+  }
+
+  /// To be called before a value or the map changes. If it succeeds, `endChange` must follow.
+  func beginChange() throws(SystemError) {
+    try state.withLock { state throws(SystemError) in
+      if state.mayExist { try remove() }
+      state.mayExist = false
+      state.begunCount += 1
+    }
+  }
+
+  func endChange() { state.withLock { $0.endedCount += 1 } }
+
+  /// How many changes there have been; nil while one is in progress, or if the mark was written after the last one.
+  var unmarkedChangeCount: Int? {
+    state.withLock { $0.mayExist || $0.begunCount > $0.endedCount ? nil : $0.begunCount }
+  }
+
+  /// Writes the mark for a map that was synced after so many changes, unless another one has begun.
+  func write(changeCount: Int, isStop: Bool) throws(SystemError) {
+    let text = Array(try (lines() + (isStop ? [] : [Self.runningLine])).map { "\($0)\n" }.joined().utf8)
+    try state.withLock { state throws(SystemError) in
+      guard state.begunCount == changeCount else { return }
+      state.mayExist = true
+      let file = try place.directory.createFile(StoreName.cleanIndex)
+      try text.withBytes { bytes throws(SystemError) in try file.write(bytes, at: 0) }
+      try file.sync()
+      try place.directory.sync()
+    }
+  }
+
+  private func remove() throws(SystemError) {
+    _ = try place.directory.removeFile(StoreName.cleanIndex)
+    try place.directory.sync()
+  }
+
+  /// The inode and the time of change of the index's file, and of each directory below `values/`. An operator who restores a
+  /// backup over them, or puts a file in, cannot but change one.
+  private func lines() throws(SystemError) -> [String] {
+    var lines = ["\(Self.header) \(try Self.fact(of: OrderedMap.fileName, in: place.directory))"]
+    for shard in ValuePath.shards { lines.append(try Self.fact(of: shard, in: place.values)) }
+    return lines
+  }
+
+  private static func fact(of name: String, in directory: borrowing Directory) throws(SystemError) -> String {
+    guard let status = try directory.status(of: name) else { return "none" }
+    return "\(status.inode) \(status.changedAtNanoseconds)"
+  }
+}
