@@ -10,7 +10,7 @@
 
 extern struct SimulatedDisks simulated_disks;
 
-/// The kernel's number for a name in a directory, or with "" for a descriptor; 0 if there is none.
+/// The kernel's device and inode as one number, for a name in a directory, or with "" for a descriptor; 0 if there is none.
 uint64_t kernel_inode(int directory, const char *name);
 
 /// What a file in /sys or /proc says of the simulated disks; NULL for all other paths.

@@ -12,6 +12,7 @@
 #include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/sysmacros.h>
 
 // The devices 0:1, which looks like ext4 with a journal, and 0:2, of whose syncs nothing is known.
 enum { ORDERED_DEVICE = 1, OTHER_DEVICE = 2 };
@@ -53,9 +54,12 @@ int ioctl(int descriptor, unsigned long request, ...) {
   return 0;
 }
 
+// File systems count their inodes separately: on a machine that has just booted, /dev/shm and memfd_create give the same ones.
+static uint64_t number_of(dev_t device, uint64_t inode) { return inode ^ (uint64_t)device << 40; }
+
 uint64_t kernel_inode(int directory, const char *name) {
   struct stat status;
-  return KERNEL(newfstatat, directory, name, &status, AT_EMPTY_PATH) == 0 ? status.st_ino : 0;
+  return KERNEL(newfstatat, directory, name, &status, AT_EMPTY_PATH) == 0 ? number_of(status.st_dev, status.st_ino) : 0;
 }
 
 static struct SimulatedFacts facts_of(uint64_t inode) {
@@ -68,7 +72,7 @@ static struct timespec time_of(int64_t nanoseconds) {
 
 int fstatat(int directory, const char *restrict path, struct stat *restrict status, int flags) {
   if (KERNEL(newfstatat, directory, path, status, flags) != 0) return -1;
-  struct SimulatedFacts facts = facts_of(status->st_ino);
+  struct SimulatedFacts facts = facts_of(number_of(status->st_dev, status->st_ino));
   if (!facts.inode) return 0;
   status->st_dev = facts.syncs_in_order ? ORDERED_DEVICE : OTHER_DEVICE;
   status->st_ino = facts.inode;
@@ -81,7 +85,8 @@ int fstat(int descriptor, struct stat *status) { return fstatat(descriptor, "", 
 
 int statx(int directory, const char *restrict path, int flags, unsigned mask, struct statx *restrict status) {
   if (KERNEL(statx, directory, path, flags, mask | STATX_INO, status) != 0) return -1;
-  struct timespec created = time_of(facts_of(status->stx_ino).created);
+  dev_t device = makedev(status->stx_dev_major, status->stx_dev_minor);
+  struct timespec created = time_of(facts_of(number_of(device, status->stx_ino)).created);
   status->stx_btime = (struct statx_timestamp){.tv_sec = created.tv_sec, .tv_nsec = (uint32_t)created.tv_nsec};
   status->stx_mask |= STATX_BTIME;
   return 0;
