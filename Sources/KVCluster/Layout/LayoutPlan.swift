@@ -29,8 +29,9 @@ package struct LayoutPlan: Sendable {
     self.own = own
     self.digest = digest
     // Where two disks have one name, a member's word counts.
-    let others = heard.filter { $0.name != own.name }.sorted { left, _ in known?.member(of: left.disk) != nil }
-    self.heard = Dictionary(others.map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
+    self.heard = Dictionary(heard.lazy.filter { $0.name != own.name }.map { ($0.name, $0) }) { first, second in
+      known?.member(of: second.disk) == nil ? first : second
+    }
   }
 
   /// All hosts that have been heard of, this one included.

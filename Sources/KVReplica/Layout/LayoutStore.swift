@@ -10,7 +10,9 @@ import Synchronization
 /// told lately.
 package final class LayoutStore: Sendable {
   package struct State {
-    package var file: LayoutFile.Contents
+    package var file: LayoutFile.Contents { didSet { writtenAddresses = nil } }
+    /// The file's addresses as greetings have them, once one has needed them.
+    var writtenAddresses: [HostAddress]?
     var acceptor: LayoutAcceptor
     /// The layout by which others are answered. It is the last to change: nothing is under way any more by then that began
     /// under the one before.
@@ -117,9 +119,15 @@ package final class LayoutStore: Sendable {
   /// What this node tells the others.
   var hello: Hello {
     let configuration = current.value.configuration
-    let (record, synced, book) = state.withLock { ($0.file.record, $0.synced, $0.file.addresses) }
+    let (record, synced, addresses) = state.withLock { state in
+      let addresses =
+        state.writtenAddresses ?? state.file.addresses.map { HostAddress(name: $0.name, address: "\($0.address)") }
+      state.writtenAddresses = addresses
+      return (state.file.record, state.synced, addresses)
+    }
     let known = record.known
-    let valueCount = store.usage.isCounted ? UInt64(store.usage.total.count.values) : nil
+    let total = store.usage.total
+    let valueCount = total.shardCount == Slot.groupCount ? UInt64(total.count.values) : nil
     let isAlone = current.value.topology.isAlone
     var hello = Hello(
       name: configuration.nodeName, disk: ownDisk, process: heard.process,
@@ -129,8 +137,7 @@ package final class LayoutStore: Sendable {
       valueCount: known != nil || isAlone || stranded.last != nil ? valueCount : nil,
       // What a host has stored on its own may belong to any.
       strandedCount: isAlone ? valueCount ?? 0 : UInt64(stranded.last?.total ?? 0), synced: Array(synced),
-      isSwept: isSwept,
-      addresses: book.map { HostAddress(name: $0.name, address: "\($0.address)") })
+      isSwept: isSwept, addresses: addresses)
     hello.withoutRoom = state.withLock { $0.withoutRoom }.subtracting(synced).sorted { $0.group < $1.group }
     return hello
   }
@@ -153,7 +160,7 @@ package final class LayoutStore: Sendable {
   var lacksAddress: Bool {
     let topology = current.value.topology
     let lacking = (topology.layout?.members ?? []).map(\.name).filter { topology.peer(named: $0) == nil }
-    return !lacking.isEmpty && toldAddresses.contains { lacking.contains($0.name) }
+    return !toldAddresses(of: Set(lacking)).isEmpty
   }
 
   /// Takes note that all nodes of the list have been asked, and which gave no answer. Those that run 0.1.0 are among these.
@@ -214,9 +221,10 @@ package final class LayoutStore: Sendable {
   /// Whether this process is where the others look for this host.
   var isFound: Bool { heard.hasBeenFound || known.map(heard.isFound) ?? true }
 
-  /// The addresses that the others have told, the latest word first.
-  var toldAddresses: [Peer] {
-    heard.all.flatMap(\.hello.addresses).compactMap { host in
+  /// The addresses that the others have told of some hosts, the latest word first.
+  func toldAddresses(of names: Set<String>) -> [Peer] {
+    guard !names.isEmpty else { return [] }
+    return heard.all.flatMap(\.hello.addresses).filter { names.contains($0.name) }.compactMap { host in
       (try? PeerAddress(parsing: host.address)).map { Peer(name: host.name, address: $0) }
     }
   }

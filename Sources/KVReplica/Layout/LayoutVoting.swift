@@ -103,6 +103,7 @@ extension LayoutStore {
     let earlier = state.withLock { $0.file.addresses }
     let names = Set(((record.known?.members ?? []) + (record.layout?.members ?? [])).map(\.name))
     var known: Set<String> = []
-    return (listed + earlier + toldAddresses).filter { names.contains($0.name) && known.insert($0.name).inserted }
+    let told = toldAddresses(of: names.subtracting((listed + earlier).map(\.name)))
+    return (listed + earlier + told).filter { names.contains($0.name) && known.insert($0.name).inserted }
   }
 }
