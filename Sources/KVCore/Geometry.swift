@@ -15,6 +15,9 @@ package enum Geometry {
   /// The least size of each part of a multipart upload but the last, as S3 demands.
   package static var partBytesMin: Int { isSmall ? 5 << 10 : 5 << 20 }
 
+  /// How many hosts a node greets each second even if they have just reported.
+  package static var greetingsPerRound: Int { isSmall ? 2 : 4 }
+
   /// A long period of background work, on which no value's safety depends.
   package static func period(seconds: Int) -> Duration { .seconds(seconds) / (isSmall ? 10 : 1) }
 }

@@ -11,6 +11,8 @@ struct Heartbeat: Worker {
   /// A power cut takes what was heard of other disks within this time.
   private static let savingInterval = Duration.seconds(30)
 
+  private typealias Reply = (name: String, PeerRequestHandler.Exchanged)
+
   package let layouts: LayoutStore
   package let peerRequests: PeerRequestHandler
   var nextSaving = Instant.after(Self.savingInterval)
@@ -18,8 +20,17 @@ struct Heartbeat: Worker {
   var nextRound = Instant.now
   /// What the proposer was told last, between two rounds.
   var told: Hello?
+  /// What the last round has told, and by which list.
+  var lastRound: (hello: Hello, peers: [Peer])?
+  var turns = GreetingTurns(position: .random(in: 0..<Layout.membersMax))
 
-  var pace: Duration { isQuick ? Self.quickPace : Self.steadyPace }
+  var pace: Duration {
+    let hostCount = layouts.current.value.configuration.peers.count
+    guard hostCount > 0 else { return Self.steadyPace }
+    if let known = layouts.known { return known.next == nil ? Self.steadyPace : Self.quickPace }
+    // Before the first layout each round greets all.
+    return min(Self.quickPace * max(hostCount / Geometry.greetingsPerRound, 1), Self.steadyPace)
+  }
 
   mutating func begin() async { await step() }
 
@@ -31,7 +42,7 @@ struct Heartbeat: Worker {
       if told.map(hello.isNews(after:)) ?? true { await peerRequests.exchangeWithProposer() }
       return told = hello
     }
-    await tellAll()
+    await tellInTurn()
     nextRound = .after(Self.steadyPace)
     if Instant.now >= nextSaving, layouts.hasUnsavedHistories {
       await layouts.saveHistories()
@@ -41,17 +52,55 @@ struct Heartbeat: Worker {
     if layouts.lacksAddress { await layouts.reloaded() }
   }
 
-  private var isQuick: Bool {
-    guard layouts.current.value.configuration.peers.count > 0 else { return false }
-    return layouts.known.map { $0.next != nil } ?? true
+  /// Leaves out hosts that are known to be well, unless there is news for all.
+  private mutating func tellInTurn() async {
+    let (cluster, hello) = (layouts.current.value, layouts.hello)
+    let peers = cluster.configuration.peers
+    guard let last = exchange(&lastRound, with: (hello, peers)), last.peers == peers, let known = layouts.known,
+      known.next != nil || !hello.isNews(after: last.hello)
+    else { return await tellAll() }
+    let well = Set(layouts.heard.lately(within: GreetingTurns.reportAgeMax).map(\.name)).subtracting(layouts.silent)
+    let metrics = peerRequests.acceptors.peers.metrics
+    let (due, spared) = turns.next(of: cluster.topology.otherStoringPeers) {
+      well.contains($0.name) && !metrics.hasFailedToAnswer($0.name)
+    }
+    if spared.isEmpty { await tellAll() } else { note(await tell(due, orAlso: spared, cluster), cluster) }
+  }
+
+  /// If a host that hangs holds the round up, the spared ones are greeted after all: their reports would expire meanwhile.
+  private func tell(_ due: [Peer], orAlso spared: [Peer], _ cluster: Cluster) async -> [Reply] {
+    await withTaskGroup(of: Reply?.self) { [peerRequests] group in
+      var (replies, greetedCount) = ([Reply](), 0)
+      func greet(_ peers: [Peer]) {
+        greetedCount += peers.count
+        for peer in peers {
+          group.addTask(executorPreference: peerRequests.network) {
+            (peer.name, await peerRequests.exchange(with: peer, cluster))
+          }
+        }
+      }
+      greet(due)
+      group.addTask(executorPreference: peerRequests.network) {
+        _ = await IOExecutor.current.wait(until: .after(Self.steadyPace))
+        return nil
+      }
+      while replies.count < greetedCount, let event = await group.next() {
+        if let reply = event { replies.append(reply) } else { greet(spared) }
+      }
+      group.cancelAll()
+      return replies
+    }
   }
 
   /// Tells all other hosts how this one does, and hears how they do.
   func tellAll() async {
     let cluster = layouts.current.value
-    let replies = await peerRequests.exchangeWithAll(cluster)
+    note(await peerRequests.exchangeWithAll(cluster), cluster)
+  }
+
+  private func note(_ replies: [Reply], _ cluster: Cluster) {
     layouts.asked(
-      cluster, silent: replies.filter { $0.1 != .heard }.map(\.0),
-      outdated: replies.filter { $0.1 == .outdated }.map(\.0))
+      cluster, silent: replies.filter { $0.1 != .heard }.map(\.0).sorted(),
+      outdated: replies.filter { $0.1 == .outdated }.map(\.0).sorted())
   }
 }
