@@ -55,6 +55,28 @@ private struct Clockwork {
     #expect(clock.speeds.slowNames.isEmpty && !clock.speeds.isLasting("b"))
   }
 
+  @Test(arguments: [(3, true), (40, false)])
+  func aHostThatIsSoonSlowAgainStaysSoAndIsReported(goodSeconds: Int, isRelapse: Bool) {
+    var clock = Clockwork()
+    clock.run(3, ["a": [2], "b": [100]])
+    clock.run(goodSeconds, ["a": [2], "b": [2]])
+    #expect(clock.speeds.slowNames.isEmpty)
+    clock.run(3, ["a": [2], "b": [100]])
+    clock.run(29, ["a": [2], "b": [2]])
+    #expect(clock.speeds.slowNames.contains("b") == isRelapse && clock.speeds.isLasting("b") == isRelapse)
+    clock.run(1, ["a": [2], "b": [2]])
+    #expect(clock.speeds.slowNames.isEmpty)
+  }
+
+  @Test func aHostWhoseOwnLinkTurnsSlowBlamesNoOther() {
+    var clock = Clockwork()
+    clock.run(5, of: .answer, ["a": [1], "b": [1]])
+    for _ in 0..<10 {
+      clock.run(1, of: .answer, ["a": [300], "b": [500]])
+      #expect(clock.speeds.slowNames.isEmpty)
+    }
+  }
+
   @Test func aSlowHostIsTriedNowAndThenAndForgottenWithoutSamples() {
     var clock = Clockwork()
     clock.run(3, of: .download, ["a": [2], "b": [100]])

@@ -42,15 +42,17 @@ package struct PeerSpeeds: Sendable {
       // An upload goes to all owners in step, so a slow one hides how fast the others are.
       let isBad =
         cost > measure.costMin
-        && usualCost(measure) { $0 != name }.map { cost > Self.slowFactor * $0 }
+        && median(\.yardstick, measure) { $0 != name }.map { cost > Self.slowFactor * $0 }
           ?? (measure == .upload && hosts.count > 1)
       hosts[name]?[measure]?.judge(isBad: isBad, at: now)
     }
   }
 
   /// The median of some hosts, or the lower of two.
-  private func usualCost(_ measure: SpeedMeasure, of isMeant: (String) -> Bool) -> Double? {
-    let costs = hosts.compactMap { isMeant($0.key) ? $0.value[measure]?.usualCost : nil }.sorted()
+  private func median(_ cost: (SpeedSeries) -> Double?, _ measure: SpeedMeasure, of isMeant: (String) -> Bool)
+    -> Double?
+  {
+    let costs = hosts.compactMap { isMeant($0.key) ? $0.value[measure].flatMap(cost) : nil }.sorted()
     return costs.isEmpty ? nil : costs[(costs.count - 1) / 2]
   }
 
@@ -67,7 +69,7 @@ package struct PeerSpeeds: Sendable {
   /// Whether a read that has waited so long for so many bytes would be much faster at one of these hosts.
   package func isCrawling(waited: Duration, byteCount: Int, beside names: [String]) -> Bool {
     let others = names.filter { !slowNames.contains($0) }
-    let usual = usualCost(.download, of: others.contains).map {
+    let usual = median(\.usualCost, .download, of: others.contains).map {
       max(Self.slowFactor * $0, SpeedMeasure.download.costMin)
     }
     return !others.isEmpty && SpeedSeries.cost(of: waited, byteCount: byteCount) > usual ?? Self.crawlCost

@@ -34,6 +34,8 @@ struct SpeedSeries: Sendable {
   private static let smoothing = 0.3
   /// For how long periods must have been bad before the administrator is told.
   private static let lastingMin = Duration.seconds(10)
+  /// A host that is avoided has little to do, and may seem cured. If it is slow again within this time, it stays so for as long.
+  private static let relapseSpan = Duration.seconds(30)
 
   /// Each sample counts by its duration. Otherwise the many quick answers of a host that stands still for most of the time would
   /// hide the few slow ones.
@@ -41,8 +43,11 @@ struct SpeedSeries: Sendable {
   private var score = 0
   private var badPeriods: ClosedRange<Instant>?
   private(set) var isSlow = false
-  /// Nil before the first period has ended.
+  private var clearedAt: Instant?
+  private var relapsedAt: Instant?
+  /// Both are nil before the first period has ended.
   private(set) var usualCost: Double?
+  private var lastCost: Double?
   private(set) var lastSampleAt: Instant?
   var nextTrial: Instant?
 
@@ -51,6 +56,9 @@ struct SpeedSeries: Sendable {
   }
 
   var isLasting: Bool { isSlow && badPeriods.map { $0.upperBound.since($0.lowerBound) >= Self.lastingMin } == true }
+
+  /// What other hosts are measured against. If this host's own link turns slow, the usual costs of all are too low for a while.
+  var yardstick: Double? { usualCost.map { max($0, lastCost ?? 0) } }
 
   mutating func note(_ waited: Duration, byteCount: Int) {
     let weight = max(waited.inSeconds, 1e-6)
@@ -62,15 +70,23 @@ struct SpeedSeries: Sendable {
   mutating func endPeriod(at now: Instant) -> Double? {
     guard seconds > 0 else { return nil }
     let cost = weightedCost / seconds
-    (weightedCost, seconds, lastSampleAt) = (0, 0, now)
-    // One bad period must not make a healthy host a lenient yardstick.
+    (weightedCost, seconds, lastSampleAt, lastCost) = (0, 0, now, cost)
+    // One bad period must not make a healthy host a lenient yardstick for long.
     usualCost = usualCost.map { $0 + Self.smoothing * (min(cost, 4 * $0) - $0) } ?? cost
     return cost
   }
 
   mutating func judge(isBad: Bool, at now: Instant) {
     score = min(max(score + (isBad ? 1 : -1), 0), Self.scoreMax)
-    isSlow = score >= (isSlow ? Self.clearedScore + 1 : Self.slowScore)
-    if isBad { badPeriods = (badPeriods?.lowerBound ?? now)...now } else if !isSlow { badPeriods = nil }
+    let wasSlow = isSlow
+    let isRecent = { (time: Instant?) in time.map { now.since($0) < Self.relapseSpan } ?? false }
+    isSlow = score >= (isSlow ? Self.clearedScore + 1 : Self.slowScore) || isRecent(relapsedAt)
+    if wasSlow, !isSlow { clearedAt = now }
+    if isSlow, !wasSlow, isRecent(clearedAt) { relapsedAt = now }
+    if isBad || isRecent(relapsedAt) {
+      badPeriods = (badPeriods?.lowerBound ?? now)...now
+    } else if !isSlow, !isRecent(clearedAt) {
+      badPeriods = nil
+    }
   }
 }

@@ -16,6 +16,7 @@ final class SimulatedNetwork: Sendable {
     var hosts: [Int: SimulatedHost] = [:]
     /// Hosts that no byte of other hosts reaches, nor theirs the others.
     var isolated: Set<Int> = []
+    var slowHost: Int?
     var wires: [Int: (ends: Set<End>, task: Task<Void, Never>)] = [:]
     /// Wires that deliver nothing any more.
     var severed: Set<Int> = []
@@ -23,6 +24,7 @@ final class SimulatedNetwork: Sendable {
   }
 
   private static let refused: CInt = 111
+  private static let slowLinkSeconds = 0.1
   private static let patience = Duration.seconds(1_000_000)
 
   private let driver: Driver
@@ -40,6 +42,9 @@ final class SimulatedNetwork: Sendable {
     }
   }
 
+  /// Gives one host a slow link, or none.
+  func slowDown(_ host: Int?) { state.withLock { $0.slowHost = host } }
+
   /// Ends all connections of a host whose process has died. What it has sent may still arrive, if that is allowed.
   func cutConnections(of host: Int, deliveringSent: Bool) {
     let wires = state.withLock { $0.wires.filter { $0.value.ends.contains(.host(host)) } }
@@ -53,7 +58,7 @@ final class SimulatedNetwork: Sendable {
     async throws(StreamError) -> Stream
   {
     let deadline = Instant.after(timeout)
-    await travel()
+    await travel(between: [source, .host(target)])
     while isCut(source, .host(target)) {
       guard Instant.now < deadline else { throw .timedOut }
       guard await pause(0.05) else { throw .stopped }
@@ -80,11 +85,12 @@ final class SimulatedNetwork: Sendable {
     return state.withLock { $0.isolated.contains(first) || $0.isolated.contains(second) }
   }
 
-  private func travel() async {
+  private func travel(between ends: [End]) async {
+    let isSlow = state.withLock { $0.slowHost }.map { ends.contains(.host($0)) } ?? false
     let seconds = driver.draw { random in
       random.chance(0.01) ? random.ticks(0.05...0.8) : random.ticks(0.0001...0.002)
     }
-    await pause(seconds)
+    await pause(seconds + (isSlow ? Self.slowLinkSeconds : 0))
   }
 
   private func carry(_ first: Handoff<Socket>, _ second: Handoff<Socket>, _ source: End, _ target: End) {
@@ -95,7 +101,8 @@ final class SimulatedNetwork: Sendable {
     let task = driver.start(in: process) {
       do throws(StreamError) {
         try await self.carry(
-          Stream(first.take(), idleTimeout: Self.patience), Stream(second.take(), idleTimeout: Self.patience)
+          Stream(first.take(), idleTimeout: Self.patience), Stream(second.take(), idleTimeout: Self.patience),
+          between: [source, target]
         ) { self.isCut(source, target) || self.state.withLock { $0.severed.contains(number) } }
       } catch {
         // What is left unread resets the connection.
@@ -107,7 +114,7 @@ final class SimulatedNetwork: Sendable {
 
   /// Carries bytes both ways until both sides have ended.
   private func carry(
-    _ first: consuming Stream, _ second: consuming Stream, unless isCut: () -> Bool
+    _ first: consuming Stream, _ second: consuming Stream, between ends: [End], unless isCut: () -> Bool
   ) async throws(StreamError) {
     var (isFirstOpen, isSecondOpen) = (true, true)
     while isFirstOpen || isSecondOpen {
@@ -118,7 +125,7 @@ final class SimulatedNetwork: Sendable {
       } else {
         try await second.wait(.readable)
       }
-      await travel()
+      await travel(between: ends)
       while isCut() { guard await pause(0.1) else { throw .stopped } }
       if isFirstOpen { isFirstOpen = try await Self.move(&first, to: second) }
       if isSecondOpen { isSecondOpen = try await Self.move(&second, to: first) }

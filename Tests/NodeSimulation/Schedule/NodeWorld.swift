@@ -90,7 +90,10 @@ final class NodeWorld: Sendable {
     if setting.has(.disaster) { try await restoreAll(from: values) }
     if setting.has(.cache) { try await overwriteCachedValue() }
     if setting.has(.fullOwner) { try await liveWithFullOwners() }
-    if setting.has(.sickHost) { try await liveWithSickHost() }
+    if setting.has(.sickHost) {
+      try await liveWithSickHost()
+      try await liveWithSickLink()
+    }
     if setting.has(.crowd) { try await crowdOneKey() }
     try await readWithoutSpareCopies()
   }

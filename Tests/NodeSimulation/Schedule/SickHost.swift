@@ -1,7 +1,7 @@
 import KVCore
 import SimulationSupport
 
-/// What must hold with three copies while one disk is slow. The times are those of the simulated clock.
+/// What must hold with three copies while one disk or link is slow. The times are those of the simulated clock.
 extension NodeWorld {
   private static let syncSecondsMax = 2.0
   private static let noticeSeconds = 10.0
@@ -38,6 +38,26 @@ extension NodeWorld {
     guard isSlowed else { throw Violation("a slow disk falls behind without limit") }
     sick.slowSeconds = 0
     try await catchUp(keys.filter { !$0.isEmpty }, value, at: asked)
+  }
+
+  /// A link is slow twice, each time too briefly to be reported. From its end, all other hosts seem slow.
+  func liveWithSickLink() async throws {
+    // With more, an idle host is not greeted often enough.
+    guard administrator.members.count == 3 else { return }
+    let members = driver.draw { $0.shuffled(administrator.members) }
+    driver.note("sick links", "\(members[0].name) gets a slow link")
+    for healthySeconds in [60.0, 20] {
+      await pause(healthySeconds)
+      network.slowDown(members[0].index)
+      await pause(9)
+      network.slowDown(nil)
+    }
+    await pause(2)
+    for member in members {
+      let isNamed = await client.status(of: member.index)?.problems.contains(where: \.isAboutSpeed) == true
+      if isNamed == (member === members[0]) { continue }
+      throw Violation(isNamed ? "a healthy host is blamed for a slow link" : "a link that is slow again is not named")
+    }
   }
 
   private func reports(_ code: Problem.Code, _ host: SimulatedHost) async -> Bool {
