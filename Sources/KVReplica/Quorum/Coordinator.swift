@@ -30,6 +30,7 @@ package final class Coordinator: Sendable {
     let mayBeWritten: Bool
     /// The owners that have voted for the outcome without having its bytes.
     var withoutBytes: [Member] = []
+    var wasOutbid = false
 
     init(outcome: Round.Outcome, mayBeWritten: Bool) {
       self.outcome = outcome
@@ -101,7 +102,7 @@ package final class Coordinator: Sendable {
         // An owner that gives no vote yet may do so in a moment.
         let isPassing = outcome == .notWritten && talk.hasAside
         var result = Result(outcome: isPassing ? .moved : outcome, mayBeWritten: round.mayBeWritten)
-        result.withoutBytes = round.withoutBytes
+        (result.withoutBytes, result.wasOutbid) = (round.withoutBytes, talk.wasOutbid)
         return result
       }
     }

@@ -1,5 +1,6 @@
 import KVCluster
 import KVCore
+import KVLinux
 
 /// What is decided about a key, as far as that can be found out.
 package enum Decision: Sendable {
@@ -46,12 +47,31 @@ extension Coordinator: KeyDecisions {
     guard let layout = cluster.topology.layout else { throw StaleLayout() }
     // No other disk may ever have run a round at the same ballot.
     guard acceptors.layouts.current.value.topology.ownMember != nil else { return .unavailable }
-    let result = await run(.reading, key, layout)
+    let result = await runForReader(key, layout)
     switch result.outcome {
     case .chosen(let held):
       return .chosen(held, holders: layout.view(of: key.slot).voters.filter { !result.withoutBytes.contains($0) })
     case .moved: throw StaleLayout()
     case .refused, .notWritten, .unknown: return .unsettled
     }
+  }
+
+  private static let readerRoundsMax = 6
+  private static let readerPatience = Duration.seconds(5)
+  private static let readerPauseMax = Duration.seconds(1)
+
+  /// Readers on several hosts outbid each other, and on a busy disk an attempt takes longer than a round pauses. So a reader that has
+  /// lost stands back for about as long as it has tried.
+  private func runForReader(_ key: Key, _ layout: Layout) async -> Result {
+    let began = Instant.now
+    var result = await run(.reading, key, layout)
+    for _ in 1..<Self.readerRoundsMax {
+      let elapsed = Instant.now.since(began)
+      guard result.outcome == .notWritten, result.wasOutbid, elapsed < Self.readerPatience else { break }
+      let pause = min(elapsed, Self.readerPauseMax) * Double.random(in: 0...1)
+      guard await IOExecutor.current.wait(until: .after(pause), interruptible: true) == .timedOut else { break }
+      result = await run(.reading, key, layout)
+    }
+    return result
   }
 }

@@ -23,6 +23,8 @@ struct RoundTalk {
   private var acceptance: (request: RegisterRequest, bytes: Coordinator.Bytes, order: AcceptOrder)?
   /// Whether an owner gives no vote now.
   private(set) var hasAside = false
+  /// Whether another round has come in between.
+  private(set) var wasOutbid = false
 
   /// What came of asking an owner, and whether it gives no vote now.
   private typealias News = (event: Round.Event, isAside: Bool)
@@ -88,6 +90,7 @@ struct RoundTalk {
     case .answer(let (event, isAside)):
       hasAside = hasAside || isAside
       if case .answer(.promised, _, _, _) = event { return event }
+      if case .answer(.outbid, _, _, _) = event { wasOutbid = true }
       call.askOthers()
       // An answer to an earlier ACCEPT may be late.
       if case .answer(let answer, to: let request, let asked, let member) = event, request == acceptance?.request {

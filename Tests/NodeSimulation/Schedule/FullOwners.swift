@@ -1,4 +1,5 @@
 import KVCore
+import KVLinux
 import SimulationSupport
 
 /// What must hold with three copies while disks are full. Each story begins and ends at rest.
@@ -48,6 +49,7 @@ extension NodeWorld {
     full.dataDisk.defects.isFull = true
     try await insist("PUT", Self.key, value, at: last)
     dead.kill()
+    try await readAtOnce(through: [last, full])
     for host in [last, full] {
       guard try await insist("GET", Self.key, at: host).body == value else {
         throw Violation("a full owner hides a value")
@@ -65,6 +67,17 @@ extension NodeWorld {
       _ = await client.send("GET", Self.key, to: last.index)
     }
     try await recover(owners)
+  }
+
+  /// Each reader needs a round, and these outbid each other. Only one that has tried for seconds may give up.
+  private func readAtOnce(through owners: [SimulatedHost]) async throws {
+    for host in owners { host.slowSeconds = 0.05 }
+    defer { for host in owners { host.slowSeconds = 0 } }
+    let begun = driver.seconds
+    let areFailed = await owners.concurrentMap(on: IOExecutor.current) { [self] host in
+      await client.send("GET", Self.key, to: host.index).status == 503 && driver.seconds - begun < 2
+    }
+    if areFailed.contains(true) { throw Violation("two readers keep each other from a value") }
   }
 
   /// A write that only one owner could take does not displace the value that all have.
