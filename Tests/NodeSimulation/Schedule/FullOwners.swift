@@ -107,6 +107,9 @@ extension NodeWorld {
     try await insist("PUT", Self.key, value, at: owners[0])
     let asked = administrator.members[0]
     let version = try await eventually { try await layoutVersion(at: asked) }
+    // Three others hold these, so it can only become their owner. Of a value in parts it may own some parts already.
+    let others = try administrator.members.filter { $0 !== full }.flatMap { try $0.storedFiles() }
+    let foreign = Dictionary(grouping: others, by: \.key).filter { $0.value.count == 3 }
     // With three hosts another order would move nothing.
     let spare = hosts.first { host in !administrator.members.contains { $0 === host } }
     if isStaying, let spare {
@@ -121,8 +124,8 @@ extension NodeWorld {
       else { throw Unsettled("a full host holds up a move without saying so") }
     }
     await pause(5)
-    let files = try full.storedFiles().filter(\.lacksRoom)
-    guard isStaying || files.isEmpty else { throw Violation("a value has moved to a host without its bytes") }
+    let files = try full.storedFiles().filter { $0.lacksRoom && foreign[$0.key] != nil }
+    guard files.isEmpty else { throw Violation("a value has moved to a host without its bytes") }
     try await recover(administrator.members)
   }
 
