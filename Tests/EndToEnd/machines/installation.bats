@@ -230,6 +230,12 @@ RestrictAddressFamilies_AF_UNIX RestrictSUIDSGID RootDirectoryOrRootImage" ]
   on node1 systemctl reload kvnode.service
 }
 
+@test "the node is told the id of the boot, which its sandbox hides and its index needs to outlive a kill" {
+  local boot
+  boot=$(on node1 cat /proc/sys/kernel/random/boot_id)
+  on node1 grep -qzx "KVNODE_BOOT_ID=${boot//-/}" "/proc/$(property node1 MainPID)/environ"
+}
+
 @test "no call of the service was refused by its sandbox" {
   # EPERM, which the filter answers with, where the node did not expect it; and what the node has probed.
   run journal node1 --unit=kvnode.service --grep='not permitted|refuses the system call'
