@@ -46,7 +46,8 @@ class Section:
 
     def command(self) -> str:
         words = [self.fact("command").split()[0], "KVNODE", *(f"--{name} {value}".strip() for name, value in self.options().items())]
-        return f"`{' '.join(words)}`"
+        usual, own = (dict(read_table(self.directory / name)).get("processor") for name in ("../machine.tsv", "run.tsv"))
+        return f"`{' '.join(words)}`" + (f", on another machine ({own})" if own not in (None, usual) else "")
 
     def rounds(self) -> str:
         return "one round" if self.option("rounds") == "1" else f"medians of {self.option('rounds')} rounds"
