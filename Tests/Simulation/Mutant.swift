@@ -106,7 +106,7 @@ struct Mutant {
     Mutant("marksHandovers", .marksHandovers, .contended, within: 1000),
     Mutant("recognisesRepeats", .recognisesRepeats, .repeating, within: 1000),
     Mutant("recognisesOnlyChosen", .recognisesOnlyChosen, .repeating, within: 3000),
-    Mutant("recognisesOnlyUntried", .recognisesOnlyUntried, .repeating, from: 14_001, within: 1000),
+    Mutant("recognisesOnlyUntried", .recognisesOnlyUntried, .repeating, from: 86_001, within: 1000),
     Mutant("keepsVotes", .keepsVotes, .rotting, within: 3000),
     Mutant("asksForEarlier", .asksForEarlier, .joining, within: 500),
     Mutant(bereft: "countsTheLost", .countsTheLost, [], from: 34001, within: 1000),
