@@ -46,22 +46,19 @@ extension LayoutPlan {
           + (known.hasCopies ? "" : "start it with an empty data directory, or ") + "go back (kvctl layout cancel)",
         cause: .changeBlocked)
     }
-    let full = BlockedMoves(known, all).stoppingNames
-    if !full.isEmpty {
-      return LayoutProgress(
-        text:
-          "\(change(from: known, to: next)); no space: \(Self.listing(full)) must get more values, and no other move makes "
-          + "room for them: delete values, grow the file system, or go back (kvctl layout cancel)", cause: .moveBlocked)
-    }
     let silent = known.members.filter { member in
       !isGivenUp(member, known) && !all.contains { $0.name == member.name }
     }
     let awaited = Set(silent.filter { known.current.copies == 1 || !isGone($0, known) }.map(\.name))
     let left = Set(silent.map(\.name)).subtracting(awaited)
+    let text =
+      change(from: known, to: next) + (awaited.isEmpty ? "" : ", waiting for \(Self.listing(awaited.sorted()))")
+      + (left.isEmpty ? "" : ", without \(Self.listing(left.sorted())) for now")
+    let full = BlockedMoves(known, all).stoppingNames
+    guard !full.isEmpty else { return LayoutProgress(text: text, cause: awaited.isEmpty ? nil : .waitingForHost) }
     return LayoutProgress(
-      text: change(from: known, to: next) + (awaited.isEmpty ? "" : ", waiting for \(Self.listing(awaited.sorted()))")
-        + (left.isEmpty ? "" : ", without \(Self.listing(left.sorted())) for now"),
-      cause: awaited.isEmpty ? nil : .waitingForHost)
+      text: "\(text); no space: \(Self.listing(full)) must get more values, and no other move makes "
+        + "room for them: delete values, grow the file system, or go back (kvctl layout cancel)", cause: .moveBlocked)
   }
 
   /// What goes on, and how far it is.
