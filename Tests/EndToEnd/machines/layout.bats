@@ -105,7 +105,7 @@ grow() {
   rig join node3
   kill_process node2
   install_anew node1
-  patiently tells node1 progress 'moving to *: * %'
+  patiently tells node1 progress 'moving to *: * %; no space: node5 *'
   # Until it has tried again, it may tell of the host that was just away.
   patiently tells node5 progress '*no space: *'
   before=$(percent)
