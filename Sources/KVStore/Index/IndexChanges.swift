@@ -129,7 +129,7 @@ extension Store {
     updateIndex()
     lookAtDirectories()
     if !syncs.isWanted {
-      do throws(SystemError) { try dataDirectory.values.syncFileSystem() } catch { return }
+      do throws(StoreError) { try syncAll() } catch { return }
     }
     index.markClean(map, changeCount: changeCount, isStop: false)
   }

@@ -42,6 +42,18 @@ extension Maintenance {
     }
   }
 
+  /// After a failed sync the next one reports success, although the values are lost.
+  func failSyncAtRest() async throws {
+    let store = try open(.relaxed)
+    try await store.buildIndex()
+    try await put(keys[0], in: store)
+    check.disk.before(.syncAll) { throw Unsettled("the disk fails") }
+    for _ in 0..<2 { rest(store) }
+    if DiskTree(check.disk.image).files["data/index/clean"] != nil {
+      throw Violation("the index counts as synced after a failed sync")
+    }
+  }
+
   /// The rest ends with a change of the map alone, and with one that no directory shows.
   func cutPowerAfterRest() async throws {
     let store = try open()

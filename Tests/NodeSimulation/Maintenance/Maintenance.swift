@@ -17,7 +17,7 @@ struct Maintenance {
     let courses = [
       startAndStop, completeTags, probe, leaveRelaxedMode, setAside, quarantine, quarantineDespiteWriter, pack,
       snapshot, join,
-      adopt, killAmidChanges, cutPowerAmidChanges, cutPowerAtRest, cutPowerAfterRest,
+      adopt, killAmidChanges, cutPowerAmidChanges, cutPowerAtRest, cutPowerAfterRest, failSyncAtRest,
     ]
     for (number, course) in courses.enumerated() {
       let disk = SimulatedDisk(path: "disk\(number)", .eachFile, driver, fuse, hasIndex: true)
