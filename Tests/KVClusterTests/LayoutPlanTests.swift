@@ -1094,7 +1094,7 @@ private func expectedCause(of text: String) -> Problem.Code {
   private func plan(_ layout: Layout, full: [Character: [Int]]) -> LayoutPlan {
     let hellos = "abcd".map { name in
       var hello = Hosts.hello(name, wishes: "abcd", in: layout)
-      hello.withoutRoom = (full[name] ?? []).map { SyncedGroup(group: UInt8($0), epoch: layout.groups[$0].epoch) }
+      hello.withoutRoom = (full[name] ?? []).map { SyncedGroup(group: UInt8($0), epoch: change.version + 1) }
       return hello
     }
     return LayoutPlan(known: layout, own: hellos[0], heard: hellos, digest: MD5.digest)
@@ -1106,24 +1106,60 @@ private func expectedCause(of text: String) -> Problem.Code {
     }
   }
 
-  @Test func allButOneOfTheGroupsThatWaitForADiskAreSetBack() {
-    #expect(
-      moving(after: change.moving([65, 66, 67, 200], proposal: ballot), full: ["b": [67, 65, 66]]) == [65, 200])
+  private func setBack(_ groups: [Int]) -> Layout {
+    change.moving(groups, proposal: ballot).cancelling(groups, proposal: ballot)
+  }
+
+  @Test func theGroupsThatWaitForADiskAreSetBack() {
+    #expect(moving(after: change.moving([65, 66, 67, 200], proposal: ballot), full: ["b": [67, 65, 66]]) == [200])
+  }
+
+  @Test func aGroupWhoseOwnerWasGivenUpIsNotSetBack() {
+    let layout = change.moving([65, 200], proposal: ballot).losing([Member(3)], proposal: ballot)
+    #expect(moving(after: layout, full: ["b": [65], "d": [200]]) == [200])
   }
 
   @Test func whatFreesAFullHostMovesFirst() {
-    #expect(moving(after: change.moving([130], proposal: ballot), full: ["c": [130]]) == [130, 192, 193, 194, 195])
-    let both = change.moving([65, 130], proposal: ballot)
-    #expect(moving(after: both, full: ["b": [65], "c": [130]]) == [65, 130, 192, 193, 194, 195])
+    #expect(moving(after: setBack([130]), full: ["c": [130]]) == [192, 193, 194, 195])
+    #expect(moving(after: setBack([65, 130]), full: ["b": [65], "c": [130]]) == [192, 193, 194, 195])
   }
 
   @Test func ifNoOrderHelpsTheHostsAreNamed() throws {
-    let layout = change.moving([65, 130, 200], proposal: ballot)
+    let layout = setBack([65, 130, 200])
     let full: [Character: [Int]] = ["b": [65], "c": [130], "d": [200]]
     #expect(moving(after: layout, full: full) == nil)
     let progress = try #require(plan(layout, full: full).progress)
     #expect(progress.problem?.code == .moveBlocked && progress.text.contains("no space: b, c, d must get more values"))
     #expect(plan(layout, full: ["b": [65]]).progress?.problem == nil)
+  }
+
+  /// After an attempt at group 65 that began with room for 100 bytes and failed at second 0.
+  private func shortage(attemptSeconds: Int = 0) -> RoomShortage {
+    var shortage = RoomShortage()
+    shortage.add(
+      SyncedGroup(group: 65, epoch: change.version + 1), roomBytes: 100, began: second(-attemptSeconds), at: second(0))
+    return shortage
+  }
+
+  private func second(_ number: Int) -> Instant { Instant(nanoseconds: Int64(1000 + number) * 1_000_000_000) }
+
+  @Test(arguments: [(0, 60), (10, 200), (900, 3600)])
+  func aShortageEndsWithMoreRoomOrAfterAPause(attemptSeconds: Int, pauseSeconds: Int) {
+    let ends = [(100, pauseSeconds - 1), (101, 0), (0, pauseSeconds)].map { roomBytes, number in
+      var shortage = shortage(attemptSeconds: attemptSeconds)
+      return shortage.review(roomBytes: roomBytes, at: second(number)) && shortage.groups.isEmpty
+    }
+    #expect(ends == [false, true, true])
+  }
+
+  @Test func aShortageOutlastsOnlyTheSettingBack() {
+    let back = setBack([65])
+    let counts = [back, back.moving([65], proposal: ballot), back.reversing(proposal: ballot)].map { layout in
+      var shortage = shortage()
+      shortage.follow(layout, after: change)
+      return shortage.groups.count
+    }
+    #expect(counts == [1, 0, 0])
   }
 
   @Test func aGreetingKeepsGroupsWithoutRoomApartFromSyncedOnes() throws {

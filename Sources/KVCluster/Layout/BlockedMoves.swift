@@ -1,54 +1,59 @@
 import KVCore
 
-/// The moving groups that wait for room on a disk, and what follows from them for the order of the others.
+/// The groups that wait for room on a disk, and what follows from them for the order of the others.
 ///
-/// One group keeps waiting for each full disk, and so finds out when there is room. The others that wait for it are set back, and no
-/// further group moves to that disk. Groups that take values away from it go first.
+/// They are set back, since the keys of a moving group need the votes of their next owners. No further group moves to that disk
+/// while it reports its `RoomShortage`. Groups that take values away from it go first.
 struct BlockedMoves {
   private let layout: Layout
   /// The groups that wait, by the member that they wait for.
   private let waiting: [Member: [Int]]
-  /// For a member that cannot even complete what it keeps, a waiting group that shows it. None of its other groups may move.
-  private let kept: [Member: Int]
+  /// The members that cannot even complete what they keep. None of their groups may move.
+  private let incomplete: [Member]
 
   init(_ layout: Layout, _ hellos: [Hello]) {
     var waiting: [Member: [Int]] = [:]
     for hello in hellos {
-      let groups = hello.withoutRoom.filter { blocked in
-        let state = layout.groups.dropFirst(Int(blocked.group)).first
-        return state?.phase == .moving && state?.epoch == blocked.epoch
-      }
+      let groups = hello.withoutRoom.filter(layout.isHeldUp)
       if !groups.isEmpty, let member = layout.member(of: hello.disk) { waiting[member] = groups.map { Int($0.group) } }
     }
     (self.layout, self.waiting) = (layout, waiting)
-    kept = waiting.reduce(into: [:]) { kept, entry in
-      kept[entry.key] = entry.value.sorted().first { !GroupChange(of: $0, layout).gives(to: [entry.key]) }
+    incomplete = waiting.filter { member, groups in
+      groups.contains { !GroupChange(of: $0, layout).gives(to: [member]) }
+    }.map(\.key)
+  }
+
+  var isEmpty: Bool { waiting.isEmpty }
+
+  /// The waiting groups that have not been set back.
+  var moving: [Int] { Set(waiting.values.joined()).filter { layout.groups[$0].phase == .moving }.sorted() }
+
+  /// If all owners of a slot were given up, what has arrived of it is the last copy, and its group keeps moving.
+  var toSetBack: [Int] {
+    moving.filter { group in
+      !GroupChange.exampleSlots(of: group, layout.current, layout.next).contains {
+        layout.lost.isSuperset(of: layout.view(of: $0).owners)
+      }
     }
   }
 
-  var groups: Set<Int> { Set(waiting.values.joined()) }
-
-  /// The groups to set back.
-  var surplus: [Int] { groups.subtracting(waiting.compactMap { kept[$0.key] ?? $0.value.min() }).sorted() }
-
-  /// The names of the full hosts, if no other group is moving.
+  /// The names of the full hosts, if no other group is moving or may move.
   var stoppingNames: [String] {
-    let groups = groups
-    guard layout.groups.indices.allSatisfy({ layout.groups[$0].phase != .moving || groups.contains($0) }) else {
-      return []
-    }
+    guard !isEmpty, layout.groups.count(where: { $0.phase == .moving }) == moving.count,
+      next(of: layout.groups.indices.filter { layout.groups[$0].phase == .old }, countMax: 1).isEmpty
+    else { return [] }
     return layout.members.filter { waiting[$0.member] != nil }.map(\.name)
   }
 
   /// Up to so many of these groups to move next.
   func next(of old: [Int], countMax: Int) -> [Int] {
-    guard !waiting.isEmpty else {
+    guard !isEmpty else {
       return Array(old.lazy.filter { GroupChange(of: $0, layout).isMove }.prefix(countMax))
     }
     var (freeing, others): ([Int], [Int]) = ([], [])
     for group in old where freeing.count < countMax {
       let change = GroupChange(of: group, layout)
-      guard change.isMove, !change.gives(to: waiting.keys), !change.involves(kept.keys) else { continue }
+      guard change.isMove, !change.gives(to: waiting.keys), !change.involves(incomplete) else { continue }
       if change.takes(from: waiting.keys) { freeing.append(group) } else { others.append(group) }
     }
     return Array((freeing + others).prefix(countMax))

@@ -59,7 +59,7 @@ package struct Hello: Hashable, Sendable {
   /// How many of them the wished list gives to others.
   package var strandedCount: UInt64
   package var synced: [SyncedGroup]
-  /// The moving groups for which the disk has no room. None of them is among `synced`.
+  /// The groups of the disk's `RoomShortage`. None of them is among `synced`.
   package var withoutRoom: [SyncedGroup] = []
   /// Whether nothing is left on the disk that others had to be asked about whether it is theirs by now.
   package var isSwept: Bool

@@ -73,14 +73,14 @@ package struct LayoutPlan: Sendable {
     }
     if isTakenBack(layout) { return layout.reversing(proposal: ballot) }
     let blocked = BlockedMoves(layout, all)
-    if !blocked.surplus.isEmpty { return layout.cancelling(blocked.surplus, proposal: ballot) }
-    let room = (layout.hasCopies ? Self.copiedFactor * movingMax : movingMax) - moving.count + blocked.groups.count
+    if !blocked.toSetBack.isEmpty { return layout.cancelling(blocked.toSetBack, proposal: ballot) }
+    let room = (layout.hasCopies ? Self.copiedFactor * movingMax : movingMax) - moving.count + blocked.moving.count
     guard room > 0 else { return nil }
     let leaving = blocked.next(of: old, countMax: room)
     if !leaving.isEmpty { return layout.moving(leaving, proposal: ballot) }
     // Those whose owners stay have nothing to move, and go last, all at once.
-    if !old.isEmpty, blocked.groups.isEmpty { return layout.moving(old, proposal: ballot) }
-    return moving.isEmpty && isSwept(layout) ? layout.finished(proposal: ballot) : nil
+    if !old.isEmpty, blocked.isEmpty { return layout.moving(old, proposal: ballot) }
+    return old.isEmpty && moving.isEmpty && isSwept(layout) ? layout.finished(proposal: ballot) : nil
   }
 
   /// Whether every host has asked the new owners about what lies on its disk. Until then these remember what was deleted;

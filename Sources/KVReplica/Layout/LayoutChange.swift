@@ -124,7 +124,7 @@ extension LayoutStore {
       if state.estimate?.isAbout(layout) != true { state.estimate = MoveEstimate(layout, at: .now) }
       state.estimate?.follow(layout, at: .now)
       state.synced = state.synced.filter { layout.groups[Int($0.group)].epoch == $0.epoch }
-      state.withoutRoom = state.withoutRoom.filter { layout.groups[Int($0.group)].epoch == $0.epoch }
+      state.shortage.follow(layout, after: state.answering)
       state.formerLists.follow(layout)
       // What has arrived of a group that is set back takes the room that others need.
       state.unswept.formUnion(

@@ -1,5 +1,6 @@
 import KVCluster
 import KVCore
+import KVLinux
 import KVStore
 import Logging
 import Synchronization
@@ -10,7 +11,7 @@ extension LayoutStore {
   func synced(_ group: SyncedGroup) {
     state.withLock { state in
       state.synced.insert(group)
-      state.withoutRoom.remove(group)
+      state.shortage.remove(group)
     }
     heard.news.signal()
   }
@@ -27,16 +28,28 @@ extension LayoutStore {
   }
 
   /// Takes note that a group does not fit. The plan moves others first, and reports it if that does not help.
-  func noteLackOfRoom(_ reason: String, for goal: SyncedGroup) {
+  func noteLackOfRoom(_ reason: String, for goal: SyncedGroup, roomBytes: Int, began: Instant) {
     let group = Int(goal.group)
-    let isNew = state.withLock { state in
+    let isFirst = state.withLock { state in
       guard state.file.record.known?.groups[group].epoch == goal.epoch else { return false }
       state.troubles[group] = nil
-      return state.withoutRoom.insert(goal).inserted
+      defer { state.shortage.add(goal, roomBytes: roomBytes, began: began, at: .now) }
+      return state.shortage.groups.isEmpty
     }
-    guard isNew else { return }
-    log(reason, group: group)
+    if isFirst { log(reason, group: group) }
     heard.news.signal()
+  }
+
+  var lacksRoom: Bool { state.withLock { !$0.shortage.groups.isEmpty } }
+
+  /// Lets groups move here again if they may fit. True if the other hosts are to be told so.
+  func reviewShortage() async -> Bool {
+    guard lacksRoom else { return false }
+    // What is left of a group when it moves again would go to aside/, and take room there.
+    let roomBytes = hellos.allSatisfy(\.isSwept) ? await store.roomBytes() ?? 0 : 0
+    guard state.withLock({ $0.shortage.review(roomBytes: roomBytes, at: .now) }) else { return false }
+    heard.news.signal()
+    return true
   }
 
   private func log(_ trouble: String, group: Int) {

@@ -18,8 +18,7 @@ package final class LayoutStore: Sendable {
     /// under the one before.
     var answering: Layout?
     var synced: Set<SyncedGroup> = []
-    /// The moving groups for which the disk has no room.
-    var withoutRoom: Set<SyncedGroup> = []
+    var shortage = RoomShortage()
     /// Why this host cannot switch to the newest layout.
     var obstacle = RepeatedError()
     /// Why the file `layout` cannot be written.
@@ -138,7 +137,7 @@ package final class LayoutStore: Sendable {
       // What a host has stored on its own may belong to any.
       strandedCount: isAlone ? valueCount ?? 0 : UInt64(stranded.last?.total ?? 0), synced: Array(synced),
       isSwept: isSwept, addresses: addresses)
-    hello.withoutRoom = state.withLock { $0.withoutRoom }.subtracting(synced).sorted { $0.group < $1.group }
+    hello.withoutRoom = state.withLock { $0.shortage.groups }.subtracting(synced).sorted { $0.group < $1.group }
     return hello
   }
 

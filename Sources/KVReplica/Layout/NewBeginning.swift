@@ -22,7 +22,7 @@ extension LayoutStore {
         guard let file = write(acceptor) else { return }
         try store.votes.beginAnew(as: .random())
         heard.begin(as: ownDisk)
-        state.withLock { ($0.synced, $0.withoutRoom) = ([], []) }
+        state.withLock { ($0.synced, $0.shortage) = ([], RoomShortage()) }
         enforce(known, file, acceptor)
       } catch {
         return logger.error("what is on a disk that was put back cannot be put aside, and is tried again: \(error)")

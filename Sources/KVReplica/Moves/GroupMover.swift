@@ -9,6 +9,8 @@ struct GroupMover: Worker {
   /// each: small ones wait for the disk most of the time, and it makes several durable at once.
   static let groupWidth = 2
   private static let width = 4
+  /// How often a full disk is asked for its room.
+  private static let shortagePace = Duration.seconds(1)
 
   package let layouts: LayoutStore
   package let keys: KeySync
@@ -29,18 +31,19 @@ struct GroupMover: Worker {
   /// Brings one group after another, of those that move by the layout of the moment: a large value in one of them does not
   /// keep the nodes from letting further ones move.
   mutating func step() async {
-    var (hasNews, now) = (false, Instant.now)
+    var (hasNews, now) = (await layouts.reviewShortage(), Instant.now)
     while !Task.isCancelled, let layout = layouts.known, layout.next != nil,
       let member = layouts.current.value.topology.ownMember, let goal = claims.take(from: goals(layout), at: now)
     {
       let attempt = await attempt(goal, member, layout)
       now = .now
       claims.finish(goal, attempt, at: now)
-      hasNews = hasNews || attempt == .arrived
+      hasNews = hasNews || attempt == .arrived || layouts.lacksRoom
     }
     // The host that decides what follows need not wait until every host is told anyway.
     if hasNews, !Task.isCancelled { await peerRequests.exchangeWithProposer() }
     pace = claims.nextRetry(after: now).map { max($0.since(.now), .zero) } ?? Self.idlePace
+    if layouts.lacksRoom { pace = min(pace, Self.shortagePace) }
   }
 
   /// What moves and has not arrived here.
@@ -51,7 +54,7 @@ struct GroupMover: Worker {
   }
 
   private func attempt(_ goal: SyncedGroup, _ member: Member, _ layout: Layout) async -> GroupClaims.Attempt {
-    let group = Int(goal.group)
+    let (group, began, roomBytes) = (Int(goal.group), Instant.now, await layouts.store.roomBytes() ?? 0)
     do throws(MoveObstacle) {
       try await bring(group, to: member, layout)
       layouts.synced(goal)
@@ -60,7 +63,7 @@ struct GroupMover: Worker {
     } catch {
       switch error {
       case .staleLayout: return .staleLayout
-      case .noRoom(let text): layouts.noteLackOfRoom(text, for: goal)
+      case .noRoom(let text): layouts.noteLackOfRoom(text, for: goal, roomBytes: roomBytes, began: began)
       case .blocked(let text): if layouts.known?.version == layout.version { layouts.note(trouble: text, group: group) }
       }
       return .obstructed

@@ -151,7 +151,8 @@ extension KeySync {
   /// Makes certain what is decided, and reads that: the round's quorum may be without this node. Nil if there is nothing.
   private func settle(_ key: Key, _ layout: Layout) async throws(MoveObstacle) -> Chosen? {
     for attempt in 1...Self.attemptsMax {
-      switch await coordinator.run(.certainty, key, layout).outcome {
+      let result = await coordinator.run(.certainty, key, layout)
+      switch result.outcome {
       case .chosen:
         switch try? await coordinator.read(key, layout, acceptors.layouts.current.value) {
         case .chosen(nil, _, _)?: return nil
@@ -161,7 +162,11 @@ extension KeySync {
         case nil: throw .staleLayout
         }
       case .moved: throw .staleLayout
-      case .refused, .notWritten, .unknown: break
+      case .refused, .notWritten, .unknown:
+        let byteCount = acceptors.layouts.current.value.topology.ownMember.flatMap { result.unsupplied[$0] }
+        if attempt == Self.attemptsMax, let byteCount, let reason = await store.lackOfRoom(for: byteCount) {
+          throw .noRoom(reason)
+        }
       }
       let most = Self.pauseMilliseconds * attempt
       guard await IOExecutor.current.wait(until: .after(.milliseconds(Int.random(in: 1...most)))) == .timedOut else {

@@ -31,6 +31,8 @@ package final class Coordinator: Sendable {
     /// The owners that have voted for the outcome without having its bytes.
     var withoutBytes: [Member] = []
     var wasOutbid = false
+    /// The owners that could not get the bytes of a proposal although another one has them, with the number of these bytes.
+    var unsupplied: [Member: Int] = [:]
 
     init(outcome: Round.Outcome, mayBeWritten: Bool) {
       self.outcome = outcome
@@ -72,7 +74,7 @@ package final class Coordinator: Sendable {
     guard acceptors.layouts.mayVote else { return Result(outcome: .moved, mayBeWritten: mayBeWritten) }
     var round = Round(purpose, layout.view(of: key.slot), mayBeWritten: mayBeWritten)
     var talk = RoundTalk(self, key, layout)
-    var effects = round.start()
+    var (effects, proposedBytes, unsupplied) = (round.start(), 0, [Member: Int]())
     while true {
       guard !effects.isEmpty else {
         guard let event = await talk.next() else {
@@ -88,12 +90,14 @@ package final class Coordinator: Sendable {
         guard let ballot = await ballot(above: highest, attempt) else { return Result(round) }
         effects += round.step(.begin(ballot))
       case .send(let request, let members):
+        proposedBytes = request.descriptor?.valueBytes ?? 0
         let isWrite = request.descriptor?.upload == purpose.write?.upload
         talk.send(request, to: members, isWrite ? bytes : Bytes(source: round.holder), isWrite: isWrite)
       case .sendWithoutBytes(let request, let members):
         talk.send(request, to: members, Bytes(source: nil, mayLackBytes: true), isWrite: false)
       // An owner that lacks bytes has tried to fetch them before it says so.
       case .supply(_, let member):
+        if round.holder != nil { unsupplied[member] = proposedBytes }
         effects += round.step(.unsupplied(member))
         talk.giveUpSilentOwners()
       case .finish(let outcome):
@@ -102,7 +106,7 @@ package final class Coordinator: Sendable {
         // An owner that gives no vote yet may do so in a moment.
         let isPassing = outcome == .notWritten && talk.hasAside
         var result = Result(outcome: isPassing ? .moved : outcome, mayBeWritten: round.mayBeWritten)
-        (result.withoutBytes, result.wasOutbid) = (round.withoutBytes, talk.wasOutbid)
+        (result.withoutBytes, result.wasOutbid, result.unsupplied) = (round.withoutBytes, talk.wasOutbid, unsupplied)
         return result
       }
     }

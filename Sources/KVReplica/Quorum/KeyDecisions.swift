@@ -48,10 +48,13 @@ extension Coordinator: KeyDecisions {
     // No other disk may ever have run a round at the same ballot.
     guard acceptors.layouts.current.value.topology.ownMember != nil else { return .unavailable }
     let result = await runForReader(key, layout)
+    let view = layout.view(of: key.slot)
     switch result.outcome {
     case .chosen(let held):
-      return .chosen(held, holders: layout.view(of: key.slot).voters.filter { !result.withoutBytes.contains($0) })
+      return .chosen(held, holders: view.voters.filter { !result.withoutBytes.contains($0) })
     case .moved: throw StaleLayout()
+    // A new owner has no room, so the group is about to be set back.
+    case .notWritten where !result.unsupplied.keys.allSatisfy(view.owners.contains): throw StaleLayout()
     case .refused, .notWritten, .unknown: return .unsettled
     }
   }

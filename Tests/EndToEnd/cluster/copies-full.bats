@@ -112,14 +112,37 @@ has_copies() { (($(copies_on "$1") == $2)); }
   serves_all 3
 }
 
-# join COPIES: adds node4 to the first three.
-join() {
-  local node version
-  version=$(status 1 layout)
+# begin_join COPIES: adds node4 to the first three.
+begin_join() {
+  local node
   for node in "${NODES[@]}"; do list_copies "$node" "$1" "${NODES[@]}"; done
   start_node 4
   for node in 1 2 3; do reload "$node"; done
+}
+
+# join COPIES: the same, and waits until all has moved.
+join() {
+  local version
+  version=$(status 1 layout)
+  begin_join "$1"
   eventually 300 is_settled "$version" "${NODES[@]}"
+}
+
+is_blocked() { [[ $(status 1 progress) == *'no space: node4 '* ]]; }
+
+@test "with one copy, all values can be read while a change waits for a new host that has become full" {
+  give_disk 4 48
+  fallocate --length 36M "$CLUSTER/node4/ballast"
+  found 1 1 2 3
+  fill 1 100
+  begin_join 1
+  serves_all 1
+  eventually 120 is_blocked
+  serves_all 4
+  rm "$CLUSTER/node4/ballast"
+  eventually 300 is_settled 1 "${NODES[@]}"
+  serves_all 4
+  assert_equal "" "$(find "$CLUSTER"/node? -path '*/aside/*' -type f)"
 }
 
 @test "an empty host is added to a full cluster, in which values must also move between the full hosts" {

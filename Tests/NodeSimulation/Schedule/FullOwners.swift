@@ -2,11 +2,12 @@ import KVCore
 import KVLinux
 import SimulationSupport
 
-/// What must hold with three copies while disks are full. Each story begins and ends at rest.
+/// What must hold while disks are full. Each story begins and ends at rest.
 extension NodeWorld {
   private static let key = "beside-a-full-disk"
 
   func liveWithFullOwners() async throws {
+    guard administrator.copies > 1 else { return try await moveOnlyCopiesToFullHost() }
     try await readBesideFullOwnerAndDeadOne()
     try await keepValueBesideTwoFullOwners()
     try await moveBesideFullHost()
@@ -127,6 +128,36 @@ extension NodeWorld {
     let files = try full.storedFiles().filter { $0.lacksRoom && foreign[$0.key] != nil }
     guard files.isEmpty else { throw Violation("a value has moved to a host without its bytes") }
     try await recover(administrator.members)
+  }
+
+  /// Each read succeeds while a change waits for a full new owner, and the change ends once that has room.
+  private func moveOnlyCopiesToFullHost() async throws {
+    let (keys, value, asked) = ((0..<12).map { "\(Self.key)-\($0)" }, Values.bytes(of: 4), administrator.members[0])
+    for key in keys { try await insist("PUT", key, value, at: asked) }
+    let version = try await eventually { try await layoutVersion(at: asked) }
+    for host in administrator.members { host.dataDisk.defects.isFull = true }
+    driver.note("owners full", "all hosts are full, and each value is to move")
+    await administrator.reorder(within: 0)
+    for _ in 0..<20 {
+      let replies = await keys.concurrentMap(on: IOExecutor.current) { [self] in
+        await client.send("GET", $0, to: asked.index)
+      }
+      guard replies.allSatisfy({ $0.body == value }) else { throw Violation("a full new owner hides a value") }
+      await pause(0.05)
+    }
+    try await eventually {
+      guard await client.status(of: asked.index)?.problems.contains(where: { $0.code == .moveBlocked }) == true else {
+        throw Unsettled("a full host holds up a move without saying so")
+      }
+    }
+    await pause(10)
+    guard try await eventually({ try await layoutVersion(at: asked) }) < version + 30 else {
+      throw Violation("groups move to a full host again and again")
+    }
+    for host in administrator.members { host.dataDisk.defects.isFull = false }
+    try await eventually { try await settledStatuses() }
+    for key in keys { try await insist("DELETE", key, at: asked) }
+    try await readAtRest()
   }
 
   private func layoutVersion(at host: SimulatedHost) async throws -> Int {

@@ -29,7 +29,7 @@ enum Feature: String, CaseIterable, Sendable {
 
   /// Whether kvnode promises something about it only with three copies.
   fileprivate var needsCopies: Bool {
-    [.relaxed, .failsInTurn, .missesChanges, .rot, .emptyDisk, .restore, .fullOwner, .sickHost].contains(self)
+    [.relaxed, .failsInTurn, .missesChanges, .rot, .emptyDisk, .restore, .sickHost].contains(self)
   }
 }
 
@@ -63,7 +63,7 @@ struct Setting: Sendable, CustomStringConvertible {
 
   /// At first.
   var copies: Int { has(.oneCopy) ? 1 : 3 }
-  var mayChangeCopies: Bool { !features.contains(where: \.needsCopies) }
+  var mayChangeCopies: Bool { !features.contains(where: \.needsCopies) && !has(.fullOwner) }
   /// With one that may join.
   var hostCount: Int { has(.members) || has(.missesChanges) || has(.fullOwner) ? memberCount + 1 : memberCount }
 
