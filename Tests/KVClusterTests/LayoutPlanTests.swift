@@ -1179,6 +1179,7 @@ private func expectedCause(of text: String) -> Problem.Code {
   @Test func aHostThatCannotEvenKeepItsGroupsGetsNoneOfThemAgain() {
     let lists = [3, 2].map { MemberList(Hosts.list("abc").members, copies: $0) }
     let layout = Layout(first: lists[0], of: Hosts.cluster, proposal: .none).changing(to: lists[1], proposal: ballot)
-    #expect(moving(after: layout.moving([0], proposal: ballot), full: ["a": [0]]) == [0] + (86..<102))
+    let back = layout.moving([0], proposal: ballot).cancelling([0], proposal: ballot)
+    #expect(moving(after: back, full: ["a": [0]]) == Array(86..<102))
   }
 }
