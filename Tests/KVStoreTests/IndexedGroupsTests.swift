@@ -56,6 +56,22 @@ import Testing
     }
   }
 
+  @Test func listsOfPartsAreFoundWithoutTheOtherValues() async throws {
+    let fixture = try await filled()
+    let type = "\(PartListLabel.mediaType); length=9; checksum=\(ValueChecksum(high: 1, low: 2).entityTag)"
+    for key in keys.prefix(3) {
+      var value = try fixture.store.stage(key, byteCount: nil)
+      try value.append([1])
+      _ = try await value.commit(fields: ValueFields(["Content-Type": type]))
+    }
+    var request = ListRequest(prefix: [])
+    request.isOfPartLists = true
+    #expect(try await fixture.store.page(request) { _ in true }.entries.count == 3)
+    try await fixture.put(keys[0], [1])
+    _ = try await fixture.store.delete(keys[1])
+    #expect(try await fixture.store.page(request) { _ in true }.entries.map(\.name) == [keys[2].bytes])
+  }
+
   @Test func aRestartAndAWriteReadNoOtherFile() async throws {
     try await filled().store.close()
     try cutShort(keys[0])

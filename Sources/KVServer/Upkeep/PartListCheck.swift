@@ -84,7 +84,7 @@ struct PartListCheck: Worker {
 
   private func checkLists(_ empty: PartsReport) async throws(ExchangeError) -> PartsReport {
     var report = empty
-    try await values.singleFiles.forEach(below: [], isOwnOnly: true) { value in
+    try await values.singleFiles.forEachPartList { value in
       guard value.isDamaged || PartListLabel(parsing: value.contentType) != nil, let key = try? Key(value.key),
         !value.isDamaged || incomplete.finding(of: key) != nil
       else { return }

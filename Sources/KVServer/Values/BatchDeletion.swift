@@ -26,11 +26,17 @@ extension ValueService {
     try await forEachPage(below: prefix, isOwnOnly: isOwnOnly) { for value in $0 { await visit(value) } }
   }
 
+  /// Goes through this host's values that may be lists of parts, without a look at the others.
+  func forEachPartList(_ visit: (ListedValue) async -> Void) async throws(ExchangeError) {
+    try await forEachPage(below: [], isOwnOnly: true, isOfPartLists: true) { for value in $0 { await visit(value) } }
+  }
+
   private func forEachPage(
-    below prefix: [UInt8], isOwnOnly: Bool, _ visit: ([ListedValue]) async throws(ExchangeError) -> Void
+    below prefix: [UInt8], isOwnOnly: Bool, isOfPartLists: Bool = false,
+    _ visit: ([ListedValue]) async throws(ExchangeError) -> Void
   ) async throws(ExchangeError) {
     var (request, missing) = (ListRequest(prefix: prefix), Set<String>())
-    request.isOwnOnly = isOwnOnly
+    (request.isOwnOnly, request.isOfPartLists) = (isOwnOnly, isOfPartLists)
     while true {
       guard !Task.isCancelled else { throw .broken(reason: "the node stops") }
       let page = try await list(request, current.value)

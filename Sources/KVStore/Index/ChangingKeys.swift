@@ -63,7 +63,7 @@ final class ChangingKeys: Sendable {
   private static func header(_ mount: String, _ place: IndexPlace) throws(SystemError) -> [UInt8] {
     let inode = try place.directory.status(of: OrderedMap.fileName)?.inode ?? 0
     let createdAt = place.directory.createdAtNanoseconds(of: OrderedMap.fileName)
-    return Array("kvnode changing 1 \(mount) \(inode) \(createdAt)\n".utf8)
+    return Array("kvnode changing 2 \(mount) \(inode) \(createdAt)\n".utf8)
   }
 
   /// Writes a key down before its file changes, and returns its entry. Fails only if a file that would lack the key stays.

@@ -20,7 +20,7 @@ final class CleanMark: Sendable {
     var endedCount = 0
   }
 
-  private static let header = "kvnode index 3"
+  private static let header = "kvnode index 4"
   private static let runningLine = "running"
   private static let bytesMax = 16 << 10
 

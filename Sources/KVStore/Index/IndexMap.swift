@@ -17,6 +17,8 @@ final class IndexMap: Sendable {
   let map: OrderedMap
   /// An `IndexEntry` for each value, in the order of the keys.
   let listing: OrderedMap.Table
+  /// The same once more for lists of parts, which are searched whenever a host has started.
+  let partLists: OrderedMap.Table
   /// A `KeyRecord` for each file, and once more for each tombstone, in the order of the slots.
   let keys: OrderedMap.Table
   let deletions: OrderedMap.Table
@@ -26,9 +28,9 @@ final class IndexMap: Sendable {
   /// Opens the map in its place; a new one begins with files of its own.
   init(in place: IndexPlace, isNew: Bool) throws(SystemError) {
     if isNew { try place.removeMap() }
-    map = try OrderedMap(directory: place.path, bytesMax: Self.bytesMax, tablesMax: 5)
+    map = try OrderedMap(directory: place.path, bytesMax: Self.bytesMax, tablesMax: 6)
     (listing, keys, deletions) = (try map.table("listing"), try map.table("keys"), try map.table("deletions"))
-    (slots, groups) = (try map.table("slots"), try map.table("groups"))
+    (slots, groups, partLists) = (try map.table("slots"), try map.table("groups"), try map.table("lists"))
   }
 
   // MARK: Reading
@@ -92,8 +94,14 @@ final class IndexMap: Sendable {
 
   func list(_ value: ListedValue?, of key: Key, _ change: borrowing OrderedMap.Change) throws(SystemError) {
     let name = IndexEntry.name(key.bytes)
+    _ = try change.remove(name, from: partLists)
     guard let value else { return _ = try change.remove(name, from: listing) }
-    try change.put(name, IndexSeal.sealed(IndexEntry.encode(value), name: name), in: listing)
+    let entry = IndexSeal.sealed(IndexEntry.encode(value), name: name)
+    try change.put(name, entry, in: listing)
+    // A damaged or unreadable file has no checksum here, and may be a list.
+    if value.checksum == nil || PartListLabel(parsing: value.contentType) != nil {
+      try change.put(name, entry, in: partLists)
+    }
   }
 
   func contains(_ key: Key, _ change: borrowing OrderedMap.Change) throws(SystemError) -> Bool {

@@ -10,13 +10,14 @@ extension ValueIndex {
   /// A page of the values of the keys that `isOwn` lets through.
   func page(_ request: ListRequest, isOwn: (Key) -> Bool) throws(Unusable) -> ListPage {
     let opened = try usable()
+    let table = request.isOfPartLists ? opened.partLists : opened.listing
     var gathering = ListGathering(limit: request.limit)
     let start = request.from.lexicographicallyPrecedes(request.prefix) ? request.prefix : request.from
     var scan = Scan(request, stem: IndexEntry.stem(request.prefix))
     var damage: String?
     do throws(SystemError) {
       try opened.map.look { look throws(SystemError) in
-        try look.forEach(in: opened.listing, from: IndexEntry.stem(start)) { name, bytes in
+        try look.forEach(in: table, from: IndexEntry.stem(start)) { name, bytes in
           guard scan.isBehindLast(name), let entry = try? IndexSeal.opened(bytes, name: name),
             let value = IndexEntry.decode(name, entry)
           else {
