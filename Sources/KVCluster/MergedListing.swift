@@ -125,16 +125,17 @@ package struct MergedListing: Sendable {
 
 extension Layout {
   /// Whether there are copies, and most of each value's are left without these members: then none of these need be given up.
-  package func outlives(_ gone: Set<Member>) -> Bool { hasCopies && hasMajorities(without: gone) }
+  package func outlives(_ gone: Set<Member>) -> Bool {
+    // Of two hosts, one may have a single copy of everything, and still be needed to decide a layout.
+    let canDecide = !current.hasDisks || isQuorum(Set(members.filter { !gone.contains($0.member) }.map(\.disk)))
+    return hasCopies && hasMajorities(without: gone) && canDecide
+  }
 
   /// Whether a majority of the owners of each key is left without these members. Of what moves, also of the owners to be:
   /// once a majority of them uses a later layout, its first owners may no longer know what is decided. If no host is
   /// missing but who was given up, the hosts that are left are all that there is.
   package func hasMajorities(without missing: Set<Member>) -> Bool {
     if missing.isSubset(of: lost) { return true }
-    return [current, next].allSatisfy { list in
-      guard let list else { return true }
-      return 2 * list.members.count { missing.contains($0.member) } < list.copies
-    }
+    return lists.allSatisfy { $0.surelyKeepsMajorities(without: missing) }
   }
 }

@@ -50,14 +50,17 @@ extension MemberList {
   /// What a file says that asks for this list.
   package var wish: DesiredMembers {
     DesiredMembers(
-      hosts: members.map { DesiredHost(name: $0.name, weight: $0.weight, zone: $0.zone) }, copies: copies, rule: rule)
+      hosts: hosts.map { DesiredHost(name: $0.name, weight: $0.weight, zone: $0.zone) }, copies: copies, rule: rule)
   }
 
-  /// The list that is wished, on those disks. `digest` is MD5, for what is drawn.
-  package init(_ wish: DesiredMembers, numbers: [Member], disks: [DiskID], digest: ([UInt8]) -> [UInt8]) {
+  /// The list that is wished, on those data directories. `hosts` only give the weights here. `digest` is MD5, for what is drawn.
+  package init(
+    _ wish: DesiredMembers, numbers: [Member], disks: [DiskID], weighing hosts: [HostDisks]? = nil,
+    digest: ([UInt8]) -> [UInt8]
+  ) {
     var draws = wish.hosts.map { _ in LayoutMember.Draw.none }
     if wish.rule == .rendezvous {
-      let drawing = wish.drawing(digest)
+      let drawing = wish.drawing(on: hosts, digest)
       let weights = EffectiveWeights.fitted(to: drawing, copies: wish.copies)
       draws = zip(drawing, weights).map { LayoutMember.Draw(seed: $0.seed, weight: $1) }
     }

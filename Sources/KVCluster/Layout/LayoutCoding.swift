@@ -2,8 +2,8 @@ import KVCore
 
 /// How a layout is written, in messages and in the file `layout`. docs/value-format.md specifies it.
 extension Layout {
-  /// A list of more hosts than this is no list of ours.
-  package static let membersMax = 1024
+  /// A list of more members than this is no list of ours.
+  package static let membersMax = 2048
   /// No layout is longer.
   package static let writtenBytesMax = 1 << 20
 
@@ -73,10 +73,13 @@ extension GroupState {
 }
 
 extension MemberList {
+  /// Says that disks follow the hosts. Earlier releases refuse such a list, as one with too many copies.
+  private static let disksBit: UInt8 = 0x80
+
   package func write(to writer: inout ByteWriter) {
-    writer.write(UInt8(copies))
+    writer.write(UInt8(copies) | (hasDisks ? Self.disksBit : 0))
     writer.write(rule)
-    writer.write(members) { writer, member in
+    writer.write(hosts) { writer, member in
       writer.write(member.member.number)
       writer.write(member.name)
       writer.write(member.disk)
@@ -85,12 +88,21 @@ extension MemberList {
       writer.write(member.draw.seed)
       writer.write(UInt32(member.draw.weight))
     }
+    guard hasDisks else { return }
+    writer.write(members) { writer, member in
+      writer.write(UInt8(member.diskNumber))
+      writer.write(UInt32(member.size?.mebibytes ?? 0))
+      writer.write(UInt32(member.size?.weight ?? 1))
+      guard member.diskNumber > 0 else { return }
+      writer.write(member.member.number)
+      writer.write(member.disk)
+    }
   }
 
   package init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
-    let copies = Int(try reader.byte())
-    let rule = try reader.placementRule()
-    let members = try reader.list(max: Layout.membersMax) { reader throws(ByteReader.Malformed) in
+    let first = try reader.byte()
+    let (copies, rule) = (Int(first & ~Self.disksBit), try reader.placementRule())
+    var members = try reader.list(max: Layout.membersMax) { reader throws(ByteReader.Malformed) in
       let member = Member(try reader.integer16())
       let name = try reader.hostName()
       let disk = try reader.disk()
@@ -98,12 +110,39 @@ extension MemberList {
       let draw = LayoutMember.Draw(seed: try reader.integer64(), weight: Int(try reader.integer32()))
       return LayoutMember(member: member, name: name, disk: disk, weight: weight, zone: zone, draw: draw)
     }
-    guard !members.isEmpty, (1...members.count).contains(copies), Set(members.map(\.member)).count == members.count,
+    if first & Self.disksBit != 0 { members = try Self.members(of: members, reading: &reader) }
+    guard copies <= members.count(where: \.storesValues), Set(members.map(\.member)).count == members.count,
       Set(members.map(\.disk)).count == members.count, Set(members.map(\.name)).count == members.count,
       RendezvousPlacement.copyCounts.contains(copies),
       members.allSatisfy({ RendezvousMember.weights.contains($0.draw.weight) })
     else { throw ByteReader.Malformed("a list of members that cannot be") }
     self.init(members, copies: copies, rule: rule)
+  }
+
+  private static func members(of hosts: [LayoutMember], reading reader: inout ByteReader) throws(ByteReader.Malformed)
+    -> [LayoutMember]
+  {
+    let impossible = ByteReader.Malformed("a list of disks that cannot be")
+    var (rest, last) = (hosts[...], LayoutMember?.none)
+    let members = try reader.list(max: Layout.membersMax) { reader throws(ByteReader.Malformed) in
+      let number = Int(try reader.byte())
+      let size = LayoutMember.Size(mebibytes: Int(try reader.integer32()), weight: Int(try reader.integer32()))
+      if number == 0 {
+        last = rest.popFirst()
+        last?.size = size
+      } else {
+        guard MemberName.diskNumbers.contains(number), number > last?.diskNumber ?? .max, size.mebibytes > 0 else {
+          throw impossible
+        }
+        last = last?.sibling(number, member: Member(try reader.integer16()), disk: try reader.disk(), size)
+      }
+      guard let last, RendezvousMember.weights.contains(size.weight) else { throw impossible }
+      return last
+    }
+    guard members.count > hosts.count, Set(members.filter(\.storesValues).map(\.host)).count == hosts.count else {
+      throw impossible
+    }
+    return members
   }
 }
 

@@ -1,49 +1,17 @@
 import KVCore
 
-/// A disk that a layout lists.
-package struct LayoutMember: Hashable, Sendable {
-  package let member: Member
-  /// The host's name in the peer list.
-  package let name: String
-  package let disk: DiskID
-  /// How much the host is wished to hold in comparison with others.
-  package let weight: Int
-  /// What it may fail together with, or nil if it fails alone.
-  package let zone: String?
-  /// What the list places it by.
-  package let draw: Draw
-
-  /// How a member takes part in the choice of a slot's owners, where these are drawn.
-  package struct Draw: Hashable, Sendable {
-    package let seed: UInt64
-    /// The weight that makes it hold what is wished.
-    package let weight: Int
-
-    package init(seed: UInt64, weight: Int) { (self.seed, self.weight) = (seed, weight) }
-
-    /// Of one that is listed where nothing is drawn.
-    package static let none = Draw(seed: 0, weight: 1)
-  }
-
-  package init(
-    member: Member, name: String, disk: DiskID, weight: Int = 1, zone: String? = nil, draw: Draw = .none
-  ) {
-    (self.member, self.name, self.disk) = (member, name, disk)
-    (self.weight, self.zone, self.draw) = (weight, zone, draw)
-  }
-}
-
 /// Who stores values, by which rule, and how many copies of each.
 package struct MemberList: Sendable {
-  /// In the order of the peer list.
+  /// In the order of the peer list: each host's data directory, and then its further disks.
   package let members: [LayoutMember]
   package let copies: Int
   package let rule: PlacementRule
   private let placement: Placed
+  private let disks: DiskPlacement?
   /// The owners of all slots, as `RendezvousPlacement.table` has them; empty unless the list is `tabulated`.
   private var ownerTable: [UInt16] = []
 
-  /// The rule made for these members.
+  /// The rule made for these hosts.
   private enum Placed {
     case ranges(Placement)
     case rendezvous(RendezvousPlacement)
@@ -52,50 +20,69 @@ package struct MemberList: Sendable {
   package init(_ members: [LayoutMember], copies: Int, rule: PlacementRule = .ranges) {
     precondition(!members.isEmpty && copies >= 1, "a list has members, and values have copies")
     self.members = members
-    self.copies = min(copies, members.count)
+    self.copies = min(copies, members.count(where: \.storesValues))
     self.rule = rule
+    let hosts = members.filter { $0.diskNumber == 0 }
     switch rule {
-    case .ranges: placement = .ranges(Placement(nodeCount: members.count))
-    case .rendezvous:
-      let drawing = members.map {
-        RendezvousMember(name: $0.name, seed: $0.draw.seed, weight: $0.draw.weight, zone: $0.zone)
-      }
-      placement = .rendezvous(RendezvousPlacement(members: drawing, copies: copies))
+    case .ranges: placement = .ranges(Placement(nodeCount: hosts.count))
+    case .rendezvous: placement = .rendezvous(RendezvousPlacement(members: hosts.map(\.drawing), copies: copies))
     }
+    disks = hosts.count < members.count ? DiskPlacement(members, copies: self.copies) : nil
   }
+
+  /// Whether some host has more than its data directory.
+  package var hasDisks: Bool { disks != nil }
+
+  /// The data directory of each host.
+  package var hosts: [LayoutMember] { hasDisks ? members.filter { $0.diskNumber == 0 } : members }
 
   /// The same with another disk in a member's place.
   func substituting(_ lost: Member, by member: Member, on disk: DiskID) -> MemberList {
     MemberList(
-      members.map { old in
-        guard old.member == lost else { return old }
-        return LayoutMember(
-          member: member, name: old.name, disk: disk, weight: old.weight, zone: old.zone, draw: old.draw)
-      }, copies: copies, rule: rule)
+      members.map { $0.member == lost ? $0.sibling($0.diskNumber, member: member, disk: disk, $0.size) : $0 },
+      copies: copies, rule: rule)
   }
 
   /// The same list, which looks owners up. Drawing them takes time in proportion to the members, and a change of the layout asks for
   /// each slot many times. The table is taken from an equal list among `others`, if one has it.
   func tabulated(like others: [MemberList]) -> MemberList {
-    guard case .rendezvous(let placement) = placement, ownerTable.isEmpty else { return self }
+    guard rule == .rendezvous || hasDisks, ownerTable.isEmpty else { return self }
     var list = self
-    list.ownerTable = others.first { !$0.ownerTable.isEmpty && $0 == self }?.ownerTable ?? placement.table()
+    list.ownerTable =
+      others.first { !$0.ownerTable.isEmpty && $0 == self }?.ownerTable ?? disks?.table(hostTable: hostTable())
+      ?? hostTable()
     return list
   }
 
-  /// The slot's owners in order.
-  package func owners(of slot: Slot) -> [Member] {
+  /// The hosts of all slots, slot by slot.
+  func hostTable() -> [UInt16] {
+    if case .rendezvous(let placement) = placement { return placement.table() }
+    return (0..<Slot.count).flatMap { hosts(of: Slot(number: $0), as: UInt16.init) }
+  }
+
+  /// The slot's hosts in order, by their places among the hosts.
+  private func hosts<Host>(of slot: Slot, as host: (Int) -> Host) -> [Host] {
     switch placement {
     case .ranges(let placement):
       // The one that the ranges give, and the next ones in the list.
       let first = placement.owner(of: slot)
-      return (0..<copies).map { members[(first + $0) % members.count].member }
-    case .rendezvous where !ownerTable.isEmpty:
-      return (0..<copies).map { members[Int(ownerTable[slot.number * copies + $0])].member }
+      return (0..<min(copies, placement.nodeCount)).map { host((first + $0) % placement.nodeCount) }
     case .rendezvous(let placement):
-      if copies == 1 { return [members[placement.firstOwner(of: slot)].member] }
-      return placement.owners(of: slot).map { members[$0].member }
+      return copies == 1 ? [host(placement.firstOwner(of: slot))] : placement.owners(of: slot).map(host)
     }
+  }
+
+  private func drawnOwners(of slot: Slot, _ disks: DiskPlacement) -> [LayoutMember] {
+    var owners: [UInt16] = []
+    disks.choose(for: slot, on: hosts(of: slot, as: UInt16.init)[...], into: &owners)
+    return owners.map { members[Int($0)] }
+  }
+
+  /// The slot's owners in order.
+  package func owners(of slot: Slot) -> [Member] {
+    if !ownerTable.isEmpty { return (0..<copies).map { members[Int(ownerTable[slot.number * copies + $0])].member } }
+    if let disks { return drawnOwners(of: slot, disks).map(\.member) }
+    return hosts(of: slot) { members[$0].member }
   }
 
   /// The same where some are given up. The hosts that come next in the list stand in for owners of whom none is left: what was
@@ -105,15 +92,18 @@ package struct MemberList: Sendable {
     guard copies > 1, !lost.isEmpty, lost.isSuperset(of: owners),
       let first = members.firstIndex(where: { $0.member == owners[0] })
     else { return owners }
-    let others = (members[first...] + members[..<first]).lazy.map(\.member).filter { !lost.contains($0) }
+    let others = (members[first...] + members[..<first]).lazy.filter(\.storesValues).map(\.member).filter {
+      !lost.contains($0)
+    }
     return others.isEmpty ? owners : Array(others.prefix(copies))
   }
 
   /// The slot's first owner.
   package func firstOwner(of slot: Slot) -> LayoutMember {
-    switch placement {
+    if !ownerTable.isEmpty { return members[Int(ownerTable[slot.number * copies])] }
+    if let disks { return drawnOwners(of: slot, disks)[0] }
+    return switch placement {
     case .ranges(let placement): members[placement.owner(of: slot)]
-    case .rendezvous where !ownerTable.isEmpty: members[Int(ownerTable[slot.number * copies])]
     case .rendezvous(let placement): members[placement.firstOwner(of: slot)]
     }
   }
@@ -121,15 +111,21 @@ package struct MemberList: Sendable {
   /// The next slot that may have other owners: by ranges, one in the next range.
   func nextOwned(after slot: Slot) -> Slot? {
     switch placement {
-    case .ranges(let placement): placement.rangeEnd(of: slot)
-    case .rendezvous: slot.number + 1 < Slot.count ? Slot(number: slot.number + 1) : nil
+    case .ranges(let placement) where !hasDisks: placement.rangeEnd(of: slot)
+    case .ranges, .rendezvous: slot.number + 1 < Slot.count ? Slot(number: slot.number + 1) : nil
     }
   }
 
-  /// Whether these disks are most of the list's. Members that are given up do not count.
+  /// Whether these disks speak for most of the list's hosts. More than half of a host's members speak for it, or half with the first
+  /// among them: any two such sets have a member in common. Members that are given up do not count.
   package func isMajority(_ disks: Set<DiskID>, without lost: Set<Member> = []) -> Bool {
     let voters = members.filter { !lost.contains($0.member) }
-    return 2 * voters.count { disks.contains($0.disk) } > voters.count
+    guard hasDisks else { return 2 * voters.count { disks.contains($0.disk) } > voters.count }
+    let hosts = Dictionary(grouping: voters, by: \.host).values
+    let agreeingCount = hosts.count { host in
+      2 * host.count { disks.contains($0.disk) } + (disks.contains(host[0].disk) ? 1 : 0) > host.count
+    }
+    return 2 * agreeingCount > hosts.count
   }
 }
 

@@ -36,11 +36,21 @@ package struct MoveForecast: Sendable {
   /// Nothing has been added yet. `digest` is MD5.
   package init(from layout: Layout, to wish: DesiredMembers, digest: ([UInt8]) -> [UInt8]) {
     self.layout = layout
-    // Hosts are told apart by name here; which disks they have does not matter.
-    wished = MemberList(
+    // Hosts are told apart by name here. A new one is taken to have the same disks as the first.
+    let disks = (layout.next ?? layout.current).hostDisks.map { present in
+      wish.names.map { present[(layout.next ?? layout.current).wish.names.firstIndex(of: $0) ?? 0] }
+    }
+    let list = MemberList(
       wish, numbers: wish.hosts.indices.map { Member(UInt16($0)) },
-      disks: wish.hosts.indices.map { DiskID(high: 0, low: UInt64($0)) }, digest: digest)
-    for name in layout.current.members.map(\.name) + wish.names { hosts[name] = Host() }
+      disks: wish.hosts.indices.map { DiskID(high: 0, low: UInt64($0)) }, weighing: disks, digest: digest)
+    var numbers = UInt16(wish.hosts.count)..<UInt16.max
+    wished =
+      disks.map { hosts in
+        list.adding(hosts, copies: min(wish.copies, hosts.reduce(0) { $0 + $1.storingCount })) { _ in
+          Member(numbers.removeFirst())
+        }
+      } ?? list
+    for name in layout.current.hosts.map(\.name) + wish.names { hosts[name] = Host() }
   }
 
   /// Takes in a key that there is.
@@ -50,12 +60,12 @@ package struct MoveForecast: Sendable {
     )
     all.add(byteCount)
     for name in before {
-      hosts[name, default: Host()].before.add(byteCount)
-      if !after.contains(name) { hosts[name, default: Host()].leaving.add(byteCount) }
+      hosts[MemberName.host(of: name), default: Host()].before.add(byteCount)
+      if !after.contains(name) { hosts[MemberName.host(of: name), default: Host()].leaving.add(byteCount) }
     }
     for name in after where !before.contains(name) {
       moved.add(byteCount)
-      hosts[name, default: Host()].arriving.add(byteCount)
+      hosts[MemberName.host(of: name), default: Host()].arriving.add(byteCount)
     }
   }
 

@@ -1,0 +1,96 @@
+import KVCore
+
+/// What a host stores values on, in a list in which some host has several disks.
+package struct HostDisks: Hashable, Sendable {
+  /// One of the disks of `Disks=`.
+  package struct Disk: Hashable, Sendable {
+    package let number: Int
+    package let id: DiskID
+    package let mebibytes: Int
+
+    package init(number: Int, id: DiskID, mebibytes: Int) {
+      (self.number, self.id, self.mebibytes) = (number, id, mebibytes)
+    }
+  }
+
+  /// The size of the data directory's file system; 0 if it stores nothing, and only votes about the layout.
+  package var ownMebibytes: Int
+  /// In the order of their numbers.
+  package var disks: [Disk]
+
+  package init(ownMebibytes: Int, disks: [Disk] = []) { (self.ownMebibytes, self.disks) = (ownMebibytes, disks) }
+
+  /// The data directory's first.
+  var sizes: [Int] { [ownMebibytes] + disks.map(\.mebibytes) }
+  var numbers: [Int] { [0] + disks.map(\.number) }
+  var totalMebibytes: Int { sizes.reduce(0, +) }
+  var storingCount: Int { sizes.count { $0 > 0 } }
+
+  mutating func remove(_ number: Int) {
+    if number == 0 { ownMebibytes = 0 } else { disks.removeAll { $0.number == number } }
+  }
+}
+
+extension DesiredMembers {
+  /// The hosts as they are drawn. Unless the list gives weights, each weighs as much as its disks are large.
+  package func drawing(on hosts: [HostDisks]?, _ digest: ([UInt8]) -> [UInt8]) -> [RendezvousMember] {
+    guard let hosts, self.hosts.allSatisfy({ $0.weight == 1 }) else { return drawing(digest) }
+    return zip(drawing(digest), Self.weights(of: hosts.map(\.totalMebibytes))).map { $0.weighing($1) }
+  }
+
+  /// Of which part of all values each member is to hold a copy: for each host its data directory, then its disks.
+  func shares(on hosts: [HostDisks]) -> [Double] {
+    let parts = { (members: [RendezvousMember]) in
+      MemberShares(members: members, copies: copies).attainable.map { Double($0) / Double(MemberShares.whole) }
+    }
+    guard hosts.count < copies else {
+      let shares =
+        rule == .ranges ? hosts.map { _ in Double(copies) / Double(hosts.count) } : parts(drawing(on: hosts) { $0 })
+      return zip(hosts, shares).flatMap { host, share in
+        host.sizes.map { share * Double($0) / Double(host.totalMebibytes) }
+      }
+    }
+    // Hosts take turns, as zones do.
+    let disks = zip(names, hosts).flatMap { name, host in host.sizes.filter { $0 > 0 }.map { (host: name, size: $0) } }
+    var shares = parts(
+      zip(disks, Self.weights(of: disks.map(\.size))).map {
+        RendezvousMember(name: "", seed: 0, weight: $1, zone: $0.host)
+      }
+    )[...]
+    return hosts.flatMap(\.sizes).map { $0 > 0 ? shares.removeFirst() : 0 }
+  }
+
+  private static func weights(of sizes: [Int]) -> [Int] {
+    let largest = sizes.reduce(1, max)
+    return sizes.map { max($0 * Peer.weights.upperBound / largest, 1) }
+  }
+}
+
+extension MemberList {
+  /// The same hosts with those disks, one entry for each. `number` gives each further disk its member's number.
+  package func adding(_ hosts: [HostDisks], copies: Int, number: (DiskID) -> Member) -> MemberList {
+    var all: [LayoutMember] = []
+    for (var first, host) in zip(members, hosts) {
+      first.size = LayoutMember.Size(mebibytes: host.ownMebibytes)
+      all.append(first)
+      all += host.disks.map {
+        first.sibling($0.number, member: number($0.id), disk: $0.id, LayoutMember.Size(mebibytes: $0.mebibytes))
+      }
+    }
+    let shares = DesiredMembers(hosts: wish.hosts, copies: copies, rule: rule).shares(on: hosts)
+    let weights = DiskPlacement(all, copies: copies).fittedWeights(toShares: shares, hostTable: hostTable())
+    for index in all.indices { all[index].size?.weight = weights[index] }
+    return MemberList(all, copies: copies, rule: rule)
+  }
+
+  /// The disks of each host; nil if each has only its data directory.
+  package var hostDisks: [HostDisks]? {
+    guard hasDisks else { return nil }
+    return members.reduce(into: []) { hosts, member in
+      let mebibytes = member.size?.mebibytes ?? 0
+      guard member.diskNumber > 0 else { return hosts.append(HostDisks(ownMebibytes: mebibytes)) }
+      hosts[hosts.count - 1].disks.append(
+        HostDisks.Disk(number: member.diskNumber, id: member.disk, mebibytes: mebibytes))
+    }
+  }
+}

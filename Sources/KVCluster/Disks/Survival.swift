@@ -1,0 +1,46 @@
+import KVCore
+
+extension MemberList {
+  /// What may fail while all values can still be read and written, in a sentence.
+  package var survival: String {
+    let spareCount = (copies - 1) / 2
+    guard spareCount > 0 else {
+      return copies == 1
+        ? "A disk that fails takes its values with it"
+        : "No value is lost with one disk, but its values cannot be used while it is down"
+    }
+    let any = { (count: Int, thing: String) in count == 1 ? "any one \(thing)" : "any \(count) \(thing)s" }
+    let (zoneCount, hostCount) = (spareCount / copiesPerZoneMax, spareCount / copiesPerHostMax)
+    let parts: [String?] = [
+      zoneCount > 0 ? any(zoneCount, "zone") : nil, hostCount > zoneCount ? any(hostCount, "host") : nil,
+      spareCount > hostCount ? any(spareCount, "disk") : nil,
+    ]
+    let limit = hostCount == 0 && hosts.count > 1 ? ", but not of a whole host" : ""
+    return "Survives the loss of \(parts.compactMap(\.self).joined(separator: " or "))\(limit)"
+  }
+
+  /// How many copies of a value one zone may have; all, if no zones are named.
+  private var copiesPerZoneMax: Int {
+    let hosts = hosts
+    guard hosts.contains(where: { $0.zone != nil }) else { return copies }
+    let sizes = Dictionary(grouping: MemberZones(hosts.map(\.drawing)).numbers) { $0 }.values.map(\.count)
+    return Self.turnCount(of: sizes, toGive: min(copies, hosts.count)) * copiesPerHostMax
+  }
+
+  /// How many copies of a value one host may have.
+  private var copiesPerHostMax: Int {
+    hostDisks.map { Self.turnCount(of: $0.map(\.storingCount), toGive: copies) } ?? 1
+  }
+
+  /// How often groups of these sizes must each give a member, as long as they have one.
+  private static func turnCount(of sizes: [Int], toGive count: Int) -> Int {
+    (1...count).first { turns in sizes.reduce(0) { $0 + min($1, turns) } >= count } ?? count
+  }
+
+  /// Whether most copies of every value are left without these members, wherever the draws have put them.
+  package func surelyKeepsMajorities(without missing: Set<Member>) -> Bool {
+    let copiesPerHost = copiesPerHostMax
+    let byHost = Dictionary(grouping: members.filter { $0.storesValues && missing.contains($0.member) }, by: \.host)
+    return 2 * byHost.values.reduce(0) { $0 + min($1.count, copiesPerHost) } < copies
+  }
+}
