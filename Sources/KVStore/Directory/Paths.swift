@@ -31,6 +31,11 @@ package enum StoreName {
   /// The file with the cluster's layout, and the same on its way.
   package static let layout = "layout"
   package static let newLayout = "layout.new"
+  /// The label of one of the disks of `Disks=`, the data directory's table of them, and both on their way.
+  static let label = "disk"
+  static let newLabel = "disk.new"
+  static let disks = "disks"
+  static let newDisks = "disks.new"
   /// The file with earlier lists of hosts, and the same on its way.
   static let former = "former"
   static let newFormer = "former.new"

@@ -43,7 +43,10 @@ package struct Snapshot: ~Copyable, Sendable {
       for name in [Self.name, Self.begunName] { try discard(name) }
       let target = try make(Self.begunName, in: root)
       // These come first: the disk must not seem to have come further than its values.
-      for name in [StoreName.identifier, StoreName.node, StoreName.layout, StoreName.alone, StoreName.growth] {
+      for name in [
+        StoreName.identifier, StoreName.node, StoreName.layout, StoreName.alone, StoreName.growth, StoreName.label,
+        StoreName.disks,
+      ] {
         try copy(name, to: target)
       }
       var count = 0
