@@ -30,11 +30,11 @@ package struct Alarm: Sendable {
     for var problem in absences + problems.filter({ !$0.isAbsence }) {
       let remedy = problem.wording.remedy
       if isNew, problem.isFounding { problem = Problem(.notServing, problem.reason) }
-      if problem.isAbsence, availability?.unwritable == 0 { problem.severity = .warning }
+      if problem.isAbsence || problem.code == .diskDown, availability?.unwritable == 0 { problem.severity = .warning }
       let key = (problem.name, problem.severity, remedy)
       let index = alarms.firstIndex { ($0.problem.name, $0.problem.severity, $0.remedy) == key } ?? alarms.count
       if index == alarms.count {
-        let hasEffect = problem.isAbsence || [.diskFull, .diskFailed, .unhealthy].contains(problem.code)
+        let hasEffect = problem.isAbsence || [.diskFull, .diskFailed, .diskDown, .unhealthy].contains(problem.code)
         alarms.append(Alarm(problem: problem, effect: hasEffect ? availability?.effect : nil, remedy: remedy))
       }
       alarms[index].add(problem)
@@ -43,8 +43,8 @@ package struct Alarm: Sendable {
   }
 
   private mutating func add(_ problem: Problem) {
-    if let host = problem.host, !hosts.contains(host) { hosts.append(host) }
-    let (detail, names) = (problem.detail, problem.host.map { [$0] } ?? [])
+    if let host = problem.subject, !hosts.contains(host) { hosts.append(host) }
+    let (detail, names) = (problem.detail, problem.subject.map { [$0] } ?? [])
     guard !detail.isEmpty else { return }
     let index = lines.firstIndex { $0.text == detail }
     if let index { lines[index].hosts += names } else { lines.append((detail, names)) }

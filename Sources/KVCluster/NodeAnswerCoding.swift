@@ -16,6 +16,11 @@ extension NodeAnswer {
       hello.write(to: &writer)
       writer.write(layout) { $1.write(to: &$0) }
       writer.write(remembered) { $1.write(to: &$0) }
+    case .greeting(let greeting, let layout, let remembered):
+      writer.write(UInt8(15))
+      greeting.write(to: &writer)
+      writer.write(layout) { $1.write(to: &$0) }
+      writer.write(remembered) { writer, history in writer.write(history) { $1.write(to: &$0) } }
     case .layout(let answer, let disk):
       writer.write(UInt8(2))
       answer.write(to: &writer)
@@ -104,12 +109,21 @@ extension NodeAnswer {
       self = .states(states, isLast: try reader.bool())
     case 10: self = .reads(try reader.list(max: ReadQuestion.countMax, ReadAnswer.init(reading:)))
     case 11: self = .values(try reader.list(max: ReadQuestion.countMax, ValueAnswer.init(reading:)))
-    case 12: self = .source(TransferSource(host: try reader.hostName(), depth: try reader.byte()))
+    case 12: self = .source(TransferSource(host: try reader.memberName(), depth: try reader.byte()))
     case 13: self = .uploads(try VersionID.list(reading: &reader))
     case 14: self = .backlog(try reader.integer32())
+    case 15: self = try Self.greeting(reading: &reader)
     case let other: throw ByteReader.Malformed("the answer \(other)")
     }
     try reader.end()
+  }
+
+  private static func greeting(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> NodeAnswer {
+    let (greeting, layout) = (try HostGreeting(reading: &reader), try reader.optional(Layout.init(reading:)))
+    let remembered = try reader.list(max: MemberName.diskNumbers.count + 1) { reader throws(ByteReader.Malformed) in
+      try reader.optional(DiskHistory.init(reading:))
+    }
+    return .greeting(greeting, layout, remembered)
   }
 }
 

@@ -4,6 +4,8 @@ import KVHTTP
 /// What one node asks another about the layout and about keys, beside what clients ask too.
 package enum NodeQuestion: Hashable, Sendable {
   /// How do you do? This is how I do.
+  case greeting(HostGreeting)
+  /// The same to and from a release that knows one disk a host.
   case hello(Hello)
   case prepareLayout(Ballot)
   /// The same between two disks that were restored from backups. Any other disk refuses it.
@@ -147,6 +149,8 @@ package enum NodeAnswer: Hashable, Sendable {
   /// How the other does; the layout that is in force where the caller uses an older one; and what is remembered
   /// of the asker's disk where that had come further than it has now.
   case hello(Hello, Layout?, DiskHistory?)
+  /// The same for all disks of both hosts. The histories are in the order of the caller's greeting.
+  case greeting(HostGreeting, Layout?, [DiskHistory?])
   case layout(LayoutAnswer, DiskID)
   case noted
   case register(RegisterAnswer, Member)

@@ -12,6 +12,9 @@ extension NodeQuestion {
     case .hello(let hello):
       writer.write(UInt8(1))
       hello.write(to: &writer)
+    case .greeting(let greeting):
+      writer.write(UInt8(21))
+      greeting.write(to: &writer)
     case .prepareLayout(let ballot):
       writer.write(UInt8(2))
       writer.write(ballot)
@@ -106,6 +109,7 @@ extension NodeQuestion {
       question.mayLackBytes = true
       self = .register(question)
     case 20: self = .slow(SlownessNote(isLasting: try reader.bool(), syncMicroseconds: try reader.integer32()))
+    case 21: self = .greeting(try HostGreeting(reading: &reader))
     case let other: throw ByteReader.Malformed("the question \(other)")
     }
     try reader.end()

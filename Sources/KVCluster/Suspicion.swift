@@ -58,6 +58,14 @@ package struct PeerSuspicion: Equatable, Sendable {
     }
   }
 
+  /// What becomes of a request that is not to be a probe; nil if the node is trusted.
+  package var standing: Verdict? {
+    switch state {
+    case .trusted: nil
+    case .suspect(_, _, let reason), .probing(_, _, let reason): .failFast(reason: reason)
+    }
+  }
+
   /// The node reacted to a request: it answered, whatever it said, or it refused the connection.
   package mutating func reacted() -> Change? {
     defer { state = .trusted(failureCount: 0) }

@@ -20,6 +20,8 @@ package final class Topology: Sendable {
 
   /// The node whose view this is.
   package let nodeName: String
+  /// The same, or its host if it is one of the disks of `Disks=`.
+  package let hostName: String
   /// All nodes that the peer list names, in order; empty for a node on its own.
   package let peers: [Peer]
   /// The layout in force, once there is one.
@@ -48,7 +50,7 @@ package final class Topology: Sendable {
     known: [Peer] = [], isAlone: Bool = false
   ) {
     self.isAlone = isAlone && layout == nil
-    self.nodeName = nodeName
+    (self.nodeName, hostName) = (nodeName, MemberName.host(of: nodeName))
     self.peers = peers
     (self.layout, layoutVersion) = (layout, layout?.version)
     self.ownDisk = ownDisk
@@ -59,26 +61,32 @@ package final class Topology: Sendable {
     ownIndex = peers.isEmpty ? 0 : storing.firstIndex { $0.name == nodeName }
     let addresses = Dictionary((peers + known).map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
     self.addresses = addresses
-    memberPeers = (layout?.members ?? []).reduce(into: [:]) { $0[$1.member] = addresses[$1.name] }
+    memberPeers = (layout?.members ?? []).reduce(into: [:]) { $0[$1.member] = addresses[$1.host]?.disk($1.diskNumber) }
     let canonical = "ranges\n" + peers.map { "\($0.name)=\($0.address)\($0.weight == 0 ? " weight=0" : "")\n" }.joined()
     fingerprint = digest(Array(canonical.utf8)).prefix(8).map(Self.hexDigits).joined()
     let mark = layout.map { LayoutMark(cluster: "\($0.cluster)", version: $0.version) }
-    relayMark = RelayMark(node: nodeName, fingerprint: fingerprint, layout: mark)
+    relayMark = RelayMark(node: hostName, fingerprint: fingerprint, layout: mark)
   }
 
   /// The version of the layout in force, or nil before there is one. Every request asks for it, and a layout is large.
   package let layoutVersion: UInt64?
 
-  /// How many slots this node owns, of 65,536.
-  package var ownSlotCount: Int { (0..<Slot.count).count { owns(Slot(number: $0)) } }
+  /// How many slots this host owns, of 65,536.
+  package var ownSlotCount: Int {
+    guard let layout, layout.current.hasDisks else { return (0..<Slot.count).count { owns(Slot(number: $0)) } }
+    let own = Set(layout.members.filter { $0.host == hostName }.map(\.member))
+    return (0..<Slot.count).count { !own.isDisjoint(with: layout.view(of: Slot(number: $0)).voters) }
+  }
 
   /// What this node tells others when it relays to them.
   package let relayMark: RelayMark
 
   /// The other nodes, in the order of the list; then those that the layout has besides.
   package var otherPeers: [Peer] {
-    let others = (layout?.members ?? []).map(\.name).filter { name in !peers.contains { $0.name == name } }
-    return (peers + others.compactMap { addresses[$0] }).filter { $0.name != nodeName }
+    let others = (layout?.members ?? []).filter { $0.diskNumber == 0 }.map(\.name).filter { name in
+      !peers.contains { $0.name == name }
+    }
+    return (peers + others.compactMap { addresses[$0] }).filter { $0.name != hostName }
   }
 
   /// Those of them that may have values: a host with `weight=0` has some until they have moved.
@@ -86,11 +94,23 @@ package final class Topology: Sendable {
     otherPeers.filter { peer in peer.weight > 0 || layout?.members.contains { $0.name == peer.name } == true }
   }
 
+  /// The same, each with its disks, and the other disks of this host.
+  package var otherStores: [Peer] {
+    var seen: Set<String> = [nodeName]
+    let disks = (layout?.members ?? []).filter {
+      ($0.diskNumber > 0 || $0.host == hostName) && seen.insert($0.name).inserted
+    }
+    return otherStoringPeers + disks.compactMap { memberPeers[$0.member] }
+  }
+
   /// The nodes that the list does not name, as far as their addresses are known.
   package var others: [Peer] { addresses.values.filter { peer in !peers.contains { $0.name == peer.name } } }
 
   /// A node by its name, if its address is known.
-  package func peer(named name: String) -> Peer? { addresses[name] }
+  package func peer(named name: String) -> Peer? {
+    addresses[name]
+      ?? (MemberName.isValid(name) ? addresses[MemberName.host(of: name)]?.disk(MemberName.disk(of: name)) : nil)
+  }
 
   /// The node whose disk is a member of the layout.
   package func peer(of member: Member) -> Peer? { memberPeers[member] }
@@ -109,7 +129,7 @@ package final class Topology: Sendable {
 
   /// The node that answers for the slot, or nil for a node on its own, and where its address is not known.
   package func owner(of slot: Slot) -> Peer? {
-    if let layout { return addresses[layout.coordinator(of: slot).name] }
+    if let layout { return memberPeers[layout.coordinator(of: slot).member] }
     return isAlone || storing.isEmpty ? nil : storing[placement.owner(of: slot)]
   }
 
@@ -123,7 +143,11 @@ package final class Topology: Sendable {
   private func owners(of slot: Slot) -> (first: Peer, others: [Peer])? {
     guard let layout, layout.hasCopies else { return owner(of: slot).map { ($0, []) } }
     // Under this node's own name another disk is meant, which is gone.
-    let owners = layout.coordinators(of: slot).filter { $0.name != nodeName }.compactMap { addresses[$0.name] }
+    var owners = layout.view(of: slot).voters.compactMap { memberPeers[$0] }.filter { $0.name != nodeName }
+    // A disk of this host spares the bytes one way over the network.
+    if let near = owners.firstIndex(where: { $0.diskNumber > 0 && $0.host == hostName }) {
+      owners.insert(owners.remove(at: near), at: 0)
+    }
     return owners.first.map { ($0, Array(owners.dropFirst())) }
   }
 
@@ -210,35 +234,4 @@ package final class Topology: Sendable {
   }
 
   private static func hexDigits(_ byte: UInt8) -> String { (byte < 16 ? "0" : "") + String(byte, radix: 16) }
-}
-
-/// Which node owns a slot. The one type that knows the rule.
-package struct Placement: Sendable, Equatable {
-  /// How many nodes share the slots, at least 1.
-  package let nodeCount: Int
-  private let slotsPerNode: Int
-
-  /// Shares the slots among nodes numbered from 0 in the order of the peer list.
-  package init(nodeCount: Int) {
-    precondition((1...Slot.count).contains(nodeCount), "a placement needs 1 to \(Slot.count) nodes")
-    self.nodeCount = nodeCount
-    slotsPerNode = Slot.count / nodeCount
-  }
-
-  /// The index of the slot's owner in the peer list.
-  ///
-  /// Counting nodes from 1, node i owns the slots from (i−1)·split to i·split, both included, and the first
-  /// such node wins: so slot i·split is node i's, and slot 0 is the only one that node 1 has below its range.
-  /// Slots past the last range, left over by the integer division, are the first node's.
-  package func owner(of slot: Slot) -> Int {
-    let index = max(slot.number - 1, 0) / slotsPerNode
-    return index < nodeCount ? index : 0
-  }
-
-  /// The first slot behind the range in which this one is.
-  func rangeEnd(of slot: Slot) -> Slot? {
-    let range = min(max(slot.number - 1, 0) / slotsPerNode, nodeCount)
-    let end = (range + 1) * slotsPerNode + 1
-    return range < nodeCount && end < Slot.count ? Slot(number: end) : nil
-  }
 }

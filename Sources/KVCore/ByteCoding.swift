@@ -145,6 +145,13 @@ package struct ByteReader: Sendable {
     do throws(SettingError) { return try NodeName.parse(text) } catch { throw Malformed("a name that is no host's") }
   }
 
+  /// The name of a host, or of one of its disks.
+  package mutating func memberName() throws(Malformed) -> String {
+    let text = try text(max: NodeName.bytesMax + 3)
+    guard MemberName.isValid(text) else { throw Malformed("a name that is no host's") }
+    return text
+  }
+
   package mutating func ballot() throws(Malformed) -> Ballot {
     let counter = try count()
     return Ballot(counter: counter, member: Member(try integer16()))

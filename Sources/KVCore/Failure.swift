@@ -53,6 +53,8 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
 
   /// Known only on the node that sent the request.
   package var peerCause: PeerCause?
+  /// Whether its cause is in the log already, so that not each request needs a line.
+  package var isLogged = false
 
   /// A failure to be told in one line.
   package init(
@@ -112,4 +114,11 @@ package func translatingError<Result: ~Copyable, Inner: Error, Outer: Error>(
   _ translate: (Inner) -> Outer, _ call: () throws(Inner) -> Result
 ) throws(Outer) -> Result {
   do throws(Inner) { return try call() } catch { throw translate(error) }
+}
+
+extension Result {
+  /// What comes of the work.
+  package init(of work: () async throws(Failure) -> Success) async {
+    do throws(Failure) { self = .success(try await work()) } catch { self = .failure(error) }
+  }
 }

@@ -31,6 +31,8 @@ package struct ListRequest: Equatable, Sendable {
   package var isPartial = false
   /// Whether only values of the node that is asked are meant.
   package var isOwnOnly = false
+  /// Whether of that host only the disk that asks is meant. It is never sent.
+  package var isOfOneDisk = false
   /// Whether only lists of parts are meant, and values without a checksum, which may be such lists. It is not sent to other nodes.
   package var isOfPartLists = false
   /// Whether values are meant that lie on a node and belong to another.

@@ -2,8 +2,9 @@ import KVHTTP
 
 /// What a node tells of itself: the answer to `GET /?status`, one flat JSON object.
 package struct NodeStatus: Equatable, Sendable {
-  /// The most bytes that such an answer has.
-  package static let bytesMax = 16 << 10
+  /// The most bytes that such an answer has; and of a host without `Disks=`, which is what earlier releases read.
+  package static let bytesMax = 64 << 10
+  static let plainBytesMax = 16 << 10
 
   package var node: String
   package var version: String
@@ -51,6 +52,8 @@ package struct NodeStatus: Equatable, Sendable {
   package var isOnlyNoted = false
   /// What clients on other machines need; nil for a node of an earlier release, which does not tell.
   package var access: AccessRule?
+  /// Empty without `Disks=`. The figures above are then the sums of theirs.
+  package var disks: [DiskStatus] = []
   /// Empty for a node of an earlier release.
   private var reported: [Problem] = []
 
@@ -108,6 +111,9 @@ package struct NodeStatus: Equatable, Sendable {
     fullInDays = object.integer("full_in_days")
     roomBytes = object.integer("room")
     access = object.string("access").flatMap(AccessRule.init)
+    disks = (0...MemberName.diskNumbers.upperBound).compactMap {
+      object.string("disk.\($0)").flatMap(DiskStatus.init(parsing:))
+    }
     reported = [Problem](in: object, host: node)
   }
 
@@ -124,13 +130,16 @@ package struct NodeStatus: Equatable, Sendable {
     reported = completing(problems)
     (attention, isOnlyNoted) = (reported.attention?.text, reported.attention?.isOnlyNoted ?? false)
     // Readers would take a host with a longer status for one that is down.
-    if !reported.isEmpty, json.bytes.count >= Self.bytesMax { reported = [] }
+    if !reported.isEmpty, json.bytes.count >= (disks.isEmpty ? Self.plainBytesMax : Self.bytesMax) { reported = [] }
   }
 
   /// Adds the host's name, and the problems that follow from the status's figures.
   private func completing(_ problems: [Problem]) -> [Problem] {
     var all = problems
     if behind > 0 { all.append(Problem(.copiesMissing, repair ?? "", figures: ["count": behind])) }
+    // Each further disk says so itself.
+    let (freeBytes, totalBytes) =
+      disks.first.map { $0.number == 0 ? ($0.freeBytes, $0.totalBytes) : (0, 0) } ?? (freeBytes, totalBytes)
     if isHealthy, totalBytes > 0, freeBytes < totalBytes / 10 {
       all.append(Problem(.diskNearlyFull, figures: ["free": max(freeBytes, 0), "total": totalBytes]))
     }
@@ -142,12 +151,19 @@ package struct NodeStatus: Equatable, Sendable {
   package var json: JSONObject {
     var object = JSONObject()
     object.add("node", node)
-    addDetails(to: &object)
+    addFlatDetails(to: &object)
+    // Earlier releases refuse nested values, and more than a few members for each disk.
+    for disk in disks { object.add("disk.\(disk.number)", disk.json.description) }
     return object
   }
 
-  /// Adds all but the name.
+  /// Adds all but the name, as kvctl prints it.
   package func addDetails(to object: inout JSONObject) {
+    addFlatDetails(to: &object)
+    if !disks.isEmpty { object.add("disks", disks.map(\.json)) }
+  }
+
+  private func addFlatDetails(to object: inout JSONObject) {
     object.add("version", version)
     object.add("fingerprint", fingerprint)
     object.add("peers", peers)

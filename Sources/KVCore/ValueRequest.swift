@@ -117,9 +117,12 @@ package final class RelayMark: Equatable, Sendable {
 
   /// The layout that the relaying node uses, once there is one.
   package let layout: LayoutMark?
+  /// Which disk of the receiving host is meant.
+  package let diskNumber: Int
 
   /// A mark to be sent or as received.
-  package init(node: String, fingerprint: String, layout: LayoutMark? = nil) {
+  package init(node: String, fingerprint: String, layout: LayoutMark? = nil, diskNumber: Int = 0) {
+    self.diskNumber = diskNumber
     self.node = node
     self.fingerprint = fingerprint
     self.layout = layout
@@ -127,7 +130,9 @@ package final class RelayMark: Equatable, Sendable {
 
   /// Whether both say the same.
   package static func == (one: RelayMark, other: RelayMark) -> Bool {
-    (one.node, one.fingerprint, one.layout) == (other.node, other.fingerprint, other.layout)
+    (one.node, one.fingerprint, one.layout, one.diskNumber) == (
+      other.node, other.fingerprint, other.layout, other.diskNumber
+    )
   }
 }
 

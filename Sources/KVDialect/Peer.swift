@@ -9,6 +9,8 @@ package enum PeerProtocol {
   package static let fingerprintField = "Kvnode-Peers"
   /// The cluster that the relaying node belongs to, and the version of the layout that it uses.
   package static let layoutField = "Kvnode-Layout"
+  /// The number of the disk that is asked, unless that is the data directory.
+  package static let diskField = "Kvnode-Disk"
   /// The upload whose bytes are asked for: a member's number and a counter.
   package static let uploadField = "Kvnode-Upload"
   /// `yes` if the host is to verify its copy of that upload.
@@ -48,6 +50,7 @@ package enum PeerProtocol {
   package static func fields(to peer: Peer, mark: RelayMark) -> HTTPFields {
     var fields: HTTPFields = ["Host": "\(peer.address)", nodeField: mark.node, fingerprintField: mark.fingerprint]
     if let layout = mark.layout { fields.append(layoutField, "\(layout.cluster) \(layout.version)") }
+    if peer.diskNumber > 0 { fields.append(diskField, "\(peer.diskNumber)") }
     return fields
   }
 
@@ -156,9 +159,18 @@ package enum PeerProtocol {
     case (let node?, let fingerprint?):
       return RelayMark(
         node: PrintableText.escape(Array(node.utf8.prefix(64))),
-        fingerprint: PrintableText.escape(Array(fingerprint.utf8.prefix(64))), layout: try layoutMark(fields))
+        fingerprint: PrintableText.escape(Array(fingerprint.utf8.prefix(64))), layout: try layoutMark(fields),
+        diskNumber: try diskNumber(fields))
     default: throw Failure(.badRequest, "\(nodeField) and \(fingerprintField) come together or not at all")
     }
+  }
+
+  private static func diskNumber(_ fields: HTTPFields) throws(Failure) -> Int {
+    guard let text = fields[diskField] else { return 0 }
+    guard let number = Int(decimalDigits: text), MemberName.diskNumbers.contains(number) else {
+      throw Failure(.badRequest, "\(diskField) is not the number of a disk")
+    }
+    return number
   }
 
   private static func layoutMark(_ fields: HTTPFields) throws(Failure) -> LayoutMark? {

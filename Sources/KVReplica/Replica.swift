@@ -28,12 +28,13 @@ package struct Replica: Sendable {
   package let workers: [PlacedWorker]
   private let executors: Executors
 
+  /// With `host`, this is one of the host's further disks, which leaves the greetings to it.
   package init(
     _ store: Store, _ current: CurrentCluster, _ stranded: StrandedValues, _ joining: JoiningRecord,
     _ peers: PeerClient,
-    _ metrics: Metrics, _ executors: Executors, _ logger: Logger
+    _ metrics: Metrics, _ executors: Executors, _ logger: Logger, beside host: HostMembers? = nil
   ) throws {
-    let layouts = try LayoutStore(store, current, stranded, joining, logger: logger)
+    let layouts = try LayoutStore(store, current, stranded, joining, logger: logger, beside: host?.layouts)
     let acceptors = Acceptors(
       layouts: layouts, registers: Registers(store), store: store, peers: peers,
       missed: RepairQueue { layouts.known?.hasCopies == true })
@@ -44,7 +45,7 @@ package struct Replica: Sendable {
     let peerRequests = PeerRequestHandler(
       layouts: layouts, acceptors: acceptors, writes: writes, backgroundTasks: backgroundTasks,
       network: executors.network,
-      transfers: TransferTracker(layouts))
+      transfers: TransferTracker(layouts), host: host ?? HostMembers(layouts, backgroundTasks))
     (self.layouts, self.coordinator, self.peerRequests, self.executors) = (
       layouts, coordinator, peerRequests, executors
     )
@@ -55,7 +56,8 @@ package struct Replica: Sendable {
     let keys = KeySync(coordinator: coordinator, pace: MovePace(current, metrics) { metrics.countMoved(byteCount: $0) })
     let mover = GroupMover(layouts: layouts, keys: keys, peerRequests: peerRequests, network: executors.network)
     repair = RepairLoop(coordinator, current, metrics, executors, logger)
-    var onNetwork: [any Worker] = [exchange, LayoutWorker(proposer), SpeedWatch(acceptors)]
+    var onNetwork: [any Worker] =
+      host == nil ? [exchange, LayoutWorker(proposer), SpeedWatch(acceptors)] : [LayoutWorker(proposer)]
     onNetwork += [any Worker](repeating: mover, count: GroupMover.groupWidth)
     onNetwork += [GroupSweeper(layouts: layouts, acceptors: acceptors, stranded: stranded)]
     let uploadSweeper = UploadSweeper(store: store, peers: peers, current: current, network: executors.network)

@@ -10,59 +10,72 @@ extension LayoutPlan {
 
   /// What is wished, the wish of most first.
   var wishes: [DesiredMembers] {
-    Dictionary(grouping: all.map(\.wish)) { $0 }.values.sorted { $0.count > $1.count }.compactMap(\.first)
+    Dictionary(grouping: all.filter { $0.diskNumber == 0 }.map(\.wish)) { $0 }.values.sorted { $0.count > $1.count }
+      .compactMap(\.first)
   }
 
-  /// The list of a wish, if a majority of the members, and of the hosts that it names, have it.
-  func list(of wish: DesiredMembers, _ layout: Layout) -> Result<MemberList, Obstacle> {
-    if let reason = replaced(layout) { return .failure(Obstacle(text: reason)) }
-    let members = layout.current.members
-    let lost = members.first { member in
+  /// The disks of a list that is yet to be drawn up, which takes much longer than to find them.
+  struct Draft {
+    let wish: DesiredMembers
+    /// Each host's data directory.
+    let directories: [DiskID]
+    let choice: DiskChoice
+
+    var disks: [DiskID] { directories + (choice.hosts ?? []).flatMap(\.disks).map(\.id) }
+
+    func describes(_ list: MemberList) -> Bool {
+      wish == list.wish && directories == list.hosts.map(\.disk) && choice.hosts == list.hostDisks
+    }
+  }
+
+  /// What follows from a wish, if a majority of the members, and of the hosts that it names, have it.
+  func draft(of wish: DesiredMembers, _ layout: Layout) throws(Obstacle) -> Draft {
+    if let reason = replaced(layout) { throw Obstacle(text: reason) }
+    let hosts = layout.current.hosts
+    let lost = hosts.first { member in
       isGivenUp(member, layout) && wish.names.contains(member.name)
         && !(layout.hasCopies && hello(member.name).map { $0.disk != member.disk } ?? false)
     }
-    if let lost {
-      return .failure(Obstacle(text: Self.givenUp(lost.name)))
+    if let lost { throw Obstacle(text: Self.givenUp(lost.name)) }
+    if wish == layout.current.wish {
+      // A host that has come back with another disk is a change of its own.
+      let draft = Draft(
+        wish: wish, directories: hosts.map { hello($0.name)?.disk ?? $0.disk },
+        choice: try DiskChoice(self, wish, layout))
+      if draft.describes(layout.current) { return draft }
     }
-    // A host that has come back with another disk is a change of its own.
-    let isComplete = members.allSatisfy { member in hello(member.name).map { $0.disk == member.disk } ?? true }
-    if isComplete, wish == layout.current.wish { return .success(layout.current) }
     let wishing = Set(all.filter { $0.wish == wish }.map(\.disk))
     guard layout.current.isMajority(wishing, without: layout.lost) else {
-      return .failure(
-        Obstacle(text: "most of \(Self.listing(members.map(\.name))) must list the same hosts", cause: .waitingForLists)
-      )
+      throw Obstacle(
+        text: "most of \(Self.listing(hosts.map(\.name))) must list the same hosts", cause: .waitingForLists)
     }
-    var disks: [DiskID] = []
-    for name in wish.names {
-      switch disk(of: name, layout) {
-      case .success(let disk): disks.append(disk)
-      case .failure(let obstacle): return .failure(obstacle)
-      }
+    let directories = try wish.names.map { name throws(Obstacle) in try disk(of: name, layout) }
+    let draft = Draft(wish: wish, directories: directories, choice: try DiskChoice(self, wish, layout))
+    try checkTwins(draft)
+    guard draft.disks.count <= Int(UInt16.max - layout.lastMember.number) else {
+      throw Obstacle(text: "no numbers are left for new disks")
     }
-    guard Set(disks).count == disks.count else {
-      return .failure(Obstacle(text: twins(wish.names.compactMap(hello)) ?? "two hosts have one disk"))
+    guard View.isMajority(wishing, of: directories) else {
+      throw Obstacle(text: "most of \(Self.listing(wish.names)) must list the same hosts", cause: .waitingForLists)
     }
-    guard disks.count <= Int(UInt16.max - layout.lastMember.number) else {
-      return .failure(Obstacle(text: "no numbers are left for new disks"))
-    }
-    guard View.isMajority(wishing, of: disks) else {
-      return .failure(
-        Obstacle(text: "most of \(Self.listing(wish.names)) must list the same hosts", cause: .waitingForLists))
-    }
-    return .success(list(of: wish, on: disks, layout))
+    return draft
   }
 
-  /// Which disk a wished host has.
-  private func disk(of name: String, _ layout: Layout) -> Result<DiskID, Obstacle> {
+  func checkTwins(_ draft: Draft) throws(Obstacle) {
+    guard Set(draft.disks).count < draft.disks.count else { return }
+    throw Obstacle(text: twins(hellos(of: draft.wish.names)) ?? "two hosts have one disk")
+  }
+
+  /// Which data directory a wished host has.
+  private func disk(of name: String, _ layout: Layout) throws(Obstacle) -> DiskID {
     let member = layout.current.members.first { $0.name == name }
     guard let disk = hello(name)?.disk ?? member?.disk else {
-      return .failure(Obstacle(text: "no answer from \(name)", cause: .waitingForHost))
+      throw Obstacle(text: "no answer from \(name)", cause: .waitingForHost)
     }
     if let cluster = hello(name)?.cluster, cluster != layout.cluster {
-      return .failure(Obstacle(text: "\(name) belongs to another cluster"))
+      throw Obstacle(text: "\(name) belongs to another cluster")
     }
-    return .success(disk)
+    return disk
   }
 
   private static func givenUp(_ name: String) -> String {
@@ -73,7 +86,7 @@ extension LayoutPlan {
 
   /// A host whose disk is another than before. With one copy, what it held is gone.
   func replaced(_ layout: Layout) -> String? {
-    for member in layout.current.members where !isGivenUp(member, layout) {
+    for member in layout.current.members where member.storesValues && !isGivenUp(member, layout) {
       guard let hello = hello(member.name), hello.disk != member.disk, layout.current.copies == 1 else { continue }
       return "\(member.name) has another disk than before; mount that, or give up what was on it "
         + "(kvctl layout force --accept-loss \(member.name))"
@@ -82,13 +95,16 @@ extension LayoutPlan {
   }
 
   /// Each disk keeps its number; a new one gets the next.
-  private func list(of wish: DesiredMembers, on disks: [DiskID], _ layout: Layout) -> MemberList {
-    var last = layout.lastMember.number
-    let numbers = disks.map { disk in
-      if let number = layout.member(of: disk) { return number }
+  func list(of draft: Draft, after layout: Layout?) -> MemberList {
+    var last = layout?.lastMember.number ?? 0
+    func number(_ disk: DiskID) -> Member {
+      if let number = layout?.member(of: disk) { return number }
       last += 1
       return Member(last)
     }
-    return MemberList(wish, numbers: numbers, disks: disks, digest: digest)
+    let list = MemberList(
+      draft.wish, numbers: draft.directories.map(number), disks: draft.directories, weighing: draft.choice.hosts,
+      digest: digest)
+    return draft.choice.hosts.map { list.adding($0, copies: draft.wish.copies, number: number) } ?? list
   }
 }

@@ -8,30 +8,39 @@ extension LayoutPlan {
     let hellos = own.wish.names.compactMap(hello)
     // Values that were stored on one host before it had others are in its charge, and move from there.
     let holders = hellos.filter { $0.valueCount != 0 }
+    if holders.isEmpty { return (try? foundingDraft()).map { list(of: $0, after: nil) } }
     let founders = holders.count == 1 && holders[0].strandedCount > 0 ? holders : hellos
-    // By ranges, as values were stored before there was a layout; what else is wished is the first change.
+    // By ranges and once, as values were stored before there was a layout; what else is wished is the first change.
     return MemberList(
       founders.enumerated().map { index, hello in
         LayoutMember(member: Member(UInt16(index + 1)), name: hello.name, disk: hello.disk)
-        // What is there already is there once: more copies come with the next change.
-      }, copies: holders.isEmpty ? own.wish.copies : 1)
+      }, copies: 1)
+  }
+
+  /// The first list of hosts without values.
+  private func foundingDraft() throws(Obstacle) -> Draft {
+    let draft = Draft(
+      wish: own.wish, directories: own.wish.names.compactMap(hello).map(\.disk),
+      choice: try DiskChoice(self, own.wish, nil))
+    try checkTwins(draft)
+    return draft
   }
 
   /// Who must agree to the first layout.
-  package var foundingHosts: [Hello] { own.wish.names.compactMap(hello) }
+  package var foundingHosts: [Hello] { hellos(of: own.wish.names) }
 
   /// What keeps the hosts from their first layout, in words. All that are listed must be there and of one mind: a host
   /// that only looks as if it were new may be the one that has the values.
   var foundingObstacle: Obstacle? {
     guard own.wish.names.contains(own.name) else { return Obstacle(text: "\(own.name) is not in its own list") }
     // All that are listed may have lost their disks.
-    if let member = all.first(where: { $0.cluster != nil && !own.wish.names.contains($0.name) }) {
+    if let member = all.first(where: { $0.cluster != nil && !own.wish.names.contains($0.host) }) {
       return Obstacle(text: "\(member.name), which is not listed, has hosts of this list in its cluster")
     }
     let missing = own.wish.names.filter { hello($0) == nil }
     if !missing.isEmpty { return Obstacle(text: "no answer from \(Self.listing(missing))", cause: .waitingForHost) }
     let hellos = own.wish.names.compactMap(hello)
-    if let member = hellos.first(where: { $0.cluster != nil }) {
+    if let member = foundingHosts.first(where: { $0.cluster != nil }) {
       return Obstacle(text: "\(member.name) belongs to a cluster already")
     }
     let others = hellos.filter { $0.wish != own.wish }.map(\.name)
@@ -41,7 +50,11 @@ extension LayoutPlan {
     }
     if let twin = twins(hellos) { return Obstacle(text: twin) }
     let counting = hellos.filter { $0.valueCount == nil }.map(\.name)
-    return counting.isEmpty ? nil : Obstacle(text: "\(Self.listing(counting)) still counting values")
+    guard counting.isEmpty else { return Obstacle(text: "\(Self.listing(counting)) still counting values") }
+    do throws(Obstacle) { if hellos.allSatisfy({ $0.valueCount == 0 }) { _ = try foundingDraft() } } catch {
+      return error
+    }
+    return nil
   }
 
   /// Two hosts with one disk's id have the copy of one data directory.

@@ -40,9 +40,9 @@ extension HostAddress {
   }
 }
 
-/// What a host tells the others of itself, again and again.
+/// What a host tells the others of one of its disks, again and again.
 package struct Hello: Hashable, Sendable {
-  /// The host's name.
+  /// A `MemberName`.
   package let name: String
   package let disk: DiskID
   /// Tells the process from any other on the same disk, or on a copy of it: a random number.
@@ -65,6 +65,14 @@ package struct Hello: Hashable, Sendable {
   package var isSwept: Bool
   /// Where the hosts of the layout are to be found: one that joins may not list those that leave.
   package var addresses: [HostAddress]
+  /// Nil from a release that knows no `Disks=`. Only a `HostGreeting` carries this and what follows.
+  package var space: DiskSpace?
+  /// The numbers of the host's disks that are to store nothing, and of those that have failed for `DiskGrace=`.
+  package var leaving: Set<Int> = []
+  package var overdue: Set<Int> = []
+
+  package var host: String { MemberName.host(of: name) }
+  package var diskNumber: Int { MemberName.disk(of: name) }
 
   package init(
     name: String, disk: DiskID, process: UInt64 = 0, history: DiskHistory = .none, cluster: ClusterID? = nil,
@@ -78,10 +86,10 @@ package struct Hello: Hashable, Sendable {
     (self.isSwept, self.addresses) = (isSwept, addresses)
   }
 
-  /// Whether it says more than an earlier one. Votes and counts of values change with every write.
+  /// Whether it says more than an earlier one. Votes, counts of values and space change with every write.
   package func isNews(after last: Hello) -> Bool {
     var hello = self
-    (hello.history, hello.valueCount) = (last.history, last.valueCount)
+    (hello.history, hello.valueCount, hello.space) = (last.history, last.valueCount, last.space)
     return hello != last
   }
 
@@ -110,7 +118,7 @@ package struct Hello: Hashable, Sendable {
   }
 
   package init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
-    name = try reader.hostName()
+    name = try reader.memberName()
     disk = try reader.disk()
     process = try reader.integer64()
     history = try DiskHistory(reading: &reader)

@@ -22,7 +22,11 @@ package enum LayoutOrder: Hashable, Sendable {
       throw Void("the change is being gone back on already")
     }
     guard !layout.leadsAway else { throw Void("a host was given up that the list has to which this would go back") }
-    guard next.wish != layout.current.wish else { throw Void("a disk that is replaced cannot be called off") }
+    guard next.wish != layout.current.wish else {
+      let hint =
+        layout.lists.contains(where: \.hasDisks) ? "; kvctl disk add and kvctl disk remove undo each other" : ""
+      throw Void("a disk that is replaced cannot be called off\(hint)")
+    }
     return .callOff(next.wish)
   }
 
@@ -33,14 +37,18 @@ package enum LayoutOrder: Hashable, Sendable {
   ) throws(Void) -> LayoutOrder {
     var lost: Set<Member> = []
     for name in names {
-      let disks = layout.members.filter { $0.name == name }
+      let disks = layout.members.filter { $0.name == name || $0.host == name }
       guard !disks.isEmpty else { throw Void("\(name) is not in the layout") }
       let silent = disks.filter { disk in own.disk != disk.disk && !heard.contains { $0.disk == disk.disk } }
-      guard !silent.isEmpty else { throw Void("\(name) has been heard of lately: stop it first") }
+      // A host that answers does not stand for those of its disks that do not.
+      guard silent.contains(where: { $0.name == name }) else {
+        throw Void("\(name) has been heard of lately: stop it first")
+      }
       lost.formUnion(silent.map(\.member))
     }
     let gone = layout.lost.union(lost)
-    guard layout.lists.allSatisfy({ list in list.members.contains { !gone.contains($0.member) } }) else {
+    guard layout.lists.allSatisfy({ list in list.members.contains { $0.storesValues && !gone.contains($0.member) } })
+    else {
       throw Void("nobody would be left")
     }
     // Without need nothing is done that could lose what a few have missed.

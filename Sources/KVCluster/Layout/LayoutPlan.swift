@@ -39,23 +39,27 @@ package struct LayoutPlan: Sendable {
 
   func hello(_ name: String) -> Hello? { name == own.name ? own : heard[name] }
 
+  /// What these hosts have told of all their disks, in order.
+  func hellos(of hosts: [String]) -> [Hello] {
+    let byHost = Dictionary(grouping: all, by: \.host)
+    return hosts.flatMap { byHost[$0, default: []].sorted { $0.diskNumber < $1.diskNumber } }
+  }
+
   // MARK: What follows a layout
 
-  /// Whether this host is the one to propose what follows: of those members that are there, the first.
-  package var isProposer: Bool {
-    guard let known, let member = known.member(of: own.disk) else { return false }
-    return !heard.values.contains { hello in
-      known.member(of: hello.disk).map { $0 < member } ?? false
+  /// The member that proposes what follows: of those that are there, the first. Data directories go before other disks.
+  private var proposer: Hello? {
+    let ranks = Dictionary((known?.members ?? []).map { ($0.disk, (min($0.diskNumber, 1), $0.member)) }) { first, _ in
+      first
     }
+    return all.compactMap { hello in ranks[hello.disk].map { (rank: $0, hello: hello) } }.min { $0.rank < $1.rank }?
+      .hello
   }
 
-  /// The host that proposes what follows, unless it is this one.
-  package var otherProposer: String? {
-    guard let known, !isProposer else { return nil }
-    return heard.values.compactMap { hello in known.member(of: hello.disk).map { ($0, hello.name) } }.min {
-      $0.0 < $1.0
-    }?.1
-  }
+  package var isProposer: Bool { proposer?.disk == own.disk }
+
+  /// The member that proposes what follows, unless it is this one.
+  package var otherProposer: String? { proposer.flatMap { $0.disk == own.disk ? nil : $0.name } }
 
   /// What is to follow a layout, or nil if that is to stay.
   package func following(_ layout: Layout, _ ballot: Ballot) -> Layout? {
@@ -116,9 +120,9 @@ package struct LayoutPlan: Sendable {
   /// What begins, where nothing is under way.
   private func beginning(_ layout: Layout, _ ballot: Ballot) -> Layout? {
     for wish in wishes where wish != layout.refused {
-      if case .success(let list) = list(of: wish, layout), list != layout.current {
-        return layout.changing(to: list, proposal: ballot)
-      }
+      guard let draft = try? draft(of: wish, layout), !draft.describes(layout.current) else { continue }
+      let list = list(of: draft, after: layout)
+      if list != layout.current { return layout.changing(to: list, proposal: ballot) }
     }
     guard let refused = layout.refused else { return nil }
     let others = Set(all.filter { $0.wish != refused }.map(\.disk))
@@ -129,7 +133,8 @@ package struct LayoutPlan: Sendable {
   /// so that it is not turned round again.
   func isTakenBack(_ layout: Layout) -> Bool {
     let present = layout.current.wish
-    guard present != layout.next?.wish, present != layout.refused || layout.leadsIntoLoss, !layout.leadsAway else {
+    guard present != layout.next?.wish else { return areDisksTakenBack(layout) }
+    guard present != layout.refused || layout.leadsIntoLoss, !layout.leadsAway else {
       return false
     }
     let wishing = Set(all.filter { $0.wish == present }.map(\.disk))
@@ -165,6 +170,7 @@ package struct LayoutPlan: Sendable {
   func isGone(_ member: LayoutMember, _ layout: Layout) -> Bool {
     // Where its host is there with another disk, this one will not be back.
     if isGivenUp(member, layout) || hello(member.name).map({ $0.disk != member.disk }) ?? false { return true }
+    if isOverdue(member) { return true }
     return gone?.contains(member.disk) ?? !all.contains { $0.disk == member.disk }
   }
 

@@ -37,8 +37,13 @@ extension LayoutPlan {
       if own.wish == known.refused {
         return LayoutProgress(text: "the change that [Peers] asks for was called off: edit it", cause: .changeBlocked)
       }
-      guard case .failure(let obstacle) = list(of: own.wish, known) else { return nil }
-      return LayoutProgress(text: "[Peers] differs from the layout in force: \(obstacle.text)", cause: obstacle.cause)
+      do throws(Obstacle) {
+        return try draft(of: own.wish, known).choice.hindrance.map { LayoutProgress(text: $0, cause: .changeBlocked) }
+      } catch {
+        let isAboutDisks = own.wish == known.current.wish && all.contains { $0.diskNumber > 0 }
+        return LayoutProgress(
+          text: (isAboutDisks ? "" : "[Peers] differs from the layout in force: ") + error.text, cause: error.cause)
+      }
     }
     if isImpassable(known), let lost = next.members.first(where: { isGivenUp($0, known) }) {
       return LayoutProgress(
@@ -64,13 +69,21 @@ extension LayoutPlan {
   /// What goes on, and how far it is.
   private func change(from known: Layout, to next: MemberList) -> String {
     let share = "\(known.movedGroupCount * 100 / known.groups.count) %"
-    if isTakenBack(known) { return "taking back the move to \(Self.listing(next.members.map(\.name))): \(share)" }
+    if isTakenBack(known) { return "taking back the move to \(Self.listing(next.hosts.map(\.name))): \(share)" }
     guard next.wish.hosts == known.current.wish.hosts, next.rule == known.current.rule else {
-      return "moving to \(Self.listing(next.members.map(\.name))): \(share)"
+      return "moving to \(Self.listing(next.hosts.map(\.name))): \(share)"
     }
     let done = "\(known.movedGroupCount) of \(known.groups.count) groups"
     if next.copies != known.current.copies {
       return "going from \(Counted(known.current.copies, "copy", "copies")) of each value to \(next.copies): \(done)"
+    }
+    if next.hasDisks || known.current.hasDisks {
+      let joining = next.storing(notIn: known.current).map(\.name)
+      let leaving = known.current.storing(notIn: next).map(\.name).filter { !joining.contains($0) }
+      let steps = [("filling", joining), ("moving the values of", leaving)].filter { !$1.isEmpty }.map {
+        "\($0) \(Self.listing($1))"
+      }
+      return "\(steps.isEmpty ? "following a change of the disks" : steps.joined(separator: " and ")): \(done)"
     }
     let replaced = next.members.filter { !known.current.members.map(\.disk).contains($0.disk) }.map(\.name)
     return "\(Self.listing(replaced)) \(replaced.count == 1 ? "has a new disk" : "have new disks"): "

@@ -27,7 +27,7 @@ package struct LayoutAcceptor: Sendable {
     }
 
     /// Makes the known layout quick to use.
-    package mutating func tabulate() { known = known?.tabulated(like: nil) }
+    package mutating func tabulate(like other: Layout?) { known = known?.tabulated(like: other) }
   }
 
   package private(set) var record: Record

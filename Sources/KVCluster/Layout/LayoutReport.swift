@@ -39,7 +39,7 @@ package struct LayoutReport: Hashable, Sendable {
   }
 
   /// Where a host is to be found, as the node knows it.
-  package func address(of name: String) -> String? { addresses.first { $0.name == name }?.address }
+  package func address(of name: String) -> String? { addresses.first { $0.name == MemberName.host(of: name) }?.address }
 }
 
 /// How it is written for programs of this source tree.
@@ -84,7 +84,7 @@ extension LayoutReport {
       try DesiredMembers(reading: &reader)
     }
     hosts = try reader.list(max: Self.hostsMax) { reader throws(ByteReader.Malformed) in
-      let (name, disk, version) = (try reader.hostName(), try reader.disk(), try reader.integer64())
+      let (name, disk, version) = (try reader.memberName(), try reader.disk(), try reader.integer64())
       let index = Int(try reader.integer16())
       guard wishes.indices.contains(index) else { throw ByteReader.Malformed("a wish that is not there") }
       let count = try reader.optional { reader throws(ByteReader.Malformed) in try reader.integer64() }
@@ -134,6 +134,7 @@ extension LayoutReport {
         if let address = address(of: member.name) { object.add("address", address) }
         object.add("weight", member.weight)
         if let zone = member.zone { object.add("zone", zone) }
+        if let size = member.size { object.add("size", size.mebibytes << 20) }
         if layout.lost.contains(member.member) { object.add("lost", true) }
         return object
       })

@@ -63,6 +63,8 @@ package struct Peer: Sendable, Hashable, CustomStringConvertible {
   package let weight: Int
   /// What it may fail together with, or nil if it fails alone.
   package let zone: String?
+  /// Which of the host's disks is meant, as in its `MemberName`.
+  package let diskNumber: Int
 
   /// The weights of hosts that store values.
   package static let weights = 1...65_535
@@ -71,6 +73,16 @@ package struct Peer: Sendable, Hashable, CustomStringConvertible {
   package init(name: String, address: PeerAddress, weight: Int = 1, zone: String? = nil) {
     precondition(weight == 0 || Self.weights.contains(weight), "a weight is 0 to \(Self.weights.upperBound)")
     (self.name, self.address, self.weight, self.zone) = (name, address, weight, zone)
+    diskNumber = MemberName.disk(of: name)
+  }
+
+  /// The name in the peer list.
+  package var host: String { diskNumber == 0 ? name : MemberName.host(of: name) }
+
+  /// The same host's disk with that number.
+  package func disk(_ number: Int) -> Peer {
+    number == diskNumber
+      ? self : Peer(name: MemberName.of(host, disk: number), address: address, weight: weight, zone: zone)
   }
 
   /// The peer as it is named in messages: `node2 (192.0.2.12:7776)`.

@@ -16,6 +16,10 @@ package struct Configuration: Sendable, Equatable {
   package var adminListen = adminListenDefault
   /// Where the values are stored: an absolute path without doubled and trailing slashes, `.` and `..`.
   package var dataDirectory = "/var/lib/kvnode"
+  /// The mount points of further disks, as patterns of fnmatch(3).
+  package var diskPatterns: [String] = []
+  /// After how long a failed disk is given up; nil for never.
+  package var diskGrace: Duration? = .seconds(30 * 60)
   /// What an acknowledged write has survived.
   package var durability = Durability.full
   /// Whether each request is logged.
@@ -48,7 +52,28 @@ package struct Configuration: Sendable, Equatable {
 
   /// Whether other hosts are refused, because nothing says which of them may come: a node fresh from its package is on a
   /// network that its administrator has not thought about yet.
-  package var servesThisHostOnly: Bool { peers.isEmpty && access.isUnset }
+  package var servesThisHostOnly: Bool { (peers.isEmpty || isListImplied) && access.isUnset }
+
+  /// Whether `peers` has this host although the files have no `[Peers]`.
+  private var isListImplied = false
+
+  /// The same with a list of this host alone, if there is none: its disks need a layout even if there is no other host.
+  package var listingItself: Configuration {
+    guard peers.isEmpty else { return self }
+    var configuration = self
+    let port = listen.first?.port ?? 0
+    let address = PeerAddress(host: .address(.v4(0x7f00_0001)), port: port == 0 ? Self.portDefault : port)
+    (configuration.peers, configuration.isListImplied) = ([Peer(name: nodeName, address: address)], true)
+    return configuration
+  }
+
+  /// What holds for one of the host's further disks, whose store is that directory.
+  package func ofDisk(_ number: Int, in directory: String) -> Configuration {
+    var configuration = self
+    (configuration.nodeName, configuration.dataDirectory) = (MemberName.of(nodeName, disk: number), directory)
+    configuration.cacheSize = .bytes(0)
+    return configuration
+  }
 
   /// Whether the node keeps what it relays again and again.
   package var hasCache: Bool { cacheSize != .bytes(0) && cacheSize != .share(permyriad: 0) }

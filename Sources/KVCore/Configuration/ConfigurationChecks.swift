@@ -46,9 +46,10 @@ extension ConfigurationReader {
     }
   }
 
-  /// No node holds two copies of a value.
+  /// No disk holds two copies of a value. How many disks there are, only the running hosts know.
   private mutating func checkCopies() {
-    guard let assignment = deciding["Replicas"], !refused.contains("Replicas") else { return }
+    guard let assignment = deciding["Replicas"], !refused.contains("Replicas"), configuration.diskPatterns.isEmpty
+    else { return }
     let count = max(configuration.peers.count { $0.weight > 0 }, 1)
     guard configuration.cluster.copies > count else { return }
     let nodes = count == 1 ? "there is 1 node" : "there are \(count) nodes"

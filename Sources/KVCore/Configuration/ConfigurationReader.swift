@@ -112,6 +112,8 @@ struct ConfigurationReader {
     ("Listen", { $0.addListen($1) }),
     ("AdminListen", { $0.set(\.adminListen, $1, ListenAddress.init(parsing:)) }),
     ("DataDirectory", { $0.set(\.dataDirectory, $1, DirectoryPath.parse) }),
+    ("Disks", { $0.add(\.diskPatterns, $1, DiskSettings.parsePatterns) }),
+    ("DiskGrace", { $0.set(\.diskGrace, $1, DiskSettings.parseGrace) }),
     ("Durability", { $0.set(\.durability, $1, Durability.init(parsing:)) }),
     ("AccessLog", { $0.set(\.logsAccess, $1, Switch.parse) }),
     ("MinFree", { $0.set(\.minimumFree, $1, DiskAmount.init(parsing:)) }),
@@ -139,8 +141,8 @@ struct ConfigurationReader {
   ]
 
   private static let accessKeys: Keys = [
-    ("AllowedClients", { $0.addBlocks(\.access.allowedClients, $1) }),
-    ("AllowedPeers", { $0.addBlocks(\.access.allowedPeers, $1) }),
+    ("AllowedClients", { $0.add(\.access.allowedClients, $1, AddressBlock.parseList) }),
+    ("AllowedPeers", { $0.add(\.access.allowedPeers, $1, AddressBlock.parseList) }),
     ("Open", { $0.set(\.access.isOpenToAll, $1, Switch.parse) }),
     ("Tokens", { $0.set(\.access.tokensFile, $1, CredentialPath.parse) }),
     ("AdminTokens", { $0.set(\.access.adminTakesTokens, $1, Switch.parse) }),
@@ -172,10 +174,13 @@ struct ConfigurationReader {
   ]
 
   /// Adds to a list of blocks, which an empty value empties.
-  private mutating func addBlocks(_ field: WritableKeyPath<Configuration, [AddressBlock]>, _ assignment: Assignment) {
+  private mutating func add<Item>(
+    _ field: WritableKeyPath<Configuration, [Item]>, _ assignment: Assignment,
+    _ parse: (String) throws(SettingError) -> [Item]
+  ) {
     do throws(SettingError) {
-      let blocks = try AddressBlock.parseList(assignment.value)
-      configuration[keyPath: field] = blocks.isEmpty ? [] : configuration[keyPath: field] + blocks
+      let items = try parse(assignment.value)
+      configuration[keyPath: field] = items.isEmpty ? [] : configuration[keyPath: field] + items
     } catch {
       refuse(assignment, error)
     }

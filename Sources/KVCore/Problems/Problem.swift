@@ -9,6 +9,9 @@ package struct Problem: Equatable, Sendable {
     case diskFull = "disk_full"
     case diskFailed = "disk_failed"
     case diskNearlyFull = "disk_nearly_full"
+    case diskDown = "disk_down"
+    case diskGivenUp = "disk_given_up"
+    case diskUnused = "disk_unused"
     case slowMount = "slow_mount"
     case slowDisk = "slow_disk"
     case slowLink = "slow_link"
@@ -48,7 +51,7 @@ package struct Problem: Equatable, Sendable {
   package var host: String?
   /// What no figure can say, such as an error of the system. It is shown, never interpreted.
   package let reason: String
-  package let figures: [String: Int]
+  package private(set) var figures: [String: Int]
 
   /// Without a severity, the problem has the usual one of its code.
   package init(
@@ -60,6 +63,18 @@ package struct Problem: Equatable, Sendable {
 
   package var code: Code { Code(rawValue: name) ?? .other }
 
+  /// The same about one of the disks of `Disks=`.
+  package func about(disk: Int) -> Problem {
+    var problem = self
+    problem.figures["disk"] = disk
+    return problem
+  }
+
+  package var disk: Int? { figures["disk"] }
+
+  /// The name of its host, or of its disk.
+  package var subject: String? { host.map { MemberName.of($0, disk: disk ?? 0) } }
+
   /// Whether it keeps the hosts from agreeing on their first layout.
   package var isFounding: Bool { figures["founding"] == 1 }
 
@@ -68,7 +83,10 @@ package struct Problem: Equatable, Sendable {
 
   /// Whether the status has it in `attention`, which scripts take for a failure. Most others are in `health`, `free` and `behind`.
   package var isInAttention: Bool {
-    ![.starting, .unhealthy, .diskFull, .diskFailed, .diskNearlyFull, .copiesMissing].contains(code) && !isAboutSpeed
+    // One disk's health is not its host's.
+    if disk != nil, [.unhealthy, .diskFull, .diskFailed].contains(code) { return true }
+    return ![.starting, .unhealthy, .diskFull, .diskFailed, .diskNearlyFull, .copiesMissing].contains(code)
+      && !isAboutSpeed
   }
 }
 

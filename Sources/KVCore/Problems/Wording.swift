@@ -41,6 +41,16 @@ package struct Wording: Equatable, Sendable {
     .diskNearlyFull: Wording(
       .warning, .space, "has less than 10 % of its disk free", "have less than 10 % of their disks free",
       remedy: makeSpace, state: "disk nearly full"),
+    .diskDown: Wording(
+      .critical, .disk, "is out of service", "are out of service",
+      remedy: "Check the disk (dmesg), mount it and reload; or mount a new one and run kvctl disk replace.",
+      state: "disk down"),
+    .diskGivenUp: Wording(
+      .note, .disk, "has failed, and was given up", "have failed, and were given up",
+      remedy: "Mount a new disk and run kvctl disk replace; or kvctl disk remove, to do without it."),
+    .diskUnused: Wording(
+      .note, .disk, "does not use all that Disks= names", "do not use all that Disks= names",
+      remedy: "Mount an empty file system there and run kvctl disk add, or correct Disks=."),
     .slowMount: Wording(
       .warning, .disk, "has a mount option that slows writes", "have mount options that slow writes",
       remedy: "Mount the file system without it, then restart the service."),
@@ -166,6 +176,8 @@ extension Problem {
     case .listsDiffer: "the peer lists differ: \(detail)"
     case .accessDiffers: "the access settings differ: \(detail)"
     case .versionsDiffer: "the versions differ: \(detail)"
+    case .diskDown, .diskGivenUp: "disk \(disk ?? 0) \(wording.one): \(detail)"
+    case _ where disk != nil: "disk \(disk ?? 0): \(detail.isEmpty ? wording.one : detail)"
     case _ where isFounding: "no layout yet: \(detail)"
     default: detail.isEmpty ? wording.one : detail
     }

@@ -47,10 +47,3 @@ package func mappingStoreErrors<Result: ~Copyable>(
     throw .refused(error.failure(request.operation, request.key))
   }
 }
-
-extension Result where Failure == ExchangeError {
-  /// What comes of the work.
-  package init(of work: () async throws(ExchangeError) -> Success) async {
-    do throws(ExchangeError) { self = .success(try await work()) } catch { self = .failure(error) }
-  }
-}

@@ -30,17 +30,17 @@ package struct Executors: Sendable {
   /// What a node asks of others of its own accord, and its other upkeep that takes no disk.
   package let network: IOExecutor
   /// What the store does, where a call may block on a disk.
-  package let disk: IOExecutor
+  package private(set) var disk: IOExecutor
   /// Large values on their way in, which may block on the disk too.
-  private let arrivals: Lanes
+  private var arrivals: Lanes
   /// Hashes them meanwhile.
-  package let digests: DigestThreads
+  package private(set) var digests: DigestThreads
   /// Syncs, which a busy disk holds up for long.
-  private let sync: IOExecutor
+  private var sync: IOExecutor
   /// Frees the space of what was replaced or deleted.
-  package let closer: FileCloser
+  package private(set) var closer: FileCloser
   /// The self-check's own.
-  package let probe: IOExecutor
+  package private(set) var probe: IOExecutor
   /// What others hold up for as long as they like: the resolver, and the configuration's files.
   package let outside: IOExecutor
 
@@ -74,6 +74,18 @@ package struct Executors: Sendable {
     (connections, transfers, relays, self.network) = (lanes, lanes, lanes, network)
     (self.disk, arrivals, self.sync, self.closer) = (disk, Lanes([disk]), sync, closer)
     (probe, outside, digests) = (disk, disk, DigestThreads(on: disk))
+  }
+
+  /// The same for a further disk: with threads of its own for all that the disk may hold up. They are fewer, as disks are many.
+  package func forDisk() throws(SystemError) -> Executors {
+    var executors = self
+    executors.disk = try IOExecutor(name: "disk", threadCount: 6)
+    executors.arrivals = try Lanes(name: "arrival", count: 4)
+    executors.digests = try DigestThreads(processorCount: 2)
+    executors.sync = try IOExecutor(name: "sync", threadCount: 8)
+    executors.closer = try FileCloser()
+    executors.probe = try IOExecutor(name: "probe", threadCount: 1)
+    return executors
   }
 
   /// Those that belong to the store.

@@ -44,6 +44,7 @@ package final class Metrics: Sendable {
   }
 
   private let state = Mutex(State())
+  package let load = ClientLoad()
 
   /// Nothing has happened yet.
   package init() {}
@@ -98,7 +99,7 @@ package final class Metrics: Sendable {
   /// Another node failed a request.
   func countFailure(of peer: String, _ failure: PeerFailure) {
     state.withLock { state in
-      state.peerFailures[peer, default: [:]][failure, default: 0] += 1
+      state.peerFailures[MemberName.host(of: peer), default: [:]][failure, default: 0] += 1
       state.answeringPeers[peer] = failure.isAnswer
     }
   }

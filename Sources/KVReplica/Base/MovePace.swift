@@ -2,8 +2,8 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// How fast values come here because they move, or were missed: no faster than `MoveRate=`, and at a quarter of that while clients are
-/// served, who go first.
+/// How fast values come here because they move, or were missed: at `MoveRate=` less what clients move on this disk, who go first,
+/// and at a quarter of it at least.
 package final class MovePace: Sendable {
   private let current: CurrentCluster
   private let metrics: Metrics
@@ -18,13 +18,26 @@ package final class MovePace: Sendable {
   /// Takes note of bytes that have come, and waits until the next may.
   package func moved(_ byteCount: Int) async {
     count(byteCount)
-    guard var rate = current.value.configuration.moveBytesPerSecondMax else { return }
-    if metrics.servesClients { rate /= Self.servingPart }
-    let due = pace.withLock { $0.due(after: byteCount, bytesPerSecond: rate, at: .now) }
+    let configuration = current.value.configuration
+    guard let rate = configuration.moveBytesPerSecondMax else { return }
+    let clientBytes = metrics.load.bytes(ofDisk: MemberName.disk(of: configuration.nodeName))
+    let due = pace.withLock { $0.due(after: byteCount, besideClients: clientBytes, bytesPerSecond: rate, at: .now) }
     _ = await IOExecutor.current.wait(until: due)
   }
+}
 
-  private static let servingPart = 4
+/// How many bytes clients have moved on each disk of this host.
+package final class ClientLoad: Sendable {
+  /// A rotating disk moves more than this in the time of a seek, which the smallest request costs.
+  private static let requestBytesMin = 512 << 10
+
+  private let totals = Mutex([Int](repeating: 0, count: MemberName.diskNumbers.upperBound + 1))
+
+  package func add(_ traffic: Traffic, toDisk number: Int) {
+    totals.withLock { $0[number] &+= max(traffic.receivedBytes + traffic.sentBytes, Self.requestBytesMin) }
+  }
+
+  func bytes(ofDisk number: Int) -> Int { totals.withLock { $0[number] } }
 }
 
 /// When the next bytes may come, so that the sum keeps to a rate.
@@ -32,7 +45,24 @@ struct Pace {
   /// What was not used is not saved for longer than this.
   static let burst = Duration.milliseconds(100)
 
+  /// A request counts when it is over, so its bytes are made up for afterwards: those of so many seconds at most.
+  private static let debtSeconds = 10
+  private static let clientFactorMax = 3
+
   private var free: Instant?
+  /// How many of the clients' bytes have been made up for.
+  private var settledBytes = 0
+
+  /// The same if the bytes of clients, so many since the start, count too.
+  mutating func due(after byteCount: Int, besideClients clientBytes: Int, bytesPerSecond: Int, at now: Instant)
+    -> Instant
+  {
+    let isResuming = free.map { now.since($0) > .seconds(Self.debtSeconds) } ?? true
+    let debt = isResuming ? 0 : min(clientBytes &- settledBytes, min(bytesPerSecond, 1 << 40) * Self.debtSeconds)
+    let paid = min(debt, byteCount * Self.clientFactorMax)
+    settledBytes = clientBytes &- (debt - paid)
+    return due(after: byteCount + paid, bytesPerSecond: bytesPerSecond, at: now)
+  }
 
   /// So many bytes have come by then.
   package mutating func due(after byteCount: Int, bytesPerSecond: Int, at now: Instant) -> Instant {

@@ -140,6 +140,7 @@ extension LayoutStore {
   }
 
   private func log(_ layout: Layout, since earlier: Layout?) {
+    guard !isFurtherDisk else { return }
     let lost = layout.members.filter { layout.lost.contains($0.member) }.map(\.name)
     if !lost.isEmpty, layout.lost != earlier?.lost {
       logger.warning(

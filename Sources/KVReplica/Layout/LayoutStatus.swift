@@ -50,7 +50,7 @@ extension LayoutStore {
     if known == nil, current.value.configuration.onlyRelays(current.value.configuration.nodeName) {
       return LayoutProgress(founding: "the hosts that store values have not reported one")
     }
-    guard current.value.configuration.peers.count > 1 || known != nil, var progress = plan.progress else {
+    guard !isLone || known != nil, var progress = plan.progress else {
       guard needsComparison else { return nil }
       let name = current.value.configuration.nodeName
       return LayoutProgress(text: "\(name) was restored from a backup and compares its copies")
@@ -65,6 +65,12 @@ extension LayoutStore {
     }
     guard let (group, reason) = trouble else { return progress }
     return LayoutProgress(text: "\(progress.text); group \(ValuePath.shards[group]): \(reason)", cause: .moveBlocked)
+  }
+
+  /// The same if it is about this very disk. Of the rest, one disk of a host says as much as any.
+  package var ownProgress: LayoutProgress? {
+    let hasTrouble = state.withLock { $0.obstacle.text != nil || !$0.troubles.isEmpty }
+    return hasTrouble || reasonNotVoting != nil || needsComparison ? progress : nil
   }
 
   /// What to say of the listed hosts that run 0.1.0; nil if there is none.
@@ -112,7 +118,7 @@ extension LayoutStore {
       return "\(twin) has a copy of the data directory of \(current.value.configuration.nodeName)"
     }
     let peers = current.value.configuration.peers
-    guard peers.count > 1 else { return nil }
+    guard !isLone else { return nil }
     let (isKnown, asked) = state.withLock { ($0.file.record.known != nil, $0.asked) }
     if isKnown || servesAlone { return nil }
     guard let asked, asked.peers == peers else { return "the other nodes are being asked who answers for it" }

@@ -48,6 +48,10 @@ package final class LayoutStore: Sendable {
     var formerLists = FormerLists()
     /// Whether the disk has kept the values of a backup, and has not compared them with the other owners' yet.
     var needsComparison = false
+    /// What greetings say of the disk's size, and of the host's other disks.
+    package var space = DiskSpace(mebibytes: 1)
+    var leaving: Set<Int> = []
+    var overdue: Set<Int> = []
   }
 
   package let current: CurrentCluster
@@ -59,7 +63,7 @@ package final class LayoutStore: Sendable {
   package let joining: JoiningRecord
   package let logger: Logger
   /// Whether there was nothing on the disk at the start.
-  let isFresh: Bool
+  package let isFresh: Bool
   package let state: Mutex<State>
   /// Others that hang do not keep it from voting for longer.
   let introductionEnd = Instant.after(.seconds(10))
@@ -69,8 +73,11 @@ package final class LayoutStore: Sendable {
   /// The store may take writes again after a vote about the first layout.
   let holdChanged = Event()
 
-  /// Reads what the disk has of it, and has the node use that.
-  init(_ store: Store, _ current: CurrentCluster, _ stranded: StrandedValues, _ joining: JoiningRecord, logger: Logger)
+  /// Reads what the disk has of it, and has the node use that. `host` is that of the data directory, if this is a further disk.
+  init(
+    _ store: Store, _ current: CurrentCluster, _ stranded: StrandedValues, _ joining: JoiningRecord, logger: Logger,
+    beside host: LayoutStore?
+  )
     throws
   {
     let path = current.value.configuration.dataDirectory
@@ -78,7 +85,7 @@ package final class LayoutStore: Sendable {
     do throws(LayoutFile.Unusable) { file = try LayoutFile.read(in: store.dataDirectory.root, path) } catch {
       throw StoreRefusal(description: error.description)
     }
-    file.record.tabulate()
+    file.record.tabulate(like: host?.known)
     self.store = store
     self.current = current
     (self.stranded, self.joining) = (stranded, joining)
@@ -88,7 +95,8 @@ package final class LayoutStore: Sendable {
     // How many there are is found out later.
     if try !store.groups(in: StoreName.joining).isEmpty { joining.begin(count: 1) }
     isFresh = try !store.hasValues()
-    heard = PeerReports(ownDisk: store.disk, remembered: file.remembered, isWithheld: store.votes.record.isWithheld)
+    heard = PeerReports(
+      ownDisk: store.disk, remembered: file.remembered, isWithheld: store.votes.record.isWithheld, beside: host?.heard)
     state = Mutex(
       State(
         file: file, acceptor: LayoutAcceptor(file.record, horizon: store.votes.begunAbove),
@@ -138,6 +146,7 @@ package final class LayoutStore: Sendable {
       strandedCount: isAlone ? valueCount ?? 0 : UInt64(stranded.last?.total ?? 0), synced: Array(synced),
       isSwept: isSwept, addresses: addresses)
     hello.withoutRoom = state.withLock { $0.shortage.groups }.subtracting(synced).sorted { $0.group < $1.group }
+    (hello.space, hello.leaving, hello.overdue) = state.withLock { ($0.space, $0.leaving, $0.overdue) }
     return hello
   }
 
@@ -158,7 +167,9 @@ package final class LayoutStore: Sendable {
   /// Whether others have told where a host of the layout is to be found that this one knows no address of.
   var lacksAddress: Bool {
     let topology = current.value.topology
-    let lacking = (topology.layout?.members ?? []).map(\.name).filter { topology.peer(named: $0) == nil }
+    let lacking = (topology.layout?.members ?? []).filter { $0.diskNumber == 0 }.map(\.name).filter {
+      topology.peer(named: $0) == nil
+    }
     return !toldAddresses(of: Set(lacking)).isEmpty
   }
 
@@ -175,18 +186,25 @@ package final class LayoutStore: Sendable {
 
   /// Takes note of what a host has told. What is remembered of its disk, where that has gone back since.
   package func take(_ hello: Hello, by way: PeerReports.Way) -> DiskHistory? {
-    let record = record
-    let isMember = [record.known, record.layout].contains { layout in
-      layout?.members.contains { $0.disk == hello.disk && $0.name == hello.name } ?? false
-    }
-    return heard.take(hello, isMember: isMember, by: way)
+    heard.take(hello, isMember: isMember(hello), by: way)
   }
 
-  /// Takes note that another host remembers this one's disk as it was later.
-  func notePutBack(_ remembered: DiskHistory) async {
+  func isMember(_ hello: Hello) -> Bool {
+    let record = record
+    return [record.known, record.layout].contains { layout in
+      layout?.members.contains { $0.disk == hello.disk && $0.name == hello.name } ?? false
+    }
+  }
+
+  /// Takes note that another host remembers this one's disk as it was later. If that is news, `withholdVotes` must follow.
+  func notePutBack(_ remembered: DiskHistory) -> Bool {
     // An answer may be late: then the disk has come further since.
     let history = store.votes.history(accepted: record.accepted)
-    guard remembered.isPossible, !history.follows(remembered), heard.notePutBack(remembered) else { return }
+    return remembered.isPossible && !history.follows(remembered) && heard.notePutBack(remembered)
+  }
+
+  /// Has the disk record it, for the next process.
+  func withholdVotes() async {
     logger.warning(
       "the data directory is older than other hosts remember it, so its votes do not count until all have been asked")
     await store.withholdVotes()
@@ -210,12 +228,14 @@ package final class LayoutStore: Sendable {
   /// Whether the others have been asked, and not all were silent.
   private var hasHeard: Bool {
     guard let asked = state.withLock({ $0.asked }) else { return false }
-    return asked.silent.isEmpty || !heard.lately().isEmpty
+    if asked.silent.allSatisfy({ MemberName.disk(of: $0) > 0 }) { return true }
+    let host = current.value.topology.hostName
+    return heard.hasReportedLately { $0.host != host }
   }
 
   /// Whether this disk's word counts when nodes vote: not before the others could say whether it has gone back, and not on a
   /// copy of the data directory.
-  package var mayVote: Bool { reasonNotVoting == nil && (hasHeard || Instant.now > introductionEnd) && isFound }
+  package var mayVote: Bool { reasonNotVoting == nil && (Instant.now > introductionEnd || hasHeard) && isFound }
 
   /// Whether this process is where the others look for this host.
   var isFound: Bool { heard.hasBeenFound || known.map(heard.isFound) ?? true }

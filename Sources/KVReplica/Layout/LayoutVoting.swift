@@ -81,7 +81,8 @@ extension LayoutStore {
   /// Writes what the disk has voted and knows; nil if that fails.
   package func write(_ acceptor: LayoutAcceptor) -> LayoutFile.Contents? {
     let disks = [acceptor.record.known, acceptor.record.layout].flatMap { $0?.members.map(\.disk) ?? [] }
-    heard.forgetAll(but: Set(disks))
+    // A further disk may be behind the others of its host.
+    if !isFurtherDisk { heard.forgetAll(but: Set(disks)) }
     // A file with more could not be read again.
     let contents = LayoutFile.Contents(
       record: acceptor.record, addresses: Array(addresses(acceptor.record).prefix(LayoutFile.hostsMax)),
@@ -101,7 +102,7 @@ extension LayoutStore {
   private func addresses(_ record: LayoutAcceptor.Record) -> [Peer] {
     let listed = current.value.configuration.peers
     let earlier = state.withLock { $0.file.addresses }
-    let names = Set(((record.known?.members ?? []) + (record.layout?.members ?? [])).map(\.name))
+    let names = Set(((record.known?.members ?? []) + (record.layout?.members ?? [])).map(\.host))
     var known: Set<String> = []
     let told = toldAddresses(of: names.subtracting((listed + earlier).map(\.name)))
     return (listed + earlier + told).filter { names.contains($0.name) && known.insert($0.name).inserted }

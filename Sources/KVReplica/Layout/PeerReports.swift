@@ -40,48 +40,26 @@ package final class PeerReports: Sendable {
     case putBack(DiskHistory)
   }
 
-  private struct State {
-    var heard: [DiskID: Heard] = [:]
-    var remembered: [DiskID: RememberedDisk]
-    /// Those whose disks are older than what is remembered of them.
-    var putBack: [DiskID: Heard] = [:]
-    /// The process that last said something by itself, for each disk.
-    var callers: [DiskID: UInt64] = [:]
-
-    /// Records how far a disk has come, if its process answers at the host's address. Returns the record of before if that
-    /// is further: then the disk was restored from a backup.
-    mutating func remember(_ heard: Heard) -> DiskHistory? {
-      let hello = heard.hello
-      var disk = remembered[hello.disk] ?? RememberedDisk(hello)
-      let isLater = disk.take(hello)
-      guard heard.isFound else { return isLater ? nil : disk.history }
-      guard isLater else {
-        putBack[hello.disk] = heard
-        return disk.history
-      }
-      remembered[hello.disk] = disk
-      putBack[hello.disk] = nil
-      return nil
-    }
-  }
-
+  private let shared: Shared
   /// A host, this one included, has something new to report that a change of the layout may wait for.
-  package let news = Event()
+  package var news: Event { shared.news }
   private let ownDisk: Mutex<DiskID>
   /// Tells this process from any other on the same disk.
   let process = UInt64.random(in: 1...(.max))
-  private let state: Mutex<State>
-  private let began = Instant.now
   private let foundFlag = Atomic(false)
   /// Every request asks for it, so it has a lock of its own.
   private let twin = Mutex<Heard?>(nil)
   private let ownPutBack: Mutex<DiskHistory?>
   private let otherLostVotes = Mutex(LostVotes())
 
-  /// `isWithheld` says that an earlier process has been told already that the disk was put back.
-  init(ownDisk: DiskID, remembered: [RememberedDisk], isWithheld: Bool) {
+  /// `isWithheld` says that an earlier process has been told already that the disk was put back. `host` is that of the data
+  /// directory, if this is a further disk.
+  init(ownDisk: DiskID, remembered: [RememberedDisk], isWithheld: Bool, beside host: PeerReports? = nil) {
     self.ownDisk = Mutex(ownDisk)
-    state = Mutex(State(remembered: Dictionary(remembered.map { ($0.disk, $0) }, uniquingKeysWith: { $1 })))
+    shared = host?.shared ?? Shared()
+    shared.state.withLock { state in
+      state.remembered.merge(remembered.map { ($0.disk, $0) }) { $1.history.bootCount > $0.history.bootCount ? $1 : $0 }
+    }
     ownPutBack = Mutex(isWithheld ? DiskHistory.none : nil)
   }
 
@@ -90,15 +68,20 @@ package final class PeerReports: Sendable {
   ///
   /// While a process answers where the host is to be found, no other one speaks for the disk.
   package func take(_ hello: Hello, isMember: Bool, by way: Way = .answer) -> DiskHistory? {
-    let now = Instant.now
     if hello.disk == ownDisk.withLock({ $0 }) {
       // A list may lead a node to itself.
-      if hello.process != process { twin.withLock { $0 = Heard(hello: hello, at: now, isFound: way == .answer) } }
+      if hello.process != process { twin.withLock { $0 = Heard(hello: hello, at: .now, isFound: way == .answer) } }
       return nil
     }
+    return record(hello, isMember: isMember, by: way)
+  }
+
+  /// The same without a look for twins: what this host's own disks tell.
+  func record(_ hello: Hello, isMember: Bool, by way: Way) -> DiskHistory? {
+    let now = Instant.now
     var isNews = false
     defer { if isNews { news.signal() } }
-    return state.withLock { state in
+    return shared.state.withLock { state in
       if state.heard.count >= Self.heardMax {
         state.heard = state.heard.filter { now.since($0.value.at) < Self.freshness }
         state.callers = state.callers.filter { state.heard[$0.key] != nil }
@@ -117,7 +100,7 @@ package final class PeerReports: Sendable {
 
   /// Records that a host has sent a message. Returns whether this is the first one of its process.
   func noteCall(_ hello: Hello) -> Bool {
-    state.withLock { state in
+    shared.state.withLock { state in
       guard state.callers.count < Self.heardMax || state.callers[hello.disk] != nil else { return false }
       return state.callers.updateValue(hello.process, forKey: hello.disk) != hello.process
     }
@@ -131,9 +114,9 @@ package final class PeerReports: Sendable {
   func isFound(in layout: Layout) -> Bool {
     let own = ownDisk.withLock { $0 }
     // What has left the layout is not looked for.
-    guard layout.member(of: own) != nil else { return true }
-    let others = layout.members.map(\.disk).filter { $0 != own }
-    let (isFound, hasAnswer) = state.withLock { state in
+    guard let host = layout.members.first(where: { $0.disk == own })?.host else { return true }
+    let others = layout.members.filter { $0.host != host }.map(\.disk)
+    let (isFound, hasAnswer) = shared.state.withLock { state in
       (others.contains { state.callers[$0] != nil }, others.contains { state.heard[$0]?.isFound == true })
     }
     if isFound { foundFlag.store(true, ordering: .relaxed) }
@@ -148,53 +131,62 @@ package final class PeerReports: Sendable {
 
   /// Forgets disks that no layout has any more.
   func forgetAll(but disks: Set<DiskID>) {
-    state.withLock { state in
+    shared.state.withLock { state in
       state.remembered = state.remembered.filter { disks.contains($0.key) }
       state.putBack = state.putBack.filter { disks.contains($0.key) }
     }
   }
 
   /// What outlasts this process.
-  var remembered: [RememberedDisk] { state.withLock { $0.remembered.values.sorted { $0.disk < $1.disk } } }
+  var remembered: [RememberedDisk] { shared.state.withLock { $0.remembered.values.sorted { $0.disk < $1.disk } } }
 
   /// What hosts have told of themselves not longer ago.
   func lately(within age: Duration = freshness) -> [Hello] {
     let now = Instant.now
-    return state.withLock { $0.heard.values.filter { now.since($0.at) < age }.map(\.hello) }
+    return shared.state.withLock {
+      $0.heard.values.filter { now.since($0.at) < age && $0.hello.process != process }.map(\.hello)
+    }
   }
 
   /// Whether the host of that name has reported in the last few seconds.
   package func hasReportedLately(_ name: String) -> Bool { hasReportedLately { $0.name == name } }
 
+  func hasReportedLately(_ disk: DiskID) -> Bool {
+    shared.state.withLock { $0.heard[disk]?.at }.map { Instant.now.since($0) < Self.freshness } ?? false
+  }
+
   /// Whether such a report has come in the last few seconds.
   func hasReportedLately(where matches: (Hello) -> Bool) -> Bool {
     let now = Instant.now
-    return state.withLock { $0.heard.values.contains { now.since($0.at) < Self.freshness && matches($0.hello) } }
+    return shared.state.withLock { $0.heard.values.contains { now.since($0.at) < Self.freshness && matches($0.hello) } }
   }
 
   /// Which of these disks no move waits for any more. Those that have said nothing yet are waited for from the start on.
   package func gone(of disks: [DiskID]) -> Set<DiskID> {
     let now = Instant.now
     let own = ownDisk.withLock { $0 }
-    return state.withLock { state in
-      Set(disks.filter { $0 != own && now.since(state.heard[$0]?.at ?? began) >= Self.patience })
+    return shared.state.withLock { state in
+      Set(disks.filter { $0 != own && now.since(state.heard[$0]?.at ?? shared.began) >= Self.patience })
     }
   }
 
   /// All that was ever heard, the latest word first.
-  package var all: [Heard] { state.withLock { $0.heard.values.sorted { $0.at > $1.at } } }
+  package var all: [Heard] {
+    shared.state.withLock { $0.heard.values.filter { $0.hello.process != process }.sorted { $0.at > $1.at } }
+  }
 
   /// The processes that were heard of last. They change if a host restarts.
-  package var processes: Set<UInt64> { state.withLock { Set($0.heard.values.map(\.hello.process)) } }
+  package var processes: Set<UInt64> { shared.state.withLock { Set($0.heard.values.map(\.hello.process)) } }
 
   /// Hosts that were heard of lately and have forgotten votes.
   var putBackNames: [String] {
     let now = Instant.now
-    return state.withLock { $0.putBack.values.filter { now.since($0.at) < Self.freshness }.map(\.hello.name) }.sorted()
+    return shared.state.withLock { $0.putBack.values.filter { now.since($0.at) < Self.freshness }.map(\.hello.name) }
+      .sorted()
   }
 
   /// Whether a disk has told last of a time before what is remembered of it.
-  func hasForgotten(_ disk: DiskID) -> Bool { state.withLock { $0.putBack[disk] != nil } }
+  func hasForgotten(_ disk: DiskID) -> Bool { shared.state.withLock { $0.putBack[disk] != nil } }
 
   /// Why this host's word does not count; nil if it does.
   package var doubt: Doubt? {

@@ -48,6 +48,12 @@ extension LayoutStore {
     state.withLock { $0.isMarkedAlone = false }
   }
 
-  /// Whether the list names no other host.
-  private var isLone: Bool { current.value.configuration.peers.count <= 1 }
+  /// Whether the list names no other host, and the data directory is the place for values.
+  var isLone: Bool {
+    let configuration = current.value.configuration
+    return configuration.peers.count <= 1 && !isFurtherDisk && (configuration.diskPatterns.isEmpty || !isFresh)
+  }
+
+  /// Whether this is one of the disks of `Disks=`.
+  var isFurtherDisk: Bool { MemberName.disk(of: current.value.configuration.nodeName) > 0 }
 }

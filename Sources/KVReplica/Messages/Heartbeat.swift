@@ -19,9 +19,9 @@ struct Heartbeat: Worker {
 
   var nextRound = Instant.now
   /// What the proposer was told last, between two rounds.
-  var told: Hello?
+  var told: HostGreeting?
   /// What the last round has told, and by which list.
-  var lastRound: (hello: Hello, peers: [Peer])?
+  var lastRound: (greeting: HostGreeting, peers: [Peer])?
   var turns = GreetingTurns(position: .random(in: 0..<Layout.membersMax))
 
   var pace: Duration {
@@ -38,9 +38,9 @@ struct Heartbeat: Worker {
     // While values move, only the proposer waits for news. Were all told each time, a change would cost each host more the more
     // hosts there are.
     guard layouts.known?.next == nil || Instant.now >= nextRound else {
-      let hello = layouts.hello
-      if told.map(hello.isNews(after:)) ?? true { await peerRequests.exchangeWithProposer() }
-      return told = hello
+      let greeting = peerRequests.host.exchange()
+      if told.map(greeting.isNews(after:)) ?? true { await peerRequests.exchangeWithProposer() }
+      return told = greeting
     }
     await tellInTurn()
     nextRound = .after(Self.steadyPace)
@@ -54,17 +54,19 @@ struct Heartbeat: Worker {
 
   /// Leaves out hosts that are known to be well, unless there is news for all.
   private mutating func tellInTurn() async {
-    let (cluster, hello) = (layouts.current.value, layouts.hello)
+    let (cluster, greeting) = (layouts.current.value, peerRequests.host.exchange())
     let peers = cluster.configuration.peers
-    guard let last = exchange(&lastRound, with: (hello, peers)), last.peers == peers, let known = layouts.known,
-      known.next != nil || !hello.isNews(after: last.hello)
-    else { return await tellAll() }
+    guard let last = exchange(&lastRound, with: (greeting, peers)), last.peers == peers, let known = layouts.known,
+      greeting.all.map(\.process) == last.greeting.all.map(\.process),
+      known.next != nil || !greeting.isNews(after: last.greeting)
+    else { return await tellAll(greeting) }
     let well = Set(layouts.heard.lately(within: GreetingTurns.reportAgeMax).map(\.name)).subtracting(layouts.silent)
     let metrics = peerRequests.acceptors.peers.metrics
     let (due, spared) = turns.next(of: cluster.topology.otherStoringPeers) {
       well.contains($0.name) && !metrics.hasFailedToAnswer($0.name)
     }
-    if spared.isEmpty { await tellAll() } else { note(await tell(due, orAlso: spared, cluster), cluster) }
+    if spared.isEmpty { return await tellAll(greeting) }
+    note(await tell(due, orAlso: spared, cluster), to: greeting, cluster)
   }
 
   /// If a host that hangs holds the round up, the spared ones are greeted after all: their reports would expire meanwhile.
@@ -93,14 +95,16 @@ struct Heartbeat: Worker {
   }
 
   /// Tells all other hosts how this one does, and hears how they do.
-  func tellAll() async {
+  func tellAll() async { await tellAll(peerRequests.host.exchange()) }
+
+  private func tellAll(_ greeting: HostGreeting) async {
     let cluster = layouts.current.value
-    note(await peerRequests.exchangeWithAll(cluster), cluster)
+    note(await peerRequests.exchangeWithAll(cluster), to: greeting, cluster)
   }
 
-  private func note(_ replies: [Reply], _ cluster: Cluster) {
-    layouts.asked(
-      cluster, silent: replies.filter { $0.1 != .heard }.map(\.0).sorted(),
+  private func note(_ replies: [Reply], to greeting: HostGreeting, _ cluster: Cluster) {
+    peerRequests.host.asked(
+      with: greeting, cluster, silent: replies.filter { $0.1 != .heard }.map(\.0).sorted(),
       outdated: replies.filter { $0.1 == .outdated }.map(\.0).sorted())
   }
 }

@@ -5,7 +5,7 @@ import KVLinux
 /// Takes an administrator's orders about the layout.
 package struct LayoutOrders: Sendable {
   /// How the two of them are called, at the end of a path.
-  package enum Name: String, CaseIterable {
+  package enum Name: String, Sendable {
     case cancel
     case force
   }

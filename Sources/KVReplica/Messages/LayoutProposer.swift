@@ -131,7 +131,7 @@ struct LayoutProposer: Sendable {
     for name in names {
       group.addTask(executorPreference: network) {
         // A host that has not been heard of may have to be told first that it has gone back.
-        if name != cluster.configuration.nodeName, !layouts.heard.lately().contains(where: { $0.name == name }) {
+        if name != cluster.configuration.nodeName, !layouts.heard.hasReportedLately(name) {
           await peerRequests.catchUp(with: name, cluster)
         }
         // What a disk says that has forgotten votes, and may not know it yet, does not count.

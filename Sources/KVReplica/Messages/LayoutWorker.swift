@@ -15,22 +15,26 @@ struct LayoutWorker: Worker {
   private var highest = Ballot.none
   private var hasSkippedBallots = false
   private var isPending = true
+  private var isSpare = false
 
   init(_ proposer: LayoutProposer) { self.proposer = proposer }
 
   private var layouts: LayoutStore { proposer.layouts }
 
-  var pace: Duration { isPending ? Self.pendingPace : Self.settledPace }
-  var events: [Event] { [layouts.changes, layouts.heard.news] }
+  var pace: Duration { isSpare ? Self.idlePace : isPending ? Self.pendingPace : Self.settledPace }
+  var events: [Event] { isSpare ? [layouts.changes] : [layouts.changes, layouts.heard.news] }
   var delay: Duration { .milliseconds(10) }
 
   mutating func begin() async { await step() }
 
   mutating func step() async {
-    isPending = true
+    (isPending, isSpare) = (true, false)
     if case .putBack(let remembered)? = layouts.reasonNotVoting { return await renew(after: remembered) }
     hasSkippedBallots = false
     guard layouts.mayVote else { return }
+    // A further disk proposes only while its host's data directory is no member, as after the system was installed anew.
+    isSpare = layouts.isFurtherDisk && proposer.peerRequests.host.layouts.current.value.topology.ownMember != nil
+    if isSpare { return }
     let plan = layouts.plan
     guard let known = layouts.known else {
       isPending = !layouts.current.value.configuration.peers.isEmpty

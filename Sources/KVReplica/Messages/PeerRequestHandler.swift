@@ -12,6 +12,7 @@ package struct PeerRequestHandler: Sendable {
   package let backgroundTasks: BackgroundTasks
   package let network: IOExecutor
   let transfers: TransferTracker
+  package let host: HostMembers
 
   /// The answer to a message of the node of that mark. A host that was a node and is none any more is told the layout, and what
   /// it says of itself counts for nothing. `delete` deletes keys as clients do.
@@ -23,10 +24,10 @@ package struct PeerRequestHandler: Sendable {
       throw .refused(Failure(.badRequest, "MESSAGE: it cannot be read: \(error)"))
     }
     if !cluster.mayBeNode(mark.node) {
-      guard case .hello(let hello) = question, hello.cluster != nil, hello.cluster == layouts.hello.cluster else {
+      guard let hello = question.hello, hello.cluster != nil, hello.cluster == layouts.hello.cluster else {
         throw .refused(Failure(.forbidden, "MESSAGE: only nodes of this cluster may ask that"))
       }
-      return greeting(for: hello).bytes
+      return answer(to: question, from: hello).bytes
     }
     if question.isAboutValues, let failure = cluster.topology.disagreement(with: mark, about: "MESSAGE") {
       throw .refused(failure)
@@ -35,25 +36,17 @@ package struct PeerRequestHandler: Sendable {
       try await delete(keys)
       return NodeAnswer.noted.bytes
     }
-    guard let answer = await take(question) else {
+    guard let reply = await take(question) else {
       throw .refused(Failure(.unavailable, "MESSAGE: this node cannot vote now"))
     }
-    return answer.bytes
+    return reply.bytes
   }
 
   /// The same for a question that can be read already: this node's own too.
   nonisolated(nonsending) package func take(_ question: NodeQuestion) async -> NodeAnswer? {
     switch question {
-    case .hello(let hello):
-      let cluster = layouts.current.value
-      if let peer = cluster.topology.peer(named: hello.name) {
-        acceptors.peers.watch.spoke(peer)
-        // It has no vote before it has been found, and counts for nothing here until it is.
-        if layouts.heard.noteCall(hello), hello.disk != layouts.ownDisk {
-          _ = backgroundTasks.take(about: nil) { await exchange(with: peer, cluster) }
-        }
-      }
-      return greeting(for: hello, remembered: layouts.take(hello, by: .call))
+    case .greeting(let greeting): return answer(to: question, from: greeting.host, remembered: takeCall(greeting))
+    case .hello(let hello): return answer(to: question, from: hello, remembered: takeCall(HostGreeting(hello)))
     case .prepareLayout(let ballot):
       return await layouts.prepare(ballot).map { .layout($0, layouts.hello.disk) }
     case .renewLayout(let question):
@@ -61,7 +54,7 @@ package struct PeerRequestHandler: Sendable {
     case .acceptLayout(let ballot, let layout):
       return await layouts.accept(ballot, layout).map { .layout($0, layouts.hello.disk) }
     case .learnLayout(let layout):
-      await layouts.learn(layout)
+      await host.learn(layout, at: layouts)
       return .noted
     case .register(let question):
       return await acceptors.takeFromOther(question)
@@ -95,19 +88,12 @@ package struct PeerRequestHandler: Sendable {
     case .transfer(let note):
       return await transfers.take(note)
     case .slow(let note):
-      acceptors.peers.slow.state.withLock { $0.own.take(note, at: .now) }
+      acceptors.peers.slow.take(note, about: layouts.current.value.configuration.nodeName)
       return .backlog(UInt32(acceptors.missed.withBacklog { $0.pendingCount }))
     case .delete:
       // It is no vote: the caller has the means for it.
       return nil
     }
-  }
-
-  private func greeting(for hello: Hello, remembered: DiskHistory? = nil) -> NodeAnswer {
-    let own = layouts.hello
-    let known = layouts.known
-    let isBehind = hello.version < own.version && (hello.cluster == nil || hello.cluster == own.cluster)
-    return .hello(own, isBehind ? known : nil, remembered)
   }
 
   /// What is to be said of a group, to a peer that has the same layout and means this disk.
@@ -144,47 +130,4 @@ package struct PeerRequestHandler: Sendable {
     }
   }
 
-  /// Asks a node for its layout, where that is later than this one's.
-  package func catchUp(with name: String, _ cluster: Cluster) async {
-    guard let peer = cluster.topology.peer(named: name) else { return }
-    await exchange(with: peer, cluster)
-  }
-
-  /// What came of telling a node how this one does.
-  package enum Exchanged: Sendable {
-    case heard
-    /// It runs 0.1.0, which knows no layout.
-    case outdated
-    case silence
-  }
-
-  /// Tells a node how this one does and hears how it does.
-  @discardableResult
-  package func exchange(with peer: Peer, _ cluster: Cluster) async -> Exchanged {
-    switch await acceptors.peers.reply(to: .hello(layouts.hello), of: peer, cluster) {
-    case .answer(.hello(let hello, let layout, let remembered)):
-      acceptors.peers.watch.note(peer, isOutdated: false)
-      _ = layouts.take(hello, by: .answer)
-      if let layout { await layouts.learn(layout) }
-      if let remembered { await layouts.notePutBack(remembered) }
-      return .heard
-    case .notUnderstood:
-      acceptors.peers.watch.note(peer, isOutdated: true)
-      return .outdated
-    case .answer, .silence: return .silence
-    }
-  }
-
-  /// The same with the host that decides how a change goes on.
-  func exchangeWithProposer() async {
-    if let name = layouts.plan.otherProposer { await catchUp(with: name, layouts.current.value) }
-  }
-
-  /// The same with all other nodes at once. Hosts that only relay ask by themselves: they may be many, and often off.
-  @discardableResult
-  func exchangeWithAll(_ cluster: Cluster) async -> [(name: String, Exchanged)] {
-    await cluster.topology.otherStoringPeers.concurrentMap(on: network) { peer in
-      (peer.name, await exchange(with: peer, cluster))
-    }
-  }
 }

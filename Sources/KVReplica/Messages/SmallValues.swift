@@ -9,6 +9,8 @@ extension PeerRequestHandler {
     guard layouts.heard.twinName == nil else { return questions.map { _ in .alone } }
     // Clients wait for them, though a node asks.
     acceptors.peers.metrics.noteForeground()
+    acceptors.peers.metrics.load.add(
+      Traffic(), toDisk: MemberName.disk(of: layouts.current.value.configuration.nodeName))
     return questions.map { question in
       let slot = question.key.slot
       guard layouts.epoch(of: slot.group) == question.epoch, topology.epoch(ofOneOwned: slot) == question.epoch,

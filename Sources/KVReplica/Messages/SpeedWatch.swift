@@ -41,7 +41,8 @@ struct SpeedWatch: Worker {
       state.speeds.judge(at: now) { answering.contains($0) }
       let names = state.speeds.slowNames
       // This host then leaves its rounds to the same owner as the others do, which it would otherwise outbid.
-      state.names = names.union(isOwnSlow ? [cluster.configuration.nodeName] : [])
+      state.names = names.union(isOwnSlow ? [cluster.configuration.nodeName] : []).union(
+        state.ownDisks.filter { $1.isSlow(at: now) }.keys)
       state.trends = state.trends.filter { $0.value.isRecent(at: now) }
       state.nextOffers = state.nextOffers.filter { names.contains($0.key) }
       return (before, names)

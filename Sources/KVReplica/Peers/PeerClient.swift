@@ -7,9 +7,12 @@ import KVWire
 
 /// The client for all requests to other nodes: it pools connections, resolves names, batches reads, and knows which peers fail.
 package final class PeerClient: Sendable {
-  package let pool = PeerPool()
+  package let pool: PeerPool
+  package let local: LocalPort
   package let watch: PeerWatch
-  package let slow = SlowPeers()
+  package let slow: SlowPeers
+  /// The `MemberName` of the disk that asks.
+  private let ownName: @Sendable () -> String
   package let names: PeerNames
   package let metrics: Metrics
   /// What this node shows the others, where they have agreed on that.
@@ -33,8 +36,12 @@ package final class PeerClient: Sendable {
   package init(
     watch: PeerWatch, names: PeerNames, metrics: Metrics, backgroundTasks: BackgroundTasks,
     secret: @escaping @Sendable () -> ClusterSecret? = { nil },
-    tls: @escaping @Sendable () -> TLSContext? = { nil }, dial: @escaping Dialer = Stream.connect
+    tls: @escaping @Sendable () -> TLSContext? = { nil }, dial: @escaping Dialer = Stream.connect,
+    ownName: @escaping @Sendable () -> String = { "" }, beside host: PeerClient? = nil
   ) {
+    (pool, local, slow, self.ownName) = (
+      host?.pool ?? PeerPool(), host?.local ?? LocalPort(), host?.slow ?? SlowPeers(), ownName
+    )
     (self.secret, self.tls, self.dial) = (secret, tls, dial)
     self.watch = watch
     self.names = names
@@ -45,6 +52,17 @@ package final class PeerClient: Sendable {
     // For one client a relayed GET is as fast, and never asks in vain.
     valueReads = Batcher(backgroundTasks: backgroundTasks, readersMin: 2)
   }
+
+  /// The client of one of the host's further disks. It shares the connections, and what is known of other hosts.
+  package func forDisk(_ name: @escaping @Sendable () -> String, backgroundTasks: BackgroundTasks) -> PeerClient {
+    PeerClient(
+      watch: watch, names: names, metrics: metrics, backgroundTasks: backgroundTasks, secret: secret, tls: tls,
+      dial: dial,
+      ownName: name, beside: self)
+  }
+
+  /// Whether it is a disk of this host.
+  func isLocal(_ peer: Peer) -> Bool { peer.host == MemberName.host(of: ownName()) }
 
   /// Forgets everything, because the peer list has changed.
   package func clear() {

@@ -14,12 +14,15 @@ package struct PeerLink: Sendable {
   package let subject: String
   /// Whether nothing is asked for a client: then a failure tells how the node fares, and is none of a request.
   package var isLook = false
+  private let isLocal: Bool
 
   /// A way to the node for one request.
   package init(peers: PeerClient, peer: Peer, limits: Limits, subject: String, isLook: Bool = false) {
     (self.peers, self.peer, self.limits) = (peers, peer, limits)
-    (self.subject, self.isLook) = (subject, isLook)
+    (self.subject, self.isLook, isLocal) = (subject, isLook, peers.isLocal(peer))
   }
+
+  private var pool: PeerPool { isLocal ? peers.local.pool : peers.pool }
 
   /// A connection to the node, from the pool if there is one and the request may be repeated should it turn out to be
   /// dead. A node that has been silent is not waited for again.
@@ -27,7 +30,7 @@ package struct PeerLink: Sendable {
     if let obstacle = peers.watch.obstacle(to: peer, isLook: isLook) {
       throw failed(.suspect, Failure(.unavailable, "\(subject): \(obstacle)"))
     }
-    if isRepeatable, var stream = peers.pool.take(peer.address, tls: peers.tls()) {
+    if isRepeatable, var stream = pool.take(peer.address, tls: isLocal ? nil : peers.tls()) {
       // It may have been opened for a question with less time, or more.
       stream.idleTimeout = limits.idleTimeout
       return connection(stream, isReused: true)
@@ -115,7 +118,7 @@ package struct PeerLink: Sendable {
     let stream = connection.release()
     // The other side has sent it by the end of the first answer.
     if isNew, let resumption = stream.resumption { peers.pool.keep(resumption, peer.address) }
-    peers.pool.put(stream, peer.address)
+    pool.put(stream, peer.address)
   }
 
   /// Counts what the node made of a request, and turns it into what the client is told.
@@ -154,7 +157,7 @@ package struct PeerLink: Sendable {
       if error.isSilence {
         peers.watch.keptWaiting(peer, reason: "no answer to \(subject)")
         // Others in the pool lead to the same silence, and each would cost a request the same wait.
-        peers.pool.clear(peer.address)
+        pool.clear(peer.address)
       } else if error.isReaction {
         peers.watch.reacted(peer)
       }
@@ -164,13 +167,15 @@ package struct PeerLink: Sendable {
 
   private func connection(_ stream: consuming Stream, isReused: Bool) -> PeerConnection {
     PeerConnection(
-      stream, isReused: isReused, acknowledgementTimeout: limits.connectTimeout, signing: peers.signing(for: peer))
+      stream, isReused: isReused, acknowledgementTimeout: limits.connectTimeout,
+      signing: isLocal ? nil : peers.signing(for: peer))
   }
 
   private func connectAnew() async throws(ExchangeError) -> PeerConnection {
     let started = Instant.now
     let reason: String
     do {
+      if isLocal { return connection(try peers.local.connect(idleTimeout: limits.idleTimeout), isReused: false) }
       let addresses = try await addresses()
       let timeout = max(limits.connectTimeout - Instant.now.since(started), .zero)
       var stream = try await peers.dial(addresses, timeout, limits.idleTimeout)

@@ -120,7 +120,7 @@ extension NodeQuestion {
   /// Whether the caller can do without it at a node of an earlier release.
   fileprivate var hasFallback: Bool {
     switch self {
-    case .uploads, .registers, .slow: true
+    case .uploads, .registers, .slow, .greeting: true
     default: false
     }
   }
@@ -129,7 +129,7 @@ extension NodeQuestion {
   fileprivate func measure(of answer: NodeAnswer) -> SpeedMeasure? {
     let request: RegisterRequest?
     switch (self, answer) {
-    case (.hello, _), (.reads, _): return .answer
+    case (.hello, _), (.greeting, _), (.reads, _): return .answer
     case (.register, .register(.lacksBytes, _)), (.register, .register(.unable, _)): return nil
     case (.register(let question), .register): request = question.request
     case (.registers(let questions), _): request = questions.first?.request

@@ -22,7 +22,7 @@ package final class PeerSigning: Sendable {
 
 extension PeerClient {
   /// What a node is shown with each request; nil without a secret.
-  package func signing(for peer: Peer) -> PeerSigning? { secret().map { PeerSigning($0, peer.name) } }
+  package func signing(for peer: Peer) -> PeerSigning? { secret().map { PeerSigning($0, peer.host) } }
 
   /// The head of a message with that body.
   func messageHead(
@@ -30,7 +30,7 @@ extension PeerClient {
   ) -> HTTPRequestHead {
     var head = PeerProtocol.messageHead(
       to: peer, mark: cluster.topology.relayMark, byteCount: body.count, asksFirst: asksFirst)
-    if secret() != nil { PeerSignature.cover(SHA256.digest(body), by: &head) }
+    if secret() != nil, !isLocal(peer) { PeerSignature.cover(SHA256.digest(body), by: &head) }
     return head
   }
 }

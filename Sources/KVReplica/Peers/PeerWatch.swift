@@ -5,8 +5,17 @@ import Synchronization
 
 /// How the other nodes have fared with requests, so that a silent one is not waited for again and again.
 package final class PeerWatch: Sendable {
+  /// A disk that hangs must not make its whole host suspect.
+  private struct Disk: Hashable {
+    let address: PeerAddress
+    var number = 0
+
+    init(_ peer: Peer) { (address, number) = (peer.address, peer.diskNumber) }
+    init(hostOf peer: Peer) { address = peer.address }
+  }
+
   private struct State {
-    var suspicions: [PeerAddress: PeerSuspicion] = [:]
+    var suspicions: [Disk: PeerSuspicion] = [:]
     /// When a request last told how a node fares.
     var heardAt: [PeerAddress: Instant] = [:]
     /// Why nodes do not take this one for a node of their cluster.
@@ -26,7 +35,9 @@ package final class PeerWatch: Sendable {
   func obstacle(to peer: Peer, isLook: Bool) -> String? {
     state.withLock { state in
       if !isLook, state.outdated.contains(peer.address) { return Self.outdated([peer.name]) }
-      let verdict = state.suspicions[peer.address, default: PeerSuspicion()].request(at: .now)
+      // Greetings find out when a host is back. Its disks need not each keep requests waiting meanwhile.
+      let ofHost = peer.diskNumber > 0 ? state.suspicions[Disk(hostOf: peer)]?.standing : nil
+      let verdict = ofHost ?? state.suspicions[Disk(peer), default: PeerSuspicion()].request(at: .now)
       guard case .failFast(let reason) = verdict else { return nil }
       return "\(peer) does not react: \(reason)"
     }
@@ -54,14 +65,14 @@ package final class PeerWatch: Sendable {
   func reacted(_ peer: Peer) {
     let change = state.withLock { state in
       state.heardAt[peer.address] = .now
-      return state.suspicions[peer.address]?.reacted()
+      return state.suspicions[Disk(peer)]?.reacted()
     }
     guard case .cleared = change else { return }
     logger.notice("\(peer) reacts again: requests go to it", metadata: ["peer": "\(peer.name)"])
   }
 
   /// The node has told how it does, unasked.
-  func spoke(_ peer: Peer) { state.withLock { $0.suspicions[peer.address]?.spoke() } }
+  func spoke(_ peer: Peer) { state.withLock { $0.suspicions[Disk(peer)]?.spoke() } }
 
   /// The node has answered a question (nil), or refused this one as a node, for this reason.
   func answered(_ peer: Peer, refusal: String?) { state.withLock { $0.refusals[peer.address] = refusal } }
@@ -73,7 +84,7 @@ package final class PeerWatch: Sendable {
   func keptWaiting(_ peer: Peer, reason: String) {
     let change = state.withLock { state in
       state.heardAt[peer.address] = .now
-      return state.suspicions[peer.address, default: PeerSuspicion()].keptWaiting(at: .now, reason: reason)
+      return state.suspicions[Disk(peer), default: PeerSuspicion()].keptWaiting(at: .now, reason: reason)
     }
     guard case .suspected(let pause) = change else { return }
     logger.warning(

@@ -20,6 +20,8 @@ package final class SlowPeers: Sendable {
   struct State {
     var speeds = PeerSpeeds()
     var own = OwnSlowness()
+    /// The same of this host's further disks, by name.
+    var ownDisks: [String: OwnSlowness] = [:]
     /// Of the hosts that are slow, or were lately.
     var trends: [String: BacklogTrend] = [:]
     /// The slow hosts, by the last judgement.
@@ -125,6 +127,21 @@ package final class SlowPeers: Sendable {
   package func isCrawling(_ sample: WaitMeter.Sample, beside owners: [Peer]) -> Bool {
     state.withLock {
       $0.speeds.isCrawling(waited: sample.waited, byteCount: sample.byteCount, beside: owners.map(\.name))
+    }
+  }
+
+  /// Takes note that another host finds this one slow, or one of its disks.
+  func take(_ note: SlownessNote, about name: String) {
+    state.withLock { state in
+      if MemberName.disk(of: name) == 0 { return state.own.take(note, at: .now) }
+      state.ownDisks[name, default: OwnSlowness()].take(note, at: .now)
+    }
+  }
+
+  /// What the status says of one of this host's further disks. If the whole host is slow, it says that.
+  package func problem(ofDisk name: String, syncMicroseconds: Int) -> Problem? {
+    state.withLock {
+      $0.own.isSlow(at: .now) ? nil : $0.ownDisks[name]?.problem(syncMicroseconds: syncMicroseconds, at: .now)
     }
   }
 

@@ -81,7 +81,7 @@ package struct Writes: Sendable {
 
   /// Whether it is worth asking: one that hangs takes connections and answers nothing, and one with another disk has no vote.
   private func isHeard(_ owner: Member, _ layout: Layout) -> Bool {
-    layouts.heard.hasReportedLately { layout.member(of: $0.disk) == owner }
+    layout.members.contains { $0.member == owner && layouts.heard.hasReportedLately($0.disk) }
   }
 
   /// Decides about a write that another owner has received. It must use the same layout.

@@ -150,7 +150,7 @@ struct GroupComparison: Sendable {
 }
 
 extension LayoutStore {
-  func silentMembers(of layout: Layout) -> Set<Member> { Set(layout.members.map(\.member).filter(isSilent)) }
+  package func silentMembers(of layout: Layout) -> Set<Member> { Set(layout.members.map(\.member).filter(isSilent)) }
 
   /// Whether a member gave no answer when all were asked last.
   func isSilent(_ member: Member) -> Bool {

@@ -63,29 +63,32 @@ package final class RepairStatus: Sendable {
       "\(isIncomplete ? "more than " : "")\(keys) may have fewer copies than they should, for \(seconds) s\(reason)"
     return progress.map { "\(text); \($0)" } ?? text
   }
+}
 
+/// Those of all disks of a host.
+extension [RepairStatus] {
   package func write(to text: inout PrometheusText) {
-    let (counts, backlog) = (counts, queue.withBacklog { $0 })
+    let sum = { (count: (RepairStatus) -> Int) in Double(map(count).reduce(0, +)) }
     text.single(
       "kvnode_keys_behind", .gauge,
       "Keys of which an owner is known to hold less than the others, as far as there is room.",
-      Double(backlog.behindCount))
-    let age = backlog.behindSince.map { Instant.now.seconds(since: $0) } ?? 0
+      sum(\.behindCount))
+    let age = compactMap { $0.queue.withBacklog { $0.behindSince } }.min().map { Instant.now.seconds(since: $0) } ?? 0
     text.single(
       "kvnode_keys_behind_seconds", .gauge, "How long ago the first of these keys was found to be so; 0 without any.",
       age)
     text.single(
       "kvnode_repaired_values_total", .counter,
       "Values and deletions that this node had missed, or whose bytes were damaged.",
-      Double(counts.mended))
+      sum(\.counts.mended))
     text.single(
       "kvnode_repaired_bytes_total", .counter, "Bytes of values that were fetched to repair them.",
-      Double(counts.fetchedBytes))
+      sum(\.counts.fetchedBytes))
     text.single(
       "kvnode_forgotten_deletions_total", .counter, "Deletions that all owners held and this node had them forget.",
-      Double(counts.forgotten))
+      sum(\.counts.forgotten))
     text.single(
       "kvnode_comparisons_total", .counter, "Times that what this node has was compared with what other owners have.",
-      Double(counts.passes))
+      sum(\.counts.passes))
   }
 }

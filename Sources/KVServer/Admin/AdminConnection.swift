@@ -13,7 +13,8 @@ struct AdminConnection: Sendable {
   let notices: Notices
   let metrics: MetricsPage
   let answers: NodeInfo
-  let orders: LayoutOrders
+  /// Carries an order out, and says what came of it.
+  let take: @Sendable (Order) async throws(Failure) -> String
   let current: CurrentCluster
   let access: AccessControl
   let certificate: ServerCertificate
@@ -82,7 +83,7 @@ struct AdminConnection: Sendable {
     switch String(decoding: head.target.path, as: UTF8.self) {
     case "/healthz":
       let reason = health.verdict.reason
-      let lines = [reason ?? "ok"] + (Self.isVerbose(head.target) ? notices.problems.map(\.line) : [])
+      let lines = [reason ?? "ok"] + (Self.isVerbose(head.target) ? problems.map(\.line) : [])
       return AdminPage(status: reason == nil ? 200 : 503, text: lines.map { "\($0)\n" }.joined())
     case "/metrics":
       return AdminPage(
@@ -96,6 +97,10 @@ struct AdminConnection: Sendable {
     default: break
     }
     return AdminPage(status: 404, text: "no such page; there are /, /healthz, /metrics, /status and /layout\n")
+  }
+
+  private var problems: [Problem] {
+    notices.problems + answers.own.now(current.value).problems.filter { $0.disk != nil || $0.code == .diskUnused }
   }
 
   /// Whether what the node can live with is to be told too. Monitors compare the answer with `ok`.
@@ -124,7 +129,7 @@ struct AdminConnection: Sendable {
   }
 }
 
-/// Orders: `POST /layout/cancel`, and `POST /layout/force?lost=NAME`.
+/// Orders, such as `POST /layout/force?lost=NAME`.
 extension AdminConnection {
   /// A script in a browser cannot send it along, unless it asks first, and then it is refused; or unless its site has given
   /// its own name this host's address, which is why orders are not taken under any name.
@@ -132,21 +137,18 @@ extension AdminConnection {
 
   private func order(_ head: HTTPRequestHead, isOwnHost: Bool) async throws(HTTPSyntaxError) -> AdminPage {
     let path = String(decoding: head.target.path, as: UTF8.self)
-    guard let name = LayoutOrders.Name.allCases.first(where: { path == "/layout/\($0.rawValue)" }) else {
-      return AdminPage(status: 405, text: "POST is for /layout/cancel and /layout/force alone\n")
+    guard Order.forms[path] != nil, let name = path.split(separator: "/").last.map(String.init) else {
+      return AdminPage(status: 405, text: "POST is for \(Order.forms.keys.sorted().listed) alone\n")
     }
     guard isOwnHost, head.fields["Host"].map(CrossOrigin.isNobodys) ?? false else {
       return AdminPage(status: 403, text: "orders are taken from this host alone, by its address or as localhost\n")
     }
-    guard head.fields[Self.orderField] == name.rawValue else {
-      return AdminPage(status: 403, text: "an order needs the field \(Self.orderField): \(name.rawValue)\n")
+    guard head.fields[Self.orderField] == name else {
+      return AdminPage(status: 403, text: "an order needs the field \(Self.orderField): \(name)\n")
     }
-    let parameters = try HTTPQuery(head.target.query).parameters
-    if let odd = parameters.first(where: { $0.name != "lost" || name == .cancel }) {
-      return AdminPage(status: 400, text: "the query \(odd.name) has no meaning here\n")
-    }
+    let query = try HTTPQuery(head.target.query)
     do throws(Failure) {
-      let text = try await orders.take(name, lost: parameters.map { PrintableText.escape($0.value) })
+      let text = try await take(try Order(path, query))
       return AdminPage(status: 200, text: "\(text)\n")
     } catch {
       return AdminPage(error)

@@ -19,8 +19,6 @@ struct MetricsPage: Sendable {
   let store: Store
   let health: Health
   let lastCheck: LastCheck
-  let repair: RepairStatus
-  let stranded: StrandedValues
   let notices: Notices
   let status: OwnStatus
   /// How many log lines no reader took in time.
@@ -35,20 +33,22 @@ struct MetricsPage: Sendable {
     let cluster = current.value
     metrics.write(to: &text, peers: Set(cluster.configuration.peers.map(\.name)))
     writeConfiguration(cluster, to: &text)
-    writeProblems(cluster, to: &text)
+    let (now, stores) = (status.now(cluster), [status] + status.disks().open)
+    writeProblems(now, to: &text)
     writeConnections(to: &text)
-    writeStore(to: &text)
+    writeStores(now, stores, to: &text)
+    now.disks.write(to: &text)
     writeCache(to: &text)
     writeLastCheck(to: &text)
-    repair.write(to: &text)
+    stores.map(\.repair).write(to: &text)
     writeProcess(to: &text)
     return text.text
   }
 
-  private func writeProblems(_ cluster: Cluster, to text: inout PrometheusText) {
+  private func writeProblems(_ now: NodeStatus, to text: inout PrometheusText) {
     text.begin("kvnode_problem", .gauge, "1 for each kind of problem that this node reports in its status.")
     var written: Set<[String]> = []
-    for problem in status.now(cluster).problems
+    for problem in now.problems
     where written.insert([problem.name, problem.severity.rawValue]).inserted {
       text.sample("kvnode_problem", [("code", problem.name), ("severity", problem.severity.rawValue)], 1)
     }
@@ -125,36 +125,37 @@ struct MetricsPage: Sendable {
       Double(cache.damaged))
   }
 
-  private func writeStore(to text: inout PrometheusText) {
-    let usage = store.usage.total.count
-    let space = health.space
+  private func writeStores(_ now: NodeStatus, _ stores: [OwnStatus], to text: inout PrometheusText) {
     // While they are counted, a part would look like a loss.
-    if store.usage.isCounted {
-      text.single("kvnode_store_values", .gauge, "Values stored on this node.", Double(usage.values))
-      text.single("kvnode_store_bytes", .gauge, "Bytes of the values stored on this node.", Double(usage.bytes))
+    if !now.isCounting {
+      text.single("kvnode_store_values", .gauge, "Values stored on this node.", Double(now.values))
+      text.single("kvnode_store_bytes", .gauge, "Bytes of the values stored on this node.", Double(now.bytes))
       text.single(
-        "kvnode_store_saved_bytes", .gauge, "Bytes of the disk that packing values saves.", Double(usage.savedBytes))
+        "kvnode_store_saved_bytes", .gauge, "Bytes of the disk that packing values saves.", Double(now.savedBytes))
     }
     text.single(
-      "kvnode_store_free_bytes", .gauge, "Bytes free on the file system with the values.", Double(space.freeBytes))
+      "kvnode_store_free_bytes", .gauge, "Bytes free on the file system with the values.", Double(now.freeBytes))
     text.single(
-      "kvnode_store_size_bytes", .gauge, "Size of the file system with the values.", Double(space.totalBytes))
+      "kvnode_store_size_bytes", .gauge, "Size of the file system with the values.", Double(now.totalBytes))
     text.single(
       "kvnode_store_read_only", .gauge, "1 if a failed sync has made the store read-only.",
-      store.readOnlyReason == nil ? 0 : 1)
+      stores.allSatisfy { $0.store.readOnlyReason == nil } ? 0 : 1)
     text.single(
       "kvnode_damaged_values_total", .counter, "Times that a stored value was found damaged.",
-      Double(store.damagedCount))
+      Double(stores.reduce(0) { $0 + $1.store.damagedCount }))
     text.single(
       "kvnode_quarantined_files", .gauge, "Damaged values in quarantine/.",
-      Double(store.quarantinedCount))
+      Double(now.quarantined))
     text.single(
       "kvnode_incomplete_values", .gauge, "Values in parts whose list is here, and that are known to lack a part.",
-      Double(notices.incomplete.count))
-    if let stranded = stranded.last {
+      Double(stores.reduce(0) { $0 + $1.notices.incomplete.count }))
+    let stranded = stores.compactMap(\.notices.stranded.last?.countsByOwner)
+    if !stranded.isEmpty {
       text.begin(
         "kvnode_stranded_values", .gauge, "Stranded values: stored here, while another node answers for their keys.")
-      for (owner, count) in stranded.countsByOwner.sorted(by: { $0.key < $1.key }) {
+      for (owner, count) in stranded.reduce([String: Int](), { $0.merging($1, uniquingKeysWith: +) }).sorted(by: {
+        $0.key < $1.key
+      }) {
         text.sample("kvnode_stranded_values", [("owner", owner)], Double(count))
       }
     }

@@ -58,7 +58,10 @@ struct NodeInfo: Sendable {
   private static func owners(of key: Key, _ topology: Topology) -> JSONObject {
     var object = JSONObject()
     object.add("slot", key.slot.number)
-    object.add("owners", topology.ownerNames(of: key.slot))
+    let names = topology.ownerNames(of: key.slot)
+    let hosts = names.map(MemberName.host(of:))
+    object.add("owners", hosts)
+    if hosts != names { object.add("disks", names) }
     return object
   }
 

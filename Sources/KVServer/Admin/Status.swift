@@ -18,7 +18,15 @@ struct OwnStatus: Sendable {
   var layout: @Sendable () -> LayoutReport? = { nil }
   var repair = RepairStatus(RepairQueue { false })
   var growth = GrowthRecord()
+  var disks: @Sendable () -> DiskReports = { DiskReports() }
   let share = OwnShare()
+
+  /// The size of the smallest file system on which this host stores values.
+  var smallestDiskBytes: Int {
+    let disks = disks()
+    return (disks.open + (disks.countsDataDirectory ? [self] : [])).map(\.health.space.totalBytes).min()
+      ?? health.space.totalBytes
+  }
 
   /// The status now.
   func now(_ cluster: Cluster) -> NodeStatus {
@@ -44,7 +52,9 @@ struct OwnStatus: Sendable {
     status.fullInDays = growth.value.days(untilUsed: store.room(in: space))
     if space.totalBytes > 0 { status.roomBytes = share.valueBytes(filling: store.room(in: space), cluster.topology) }
     status.access = cluster.configuration.access.rule
-    status.report(problems(of: verdict, space) + notices.problems)
+    let own = problems(of: verdict, space) + notices.problems
+    let ofDisks = disks().add(to: &status, self, own)
+    status.report(own + ofDisks)
     return status
   }
 
@@ -68,6 +78,8 @@ struct ClusterStatus: Sendable {
   let own: OwnStatus
   let peers: any PeerQuestions
   let network: IOExecutor
+  /// The host's view, which counts also if one of its disks asks.
+  var host: CurrentCluster?
 
   /// What a host has told of itself, or why it has not.
   private struct Entry: Sendable {
@@ -93,13 +105,14 @@ struct ClusterStatus: Sendable {
     var availability: Availability?
     if let layout = cluster.topology.layout { availability = await Self.availability(layout, statuses) }
     if let availability { object.add("availability", availability.json) }
+    if let list = cluster.topology.layout?.current { object.add("survives", list.survival) }
     let problems = entries.flatMap(\.problems) + Problem.differences(of: statuses.map { ($0.node, $0) })
     object.add("problems", Alarm.all(problems, statuses, availability).map(\.json))
     return object
   }
 
   /// Those of the hosts that answer.
-  func statuses(_ cluster: Cluster) async -> [NodeStatus] { await entries(cluster).compactMap(\.status) }
+  func statuses(_ cluster: Cluster) async -> [NodeStatus] { await entries(host?.value ?? cluster).compactMap(\.status) }
 
   private func entries(_ cluster: Cluster) async -> [Entry] {
     let ownEntry = Entry(own.now(cluster))
@@ -110,11 +123,13 @@ struct ClusterStatus: Sendable {
   }
 
   private static func availability(_ layout: Layout, _ hosts: [NodeStatus]) async -> Availability {
-    let members = { (hosts: [NodeStatus]) in
-      let names = Set(hosts.map(\.node))
-      return Set(layout.members.filter { names.contains($0.name) }.map(\.member))
+    let members = { (names: Set<String>) in
+      Set(layout.members.filter { names.contains($0.name) || !$0.storesValues }.map(\.member))
     }
-    return await Availability(of: layout, answering: members(hosts), writable: members(hosts.filter(\.takesValues)))
+    let stores = hosts.flatMap(\.stores)
+    return await Availability(
+      of: layout, answering: members(Set(stores.map(\.name))),
+      writable: members(Set(stores.filter(\.takesValues).map(\.name))))
   }
 
   private func entry(of peer: Peer, _ cluster: Cluster) async -> Entry {
@@ -144,8 +159,10 @@ struct ClusterStatus: Sendable {
     var object = JSONObject()
     object.add("node", peer.name)
     object.add("error", reason)
-    let heard = own.layout()?.hosts.filter { $0.name == peer.name }.min { $0.ageSeconds < $1.ageSeconds }
-    if let count = heard?.valueCount { object.add("values", Int(clamping: count)) }
+    let heard = Dictionary(
+      grouping: own.layout()?.hosts.filter { MemberName.host(of: $0.name) == peer.name } ?? [], by: \.name)
+    let counts = heard.values.compactMap { $0.min { $0.ageSeconds < $1.ageSeconds }?.valueCount }
+    if !counts.isEmpty { object.add("values", Int(clamping: counts.reduce(0, &+))) }
     object.add("code", code.rawValue)
     return Entry(object, nil, [Problem(code, host: peer.name)])
   }

@@ -12,6 +12,7 @@ struct RequestLog: Sendable {
   let metrics: Metrics
   let current: CurrentCluster
   let logger: Logger
+  let load: ClientLoad
   private let refusedMessages = RefusedMessages()
 
   /// Runs one exchange with a client to its end.
@@ -33,6 +34,7 @@ struct RequestLog: Sendable {
       operation: about.operation, dialect: client.dialect ?? .classic, outcome: outcome, peer: about.peer,
       traffic: traffic, seconds: Instant.now.seconds(since: started), isForeground: about.isForeground)
     metrics.end(record)
+    if let disk = about.loadedDisk { load.add(traffic, toDisk: disk) }
     if current.value.configuration.logsAccess, !about.isMessage {
       log(.info, "access", about.fields.merging(record.fields) { $1 }, client)
     }
@@ -62,7 +64,7 @@ struct RequestLog: Sendable {
     switch error {
     case .refused(let failure), .staleLayout(let failure):
       metrics.countRefusal(failure.kind)
-      if !about.isMessage || refusedMessages.isNews(failure) {
+      if !failure.isLogged, !about.isMessage || refusedMessages.isNews(failure) {
         log(failure.isOurs ? .warning : .info, "refused: \(Token.masked(failure.message))", about.fields, client)
       }
       do throws(StreamError) { try await client.send(.failure(failure)) } catch { client.abandon() }
@@ -114,7 +116,7 @@ struct RequestLabels: Sendable {
       return
     }
     operation = request.operationName
-    peer = route.peer?.name
+    peer = route.peer?.host
     self.request = request
   }
 
@@ -128,6 +130,14 @@ struct RequestLabels: Sendable {
     case .upload, .list: true
     case .node, .message, nil: false
     }
+  }
+
+  /// The disk on which it takes the time of moves; nil if it is a move itself, or about no value.
+  var loadedDisk: Int? {
+    guard case .value(let request) = request, request.options.upload == nil || request.operation == .put else {
+      return nil
+    }
+    return request.relayed?.diskNumber ?? 0
   }
 
   /// What log lines say of it. They are made only where there is a line.

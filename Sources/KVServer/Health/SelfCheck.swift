@@ -130,6 +130,9 @@ final class Health: Sendable {
 
     /// What is wrong, if something is.
     var reason: String? { if case .unhealthy(let reason, _) = self { reason } else { nil } }
+
+    /// The same, unless the disk is only full.
+    var error: String? { if case .unhealthy(_, .diskFull) = self { nil } else { reason } }
   }
 
   private struct State {
@@ -153,6 +156,8 @@ final class Health: Sendable {
   func record(_ verdict: Verdict, _ space: Directory.Space) {
     state.withLock { $0 = State(verdict: verdict, checkedAt: .now, space: space) }
   }
+
+  var isOverdue: Bool { Instant.now.since(state.withLock { $0.checkedAt }) > ageMax }
 
   /// The last verdict; a check that is overdue is a bad sign itself, since it waits for a disk or a thread.
   var verdict: Verdict {

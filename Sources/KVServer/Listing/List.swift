@@ -23,9 +23,12 @@ struct Listing: Sendable {
       if let failure = cluster.topology.listingDisagreement(with: mark) { throw .refused(failure) }
       return try await part(request, cluster)
     }
-    if request.isOwnOnly { return try await ownPage(request, cluster) }
+    if request.isOfOneDisk || request.isOwnOnly && cluster.topology.layout?.lists.contains(where: \.hasDisks) != true {
+      return try await ownPage(request, cluster)
+    }
     let list = cluster.topology.layout?.current
-    let share = request.share(copies: list?.copies ?? 1, hostCount: list?.members.count ?? 1)
+    let share = request.share(
+      copies: list?.copies ?? 1, hostCount: request.isOwnOnly ? 1 : list?.members.count(where: \.storesValues) ?? 1)
     let page = try await page(request, askingEachFor: share, cluster)
     guard share.limit < request.limit, let rest = request.rest(after: page) else { return page }
     return page.followed(by: try await self.page(rest, askingEachFor: rest, cluster), limit: request.limit)
@@ -35,7 +38,7 @@ struct Listing: Sendable {
   private func page(
     _ request: ListRequest, askingEachFor share: ListRequest, _ cluster: Cluster
   ) async throws(ExchangeError) -> ListPage {
-    if let layout = cluster.topology.layout, layout.hasCopies, !request.isStranded {
+    if let layout = cluster.topology.layout, layout.hasCopies, !request.isStranded, !request.isOwnOnly {
       return try await ReplicatedListing(listing: self, cluster: cluster, layout: layout).page(
         request, askingEachFor: share)
     }
@@ -61,7 +64,9 @@ struct Listing: Sendable {
     _ request: ListRequest, _ cluster: Cluster
   ) async -> [(name: String, Result<ListPage, ExchangeError>)] {
     // A host that serves on its own has all that it answers for.
-    let others = cluster.topology.isAlone ? [] : cluster.topology.otherStoringPeers
+    let others =
+      cluster.topology.isAlone
+      ? [] : cluster.topology.otherStores.filter { !request.isOwnOnly || $0.host == cluster.topology.hostName }
     return await ([nil] + others.map { $0 }).concurrentMap(on: network) { peer in
       let part = await Result(of: { () async throws(ExchangeError) in
         guard let peer else { return try await ownPage(request, cluster) }

@@ -11,7 +11,9 @@ final class ConnectionServer: Sendable {
   private static let pauseMax = Duration.milliseconds(20)
 
   let requests: RequestHandler
-  let sender: AnswerSender
+  private let disks: DiskSet
+  /// Whether it serves the `LocalPort`, on which only this process asks.
+  private let isLocal: Bool
   let record: RequestLog
   private let access: AccessControl
   private let certificate: ServerCertificate
@@ -19,10 +21,10 @@ final class ConnectionServer: Sendable {
   private let backgroundTasks: BackgroundTasks
 
   init(
-    requests: RequestHandler, sender: AnswerSender, record: RequestLog, access: AccessControl,
+    requests: RequestHandler, disks: DiskSet, isLocal: Bool, record: RequestLog, access: AccessControl,
     certificate: ServerCertificate, s3: S3Gateway, backgroundTasks: BackgroundTasks
   ) {
-    (self.requests, self.sender, self.record) = (requests, sender, record)
+    (self.requests, self.disks, self.isLocal, self.record) = (requests, disks, isLocal, record)
     (self.access, self.certificate, self.s3, self.backgroundTasks) = (access, certificate, s3, backgroundTasks)
   }
 
@@ -42,13 +44,32 @@ final class ConnectionServer: Sendable {
     }
   }
 
+  /// Serves what this host's disks ask each other, until the task is cancelled.
+  func serve(_ port: LocalPort, on lanes: Lanes, _ budget: DescriptorBudget) async {
+    let admission = Admission()
+    await withDiscardingTaskGroup { connections in
+      for await socket in port.arrivals {
+        let configuration = requests.current.value.configuration
+        // One client may need one for each copy.
+        let limits = budget.limits(
+          connectionsMax: max(configuration.limits.connectionsMax, 256) * configuration.cluster.copies)
+        guard let entered = admission.enter(limits) else { continue }
+        let (place, lane, idleTimeout) = (Handoff(entered), lanes.enter(), configuration.limits.idleTimeout)
+        connections.addTask(executorPreference: lane.executor) {
+          defer { lane.leave() }
+          await self.connection(Stream(socket.take(), idleTimeout: idleTimeout), place.take())
+        }
+      }
+    }
+  }
+
   /// Serves requests that follow each other closely. Returns the client if it pauses; nil once the connection is closed.
   private func serveUntilPause(from first: Client.Arrival, _ client: consuming Client) async -> Handoff<Client>? {
     var arrival = first
     while true {
       if case .paused = arrival { return Handoff(client) }
       if case .gone = arrival { break }
-      if certificate.isOutdated(client.body.stream) { client.closeAfterAnswer() }
+      if !isLocal, certificate.isOutdated(client.body.stream) { client.closeAfterAnswer() }
       await serve(arrival, of: &client)
       guard client.isOpen else { break }
       // The others go first. Mostly the next request comes meanwhile and need not be waited for, which takes two system calls.
@@ -61,7 +82,7 @@ final class ConnectionServer: Sendable {
 
   /// Goes through the handshake with those that begin one. False if that fails: then there is no client to answer.
   nonisolated(nonsending) private func isEncryptedAsOffered(_ client: inout Client) async -> Bool {
-    guard let context = certificate.context else { return true }
+    guard !isLocal, let context = certificate.context else { return true }
     do throws(StreamError) {
       try await client.acceptTLS(context)
       record.began(client.body.stream)
@@ -78,6 +99,9 @@ final class ConnectionServer: Sendable {
   nonisolated(nonsending) private func serve(_ arrival: Client.Arrival, of client: inout Client) async {
     let cluster = requests.current.value
     if case .s3(let asked) = arrival { return await s3.serve(asked, cluster, of: &client) }
+    if case .request(let request) = arrival, let number = request.relayed?.diskNumber, number > 0 {
+      return await serve(request, atDisk: number, cluster, of: &client)
+    }
     let route = RequestHandler.route(arrival, cluster.topology)
     let caller = access.caller(client, cluster)
     await record.exchange(RequestLabels(arrival, route, caller), of: &client) { client throws(ExchangeError) in
@@ -87,7 +111,7 @@ final class ConnectionServer: Sendable {
       case .request(.value(let request))
       where client.probesHealth && request.relayed == nil:
         let answer = try await valueOrHealth(request, route, from: caller, cluster, &client)
-        return try await sender.send(answer, to: &client)
+        return try await requests.sender.send(answer, to: &client)
       case .request(var request):
         if try await admit(request, from: caller, cluster, &client) == .onlyCreating { request.demandAbsence() }
         if case .upload(var upload) = request {
@@ -96,12 +120,33 @@ final class ConnectionServer: Sendable {
         }
         if case .node(.pass(let key), _) = request {
           // Only here it is known who asks.
-          return try await sender.send(Answer(access.pass(to: key, for: caller, cluster)), to: &client)
+          return try await requests.sender.send(Answer(access.pass(to: key, for: caller, cluster)), to: &client)
         }
         let signature = client.shown?.signature
         let answer = try await requests.answer(request, route, cluster, signature, &client.body)
-        return try await sender.send(answer, to: &client)
+        return try await requests.sender.send(answer, to: &client)
       }
+    }
+  }
+
+  /// The same for what a node asks of one of the disks of `Disks=`. Whether it may, the host decides.
+  nonisolated(nonsending) private func serve(
+    _ request: Request, atDisk number: Int, _ host: Cluster, of client: inout Client
+  ) async {
+    let arrival = Client.Arrival.request(request)
+    await record.exchange(RequestLabels(arrival, .own(.alone), .nobody), of: &client) { client throws(ExchangeError) in
+      _ = try await admit(request, from: .nobody, host, &client)
+      guard let disk = disks[number]?.requests else {
+        let name = MemberName.of(host.configuration.nodeName, disk: number)
+        var failure = Failure(
+          .unavailable, "\(request.subject): the disk \(name) is out of service", outcome: WriteOutcome.none)
+        failure.isLogged = true
+        throw .refused(failure)
+      }
+      let (cluster, signature) = (disk.current.value, client.shown?.signature)
+      let answer = try await disk.answer(
+        request, RequestHandler.route(arrival, cluster.topology), cluster, signature, &client.body)
+      return try await disk.sender.send(answer, to: &client)
     }
   }
 
@@ -142,7 +187,7 @@ final class ConnectionServer: Sendable {
     _ request: Request, from caller: Caller, _ cluster: Cluster, _ client: inout Client
   ) async throws(ExchangeError) -> Admitted {
     let mark = request.relayed
-    let doubt = mark.flatMap { access.doubt(about: $0, request, at: client, cluster) }
+    let doubt = isLocal ? nil : mark.flatMap { access.doubt(about: $0, request, at: client, cluster) }
     let isNode = doubt == nil && mark.map { cluster.mayBeNode($0.node) } ?? false
     try record.admit(&client, asPeer: isNode, cluster)
     if let doubt {

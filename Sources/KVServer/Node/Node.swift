@@ -6,17 +6,20 @@ import KVReplica
 import KVStore
 import KVWire
 import Logging
+import Synchronization
 
 /// One kvnode: starts its services, reloads and stops them. No part holds it.
 package final class Node: Sendable {
   let parts: NodeParts
   private let adminAdmission = Admission()
   private let server: ConnectionServer
-  private let s3: S3Gateway
+  private let localServer: ConnectionServer
   private let admin: AdminConnection
   private let selfCheck: SelfCheck
   private let statusLine: StatusLine
-  private let joiningWorker: JoiningWorker
+  private let disks = DiskSet()
+  /// As `prepare` has left it.
+  private let diskKeeper: Mutex<DiskKeeper?>
   var current: CurrentCluster { parts.current }
   private var logger: Logger { parts.logger }
   private var executors: Executors { parts.executors }
@@ -35,10 +38,12 @@ package final class Node: Sendable {
   ///   - stateDirectory: Where the node remembers its store, so that it serves no other in its place; nil to remember
   ///     nothing.
   ///   - executors: The threads; its own where none are given.
+  ///   - diskSystem: Where the disks of `Disks=` are found.
   ///   - dial: What makes connections to other nodes.
   package init(
     _ configuration: Configuration, version: String, openFilesMax: Int, logger: Logger,
     droppedLogLines: @escaping @Sendable () -> Int = { 0 }, stateDirectory: String? = nil, executors: Executors? = nil,
+    diskSystem: DiskSystem = DiskSystem(),
     dial: @escaping PeerClient.Dialer = Stream.connect
   ) throws {
     let parts = try NodeParts(
@@ -47,19 +52,19 @@ package final class Node: Sendable {
       executors ?? Executors(), dial: dial)
     self.parts = parts
     let (files, notices) = (parts.makeValueService(), parts.makeNotices())
-    let info = parts.makeInfo(notices)
-    let (values, sender) = (LargeValues(singleFiles: files, hosts: info.all), files.sender)
-    let log = RequestLog(metrics: parts.metrics, current: parts.current, logger: logger)
-    s3 = S3Gateway(values: values, sender: sender, access: parts.access, record: log)
-    server = ConnectionServer(
-      requests: RequestHandler(current: parts.current, values: values, node: info, peerRequests: files.peerRequests),
-      sender: sender, record: log, access: parts.access, certificate: parts.certificate, s3: s3,
-      backgroundTasks: parts.replica.coordinator.backgroundTasks)
-    admin = parts.makeAdmin(info, notices, openFilesMax: openFilesMax, droppedLogLines: droppedLogLines)
-    joiningWorker = parts.makeJoiningWorker(values)
-    statusLine = StatusLine(
-      current: parts.current, store: parts.store, health: parts.health, admission: parts.admission, notices: notices)
-    selfCheck = parts.makeSelfCheck(statusLine)
+    let info = parts.makeInfo(notices, disks)
+    let values = LargeValues(singleFiles: files, hosts: info.all)
+    let requests = RequestHandler(current: parts.current, values: values, node: info, peerRequests: files.peerRequests)
+    (server, localServer) = (
+      parts.makeServer(requests, disks, isLocal: false), parts.makeServer(requests, disks, isLocal: true)
+    )
+    admin = parts.makeAdmin(info, notices, disks, openFilesMax: openFilesMax, droppedLogLines: droppedLogLines)
+    let statusLine = StatusLine(current: parts.current, status: info.own)
+    self.statusLine = statusLine
+    selfCheck = parts.makeSelfCheck(lanes: parts.executors.lanes, metrics: parts.metrics) {
+      ServiceManager.notify("WATCHDOG=1", "STATUS=\(statusLine.text($0))")
+    }
+    diskKeeper = Mutex(try DiskKeeper(host: parts, info, diskSystem, disks))
     warnOfFewConnections(configuration.limits, openFilesMax)
     if let notice = parts.store.mountNotice { logger.warning("\(notice)") }
   }
@@ -140,9 +145,8 @@ package final class Node: Sendable {
         }
       }
     }
-    // It has the record, and that has it.
-    parts.joining.setTaker(nil)
-    await close()
+    await disks.close()
+    await parts.close()
     logger.info("stopped")
   }
 
@@ -153,14 +157,11 @@ package final class Node: Sendable {
   /// The node's values.
   package var store: Store { parts.store }
 
-  /// Leaves the data directory in order. Nothing is served after this.
-  private func close() async {
-    await parts.replica.layouts.saveHistories()
-    do throws(SystemError) { try parts.store.close() } catch {
-      // The next start goes on from what was written before.
-      logger.warning("the data directory's file 'node' cannot be written: \(error)")
-    }
-  }
+  /// Those on each of the disks of `Disks=` that serves.
+  package var diskStores: [Store] { disks.serving.map(\.parts.store) }
+
+  /// Carries out what `kvctl disk` asks for, and says what came of it.
+  package func take(_ order: DiskOrder) async throws(Failure) -> String { try await disks.take(order) }
 
   /// Serves the sockets alone, until the process stops.
   func listen(_ sockets: [ListeningSocket]) async {
@@ -188,25 +189,26 @@ package final class Node: Sendable {
     }
   }
 
-  /// Finds out the health and the free space, before anything is served.
-  package func prepare() async { await selfCheck.begin() }
+  /// Finds out the health and the free space and opens the disks, before anything is served.
+  package func prepare() async {
+    await selfCheck.begin()
+    var keeper = diskKeeper.withLock { $0.take() }
+    await keeper?.prepare()
+    diskKeeper.withLock { [keeper] in $0 = keeper }
+  }
 
   /// Does what the node does for itself, until the task is cancelled.
   package func work() async {
-    parts.joining.setTaker { [joiningWorker] in await joiningWorker.takeFirst($0) }
     await withDiscardingTaskGroup { group in
-      group.addTask(executorPreference: executors.network) { [selfCheck] in
-        await selfCheck.run(SelfCheck.interval, .system)
+      group.addTask(executorPreference: executors.network) { [localServer, parts] in
+        await localServer.serve(parts.peers.local, on: parts.executors.connections, parts.budget)
       }
-      group.addTask(executorPreference: executors.network) { [parts] in
-        await parts.replica.coordinator.backgroundTasks.run()
+      group.addTask(executorPreference: executors.network) {
+        // No copy of it may stay behind: that would keep disks open.
+        var keeper = self.diskKeeper.withLock { $0.take() }
+        await keeper?.run()
       }
-      for (threads, worker) in parts.replica.workers + parts.workers(joiningWorker, s3) {
-        group.addTask(executorPreference: threads) {
-          var worker = worker
-          await worker.run()
-        }
-      }
+      await parts.work(server.requests.values, selfCheck, and: parts.hostWorkers)
     }
   }
 
@@ -257,7 +259,9 @@ package final class Node: Sendable {
   }
 
   private func adopt(_ configuration: Configuration) {
-    let old = current.replace(by: configuration)
+    let hasDisks = !configuration.diskPatterns.isEmpty || !disks.reports.disks.isEmpty
+    let old = current.replace(by: hasDisks ? configuration.listingItself : configuration)
+    disks.noteReload()
     let cluster = current.value
     parts.peers.clear()
     for (key, isChanged) in [

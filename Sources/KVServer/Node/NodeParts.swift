@@ -18,19 +18,22 @@ struct NodeParts: Sendable {
   let certificate: ServerCertificate
   let peers: PeerClient
   let replica: Replica
-  let metrics = Metrics()
+  /// Where the store was opened; a reload does not change that.
+  let dataPath: String
+  private let stateDirectory: String?
+  let metrics: Metrics
   let health = Health(ageMax: SelfCheck.interval * 3)
   let admission = Admission()
   let access = AccessControl()
-  let pipes = PipePool()
+  let pipes: PipePool
   let configurationRecord = ConfigurationRecord()
   let joining = JoiningRecord()
   private let startedAt = Instant.now
-  private let stranded = StrandedValues()
-  private let incomplete: IncompleteValues
-  private let growth = GrowthRecord()
-  private let lastCheck: LastCheck
-  private let history: History
+  let stranded = StrandedValues()
+  let incomplete: IncompleteValues
+  let growth = GrowthRecord()
+  let lastCheck: LastCheck
+  let history: History
 
   /// Opens the store and reads the layout. `Node.init` explains the parameters.
   init(
@@ -39,17 +42,42 @@ struct NodeParts: Sendable {
     _ executors: Executors, dial: @escaping PeerClient.Dialer
   ) throws {
     (self.version, self.logger, self.executors, self.budget) = (version, logger, executors, budget)
+    (dataPath, self.stateDirectory, metrics, pipes) = (
+      configuration.dataDirectory, stateDirectory, Metrics(), PipePool()
+    )
     store = try Self.store(configuration, stateDirectory, executors, keptOpenMax: budget.keptOpenMax)
-    let current = CurrentCluster(Cluster(configuration))
+    let current = CurrentCluster(
+      Cluster(configuration.diskPatterns.isEmpty ? configuration : configuration.listingItself))
     let certificate = try ServerCertificate(configuration.tls, logger)
     (self.current, self.certificate) = (current, certificate)
     peers = PeerClient(
       watch: PeerWatch(logger: logger), names: PeerNames(threads: executors.outside), metrics: metrics,
       backgroundTasks: BackgroundTasks(on: [executors.network] + executors.connections.executors),
-      secret: { current.value.configuration.cluster.secret }, tls: { certificate.peerContext }, dial: dial)
+      secret: { current.value.configuration.cluster.secret }, tls: { certificate.peerContext }, dial: dial,
+      ownName: { current.value.configuration.nodeName })
     replica = try Replica(store, current, stranded, joining, peers, metrics, executors, logger)
     lastCheck = LastCheck(stateDirectory: stateDirectory, storeCreatedAtSeconds: store.dataDirectory.createdAtSeconds)
     history = History(metrics)
+    incomplete = IncompleteValues(logger: logger)
+  }
+
+  /// The same for one of the disks of `Disks=`, which shares what its host has once.
+  init(_ configuration: Configuration, diskID: String, of host: NodeParts, _ executors: Executors) throws {
+    var logger = host.logger
+    logger[metadataKey: "disk"] = "\(configuration.nodeName)"
+    (version, self.logger, self.executors, budget) = (host.version, logger, executors, host.budget)
+    (certificate, metrics, pipes, lastCheck, history) = (
+      host.certificate, host.metrics, host.pipes, host.lastCheck, host.history
+    )
+    (dataPath, stateDirectory) = (configuration.dataDirectory, host.stateDirectory.map { "\($0)/disk-\(diskID)" })
+    store = try Self.store(configuration, stateDirectory, executors, keptOpenMax: budget.keptOpenMax / 8)
+    let current = CurrentCluster(Cluster(configuration))
+    self.current = current
+    peers = host.peers.forDisk(
+      { current.value.configuration.nodeName },
+      backgroundTasks: BackgroundTasks(on: [executors.network] + executors.connections.executors))
+    replica = try Replica(
+      store, current, stranded, joining, peers, metrics, executors, logger, beside: host.replica.peerRequests.host)
     incomplete = IncompleteValues(logger: logger)
   }
 
@@ -82,6 +110,17 @@ struct NodeParts: Sendable {
       peerRequests: replica.peerRequests)
   }
 
+  /// What this host's disks ask each other is neither counted nor in the access log: the client's request is.
+  func makeServer(_ requests: RequestHandler, _ disks: DiskSet, isLocal: Bool) -> ConnectionServer {
+    var logger = logger
+    if isLocal { logger.logLevel = .warning }
+    let log = RequestLog(metrics: isLocal ? Metrics() : metrics, current: current, logger: logger, load: metrics.load)
+    return ConnectionServer(
+      requests: requests, disks: disks, isLocal: isLocal, record: log, access: access, certificate: certificate,
+      s3: S3Gateway(values: requests.values, sender: requests.sender, access: access, record: log),
+      backgroundTasks: replica.coordinator.backgroundTasks)
+  }
+
   func makeNotices() -> Notices {
     Notices(
       configuration: configurationRecord, store: store, stranded: stranded, joining: joining, incomplete: incomplete,
@@ -96,75 +135,55 @@ struct NodeParts: Sendable {
       ignoredLines: { [current] in current.value.configuration.ignoredLines })
   }
 
-  func makeInfo(_ notices: Notices) -> NodeInfo {
-    let status = OwnStatus(
+  /// Those about one of the disks of `Disks=` alone.
+  func makeDiskNotices() -> Notices {
+    Notices(
+      configuration: configurationRecord, store: store, stranded: stranded, joining: joining, incomplete: incomplete,
+      progress: { [layouts = replica.layouts] in layouts.ownProgress },
+      slowness: { [peers, store, current] in
+        peers.slow.problem(
+          ofDisk: current.value.configuration.nodeName, syncMicroseconds: store.syncs.usualMicroseconds
+        ).map { [$0] } ?? []
+      })
+  }
+
+  func makeStatus(_ notices: Notices) -> OwnStatus {
+    OwnStatus(
       version: version, startedAt: startedAt, store: store, health: health, admission: admission, notices: notices,
       layout: { [layouts = replica.layouts] in layouts.report }, repair: replica.repair.record, growth: growth)
+  }
+
+  func makeInfo(_ notices: Notices, _ disks: DiskSet) -> NodeInfo {
+    var status = makeStatus(notices)
+    status.disks = { disks.reports }
     return NodeInfo(
-      own: status, all: ClusterStatus(own: status, peers: peers, network: executors.network), history: history,
+      own: status, all: ClusterStatus(own: status, peers: peers, network: executors.network, host: current),
+      history: history,
       page: Page(digest: SHA256.digest))
   }
 
   func makeAdmin(
-    _ info: NodeInfo, _ notices: Notices, openFilesMax: Int, droppedLogLines: @escaping @Sendable () -> Int
+    _ info: NodeInfo, _ notices: Notices, _ disks: DiskSet, openFilesMax: Int,
+    droppedLogLines: @escaping @Sendable () -> Int
   ) -> AdminConnection {
     let page = MetricsPage(
       version: version, startedAt: startedAt, openFilesMax: openFilesMax, current: current,
       configuration: configurationRecord, metrics: metrics, admission: admission, pipes: pipes, store: store,
       health: health,
-      lastCheck: lastCheck, repair: replica.repair.record, stranded: stranded, notices: notices, status: info.own,
+      lastCheck: lastCheck, notices: notices, status: info.own,
       droppedLogLines: droppedLogLines, certificateEnd: { [certificate] in certificate.expiresAtSeconds })
+    let take: @Sendable (Order) async throws(Failure) -> String = { [replica] order throws(Failure) in
+      switch order {
+      case .disk(let order): return try await disks.take(order)
+      case .layout(let name, let lost):
+        let member = ([replica] + disks.serving.map(\.parts.replica)).first {
+          $0.layouts.current.value.topology.ownMember != nil
+        }
+        return try await (member ?? replica).orders.take(name, lost: lost)
+      }
+    }
     return AdminConnection(
-      health: health, notices: notices, metrics: page, answers: info, orders: replica.orders, current: current,
+      health: health, notices: notices, metrics: page, answers: info, take: take, current: current,
       access: access, certificate: certificate)
-  }
-
-  func makeJoiningWorker(_ values: LargeValues) -> JoiningWorker {
-    // What it brings counts as moved only where it arrives.
-    let intake = Intake(
-      current: current, values: values, pace: MovePace(current, metrics) { _ in },
-      isAwaited: { [joining] in joining.isAwaited($0) })
-    return JoiningWorker(
-      store: store, current: current, intake: intake, record: joining, logger: logger,
-      events: [replica.layouts.changes])
-  }
-
-  func makeSelfCheck(_ statusLine: StatusLine) -> SelfCheck {
-    SelfCheck(
-      store: store, health: health, metrics: metrics, lanes: executors.lanes, disk: executors.disk,
-      probe: executors.probe, lackingRoomCount: { [record = replica.repair.record] in record.lackingRoomCount },
-      tell: { ServiceManager.notify("WATCHDOG=1", "STATUS=\(statusLine.text($0))") })
-  }
-
-  /// What the node does for itself besides, and on which threads.
-  func workers(_ joiningWorker: JoiningWorker, _ s3: S3Gateway) -> [PlacedWorker] {
-    let (disk, network, pace) = (executors.disk, executors.network, SelfCheck.interval)
-    let missed = replica.coordinator.missed
-    return [
-      (
-        disk,
-        QuarantineWatch(
-          store: store, lastCheck: lastCheck, incomplete: incomplete, logger: logger, pace: pace,
-          damaged: { missed.note($0) })
-      ),
-      (
-        disk,
-        // The first layout waits for the count.
-        StrandedWatch(layouts: replica.layouts, stranded: stranded, logger: logger)
-      ),
-      (disk, joiningWorker),
-      (disk, HorizonKeeper(votes: store.votes, logger: logger)),
-      (disk, GrowthKeeper(store: store, record: growth)),
-      (disk, CacheKeeper(store: store, current: current, pace: pace)),
-      // Listings wait for it.
-      (disk, IndexKeeper(store: store, logger: logger, pace: .seconds(1))),
-      (executors.outside, certificate),
-      (network, IdleConnections(pool: peers.pool, pace: pace)),
-      (network, PeerProbe(peers: peers, current: current, network: network)),
-      (network, HistoryKeeper(history: history, metrics: metrics)),
-      (network, PartListCheck(values: s3.values, layouts: replica.layouts, peers: peers, logger: logger)),
-      (network, LostParts(values: s3.values.singleFiles, acceptors: replica.coordinator.acceptors, logger: logger)),
-      (network, UploadCollector(values: s3.values, metrics: metrics, logger: logger)),
-    ]
   }
 }

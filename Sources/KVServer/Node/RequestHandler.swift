@@ -11,12 +11,13 @@ final class RequestHandler: Sendable {
   let current: CurrentCluster
   let values: LargeValues
   let uploads: ResumableUploads
+  let sender: AnswerSender
   let node: NodeInfo
   let peerRequests: PeerRequestHandler
 
   init(current: CurrentCluster, values: LargeValues, node: NodeInfo, peerRequests: PeerRequestHandler) {
     (self.current, self.values, self.node, self.peerRequests) = (current, values, node, peerRequests)
-    uploads = ResumableUploads(values)
+    (uploads, sender) = (ResumableUploads(values), values.singleFiles.sender)
   }
 
   /// Where a request about a value goes; all else is this node's own affair.

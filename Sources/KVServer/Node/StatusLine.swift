@@ -5,17 +5,15 @@ import KVStore
 /// What `systemctl status` shows in a line.
 struct StatusLine: Sendable {
   let current: CurrentCluster
-  let store: Store
-  let health: Health
-  let admission: Admission
-  let notices: Notices
+  let status: OwnStatus
 
   /// The line now.
   func text(_ verdict: Health.Verdict) -> String {
     let impairment = verdict.reason.map { "Impaired: \($0). " } ?? ""
-    let notice = notices.text.map { ". Attention: \($0)" } ?? ""
-    let progress = notices.progress().flatMap { $0.isWaiting ? nil : ". Layout: \($0.text)" } ?? ""
-    return "\(impairment)Serving \(place): \(facts)\(progress)\(notice)"
+    let now = status.now(current.value)
+    let notice = now.attention.map { ". Attention: \($0)" } ?? ""
+    let progress = status.notices.progress().flatMap { $0.isWaiting ? nil : ". Layout: \($0.text)" } ?? ""
+    return "\(impairment)Serving \(place): \(Self.facts(now))\(progress)\(notice)"
   }
 
   private var place: String {
@@ -26,10 +24,9 @@ struct StatusLine: Sendable {
     return "as \(configuration.nodeName) of \(Counted(count, "node"))"
   }
 
-  private var facts: String {
-    let total = store.usage.total
-    let values = store.usage.isCounted ? "\(Counted(total.count.values, "value"))" : "counting values"
-    let connections = Counted(admission.servedCount, "connection")
-    return "\(values), \(connections), \(health.space.freeBytes >> 30) GiB free"
+  private static func facts(_ status: NodeStatus) -> String {
+    let values = status.isCounting ? "counting values" : "\(Counted(status.values, "value"))"
+    let disks = status.disks.isEmpty ? "" : " on \(Counted(status.disks.count(where: \.state.serves), "disk"))"
+    return "\(values)\(disks), \(Counted(status.connections, "connection")), \(status.freeBytes >> 30) GiB free"
   }
 }

@@ -16,7 +16,9 @@ struct PartSpread: Sendable {
   init(freeBytes: [String: Int]) { self.freeBytes = freeBytes }
 
   /// Whether values can be spread over several hosts.
-  static func isPossible(in cluster: Cluster) -> Bool { cluster.topology.layout?.members.count ?? 0 > 1 }
+  static func isPossible(in cluster: Cluster) -> Bool {
+    cluster.topology.layout?.members.count(where: \.storesValues) ?? 0 > 1
+  }
 
   /// Asks all hosts. Fails if one would serve a list as if it were the value, or if they lack the room together.
   init(for request: ValueRequest, _ hosts: ClusterStatus, _ cluster: Cluster) async throws(ExchangeError) {
@@ -25,7 +27,7 @@ struct PartSpread: Sendable {
       throw .refused(
         Failure(.notImplemented, "\(request.subject): it needs parts, which \(old.node) does not know: upgrade it"))
     }
-    self.init(freeBytes: Dictionary(statuses.map { ($0.node, $0.freeBytes) }) { first, _ in first })
+    self.init(freeBytes: Dictionary(statuses.flatMap(\.stores).map { ($0.name, $0.freeBytes) }) { first, _ in first })
     let room = freeBytes.values.reduce(0, +) / (cluster.topology.layout?.current.copies ?? 1)
     guard let valueBytes = request.valueBytes, valueBytes > room else { return }
     let message = "\(request.subject): no space: it has \(valueBytes) bytes, and all hosts together take \(room)"
@@ -38,9 +40,8 @@ struct PartSpread: Sendable {
   ) -> (name: PartName, owners: [String])? {
     var drawn = (0..<Self.drawCount).map { _ in PartName(upload, number: .random(in: .min ... .max)) }
       .map { (name: $0, owners: owners($0.key.slot)) }.filter { !refusers.contains($0.owners) }
-    if let near, hasFairRoom(near), drawn.contains(where: { $0.owners.contains(near) }) {
-      drawn.removeAll { !$0.owners.contains(near) }
-    }
+    let nearby = drawn.filter { $0.owners.contains { MemberName.host(of: $0) == near && hasFairRoom($0) } }
+    if !nearby.isEmpty { drawn = nearby }
     guard let best = drawn.min(by: { load(of: $0.owners) < load(of: $1.owners) }) else { return nil }
     for host in best.owners { assignedCounts[host, default: 0] += 1 }
     return best

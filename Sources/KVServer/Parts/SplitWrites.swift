@@ -58,7 +58,7 @@ extension LargeValues {
   /// The size of the parts of a PUT's value.
   func partBytes(of request: ValueRequest, _ cluster: Cluster) -> Int {
     PartSize.bytes(
-      splitAboveBytes: cluster.configuration.cluster.splitAboveBytes, diskBytes: hosts.own.health.space.totalBytes,
+      splitAboveBytes: cluster.configuration.cluster.splitAboveBytes, diskBytes: hosts.own.smallestDiskBytes,
       valueBytes: request.valueBytes)
   }
 

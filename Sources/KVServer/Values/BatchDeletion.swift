@@ -36,7 +36,7 @@ extension ValueService {
     _ visit: ([ListedValue]) async throws(ExchangeError) -> Void
   ) async throws(ExchangeError) {
     var (request, missing) = (ListRequest(prefix: prefix), Set<String>())
-    (request.isOwnOnly, request.isOfPartLists) = (isOwnOnly, isOfPartLists)
+    (request.isOfOneDisk, request.isOfPartLists) = (isOwnOnly, isOfPartLists)
     while true {
       guard !Task.isCancelled else { throw .broken(reason: "the node stops") }
       let page = try await list(request, current.value)

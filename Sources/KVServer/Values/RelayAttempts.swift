@@ -46,7 +46,9 @@ struct RelayAttempts {
   /// Turns to the next owner, or throws what the client is told.
   mutating func goOn(after failure: Failure, _ progress: Progress) throws(Failure) {
     // A node that is not the owner says so before anything is done.
-    let isUndone = progress <= .answered || (failure.kind == .misdirected && request.operation == .delete)
+    // So does a host about a disk that is out of service.
+    let isDeclined = failure.kind == .misdirected || owner.diskNumber > 0 && failure.outcome == WriteOutcome.none
+    let isUndone = progress <= .answered || isDeclined && request.operation == .delete
     guard isUndone, mayOthersDo(failure.kind) else { throw telling(failure, progress) }
     if progress < .answered { silent.insert(owner.name) }
     if !others.isEmpty {

@@ -30,6 +30,7 @@ package enum LayoutFile {
   private static let checksumBytes = 16
   /// While a layout is changed there are two in the file, which has room for those of 50 hosts and more.
   private static let spareBytes = 64 << 10
+  private static let spareBytesPerMember = 512
   /// Of no more hosts does it say where they are, or how far their disks had come.
   package static let hostsMax = 2 * Layout.membersMax
 
@@ -68,7 +69,10 @@ package enum LayoutFile {
 
   /// Writes it, durably.
   package static func write(_ contents: Contents, in root: borrowing Directory) throws(SystemError) {
-    try root.replaceFile(StoreName.layout, by: StoreName.newLayout, encode(contents), spareBytes: spareBytes)
+    let memberCount = contents.record.known?.members.count ?? 0
+    try root.replaceFile(
+      StoreName.layout, by: StoreName.newLayout, encode(contents),
+      spareBytes: max(spareBytes, memberCount * spareBytesPerMember))
   }
 
   static func encode(_ contents: Contents) -> [UInt8] {

@@ -1,0 +1,159 @@
+import KVCore
+
+/// Which disks the next list has. A disk joins when its host reports it, and stays until its host says that it leaves or has failed
+/// for too long: silence alone changes nothing.
+struct DiskChoice {
+  /// A file system's size counts anew when it has changed by this part. That of ZFS changes all the time.
+  private static let growthPart = 10
+
+  private let plan: LayoutPlan
+  private let wish: DesiredMembers
+  private let layout: Layout?
+  private var chosen: [HostDisks] = []
+  /// Why a disk stays that should not, or the other way round. Other changes go on.
+  private(set) var hindrance: String?
+
+  /// One entry for each host of the wish; nil if each has only its data directory.
+  var hosts: [HostDisks]? { chosen.allSatisfy(\.disks.isEmpty) ? nil : chosen }
+
+  /// `layout` is nil before the first.
+  init(_ plan: LayoutPlan, _ wish: DesiredMembers, _ layout: Layout?) throws(LayoutPlan.Obstacle) {
+    (self.plan, self.wish, self.layout) = (plan, wish, layout)
+    let isAnyListed = plan.all.contains { ($0.diskNumber > 0 || !$0.leaving.isEmpty) && wish.names.contains($0.host) }
+    guard layout?.current.hasDisks == true || isAnyListed else { return }
+    let earlier = plan.all.filter { $0.space == nil }.map(\.name).sorted()
+    if earlier.contains(where: { layout?.current.hasDisks != true || wish.names.contains($0) }) {
+      throw .init(text: "Disks= takes effect once all hosts can use it: upgrade \(LayoutPlan.listing(earlier))")
+    }
+    let present = Dictionary(zip(layout?.current.wish.names ?? [], layout?.current.hostDisks ?? [])) { first, _ in first
+    }
+    for name in wish.names { chosen.append(try reported(by: name, present[name])) }
+    guard storingCount >= wish.copies else {
+      throw .init(text: "Replicas=\(wish.copies) needs as many disks, and the hosts have \(storingCount)")
+    }
+    guard chosen.reduce(0, { $0 + $1.sizes.count }) <= Layout.membersMax else {
+      throw .init(text: "hosts and disks together are more than \(Layout.membersMax)")
+    }
+    guard let layout else { return }
+    dropLeaving(layout)
+    giveUpOverdue(layout)
+  }
+
+  private var storingCount: Int { chosen.reduce(0) { $0 + $1.storingCount } }
+
+  /// What a host has now, and what it has reported besides.
+  private mutating func reported(by name: String, _ present: HostDisks?) throws(LayoutPlan.Obstacle) -> HostDisks {
+    guard let hello = plan.hello(name) else {
+      guard let present else { throw .init(text: "no answer from \(name)", cause: .waitingForHost) }
+      return present
+    }
+    var host = present ?? HostDisks(ownMebibytes: 0)
+    if !hello.leaving.contains(0)
+      || layout?.current.members.contains(where: { $0.name == name && $0.storesValues }) == true
+    {
+      host.ownMebibytes = Self.size(of: hello, recorded: host.ownMebibytes)
+    }
+    for number in MemberName.diskNumbers where !hello.leaving.contains(number) {
+      guard let disk = plan.hello(MemberName.of(name, disk: number)) else { continue }
+      guard disk.cluster == nil || disk.cluster == layout?.cluster else {
+        hindrance = "\(disk.name) belongs to another cluster: unmount it"
+        continue
+      }
+      let mebibytes = Self.size(of: disk, recorded: host.disks.first { $0.number == number }?.mebibytes ?? 0)
+      host.remove(number)
+      host.disks.append(HostDisks.Disk(number: number, id: disk.disk, mebibytes: mebibytes))
+    }
+    host.disks.sort { $0.number < $1.number }
+    guard host.storingCount > 0 else { throw .init(text: "\(name) has no disk yet: kvctl disk list says why") }
+    return host
+  }
+
+  private static func size(of hello: Hello, recorded: Int) -> Int {
+    let reported = hello.space?.mebibytes ?? recorded
+    return abs(reported - recorded) * growthPart > recorded ? reported : recorded
+  }
+
+  private mutating func dropLeaving(_ layout: Layout) {
+    for member in layout.current.members where member.storesValues && !isReplaced(member) {
+      let isLost = layout.lost.contains(member.member)
+      guard isLost && member.diskNumber > 0 || plan.hello(member.host)?.leaving.contains(member.diskNumber) == true
+      else { continue }
+      let hasSources = isLost || plan.hello(member.name) != nil || keepsMajorities(layout)
+      if let reason = hasSources ? drop(member) : Self.fewCopies {
+        hindrance = "\(member.name) cannot leave: \(reason)"
+      }
+    }
+  }
+
+  /// One disk at a time: many that fail at once have more likely lost their cable than their values.
+  private mutating func giveUpOverdue(_ layout: Layout) {
+    guard layout.current.copies > 1, wish == layout.current.wish, chosen == layout.current.hostDisks else { return }
+    for member in layout.current.members where plan.isOverdue(member) {
+      let before = chosen
+      guard let reason = keepsMajorities(layout) ? drop(member) ?? lackOfRoom(after: before) : Self.fewCopies else {
+        return
+      }
+      (chosen, hindrance) = (before, "\(member.name) has failed, and is not given up: \(reason)")
+    }
+  }
+
+  private static let fewCopies = "too few of the disks with its values answer"
+
+  private func isReplaced(_ member: LayoutMember) -> Bool {
+    member.diskNumber > 0 && !chosen.contains { $0.disks.contains { $0.id == member.disk } }
+  }
+
+  private func keepsMajorities(_ layout: Layout) -> Bool {
+    let silent = layout.current.members.filter { plan.hello($0.name)?.disk != $0.disk }
+    return layout.current.surelyKeepsMajorities(without: Set(silent.map(\.member)))
+  }
+
+  /// Takes a disk out, or says why it must stay.
+  private mutating func drop(_ member: LayoutMember) -> String? {
+    guard let host = wish.names.firstIndex(of: member.host) else { return nil }
+    guard chosen[host].storingCount > 1 else { return "its host has no other disk" }
+    guard storingCount > wish.copies else { return "Replicas=\(wish.copies) needs as many disks" }
+    chosen[host].remove(member.diskNumber)
+    return nil
+  }
+
+  /// Which disk would be full after the change, by an estimate from what the disks hold now.
+  private func lackOfRoom(after before: [HostDisks]) -> String? {
+    func loads(_ hosts: [HostDisks]) -> [(name: String, space: DiskSpace, share: Double)] {
+      let names = zip(wish.names, hosts).flatMap { name, host in host.numbers.map { MemberName.of(name, disk: $0) } }
+      return zip(names, wish.shares(on: hosts)).compactMap { name, share in
+        plan.hello(name)?.space.map { (name, $0, share) }
+      }
+    }
+    let now = loads(before)
+    let allBytes = now.reduce(0) { $0 + Double($1.space.usedBytes) } / now.reduce(0) { $0 + $1.share }
+    let shares = Dictionary(now.map { ($0.name, $0.share) }) { first, _ in first }
+    return loads(chosen).first { ($0.share - shares[$0.name, default: 0]) * allBytes > Double($0.space.roomBytes) }
+      .map { "\($0.name) has no room for its values" }
+  }
+}
+
+extension LayoutPlan {
+  /// Whether a disk's host answers, and says that it has failed for `DiskGrace=`.
+  func isOverdue(_ member: LayoutMember) -> Bool {
+    member.diskNumber > 0 && hello(member.name) == nil
+      && hello(member.host)?.overdue.contains(member.diskNumber) == true
+  }
+
+  /// Whether a change only adds or removes disks, and their hosts have since asked for the opposite.
+  func areDisksTakenBack(_ layout: Layout) -> Bool {
+    guard let next = layout.next, !layout.leadsAway else { return false }
+    let (joining, leaving) = (next.storing(notIn: layout.current), layout.current.storing(notIn: next))
+    let isLeaving = { (member: LayoutMember) in hello(member.host)?.leaving.contains(member.diskNumber) }
+    return !(joining + leaving).isEmpty && joining.allSatisfy { isLeaving($0) == true }
+      && leaving.allSatisfy { isLeaving($0) == false && hello($0.name)?.disk == $0.disk }
+  }
+}
+
+extension MemberList {
+  /// The members that store values by this list, and not by the other.
+  func storing(notIn other: MemberList) -> [LayoutMember] {
+    let others = Set(other.members.filter(\.storesValues).map(\.disk))
+    return members.filter { $0.storesValues && !others.contains($0.disk) }
+  }
+}

@@ -1,0 +1,80 @@
+import KVCore
+
+/// How large a disk is, and how full.
+package struct DiskSpace: Hashable, Sendable {
+  /// At least 1.
+  package let mebibytes: Int
+  /// What its values take, and what is left for more.
+  package let usedBytes: Int
+  package let roomBytes: Int
+
+  package init(mebibytes: Int, usedBytes: Int = 0, roomBytes: Int = 0) {
+    self.mebibytes = min(max(mebibytes, 1), Int(UInt32.max))
+    (self.usedBytes, self.roomBytes) = (max(usedBytes, 0), max(roomBytes, 0))
+  }
+}
+
+/// What a host tells of itself and of those of its disks that work, in one message.
+package struct HostGreeting: Hashable, Sendable {
+  /// That of the data directory.
+  package let host: Hello
+  package let disks: [Hello]
+
+  package init(_ host: Hello, disks: [Hello] = []) { (self.host, self.disks) = (host, disks) }
+
+  package var all: [Hello] { [host] + disks }
+
+  package func isNews(after last: HostGreeting) -> Bool {
+    disks.count != last.disks.count || zip(all, last.all).contains { $0.isNews(after: $1) }
+  }
+
+  func write(to writer: inout ByteWriter) {
+    Self.write(host, to: &writer)
+    for numbers in [host.leaving, host.overdue] { writer.write(numbers.sorted()) { $0.write(UInt8($1)) } }
+    writer.write(disks) { writer, disk in
+      // The host has said these for all.
+      var disk = disk
+      (disk.wish, disk.addresses) = (DesiredMembers(hosts: [], copies: 1, rule: .ranges), [])
+      Self.write(disk, to: &writer)
+    }
+  }
+
+  init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
+    var host = try Self.hello(reading: &reader)
+    (host.leaving, host.overdue) = (try Self.numbers(reading: &reader), try Self.numbers(reading: &reader))
+    let disks = try reader.list(max: MemberName.diskNumbers.count) { reader throws(ByteReader.Malformed) in
+      var disk = try Self.hello(reading: &reader)
+      disk.wish = host.wish
+      return disk
+    }
+    guard host.diskNumber == 0, disks.allSatisfy({ $0.diskNumber > 0 && $0.host == host.name }) else {
+      throw ByteReader.Malformed("the disks of another host")
+    }
+    self.init(host, disks: disks)
+  }
+
+  private static func write(_ hello: Hello, to writer: inout ByteWriter) {
+    hello.write(to: &writer)
+    writer.write(hello.space) { writer, space in
+      writer.write(UInt32(space.mebibytes))
+      writer.write(UInt64(space.usedBytes))
+      writer.write(UInt64(space.roomBytes))
+    }
+  }
+
+  private static func hello(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> Hello {
+    var hello = try Hello(reading: &reader)
+    hello.space = try reader.optional { reader throws(ByteReader.Malformed) in
+      DiskSpace(
+        mebibytes: Int(try reader.integer32()), usedBytes: Int(try reader.count()), roomBytes: Int(try reader.count()))
+    }
+    return hello
+  }
+
+  private static func numbers(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> Set<Int> {
+    Set(
+      try reader.list(max: MemberName.diskNumbers.count + 1) { reader throws(ByteReader.Malformed) in
+        Int(try reader.byte())
+      })
+  }
+}

@@ -1,0 +1,97 @@
+import KVCluster
+import KVCore
+import KVReplica
+import KVStore
+
+/// What is known of the disks of a host with `Disks=`, for its status and its metrics.
+struct DiskReports: Sendable {
+  struct Disk: Sendable {
+    /// Without the figures, and without the states that follow from them.
+    let status: DiskStatus
+    /// Why it is out of service.
+    var reason = ""
+    /// Nil unless its store is open.
+    var store: (status: OwnStatus, cluster: CurrentCluster)?
+  }
+
+  /// Earlier releases read only so many members of a status.
+  private static let problemsMax = 16
+
+  /// In the order of their numbers. The data directory is among them if it stores values.
+  var disks: [Disk] = []
+  /// Each file system of `Disks=` that is none of them, and why, in a sentence.
+  var unused: [String] = []
+
+  var open: [OwnStatus] { disks.compactMap(\.store?.status) }
+
+  /// Whether the figures of the data directory's file system are part of the host's.
+  var countsDataDirectory: Bool { disks.first?.status.number ?? 0 == 0 }
+
+  /// Makes the status of a data directory that of its host. Returns the problems of the disks.
+  func add(to host: inout NodeStatus, _ own: OwnStatus, _ ownProblems: [Problem]) -> [Problem] {
+    var problems: [Problem] = []
+    if !countsDataDirectory { (host.freeBytes, host.totalBytes, host.roomBytes, host.fullInDays) = (0, 0, nil, nil) }
+    for disk in disks {
+      var (status, found) = (disk.status, [Problem]())
+      if status.number == 0 { status.take(host, ownProblems, own.store) }
+      if let (source, cluster) = disk.store {
+        let figures = source.now(cluster.value)
+        host.add(figures)
+        status.take(figures, figures.problems, source.store)
+        found = figures.problems.filter { $0.code != .copiesMissing }
+      }
+      let reason = [status.whereabouts, disk.reason].filter { !$0.isEmpty }.joined(separator: ": ")
+      if [.missing, .failed, .hanging].contains(status.state), status.number > 0 {
+        found = [Problem(.diskDown, reason)]
+      }
+      if status.state == .givenUp { found = [Problem(.diskGivenUp, status.whereabouts)] }
+      problems += found.map { $0.about(disk: status.number) }
+      host.disks.append(status)
+    }
+    problems += unused.map { Problem(.diskUnused, $0) }
+    return Array(
+      Problem.Severity.allCases.flatMap { severity in problems.filter { $0.severity == severity } }.prefix(
+        Self.problemsMax))
+  }
+}
+
+extension DiskStatus {
+  fileprivate mutating func take(_ status: NodeStatus, _ problems: [Problem], _ store: Store) {
+    (values, bytes, freeBytes, totalBytes) = (status.values, status.bytes, status.freeBytes, status.totalBytes)
+    syncMicroseconds = store.syncs.usualMicroseconds
+    errorCount += store.damagedCount
+    guard state.serves else { return }
+    if problems.contains(where: { $0.code == .slowDisk }) { state = .slow }
+    if problems.contains(where: { $0.code == .diskFull }) { state = .full }
+    if problems.contains(where: { $0.code == .diskFailed }) { state = .failed }
+  }
+}
+
+extension [DiskStatus] {
+  func write(to text: inout PrometheusText) {
+    guard !isEmpty else { return }
+    text.begin("kvnode_disk_info", .gauge, "Each disk of a host with Disks=: its state, and which drive it is.")
+    for disk in self {
+      let labels = [
+        ("disk", "\(disk.number)"), ("state", disk.state.rawValue), ("path", disk.path), ("device", disk.device),
+        ("serial", disk.serialNumber),
+      ]
+      text.sample("kvnode_disk_info", labels, 1)
+    }
+    func write(_ name: String, _ kind: PrometheusText.Kind, _ help: String, _ value: (DiskStatus) -> Double) {
+      text.begin(name, kind, help)
+      for disk in self where disk.state.serves || kind == .counter {
+        text.sample(name, [("disk", "\(disk.number)")], value(disk))
+      }
+    }
+    write("kvnode_disk_values", .gauge, "Values stored on a disk.") { Double($0.values) }
+    write("kvnode_disk_free_bytes", .gauge, "Bytes free on a disk.") { Double($0.freeBytes) }
+    write("kvnode_disk_size_bytes", .gauge, "Size of a disk's file system.") { Double($0.totalBytes) }
+    write("kvnode_disk_sync_seconds", .gauge, "How long a sync usually takes on a disk.") {
+      Double($0.syncMicroseconds) / 1e6
+    }
+    write("kvnode_disk_errors_total", .counter, "Times that a disk went out of service or had a damaged value.") {
+      Double($0.errorCount)
+    }
+  }
+}

@@ -1,0 +1,42 @@
+import KVCore
+import KVHTTP
+import KVReplica
+
+/// What an administrator has this host do: a POST to the admin port.
+enum Order: Equatable, Sendable {
+  case layout(LayoutOrders.Name, lost: [String])
+  case disk(DiskOrder)
+
+  /// The paths, each with the parameters of its query.
+  static let forms = [
+    "/layout/cancel": [], "/layout/force": ["lost"], "/disk/add": ["path"], "/disk/remove": ["disk"],
+    "/disk/replace": ["disk", "path"],
+  ]
+
+  /// `path` is one of `forms`.
+  init(_ path: String, _ query: HTTPQuery) throws(Failure) {
+    if let odd = query.parameters.first(where: { Self.forms[path]?.contains($0.name) != true }) {
+      throw Failure(.badRequest, "the query \(odd.name) has no meaning here")
+    }
+    func one(_ name: String) throws(Failure) -> String {
+      let values = query.parameters.filter { $0.name == name }
+      guard values.count == 1 else { throw Failure(.badRequest, "\(path) needs the query \(name), once") }
+      return PrintableText.escape(values[0].value)
+    }
+    switch path {
+    case "/disk/add": self = .disk(.add(path: try one("path")))
+    case "/disk/remove": self = .disk(.remove(disk: try one("disk")))
+    case "/disk/replace": self = .disk(.replace(disk: try one("disk"), path: try one("path")))
+    default:
+      self = .layout(
+        path == "/layout/force" ? .force : .cancel, lost: query.parameters.map { PrintableText.escape($0.value) })
+    }
+  }
+}
+
+/// A change of this host's disks. `disk` is a name, a number or a path.
+package enum DiskOrder: Equatable, Sendable {
+  case add(path: String)
+  case remove(disk: String)
+  case replace(disk: String, path: String)
+}

@@ -1,0 +1,67 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVLinux
+import KVReplica
+
+/// What the keeper tells the cluster, the connections and the status.
+extension DiskKeeper {
+  func publish() {
+    let serving = runs.compactMapValues(\.node)
+    for node in serving.values { node.take(configuration) }
+    var leaving = Set(table.entries.filter { $1.role != .storing }.keys)
+    // An empty data directory gets no values, also while the disks are still to be mounted.
+    if table.entries[0] == nil, !configuration.diskPatterns.isEmpty || !table.entries.isEmpty, !hasOwnValues {
+      leaving.insert(0)
+    }
+    // They must take requests before others hear of them.
+    disks.publish(DiskSet.Findings(serving: serving, runs: Array(runs.values), reports: reports))
+    members.set(working.sorted { $0.key < $1.key }.map(\.value.parts.replica), leaving: leaving, overdue: overdue)
+  }
+
+  private var reports: DiskReports {
+    let (all, layout) = (matching, members.newest)
+    var reports = DiskReports()
+    for (number, entry) in table.entries.sorted(by: { $0.key < $1.key }) {
+      let state = state(of: number, entry, layout)
+      let isMounted = all.contains {
+        $0.path == entry.path && $0.source == entry.device && idle[$0.device]?.complaint == nil
+      }
+      guard state != .removed || number > 0 && isMounted && table.number(of: entry.path, host: "") == number else {
+        continue
+      }
+      var status = DiskStatus(
+        number: number, state: state, path: Self.shown(entry.path), device: Self.shown(entry.device),
+        serialNumber: Self.shown(entry.serialNumber))
+      status.errorCount = outageCounts[number] ?? 0
+      let store = runs[number]?.node.map { ($0.status, $0.parts.current) }
+      reports.disks.append(DiskReports.Disk(status: status, reason: outages[number]?.reason ?? "", store: store))
+    }
+    let own = table.entries[0]?.role == .storing ? mounts.mount(holding: configuration.dataDirectory) : nil
+    reports.unused = all.filter { $0 != own }.compactMap { complaint(about: $0, among: all) }
+    for pattern in configuration.diskPatterns {
+      let paths = all.map(\.path) + reports.disks.map(\.status.path)
+      if !paths.contains(where: { MountTable.matches($0, [pattern]) }) {
+        reports.unused.append(Self.nothingMounted(at: pattern))
+      }
+    }
+    return reports
+  }
+
+  static func nothingMounted(at path: String) -> String { "\(path) is not the mount point of a file system of its own" }
+
+  func complaint(about mount: Mount, among all: [Mount]) -> String? {
+    (conflict(of: mount, among: all) ?? idle[mount.device]?.complaint).map { "\(Self.shown(mount.path)) \($0)" }
+  }
+
+  /// A status has limited room.
+  private static func shown(_ text: String) -> String { String(PrintableText.escape(Array(text.utf8)).prefix(160)) }
+
+  private func state(of number: Int, _ entry: DiskTable.Entry, _ layout: Layout?) -> DiskStatus.State {
+    if entry.role == .removed { return entry.isGivenUp ? .givenUp : runs[number] == nil ? .removed : .draining }
+    if let outage = outages[number] { return outage.state }
+    guard let disk = (number == 0 ? host : runs[number]?.node?.parts)?.store.disk else { return .starting }
+    if entry.role == .leaving { return .draining }
+    return layout?.current.members.contains { $0.disk == disk && $0.storesValues } == true ? .ok : .filling
+  }
+}

@@ -1,0 +1,99 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVReplica
+import KVStore
+import KVWire
+import Synchronization
+
+/// One of the disks of `Disks=` at work. It is a whole node without a port: it has a store, votes, moves and repairs, and answers
+/// what hosts and other disks ask of it. Clients are served by the host, which relays to it.
+final class DiskNode: Sendable {
+  let parts: NodeParts
+  let requests: RequestHandler
+  let status: OwnStatus
+  fileprivate let selfCheck: SelfCheck
+
+  /// Opens the store, on one of the disk's threads.
+  init(_ configuration: Configuration, id: String, of host: NodeParts, _ info: NodeInfo, _ executors: Executors) throws
+  {
+    parts = try NodeParts(configuration, diskID: id, of: host, executors)
+    let files = parts.makeValueService()
+    requests = RequestHandler(
+      current: parts.current, values: LargeValues(singleFiles: files, hosts: info.all), node: info,
+      peerRequests: files.peerRequests)
+    status = parts.makeStatus(parts.makeDiskNotices())
+    selfCheck = parts.makeSelfCheck(lanes: [], metrics: Metrics()) { _ in }
+  }
+
+  /// Whether it is in its own layout, or has values that it has not handed over.
+  var isBusy: Bool {
+    parts.current.value.topology.ownMember != nil || !parts.replica.layouts.isSwept || !parts.store.usage.isCounted
+      || parts.store.usage.total.count.values > 0
+  }
+
+  func take(_ host: Configuration) {
+    let own = parts.current.value.configuration
+    let configuration = host.ofDisk(MemberName.disk(of: own.nodeName), in: own.dataDirectory)
+    guard configuration != own else { return }
+    _ = parts.current.replace(by: configuration)
+    _ = parts.replica.coordinator.backgroundTasks.take(about: nil) { [layouts = parts.replica.layouts] in
+      await layouts.reloaded()
+    }
+  }
+}
+
+/// The life of a `DiskNode`, from opening its store to letting go of it. Its task is no child of another, which would have to wait
+/// for it if the disk hangs.
+final class DiskRun: Sendable {
+  enum Phase: Sendable {
+    case opening
+    case open(DiskNode)
+    case stopping
+    /// With the reason, if the store could not be opened.
+    case ended(String?)
+  }
+
+  private struct State {
+    var phase = Phase.opening
+    var task: Task<Void, Never>?
+    var isLast = false
+  }
+
+  let device: String
+  let began = Instant.now
+  private let state = Mutex(State())
+
+  init(device: String, _ threads: DiskThreads.Loan, open: @escaping @Sendable () throws -> DiskNode) {
+    self.device = device
+    let task = Task(executorPreference: threads.executors.disk) {
+      var reason: String?
+      do { await self.work(try open()) } catch { reason = "\(error)" }
+      self.state.withLock { $0.phase = .ended(reason) }
+      withExtendedLifetime(threads) {}
+    }
+    state.withLock { $0.task = task }
+  }
+
+  var phase: Phase { state.withLock { $0.phase } }
+  var node: DiskNode? { if case .open(let node) = phase { node } else { nil } }
+  var isOpening: Bool { if case .opening = phase { true } else { false } }
+  var hasEnded: Bool { if case .ended = phase { true } else { false } }
+
+  /// Ends its work. Only with `isLast`, when no request is left, may the store be marked as closed in order; otherwise it is
+  /// left as by a kill.
+  func stop(isLast: Bool = false) {
+    let task = state.withLock { state in
+      if case .ended = state.phase {} else { (state.phase, state.isLast) = (.stopping, isLast) }
+      return state.task.take()
+    }
+    task?.cancel()
+  }
+
+  private func work(_ node: DiskNode) async {
+    await node.selfCheck.begin()
+    state.withLock { if case .opening = $0.phase { $0.phase = .open(node) } }
+    await node.parts.work(node.requests.values, node.selfCheck, and: [])
+    if state.withLock({ $0.isLast }) { await node.parts.close() }
+  }
+}

@@ -1,0 +1,101 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVReplica
+
+/// `kvctl disk add`, `remove` and `replace`. They change what the host reports; the cluster then moves the values.
+extension DiskKeeper {
+  private static let followUp = "kvctl status --wait waits for that"
+
+  mutating func carryOut(_ order: DiskOrder) async throws(Failure) -> String {
+    switch order {
+    case .add(let path):
+      return "\(path) is \(name(try await add(path))), and gets its share of the values; \(Self.followUp)"
+    case .remove(let disk): return try await remove(try number(of: disk))
+    case .replace(let disk, let path):
+      let number = try number(of: disk)
+      try await replace(number, by: path)
+      return "\(path) is the new \(name(number)), and gets its share of the values; \(Self.followUp)"
+    }
+  }
+
+  private mutating func add(_ path: String) async throws(Failure) -> Int {
+    let number = path == host.dataPath && table.entries[0] != nil ? 0 : try await open(path, .add)
+    table.entries[number]?.role = .storing
+    table.entries[number]?.isGivenUp = false
+    try await save()
+    return number
+  }
+
+  private mutating func remove(_ number: Int) async throws(Failure) -> String {
+    if table.entries[number]?.role == .storing {
+      try checkOthersSuffice(without: number)
+      if number > 0, working[number] == nil { try checkCopies(of: number) }
+      table.entries[number]?.role = .leaving
+    }
+    table.entries[number]?.isGivenUp = false
+    try await save()
+    guard table.entries[number]?.role == .leaving else { return "\(name(number)) is removed" }
+    return "\(name(number)) is removed once other disks have its values; \(Self.followUp)"
+  }
+
+  private mutating func replace(_ number: Int, by path: String) async throws(Failure) {
+    guard number > 0, outages[number] != nil || table.entries[number]?.role == .removed else {
+      throw Self.refusal("\(name(number)) works: add the new disk, then remove this one")
+    }
+    try checkCopies(of: number)
+    let found = try await open(path, .replace(number))
+    guard found == number else { throw Self.refusal("\(path) is \(name(found)) already") }
+  }
+
+  /// The number of the disk that is open at a path, if need be from now on.
+  private mutating func open(_ path: String, _ intent: DiskTable.Intent) async throws(Failure) -> Int {
+    guard MountTable.matches(path, configuration.diskPatterns) else {
+      throw Self.refusal("Disks= in [Node] does not name \(path): add it there, then run systemctl reload kvnode")
+    }
+    await rescan { $0.path == path ? intent : .none }
+    judge()
+    guard let mount = matching.first(where: { $0.path == path }) else {
+      throw Self.refusal(Self.nothingMounted(at: path))
+    }
+    if let complaint = complaint(about: mount, among: matching) { throw Self.refusal(complaint) }
+    if let number = runs.first(where: { $1.device == mount.device && outages[$0] == nil })?.key { return number }
+    let reason = table.number(of: path, host: "").flatMap { outages[$0]?.reason }
+    throw Self.refusal("\(path) cannot be used: \(reason ?? "kvctl disk list shows its state")")
+  }
+
+  private func number(of disk: String) throws(Failure) -> Int {
+    guard let number = table.number(of: disk, host: configuration.nodeName) else {
+      throw Self.refusal(
+        "\(configuration.nodeName) has no disk \(disk): run this on the disk's host, which kvctl disk list shows")
+    }
+    return number
+  }
+
+  private func checkOthersSuffice(without number: Int) throws(Failure) {
+    let ownCount = table.entries.count { $0.key != number && $0.value.role == .storing }
+    guard ownCount > 0 else {
+      throw Self.refusal("\(name(number)) is the last disk of its host: add another, or take the host out of [Peers]")
+    }
+    guard let list = members.newest?.lists.last,
+      ownCount + list.members.count(where: { $0.storesValues && $0.host != configuration.nodeName }) < list.copies
+    else { return }
+    throw Self.refusal("Replicas=\(list.copies) needs as many disks: add another before \(name(number)) goes")
+  }
+
+  /// A disk that cannot be read may go only if nothing goes with it.
+  private func checkCopies(of number: Int) throws(Failure) {
+    guard let layout = members.newest else { return }
+    let silent = host.replica.layouts.silentMembers(of: layout)
+    let isNeeded = layout.members.contains { member in
+      member.name == name(number) && !layout.lost.contains(member.member)
+        && !layout.canSpare(member.member, along: silent)
+    }
+    guard isNeeded else { return }
+    throw Self.refusal(
+      "too few other disks that answer have the values of \(name(number)): bring disks back, or give up what was on it "
+        + "(kvctl layout force --accept-loss \(name(number)))")
+  }
+
+  private static func refusal(_ text: String) -> Failure { Failure(.badRequest, "DISK: \(text)") }
+}

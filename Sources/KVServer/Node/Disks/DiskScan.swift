@@ -1,0 +1,138 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVReplica
+import KVStore
+
+/// From the mounted file systems to open stores.
+extension DiskKeeper {
+  typealias Mount = MountTable.Mount
+
+  /// The mounts that `Disks=` names.
+  var matching: [Mount] {
+    Array(mounts.disks(matching: configuration.diskPatterns).prefix(2 * MemberName.diskNumbers.count))
+  }
+
+  /// Why a mount cannot be a disk, whatever is on it.
+  func conflict(of mount: Mount, among all: [Mount]) -> String? {
+    if mount.device == mounts.mount(holding: configuration.dataDirectory)?.device { return "holds DataDirectory=" }
+    return all.first { $0.device == mount.device }.flatMap {
+      $0 == mount ? nil : "is the same file system as \($0.path)"
+    }
+  }
+
+  /// Also looks at what was left alone so far.
+  mutating func rescan(_ intent: (Mount) -> DiskTable.Intent) async {
+    for mount in matching where intent(mount) != .none { idle[mount.device] = nil }
+    await scan(intent)
+  }
+
+  /// Looks at the file systems that are new, and opens those that are this host's disks or become so. It waits for all of them, so
+  /// that the cluster hears of them together and moves values once.
+  mutating func scan(_ intent: (Mount) -> DiskTable.Intent) async {
+    do { mounts = try system.mounts() } catch { return complain("the mounted file systems cannot be listed: \(error)") }
+    let all = matching
+    idle = idle.filter { device, idle in
+      all.contains { $0.device == device } && idle.retryAt.map { Instant.now < $0 } ?? true
+    }
+    let new = all.filter { mount in
+      idle[mount.device] == nil && !runs.values.contains { $0.device == mount.device }
+        && conflict(of: mount, among: all) == nil
+    }
+    guard !new.isEmpty else { return }
+    let contents = await new.concurrentMap(on: host.executors.network) { [threads] mount in
+      await threads.perform(on: mount.device) { (try DiskFiles.content(of: mount.path), mount.serialNumber) }
+    }
+    var claimed: [(number: Int, mount: Mount, id: String)] = []
+    // Those that have a number come first, so that no empty one is given it.
+    for isStore in [true, false] {
+      for (mount, content) in zip(new, contents) where ((try? content.get().0.label) != nil) == isStore {
+        do {
+          let (content, serialNumber) = try content.get()
+          guard let (number, id) = try await claim(mount, content, intent(mount), taken: claimed.map(\.number)) else {
+            continue
+          }
+          enter(mount, as: number, id: id, serialNumber, isAdded: intent(mount) == .add)
+          claimed.append((number, mount, id))
+        } catch {
+          noteFailure(of: mount, error)
+        }
+      }
+    }
+    do throws(Failure) { try await save() } catch { complain(error.message) }
+    let opening = claimed.filter { table.entries[$0.number]?.id == $0.id }.compactMap {
+      open($0.mount, as: $0.number, id: $0.id)
+    }
+    await DiskSet.wait { !opening.contains(where: \.isOpening) }
+  }
+
+  /// Which disk a file system is; nil if none. An empty one gets its label here.
+  private mutating func claim(_ mount: Mount, _ content: DiskContent, _ intent: DiskTable.Intent, taken: [Int])
+    async throws -> (Int, id: String)?
+  {
+    switch table.claim(content, intent, host: configuration.nodeName) {
+    case .known(let number):
+      let isInUse = runs[number].map { mounts.has(device: $0.device) } ?? false
+      guard isInUse || taken.contains(number) else { return content.label.map { (number, $0.id) } }
+      idle[mount.device] = Idle(complaint: "is a copy of \(name(number))", retryAt: .after(Self.retryPause))
+    case .new(let number):
+      let label = try await threads.perform(on: mount.device) { [name = name(number)] in
+        try DiskFiles.label(mount.path, as: name)
+      }.get()
+      host.logger.notice("\(mount.path) is \(label.name) from now on")
+      (table.entries[number], outages[number], outageCounts[number]) = (nil, nil, nil)
+      return (number, label.id)
+    case .removed: idle[mount.device] = Idle()
+    case .unused(let reason): idle[mount.device] = Idle(complaint: reason)
+    }
+    return nil
+  }
+
+  private mutating func enter(_ mount: Mount, as number: Int, id: String, _ serialNumber: String?, isAdded: Bool) {
+    if table.entries[0] == nil { table.entries[0] = DiskTable.Entry(hasOwnValues ? .storing : .removed) }
+    let (own, path) = (mounts.mount(holding: configuration.dataDirectory), host.dataPath)
+    table.entries[0]?.place(at: path, own?.source ?? "", own?.serialNumber)
+    var entry = isAdded ? DiskTable.Entry() : table.entries[number] ?? DiskTable.Entry()
+    entry.id = id
+    entry.place(at: mount.path, mount.source, serialNumber)
+    table.entries[number] = entry
+  }
+
+  /// Whether the data directory has values.
+  var hasOwnValues: Bool {
+    let usage = host.store.usage
+    return usage.total.count.values > 0 || !usage.isCounted && !host.replica.layouts.isFresh
+  }
+
+  private mutating func open(_ mount: Mount, as number: Int, id: String) -> DiskRun? {
+    do {
+      let loan = try threads.lend(to: mount.device)
+      let configuration = configuration.ofDisk(number, in: DiskFiles.storePath(on: mount.path))
+      let run = DiskRun(device: mount.device, loan) { [host, info] in
+        // It may have been unmounted since it was looked at.
+        guard try DiskFiles.content(of: mount.path).label?.id == id else { throw SystemError.absent(call: "open") }
+        return try DiskNode(configuration, id: id, of: host, info, loan.executors)
+      }
+      runs.updateValue(run, forKey: number)?.stop()
+      return run
+    } catch {
+      noteFailure(of: mount, error)
+      return nil
+    }
+  }
+
+  /// A file system that cannot be read is taken for the disk that was there last.
+  private mutating func noteFailure(of mount: Mount, _ error: any Error) {
+    let found = table.entries.first { $1.path == mount.path && $1.device == mount.source && runs[$0] == nil }
+    idle[mount.device] = Idle(
+      complaint: found == nil ? "cannot be used: \(error)" : nil, retryAt: .after(Self.retryPause))
+    guard let (number, entry) = found, entry.role != .removed else { return }
+    note(Outage(state: error is DiskThreads.Hanging ? .hanging : .failed, reason: "\(error)"), of: number)
+  }
+}
+
+extension DiskTable.Entry {
+  fileprivate mutating func place(at path: String, _ device: String, _ serialNumber: String?) {
+    (self.path, self.device, self.serialNumber) = (path, device, serialNumber ?? "")
+  }
+}

@@ -1,0 +1,98 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVReplica
+import KVStore
+
+/// What a node does for itself: once for the host, and once for each store.
+extension NodeParts {
+  private func makeJoiningWorker(_ values: LargeValues) -> JoiningWorker {
+    // What it brings counts as moved only where it arrives.
+    let intake = Intake(
+      current: current, values: values, pace: MovePace(current, metrics) { _ in },
+      isAwaited: { [joining] in joining.isAwaited($0) })
+    return JoiningWorker(
+      store: store, current: current, intake: intake, record: joining, logger: logger,
+      events: [replica.layouts.changes])
+  }
+
+  func makeSelfCheck(lanes: [IOExecutor], metrics: Metrics, tell: @escaping @Sendable (Health.Verdict) -> Void)
+    -> SelfCheck
+  {
+    SelfCheck(
+      store: store, health: health, metrics: metrics, lanes: lanes, disk: executors.disk,
+      probe: executors.probe, lackingRoomCount: { [record = replica.repair.record] in record.lackingRoomCount },
+      tell: { [health, store, layouts = replica.layouts] verdict in
+        let (space, usage) = (health.space, store.usage.total.count)
+        let told = DiskSpace(
+          mebibytes: space.totalBytes >> 20, usedBytes: usage.bytes, roomBytes: store.room(in: space))
+        if space.totalBytes > 0 { layouts.state.withLock { $0.space = told } }
+        tell(verdict)
+      })
+  }
+
+  /// Does the work about the store, and that of the other workers, until the task is cancelled.
+  func work(_ values: LargeValues, _ selfCheck: SelfCheck, and others: [PlacedWorker]) async {
+    let joiningWorker = makeJoiningWorker(values)
+    joining.setTaker { await joiningWorker.takeFirst($0) }
+    await withDiscardingTaskGroup { group in
+      group.addTask(executorPreference: executors.network) { await selfCheck.run(SelfCheck.interval, .system) }
+      group.addTask(executorPreference: executors.network) { await replica.coordinator.backgroundTasks.run() }
+      for (threads, worker) in replica.workers + storeWorkers(joiningWorker, values) + others {
+        group.addTask(executorPreference: threads) {
+          var worker = worker
+          await worker.run()
+        }
+      }
+    }
+    // It has the record, and that has it.
+    joining.setTaker(nil)
+  }
+
+  /// Leaves the store in order. Nothing is served after this.
+  func close() async {
+    await replica.layouts.saveHistories()
+    do throws(SystemError) { try store.close() } catch {
+      // The next start goes on from what was written before.
+      logger.warning("the data directory's file 'node' cannot be written: \(error)")
+    }
+  }
+
+  var hostWorkers: [PlacedWorker] {
+    let (network, pace) = (executors.network, SelfCheck.interval)
+    return [
+      (executors.disk, CacheKeeper(store: store, current: current, pace: pace)),
+      (executors.outside, certificate),
+      (network, IdleConnections(pool: peers.pool, pace: pace)),
+      (network, IdleConnections(pool: peers.local.pool, pace: pace)),
+      (network, PeerProbe(peers: peers, current: current, network: network)),
+      (network, HistoryKeeper(history: history, metrics: metrics)),
+    ]
+  }
+
+  private func storeWorkers(_ joiningWorker: JoiningWorker, _ values: LargeValues) -> [PlacedWorker] {
+    let (disk, network, pace) = (executors.disk, executors.network, SelfCheck.interval)
+    let missed = replica.coordinator.missed
+    return [
+      (
+        disk,
+        QuarantineWatch(
+          store: store, lastCheck: lastCheck, incomplete: incomplete, logger: logger, pace: pace,
+          damaged: { missed.note($0) })
+      ),
+      (
+        disk,
+        // The first layout waits for the count.
+        StrandedWatch(layouts: replica.layouts, stranded: stranded, logger: logger)
+      ),
+      (disk, joiningWorker),
+      (disk, HorizonKeeper(votes: store.votes, logger: logger)),
+      (disk, GrowthKeeper(store: store, record: growth)),
+      // Listings wait for it.
+      (disk, IndexKeeper(store: store, logger: logger, pace: .seconds(1))),
+      (network, PartListCheck(values: values, layouts: replica.layouts, peers: peers, logger: logger)),
+      (network, LostParts(values: values.singleFiles, acceptors: replica.coordinator.acceptors, logger: logger)),
+      (network, UploadCollector(values: values, metrics: metrics, logger: logger)),
+    ]
+  }
+}
