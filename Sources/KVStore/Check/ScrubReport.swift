@@ -10,6 +10,18 @@ package enum ScrubEvent: Equatable, Sendable {
   case lost(Key, path: String, quarantinePath: String)
   /// A file or directory, at that path below the data directory, could not be looked at; the scrub went on.
   case unchecked(path: String, SystemError)
+
+  /// The same with the store's directory before the path of its file.
+  package func below(_ directory: String) -> ScrubEvent {
+    switch self {
+    case .damaged(var finding):
+      finding.path = "\(directory)/\(finding.path)"
+      return .damaged(finding)
+    case .lost(let key, let path, let quarantinePath):
+      return .lost(key, path: "\(directory)/\(path)", quarantinePath: quarantinePath)
+    case .unchecked(let path, let error): return .unchecked(path: "\(directory)/\(path)", error)
+    }
+  }
 }
 
 /// A stored value that is not what was stored.
@@ -43,7 +55,7 @@ package struct ScrubFinding: Equatable, Sendable {
   /// The value's key.
   package let key: Key
   /// Its file below the data directory: `values/12/hashme`.
-  package let path: String
+  package fileprivate(set) var path: String
   /// What is wrong.
   package let fault: Fault
   /// Where it was moved to, below the data directory, or nil if it still lies in its place.
@@ -84,6 +96,14 @@ package struct ScrubSummary: Equatable, Sendable {
 
   /// Nothing yet.
   package init() {}
+
+  package init(sumOf summaries: [ScrubSummary]) {
+    for field in [
+      \Self.values, \.bytes, \.damaged, \.quarantined, \.lost, \.lists, \.unverified, \.strays, \.unchecked,
+    ] {
+      self[keyPath: field] = summaries.reduce(0) { $0 + $1[keyPath: field] }
+    }
+  }
 
   package mutating func count(_ event: ScrubEvent) {
     switch event {

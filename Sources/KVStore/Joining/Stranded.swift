@@ -12,6 +12,13 @@ package struct Stranded: Equatable, Sendable {
   /// None.
   package init() {}
 
+  /// Those of several disks; nil if none was counted.
+  package init?(sumOf counts: [Stranded]) {
+    guard !counts.isEmpty else { return nil }
+    valueCount = counts.reduce(0) { $0 + $1.valueCount }
+    for count in counts { countsByOwner.merge(count.countsByOwner, uniquingKeysWith: +) }
+  }
+
   /// All of them.
   package var total: Int { countsByOwner.values.reduce(0, +) }
 

@@ -7,7 +7,7 @@ import KVStore
 /// `kvctl check`.
 struct Check: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Verify the checksums of the values on this host's disk.",
+    abstract: "Verify the checksums of the values on this host's disks.",
     discussion: """
       Run it on the node's host, as root or as the node's user; the node may be running. The exit status is 3 if a \
       value is damaged or lacks a part. It is also 3 if a value was quarantined earlier and has not been overwritten \
@@ -37,25 +37,55 @@ struct Check: ParsableCommand {
     try ending { () throws(CommandError) in
       let named = dataDirectoryOption.dataDirectory
       let configuration = named == nil ? try configurationOption.load() : nil
-      let path = named ?? configuration?.dataDirectory ?? ""
+      let paths = try HostStores(named: named, configuration).paths
       let (repairs, bytesPerSecondMax, isJSON) = (repair, rateOption.rate?.bytes, json.isOn)
-      try Runtime.run { () async throws(CommandError) in
-        try await Check.check(
-          path, configuration, repairs: repairs, bytesPerSecondMax: bytesPerSecondMax, isJSON: isJSON)
+      try Runtime.run(threadCount: paths.count + 1) { () async throws(CommandError) in
+        let output = try StandardOutput()
+        let results = await paths.concurrentMap(on: .current) { path in
+          await Result(of: { () async throws(CommandError) in
+            try await Check.check(
+              path, configuration, isNamed: paths.count > 1, repairs: repairs, bytesPerSecondMax: bytesPerSecondMax,
+              isJSON: isJSON)
+          })
+        }
+        try Check.report(results, to: output, isJSON: isJSON)
       }
     }
   }
 
+  /// What the check of one store has found.
+  private typealias Found = (summary: ScrubSummary, events: [ScrubEvent], stranded: Stranded?)
+
+  private static func report(
+    _ results: [Result<Found, CommandError>], to output: borrowing StandardOutput, isJSON: Bool
+  ) throws(CommandError) {
+    var (found, errors) = ([Found](), [CommandError]())
+    for result in results {
+      do throws(CommandError) { found.append(try result.get()) } catch { errors.append(error) }
+    }
+    guard !found.isEmpty else { return try HostStores.fail(with: errors) }
+    let (summary, stranded) = (ScrubSummary(sumOf: found.map(\.summary)), Stranded(sumOf: found.compactMap(\.stranded)))
+    let text =
+      isJSON
+      ? CheckText.json(summary, found.flatMap(\.events), stranded)
+      : CheckText.summary(summary) + CheckText.line(stranded)
+    var unwritten: [CommandError] = []
+    do throws(CommandError) { try output.write(text) } catch { unwritten = [error] }
+    // Where no reader takes the text, the status tells all the same.
+    try HostStores.fail(
+      with: errors + (CheckText.verdict(summary).map { [CommandError($0, "CHECK: \($1)")] } ?? unwritten))
+  }
+
   private static func check(
-    _ path: String, _ configuration: Configuration?, repairs: Bool, bytesPerSecondMax: Int?, isJSON: Bool
-  ) async throws(CommandError) {
+    _ path: String, _ configuration: Configuration?, isNamed: Bool, repairs: Bool, bytesPerSecondMax: Int?, isJSON: Bool
+  ) async throws(CommandError) -> Found {
     let scrub = try translatingError({ (error: StoreOpenError) in CommandError(.failure, "\(error)") }) {
       () throws(StoreOpenError) in
       try Scrub(dataDirectory: path, repairs: repairs, bytesPerSecondMax: bytesPerSecondMax)
     }
-    let output = try StandardOutput()
     var events: [ScrubEvent] = []
     func tell(_ event: ScrubEvent) {
+      let event = isNamed ? event.below(path) : event
       if isJSON { events.append(event) } else { Process.writeOutput(CheckText.line(event)) }
     }
     var summary: ScrubSummary
@@ -68,13 +98,7 @@ struct Check: ParsableCommand {
       // A sync that follows must not find these values unchanged. If the node does not answer, it notices by itself.
       _ = try? await PartsReport.request(inDataDirectory: path, within: .seconds(10))
     }
-    let stranded = stranded(path, configuration)
-    let text =
-      isJSON ? CheckText.json(summary, events, stranded) : CheckText.summary(summary) + CheckText.line(stranded)
-    let written = Result { () throws(CommandError) in try output.write(text) }
-    // Where no reader takes the text, the status tells all the same.
-    if let (status, message) = CheckText.verdict(summary) { throw CommandError(status, "CHECK: \(message)") }
-    try written.get()
+    return (summary, events, stranded(path, configuration))
   }
 
   /// Has the node look for the parts of the lists on this disk.

@@ -57,11 +57,18 @@ struct Compress: ParsableCommand {
     try ending { () throws(CommandError) in
       let configuration = try configurationOption.load()
       if ifConfigured, configuration.compression == .no { return }
-      let work = CompressWork(
-        path: dataDirectoryOption.dataDirectory ?? configuration.dataDirectory, goal: goal,
-        prefix: try KeyText.bytes(prefix, isEncoded: isEncoded, what: "the prefix"), reserve: configuration.minimumFree,
-        bytesPerSecondMax: rateOption.rate?.bytes, isDryRun: dryRun, isJSON: json.isOn, showsProgress: !progress.isOff)
-      try Runtime.run(threadCount: 1) { () async throws(CommandError) in try await work.run() }
+      let stores = try HostStores(named: dataDirectoryOption.dataDirectory, configuration)
+      let prefix = try KeyText.bytes(prefix, isEncoded: isEncoded, what: "the prefix")
+      // One after the other: packing is bound by the processor, which clients need.
+      try stores.forEach { path throws(CommandError) in
+        if stores.paths.count > 1, !json.isOn { Process.writeOutput("\(path):\n") }
+        let work = CompressWork(
+          path: path, goal: goal,
+          prefix: prefix, reserve: configuration.minimumFree,
+          bytesPerSecondMax: rateOption.rate?.bytes, isDryRun: dryRun, isJSON: json.isOn, showsProgress: !progress.isOff
+        )
+        try Runtime.run(threadCount: 1) { () async throws(CommandError) in try await work.run() }
+      }
     }
   }
 

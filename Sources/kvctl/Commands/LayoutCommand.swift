@@ -102,7 +102,7 @@ struct LayoutCommand: ParsableCommand {
         let configuration = try configurationOption.load()
         let manner = try mannerOptions.load(configuration)
         try Runtime.run { () async throws(CommandError) in
-          try StandardOutput().write("\(try await LayoutQuestion.order("cancel", manner, configuration))\n")
+          try StandardOutput().write("\(try await LayoutQuestion.order("cancel", [], manner, configuration))\n")
         }
       }
     }
@@ -118,7 +118,8 @@ struct LayoutCommand: ParsableCommand {
         """)
 
     @Option(
-      name: .customLong("accept-loss"), help: ArgumentHelp("The lost host. May be repeated.", valueName: "host")
+      name: .customLong("accept-loss"),
+      help: ArgumentHelp("The lost host, or a disk such as node1/2. May be repeated.", valueName: "host")
     )
     var lost: [String] = []
 
@@ -142,7 +143,8 @@ struct LayoutCommand: ParsableCommand {
         let lost = lost
         try Runtime.run { () async throws(CommandError) in
           let (report, layout) = try await LayoutQuestion.layout(Nodes(ownOnly: configuration, manner: manner))
-          let gone = layout.lost.union(layout.members.filter { lost.contains($0.name) }.map(\.member))
+          let gone = layout.lost.union(
+            layout.members.filter { lost.contains($0.name) || lost.contains($0.host) }.map(\.member))
           guard report.isRestored || !layout.outlives(gone) else {
             throw CommandError(.failure, "LAYOUT: \(LayoutOrder.noLossOfCopies)")
           }
@@ -154,7 +156,8 @@ struct LayoutCommand: ParsableCommand {
         }
         guard yes || Self.isConfirmed(lost) else { throw CommandError(.failure, "LAYOUT: nothing was done") }
         try Runtime.run { () async throws(CommandError) in
-          try StandardOutput().write("\(try await LayoutQuestion.order("force", lost: lost, manner, configuration))\n")
+          let text = try await LayoutQuestion.order("force", lost.map { ("lost", $0) }, manner, configuration)
+          try StandardOutput().write("\(text)\n")
         }
       }
     }

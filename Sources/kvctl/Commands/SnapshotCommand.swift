@@ -36,23 +36,27 @@ struct SnapshotCommand: ParsableCommand {
   func run() throws {
     try ending { () throws(CommandError) in
       let configuration = try configurationOption.load()
-      let path = dataDirectoryOption.dataDirectory ?? configuration.dataDirectory
-      let snapshot = try translatingError({ (error: StoreOpenError) in CommandError(.failure, "\(error)") }) {
-        () throws(StoreOpenError) in try Snapshot(dataDirectory: path)
+      try HostStores(named: dataDirectoryOption.dataDirectory, configuration).forEach { path throws(CommandError) in
+        try StandardOutput().write("\(try takeStep(in: path, configuration))\n")
       }
-      let text: String
-      do throws(Snapshot.Failure) {
-        switch step {
-        case .begin:
-          text = "linked \(Counted(try snapshot.begin(), "file")); once all hosts have begun, run kvctl snapshot finish"
-        case .finish:
-          let count = try snapshot.finish(partRetention: configuration.cluster.partRetention)
-          text = "added \(Counted(count, "part")); copy \(path)/\(Snapshot.name)/, then remove it"
-        }
-      } catch {
-        throw CommandError(.failure, "SNAPSHOT: \(error)")
+    }
+  }
+
+  /// Returns what came of it.
+  private func takeStep(in path: String, _ configuration: Configuration) throws(CommandError) -> String {
+    let snapshot = try translatingError({ (error: StoreOpenError) in CommandError(.failure, "\(error)") }) {
+      () throws(StoreOpenError) in try Snapshot(dataDirectory: path)
+    }
+    do throws(Snapshot.Failure) {
+      switch step {
+      case .begin:
+        return "linked \(Counted(try snapshot.begin(), "file")); once all hosts have begun, run kvctl snapshot finish"
+      case .finish:
+        let count = try snapshot.finish(partRetention: configuration.cluster.partRetention)
+        return "added \(Counted(count, "part")); copy \(path)/\(Snapshot.name)/, then remove it"
       }
-      try StandardOutput().write("\(text)\n")
+    } catch {
+      throw CommandError(.failure, "SNAPSHOT: \(error)")
     }
   }
 }

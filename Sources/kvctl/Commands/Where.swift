@@ -12,7 +12,7 @@ struct Where: ParsableCommand {
     discussion: """
       The key need not exist. The owner comes from the running cluster, or from [Peers] if no host answers or the \
       hosts have not agreed yet. With several copies, the other hosts follow in the order in which they are asked. The \
-      path uses DataDirectory= of the local configuration.
+      path uses DataDirectory= of the local configuration. With Disks=, the disk of each copy follows.
 
       For a value in parts, that file is the list of parts. Each part follows with its offset, length, name and hosts.
 
@@ -32,23 +32,43 @@ struct Where: ParsableCommand {
       let key = try keyArgument.parse()
       let nodes = try nodeOptions.load()
       let path = ValuePath(key: key, slot: key.slot)
-      let names = [nodes.configuration.dataDirectory, "values"] + path.directories + [path.fileName]
-      let fullPath = names.joined(separator: "/")
+      let file = ([StoreName.values] + path.directories + [path.fileName]).joined(separator: "/")
       let (finds, isJSON) = (find, json.isOn)
       try Runtime.run { () async throws(CommandError) in
         guard let owner = await KeyOwner.find(key, nodes) else {
           throw CommandError(
             .failure, "WHERE \(key): the owner is unknown: it needs a configuration with [Peers] (--config)")
         }
+        let files = await Files(file, of: owner, nodes)
         let limits = nodes.configuration.limits
         let places = finds ? await nodes.each { await Where.place(of: key, at: $0, limits) } : nil
         let map = owner.version == nil ? nil : await PartMap.find(key, nodes)
         try StandardOutput().write(
-          isJSON ? Where.json(key, owner, fullPath, map, places) : Where.text(key, owner, fullPath, map, places))
+          isJSON ? Where.json(key, owner, files, map, places) : Where.text(key, owner, files, map, places))
         guard (places ?? []).allSatisfy({ $0.unknownBecause == nil }) else {
           throw CommandError(.unreachable, "WHERE \(key): not all nodes answered")
         }
       }
+    }
+  }
+
+  /// Where the copies lie.
+  private struct Files {
+    /// The path on the first owner.
+    let first: String
+    /// Each with what its host says of it, if that answers.
+    let disks: [(name: String, status: DiskStatus?)]
+
+    init(_ file: String, of owner: KeyOwner, _ nodes: Nodes) async {
+      let hosts = owner.disks.isEmpty ? [] : await ClusterQuestion(nodes: nodes).report().entries.compactMap(\.status)
+      disks = owner.disks.map { name in
+        (
+          name,
+          hosts.first { $0.node == MemberName.host(of: name) }?.disks.first { $0.number == MemberName.disk(of: name) }
+        )
+      }
+      let disk = disks.first.flatMap { MemberName.disk(of: $0.name) > 0 ? $0.status?.path ?? "<\($0.name)>" : nil }
+      first = "\(disk.map(DiskFiles.storePath(on:)) ?? nodes.configuration.dataDirectory)/\(file)"
     }
   }
 
@@ -73,10 +93,13 @@ struct Where: ParsableCommand {
     return place
   }
 
-  private static func text(_ key: Key, _ owner: KeyOwner, _ path: String, _ map: PartMap?, _ places: [Place]?) -> String
+  private static func text(_ key: Key, _ owner: KeyOwner, _ files: Files, _ map: PartMap?, _ places: [Place]?) -> String
   {
     var lines = ["key    \(key)", "slot   \(key.slot.number)", "owner  \(owner.description)"]
-    lines += owner.others.map { "copy   \($0.description)" } + ["path   \(path)"]
+    lines += owner.others.map { "copy   \($0.description)" } + ["path   \(files.first)"]
+    lines += files.disks.map { disk in
+      "disk   \(disk.name)" + (disk.status.map { " (\($0.state.words)): \($0.whereabouts)" } ?? "")
+    }
     if let map {
       lines.append("upload \(map.list.upload)")
       lines += map.list.parts.map { part in
@@ -100,7 +123,7 @@ struct Where: ParsableCommand {
     return object
   }
 
-  private static func json(_ key: Key, _ owner: KeyOwner, _ path: String, _ map: PartMap?, _ places: [Place]?) -> String
+  private static func json(_ key: Key, _ owner: KeyOwner, _ files: Files, _ map: PartMap?, _ places: [Place]?) -> String
   {
     var object = JSONObject()
     object.add("key", key.encodedText)
@@ -109,7 +132,13 @@ struct Where: ParsableCommand {
     if let address = owner.address { object.add("address", address) }
     if !owner.others.isEmpty { object.add("owners", [owner.name] + owner.others.map(\.name)) }
     if let version = owner.version { object.add("layout", Int(version)) }
-    object.add("path", path)
+    object.add("path", files.first)
+    let disks = files.disks.map { disk in
+      var object = disk.status?.json ?? JSONObject()
+      object.add("name", disk.name)
+      return object
+    }
+    if !disks.isEmpty { object.add("disks", disks) }
     if let map {
       object.add("upload", map.list.upload.description)
       object.add("parts", map.list.parts.map { json($0, map) })

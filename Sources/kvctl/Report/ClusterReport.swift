@@ -52,7 +52,7 @@ struct ClusterReport: Equatable, Sendable {
   var notes: [String] {
     let warnings = entries.flatMap { entry in
       entry.problems.filter { $0.code == .diskNearlyFull || $0.isAboutSpeed }
-        .map { "\(entry.name) \($0.wording.one)" + ($0.isAboutSpeed ? ": \($0.detail)" : "") }
+        .map { "\($0.subject ?? entry.name) \($0.wording.one)" + ($0.isAboutSpeed ? ": \($0.detail)" : "") }
     }
     return attention(isOnlyNoted: true) + warnings + disagreements.filter { $0.severity == .note }.map(\.line)
   }
@@ -60,11 +60,19 @@ struct ClusterReport: Equatable, Sendable {
   /// Nil if it is not known which values the hosts have.
   private var availability: Availability? {
     guard let layout = layout?.layout else { return nil }
-    let away = Set(entries.filter { $0.problems.contains(where: \.isAbsence) }.map(\.name))
-    let closed = away.union(entries.filter { $0.status?.takesValues == false }.map(\.name))
-    let others = { (names: Set<String>) in Set(layout.members.filter { !names.contains($0.name) }.map(\.member)) }
+    var (answering, writable) = (Set(layout.members.map(\.member)), Set(layout.members.map(\.member)))
+    for entry in entries where entry.refusal == nil {
+      let stores = entry.status?.stores ?? []
+      for member in layout.members where member.storesValues && member.host == entry.name {
+        let store = stores.first { MemberName.disk(of: $0.name) == member.diskNumber }
+        if store == nil { answering.remove(member.member) }
+        if store?.takesValues != true { writable.remove(member.member) }
+      }
+    }
     var slots = Availability()
-    if !closed.isEmpty { slots.count(0..<Slot.count, of: layout, answering: others(away), writable: others(closed)) }
+    if writable.count < layout.members.count {
+      slots.count(0..<Slot.count, of: layout, answering: answering, writable: writable)
+    }
     return slots
   }
 
@@ -72,7 +80,9 @@ struct ClusterReport: Equatable, Sendable {
   var room: String? {
     let rooms = entries.compactMap { entry in entry.status?.roomBytes.map { (name: entry.name, bytes: $0) } }
     guard let least = rooms.min(by: { $0.bytes < $1.bytes }) else { return nil }
-    let limit = rooms.count > 1 ? ", until the disk of \(least.name) is full" : ""
+    let limit =
+      rooms.count > 1
+      ? ", until \(layout?.layout?.current.hasDisks == true ? "a" : "the") disk of \(least.name) is full" : ""
     return "Room for \(Quantity.bytes(max(least.bytes, 0))) of values\(limit)"
   }
 
@@ -105,7 +115,7 @@ struct ClusterReport: Equatable, Sendable {
     entries.compactMap { entry in entry.status?.repair.map { "\(entry.name): \($0)" } }
   }
 
-  private var downNodes: [String] {
+  var downNodes: [String] {
     entries.compactMap { entry in
       guard case .down(let reason, let code) = entry.answer else { return nil }
       return code == .statusDenied && !reason.contains(entry.name) ? "\(entry.name): \(reason)" : reason

@@ -28,10 +28,12 @@ enum LayoutText {
     var counts: [String: Int] = [:]
     for number in 0..<Slot.count { counts[layout.coordinator(of: Slot(number: number)).name, default: 0] += 1 }
     return names.map { name in
-      let share = percentage(counts[name] ?? 0)
-      let disks = layout.members.filter { $0.name == name }.map(\.disk)
-      let heard = report.hosts.filter { disks.contains($0.disk) }.min { $0.ageSeconds < $1.ageSeconds }
-      let values = heard?.valueCount.map { Quantity.values(Int(clamping: $0)) } ?? "an unknown number of values"
+      let members = layout.members.filter { $0.name == name || $0.host == name }
+      let share = percentage(Set(members.map(\.name)).reduce(0) { $0 + counts[$1, default: 0] })
+      let reports = report.hosts.filter { host in members.contains { $0.disk == host.disk } }
+      let (heard, valueCounts) = (reports.min { $0.ageSeconds < $1.ageSeconds }, reports.compactMap(\.valueCount))
+      let values =
+        valueCounts.isEmpty ? "an unknown number of values" : Quantity.values(Int(clamping: valueCounts.reduce(0, &+)))
       let when = heard.map { ", \(Quantity.age(seconds: Int($0.ageSeconds))) ago" } ?? ", not heard of since the start"
       return "\(name): \(values) (\(share) of the slots) will be lost\(when)\n"
     }.joined()
@@ -58,7 +60,8 @@ enum LayoutText {
   private static func table(_ list: MemberList, _ layout: Layout, _ report: LayoutReport) -> String {
     let rows = zip(list.members, shares(list)).map { member, share in
       [
-        member.name, "\(member.member.number)", "\(member.weight)", member.zone ?? "-", share,
+        member.name, "\(member.member.number)", member.diskNumber == 0 ? "\(member.weight)" : "-", member.zone ?? "-",
+        share,
         (report.address(of: member.name) ?? "unknown") + (layout.lost.contains(member.member) ? ", given up" : ""),
       ]
     }
@@ -76,7 +79,8 @@ enum LayoutText {
 
   /// Who wishes what, where that is not the same everywhere, or not what is in force.
   private static func wishes(_ report: LayoutReport) -> String {
-    let wishes = Dictionary(grouping: report.hosts.filter { $0.ageSeconds < freshSeconds }, by: \.wish)
+    let wishes = Dictionary(
+      grouping: report.hosts.filter { $0.ageSeconds < freshSeconds && MemberName.disk(of: $0.name) == 0 }, by: \.wish)
     if wishes.count == 1, let layout = report.layout, wishes.keys.first == (layout.next ?? layout.current).wish {
       return ""
     }

@@ -26,6 +26,9 @@ extension ClusterReport {
     for entry in entries {
       guard let status = entry.status else { continue }
       if let text = status.progress ?? status.repair { return "\(entry.name): \(text)" }
+      if let disk = status.disks.first(where: { ![.ok, .slow, .removed, .givenUp].contains($0.state) }) {
+        return "\(MemberName.of(entry.name, disk: disk.number)): \(disk.state.words)"
+      }
       if status.joining > 0 { return "\(entry.name): \(Quantity.values(status.joining)) to be taken into the cluster" }
     }
     let versions = Set(entries.compactMap { $0.status?.layout })

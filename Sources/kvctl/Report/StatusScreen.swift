@@ -38,7 +38,10 @@ struct StatusScreen {
       return Self.wrapped(alarm.sentence + (effect ?? ""), width) + below.map { "  \($0)" }
     }
     let isWell = alarms.allSatisfy { $0.problem.severity == .note }
-    let moves = (report.progress + StatusText.savings(report) + [report.room ?? ""]).flatMap { Self.wrapped($0, width) }
+    let survival = isWell && report.unsettled == nil ? report.layout?.layout?.current.survival : nil
+    let moves = ([survival ?? ""] + report.progress + StatusText.savings(report) + [report.room ?? ""]).flatMap {
+      Self.wrapped($0, width)
+    }
     return (isWell ? Self.wrapped(praise, width) : []) + Self.wrapped(jointEffect ?? "", width) + trouble + moves + [""]
       + table
   }
@@ -58,7 +61,7 @@ struct StatusScreen {
   private var table: [String] {
     let rank = { (entry: ClusterReport.Entry) in entry.status?.isHealthy != true ? 0 : entry.problems.isEmpty ? 2 : 1 }
     let entries = (0...2).flatMap { place in report.entries.filter { rank($0) == place } }
-    let rows = [Self.header] + entries.map(Self.row)
+    let rows = [Self.header] + entries.flatMap { [Self.row($0)] + ($0.status?.disks ?? []).map(Self.row) }
     var (room, shown) = (width, 0)
     for column in Self.header.indices {
       room -= (rows.map { $0[column].count }.max() ?? 0) + (column > 0 ? 2 : 0)
@@ -79,6 +82,10 @@ struct StatusScreen {
       status.isCounting ? "counting" : Quantity.bytes(status.bytes), Quantity.bytes(status.freeBytes) + share,
       Quantity.age(seconds: status.uptimeSeconds), address, status.version,
     ]
+  }
+
+  private static func row(_ disk: DiskStatus) -> [String] {
+    ["  disk \(disk.number)", disk.state.words] + DiskText.figures(disk) + ["", disk.path, ""]
   }
 
   /// Breaks a text between words so that no line is longer, unless a word is.

@@ -53,6 +53,7 @@ enum StatusText {
     var object = JSONObject()
     object.add("nodes", report.entries.map(json))
     if !report.progress.isEmpty { object.add("progress", report.progress) }
+    if let list = report.layout?.layout?.current { object.add("survives", list.survival) }
     object.add("problems", report.problems)
     if !report.notes.isEmpty { object.add("notes", report.notes) }
     return "\(object)\n"

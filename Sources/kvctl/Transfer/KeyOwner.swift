@@ -16,6 +16,8 @@ struct KeyOwner: Sendable {
   let address: String?
   /// Those that answer for the key too, in their order; while values move, also those that are to.
   var others: [Other] = []
+  /// The `MemberName` of each copy's disk, if some host has several.
+  var disks: [String] = []
   /// The version of the layout that says so; nil if the peer list does.
   var version: UInt64?
 
@@ -41,8 +43,9 @@ struct KeyOwner: Sendable {
 
   private init?(_ key: Key, _ report: LayoutReport) {
     guard let layout = report.layout else { return nil }
-    let names = layout.coordinators(of: key.slot).map(\.name)
-    name = names.first ?? layout.coordinator(of: key.slot).name
+    let names = layout.coordinators(of: key.slot).map(\.host)
+    name = names.first ?? layout.coordinator(of: key.slot).host
+    if layout.lists.contains(where: \.hasDisks) { disks = layout.coordinators(of: key.slot).map(\.name) }
     address = report.address(of: name)
     version = layout.version
     // A host whose disk is exchanged is meant twice.

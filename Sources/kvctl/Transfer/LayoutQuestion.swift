@@ -39,17 +39,18 @@ enum LayoutQuestion {
 
   /// Gives this host's node an order on its admin port, and returns what it says.
   static func order(
-    _ name: String, lost: [String] = [], _ manner: Endpoint.Manner, _ configuration: Configuration
+    _ name: String, about topic: String = "layout", _ parameters: [(String, String)], _ manner: Endpoint.Manner,
+    _ configuration: Configuration
   ) async throws(CommandError) -> String {
-    let query = lost.map { "lost=" + String(decoding: PercentCoding.encode(Array($0.utf8)), as: UTF8.self) }
+    let query = parameters.map { "\($0)=" + String(decoding: PercentCoding.encode(Array($1.utf8)), as: UTF8.self) }
     // What stays on the host is not encrypted, and a token is shown to a port that asks for one.
     let token = configuration.access.adminTakesTokens ? manner.token : nil
     let endpoint = Endpoint(adminAddress(configuration), Endpoint.Manner(token: token))
-    let connection = try await NodeConnection.open([endpoint], configuration.limits, subject: "LAYOUT")
+    let connection = try await NodeConnection.open([endpoint], configuration.limits, subject: topic.uppercased())
     let head = HTTPRequestHead(
       method: "POST",
       target: HTTPTarget(
-        key: Array("layout/\(name)".utf8), query: query.isEmpty ? nil : Array(query.joined(separator: "&").utf8)),
+        key: Array("\(topic)/\(name)".utf8), query: query.isEmpty ? nil : Array(query.joined(separator: "&").utf8)),
       fields: ["Kvnode-Order": name, "Content-Length": "0"])
     let answer = try await connection.ask(head)
     guard answer.status == 200 else { throw try await connection.failure(answer, method: "POST") }

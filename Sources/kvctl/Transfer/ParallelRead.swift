@@ -32,7 +32,7 @@ struct ParallelRead: Sendable {
     guard let entityTag = value.entityTag, let byteCount = value.byteCount, byteCount >= valueBytesMin,
       let layout = await layout(at: endpoint, limits), layout.hasCopies
     else { return nil }
-    let names = Set(layout.coordinators(of: key.slot).map(\.name))
+    let names = Set(layout.coordinators(of: key.slot).map(\.host))
     let hosts = nodes.all.filter { $0.name.map(names.contains) ?? true }.prefix(hostsMax)
     return Self(
       entityTag: entityTag, byteCount: byteCount, key: key, ownerNames: names, hosts: Array(hosts),

@@ -21,7 +21,7 @@ struct PartMap: Sendable {
   }
 
   /// The names of the hosts with a copy of a part.
-  func owners(of part: ValuePart) -> [String] { layout.coordinators(of: part.name.key.slot).map(\.name) }
+  func owners(of part: ValuePart) -> [String] { layout.coordinators(of: part.name.key.slot).map(\.host) }
 }
 
 /// A value in parts, each fetched from a host that has it, from all hosts at once.

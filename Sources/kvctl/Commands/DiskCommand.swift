@@ -1,0 +1,119 @@
+import ArgumentParser
+import KVCluster
+import KVCore
+import KVLinux
+import KVStore
+
+/// `kvctl disk`.
+struct DiskCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "disk", abstract: "List the hosts' disks, and add, remove or replace one of this host.",
+    subcommands: [List.self, Add.self, Remove.self, Replace.self], defaultSubcommand: List.self)
+
+  private static let diskHelp = "The disk: its name such as node1/2, its number, or its mount point."
+
+  struct List: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Show each disk of the hosts that use Disks=: its state, room, sync time, errors and serial number.",
+      discussion: "The exit status is 4 if a host does not answer.")
+
+    @OptionGroup var nodeOptions: NodeOptions
+    @OptionGroup(visibility: .private) var progress: ProgressOption
+    @OptionGroup var json: JSONOption
+
+    func run() throws {
+      try ending { () throws(CommandError) in
+        let (question, isJSON) = (ClusterQuestion(nodes: try nodeOptions.load()), json.isOn)
+        try Runtime.run { () async throws(CommandError) in
+          let report = await question.report()
+          try StandardOutput().write(isJSON ? DiskText.json(report) : DiskText.table(report))
+          guard report.isReached else {
+            throw CommandError(.unreachable, report.downNodes.map { "DISK: \($0)" }.joined(separator: "\n"))
+          }
+        }
+      }
+    }
+  }
+
+  struct Add: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Use an empty file system of this host, or one that was removed.",
+      discussion: "Run it on the disk's host, as root. Disks= must name the mount point. Values then move to the disk.")
+
+    @Argument(help: "The mount point.", completion: .directory) var path: String
+    @OptionGroup var options: OrderOptions
+
+    func run() throws { try ending { () throws(CommandError) in try options.order("add", path: path) } }
+  }
+
+  struct Remove: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Move a disk's values to other disks, and stop using it.",
+      discussion: "Run it on the disk's host. Unmount the disk once kvctl disk list shows it as removed.")
+
+    @Argument(help: ArgumentHelp(diskHelp), completion: .directory) var disk: String
+    @OptionGroup var options: OrderOptions
+
+    func run() throws { try ending { () throws(CommandError) in try options.order("remove", disk: disk) } }
+  }
+
+  struct Replace: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Put an empty file system in the place of a failed disk.",
+      discussion: "Run it on the disk's host, as root, after mounting the new disk. It is filled from the other copies."
+    )
+
+    @Argument(help: ArgumentHelp(diskHelp), completion: .directory) var disk: String
+    @Argument(
+      help: "The mount point of the new disk; needed unless the first argument is that.", completion: .directory)
+    var path: String?
+    @OptionGroup var options: OrderOptions
+
+    func validate() throws {
+      guard path != nil || disk.hasPrefix("/") else {
+        throw ValidationError("replace needs the mount point of the new disk")
+      }
+    }
+
+    func run() throws {
+      try ending { () throws(CommandError) in try options.order("replace", disk: disk, path: path ?? disk) }
+    }
+  }
+
+  struct OrderOptions: ParsableArguments {
+    @OptionGroup var configurationOption: ConfigurationOption
+    @OptionGroup var mannerOptions: MannerOptions
+    @OptionGroup(visibility: .private) var nodeOption: NodeOption
+    @OptionGroup(visibility: .private) var progress: ProgressOption
+
+    func validate() throws {
+      guard nodeOption.nodes.isEmpty else {
+        throw ValidationError("a disk is changed on its own host: this does not take --node")
+      }
+    }
+
+    fileprivate func order(_ name: String, disk: String? = nil, path: String? = nil) throws(CommandError) {
+      let configuration = try configurationOption.load()
+      let manner = try mannerOptions.load(configuration)
+      // A shell completes a directory with a slash. A failed disk is not touched.
+      let disk = disk.map { $0.count > 1 && $0.hasSuffix("/") ? String($0.dropLast()) : $0 }
+      let path = path.map { $0 == configuration.dataDirectory ? $0 : Process.resolvedPath($0) ?? $0 }
+      // If this fails, the node says what is wrong with the path.
+      if let path { try? Self.prepare(path, configuration) }
+      let query = [("disk", disk), ("path", path)].compactMap { name, value in value.map { (name, $0) } }
+      try Runtime.run { () async throws(CommandError) in
+        try StandardOutput().write(
+          "\(try await LayoutQuestion.order(name, about: "disk", query, manner, configuration))\n")
+      }
+    }
+
+    /// A new file system belongs to root, so the node cannot make its directory there.
+    private static func prepare(_ path: String, _ configuration: Configuration) throws(SystemError) {
+      guard try MountTable().disks(matching: configuration.diskPatterns).contains(where: { $0.path == path }),
+        try DiskFiles.content(of: path) == .empty
+      else { return }
+      try Directory(path: path).makeAndOpen(DiskFiles.storeName).give(
+        toOwnerOf: Directory(path: configuration.dataDirectory))
+    }
+  }
+}

@@ -1,0 +1,40 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVStore
+
+/// The stores that a command about this host's files works on: the one that is named, or the data directory and all further disks.
+struct HostStores: Sendable {
+  let paths: [String]
+
+  init(named: String?, _ configuration: Configuration?) throws(CommandError) {
+    let first = named ?? configuration?.dataDirectory ?? ""
+    // The command itself says why a data directory cannot be opened.
+    guard named == nil, let root = try? Directory(path: first) else {
+      paths = [first]
+      return
+    }
+    let table: DiskTable
+    do throws(SystemError) { table = try DiskFiles.table(in: root) } catch {
+      throw CommandError(.failure, "data directory \(first): \(error)")
+    }
+    let disks = table.entries.filter { $0 > 0 && $1.role != .removed && !$1.path.isEmpty }.sorted { $0.key < $1.key }
+    var seen: Set<String> = []
+    paths = [first] + disks.map { DiskFiles.storePath(on: $1.path) }.filter { seen.insert($0).inserted }
+  }
+
+  /// Does the work on each. One that fails does not keep it from the others.
+  func forEach(_ work: (String) throws(CommandError) -> Void) throws(CommandError) {
+    var errors: [CommandError] = []
+    for path in paths {
+      do throws(CommandError) { try work(path) } catch { errors.append(error) }
+    }
+    try Self.fail(with: errors)
+  }
+
+  /// Throws all of them as one, unless there is none. Damage decides the exit status.
+  static func fail(with errors: [CommandError]) throws(CommandError) {
+    guard let worst = errors.first(where: { $0.status == .checksumMismatch }) ?? errors.first else { return }
+    throw CommandError(worst.status, errors.map(\.message).joined(separator: "\n"))
+  }
+}

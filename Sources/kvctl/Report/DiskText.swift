@@ -1,0 +1,43 @@
+import KVCore
+
+/// How `kvctl disk list` writes the disks of all hosts.
+enum DiskText {
+  private static let header = ["DISK", "STATE", "VALUES", "SIZE", "FREE", "SYNC", "ERRORS", "PATH", "DEVICE", "SERIAL"]
+
+  static func table(_ report: ClusterReport) -> String {
+    let rows = report.entries.flatMap { entry in (entry.status?.disks ?? []).map { row($0, of: entry.name) } }
+    let notes = report.entries.flatMap { entry in
+      entry.problems.filter { $0.disk != nil || $0.code == .diskUnused }.map { "\(entry.name): \($0.line)\n" }
+    }
+    guard !rows.isEmpty else { return notes.isEmpty && report.isReached ? "no host uses Disks=\n" : notes.joined() }
+    return TableText.text([header] + rows) + (notes.isEmpty ? "" : "\n") + notes.joined()
+  }
+
+  private static func row(_ disk: DiskStatus, of host: String) -> [String] {
+    let tenths = disk.syncMicroseconds / 100
+    let sync = disk.totalBytes > 0 ? "\(tenths / 10).\(tenths % 10) ms" : "-"
+    return [MemberName.of(host, disk: disk.number), disk.state.words] + figures(disk) + [sync, "\(disk.errorCount)"]
+      + [disk.path, disk.device, disk.serialNumber].map { $0.isEmpty ? "-" : $0 }
+  }
+
+  /// Its values, their size, and what is free.
+  static func figures(_ disk: DiskStatus) -> [String] {
+    guard disk.totalBytes > 0 else { return ["-", "-", "-"] }
+    let percent = Int(min(max(Double(disk.freeBytes) / Double(disk.totalBytes), 0), 1) * 100)
+    return ["\(disk.values)", Quantity.bytes(disk.bytes), "\(Quantity.bytes(disk.freeBytes)) (\(percent) %)"]
+  }
+
+  static func json(_ report: ClusterReport) -> String {
+    var object = JSONObject()
+    object.add(
+      "disks",
+      report.entries.flatMap { entry in
+        (entry.status?.disks ?? []).map { disk in
+          var object = disk.json
+          object.add("node", entry.name)
+          return object
+        }
+      })
+    return "\(object)\n"
+  }
+}

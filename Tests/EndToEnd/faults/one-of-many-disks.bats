@@ -1,0 +1,141 @@
+# One disk of a host with Disks= is missing, fails or hangs.
+
+# shellcheck disable=SC2030,SC2031,SC2154 # support.bash and bats set variables, and every test is a subshell.
+
+load ../helpers/lib/support
+load ../helpers/lib/layout
+load ../helpers/lib/kvctl
+load ../helpers/lib/disks
+
+setup() { prepare_disks; }
+
+teardown() { remove_disks; }
+
+@test "a pulled disk costs nothing, is named, and is replaced with one command" {
+  give_disks 1 3
+  found_alone 3
+  store 50
+  pull 1/d2
+  serves_all
+  store 50
+  eventually 30 disk_is node1/2 failed
+  ends_with 1 kvctl status
+  assert_matches "node1: disk 2 is out of service: $PWD/1/d2, /dev/loop" "$output"
+  assert_metric 1 'kvnode_problem{code="disk_down",severity="critical"}' 1
+  assert_metric 1 kvnode_healthy 1
+  for key in k000{1..9}; do
+    assert_equal '' "$(del 1 "t/$key")"
+    rm "sent/$key"
+  done
+
+  eventually 30 umount 1/d2
+  mv 1/2.img old.img
+  new_disk 1/d2
+  kvctl disk replace "$PWD/1/d2"
+  settle
+  has_copies 1 1/d2
+  ends_with 0 kvctl status
+
+  mkdir 1/d4
+  mount -o loop old.img 1/d4
+  eventually 10 says 'd4 was node1/2, and has been replaced'
+  serves_all
+}
+
+@test "a host starts without a disk, writes nothing in its place, and takes it back" {
+  give_disks 1 3
+  found_alone 3
+  kill_node 1
+  umount 1/d1
+  start_node 1
+  disk_is node1/1 missing
+  store 30
+  serves_all
+  assert_equal '' "$(ls -A 1/d1)"
+  mount -o loop 1/1.img 1/d1
+  eventually 60 has_copies 1 1/d1
+  assert_equal 1 "$(status 1 layout)"
+}
+
+# bats test_tags=slow
+@test "a disk that hangs holds up no other, and is used again when it answers" {
+  give_disks 1 3
+  found_alone 3
+  store 20
+  fsfreeze --freeze 1/d1
+  store 20
+  serves_all
+  eventually 60 disk_is node1/1 hanging
+  assert_metric 1 kvnode_healthy 1
+  store 50
+  fsfreeze --unfreeze 1/d1
+  settle
+  eventually 60 has_copies 3 1
+  serves_all
+}
+
+# bats test_tags=slow
+@test "a failed disk is given up after DiskGrace=, but not two with copies of the same values" {
+  give_disks 1 5
+  configure 1 grace '[Node]' DiskGrace=1s
+  found_alone 3
+  store 100
+  kill_node 1
+  umount 1/d1 1/d2
+  start_node 1
+  eventually 30 says 'has failed, and is not given up: too few of the disks with its values answer'
+  ends_with 1 kvctl disk remove 1
+  assert_equal 1 "$(status 1 layout)"
+
+  mount -o loop 1/2.img 1/d2
+  settle
+  disk_is node1/1 'given up'
+  eventually 30 has_copies 3 1
+  serves_all
+  ends_with 0 kvctl status
+  # It stays out, for it may well fail again.
+  mount -o loop 1/1.img 1/d1
+  reload_and_wait 1
+  kvctl disk remove 1
+  disk_is node1/1 removed
+}
+
+# bats test_tags=slow
+@test "a failed disk is not given up if the others have no room for its values" {
+  give_disks 1 4 100
+  configure 1 grace '[Node]' DiskGrace=1s MinFree=30M
+  found_alone 3
+  store 500 100000
+  kill_node 1
+  umount 1/d1
+  start_node 1
+  eventually 30 says 'has no room for its values'
+  assert_equal 1 "$(status 1 layout)"
+  serves_all
+}
+
+# bats test_tags=slow
+@test "with one copy, only the administrator gives up a disk" {
+  give_disks 1 2
+  configure 1 grace '[Node]' DiskGrace=1s
+  found_alone 1
+  store 50
+  lost=$(names 1/d1 | grep -o 'k[0-9]*$')
+  kill_node 1
+  umount 1/d1
+  new_disk 1/d1
+  start_node 1
+  assert_matches 'ERROR: .*the disk node1/1 is out of service' "$(get 1 "t/${lost%%$'\n'*}")"
+  ends_with 4 kvctl ls
+  ends_with 1 kvctl disk replace "$PWD/1/d1"
+  assert_matches 'kvctl layout force --accept-loss node1/1' "$stderr"
+
+  kvctl layout force --accept-loss node1/1 --yes
+  kvctl disk replace "$PWD/1/d1"
+  settle
+  disk_is node1/1 ok
+  for key in $lost; do rm "sent/$key"; done
+  serves_all
+  store 50
+  has_copies 1 1
+}
