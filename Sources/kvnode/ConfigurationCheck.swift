@@ -45,6 +45,12 @@ struct ConfigurationCheck {
       data         \(configuration.dataDirectory)
 
       """)
+    if !configuration.diskPatterns.isEmpty {
+      let paths = (try? MountTable())?.disks(matching: configuration.diskPatterns).map(\.path) ?? []
+      Process.writeOutput(
+        "disks        \(paths.isEmpty ? "none is mounted" : paths.filter(DiskSettings.isPlain).joined(separator: " "))\n"
+      )
+    }
     if let access { Process.writeOutput("access       \(access)\n") }
     if let drawn {
       for (name, text) in zip(drawn.names, drawn.shares.percentages) {
@@ -65,7 +71,7 @@ struct ConfigurationCheck {
   /// What each node is to hold, where that is drawn.
   private var drawnShares: (names: [String], shares: MemberShares)? {
     let wish = DesiredMembers(configuration)
-    guard wish.rule == .rendezvous, !wish.hosts.isEmpty else { return nil }
+    guard wish.rule == .rendezvous, !wish.hosts.isEmpty, configuration.diskPatterns.isEmpty else { return nil }
     return (wish.names, MemberShares(members: wish.drawing(MD5.digest), copies: wish.copies))
   }
 

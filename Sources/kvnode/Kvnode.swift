@@ -25,7 +25,19 @@ enum Kvnode {
     case .showVersion: Process.writeOutput("kvnode \(Version.current)\n")
     case .checkConfiguration:
       ConfigurationCheck(load(files, asForReload: true).configuration).run(isQuiet: options.isQuiet)
+    case .listDisks: listDisks(files)
     case .run: run(load(files, asForReload: false), files, stateDirectory: options.stateDirectory)
+    }
+  }
+
+  /// It reads no secret and no store.
+  private static func listDisks(_ files: ConfigurationFiles) {
+    do {
+      let patterns = try Configuration.parse(files: files.read(), hostName: Process.hostName, isNode: false)
+        .configuration.diskPatterns
+      Process.writeOutput(DiskListing.text(patterns, try MountTable()))
+    } catch {
+      end(ExitStatus.configuration, (error as? ConfigurationError)?.problems.map(\.description) ?? ["\(error)"])
     }
   }
 

@@ -4,6 +4,7 @@ struct Options: Equatable {
   enum Action: Equatable {
     case run
     case checkConfiguration
+    case listDisks
     case showVersion
     case showHelp
   }
@@ -16,6 +17,7 @@ struct Options: Equatable {
                        remember in DIRECTORY which store this node has, and serve no other instead
       --check-config   check the configuration, say what the node would own, and exit
       --quiet          with --check-config: say only what is wrong
+      --list-disks     list the mounted file systems that Disks= names, and exit
       --version        show the version and exit
       --help           show this text and exit
 
@@ -49,6 +51,7 @@ struct Options: Equatable {
         stateDirectory = directory
       case "--quiet": isQuiet = true
       case "--check-config": action = .checkConfiguration
+      case "--list-disks": action = .listDisks
       case "--version": action = .showVersion
       case "--help", "-h": action = .showHelp
       default: throw UsageError(message: "unknown argument '\(argument)'")
