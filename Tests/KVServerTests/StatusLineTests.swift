@@ -22,8 +22,10 @@ import TestSupport
     var configuration = Configuration(nodeName: "node1")
     configure(&configuration)
     return StatusLine(
-      current: CurrentCluster(Cluster(configuration)), store: fixture.store, health: health, admission: Admission(),
-      notices: notices
+      current: CurrentCluster(Cluster(configuration)),
+      status: OwnStatus(
+        version: "test", startedAt: .now, store: fixture.store, health: health, admission: Admission(), notices: notices
+      )
     ).text(verdict)
   }
 

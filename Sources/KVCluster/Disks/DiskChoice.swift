@@ -90,10 +90,10 @@ struct DiskChoice {
     guard layout.current.copies > 1, wish == layout.current.wish, chosen == layout.current.hostDisks else { return }
     for member in layout.current.members where plan.isOverdue(member) {
       let before = chosen
-      guard let reason = keepsMajorities(layout) ? drop(member) ?? lackOfRoom(after: before) : Self.fewCopies else {
-        return
-      }
-      (chosen, hindrance) = (before, "\(member.name) has failed, and is not given up: \(reason)")
+      let reason = keepsMajorities(layout) ? drop(member) ?? lackOfRoom(after: before) : Self.fewCopies
+      hindrance = reason.map { "\(member.name) has failed, and is not given up: \($0)" }
+      if reason == nil { return }
+      chosen = before
     }
   }
 
@@ -125,7 +125,7 @@ struct DiskChoice {
         plan.hello(name)?.space.map { (name, $0, share) }
       }
     }
-    let now = loads(before)
+    let now = loads(before).filter { $0.share > 0 }
     let allBytes = now.reduce(0) { $0 + Double($1.space.usedBytes) } / now.reduce(0) { $0 + $1.share }
     let shares = Dictionary(now.map { ($0.name, $0.share) }) { first, _ in first }
     return loads(chosen).first { ($0.share - shares[$0.name, default: 0]) * allBytes > Double($0.space.roomBytes) }
@@ -140,10 +140,23 @@ extension LayoutPlan {
       && hello(member.host)?.overdue.contains(member.diskNumber) == true
   }
 
+  private func hasWaitingDisk(_ layout: Layout) -> Bool {
+    let (disks, hosts) = (Set(layout.members.map(\.disk)), layout.current.wish.names)
+    return all.contains {
+      $0.diskNumber > 0 && !disks.contains($0.disk) && hosts.contains($0.host) && $0.cluster == layout.cluster
+        && hello($0.host)?.leaving.contains($0.diskNumber) == false
+    }
+  }
+
   /// Whether a change only adds or removes disks, and their hosts have since asked for the opposite.
   func areDisksTakenBack(_ layout: Layout) -> Bool {
     guard let next = layout.next, !layout.leadsAway else { return false }
     let (joining, leaving) = (next.storing(notIn: layout.current), layout.current.storing(notIn: next))
+    // A drain that is stuck for want of room goes back once there is a new disk, which only the next change can take.
+    if !layout.leadsIntoLoss, hasWaitingDisk(layout), joining.isEmpty != leaving.isEmpty {
+      if !joining.isEmpty { return false }
+      if !BlockedMoves(layout, all).stoppingNames.isEmpty { return true }
+    }
     let isLeaving = { (member: LayoutMember) in hello(member.host)?.leaving.contains(member.diskNumber) }
     return !(joining + leaving).isEmpty && joining.allSatisfy { isLeaving($0) == true }
       && leaving.allSatisfy { isLeaving($0) == false && hello($0.name)?.disk == $0.disk }

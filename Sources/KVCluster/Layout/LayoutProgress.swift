@@ -63,7 +63,9 @@ extension LayoutPlan {
     guard !full.isEmpty else { return LayoutProgress(text: text, cause: awaited.isEmpty ? nil : .waitingForHost) }
     return LayoutProgress(
       text: "\(text); no space: \(Self.listing(full)) must get more values, and no other move makes "
-        + "room for them: delete values, grow the file system, or go back (kvctl layout cancel)", cause: .moveBlocked)
+        + "room for them: delete values, grow the file system, or "
+        + (known.current.hasDisks && next.wish == known.current.wish ? "add a disk" : "go back (kvctl layout cancel)"),
+      cause: .moveBlocked)
   }
 
   /// What goes on, and how far it is.

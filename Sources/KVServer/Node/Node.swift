@@ -157,9 +157,6 @@ package final class Node: Sendable {
   /// The node's values.
   package var store: Store { parts.store }
 
-  /// Those on each of the disks of `Disks=` that serves.
-  package var diskStores: [Store] { disks.serving.map(\.parts.store) }
-
   /// Carries out what `kvctl disk` asks for, and says what came of it.
   package func take(_ order: DiskOrder) async throws(Failure) -> String { try await disks.take(order) }
 

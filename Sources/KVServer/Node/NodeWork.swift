@@ -24,8 +24,10 @@ extension NodeParts {
       probe: executors.probe, lackingRoomCount: { [record = replica.repair.record] in record.lackingRoomCount },
       tell: { [health, store, layouts = replica.layouts] verdict in
         let (space, usage) = (health.space, store.usage.total.count)
+        // Half a block of each file is empty. Until values are counted, all that is on the disk must pass for them.
+        let usedBytes = store.usage.isCounted ? usage.bytes + usage.values * 2048 : space.totalBytes - space.freeBytes
         let told = DiskSpace(
-          mebibytes: space.totalBytes >> 20, usedBytes: usage.bytes, roomBytes: store.room(in: space))
+          mebibytes: space.totalBytes >> 20, usedBytes: usedBytes, roomBytes: store.room(in: space))
         if space.totalBytes > 0 { layouts.state.withLock { $0.space = told } }
         tell(verdict)
       })

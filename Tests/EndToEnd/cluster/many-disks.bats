@@ -26,6 +26,8 @@ teardown() { remove_disks; }
   assert_equal 100 "$(curl --silent --fail "$(url 1 't/?list&scope=node&format=lines')" | grep -c k0)"
   assert_metric 1 kvnode_store_values 300
   assert_metric 1 'kvnode_disk_values{disk="2"}' "$(names 1/d2 | wc -l)"
+  curl --silent --fail http://127.0.0.1:7777/metrics >metrics
+  assert_equal 12 "$(grep -cE '^kvnode_disk_(info.*state="ok"|free_bytes|size_bytes)' metrics)"
   # Its disks make no connections to each other.
   assert_metric 1 kvnode_peer_connections 0
   assert_equal 'Survives the loss of any one disk' "$(kvctl status --json | jq -r .survives)"
@@ -178,4 +180,19 @@ teardown() { remove_disks; }
   curl --silent --show-error --fail-with-body --upload-file large "$(url 1 large)"
   get 1 large | cmp - large
   ends_with 0 kvctl check
+}
+
+# bats test_tags=slow
+@test "a drain that has no room goes on once a disk is added" {
+  give_disks 1 2 100
+  configure 1 reserve '[Node]' MinFree=40M
+  found_alone 1
+  store 500 100000
+  kvctl disk remove 1
+  eventually 60 says 'grow the file system, or add a disk'
+  new_disk 1/d3
+  kvctl disk add 1/d3
+  settle
+  disk_is node1/1 removed
+  serves_all
 }

@@ -82,7 +82,10 @@ extension DiskKeeper {
       host.logger.notice("\(mount.path) is \(label.name) from now on")
       (table.entries[number], outages[number], outageCounts[number]) = (nil, nil, nil)
       return (number, label.id)
-    case .removed: idle[mount.device] = Idle()
+    case .removed(let number):
+      idle[mount.device] = Idle()
+      table.entries[number]?.path = mount.path
+      table.entries[number]?.device = mount.source
     case .unused(let reason): idle[mount.device] = Idle(complaint: reason)
     }
     return nil
