@@ -160,6 +160,8 @@ enum Worlds {
   case parts(PartRules)
   /// The completion of one upload alone.
   case completions(CompletionRules)
+  /// Hosts with several disks. Their mutants are in Tests/NodeMutants.
+  case disks
 
   init?(named name: String) {
     if name == "register" {
@@ -172,6 +174,8 @@ enum Worlds {
       self = .parts(.all)
     } else if name == "completions" {
       self = .completions(.all)
+    } else if name == "disks" {
+      self = .disks
     } else if let setting = Options.Setting(rawValue: name) {
       self = .clusters(.all, .all, setting)
     } else {
@@ -180,5 +184,5 @@ enum Worlds {
   }
 
   static let names =
-    Options.Setting.allCases.map(\.rawValue) + ["register", "firstRound", "recovery", "parts", "completions"]
+    Options.Setting.allCases.map(\.rawValue) + ["register", "firstRound", "recovery", "parts", "completions", "disks"]
 }

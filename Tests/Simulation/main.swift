@@ -1,5 +1,6 @@
 import Glibc
 import KVCluster
+import KVCore
 
 // See scripts/simulate, which builds and runs this.
 let usage = """
@@ -64,6 +65,9 @@ func simulate(_ worlds: Worlds, _ seeds: Range<UInt64>, printsHistory: Bool, unt
     case .completions(let rules):
       let world = CompletionWorld(seed: seed, rules: rules)
       report.add(world.run(), world.counts, seed: seed)
+    case .disks:
+      let world = DiskWorld(seed: seed)
+      report.add(world.run(), world.counts, seed: seed)
     case .parts(let rules):
       let world = PartsWorld(seed: seed, rules: rules)
       report.add(world.run(), world.counts, seed: seed)
@@ -91,6 +95,7 @@ if words.first == "mutants" {
   exit(0)
 }
 let (worlds, isMutant) = takeWorlds()
+if case .disks = worlds { Geometry.shrink() }
 if words.first == "exhaust" {
   guard words.count == 1, case .clusters(let rules, _, _) = worlds else { fail(usage) }
   exit(exhaust(rules) ? 0 : 1)

@@ -44,7 +44,8 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   assert_matches "${KVNODE_NODE_SCHEDULES:-150} schedules, 0 violations" "$output"
   for event in kills 'power cuts' partitions stalls 'calls failed' 'disks full' 'disks slowed' 'bits flipped' 'disks lost' \
     'disks restored' 'clusters restored' 'changes of the list' 'uploads completed' 'completions repeated' 'uploads aborted' \
-    'objects copied' 'tags changed' listings 'values packed or unpacked' 'findings of checks'; do
+    'objects copied' 'tags changed' listings 'values packed or unpacked' 'findings of checks' 'disks pulled' \
+    'disks hanging' 'changes of disks'; do
     assert_matches "$event: [1-9]" "$output"
   done
 }
@@ -85,6 +86,13 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   echo "$output"
   assert_equal 0 "$status"
   assert_matches '10000 schedules, 0 violations.*writes done: [0-9]{4,}.*purges: [0-9]{4,}' "$output"
+}
+
+@test "hosts with several disks agree on one layout, which follows their disks" {
+  run simulate --disks --first 1 --count 400
+  echo "$output"
+  assert_equal 0 "$status"
+  assert_matches '400 schedules, 0 violations' "$output"
 }
 
 @test "an upload is stored at most once, and no success is answered for one that was not" {

@@ -55,13 +55,14 @@ final class SimulatedDisk: Sendable {
   func replace(by image: DiskImage) { state.withLock { $0.journal = DiskJournal(image, $0.journal.order) } }
 
   /// Keeps what was synced, and a choice of the rest.
-  func losePower() {
+  func losePower() { replace(by: imageAfterPowerCut()) }
+
+  func imageAfterPowerCut() -> DiskImage {
     simulated_system_mount_again()
-    replace(
-      by: driver.draw { random in
-        let share = random.pick([0, 0, 0.1, 0.5, 0.9])
-        return journal.afterPowerCut { random.chance(share) }
-      })
+    return driver.draw { random in
+      let share = random.pick([0, 0, 0.1, 0.5, 0.9])
+      return journal.afterPowerCut { random.chance(share) }
+    }
   }
 
   // MARK: Real files

@@ -27,6 +27,7 @@ final class SimulatedHost: Sendable {
   let index: Int
   let fuse = Fuse()
   let dataDisk: SimulatedDisk
+  let bay: DiskBay
   private let systemDisk: SimulatedDisk
   private let driver: Driver
   private let network: SimulatedNetwork
@@ -39,9 +40,14 @@ final class SimulatedHost: Sendable {
     let order: DiskJournal.Order = setting.has(.journal) ? .journal : .eachFile
     dataDisk = SimulatedDisk(path: "data\(index + 1)", order, driver, fuse, hasIndex: setting.has(.kills))
     systemDisk = SimulatedDisk(path: "state\(index + 1)", order, driver, fuse)
+    bay = DiskBay(prefix: "disk\(index + 1)-", count: setting.diskCounts[index]) { [fuse] in
+      SimulatedDisk(path: $0, order, driver, fuse, hasIndex: setting.has(.kills))
+    }
     skewNanoseconds = driver.draw { random in Int64(random.ticks(-0.5...0.5) * 1e9) }
     var configuration = setting.configuration(ofHost: index)
-    configuration.dataDirectory = dataDisk.path
+    (configuration.dataDirectory, configuration.diskPatterns, configuration.diskGrace) = (
+      dataDisk.path, bay.patterns, nil
+    )
     state = Mutex(State(configuration: configuration))
   }
 
@@ -68,29 +74,37 @@ final class SimulatedHost: Sendable {
   /// Starts a node unless one runs, and returns when it serves or was killed.
   func start() async throws {
     guard state.withLock({ $0.process == nil }) else { return }
-    for disk in [dataDisk, systemDisk] { try disk.mount() }
-    var lanes = try ["network", "disk", "sync"].map {
-      Driver.Lane(executor: try IOExecutor(name: $0, threadCount: 0), fuse: fuse, skewNanoseconds: skewNanoseconds)
-    }
+    for disk in [dataDisk, systemDisk] + bay.disks { try disk.mount() }
+    var lanes = try
+      (["network", "disk", "sync"] + repeatElement("further", count: bay.disks.isEmpty ? 0 : DiskBay.laneCount)).map {
+        Driver.Lane(executor: try IOExecutor(name: $0, threadCount: 0), fuse: fuse, skewNanoseconds: skewNanoseconds)
+      }
     lanes[0].delaySeconds = { [self] _ in stallSeconds }
     lanes[1].delaySeconds = { [self] in stallSeconds + $0.ticks(0...slowSeconds / 10) }
     lanes[2].delaySeconds = { [self] in stallSeconds + $0.ticks(0...0.004 + slowSeconds) }
+    for place in lanes.indices.dropFirst(3) {
+      lanes[place].delaySeconds = { [self] in
+        max(stallSeconds, bay[hangingUntilSecondsOf: place - 3] - driver.seconds)
+          + $0.ticks(0...0.0005 + slowSeconds / 10)
+      }
+    }
+    let system = bay.system(lanes.dropFirst(3).map(\.executor))
     let executors = Executors(
       network: lanes[0].executor, disk: lanes[1].executor, sync: lanes[2].executor, closer: closer)
     let process = driver.add(lanes)
     state.withLock { ($0.process, $0.isInstalled, $0.startFailure) = (process, true, nil) }
-    driver.start(in: process) { await self.runNode(on: executors) }
+    driver.start(in: process) { await self.runNode(on: executors, system) }
     while state.withLock({ $0.process == process && $0.node == nil && $0.startFailure == nil }) { await pause(0.005) }
     if let failure = state.withLock({ $0.startFailure }) { throw Violation("\(name) does not start: \(failure)") }
   }
 
-  private func runNode(on executors: Executors) async {
+  private func runNode(on executors: Executors, _ system: DiskSystem) async {
     let changeCount = state.withLock { $0.changeCount }
     do {
       let node = try Node(
         state.withLock { $0.configuration }, version: "simulated", openFilesMax: 4096,
         logger: Logger(label: name) { StoryLog(host: $0, driver: driver) }, stateDirectory: systemDisk.path,
-        executors: executors
+        executors: executors, diskSystem: system
       ) { [index, network] addresses, timeout, idleTimeout throws(StreamError) in
         try await network.connect(
           .host(index), to: Self.index(of: addresses[0]), within: timeout, idleTimeout: idleTimeout)
@@ -112,20 +126,20 @@ final class SimulatedHost: Sendable {
     driver.dismiss(process)
     state.withLock { $0.node = nil }
     network.cutConnections(of: index, deliveringSent: !fuse.isBlown)
-    for disk in [dataDisk, systemDisk] { disk.unmount() }
+    for disk in [dataDisk, systemDisk] + bay.disks { disk.unmount() }
   }
 
   func losePower() {
     kill()
     driver.note("power cuts", "\(name) loses power")
-    for disk in [dataDisk, systemDisk] { disk.losePower() }
+    for disk in [dataDisk, systemDisk] + bay.disks { disk.losePower() }
   }
 
   /// Kills the node, puts in a disk with that content, and confirms the change as docs/disks.md says.
-  func replaceDisk(by image: DiskImage) {
+  func replaceDisk(_ disk: SimulatedDisk? = nil, by image: DiskImage) {
     kill()
     simulated_system_mount_again()
-    dataDisk.replace(by: image)
+    (disk ?? dataDisk).replace(by: image)
     systemDisk.replace(by: DiskImage())
   }
 
@@ -138,15 +152,35 @@ final class SimulatedHost: Sendable {
     run { node in await node.take(self.state.withLock { $0.configuration }) }
   }
 
+  /// As `kvctl disk`. False if the node refuses, or dies.
+  @discardableResult
+  func order(_ order: DiskOrder) async -> Bool {
+    final class Success: Sendable { let isReached = Atomic(false) }
+    guard let node = state.withLock({ $0.node }) else { return false }
+    let success = Success()
+    await runTool { [driver] _ in
+      let text = try await node.take(order)
+      driver.note("changes of disks", text)
+      success.isReached.store(true, ordering: .relaxed)
+    }
+    return success.isReached.load(ordering: .relaxed)
+  }
+
+  /// The data directory's disk, or a further one.
+  func drawDisk() -> SimulatedDisk { driver.draw { $0.pick([dataDisk] + bay.disks) } }
+
+  var storePaths: [String] { [dataDisk.path] + bay.storePaths }
+
   /// Serves a connection.
   func accept(_ socket: Handoff<Socket>) { run { await $0.serve(socket.take()) } }
 
-  /// Runs a program such as `kvctl check` on the data directory, beside the node. Returns when it has ended or died with the node.
+  /// Runs a program such as `kvctl check` on one of the stores, beside the node. Returns when it has ended or died with the node.
   func runTool(_ tool: @escaping @Sendable (String) async throws -> Void) async {
     final class End: Sendable { let isReached = Atomic(false) }
     let (end, process) = (End(), state.withLock { $0.process })
+    let path = driver.draw { [storePaths] in $0.pick(storePaths) }
     run { [self] _ in
-      do { try await tool(dataDisk.path) } catch { driver.tell("a tool on \(name) fails: \(error)") }
+      do { try await tool(path) } catch { driver.tell("a tool on \(name) fails: \(error)") }
       end.isReached.store(true, ordering: .relaxed)
     }
     while isUp, state.withLock({ $0.process }) == process, !end.isReached.load(ordering: .relaxed) { await pause(0.05) }

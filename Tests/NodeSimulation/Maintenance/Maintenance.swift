@@ -17,7 +17,7 @@ struct Maintenance {
     let courses = [
       startAndStop, completeTags, probe, leaveRelaxedMode, setAside, quarantine, quarantineDespiteWriter, pack,
       snapshot, join,
-      adopt, killAmidChanges, cutPowerAmidChanges, cutPowerAtRest, cutPowerAfterRest, failSyncAtRest,
+      adopt, killAmidChanges, cutPowerAmidChanges, cutPowerAtRest, cutPowerAfterRest, failSyncAtRest, takeDisk,
     ]
     for (number, course) in courses.enumerated() {
       let disk = SimulatedDisk(path: "disk\(number)", .eachFile, driver, fuse, hasIndex: true)
@@ -109,6 +109,10 @@ extension Maintenance {
     check.disk.replace(by: try required(images.first { values($0) != values(images[0]) }))
     try check.disk.mount()
     try await check.expectSafe("a start amid a change of tags") { _ = try DataDirectory.open(path: path) }
+  }
+
+  private func takeDisk() async throws {
+    try await check.expectSafe("the labelling of a disk") { _ = try DiskFiles.label(check.disk.path, as: "node1/1") }
   }
 
   private func probe() async throws {

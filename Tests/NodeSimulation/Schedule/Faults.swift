@@ -6,7 +6,7 @@ extension NodeWorld {
   func causeFaults(until endSeconds: Double) async throws {
     var faults = [
       .kills, .powerCuts, .blackouts, .partitions, .stalls, .failsInTurn, .missesChanges, .errors, .fullDisk,
-      .emptyDisk, .restore,
+      .emptyDisk, .restore, .pulledDisks, .diskChanges,
     ].filter(setting.has)
     while driver.seconds < endSeconds, !faults.isEmpty {
       await pause(driver.draw { $0.ticks(0...2.5) })
@@ -16,6 +16,8 @@ extension NodeWorld {
       case .kills, .powerCuts, .blackouts: try await crash(host, by: fault, for: seconds)
       case .partitions: await isolate(host, for: seconds)
       case .stalls: await host.stall(for: seconds)
+      case .pulledDisks: try await upsetDisk(of: host, for: seconds)
+      case .diskChanges: try await changeDisks(of: host)
       case .missesChanges: try await replaceWhileDown()
       case .errors: try await impair(host, .init(errorShare: driver.draw { $0.pick([0.01, 0.05, 0.3]) }), for: seconds)
       case .fullDisk: try await impair(host, .init(isFull: true), for: seconds)
@@ -90,20 +92,25 @@ extension NodeWorld {
   }
 
   private func impair(_ host: SimulatedHost, _ defects: SimulatedDisk.Defects, for seconds: Double) async throws {
-    driver.note(defects.isFull ? "disks full" : "disks failing", "\(host.name) has \(defects)")
-    host.dataDisk.defects = defects
+    let disk = host.drawDisk()
+    driver.note(defects.isFull ? "disks full" : "disks failing", "\(disk.path) has \(defects)")
+    disk.defects = defects
     await pause(seconds)
-    host.dataDisk.defects = SimulatedDisk.Defects()
+    disk.defects = SimulatedDisk.Defects()
     driver.tell("the disk of \(host.name) works again")
-    guard host.dataDisk.hasFailedSync else { return }
+    guard disk.hasFailedSync else { return }
     // The node takes no changes before it is restarted. An administrator may try a reload first.
     host.take { _ in }
     try await crash(host, by: driver.draw { $0.pick([.kills, .powerCuts]) }, for: 0)
   }
 
   private func loseDisk(of host: SimulatedHost, for seconds: Double) async throws {
-    driver.note("disks lost", "\(host.name) gets an empty disk")
-    host.replaceDisk(by: DiskImage())
+    if !host.bay.disks.isEmpty, setting.memberCount < 3 || driver.draw({ $0.chance(0.5) }) {
+      return try await replaceDisk(of: host, after: seconds)
+    }
+    let disks = [host.dataDisk] + (driver.draw { $0.chance(0.5) } ? host.bay.disks : [])
+    driver.note("disks lost", "\(host.name) gets empty disks: \(disks.map(\.path))")
+    for disk in disks { host.replaceDisk(disk, by: DiskImage()) }
     await pause(seconds)
     try await startAll()
   }

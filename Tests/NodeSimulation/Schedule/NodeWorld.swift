@@ -94,6 +94,7 @@ final class NodeWorld: Sendable {
       try await liveWithSickHost()
       try await liveWithSickLink()
     }
+    if setting.has(.lostDisks) { try await liveWithLostDisks() }
     if setting.has(.crowd) { try await crowdOneKey() }
     try await readWithoutSpareCopies()
   }
@@ -165,7 +166,7 @@ final class NodeWorld: Sendable {
   /// A cluster that is at rest needs no host that has left, and with three copies it can spare any one more.
   private func readWithoutSpareCopies() async throws {
     let members = driver.draw { $0.shuffled(administrator.members) }
-    let spareCount = administrator.copies == 3 ? 1 : 0
+    let spareCount = administrator.copies == 3 && members.count >= 3 ? 1 : 0
     for host in formerMembers + members.prefix(spareCount) { host.kill() }
     try await readAll(at: Array(members.dropFirst(spareCount)))
   }

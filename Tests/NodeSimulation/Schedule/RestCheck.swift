@@ -9,6 +9,10 @@ extension NodeWorld {
       let statuses = try await settledStatuses()
       let files = try administrator.members.map { try $0.storedFiles() }
       let values = try values(in: try agreedContents(files.flatMap(\.self)))
+      for key in Set(files.joined().map(\.key))
+      where files.count(where: { $0.contains { $0.key == key } }) < min(administrator.copies, files.count) {
+        throw Unsettled("copies share a host without need")
+      }
       for host in installed {
         if let name = try host.stagedNames().first { throw Unsettled("staging/ of \(host.name) keeps \(name)") }
       }
@@ -29,6 +33,9 @@ extension NodeWorld {
       if statuses.count < administrator.members.count {
         if let work = status.progress ?? status.repair {
           throw Unsettled("\(host.name) does not come to rest: \(work)")
+        }
+        if let disk = status.disks.first(where: { ![.ok, .slow, .removed, .givenUp].contains($0.state) }) {
+          throw Unsettled("disk \(disk.number) of \(host.name) stays \(disk.state.words)")
         }
         statuses.append(status)
       } else if try !host.storedFiles().isEmpty {

@@ -7,13 +7,14 @@ extension NodeWorld {
   /// The other hosts notice a restore by the progress that the disk has reported since the backup, such as a start. So they get time to
   /// hear of that, and no other fault follows before they have acted.
   func restore(_ host: SimulatedHost, after seconds: Double) async throws {
-    let backup = host.dataDisk.image
+    let disk = host.drawDisk()
+    let backup = disk.image
     driver.tell("\(host.name) is backed up")
     host.kill()
     try await startAll()
     await pause(4 + seconds / 2)
-    driver.note("disks restored", "\(host.name) is restored")
-    host.replaceDisk(by: backup)
+    driver.note("disks restored", "\(disk.path) is restored")
+    host.replaceDisk(disk, by: backup)
     try await startAll()
     await pause(4)
     try await eventually { try await settledStatuses() }

@@ -4,14 +4,14 @@ import SimulationSupport
 /// Something that a schedule may have. Each schedule draws a few, so that rare pairs meet and no fault always hides another.
 enum Feature: String, CaseIterable, Sendable {
   // The cluster.
-  case oneCopy, journal, relaxed, cache, parts, fullSize
+  case oneCopy, journal, relaxed, cache, parts, fullSize, disks
   // What clients and administrators do.
-  case multipart, resumable, copies, tags, listings, crowd, packing, members, reorders
+  case multipart, resumable, copies, tags, listings, crowd, packing, members, reorders, diskChanges
   // Faults.
   case kills, powerCuts, blackouts, partitions, stalls, failsInTurn, missesChanges
-  case errors, fullDisk, slowDisk, rot, emptyDisk, restore, disaster
+  case errors, fullDisk, slowDisk, rot, emptyDisk, restore, disaster, pulledDisks
   // Stories that follow the faults.
-  case fullOwner, sickHost
+  case fullOwner, sickHost, lostDisks
   // In place of all others, and only if chosen.
   case maintenance
 
@@ -19,17 +19,17 @@ enum Feature: String, CaseIterable, Sendable {
     switch self {
     case .maintenance: 0
     case .fullSize: 0.002
-    case .sickHost: 0.02
+    case .sickHost, .lostDisks: 0.02
     case .failsInTurn, .missesChanges, .crowd, .fullOwner: 0.05
     case .members, .reorders, .relaxed, .emptyDisk, .restore, .disaster: 0.15
-    case .journal, .multipart: 0.5
+    case .journal, .multipart, .diskChanges, .pulledDisks: 0.5
     default: 0.3
     }
   }
 
   /// Whether kvnode promises something about it only with three copies.
   fileprivate var needsCopies: Bool {
-    [.relaxed, .failsInTurn, .missesChanges, .rot, .emptyDisk, .restore, .sickHost].contains(self)
+    [.relaxed, .failsInTurn, .missesChanges, .rot, .emptyDisk, .restore, .sickHost, .lostDisks].contains(self)
   }
 }
 
@@ -40,6 +40,8 @@ struct Setting: Sendable, CustomStringConvertible {
 
   /// How many hosts are listed at first.
   let memberCount: Int
+  /// How many disks `Disks=` names on each host.
+  let diskCounts: [Int]
   private let features: Set<Feature>
   private let placement: PlacementRule
 
@@ -54,9 +56,24 @@ struct Setting: Sendable, CustomStringConvertible {
       features.subtract([.restore, .emptyDisk, .rot, .failsInTurn, .members, .reorders])
     }
     if features.contains(.failsInTurn) { features.remove(.members) }
+    if features.contains(.lostDisks) {
+      features = features.subtracting([.members, .missesChanges, .diskChanges]).union([.disks])
+    }
+    let hasDisks = features.contains(.disks)
+    // The first four tell of hosts with one store.
+    features.subtract(hasDisks ? [.rot, .disaster, .fullOwner, .sickHost] : [.diskChanges, .pulledDisks])
     self.features = features
-    memberCount = features.contains(.failsInTurn) ? 3 : random.pick([3, 3, 3, 4])
-    placement = features.contains(.members) ? random.pick([.ranges, .rendezvous]) : .ranges
+    let mayBeFew = hasDisks && features.isDisjoint(with: [.members, .reorders, .missesChanges, .crowd, .restore])
+    let memberCount =
+      features.isDisjoint(with: [.failsInTurn, .lostDisks]) ? random.pick(mayBeFew ? [1, 2, 3, 4] : [3, 3, 3, 4]) : 3
+    self.memberCount = memberCount
+    diskCounts =
+      features.contains(.lostDisks)
+      ? [3, 1, 1]
+      : (0...memberCount).map { _ in
+        hasDisks ? random.pick(memberCount < 3 ? [4 - memberCount, 3] : [0, 1, 2, 2, 3]) : 0
+      }
+    placement = features.contains(.members) || hasDisks ? random.pick([.ranges, .rendezvous]) : .ranges
   }
 
   func has(_ feature: Feature) -> Bool { features.contains(feature) }

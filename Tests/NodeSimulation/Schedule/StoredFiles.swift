@@ -29,10 +29,12 @@ struct StoredFile: Sendable {
 }
 
 extension SimulatedHost {
-  /// The values on the disk. A node must run.
-  func storedFiles() throws -> [StoredFile] {
-    let values = try Directory(path: "\(dataDisk.path)/\(StoreName.values)")
-    let allowsPacked = try DataDirectory.allowsPacked(Directory(path: dataDisk.path))
+  /// The values on the disks. A node must run.
+  func storedFiles() throws -> [StoredFile] { try storePaths.flatMap(storedFiles) }
+
+  private func storedFiles(in store: String) throws -> [StoredFile] {
+    let values = try Directory(path: "\(store)/\(StoreName.values)")
+    let allowsPacked = try DataDirectory.allowsPacked(Directory(path: store))
     var files: [StoredFile] = []
     for shard in ValuePath.shards {
       var walk = try Walk(values: values, shard: shard)
@@ -42,7 +44,7 @@ extension SimulatedHost {
         }
         let attribute = try ValueAttribute.read(file)
         if attribute?.isDeletion == true { continue }
-        let path = ([dataDisk.path] + place.path + [name]).joined(separator: "/")
+        let path = ([store] + place.path + [name]).joined(separator: "/")
         if !allowsPacked, (try? PackedLabel.read(file, file.status(), attribute)) != nil {
           throw Violation("\(path) is packed, which the file 'format' does not allow")
         }
@@ -56,7 +58,9 @@ extension SimulatedHost {
     return files
   }
 
-  func stagedNames() throws -> [String] { try Directory(path: "\(dataDisk.path)/\(StoreName.staging)").names() }
+  func stagedNames() throws -> [String] {
+    try storePaths.flatMap { try Directory(path: "\($0)/\(StoreName.staging)").names() }
+  }
 
   private static func content(of file: consuming File) throws -> StoredFile.Content? {
     let status = try file.status()

@@ -1,0 +1,108 @@
+import KVCore
+import KVServer
+import SimulationSupport
+
+/// What happens to single disks of hosts with `Disks=`.
+extension NodeWorld {
+  /// Pulls a disk and puts it back, or has one hang: also for so long that its host takes it out of service.
+  func upsetDisk(of host: SimulatedHost, for seconds: Double) async throws {
+    guard !host.bay.disks.isEmpty else { return }
+    guard driver.draw({ $0.chance(0.6) }) else {
+      let (lane, seconds) = driver.draw { ($0.below(host.bay.disks.count), $0.pick([seconds, seconds, 45])) }
+      driver.note("disks hanging", "a disk of \(host.name) hangs for \(seconds) s")
+      host.bay[hangingUntilSecondsOf: lane] = driver.seconds + seconds
+      return _ = await pause(seconds)
+    }
+    let disk = driver.draw { $0.pick(host.bay.disks) }
+    driver.note("disks pulled", "\(disk.path) is pulled")
+    let image = host.bay.pull(disk)
+    await pause(seconds)
+    try host.bay.insert(image).mount()
+  }
+
+  /// Adds or removes a disk, without waiting for its values. The host may refuse; adding a removed disk takes it back.
+  func changeDisks(of host: SimulatedHost) async throws {
+    guard !host.bay.disks.isEmpty else { return }
+    if host.bay.disks.count < 4, driver.draw({ $0.chance(0.4) }) {
+      let disk = host.bay.insert(DiskImage())
+      try disk.mount()
+      return _ = await host.order(.add(path: disk.path))
+    }
+    let path = driver.draw { $0.pick(host.bay.disks) }.path
+    await host.order(driver.draw { $0.chance(0.6) } ? .remove(disk: path) : .add(path: path))
+  }
+
+  /// Puts an empty disk in the place of one that is lost.
+  func replaceDisk(of host: SimulatedHost, after seconds: Double) async throws {
+    let old = driver.draw { $0.pick(host.bay.disks) }
+    // The host must know it by its present path.
+    try await eventually(pauseSeconds: 1) {
+      guard await host.order(.add(path: old.path)) else { throw Unsettled("\(old.path) cannot be added") }
+    }
+    driver.note("disks lost", "\(old.path) is lost")
+    _ = host.bay.pull(old)
+    await pause(seconds)
+    let new = host.bay.insert(DiskImage())
+    try new.mount()
+    try await eventually(pauseSeconds: 1) {
+      guard await host.order(.replace(disk: old.path, path: new.path)) else {
+        throw Unsettled("\(old.path) cannot be replaced")
+      }
+    }
+  }
+
+  /// The first of three hosts has three disks, and the others have one.
+  func liveWithLostDisks() async throws {
+    try await decideWithoutLargestHost()
+    try await keepDisksOfTwoHosts()
+    try await giveUpTwoDisks()
+  }
+
+  private func decideWithoutLargestHost() async throws {
+    let version = await client.status(of: 1)?.layout ?? 0
+    hosts[0].kill()
+    let disk = hosts[1].bay.insert(DiskImage())
+    try disk.mount()
+    await hosts[1].order(.add(path: disk.path))
+    try await eventually {
+      guard await client.status(of: 1)?.layout ?? 0 > version else {
+        throw Unsettled("most hosts decide nothing without the largest")
+      }
+    }
+    try await startAll()
+    try await readAtRest()
+  }
+
+  /// Some values have only one copy that answers then.
+  private func keepDisksOfTwoHosts() async throws {
+    let version = await client.status(of: 0)?.layout
+    let images = hosts.prefix(2).map { $0.bay.pull($0.bay.disks[0]) }
+    await pause(8)
+    for host in hosts { host.take { $0.diskGrace = .seconds(1) } }
+    await pause(10)
+    guard await client.status(of: 0)?.layout == version else {
+      throw Violation("a disk is given up although values have no majority left")
+    }
+    for host in hosts { host.take { $0.diskGrace = nil } }
+    await pause(6)
+    for (host, image) in zip(hosts, images) { try host.bay.insert(image).mount() }
+    try await readAtRest()
+  }
+
+  private func giveUpTwoDisks() async throws {
+    for disk in hosts[0].bay.disks.prefix(2) { _ = hosts[0].bay.pull(disk) }
+    await pause(8)
+    for key in Keys.cold { await workload.write(.put, key, at: 0) }
+    hosts[0].take { $0.diskGrace = .seconds(1) }
+    try await eventually(pauseSeconds: 0.1) {
+      let status = await client.status(of: 0)
+      if status?.progress?.prefix(while: { $0 != ":" }).count(where: { $0 == "/" }) == 2 {
+        throw Violation("two disks are given up at once")
+      }
+      guard status?.disks.count(where: { $0.state == .givenUp }) == 2 else {
+        throw Unsettled("failed disks are not given up")
+      }
+    }
+    try await readAtRest()
+  }
+}
