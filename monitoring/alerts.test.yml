@@ -102,3 +102,26 @@ tests:
           - exp_labels: {severity: warning, job: kvnode, instance: node3, code: slow_link}
             exp_annotations:
               summary: "node3 is much slower than the other hosts: slow_link."
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_disk_info{instance="node1",disk="1",state="draining",path="/mnt/a",serial="A1"}', values: '1x12'}
+      - {series: 'kvnode_disk_info{instance="node1",disk="2",state="hanging",path="/mnt/b",serial="B2"}', values: '1x12'}
+      - {series: 'kvnode_disk_info{instance="node1",disk="3",state="given_up",path="/mnt/c",serial="C3"}', values: '1x12'}
+      - {series: 'kvnode_disk_free_bytes{instance="node1",disk="1"}', values: '5x12'}
+      - {series: 'kvnode_disk_size_bytes{instance="node1",disk="1"}', values: '100x12'}
+    alert_rule_test:
+      - alertname: KvnodeDiskDown
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: node1, disk: "2", state: hanging, path: /mnt/b, serial: B2}
+            exp_annotations: {summary: "Disk 2 of node1 is hanging: /mnt/b B2"}
+      - alertname: KvnodeDiskGivenUp
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: node1, disk: "3", state: given_up, path: /mnt/c, serial: C3}
+            exp_annotations: {summary: "Disk 3 of node1 is to be replaced: /mnt/c C3"}
+      - alertname: KvnodeOneDiskNearlyFull
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: node1, disk: "1"}
+            exp_annotations: {summary: "Disk 1 of node1 has less than 10 % free."}

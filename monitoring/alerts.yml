@@ -65,6 +65,23 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is much slower than the other hosts: {{ $labels.code }}."
+      - alert: KvnodeDiskDown
+        expr: kvnode_disk_info{state=~"missing|failed|hanging"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Disk {{ $labels.disk }} of {{ $labels.instance }} is {{ $labels.state }}: {{ $labels.path }} {{ $labels.serial }}"
+      - alert: KvnodeDiskGivenUp
+        expr: kvnode_disk_info{state="given_up"} == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "Disk {{ $labels.disk }} of {{ $labels.instance }} is to be replaced: {{ $labels.path }} {{ $labels.serial }}"
+      - alert: KvnodeOneDiskNearlyFull
+        expr: kvnode_disk_free_bytes / kvnode_disk_size_bytes < 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Disk {{ $labels.disk }} of {{ $labels.instance }} has less than 10 % free."
       - alert: KvnodeWritesSlowed
         expr: kvnode_problem{code="writes_slowed"} == 1
         labels: {severity: warning}
