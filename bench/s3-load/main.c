@@ -134,6 +134,7 @@ static const struct operation OPERATIONS[] = {
     {"put-signed", put_signed, .is_timed = true, .covers_keys = true},
     {"put-multipart", put_multipart, .is_timed = true, .covers_keys = true},
     {"get", get, .is_timed = true},
+    {"get-once", get, .covers_keys = true},
     {"get-plain", get_plain, .is_timed = true},
     {"head", head, .is_timed = true},
     {"list", list, .is_timed = true},
