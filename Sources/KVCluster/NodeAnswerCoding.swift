@@ -47,6 +47,9 @@ extension NodeAnswer {
     case .digests(let digest):
       writer.write(UInt8(8))
       writer.write(digest.slots) { $0.write($1) }
+    case .sharedDigests(let numbers):
+      writer.write(UInt8(16))
+      writer.write(numbers) { $0.write($1) }
     case .states(let states, let isLast):
       writer.write(UInt8(9))
       writer.write(states) { $1.write(to: &$0) }
@@ -113,6 +116,9 @@ extension NodeAnswer {
     case 13: self = .uploads(try VersionID.list(reading: &reader))
     case 14: self = .backlog(try reader.integer32())
     case 15: self = try Self.greeting(reading: &reader)
+    case 16:
+      self = .sharedDigests(
+        try reader.list(max: Slot.groupCount) { reader throws(ByteReader.Malformed) in try reader.integer64() })
     case let other: throw ByteReader.Malformed("the answer \(other)")
     }
     try reader.end()

@@ -20,6 +20,8 @@ package enum NodeQuestion: Hashable, Sendable {
   case write(WriteOrder)
   /// What do you hold of the group's slots, in short?
   case digests(GroupQuestion)
+  /// What do you hold of the slots that we share by this layout, in a number for each group? Answered by `sharedDigests`.
+  case sharedDigests(version: UInt64, of: Member, with: Member)
   /// What do you hold of these slots, behind that key?
   case states(GroupQuestion, SlotSet, behind: Key?)
   /// You hold something of the key that the other owners do not.
@@ -157,6 +159,7 @@ package enum NodeAnswer: Hashable, Sendable {
   case held([HeldKey], isLast: Bool)
   case written(WriteReport)
   case digests(GroupDigest)
+  case sharedDigests([UInt64])
   case states([KeyState], isLast: Bool)
   /// As many as were asked, in their order.
   case reads([ReadAnswer])

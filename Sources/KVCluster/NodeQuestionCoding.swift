@@ -52,6 +52,10 @@ extension NodeQuestion {
       question.write(to: &writer)
       slots.write(to: &writer)
       writer.write(behind) { $0.write($1.bytes) }
+    case .sharedDigests(let version, let member, let partner):
+      writer.write(UInt8(22))
+      writer.write(version)
+      for each in [member, partner] { writer.write(each.number) }
     case .look(let key):
       writer.write(UInt8(10))
       writer.write(key.bytes)
@@ -110,6 +114,9 @@ extension NodeQuestion {
       self = .register(question)
     case 20: self = .slow(SlownessNote(isLasting: try reader.bool(), syncMicroseconds: try reader.integer32()))
     case 21: self = .greeting(try HostGreeting(reading: &reader))
+    case 22:
+      self = .sharedDigests(
+        version: try reader.integer64(), of: Member(try reader.integer16()), with: Member(try reader.integer16()))
     case let other: throw ByteReader.Malformed("the question \(other)")
     }
     try reader.end()

@@ -45,7 +45,8 @@ package struct Replica: Sendable {
     let peerRequests = PeerRequestHandler(
       layouts: layouts, acceptors: acceptors, writes: writes, backgroundTasks: backgroundTasks,
       network: executors.network,
-      transfers: TransferTracker(layouts), host: host ?? HostMembers(layouts, backgroundTasks))
+      transfers: TransferTracker(layouts), host: host ?? HostMembers(layouts, backgroundTasks),
+      sharedDigests: SharedDigests(store))
     (self.layouts, self.coordinator, self.peerRequests, self.executors) = (
       layouts, coordinator, peerRequests, executors
     )
@@ -55,7 +56,7 @@ package struct Replica: Sendable {
     orders = LayoutOrders(layouts: layouts, proposer: proposer)
     let keys = KeySync(coordinator: coordinator, pace: MovePace(current, metrics) { metrics.countMoved(byteCount: $0) })
     let mover = GroupMover(layouts: layouts, keys: keys, peerRequests: peerRequests, network: executors.network)
-    repair = RepairLoop(coordinator, current, metrics, executors, logger)
+    repair = RepairLoop(coordinator, peerRequests.sharedDigests, current, metrics, executors, logger)
     var onNetwork: [any Worker] =
       host == nil ? [exchange, LayoutWorker(proposer), SpeedWatch(acceptors)] : [LayoutWorker(proposer)]
     onNetwork += [any Worker](repeating: mover, count: GroupMover.groupWidth)

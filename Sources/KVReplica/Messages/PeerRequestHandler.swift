@@ -13,6 +13,7 @@ package struct PeerRequestHandler: Sendable {
   package let network: IOExecutor
   let transfers: TransferTracker
   package let host: HostMembers
+  let sharedDigests: SharedDigests
 
   /// The answer to a message of the node of that mark. A host that was a node and is none any more is told the layout, and what
   /// it says of itself counts for nothing. `delete` deletes keys as clients do.
@@ -74,6 +75,7 @@ package struct PeerRequestHandler: Sendable {
           of: Int(question.group), in: slots, behind: behind, limit: NodeAnswer.heldMax)
         return .states(page, isLast: isLast)
       }
+    case .sharedDigests(let version, let member, let partner): return await digests(of: member, with: partner, version)
     case .look(let key):
       acceptors.missed.note(key)
       return .noted
@@ -106,6 +108,13 @@ package struct PeerRequestHandler: Sendable {
       return .otherLayout(layouts.known?.version ?? 0)
     }
     return try? await look()
+  }
+
+  private func digests(of member: Member, with partner: Member, _ version: UInt64) async -> NodeAnswer? {
+    guard let layout = layouts.known, layout.version == version, layouts.mayVote,
+      layouts.current.value.topology.ownMember == member
+    else { return .otherLayout(layouts.known?.version ?? 0) }
+    return await sharedDigests.numbers(of: member, with: partner, layout).map(NodeAnswer.sharedDigests)
   }
 
   private func held(_ question: HeldQuestion) async -> NodeAnswer? {

@@ -147,7 +147,7 @@ extension NodeQuestion {
     switch self {
     case .register(let question): question.request.descriptor != nil
     case .registers(let questions): questions.contains { $0.request.descriptor != nil }
-    case .held, .digests, .states, .delete: true
+    case .held, .digests, .sharedDigests, .states, .delete: true
     default: false
     }
   }

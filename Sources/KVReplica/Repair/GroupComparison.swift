@@ -19,6 +19,7 @@ struct GroupComparison: Sendable {
   package let record: RepairStatus
   package let metrics: Metrics
   package let network: IOExecutor
+  let sharedDigests: SharedDigests
 
   /// What came of one pass.
   struct Summary: Equatable, Sendable {
@@ -36,6 +37,7 @@ struct GroupComparison: Sendable {
   package func pass(with wanted: Set<Member>?) async -> Summary {
     let before = record.counts
     var summary = Summary()
+    var told: Told = [:]
     defer { record.progress = nil }
     for group in 0..<Slot.groupCount {
       guard !Task.isCancelled, let layout = layouts.known, let own = layouts.current.value.topology.ownMember else {
@@ -49,11 +51,16 @@ struct GroupComparison: Sendable {
         continue
       }
       let views = Slot.all(inGroup: group).map { layout.view(of: $0) }
+      guard views.contains(where: { $0.owners.contains(own) }) else { continue }
       var digest: GroupDigest?
+      let shared = layout.current.hasDisks ? await sharedDigests.read(group, of: own, layout) : nil
       for (partner, slots) in Self.partners(own, views) {
         guard wanted?.contains(partner) ?? true, !layout.lost.contains(partner) else { continue }
         guard !layouts.isSilent(partner) else {
           summary.leftOut.insert(partner)
+          continue
+        }
+        if let shared, await number(of: group, at: partner, for: own, layout, &told) == shared[partner] ?? 0 {
           continue
         }
         await compare(group, slots, &digest, with: partner, layout, &summary)
@@ -65,6 +72,22 @@ struct GroupComparison: Sendable {
     (summary.repaired, summary.forgotten) = (counts.mended - before.mended, counts.forgotten - before.forgotten)
     record.countPass()
     return summary
+  }
+
+  /// The `SharedDigests` of each partner, as it has told them during this pass; none if it has not.
+  private typealias Told = [Member: (version: UInt64, numbers: [UInt64])]
+
+  private func number(of group: Int, at partner: Member, for own: Member, _ layout: Layout, _ told: inout Told) async
+    -> UInt64?
+  {
+    if told[partner] == nil {
+      let answer = await ask(.sharedDigests(version: layout.version, of: partner, with: own), partner)
+      told[partner] = if case .sharedDigests(let numbers)? = answer { (layout.version, numbers) } else { (0, []) }
+    }
+    guard let (version, numbers) = told[partner], layout.groups[group].epoch <= version, group < numbers.count else {
+      return nil
+    }
+    return numbers[group]
   }
 
   /// Clients go first.
@@ -150,11 +173,17 @@ struct GroupComparison: Sendable {
 }
 
 extension LayoutStore {
-  package func silentMembers(of layout: Layout) -> Set<Member> { Set(layout.members.map(\.member).filter(isSilent)) }
+  package func silentMembers(of layout: Layout) -> Set<Member> {
+    let (topology, silent) = (current.value.topology, silent)
+    return Set(layout.members.lazy.map(\.member).filter { topology.isSilent($0, silent) })
+  }
 
   /// Whether a member gave no answer when all were asked last.
-  func isSilent(_ member: Member) -> Bool {
-    guard let peer = current.value.topology.peer(of: member) else { return true }
-    return peer.name != current.value.configuration.nodeName && silent.contains(peer.name)
+  func isSilent(_ member: Member) -> Bool { current.value.topology.isSilent(member, silent) }
+}
+
+extension Topology {
+  fileprivate func isSilent(_ member: Member, _ silent: Set<String>) -> Bool {
+    peer(of: member).map { silent.contains($0.name) && $0.name != nodeName } ?? true
   }
 }

@@ -24,14 +24,15 @@ package struct RepairLoop: Sendable {
   let workers: [any Worker]
 
   init(
-    _ coordinator: Coordinator, _ current: CurrentCluster, _ metrics: Metrics, _ executors: Executors, _ logger: Logger
+    _ coordinator: Coordinator, _ sharedDigests: SharedDigests, _ current: CurrentCluster, _ metrics: Metrics,
+    _ executors: Executors, _ logger: Logger
   ) {
     let record = RepairStatus(coordinator.missed)
     let pace = MovePace(current, metrics) { record.countFetched(byteCount: $0) }
     let repair = KeyRepair(sync: KeySync(coordinator: coordinator, pace: pace), record: record, logger: logger)
     let comparison = GroupComparison(
       layouts: coordinator.acceptors.layouts, repair: repair, record: record, metrics: metrics,
-      network: executors.network)
+      network: executors.network, sharedDigests: sharedDigests)
     self.record = record
     workers = [any Worker](repeating: BacklogWorker(repair), count: Self.width) + [ComparisonWorker(comparison)]
   }

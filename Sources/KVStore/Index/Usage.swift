@@ -20,7 +20,7 @@ package final class StoreUsage: Sendable {
   }
 
   /// A look at a shard that is about to be counted.
-  package struct ChangeStamp: Equatable {
+  package struct ChangeStamp: Equatable, Sendable {
     fileprivate let changesBegun: Int
     fileprivate let changesEnded: Int
   }
@@ -73,7 +73,7 @@ package final class StoreUsage: Sendable {
   }
 
   /// Whether the shard was not changing at a glimpse, and has not changed since.
-  func isUnchanged(shard: Int, since changeStamp: ChangeStamp) -> Bool {
+  package func isUnchanged(shard: Int, since changeStamp: ChangeStamp) -> Bool {
     changeStamp.changesBegun == changeStamp.changesEnded && self.changeStamp(shard: shard) == changeStamp
   }
 
