@@ -22,12 +22,12 @@ async function refreshCluster() {
   cluster.askedAt ??= Date.now();
   try {
     const signal = AbortSignal.timeout(30_000);
-    const { nodes, availability, problems } = await askForJSON("/?cluster", { signal });
+    const { nodes, availability, survives, problems } = await askForJSON("/?cluster", { signal });
     // Behind a balancer, a host that is not upgraded yet may answer. It must not look as if all were well.
     if (!problems) throw new RequestError(501, "it runs an earlier release; load the page again.");
     const layout = await currentLayout(nodes, signal);
     for (const node of nodes) if (!node.error) cluster.known.set(node.node, { ...node, toldAt: Date.now() });
-    Object.assign(cluster, { nodes, availability, alarms: problems, layout, answeredAt: new Date(), error: undefined });
+    Object.assign(cluster, { nodes, availability, survives, alarms: problems, layout, answeredAt: new Date(), error: undefined });
   } catch (error) {
     cluster.error = error;
   }
@@ -92,7 +92,7 @@ function otherNodes() {
 
 /** The progress of a change of hosts, or what it waits for. Why a new cluster does not serve yet is an alarm. */
 function showMove(nodes, alarms, layout) {
-  const plain = (text) => text.replace(/^moving to [^:]+:/, layout?.next ? `Spreading values over ${counted(layout.next.members.length, "host")}:` : "$&");
+  const plain = (text) => text.replace(/^moving to [^:]+:/, layout?.next ? `Spreading values over ${counted(layout.next.members.filter(({ name }) => !name.includes("/")).length, "host")}:` : "$&");
   // Only a host that cannot move values knows of it: the others still estimate the time left.
   const isBlocked = alarms.some(({ code }) => code === "move_blocked");
   const progress = (node) => (isBlocked ? node.progress?.replace(/, [^,]+ left$/, "") : node.progress);

@@ -83,7 +83,7 @@ function facts({ size, time, type, etag }, owners) {
     fact("Stored", dateText(time)),
     fact("Type", printable(type ?? "unknown")),
     fact("Checksum", element("code", {}, printable(etag ?? "none recorded"))),
-    fact("Hosts", owners?.owners ? printable(listText(owners.owners)) : owners?.reason ?? "…"),
+    fact("Hosts", owners?.owners ? printable(listText(owners.disks ?? owners.owners)) : owners?.reason ?? "…"),
   ];
 }
 

@@ -10,8 +10,11 @@ function figures(nodes, layout, availability) {
   const { values, bytes, isEstimate } = storedOnce(nodes, layout);
   const about = isEstimate ? "about " : "";
   const saved = sum("saved") ? `; packing saves ${bytesText(sum("saved"))}` : "";
+  // With several disks a host, the number of copies no longer says it.
+  const survival = cluster.survives && nodes.flatMap(disksOf).length > 0 ? `. ${cluster.survives}` : "";
   return [
-    figure("Hosts answering", `${told.length} of ${nodes.length}`, copies > 1 ? `${copies} copies of each value` : "one copy of each value"),
+    figure("Hosts answering", `${told.length} of ${nodes.length}`,
+      (copies > 1 ? `${copies} copies of each value` : "one copy of each value") + survival),
     figure("Room for values", first ? bytesText(first.room) : "–",
       `${first && told.length > 1 ? `until ${printable(first.node)} is full; ` : ""}${Math.round(100 * usedPart)} % of all disks used`, usedPart),
     figure("Values stored", told.some((node) => node.counting) ? "counting…" : about + countText(values),
@@ -26,11 +29,13 @@ function availabilityFigure(nodes, copies, availability) {
   const away = nodes.filter((node) => node.error);
   const awayCount = copies > 1 ? 0 : away.reduce((total, node) => total + (valuesOf(node) ?? 0), 0);
   const [behind, lost] = [sum("behind"), sum("quarantined") + sum("stranded")];
+  const diskCount = nodes.flatMap(disksOf).filter(isOutOfService).length;
   const parts = [
     availability?.unreadable > 0 && `${shareText(availability.unreadable, availability)} cannot be read`,
     availability?.unwritable > 0 && `${shareText(availability.unwritable, availability)} cannot be written`,
     awayCount > 0 && `${counted(awayCount, "value")} on hosts that do not answer`,
     copies > 1 && away.length > 0 && `copies on ${counted(away.length, "host")} out of reach`,
+    diskCount > 0 && `${counted(diskCount, "disk")} out of service`,
     behind > 0 && `${counted(behind, "key")} with too few copies`, lost > 0 && `${counted(lost, "value")} damaged or stranded`,
   ].filter(Boolean);
   if (!availability) return figure("Values available", "–", parts.join(", ") || "the hosts have not agreed yet on where values are");

@@ -2,6 +2,8 @@
 
 /** Of so many hosts all are shown at once; of more, only those that are not simply up. */
 const hostsShownMax = 12;
+/** Of more disks, only those in trouble and those of the chosen host are shown. */
+const disksShownMax = 24;
 const hostLinksMax = 5;
 const kinds = ["bad", "busy", "good"];
 
@@ -13,14 +15,14 @@ function showHosts(nodes, layout) {
   const button = byID("hosts-all");
   const isWhole = nodes.length <= hostsShownMax || button.getAttribute("aria-expanded") === "true";
   const shown = isWhole ? all : all.filter((node, index) => kind(node) < 2 || index < hostsShownMax || isMeant(node));
-  fill(byID("hosts"), shown.map((node) => hostRow(node, layout, isMeant(node))));
+  fill(byID("hosts"), shown.flatMap((node) => [hostRow(node, layout, isMeant(node)), ...diskRows(node, nodes, isMeant(node))]));
   button.hidden = nodes.length <= hostsShownMax;
   button.textContent = isWhole ? "Show fewer hosts" : `Show all ${nodes.length} hosts`;
 }
 
 /** Links to the rows of these hosts. */
 function hostLinks(names) {
-  const links = names.slice(0, hostLinksMax).map((name, index) => [index > 0 && ", ", element("a", { href: `#host-${name}` }, printable(name))]);
+  const links = names.slice(0, hostLinksMax).map((name, index) => [index > 0 && ", ", element("a", { href: `#host-${name.split("/")[0]}` }, printable(name))]);
   return [links, names.length > hostLinksMax && ` and ${names.length - hostLinksMax} more hosts`];
 }
 
@@ -58,23 +60,46 @@ function cacheText({ cache_bytes: bytes = 0, cache_hits: hits = 0, cache_saved: 
   return bytes || hits ? `; cache ${bytesText(bytes)}, ${counted(hits, "hit")}, ${bytesText(saved)} saved` : "";
 }
 
+const hostCell = (label, ...content) =>
+  element("td", { "data-label": label, class: content[0] === "–" ? "unknown" : undefined }, ...content);
+
+/** The disks of a host with Disks=. */
+const disksOf = (node) => Object.keys(node).filter((name) => /^disk\.\d+$/.test(name)).map((name) => JSON.parse(node[name]));
+const isOutOfService = (disk) => ["missing", "failed", "hanging"].includes(disk.state);
+
+function diskRows(node, nodes, isMeant) {
+  const isWhole = isMeant || nodes.flatMap(Object.keys).filter((name) => name.startsWith("disk.")).length <= disksShownMax;
+  return disksOf(node).filter((disk) => isWhole || disk.state !== "ok").map((disk) => {
+    const kind = disk.state === "ok" ? "good" : isOutOfService(disk) || disk.state === "full" ? "bad" : "busy";
+    const drive = [disk.path, disk.device, disk.serial && `serial number ${disk.serial}`].filter(Boolean).join(", ");
+    const sync = disk.total ? `a sync takes ${(disk.sync_us / 1000).toFixed(1)} ms, ` : "";
+    return element("tr", { class: "disk" },
+      element("th", { scope: "row" }, `disk ${disk.disk}`),
+      hostCell("State", element("span", { class: `state ${kind}` }, printable(disk.state.replace("_", " ")))),
+      hostCell("Space", disk.total ? [meter(1 - disk.free / disk.total),
+        element("small", {}, `${bytesText(disk.free)} free of ${bytesText(disk.total)}`)] : "–"),
+      hostCell("Values", disk.total ? [countText(disk.values), element("small", {}, bytesText(disk.bytes))] : "–"),
+      element("td", { "data-label": "Drive", colspan: 4 }, printable(drive), element("small", {}, sync + counted(disk.errors, "error"))));
+  });
+}
+
 function hostRow(node, layout, isMeant) {
   const [state, kind] = hostState(node, layout);
   const told = node.error ? cluster.known.get(node.node) : node;
-  const cell = (label, ...content) =>
-    element("td", { "data-label": label, class: content[0] === "–" ? "unknown" : undefined }, ...content);
+  const diskCount = disksOf(node).length;
   const used = told ? told.total - told.free : 0;
   return element("tr", { id: `host-${node.node}`, class: [node.error && "absent", isMeant && "open"].filter(Boolean).join(" ") || undefined },
-    element("th", { scope: "row" }, hostLink(node.node)),
-    cell("State", element("span", { class: `state ${kind}` }, state),
+    element("th", { scope: "row" }, hostLink(node.node),
+      diskCount > 0 && element("small", {}, element("a", { href: `#host-${node.node}` }, counted(diskCount, "disk")))),
+    hostCell("State", element("span", { class: `state ${kind}` }, state),
       node.error && element("small", {}, told ? `last answer ${spanText((Date.now() - told.toldAt) / 1000)} ago` : "", " ",
         element("span", { class: "reason" }, printable(node.error.replace(/^STATUS: (\S+ \((\S+)\))?/, "$2"))))),
-    cell("Space", told ? [meter(told.total ? used / told.total : 0),
+    hostCell("Space", told ? [meter(told.total ? used / told.total : 0),
       element("small", {}, `${bytesText(told.free)} free of ${bytesText(told.total)}${fullText(told)}${cacheText(told)}`)] : "–"),
-    cell("Values", told ? [told.counting ? "counting…" : countText(told.values), element("small", {}, bytesText(told.bytes))] : "–"),
-    cell("Connections", told && !node.error ? [countText(told.connections), " ",
+    hostCell("Values", told ? [told.counting ? "counting…" : countText(told.values), element("small", {}, bytesText(told.bytes))] : "–"),
+    hostCell("Connections", told && !node.error ? [countText(told.connections), " ",
       element("button", { type: "button", id: `plots-of-${node.node}`, class: "quiet", onclick: () => showHistoryOf(node.node) }, "Plots")] : "–"),
-    cell("Up for", told && !node.error ? spanText(told.uptime) : "–"),
-    cell("Layout", told?.layout ? `${told.layout}` : "–"),
-    cell("Version", told ? printable(told.version) : "–"));
+    hostCell("Up for", told && !node.error ? spanText(told.uptime) : "–"),
+    hostCell("Layout", told?.layout ? `${told.layout}` : "–"),
+    hostCell("Version", told ? printable(told.version) : "–"));
 }
