@@ -7,6 +7,7 @@
 #include <linux/fsmap.h>
 #include <linux/magic.h>
 #include <linux/openat2.h>
+#include <malloc.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
@@ -242,3 +243,5 @@ int clinux_processor_count(void) {
   }
   return -1;
 }
+
+void clinux_trim_heap(void) { malloc_trim(0); }

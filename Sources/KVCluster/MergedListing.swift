@@ -136,6 +136,6 @@ extension Layout {
   /// missing but who was given up, the hosts that are left are all that there is.
   package func hasMajorities(without missing: Set<Member>) -> Bool {
     if missing.isSubset(of: lost) { return true }
-    return lists.allSatisfy { $0.surelyKeepsMajorities(without: missing) }
+    return lists.allSatisfy { $0.keepsMajorities(without: missing) }
   }
 }

@@ -98,7 +98,8 @@ package final class Topology: Sendable {
   package var otherStores: [Peer] {
     var seen: Set<String> = [nodeName]
     let disks = (layout?.members ?? []).filter {
-      ($0.diskNumber > 0 || $0.host == hostName) && seen.insert($0.name).inserted
+      ($0.diskNumber > 0 || $0.host == hostName) && layout?.lost.contains($0.member) != true
+        && seen.insert($0.name).inserted
     }
     return otherStoringPeers + disks.compactMap { memberPeers[$0.member] }
   }
@@ -120,6 +121,12 @@ package final class Topology: Sendable {
 
   /// Whether the others do without this node and what is on its disk, although the layout still names it.
   package let isGivenUp: Bool
+
+  /// Whether the layout expects values on another disk under this one's name.
+  package var standsForAbsentDisk: Bool {
+    guard let layout, ownMember == nil else { return false }
+    return layout.members.contains { $0.name == nodeName && $0.storesValues && !layout.lost.contains($0.member) }
+  }
 
   /// Whether this node answers for the slot.
   package func owns(_ slot: Slot) -> Bool {

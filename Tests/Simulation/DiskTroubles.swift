@@ -9,7 +9,7 @@ extension DiskWorld {
     let own = voters.filter { $0.host == disk.host }
     switch random.below(8) {
     case 0: downHosts.formSymmetricDifference([disk.host])
-    case 1 where own.count < 4: voters.append(Voter(host: disk.host, number: own.count, &random))
+    case 1 where own.count < 5: voters.append(Voter(host: disk.host, number: own.count, &random))
     case 2:
       let isSpare = own.count { !$0.isLeaving } > 1 && voters.count { !$0.isLeaving } > wish.copies
       disk.isLeaving = !disk.isLeaving && isSpare
@@ -63,6 +63,10 @@ extension DiskWorld {
     if givenUp.count > 1 { problem = problem ?? "two disks are given up at once" }
     if givenUp.contains(where: { downHosts.contains($0.host) || !$0.hasFailed }) {
       problem = problem ?? "a disk is given up unasked"
+    }
+    let own = list.members.filter { $0.storesValues && $0.host == "\(givenUp[0].host)" }
+    if 2 * own.count(where: { member in living.contains { $0.id == member.disk } }) < own.count {
+      problem = problem ?? "a disk is given up although most of its host's have failed"
     }
     let answering = list.members.filter { member in living.contains { $0.id == member.disk } }.map(\.member)
     if !(0..<Slot.count).allSatisfy({ View.isMajority(answering, of: list.owners(of: Slot(number: $0))) }) {

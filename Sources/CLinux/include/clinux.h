@@ -86,3 +86,12 @@ int clinux_md5_level(void);
 void clinux_md5_update_each(struct CLinuxMD5 *const *digests, int digest_count, const void *bytes, size_t count, int level);
 void clinux_md5_finish(struct CLinuxMD5 *digest, uint8_t *result);
 void clinux_md5_free(struct CLinuxMD5 *digest);
+
+// A thread that has adopted a flag raises it and stands still for good if a page of a mapped file cannot be read (bus_errors.c).
+struct CLinuxBusFlag;
+struct CLinuxBusFlag *clinux_bus_flag_create(void);
+void clinux_bus_flag_adopt(struct CLinuxBusFlag *flag);
+bool clinux_bus_flag_is_raised(const struct CLinuxBusFlag *flag);
+
+// malloc_trim(3).
+void clinux_trim_heap(void);

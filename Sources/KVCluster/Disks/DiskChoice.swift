@@ -23,7 +23,10 @@ struct DiskChoice {
     guard layout?.current.hasDisks == true || isAnyListed else { return }
     let earlier = plan.all.filter { $0.space == nil }.map(\.name).sorted()
     if earlier.contains(where: { layout?.current.hasDisks != true || wish.names.contains($0) }) {
-      throw .init(text: "Disks= takes effect once all hosts can use it: upgrade \(LayoutPlan.listing(earlier))")
+      let text = "Disks= takes effect once all hosts can use it: upgrade \(LayoutPlan.listing(earlier))"
+      guard layout?.current.hasDisks == false else { throw .init(text: text) }
+      hindrance = text
+      return
     }
     let present = Dictionary(zip(layout?.current.wish.names ?? [], layout?.current.hostDisks ?? [])) { first, _ in first
     }
@@ -56,7 +59,7 @@ struct DiskChoice {
     for number in MemberName.diskNumbers where !hello.leaving.contains(number) {
       guard let disk = plan.hello(MemberName.of(name, disk: number)) else { continue }
       guard disk.cluster == nil || disk.cluster == layout?.cluster else {
-        hindrance = "\(disk.name) belongs to another cluster: unmount it"
+        hindrance = "\(disk.name) belongs to another cluster: unmount it, or empty it"
         continue
       }
       let mebibytes = Self.size(of: disk, recorded: host.disks.first { $0.number == number }?.mebibytes ?? 0)
@@ -78,19 +81,21 @@ struct DiskChoice {
       let isLost = layout.lost.contains(member.member)
       guard isLost && member.diskNumber > 0 || plan.hello(member.host)?.leaving.contains(member.diskNumber) == true
       else { continue }
-      let hasSources = isLost || plan.hello(member.name) != nil || keepsMajorities(layout)
+      let hasSources = isLost || plan.hello(member.name) != nil || keepsMajorities(without: member, layout)
       if let reason = hasSources ? drop(member) : Self.fewCopies {
         hindrance = "\(member.name) cannot leave: \(reason)"
       }
     }
   }
 
-  /// One disk at a time: many that fail at once have more likely lost their cable than their values.
+  /// One disk at a time: the others may be back before its values have moved.
   private mutating func giveUpOverdue(_ layout: Layout) {
     guard layout.current.copies > 1, wish == layout.current.wish, chosen == layout.current.hostDisks else { return }
     for member in layout.current.members where plan.isOverdue(member) {
       let before = chosen
-      let reason = keepsMajorities(layout) ? drop(member) ?? lackOfRoom(after: before) : Self.fewCopies
+      let isSafe = keepsMajorities(without: member, layout)
+      let reason =
+        isSafe ? commonFault(of: member, layout) ?? drop(member) ?? lackOfRoom(after: before) : Self.fewCopies
       hindrance = reason.map { "\(member.name) has failed, and is not given up: \($0)" }
       if reason == nil { return }
       chosen = before
@@ -103,9 +108,18 @@ struct DiskChoice {
     member.diskNumber > 0 && !chosen.contains { $0.disks.contains { $0.id == member.disk } }
   }
 
-  private func keepsMajorities(_ layout: Layout) -> Bool {
-    let silent = layout.current.members.filter { plan.hello($0.name)?.disk != $0.disk }
-    return layout.current.surelyKeepsMajorities(without: Set(silent.map(\.member)))
+  /// The other silent disks are in the next list too, where they may share other slots than now.
+  private func keepsMajorities(without member: LayoutMember, _ layout: Layout) -> Bool {
+    let silent = Set(layout.current.members.filter { plan.hello($0.name)?.disk != $0.disk }.map(\.member))
+    return layout.current.surelyKeepsMajorities(without: silent.subtracting([member.member]))
+      && layout.current.keepsMajorities(without: silent)
+  }
+
+  /// Many disks that fail at once have more likely lost their cable than their values.
+  private func commonFault(of member: LayoutMember, _ layout: Layout) -> String? {
+    let disks = layout.current.members.filter { $0.storesValues && $0.host == member.host }
+    let isCommon = disks.count > 1 && 2 * disks.count { plan.hello($0.name) == nil } > disks.count
+    return isCommon ? "most disks of its host have failed" : nil
   }
 
   /// Takes a disk out, or says why it must stay.
@@ -128,7 +142,12 @@ struct DiskChoice {
     let now = loads(before).filter { $0.share > 0 }
     let allBytes = now.reduce(0) { $0 + Double($1.space.usedBytes) } / now.reduce(0) { $0 + $1.share }
     let shares = Dictionary(now.map { ($0.name, $0.share) }) { first, _ in first }
-    return loads(chosen).first { ($0.share - shares[$0.name, default: 0]) * allBytes > Double($0.space.roomBytes) }
+    // What goes to other failed disks will come to the rest too.
+    var rest = chosen
+    for (index, name) in wish.names.enumerated() {
+      for number in plan.hello(name)?.overdue ?? [] where rest[index].storingCount > 1 { rest[index].remove(number) }
+    }
+    return loads(rest).first { ($0.share - shares[$0.name, default: 0]) * allBytes > Double($0.space.roomBytes) }
       .map { "\($0.name) has no room for its values" }
   }
 }
@@ -138,6 +157,13 @@ extension LayoutPlan {
   func isOverdue(_ member: LayoutMember) -> Bool {
     member.diskNumber > 0 && hello(member.name) == nil
       && hello(member.host)?.overdue.contains(member.diskNumber) == true
+  }
+
+  /// Whether a change of disks is stuck for want of room, and there is a new disk, which only the next change can take.
+  func needsDetour(_ layout: Layout, _ blocked: BlockedMoves) -> Bool {
+    !blocked.isEmpty && layout.next?.wish == layout.current.wish && layout.refused == nil && !layout.leadsAway
+      && hasWaitingDisk(layout)
+      && !blocked.stoppingNames.isEmpty
   }
 
   private func hasWaitingDisk(_ layout: Layout) -> Bool {
@@ -150,17 +176,17 @@ extension LayoutPlan {
 
   /// Whether a change only adds or removes disks, and their hosts have since asked for the opposite.
   func areDisksTakenBack(_ layout: Layout) -> Bool {
-    guard let next = layout.next, !layout.leadsAway else { return false }
+    guard let next = layout.next, !layout.leadsAway, layout.refused != .detour else { return false }
     let (joining, leaving) = (next.storing(notIn: layout.current), layout.current.storing(notIn: next))
-    // A drain that is stuck for want of room goes back once there is a new disk, which only the next change can take.
-    if !layout.leadsIntoLoss, hasWaitingDisk(layout), joining.isEmpty != leaving.isEmpty {
-      if !joining.isEmpty { return false }
-      if !BlockedMoves(layout, all).stoppingNames.isEmpty { return true }
-    }
     let isLeaving = { (member: LayoutMember) in hello(member.host)?.leaving.contains(member.diskNumber) }
     return !(joining + leaving).isEmpty && joining.allSatisfy { isLeaving($0) == true }
       && leaving.allSatisfy { isLeaving($0) == false && hello($0.name)?.disk == $0.disk }
   }
+}
+
+extension DesiredMembers {
+  /// Stands for what was refused while a change goes back to take a new disk. It keeps that from being turned round again.
+  static let detour = DesiredMembers(hosts: [], copies: 1, rule: .rendezvous)
 }
 
 extension MemberList {

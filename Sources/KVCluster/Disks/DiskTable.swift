@@ -68,8 +68,8 @@ package struct DiskTable: Equatable, Sendable {
 
   package init() {}
 
-  /// What a file system is to this host.
-  package func claim(_ content: DiskContent, _ intent: Intent, host: String) -> Claim {
+  /// What a file system is to this host. `isMember` says that the layout names its store.
+  package func claim(_ content: DiskContent, _ intent: Intent, host: String, isMember: Bool = false) -> Claim {
     if let label = content.label, let (number, entry) = entries.first(where: { $1.id == label.id }) {
       return entry.role == .removed && intent != .add ? .removed(number) : .known(number)
     }
@@ -80,9 +80,12 @@ package struct DiskTable: Equatable, Sendable {
       guard MemberName.host(of: label.name) == host else {
         return .unused(reason: "is \(label.name), a disk of another host")
       }
+      if isMember, intent == .add { return .known(number) }
       // The table is lost with the system's disk.
       return entries[number]?.id.isEmpty ?? true
-        ? .known(number) : .unused(reason: "was \(label.name), and has been replaced")
+        ? .known(number)
+        : .unused(
+          reason: "was \(label.name), and has been replaced" + (isMember ? "; kvctl disk add takes it back" : ""))
     case (_, .none): return .unused(reason: "is empty, and has not been added")
     case (_, .replace(let number)): return .new(number)
     case (_, .add), (_, .takeIfEmpty):

@@ -37,8 +37,15 @@ extension MemberList {
     (1...count).first { turns in sizes.reduce(0) { $0 + min($1, turns) } >= count } ?? count
   }
 
-  /// Whether most copies of every value are left without these members, wherever the draws have put them.
-  package func surelyKeepsMajorities(without missing: Set<Member>) -> Bool {
+  /// Whether most copies of every value are left without these members. Among many disks, most pairs share no slot.
+  package func keepsMajorities(without missing: Set<Member>) -> Bool {
+    if surelyKeepsMajorities(without: missing) { return true }
+    return hasDisks
+      && (0..<Slot.count).allSatisfy { 2 * owners(of: Slot(number: $0)).count(where: missing.contains) < copies }
+  }
+
+  /// The same wherever the draws have put them.
+  func surelyKeepsMajorities(without missing: Set<Member>) -> Bool {
     let copiesPerHost = copiesPerHostMax
     let byHost = Dictionary(grouping: members.filter { $0.storesValues && missing.contains($0.member) }, by: \.host)
     return 2 * byHost.values.reduce(0) { $0 + min($1.count, copiesPerHost) } < copies

@@ -44,6 +44,7 @@ extension LayoutPlan {
         choice: try DiskChoice(self, wish, layout))
       if draft.describes(layout.current) { return draft }
     }
+    try checkVotes(layout)
     let wishing = Set(all.filter { $0.wish == wish }.map(\.disk))
     guard layout.current.isMajority(wishing, without: layout.lost) else {
       throw Obstacle(
@@ -59,6 +60,17 @@ extension LayoutPlan {
       throw Obstacle(text: "most of \(Self.listing(wish.names)) must list the same hosts", cause: .waitingForLists)
     }
     return draft
+  }
+
+  /// A host may answer and still have no vote, if most of its members are gone.
+  private func checkVotes(_ layout: Layout) throws(Obstacle) {
+    let answering = Set(all.map(\.disk))
+    guard layout.current.hasDisks, !layout.isQuorum(answering) else { return }
+    let gone = layout.members.filter { !answering.contains($0.disk) && !isGivenUp($0, layout) }
+    throw Obstacle(
+      text:
+        "no change can be decided without the earlier \(Self.listing(gone.map(\.name))): bring them back, or give up "
+        + "what was on them (kvctl layout force --accept-loss NAME)")
   }
 
   func checkTwins(_ draft: Draft) throws(Obstacle) {

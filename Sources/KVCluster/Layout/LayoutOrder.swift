@@ -37,11 +37,10 @@ package enum LayoutOrder: Hashable, Sendable {
   ) throws(Void) -> LayoutOrder {
     var lost: Set<Member> = []
     for name in names {
-      let disks = layout.members.filter { $0.name == name || $0.host == name }
+      let disks = layout.members(meantBy: name, answering: ([own] + heard).map(\.name))
       guard !disks.isEmpty else { throw Void("\(name) is not in the layout") }
       let silent = disks.filter { disk in own.disk != disk.disk && !heard.contains { $0.disk == disk.disk } }
-      // A host that answers does not stand for those of its disks that do not.
-      guard silent.contains(where: { $0.name == name }) else {
+      guard !silent.isEmpty else {
         throw Void("\(name) has been heard of lately: stop it first")
       }
       lost.formUnion(silent.map(\.member))
@@ -81,5 +80,13 @@ package enum LayoutOrder: Hashable, Sendable {
     case .callOff: []
     case .giveUp(let members): members
     }
+  }
+}
+
+extension Layout {
+  /// The members that go with a name that is given up. A host that answers does not stand for its disks: they may only be unmounted.
+  package func members(meantBy name: String, answering: [String]) -> [LayoutMember] {
+    let isWholeHost = !answering.contains(name)
+    return members.filter { $0.name == name || isWholeHost && $0.host == name }
   }
 }

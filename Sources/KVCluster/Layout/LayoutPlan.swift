@@ -77,6 +77,7 @@ package struct LayoutPlan: Sendable {
     }
     if isTakenBack(layout) { return layout.reversing(proposal: ballot) }
     let blocked = BlockedMoves(layout, all)
+    if needsDetour(layout, blocked) { return layout.reversing(refusing: .detour, proposal: ballot) }
     if !blocked.toSetBack.isEmpty { return layout.cancelling(blocked.toSetBack, proposal: ballot) }
     let room = (layout.hasCopies ? Self.copiedFactor * movingMax : movingMax) - moving.count + blocked.moving.count
     guard room > 0 else { return nil }

@@ -38,6 +38,14 @@ package struct LayoutReport: Hashable, Sendable {
     (self.hosts, self.progress) = (hosts, progress)
   }
 
+  /// For how long a report keeps its disk from being given up.
+  package static let signOfLifeSeconds: UInt32 = 15
+
+  /// The members that would be given up with that name.
+  package func members(meantBy name: String) -> [LayoutMember] {
+    layout?.members(meantBy: name, answering: hosts.filter { $0.ageSeconds < Self.signOfLifeSeconds }.map(\.name)) ?? []
+  }
+
   /// Where a host is to be found, as the node knows it.
   package func address(of name: String) -> String? { addresses.first { $0.name == MemberName.host(of: name) }?.address }
 }

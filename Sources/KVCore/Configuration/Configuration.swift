@@ -55,7 +55,7 @@ package struct Configuration: Sendable, Equatable {
   package var servesThisHostOnly: Bool { (peers.isEmpty || isListImplied) && access.isUnset }
 
   /// Whether `peers` has this host although the files have no `[Peers]`.
-  private var isListImplied = false
+  package private(set) var isListImplied = false
 
   /// The same with a list of this host alone, if there is none: its disks need a layout even if there is no other host.
   package var listingItself: Configuration {

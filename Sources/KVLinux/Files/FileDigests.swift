@@ -16,10 +16,10 @@ package final class DigestThreads: Sendable {
   fileprivate let others: DigestQueue
 
   /// Starts as many as suit so many processors.
-  package convenience init(processorCount: Int) throws(SystemError) {
+  package convenience init(processorCount: Int, in group: ThreadGroup? = nil) throws(SystemError) {
     // With lanes, fewer workers do the same, and leave the other processors to receiving.
     let md5Count = clinux_md5_level() > 0 ? max(1, processorCount / 2) : processorCount
-    let threads = try IOExecutor(name: "digest", threadCount: md5Count + processorCount)
+    let threads = try IOExecutor(name: "digest", threadCount: md5Count + processorCount, in: group)
     self.init(on: threads, md5Count: md5Count, otherCount: processorCount)
   }
 

@@ -24,6 +24,7 @@ extension IOExecutor {
   func runThread() {
     let context = ThreadContext(self)
     ThreadLocals.context = context
+    group?.addCurrentThread()
     var jobsSinceLook = 0
     var jobsSinceBulk = 0
     while true {
@@ -96,7 +97,10 @@ extension IOExecutor {
   /// many it has run.
   private func look(eventsMax: Int, isSleep: Bool, _ context: ThreadContext) -> Int {
     var tokens = CLinuxTokens()
-    let count = clinux_epoll_wait(epoll.number, &tokens, CInt(eventsMax), isSleep ? -1 : 0)
+    let holdsBuffer = isSleep && group != nil && ThreadLocals.hasBuffer
+    let count = clinux_epoll_wait(
+      epoll.number, &tokens, CInt(eventsMax), holdsBuffer ? ThreadGroup.bufferMilliseconds : isSleep ? -1 : 0)
+    if holdsBuffer, count == 0 { ThreadLocals.freeBuffer() }
     var prompt: [UnsafeContinuation<Wakeup, Never>] = []
     var isTimerDue = false
     state.withLock { state in

@@ -62,6 +62,7 @@ package final class IOExecutor: TaskExecutor {
   package let isSingle: Bool
   /// Whether it has none: then `DrivenExecutor.swift` has what runs its tasks.
   private let isDriven: Bool
+  package let group: ThreadGroup?
 
   let state = Mutex(State())
   private let lastToken = Atomic<UInt64>(Token.firstWaiter)
@@ -70,7 +71,8 @@ package final class IOExecutor: TaskExecutor {
   private let timer: FileDescriptor
 
   /// Starts the threads. Without any, a simulation runs the tasks.
-  package init(name: String, threadCount: Int) throws(SystemError) {
+  package init(name: String, threadCount: Int, in group: ThreadGroup? = nil) throws(SystemError) {
+    self.group = group
     isSingle = threadCount <= 1
     isDriven = threadCount == 0
     epoll = FileDescriptor(owning: try systemCall("epoll_create1") { clinux_epoll_create() })

@@ -21,9 +21,9 @@ package struct Lanes: Sendable {
   private let lanes: [Lane]
 
   /// Starts so many threads.
-  package init(name: String, count: Int) throws(SystemError) {
+  package init(name: String, count: Int, in group: ThreadGroup? = nil) throws(SystemError) {
     var lanes: [Lane] = []
-    for index in 0..<count { lanes.append(Lane(try IOExecutor(name: "\(name)\(index)", threadCount: 1))) }
+    for index in 0..<count { lanes.append(Lane(try IOExecutor(name: "\(name)\(index)", threadCount: 1, in: group))) }
     self.lanes = lanes
   }
 

@@ -63,7 +63,7 @@ enum ThreadLocals {
     withExtendedLifetime(context) {}
   }
 
-  /// The thread's transfer buffer, made at its first use and kept until the thread ends.
+  /// The thread's transfer buffer, made at its first use and kept until it is freed, or the thread ends.
   static var buffer: UnsafeMutableRawBufferPointer {
     let byteCount = ThreadBuffer.byteCount + ThreadBuffer.pageByteCount
     if let start = pthread_getspecific(bufferKey) {
@@ -72,6 +72,14 @@ enum ThreadLocals {
     let made = UnsafeMutableRawBufferPointer.allocate(byteCount: byteCount, alignment: 4096)
     pthread_setspecific(bufferKey, UnsafeRawPointer(made.baseAddress))
     return made
+  }
+
+  static var hasBuffer: Bool { pthread_getspecific(bufferKey) != nil }
+
+  /// Only between two jobs, when nothing has borrowed it.
+  static func freeBuffer() {
+    pthread_getspecific(bufferKey)?.deallocate()
+    pthread_setspecific(bufferKey, nil)
   }
 
   private static func makeKey(

@@ -78,13 +78,14 @@ package struct Executors: Sendable {
 
   /// The same for a further disk: with threads of its own for all that the disk may hold up. They are fewer, as disks are many.
   package func forDisk() throws(SystemError) -> Executors {
+    let group = ThreadGroup()
     var executors = self
-    executors.disk = try IOExecutor(name: "disk", threadCount: 6)
-    executors.arrivals = try Lanes(name: "arrival", count: 4)
-    executors.digests = try DigestThreads(processorCount: 2)
-    executors.sync = try IOExecutor(name: "sync", threadCount: 8)
+    executors.disk = try IOExecutor(name: "disk", threadCount: 6, in: group)
+    executors.arrivals = try Lanes(name: "arrival", count: 4, in: group)
+    executors.digests = try DigestThreads(processorCount: 2, in: group)
+    executors.sync = try IOExecutor(name: "sync", threadCount: 8, in: group)
     executors.closer = try FileCloser()
-    executors.probe = try IOExecutor(name: "probe", threadCount: 1)
+    executors.probe = try IOExecutor(name: "probe", threadCount: 1, in: group)
     return executors
   }
 

@@ -55,6 +55,7 @@ extension LayoutStore {
       let name = current.value.configuration.nodeName
       return LayoutProgress(text: "\(name) was restored from a backup and compares its copies")
     }
+    if !progress.isWaiting, defersFounding { return nil }
     guard !progress.isWaiting || isCompared else {
       return LayoutProgress(text: "the other hosts are being asked for their lists")
     }

@@ -48,6 +48,8 @@ package final class LayoutStore: Sendable {
     var formerLists = FormerLists()
     /// Whether the disk has kept the values of a backup, and has not compared them with the other owners' yet.
     var needsComparison = false
+    /// Whether a client has needed the first layout.
+    var isLayoutWanted = false
     /// What greetings say of the disk's size, and of the host's other disks.
     package var space = DiskSpace(mebibytes: 1)
     var leaving: Set<Int> = []
@@ -162,7 +164,7 @@ package final class LayoutStore: Sendable {
   var silent: Set<String> { Set(state.withLock { $0.asked?.silent ?? [] }) }
 
   /// A host that was heard of within this time is not given up.
-  static let signOfLife = Duration.seconds(15)
+  static let signOfLife = Duration.seconds(LayoutReport.signOfLifeSeconds)
 
   /// Whether others have told where a host of the layout is to be found that this one knows no address of.
   var lacksAddress: Bool {

@@ -54,6 +54,24 @@ extension LayoutStore {
     return configuration.peers.count <= 1 && !isFurtherDisk && (configuration.diskPatterns.isEmpty || !isFresh)
   }
 
+  /// Whether a host with disks and without `[Peers]` holds its first layout back. Until it is used it can still join others, which
+  /// it cannot once it is a cluster of its own.
+  var defersFounding: Bool {
+    current.value.configuration.isListImplied && store.usage.total.count.values == 0
+      && state.withLock { !$0.isLayoutWanted && $0.file.record.layout == nil && $0.file.record.known == nil }
+  }
+
+  /// Ends that, and waits a moment for the layout. Returns the cluster as it is then.
+  package func foundAlone() async -> Cluster {
+    guard store.usage.total.count.values == 0 else { return current.value }
+    state.withLock { $0.isLayoutWanted = true }
+    changes.signal()
+    _ = try? await current.retryingIfStale(current.value, for: .seconds(5)) { cluster throws(ExchangeError) in
+      if cluster.topology.layoutVersion == nil { throw .staleLayout(about: "") }
+    }
+    return current.value
+  }
+
   /// Whether this is one of the disks of `Disks=`.
   var isFurtherDisk: Bool { MemberName.disk(of: current.value.configuration.nodeName) > 0 }
 }

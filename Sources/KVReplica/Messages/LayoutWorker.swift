@@ -33,12 +33,14 @@ struct LayoutWorker: Worker {
     hasSkippedBallots = false
     guard layouts.mayVote else { return }
     // A further disk proposes only while its host's data directory is no member, as after the system was installed anew.
-    isSpare = layouts.isFurtherDisk && proposer.peerRequests.host.layouts.current.value.topology.ownMember != nil
+    isSpare =
+      layouts.isFurtherDisk
+      && (layouts.known == nil || proposer.peerRequests.host.layouts.current.value.topology.ownMember != nil)
     if isSpare { return }
     let plan = layouts.plan
     guard let known = layouts.known else {
-      isPending = !layouts.current.value.configuration.peers.isEmpty
-      if let list = plan.founding { highest = max(highest, await proposer.found(list, above: highest)) }
+      isPending = !layouts.current.value.configuration.peers.isEmpty && !layouts.defersFounding
+      if isPending, let list = plan.founding { highest = max(highest, await proposer.found(list, above: highest)) }
       return
     }
     guard plan.isProposer, plan.following(known, .none) != nil else { return isPending = known.next != nil }

@@ -141,6 +141,8 @@ final class Health: Sendable {
     var space = Directory.Space(freeBytes: 0, totalBytes: 0)
   }
 
+  /// Whether the host has disks of `Disks=`, and none of them serves.
+  let lacksDisks = Atomic(false)
   private let ageMax: Duration
   private let state = Mutex(State())
 
@@ -163,6 +165,7 @@ final class Health: Sendable {
   var verdict: Verdict {
     let state = state.withLock { $0 }
     let age = Instant.now.since(state.checkedAt)
+    if lacksDisks.load(ordering: .relaxed) { return .unhealthy("none of its disks is in service") }
     return age <= ageMax
       ? state.verdict : .unhealthy("the self-check has not come back for \(age.components.seconds) s")
   }

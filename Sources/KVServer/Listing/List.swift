@@ -69,7 +69,9 @@ struct Listing: Sendable {
       ? [] : cluster.topology.otherStores.filter { !request.isOwnOnly || $0.host == cluster.topology.hostName }
     return await ([nil] + others.map { $0 }).concurrentMap(on: network) { peer in
       let part = await Result(of: { () async throws(ExchangeError) in
-        guard let peer else { return try await ownPage(request, cluster) }
+        guard let peer else {
+          return request.isOwnOnly ? try await ownPage(request, cluster) : try await self.part(request, cluster)
+        }
         return try await page(request, of: peer, cluster)
       })
       return (peer?.name ?? cluster.configuration.nodeName, part)
@@ -80,6 +82,9 @@ struct Listing: Sendable {
   /// that has lost its contents, or was put back, says nothing of what is decided.
   func part(_ request: ListRequest, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
     guard let layout = cluster.topology.layout, layout.hasCopies, !request.isStranded else {
+      guard request.isStranded || !cluster.topology.standsForAbsentDisk else {
+        throw .refused(Failure(.unavailable, "LIST: \(cluster.configuration.nodeName) has another disk than before"))
+      }
       return try await ownPage(request, cluster)
     }
     guard let member = cluster.topology.ownMember, decisions.mayVote else {

@@ -97,7 +97,9 @@ final class ConnectionServer: Sendable {
 
   /// One request: a client that is admitted and has access is answered, and all is recorded.
   nonisolated(nonsending) private func serve(_ arrival: Client.Arrival, of client: inout Client) async {
-    let cluster = requests.current.value
+    let first = requests.current.value
+    let mustFound = first.topology.layoutVersion == nil && first.configuration.isListImplied && arrival.isAboutValues
+    let cluster = mustFound ? await requests.peerRequests.layouts.foundAlone() : first
     if case .s3(let asked) = arrival { return await s3.serve(asked, cluster, of: &client) }
     if case .request(let request) = arrival, let number = request.relayed?.diskNumber, number > 0 {
       return await serve(request, atDisk: number, cluster, of: &client)
@@ -136,14 +138,16 @@ final class ConnectionServer: Sendable {
     let arrival = Client.Arrival.request(request)
     await record.exchange(RequestLabels(arrival, .own(.alone), .nobody), of: &client) { client throws(ExchangeError) in
       _ = try await admit(request, from: .nobody, host, &client)
-      guard let disk = disks[number]?.requests else {
+      guard let node = disks[number] else {
         let name = MemberName.of(host.configuration.nodeName, disk: number)
         var failure = Failure(
           .unavailable, "\(request.subject): the disk \(name) is out of service", outcome: WriteOutcome.none)
         failure.isLogged = true
         throw .refused(failure)
       }
-      let (cluster, signature) = (disk.current.value, client.shown?.signature)
+      node.requestCount.add(1, ordering: .relaxed)
+      defer { node.requestCount.subtract(1, ordering: .relaxed) }
+      let (disk, cluster, signature) = (node.requests, node.parts.current.value, client.shown?.signature)
       let answer = try await disk.answer(
         request, RequestHandler.route(arrival, cluster.topology), cluster, signature, &client.body)
       return try await disk.sender.send(answer, to: &client)
@@ -200,5 +204,14 @@ final class ConnectionServer: Sendable {
     try await access.check(request, from: caller, at: client, cluster)
     guard let need = request.need else { return .fully }
     return access.allowsOnlyCreating(need, to: caller, at: client, cluster) ? .onlyCreating : .fully
+  }
+}
+
+extension Client.Arrival {
+  fileprivate var isAboutValues: Bool {
+    switch self {
+    case .s3, .request(.value), .request(.upload), .request(.list), .request(.node(.leftovers, _)): true
+    case .request, .refused, .gone, .paused: false
+    }
   }
 }

@@ -136,8 +136,10 @@ package final class Node: Sendable {
           events.addTask(executorPreference: executors.network) { .drainEnded(await self.drain(until: deadline)) }
         case .signal(.stop), .drainEnded(.timedOut):
           logger.warning("transfers are cut off", metadata: ["connections": "\(parts.admission.servedCount)"])
+          fallthrough
+        case .served:
           events.cancelAll()
-        case .served: events.cancelAll()
+          disks.exitIfHeldUp(on: executors.network, logger)
         case .signal(nil), .drainEnded, .upkeepEnded: break
         }
         if case .signal(.some) = event {

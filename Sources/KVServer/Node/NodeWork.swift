@@ -6,6 +6,9 @@ import KVStore
 
 /// What a node does for itself: once for the host, and once for each store.
 extension NodeParts {
+  /// How often a store is looked at for what other programs want. Disks of `Disks=` may be dozens.
+  private var pollingPace: Duration { .seconds(MemberName.disk(of: current.value.configuration.nodeName) > 0 ? 5 : 1) }
+
   private func makeJoiningWorker(_ values: LargeValues) -> JoiningWorker {
     // What it brings counts as moved only where it arrives.
     let intake = Intake(
@@ -13,7 +16,7 @@ extension NodeParts {
       isAwaited: { [joining] in joining.isAwaited($0) })
     return JoiningWorker(
       store: store, current: current, intake: intake, record: joining, logger: logger,
-      events: [replica.layouts.changes])
+      events: [replica.layouts.changes], restingPace: pollingPace * 2)
   }
 
   func makeSelfCheck(lanes: [IOExecutor], metrics: Metrics, tell: @escaping @Sendable (Health.Verdict) -> Void)
@@ -91,8 +94,11 @@ extension NodeParts {
       (disk, HorizonKeeper(votes: store.votes, logger: logger)),
       (disk, GrowthKeeper(store: store, record: growth)),
       // Listings wait for it.
-      (disk, IndexKeeper(store: store, logger: logger, pace: .seconds(1))),
-      (network, PartListCheck(values: values, layouts: replica.layouts, peers: peers, logger: logger)),
+      (disk, IndexKeeper(store: store, logger: logger, pace: pollingPace)),
+      (
+        network,
+        PartListCheck(values: values, layouts: replica.layouts, peers: peers, logger: logger, pace: pollingPace)
+      ),
       (network, LostParts(values: values.singleFiles, acceptors: replica.coordinator.acceptors, logger: logger)),
       (network, UploadCollector(values: values, metrics: metrics, logger: logger)),
     ]

@@ -26,6 +26,7 @@ struct JoiningWorker: Worker {
   let logger: Logger
   /// The first layout, which leaves values to be taken.
   let events: [Event]
+  private let restingPace: Duration
   private let turns = KeyLocks()
   private var notBefore = Instant.now
   private var countedAt: Instant?
@@ -33,14 +34,14 @@ struct JoiningWorker: Worker {
 
   init(
     store: Store, current: CurrentCluster, intake: Intake, record: JoiningRecord, logger: Logger,
-    events: [Event]
+    events: [Event], restingPace: Duration = .seconds(2)
   ) {
     (self.store, self.current, self.intake, self.record) = (store, current, intake, record)
-    (self.logger, self.events) = (logger, events)
+    (self.logger, self.events, self.restingPace) = (logger, events, restingPace)
   }
 
   /// `kvctl adopt` adds files without telling the node.
-  var pace: Duration { record.waitingCount > 0 ? .milliseconds(500) : .seconds(2) }
+  var pace: Duration { record.waitingCount > 0 ? .milliseconds(500) : restingPace }
   var delay: Duration { .milliseconds(250) }
 
   mutating func step() async {

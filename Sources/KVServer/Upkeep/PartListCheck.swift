@@ -28,7 +28,7 @@ struct PartListCheck: Worker {
   let layouts: LayoutStore
   let peers: any PeerQuestions
   let logger: Logger
-  let pace = Duration.seconds(1)
+  let pace: Duration
   private var checkedIn: Circumstances?
   private var retryAt: Instant?
   private var retryPause = Self.retryPauses.lowerBound
@@ -39,8 +39,8 @@ struct PartListCheck: Worker {
   private var unreviewed: [Key] = []
   private var trouble = RepeatedError()
 
-  init(values: LargeValues, layouts: LayoutStore, peers: any PeerQuestions, logger: Logger) {
-    (self.values, self.layouts, self.peers, self.logger) = (values, layouts, peers, logger)
+  init(values: LargeValues, layouts: LayoutStore, peers: any PeerQuestions, logger: Logger, pace: Duration) {
+    (self.values, self.layouts, self.peers, self.logger, self.pace) = (values, layouts, peers, logger, pace)
   }
 
   private var store: Store { layouts.store }

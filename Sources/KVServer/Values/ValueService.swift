@@ -76,6 +76,7 @@ final class ValueService: Sendable {
     }
     return try await current.retryingIfStale(cluster) { cluster throws(ExchangeError) in
       do throws(ExchangeError) {
+        try checkKnowsDisks(request, cluster)
         let page = try await listing.page(request, cluster)
         guard isCurrent(cluster) else { throw .refused(.listingOutdated) }
         return page
@@ -87,6 +88,14 @@ final class ValueService: Sendable {
         throw .staleLayout(failure)
       }
     }
+  }
+
+  /// Without a layout, a host does not know which disks it would have to ask.
+  private func checkKnowsDisks(_ request: ListRequest, _ cluster: Cluster) throws(ExchangeError) {
+    guard cluster.topology.layoutVersion == nil, !request.isOfOneDisk, !cluster.configuration.diskPatterns.isEmpty,
+      let reason = peerRequests.layouts.reasonNotServing
+    else { return }
+    throw .staleLayout(Failure(.unavailable, "LIST: \(reason)"))
   }
 
   /// Routes a request by one snapshot of the cluster, and anew by the next if that was stale.

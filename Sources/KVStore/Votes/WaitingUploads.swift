@@ -69,6 +69,9 @@ extension Store {
     uploadUses.discarded.withLock { if $0.count < Self.discardedMax { $0.insert(name) } }
   }
 
+  /// Empties the staging area of a store that is no longer used.
+  package func discardAllStaged() { for name in (try? dataDirectory.staging.names()) ?? [] { discardStaged(name) } }
+
   /// Notes which uploads wait now. A file that cannot be looked at is left for the next time.
   package func look(for waiting: inout WaitingUploads, at now: Instant) throws(SystemError) {
     let recalledBefore = uploadUses.recalled.withLock { $0 }

@@ -144,7 +144,7 @@ struct LayoutCommand: ParsableCommand {
         try Runtime.run { () async throws(CommandError) in
           let (report, layout) = try await LayoutQuestion.layout(Nodes(ownOnly: configuration, manner: manner))
           let gone = layout.lost.union(
-            layout.members.filter { lost.contains($0.name) || lost.contains($0.host) }.map(\.member))
+            lost.flatMap(report.members(meantBy:)).map(\.member))
           guard report.isRestored || !layout.outlives(gone) else {
             throw CommandError(.failure, "LAYOUT: \(LayoutOrder.noLossOfCopies)")
           }

@@ -28,7 +28,7 @@ enum LayoutText {
     var counts: [String: Int] = [:]
     for number in 0..<Slot.count { counts[layout.coordinator(of: Slot(number: number)).name, default: 0] += 1 }
     return names.map { name in
-      let members = layout.members.filter { $0.name == name || $0.host == name }
+      let members = report.members(meantBy: name)
       let share = percentage(Set(members.map(\.name)).reduce(0) { $0 + counts[$1, default: 0] })
       let reports = report.hosts.filter { host in members.contains { $0.disk == host.disk } }
       let (heard, valueCounts) = (reports.min { $0.ageSeconds < $1.ageSeconds }, reports.compactMap(\.valueCount))

@@ -14,8 +14,8 @@ final class DiskBay: Sendable {
     var hangingUntilSeconds = [Double](repeating: 0, count: DiskBay.laneCount)
   }
 
-  /// Enough for four disks, and two that are still being let go of.
-  static let laneCount = 6
+  /// Enough for four disks, and three that are still being let go of.
+  static let laneCount = 7
 
   private let prefix: String
   private let make: @Sendable (_ path: String) -> SimulatedDisk

@@ -51,10 +51,11 @@ extension NodeWorld {
     }
   }
 
-  /// The first of three hosts has three disks, and the others have one.
+  /// The first of three hosts has four disks, and the others have one.
   func liveWithLostDisks() async throws {
     try await decideWithoutLargestHost()
-    try await keepDisksOfTwoHosts()
+    try await keepDisks(of: [hosts[0], hosts[2]], although: "values have no majority left")
+    try await keepDisks(of: [hosts[0], hosts[0], hosts[0]], although: "most of its host's have failed")
     try await giveUpTwoDisks()
   }
 
@@ -73,19 +74,19 @@ extension NodeWorld {
     try await readAtRest()
   }
 
-  /// Some values have only one copy that answers then.
-  private func keepDisksOfTwoHosts() async throws {
+  /// Pulls a disk of each of these hosts. None may be given up.
+  private func keepDisks(of struck: [SimulatedHost], although reason: String) async throws {
     let version = await client.status(of: 0)?.layout
-    let images = hosts.prefix(2).map { $0.bay.pull($0.bay.disks[0]) }
+    let images = struck.map { $0.bay.pull($0.bay.disks[0]) }
     await pause(8)
     for host in hosts { host.take { $0.diskGrace = .seconds(1) } }
     await pause(10)
     guard await client.status(of: 0)?.layout == version else {
-      throw Violation("a disk is given up although values have no majority left")
+      throw Violation("a disk is given up although \(reason)")
     }
     for host in hosts { host.take { $0.diskGrace = nil } }
     await pause(6)
-    for (host, image) in zip(hosts, images) { try host.bay.insert(image).mount() }
+    for (host, image) in zip(struck, images) { try host.bay.insert(image).mount() }
     try await readAtRest()
   }
 

@@ -69,7 +69,7 @@ struct Setting: Sendable, CustomStringConvertible {
     self.memberCount = memberCount
     diskCounts =
       features.contains(.lostDisks)
-      ? [3, 1, 1]
+      ? [4, 1, 1]
       : (0...memberCount).map { _ in
         hasDisks ? random.pick(memberCount < 3 ? [4 - memberCount, 3] : [0, 1, 2, 2, 3]) : 0
       }

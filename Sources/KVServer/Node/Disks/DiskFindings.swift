@@ -14,6 +14,10 @@ extension DiskKeeper {
     if table.entries[0] == nil, !configuration.diskPatterns.isEmpty || !table.entries.isEmpty, !hasOwnValues {
       leaving.insert(0)
     }
+    let reports = reports
+    host.health.lacksDisks.store(
+      !reports.disks.isEmpty && !reports.disks.contains { $0.status.state.serves || $0.store != nil },
+      ordering: .relaxed)
     // They must take requests before others hear of them.
     disks.publish(DiskSet.Findings(serving: serving, runs: Array(runs.values), reports: reports))
     members.set(working.sorted { $0.key < $1.key }.map(\.value.parts.replica), leaving: leaving, overdue: overdue)
@@ -62,6 +66,6 @@ extension DiskKeeper {
     if let outage = outages[number] { return outage.state }
     guard let disk = (number == 0 ? host : runs[number]?.node?.parts)?.store.disk else { return .starting }
     if entry.role == .leaving { return .draining }
-    return layout?.current.members.contains { $0.disk == disk && $0.storesValues } == true ? .ok : .filling
+    return layout?.current.members.contains { $0.disk == disk && $0.storesValues } ?? true ? .ok : .filling
   }
 }

@@ -23,8 +23,8 @@ struct DiskKeeper: Worker {
     var retryAt: Instant?
   }
 
-  /// One failed self-check may be the host's fault, such as a lack of descriptors. Two are the disk's.
-  private static let errorPatience = SelfCheck.interval * 1.2
+  /// The threads of many disks leave much freed memory behind.
+  private static let trimPause = Duration.seconds(30)
   static let retryPause = Geometry.period(seconds: 60)
 
   let host: NodeParts
@@ -41,9 +41,10 @@ struct DiskKeeper: Worker {
   var runs: [Int: DiskRun] = [:]
   var outages: [Int: Outage] = [:]
   var outageCounts: [Int: Int] = [:]
-  private var errorsSince: [Int: Instant] = [:]
+  var errorsSince: [Int: Instant] = [:]
   /// By device.
   var idle: [String: Idle] = [:]
+  private var nextTrim = Instant.now
   private var trouble = RepeatedError()
 
   init(host: NodeParts, _ info: NodeInfo, _ system: DiskSystem, _ disks: DiskSet) throws {
@@ -83,8 +84,19 @@ struct DiskKeeper: Worker {
   mutating func step() async {
     let (isReloaded, requests) = (disks.takeReload(), disks.takeRequests())
     guard isNeeded || isReloaded || !requests.isEmpty else { return }
-    if isReloaded { await rescan { _ in .takeIfEmpty } } else { await scan { _ in .none } }
+    if isReloaded {
+      // No first layout is to give values to the data directory while the disks are opened.
+      publish()
+      await rescan { _ in .takeIfEmpty }
+    } else {
+      await scan { _ in .none }
+    }
     await settle()
+    if isReloaded { members.exchange() }
+    if !runs.isEmpty, Instant.now >= nextTrim {
+      Process.trimHeap()
+      nextTrim = .after(Self.trimPause)
+    }
     for (order, reply) in requests {
       let result = await Result(of: { () async throws(Failure) in try await carryOut(order) })
       await settle()
@@ -103,8 +115,6 @@ struct DiskKeeper: Worker {
   }
 
   mutating func complain(_ text: String) { if trouble.note(text, at: .now) { host.logger.error("\(text)") } }
-
-  // MARK: Which disks work
 
   var working: [Int: DiskNode] { runs.filter { outages[$0.key] == nil }.compactMapValues(\.node) }
 
@@ -126,71 +136,9 @@ struct DiskKeeper: Worker {
       do throws(Failure) { try await save() } catch { complain(error.message) }
     }
     for (number, entry) in table.entries where entry.role == .removed {
-      runs[number]?.stop()
+      runs[number]?.stop(.emptied)
       outages[number] = nil
     }
     publish()
-  }
-
-  /// Finds out which disks have gone out of service, and which are back.
-  mutating func judge() {
-    for (number, entry) in table.entries.sorted(by: { $0.key < $1.key }) where number > 0 {
-      guard let run = runs[number] else {
-        let isSeen = outages[number] != nil && matching.contains { $0.path == entry.path && $0.source == entry.device }
-        if entry.role != .removed, !isSeen { note(Outage(state: .missing, reason: Self.absence), of: number) }
-        continue
-      }
-      switch run.phase {
-      case .opening where Instant.now.since(run.began) > DiskThreads.patience * 3:
-        note(Outage(state: .hanging, reason: "its store does not open"), of: number)
-      case .opening, .stopping: break
-      case .open(let node): judge(node, run, number)
-      case .ended(let reason):
-        runs[number] = nil
-        guard let reason else { break }
-        note(Outage(state: .failed, reason: reason), of: number)
-        idle[run.device] = Idle(retryAt: .after(Self.retryPause))
-      }
-    }
-  }
-
-  private static let absence = "it is not mounted at a path of Disks="
-
-  private mutating func judge(_ node: DiskNode, _ run: DiskRun, _ number: Int) {
-    let (health, failedSync) = (node.parts.health, node.parts.store.readOnlyReason)
-    guard mounts.has(device: run.device), !health.isOverdue else {
-      note(
-        mounts.has(device: run.device)
-          ? Outage(state: .hanging, reason: "\(DiskThreads.Hanging())") : Outage(state: .missing, reason: Self.absence),
-        of: number)
-      return run.stop()
-    }
-    guard let reason = failedSync ?? health.verdict.error else {
-      errorsSince[number] = nil
-      if outages.removeValue(forKey: number) != nil { host.logger.notice("\(name(number)) is in service again") }
-      return
-    }
-    let since = errorsSince[number] ?? .now
-    errorsSince[number] = since
-    guard failedSync != nil || Instant.now.since(since) >= Self.errorPatience else { return }
-    note(Outage(state: .failed, reason: reason), of: number)
-    // Without other copies, what it can still read is worth more than that it can be unmounted.
-    guard members.newest?.current.copies != 1 else { return }
-    run.stop()
-    // After a failed sync, the page cache may show what the disk does not have.
-    idle[run.device] = Idle(retryAt: failedSync == nil ? .after(Self.retryPause) : nil)
-  }
-
-  mutating func note(_ outage: Outage, of number: Int) {
-    var outage = outage
-    if let since = outages[number]?.since {
-      outage.since = since
-    } else {
-      outageCounts[number, default: 0] += 1
-      host.logger.error(
-        "\(name(number)) is out of service: \(outage.reason)",
-        metadata: ["path": "\(table.entries[number]?.path ?? "")"])
-    }
-    outages[number] = outage
   }
 }

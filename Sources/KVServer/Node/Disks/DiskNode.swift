@@ -12,6 +12,8 @@ final class DiskNode: Sendable {
   let parts: NodeParts
   let requests: RequestHandler
   let status: OwnStatus
+  /// How many requests it is at work on.
+  let requestCount = Atomic(0)
   fileprivate let selfCheck: SelfCheck
 
   /// Opens the store, on one of the disk's threads.
@@ -26,10 +28,10 @@ final class DiskNode: Sendable {
     selfCheck = parts.makeSelfCheck(lanes: [], metrics: Metrics()) { _ in }
   }
 
-  /// Whether it is in its own layout, or has values that it has not handed over.
+  /// Whether it is in its own layout, serves a request, or has values that it has not handed over.
   var isBusy: Bool {
     parts.current.value.topology.ownMember != nil || !parts.replica.layouts.isSwept || !parts.store.usage.isCounted
-      || parts.store.usage.total.count.values > 0
+      || parts.store.usage.total.count.values > 0 || requestCount.load(ordering: .relaxed) > 0
   }
 
   func take(_ host: Configuration) {
@@ -54,18 +56,30 @@ final class DiskRun: Sendable {
     case ended(String?)
   }
 
+  /// How the store is left.
+  enum Ending {
+    /// As by a kill, since requests may still be at work on it.
+    case abrupt
+    /// Without what waits in `staging/`: no start will remove that.
+    case emptied
+    /// Marked as closed in order. No request may be left.
+    case closed
+  }
+
   private struct State {
     var phase = Phase.opening
     var task: Task<Void, Never>?
-    var isLast = false
+    var ending = Ending.abrupt
+    var failedSync: String?
   }
 
   let device: String
   let began = Instant.now
+  private let group: ThreadGroup?
   private let state = Mutex(State())
 
   init(device: String, _ threads: DiskThreads.Loan, open: @escaping @Sendable () throws -> DiskNode) {
-    self.device = device
+    (self.device, group) = (device, threads.executors.disk.group)
     let task = Task(executorPreference: threads.executors.disk) {
       var reason: String?
       do { await self.work(try open()) } catch { reason = "\(error)" }
@@ -80,11 +94,13 @@ final class DiskRun: Sendable {
   var isOpening: Bool { if case .opening = phase { true } else { false } }
   var hasEnded: Bool { if case .ended = phase { true } else { false } }
 
-  /// Ends its work. Only with `isLast`, when no request is left, may the store be marked as closed in order; otherwise it is
-  /// left as by a kill.
-  func stop(isLast: Bool = false) {
+  var hasBusError: Bool { group?.hasBusError == true }
+  /// Why its store takes no changes, or took none in the end.
+  var failedSync: String? { node?.parts.store.readOnlyReason ?? state.withLock { $0.failedSync } }
+
+  func stop(_ ending: Ending = .abrupt) {
     let task = state.withLock { state in
-      if case .ended = state.phase {} else { (state.phase, state.isLast) = (.stopping, isLast) }
+      if case .ended = state.phase {} else if state.task != nil { (state.phase, state.ending) = (.stopping, ending) }
       return state.task.take()
     }
     task?.cancel()
@@ -94,6 +110,11 @@ final class DiskRun: Sendable {
     await node.selfCheck.begin()
     state.withLock { if case .opening = $0.phase { $0.phase = .open(node) } }
     await node.parts.work(node.requests.values, node.selfCheck, and: [])
-    if state.withLock({ $0.isLast }) { await node.parts.close() }
+    state.withLock { $0.failedSync = node.parts.store.readOnlyReason }
+    switch state.withLock({ $0.ending }) {
+    case .abrupt: break
+    case .emptied: node.parts.store.discardAllStaged()
+    case .closed: await node.parts.close()
+    }
   }
 }

@@ -93,7 +93,7 @@ extension DiskKeeper {
     }
     guard isNeeded else { return }
     throw Self.refusal(
-      "too few other disks that answer have the values of \(name(number)): bring disks back, or give up what was on it "
+      "too few other disks that answer have the values of \(name(number)): bring disks back (a reload tries them again), or give up what was on it "
         + "(kvctl layout force --accept-loss \(name(number)))")
   }
 

@@ -23,7 +23,16 @@ extension DiskKeeper {
 
   /// Also looks at what was left alone so far.
   mutating func rescan(_ intent: (Mount) -> DiskTable.Intent) async {
-    for mount in matching where intent(mount) != .none { idle[mount.device] = nil }
+    let devices = matching.filter { intent($0) != .none }.map(\.device)
+    // Only a store that is opened anew takes changes again.
+    let readOnly = runs.values.filter { devices.contains($0.device) && $0.failedSync != nil }
+    if !readOnly.isEmpty {
+      for run in readOnly { run.stop() }
+      publish()
+      await DiskSet.wait { readOnly.allSatisfy(\.hasEnded) }
+      judge()
+    }
+    for device in devices { idle[device] = nil }
     await scan(intent)
   }
 
@@ -40,23 +49,18 @@ extension DiskKeeper {
         && conflict(of: mount, among: all) == nil
     }
     guard !new.isEmpty else { return }
-    let contents = await new.concurrentMap(on: host.executors.network) { [threads] mount in
-      await threads.perform(on: mount.device) { (try DiskFiles.content(of: mount.path), mount.serialNumber) }
-    }
+    let sights = await look(at: new)
+    // A host without a table does not know the numbers of disks that it cannot read.
+    let mayTake = sights.count == new.count || !table.entries.isEmpty
     var claimed: [(number: Int, mount: Mount, id: String)] = []
-    // Those that have a number come first, so that no empty one is given it.
-    for isStore in [true, false] {
-      for (mount, content) in zip(new, contents) where ((try? content.get().0.label) != nil) == isStore {
-        do {
-          let (content, serialNumber) = try content.get()
-          guard let (number, id) = try await claim(mount, content, intent(mount), taken: claimed.map(\.number)) else {
-            continue
-          }
-          enter(mount, as: number, id: id, serialNumber, isAdded: intent(mount) == .add)
-          claimed.append((number, mount, id))
-        } catch {
-          noteFailure(of: mount, error)
-        }
+    for sight in sights {
+      let intent = intent(sight.mount) == .takeIfEmpty && !mayTake ? .none : intent(sight.mount)
+      do {
+        guard let (number, id) = try await claim(sight, intent, taken: claimed.map(\.number)) else { continue }
+        enter(sight.mount, as: number, id: id, sight.serialNumber, isAdded: intent == .add)
+        claimed.append((number, sight.mount, id))
+      } catch {
+        noteFailure(of: sight.mount, error)
       }
     }
     do throws(Failure) { try await save() } catch { complain(error.message) }
@@ -66,13 +70,44 @@ extension DiskKeeper {
     await DiskSet.wait { !opening.contains(where: \.isOpening) }
   }
 
+  /// What is on a file system.
+  private struct Sight {
+    let mount: Mount
+    let content: DiskContent
+    let serialNumber: String?
+    /// What the cluster knows its store by, and the last layout that it has followed.
+    let disk: DiskID?
+    let version: UInt64
+
+    init(_ mount: Mount) throws {
+      (self.mount, content, serialNumber) = (mount, try DiskFiles.content(of: mount.path), mount.serialNumber)
+      let found = try? LayoutFile.found(inDataDirectory: DiskFiles.storePath(on: mount.path))
+      (disk, version) = (found?.disk, found?.contents.record.known?.version ?? 0)
+    }
+  }
+
+  /// Those that can be read. The latest come first, so that neither an empty disk nor a replaced one gets their numbers.
+  private mutating func look(at mounts: [Mount]) async -> [Sight] {
+    let results = await mounts.concurrentMap(on: host.executors.network) { [threads] mount in
+      await threads.perform(on: mount.device) { try Sight(mount) }
+    }
+    var sights: [Sight] = []
+    for (mount, result) in zip(mounts, results) {
+      do { sights.append(try result.get()) } catch { noteFailure(of: mount, error) }
+    }
+    return sights.sorted { $0.version > $1.version }
+  }
+
   /// Which disk a file system is; nil if none. An empty one gets its label here.
-  private mutating func claim(_ mount: Mount, _ content: DiskContent, _ intent: DiskTable.Intent, taken: [Int])
-    async throws -> (Int, id: String)?
-  {
-    switch table.claim(content, intent, host: configuration.nodeName) {
+  private mutating func claim(_ sight: Sight, _ intent: DiskTable.Intent, taken: [Int]) async throws -> (
+    Int, id: String
+  )? {
+    let (mount, content) = (sight.mount, sight.content)
+    let isMember = members.newest?.members.contains { $0.disk == sight.disk } ?? false
+    switch table.claim(content, intent, host: configuration.nodeName, isMember: isMember) {
     case .known(let number):
-      let isInUse = runs[number].map { mounts.has(device: $0.device) } ?? false
+      let isInUse =
+        table.entries[number]?.id == content.label?.id && runs[number].map { mounts.has(device: $0.device) } == true
       guard isInUse || taken.contains(number) else { return content.label.map { (number, $0.id) } }
       idle[mount.device] = Idle(complaint: "is a copy of \(name(number))", retryAt: .after(Self.retryPause))
     case .new(let number):

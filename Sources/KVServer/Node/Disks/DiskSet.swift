@@ -1,6 +1,7 @@
 import KVCore
 import KVLinux
 import KVReplica
+import Logging
 import Synchronization
 
 /// What the rest of the node sees of the disks of `Disks=`, and its way to the `DiskKeeper`, which alone changes them.
@@ -60,8 +61,19 @@ final class DiskSet: Sendable {
   /// Leaves the stores in order, but for those that hang. Nothing is served any more.
   func close() async {
     let runs = findings.withLock { $0.runs }.filter { $0.node != nil }
-    for run in runs { run.stop(isLast: true) }
+    for run in runs { run.stop(.closed) }
     await Self.wait { runs.allSatisfy(\.hasEnded) }
+  }
+
+  /// Ends the process after a while. A task that waits for a disk cannot be cancelled, and would keep the node from stopping.
+  func exitIfHeldUp(on threads: IOExecutor, _ logger: Logger) {
+    guard !reports.disks.isEmpty else { return }
+    Task(executorPreference: threads) {
+      _ = await threads.wait(until: .after(DiskThreads.patience))
+      logger.warning("a disk holds up the stop, so the node ends at once")
+      _ = await threads.wait(until: .after(.milliseconds(200)))
+      Process.exit(0)
+    }
   }
 
   /// Waits for something that disks do, as long as they may take.

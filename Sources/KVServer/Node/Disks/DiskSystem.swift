@@ -31,7 +31,7 @@ final class DiskThreads: Sendable {
 
     deinit {
       lender.state.withLock { state in
-        state.free.append(executors)
+        if executors.disk.group?.hasBusError != true { state.free.append(executors) }
         state.devices.remove(device)
       }
     }

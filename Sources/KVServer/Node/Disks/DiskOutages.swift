@@ -1,0 +1,79 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVReplica
+import KVStore
+import Logging
+
+/// When a disk is out of service.
+extension DiskKeeper {
+  /// One failed self-check may be the host's fault, such as a lack of descriptors. Two are the disk's.
+  private static let errorPatience = SelfCheck.interval * 1.2
+
+  /// Finds out which disks have gone out of service, and which are back.
+  mutating func judge() {
+    for (number, entry) in table.entries.sorted(by: { $0.key < $1.key }) where number > 0 {
+      guard let run = runs[number] else {
+        let isSeen = outages[number] != nil && matching.contains { $0.path == entry.path && $0.source == entry.device }
+        if entry.role != .removed, !isSeen { note(Outage(state: .missing, reason: Self.absence), of: number) }
+        continue
+      }
+      switch run.phase {
+      case _ where run.hasBusError:
+        note(
+          Outage(state: .failed, reason: "its index cannot be read; only a restart of the node lets go of it"),
+          of: number)
+        run.stop()
+      case .opening where Instant.now.since(run.began) > DiskThreads.patience * 3:
+        note(Outage(state: .hanging, reason: "its store does not open"), of: number)
+      case .opening, .stopping: break
+      case .open(let node): judge(node, run, number)
+      case .ended(let reason):
+        runs[number] = nil
+        guard let reason = reason ?? run.failedSync else { break }
+        note(Outage(state: .failed, reason: reason), of: number)
+        // After a failed sync, the page cache may show what the disk does not have.
+        idle[run.device] = Idle(retryAt: run.failedSync == nil ? .after(Self.retryPause) : nil)
+      }
+    }
+  }
+
+  private static let absence = "it is not mounted at a path of Disks="
+
+  private mutating func judge(_ node: DiskNode, _ run: DiskRun, _ number: Int) {
+    let (health, failedSync) = (node.parts.health, node.parts.store.readOnlyReason)
+    guard mounts.has(device: run.device), !health.isOverdue else {
+      note(
+        mounts.has(device: run.device)
+          ? Outage(state: .hanging, reason: "\(DiskThreads.Hanging())") : Outage(state: .missing, reason: Self.absence),
+        of: number)
+      return run.stop()
+    }
+    guard let reason = failedSync ?? health.verdict.error else {
+      errorsSince[number] = nil
+      if outages.removeValue(forKey: number) != nil { host.logger.notice("\(name(number)) is in service again") }
+      return
+    }
+    let since = errorsSince[number] ?? .now
+    errorsSince[number] = since
+    guard failedSync != nil || Instant.now.since(since) >= Self.errorPatience else { return }
+    note(Outage(state: .failed, reason: reason), of: number)
+    // Without other copies, what it can still read is worth more than that it can be unmounted.
+    guard members.newest?.current.copies != 1 else { return }
+    run.stop()
+    idle[run.device] = Idle(retryAt: .after(Self.retryPause))
+  }
+
+  mutating func note(_ outage: Outage, of number: Int) {
+    var outage = outage
+    if let since = outages[number]?.since {
+      outage.since = since
+    } else {
+      outageCounts[number, default: 0] += 1
+      host.logger.error(
+        "\(name(number)) is out of service: \(outage.reason)",
+        metadata: ["path": "\(table.entries[number]?.path ?? "")"])
+    }
+    outages[number] = outage
+  }
+}
