@@ -196,3 +196,70 @@ teardown() { remove_disks; }
   disk_is node1/1 removed
   serves_all
 }
+
+@test "hosts that have their disks before their list still become one cluster, with TLS and a secret" {
+  (umask 077 && head -c 32 /dev/urandom | base64 >secret)
+  configure all secret '[Cluster]' "Secret=$PWD/secret"
+  for node in 1 2; do
+    give_disks "$node" 2
+    start_node "$node"
+  done
+  settle
+  encrypt_all
+  for node in 1 2; do
+    list_copies "$node" 3 1 2
+    reload_and_wait "$node"
+  done
+  eventually 60 is_settled 0 1 2
+  rm "$CLUSTER/node1.conf.d/00-tls.conf"
+  store 50
+  eventually 30 has_copies 3 1 2
+  assert_equal 50 "$(names 2 | uniq | wc -l)"
+  assert_equal 'Survives the loss of any one disk, but not of a whole host' "$(kvctl status --json | jq -r .survives)"
+  serves_all 2
+}
+
+# bats test_tags=slow
+@test "a new system lists nothing before it has its disks, and an empty disk does not take their place" {
+  give_disks 1 1
+  found_alone 1
+  store 20
+  kill_node 1
+  rm -r "$CLUSTER/node1"
+  pull 1/d1
+  new_disk 1/d2
+  start_node 1
+  assert_equal 503 "$(curl --silent --output /dev/null --write-out '%{http_code}' "$(url 1 '?list')")"
+  assert_equal lost+found "$(ls 1/d2)"
+
+  umount 1/d1
+  mount -o loop 1/1.img 1/d1
+  eventually 30 kvctl disk add 1/d1
+  serves_all
+  eventually 30 says 'no change can be decided without the earlier node1: '
+  kvctl layout force --accept-loss node1 --yes
+  settle
+  serves_all
+}
+
+# bats test_tags=slow
+@test "disks wait until a host of e1af79b is upgraded" {
+  if [[ -z ${KVNODE_E1AF79B-} ]]; then skip 'KVNODE_E1AF79B names no build of e1af79b (scripts/build-commit)'; fi
+  KVNODE=$KVNODE_E1AF79B found 3 1 2 3
+  store 50
+  give_disks 1 2
+  for node in 1 2; do
+    kill_node "$node"
+    start_node "$node"
+  done
+  eventually 30 says 'Disks= takes effect once all hosts can use it: upgrade node3'
+  serves_all 3
+  kill_node 3
+  start_node 3
+  eventually 60 disk_is node1/2 ok
+  kvctl disk remove 0
+  settle
+  eventually 30 has_copies 1 1
+  serves_all 3
+  ends_with 0 kvctl status
+}

@@ -139,3 +139,39 @@ teardown() { remove_disks; }
   store 50
   has_copies 1 1
 }
+
+# bats test_tags=slow
+@test "an index that cannot be read costs its disk, and not the process" {
+  give_disks 1 3
+  found_alone 3
+  store 50
+  serves_all
+  truncate -s 0 1/d1/kvnode/index/data.mdb
+  serves_all
+  eventually 30 says 'its index cannot be read'
+  store 50
+  kill -TERM "$(node_pid 1)"
+  eventually 60 node_is_gone 1
+  start_node 1
+  settle
+  serves_all
+}
+
+# bats test_tags=slow
+@test "with one copy, a disk whose sync has failed is still read, and can be drained after a reload" {
+  give_disks 1 2
+  found_alone 1
+  store 50
+  inject 1 fsync:error=EIO "$PWD/1/d1/kvnode/staging/probe"
+  eventually 30 disk_is node1/1 failed
+  end_injection
+  serves_all
+  reload_and_wait 1
+  eventually 30 disk_is node1/1 ok
+  kvctl disk remove 1
+  settle
+  has_copies 1 1/d2
+
+  umount --lazy 1/d2
+  eventually 30 has_metric 1 kvnode_healthy 0
+}

@@ -15,6 +15,7 @@ nodes=(node1 node2 node3)
 setup_file() {
   boot_machines prepare_host
   local nodes=(node1)
+  patiently disk_is node1/3 ok
   is_at_rest
   AUDIT_BYTES_MAX=300000 start_audit 1
 }

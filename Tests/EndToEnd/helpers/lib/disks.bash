@@ -46,6 +46,8 @@ give_disks() {
 found_alone() {
   list_copies 1 "$1"
   start_node 1
+  # Its first request makes it a cluster.
+  eventually 30 kvctl ls
   settle
 }
 
