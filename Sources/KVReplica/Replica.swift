@@ -66,6 +66,9 @@ package struct Replica: Sendable {
     workers = placed + [(executors.disk, uploadSweeper)]
   }
 
+  /// This replica as one of its host's disks.
+  package var member: HostMembers.Entry { .init(layouts: layouts, backgroundTasks: coordinator.backgroundTasks) }
+
   /// Adopts another configuration, and compares its list with those of the other hosts at once.
   package func reloaded() async {
     await layouts.reloaded()

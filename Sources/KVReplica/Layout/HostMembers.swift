@@ -5,7 +5,8 @@ import Synchronization
 /// This host's data directory, and those of its further disks that work. The host greets for all of them, and passes on what it
 /// hears. Nothing here waits for a disk.
 package final class HostMembers: Sendable {
-  private struct Entry {
+  /// What the host needs of each of them.
+  package struct Entry: Sendable {
     let layouts: LayoutStore
     let backgroundTasks: BackgroundTasks
   }
@@ -39,11 +40,9 @@ package final class HostMembers: Sendable {
   }
 
   /// Says which further disks work, and what is to become of some. The numbers are as in a `Hello`.
-  package func set(_ disks: [Replica], leaving: Set<Int>, overdue: Set<Int>) {
+  package func set(_ disks: [Entry], leaving: Set<Int>, overdue: Set<Int>) {
     layouts.state.withLock { ($0.leaving, $0.overdue) = (leaving, overdue) }
-    state.withLock {
-      $0.disks = disks.map { Entry(layouts: $0.layouts, backgroundTasks: $0.coordinator.backgroundTasks) }
-    }
+    state.withLock { $0.disks = disks }
   }
 
   var greeting: HostGreeting { HostGreeting(layouts.hello, disks: state.withLock { $0.disks }.map(\.layouts.hello)) }

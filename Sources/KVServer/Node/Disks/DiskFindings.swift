@@ -20,7 +20,8 @@ extension DiskKeeper {
       ordering: .relaxed)
     // They must take requests before others hear of them.
     disks.publish(DiskSet.Findings(serving: serving, runs: Array(runs.values), reports: reports))
-    members.set(working.sorted { $0.key < $1.key }.map(\.value.parts.replica), leaving: leaving, overdue: overdue)
+    let entries = working.sorted { $0.key < $1.key }.map(\.value.parts.replica.member)
+    members.set(entries, leaving: leaving, overdue: overdue)
   }
 
   private var reports: DiskReports {
