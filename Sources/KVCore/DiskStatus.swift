@@ -93,3 +93,11 @@ extension NodeStatus {
     )
   }
 }
+
+extension NodeStatus {
+  /// Adds all but the name, as kvctl prints it.
+  package func addDetails(to object: inout JSONObject) {
+    addFlatDetails(to: &object)
+    if !disks.isEmpty { object.add("disks", disks.map(\.json)) }
+  }
+}

@@ -157,13 +157,7 @@ package struct NodeStatus: Equatable, Sendable {
     return object
   }
 
-  /// Adds all but the name, as kvctl prints it.
-  package func addDetails(to object: inout JSONObject) {
-    addFlatDetails(to: &object)
-    if !disks.isEmpty { object.add("disks", disks.map(\.json)) }
-  }
-
-  private func addFlatDetails(to object: inout JSONObject) {
+  func addFlatDetails(to object: inout JSONObject) {
     object.add("version", version)
     object.add("fingerprint", fingerprint)
     object.add("peers", peers)
