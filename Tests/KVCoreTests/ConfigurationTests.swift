@@ -126,7 +126,8 @@ struct ConfigurationTests {
         "[X]\n[Node]\nMaxConnections=1",
       ])
     #expect(configuration == Self.changed { $0.ignoredLines = warnings.map { IgnoredLine($0) } })
-    let node = "known are Name, Listen, AdminListen, DataDirectory, Durability, AccessLog, MinFree, Compression, Cache"
+    let node =
+      "known are Name, Listen, AdminListen, DataDirectory, Disks, DiskGrace, Durability, AccessLog, MinFree, Compression, Cache"
     #expect(
       warnings.map(\.description) == [
         "main:2: Nmae=…: unknown key in [Node], ignored; did you mean Name=?",
