@@ -23,6 +23,17 @@ import Testing
     #expect(due == later.advanced(by: .seconds(1)).advanced(by: .zero - Pace.burst))
   }
 
+  /// Of 10,000 bytes a second.
+  @Test(arguments: [(0, 10_000), (4000, 6000), (7000, 3000), (1_000_000, 2500)])
+  func movesTakeWhatClientsLeaveAndAQuarterAtLeast(clientRate: Int, moveRate: Int) {
+    var (pace, now) = (Pace(), start)
+    for _ in 0..<moveRate {
+      let clientBytes = 1 << 30 + Int(now.since(start) / .seconds(1) * Double(clientRate))
+      now = pace.due(after: 100, besideClients: clientBytes, bytesPerSecond: 10_000, at: now)
+    }
+    #expect(abs(now.since(start) / .seconds(100) - 1) < 0.01)
+  }
+
   @Test func aLowerRateHoldsForWhatComesNext() {
     var pace = Pace()
     let first = pace.due(after: 1000, bytesPerSecond: 1000, at: start)

@@ -173,7 +173,7 @@ struct ConfigurationReader {
     ("EntityTag", { $0.set(\.s3.entityTag, $1, S3Settings.EntityTag.init(parsing:)) }),
   ]
 
-  /// Adds to a list of blocks, which an empty value empties.
+  /// Adds to a list, which an empty value empties.
   private mutating func add<Item>(
     _ field: WritableKeyPath<Configuration, [Item]>, _ assignment: Assignment,
     _ parse: (String) throws(SettingError) -> [Item]
