@@ -79,7 +79,7 @@ import TestSupport
     ] as [(Int, String?)])
   func tellsOfDamagedValues(count: Int, text: String?) {
     fixture.store.quarantinedCount = count
-    #expect(notices.text == text)
+    #expect(notices.problems.attention?.text == text)
     #expect(status().quarantined == count)
   }
 }

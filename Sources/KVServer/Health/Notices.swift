@@ -71,7 +71,4 @@ struct Notices: Sendable {
   private static func counting(_ code: Problem.Code, _ count: Int, _ reason: String = "") -> Problem? {
     count > 0 ? Problem(code, reason, figures: ["count": count]) : nil
   }
-
-  /// All in one line, or nil if all is well.
-  var text: String? { problems.attention?.text }
 }
