@@ -205,13 +205,11 @@ teardown() { remove_disks; }
     start_node "$node"
   done
   settle
+  for node in 1 2; do list_copies "$node" 3 1 2; done
+  kvctl cert init "$FOUNDED/pem"
   encrypt_all
-  for node in 1 2; do
-    list_copies "$node" 3 1 2
-    reload_and_wait "$node"
-  done
+  for node in 1 2; do reload_and_wait "$node"; done
   eventually 60 is_settled 0 1 2
-  rm "$CLUSTER/node1.conf.d/00-tls.conf"
   store 50
   eventually 30 has_copies 3 1 2
   assert_equal 50 "$(names 2 | uniq | wc -l)"
