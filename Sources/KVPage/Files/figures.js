@@ -10,8 +10,9 @@ function figures(nodes, layout, availability) {
   const { values, bytes, isEstimate } = storedOnce(nodes, layout);
   const about = isEstimate ? "about " : "";
   const saved = sum("saved") ? `; packing saves ${bytesText(sum("saved"))}` : "";
-  // With several disks a host, the number of copies no longer says it.
-  const survival = cluster.survives && nodes.flatMap(disksOf).length > 0 ? `. ${cluster.survives}` : "";
+  // With several disks a host, the number of copies no longer says it. It holds only while nothing has failed.
+  const isWell = !layout?.next && cluster.alarms.every(({ severity }) => severity === "note");
+  const survival = isWell && cluster.survives && nodes.flatMap(disksOf).length > 0 ? `. ${cluster.survives}` : "";
   return [
     figure("Hosts answering", `${told.length} of ${nodes.length}`,
       (copies > 1 ? `${copies} copies of each value` : "one copy of each value") + survival),
@@ -62,8 +63,17 @@ function storedOnce(nodes, layout) {
   const scale = sum(nodes, weight) / (sum(complete, weight) || 1) / copies;
   const told = complete.filter((node) => !node.error);
   const meanSize = sum(told, (node) => node.bytes) / (sum(told, (node) => node.values) || 1);
-  const values = Math.round(sum(complete, valuesOf) * scale);
-  return { values, bytes: values * meanSize, isEstimate: values > 0 && told.length < nodes.length };
+  const values = Math.round(sum(complete, (node) => valuesOf(node) / (countedPart(node, members) || 1)) * scale);
+  const isEstimate = told.length < nodes.length || told.some((node) => countedPart(node, members) < 1);
+  return { values, bytes: values * meanSize, isEstimate: values > 0 && isEstimate };
+}
+
+/** Which part of its values a host can count while some of its disks are out of service. */
+function countedPart(node, members) {
+  const sizeOf = ({ disk }) => members.find(({ name }) => name === (disk ? `${node.node}/${disk}` : node.node))?.size ?? 0;
+  const size = (disks) => disks.reduce((total, disk) => total + sizeOf(disk), 0);
+  const disks = disksOf(node);
+  return 1 - size(disks.filter((disk) => !disk.total)) / (size(disks) || 1);
 }
 
 function figure(label, value, detail, part) {

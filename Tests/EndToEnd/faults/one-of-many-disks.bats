@@ -42,6 +42,15 @@ teardown() { remove_disks; }
   serves_all
 }
 
+# bats test_tags=slow,needs:chromium
+@test "the page shows disks below their host, and which one to pull" {
+  configure 1 page '[HTTP]' Page=yes
+  give_disks 1 3
+  found_alone 3
+  store 20
+  timeout 850 /usr/bin/python3 "$HELPERS/clients/page_cluster.py" many_disks "$HELPERS/fakes/cut_disk.py" 1/d2 3>&-
+}
+
 @test "a host starts without a disk, writes nothing in its place, and takes it back" {
   give_disks 1 3
   found_alone 3

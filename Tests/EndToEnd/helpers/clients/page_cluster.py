@@ -35,6 +35,22 @@ def admin(growing=None):
         assert page.driver.current_url == NODE + "/#values"
 
 
+def many_disks(*pull):
+    """One host has 20 values on three disks, of which the command `pull` makes the second fail."""
+    with Browser(NODE + "/") as page:
+        page.until_text("#alarm-summary", "All is well")
+        page.until_text("#figures", "Survives the loss of any one disk")
+        page.until_text("#host-node1", "3 disks")
+        assert len(page.all("#hosts .disk .state.good")) == 3
+        subprocess.run(pull, check=True)
+        page.until_text("#hosts .disk:nth-child(3)", "failed")
+        assert "/1/d2, /dev/loop" in page.text("#hosts .disk:nth-child(3)")
+        page.until_text("#figures", "1 disk out of service")
+        page.until_text("#alarms", "kvctl disk replace")
+        page.until_text("#figures", "about 20")
+        assert "Survives" not in page.text("#figures")
+
+
 def glance(victim, own):
     """Says who is down and what to do, and, once the node itself is down, how old all is."""
     with Browser(NODE + "/") as page:
