@@ -116,7 +116,7 @@ extension LargeValues {
   ) async -> (upload: PartUpload, outcome: Result<Response, ExchangeError>) {
     var (upload, source) = (upload, PartSource(request: request, offset: 0))
     let outcome = await Result(of: { () async throws(ExchangeError) in
-      try await singleFiles.withBody(of: file, about: request.subject) { bytes throws(ExchangeError) in
+      try await singleFiles.own.withBody(of: file, about: request.subject) { bytes throws(ExchangeError) in
         try await upload.append(&bytes, &source)
       }
       return try await upload.commitList(request, nil)

@@ -176,6 +176,13 @@ struct ReplicatedValues: Sendable {
         await supply?.run(cluster, telling: body)
       }
     } catch {
+      if case .refused(let failure) = error, failure.outcome == WriteOutcome.none,
+        current.value.topology.ownMember == nil
+      {
+        supply?.takeBack()
+        push?.takeBack(request)
+        return try await handOver(descriptor, unstaged: isStaged ? nil : content, of: request, telling: body)
+      }
       // Where it is decided, or may be, this disk may still be at it.
       if isStaged, case .refused(let failure) = error, failure.outcome != .unknown {
         await own.store.dropUpload(descriptor.upload, of: request.key)

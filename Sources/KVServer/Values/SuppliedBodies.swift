@@ -59,17 +59,6 @@ extension ValueService {
     }
   }
 
-  /// Lends `use` the bytes of a file in `staging/` that this node has just received.
-  func withBody<Outcome>(
-    of file: Handoff<StoredValue>, about subject: String,
-    _ use: (inout RequestBody) async throws(ExchangeError) -> Outcome
-  ) async throws(ExchangeError) -> Outcome {
-    let bytes = VerifiedBytes(of: file.take(), about: "\(subject): what was received", own.store)
-    return try await bytes.closing { () async throws(ExchangeError) in
-      try await RequestBody.supplied(by: bytes.next, to: use)
-    }
-  }
-
   /// The bytes of an answer with a whole, small value; nil if it has more than so many.
   func bytes(of answer: Answer, to request: ValueRequest, max bytesMax: Int) async throws(ExchangeError) -> [UInt8]? {
     guard case .value(let head) = answer.response, head.byteCount <= bytesMax else { return nil }
@@ -125,6 +114,19 @@ final class Suspects: Sendable {
     // What cannot be verified now is left to the next check.
     _ = backgroundTasks.take(about: nil) { [store, turns] in
       _ = await turns.withTurn(of: key) { try? await store.verify(version, of: key) }
+    }
+  }
+}
+
+extension LocalValues {
+  /// Lends `use` the bytes of a file in `staging/` that this node has just received.
+  func withBody<Outcome>(
+    of file: Handoff<StoredValue>, about subject: String,
+    _ use: (inout RequestBody) async throws(ExchangeError) -> Outcome
+  ) async throws(ExchangeError) -> Outcome {
+    let bytes = VerifiedBytes(of: file.take(), about: "\(subject): what was received", store)
+    return try await bytes.closing { () async throws(ExchangeError) in
+      try await RequestBody.supplied(by: bytes.next, to: use)
     }
   }
 }

@@ -26,13 +26,12 @@ struct UploadSupply {
   /// Returns once a round by this layout need not wait for the bytes, or no further owner takes them. Another node that has
   /// relayed the request hears now and then that this goes on.
   mutating func run(_ cluster: Cluster, telling body: borrowing RequestBody) async {
-    guard let layout = cluster.topology.layout else { return }
+    guard let layout = cluster.topology.layout, let own = cluster.topology.ownMember else { return }
     let view = layout.view(of: request.key.slot)
-    let own = cluster.topology.ownMember
     let peers = view.voters.filter { $0 != own }.map { (member: $0, peer: cluster.topology.peer(of: $0)) }
     let isEnough: @Sendable (Set<Peer>) -> Bool = { having in
       let others = peers.filter { $0.peer.map(having.contains) ?? false }.map(\.member)
-      return view.isQuorum(others + (own.map { [$0] } ?? []))
+      return view.isQuorum(others + [own])
     }
     let missing = peers.compactMap(\.peer).filter { !offered.contains($0) }
     guard !missing.isEmpty, !isEnough(offered) else { return }

@@ -163,7 +163,7 @@ final class ValueService: Sendable {
       switch try await own.serve(request, cluster.limits, since: ownership.epoch, &body) {
       case .done(let answer): return .done(answer)
       case .outgrown(let first): return .outgrown(first)
-      case .shared(let received): return .done(try await finishPut(request, received, telling: body))
+      case .shared(let received): return .done(try await shared.finishPut(request, received, telling: body))
       }
     case .peer(let owner, let others):
       let owners = relay.peers.slow.slowLast([owner] + others, for: request.speedMeasure)
@@ -179,46 +179,6 @@ final class ValueService: Sendable {
     case .behind(let name):
       await peerRequests.catchUp(with: name, cluster)
       throw .staleLayout(about: request.subject)
-    }
-  }
-
-  /// Stores a value by the present layout that this node has received when it decided about its key alone.
-  private func finishPut(
-    _ request: ValueRequest, _ received: ReceivedValue, telling body: borrowing RequestBody
-  ) async throws(ExchangeError) -> Answer {
-    let cluster = current.value
-    if cluster.topology.ownMember != nil {
-      return try await shared.finishPut(request, received, telling: body)
-    }
-    // The client has spoken to this node, so it is the one that relays.
-    let route = cluster.topology.route(request.key.slot, relayedBy: nil, about: request.subject)
-    let file = try await mappingStoreErrors(request) { () async throws(StoreError) in
-      try await own.store.takeUpload(received.descriptor.upload, of: request.key)
-    }
-    guard let file else { throw .refused(.foundingLasts(request.subject)) }
-    let byteCount = received.descriptor.valueBytes
-    let response = try await body.keepInformed(if: request.relayed != nil) {
-      () async throws(ExchangeError) in try await self.handOver(file, byteCount, of: request, route, cluster)
-    }
-    return Answer(response, receivedBytes: byteCount)
-  }
-
-  /// Brings a value that a client has sent here to a host that answers for its key by now.
-  private func handOver(
-    _ file: Handoff<StoredValue>, _ byteCount: Int, of received: ValueRequest, _ route: Topology.Route,
-    _ cluster: Cluster
-  ) async throws(ExchangeError) -> Response {
-    var request = received.streaming(byteCount)
-    request.relayed = nil
-    return try await withBody(of: file, about: request.subject) { body throws(ExchangeError) in
-      guard case .peer(let owner, let others) = route else { throw .refused(.foundingLasts(request.subject)) }
-      do throws(ExchangeError) {
-        return try await relay.serve(request, at: owner, or: others, cluster, &body).response
-      } catch {
-        // The request cannot begin again by a newer layout, as the client's bytes have been read.
-        guard case .refused(let failure) = error, failure.kind == .misdirected else { throw error }
-        throw .refused(Failure(.unavailable, failure.message, outcome: WriteOutcome.none))
-      }
     }
   }
 

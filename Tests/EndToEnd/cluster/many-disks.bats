@@ -132,6 +132,38 @@ teardown() { remove_disks; }
 }
 
 # bats test_tags=slow
+@test "a PUT that outlasts the removal of its disk is stored" {
+  declare -A sockets
+  configure 1 idle '[Limits]' IdleTimeout=5min
+  give_disks 1 4
+  found_alone 3
+  # In memory, in a message, and in a stream.
+  for size in 100 30000 300000; do
+    key=$(key_on_disk node1/1 "k$size-")
+    random_file "$key" "$size"
+    exec {socket}<>"/dev/tcp/127.0.0.1/$PORT"
+    sockets[$key]=$socket
+    printf '%s\r\n' "PUT /$key HTTP/1.1" 'Host: 127.0.0.1' "Content-Length: $size" 'Content-Type: a/b' 'If-None-Match: *' \
+      'Expect: 100-continue' 'Connection: close' '' >&"$socket"
+    read -r -t 60 -u "$socket" line
+    assert_matches '^HTTP/1.1 100 ' "$line"
+    head -c -1 "$key" >&"$socket"
+  done
+  kvctl disk remove 1
+  eventually 120 has_left node1/1
+  for key in "${!sockets[@]}"; do
+    tail -c 1 "$key" >&"${sockets[$key]}"
+    assert_matches 'HTTP/1.1 201 ' "$(timeout 60 cat <&"${sockets[$key]}")"
+    assert_equal a/b "$(curl --silent --output got --write-out '%{content_type}' "$(url 1 "$key")")"
+    cmp got "$key"
+  done
+  settle
+  disk_is node1/1 removed
+}
+
+has_left() { curl --silent --fail "$(url 1 '?layout')" | jq -e --arg name "$1" 'all(.current.members[]; .name != $name)'; }
+
+# bats test_tags=slow
 @test "disks go on at other mount points, and after the system was installed anew" {
   give_disks 1 2
   found_alone 1

@@ -69,6 +69,15 @@ pull() { "$HELPERS/fakes/cut_disk.py" "$1"; }
 # disk_is NAME STATE
 disk_is() { [[ $(kvctl disk list 2>/dev/null | awk -F '  +' -v name="$1" '$1 == name { print $2 }') == "$2" ]]; }
 
+# key_on_disk NAME PREFIX: a key whose requests node 1 sends to that disk first.
+key_on_disk() {
+  local key
+  for key in "$2"{1..200}; do
+    if [[ $(curl --silent "$(url 1 "$key?owners")" | jq -r '.disks[0]') == "$1" ]]; then echo "$key" && return; fi
+  done
+  return 1
+}
+
 # says TEXT: kvctl status does.
 says() { [[ $(kvctl status 2>&1) == *"$1"* ]]; }
 
