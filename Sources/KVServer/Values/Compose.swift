@@ -29,7 +29,9 @@ extension LocalValues {
     } catch {
       copies?.giveUp()
       await store.dropUpload(upload, of: request.key)
-      throw error
+      // No round has begun, so the caller may send the bytes to the other owners.
+      guard case .refused(let failure) = error, failure.kind == .storeFailed else { throw error }
+      throw .refused(Failure(failure.kind, failure.message, outcome: WriteOutcome.none))
     }
   }
 
