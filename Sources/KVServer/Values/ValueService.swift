@@ -168,7 +168,9 @@ final class ValueService: Sendable {
     case .peer(let owner, let others):
       let owners = relay.peers.slow.slowLast([owner] + others, for: request.speedMeasure)
       let (first, others) = (owners[0], Array(owners.dropFirst()))
-      if request.operation.isRead, cluster.configuration.hasCache, !request.options.isInternal {
+      if request.operation.isRead, cluster.configuration.hasCache, !request.options.isInternal,
+        first.host != cluster.topology.hostName
+      {
         return .done(try await cached.read(request, of: owners, cluster, &body))
       }
       if request.operation == .get, !others.isEmpty {

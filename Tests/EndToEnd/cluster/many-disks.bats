@@ -15,6 +15,7 @@ setup() {
 teardown() { remove_disks; }
 
 @test "one machine keeps three copies on four disks, and its tools know all of them" {
+  configure 1 cache '[Node]' Cache=50M
   give_disks 1 4
   found_alone 3
   store 100
@@ -22,7 +23,8 @@ teardown() { remove_disks; }
   assert_equal '' "$(names "$CLUSTER/node1")"
   assert_equal 1 "$(status 1 layout)"
   serves_all
-  get 1 t/k0010 | cmp - sent/k0010
+  for _ in 1 2 3; do get 1 t/k0010 | cmp - sent/k0010; done
+  assert_metric 1 kvnode_cache_bytes 0
   assert_equal 100 "$(curl --silent --fail "$(url 1 't/?list&scope=node&format=lines')" | grep -c k0)"
   assert_metric 1 kvnode_store_values 300
   assert_metric 1 'kvnode_disk_values{disk="2"}' "$(names 1/d2 | wc -l)"
