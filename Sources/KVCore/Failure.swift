@@ -38,7 +38,7 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
   /// What the client can do about it.
   package let kind: Kind
   /// One line: what failed, about which key.
-  package let message: String
+  package var message: String
 
   /// What is known of a write that was not confirmed.
   package let outcome: WriteOutcome?

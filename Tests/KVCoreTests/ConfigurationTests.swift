@@ -164,7 +164,7 @@ struct ConfigurationTests {
     ("SplitAbove=63M", "expected a size from 64M to 1024T, such as 64G"),
     ("PartRetention=0", "expected a time span of a second or more, such as 1d"),
     ("Reads=all", "expected majority or any"),
-    ("Replicas=3", "expected at most 1, for there is 1 node"),
+    ("Replicas=3", "expected at most 1, for there is 1 node; more copies need Disks= on every host"),
   ])
   func reportsBadValuesOfCluster(line: String, message: String) {
     let error = #expect(throws: ConfigurationError.self) { try Self.parse(["# first\n[Cluster]\n\(line)\n"]) }

@@ -54,7 +54,9 @@ extension ConfigurationReader {
     guard configuration.cluster.copies > count else { return }
     let nodes = count == 1 ? "there is 1 node" : "there are \(count) nodes"
     let which = count < configuration.peers.count ? " without weight=0" : ""
-    errors.append(ConfigurationProblem(assignment, "expected at most \(count), for \(nodes)\(which)"))
+    errors.append(
+      ConfigurationProblem(
+        assignment, "expected at most \(count), for \(nodes)\(which); more copies need Disks= on every host"))
   }
 
   /// A host that passes for a node needs no token: so it must be said who may.

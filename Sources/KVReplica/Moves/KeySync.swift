@@ -24,6 +24,8 @@ struct KeySync: Sendable {
     /// The disk holds this version with its bytes, or a later version.
     case current
     case missing
+    /// This disk cannot tell what it has.
+    case failed(StoreError)
 
     var source: Member? { if case .fetched(let source) = self { source } else { nil } }
   }
@@ -43,7 +45,7 @@ struct KeySync: Sendable {
         if own.descriptor.upload == held.descriptor.upload, own.hasBytes { return .present }
       }
       if try await store.findBytes(of: held.descriptor, held.key) { return .present }
-    } catch { return .missing }
+    } catch { return .failed(error) }
     guard held.descriptor.kind == .value else { return .present }
     for holder in holders where await acceptors.fetch(held.descriptor, of: held.key, from: holder, cluster, pace: pace)
     {

@@ -117,6 +117,7 @@ struct KeyRepair: Sendable {
     case .fetched: fetched.insert(missed.descriptor.upload)
     case .present, .current: break
     case .missing: return "no intact copy is available"
+    case .failed(let error): return error.reason
     }
     return nil
   }

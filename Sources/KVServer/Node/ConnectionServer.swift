@@ -148,9 +148,15 @@ final class ConnectionServer: Sendable {
       node.requestCount.add(1, ordering: .relaxed)
       defer { node.requestCount.subtract(1, ordering: .relaxed) }
       let (disk, cluster, signature) = (node.requests, node.parts.current.value, client.shown?.signature)
-      let answer = try await disk.answer(
-        request, RequestHandler.route(arrival, cluster.topology), cluster, signature, &client.body)
-      return try await disk.sender.send(answer, to: &client)
+      do throws(ExchangeError) {
+        let answer = try await disk.answer(
+          request, RequestHandler.route(arrival, cluster.topology), cluster, signature, &client.body)
+        return try await disk.sender.send(answer, to: &client)
+      } catch {
+        guard case .refused(var failure) = error, [.storeFailed, .diskFull].contains(failure.kind) else { throw error }
+        failure.message += " (at \(cluster.configuration.nodeName))"
+        throw .refused(failure)
+      }
     }
   }
 

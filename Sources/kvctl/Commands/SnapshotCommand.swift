@@ -11,7 +11,8 @@ struct SnapshotCommand: ParsableCommand {
     discussion: """
       Run it on the node's host, as root or as the node's user; the node may be running. First run begin on every \
       host. When it has completed on all of them, run finish on every host. The snapshot is then snapshot/ in the data \
-      directory, and consists of hard links to the values. Copy it with its extended attributes, then remove it.
+      directory, and consists of hard links to the values. Copy it with its extended attributes, then remove it. \
+      With Disks=, each disk has a snapshot too: copy all that finish names.
       """)
 
   /// The two steps.
@@ -36,8 +37,10 @@ struct SnapshotCommand: ParsableCommand {
   func run() throws {
     try ending { () throws(CommandError) in
       let configuration = try configurationOption.load()
-      try HostStores(named: dataDirectoryOption.dataDirectory, configuration).forEach { path throws(CommandError) in
-        try StandardOutput().write("\(try takeStep(in: path, configuration))\n")
+      let stores = try HostStores(named: dataDirectoryOption.dataDirectory, configuration)
+      try stores.forEach { path throws(CommandError) in
+        let label = step == .begin && stores.paths.count > 1 ? "\(path): " : ""
+        try StandardOutput().write("\(label)\(try takeStep(in: path, configuration))\n")
       }
     }
   }

@@ -103,7 +103,7 @@ struct Where: ParsableCommand {
     if let map {
       lines.append("upload \(map.list.upload)")
       lines += map.list.parts.map { part in
-        let owners = map.owners(of: part).joined(separator: " ")
+        let owners = map.layout.coordinators(of: part.name.key.slot).map(\.name).joined(separator: " ")
         return "part   \(part.offsets.lowerBound) \(part.offsets.count) \(part.name.digits) \(owners)"
       }
     }

@@ -3,6 +3,8 @@
 # shellcheck disable=SC2030,SC2031,SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
+load ../helpers/lib/parts
+load ../helpers/lib/uploads
 load ../helpers/lib/layout
 load ../helpers/lib/kvctl
 load ../helpers/lib/disks
@@ -40,6 +42,27 @@ teardown() { remove_disks; }
   mount -o loop old.img 1/d4
   eventually 10 says 'd4 was node1/2, and has been replaced'
   serves_all
+}
+
+@test "a multipart upload is completed although its first disk has just been pulled" {
+  give_disks 1 4
+  found_alone 3
+  assert_equal 200 "$(s3 1 bucket -X PUT)"
+  key=$(key_on_disk node1/2 bucket/k)
+  random_file part $((5 << 20))
+  begin_upload "${key#*/}" part part
+  pull 1/d2
+  assert_equal 'done' "$(complete 1 "${key#*/}")"
+  assert_equal 200 "$(s3 1 "$key")"
+  cat part part | cmp - body
+}
+
+@test "an error names the disk" {
+  give_disks 1 2
+  found_alone 1
+  key=$(key_on_disk node1/2 k)
+  pull 1/d2
+  assert_matches '^ERROR: .*node1/2' "$(put 1 "$key" /etc/passwd)"
 }
 
 # bats test_tags=slow,needs:chromium

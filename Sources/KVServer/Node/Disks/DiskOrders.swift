@@ -35,8 +35,9 @@ extension DiskKeeper {
     }
     table.entries[number]?.isGivenUp = false
     try await save()
-    guard table.entries[number]?.role == .leaving else { return "\(name(number)) is removed" }
-    return "\(name(number)) is removed once other disks have its values; \(Self.followUp)"
+    let subject = number == 0 ? "the data directory, as a disk," : name(number)
+    guard table.entries[number]?.role == .leaving else { return "\(subject) is removed" }
+    return "\(subject) is removed once other disks have its values; \(Self.followUp)"
   }
 
   private mutating func replace(_ number: Int, by path: String) async throws(Failure) {
