@@ -42,6 +42,7 @@ private func checkTold(_ problem: ConfigurationProblem) {
 private func check(_ configuration: Configuration) {
   checkPeers(configuration.peers)
   checkDirectory(configuration.dataDirectory)
+  configuration.diskPatterns.forEach(checkDirectory)
   checkLimits(configuration.limits)
   require(Set(configuration.listen).count == configuration.listen.count, "no address is listened on twice")
   require(!configuration.listen.contains(configuration.adminListen), "the admin port is another")
@@ -86,7 +87,8 @@ private func written(_ configuration: Configuration) -> String {
       "DataDirectory=\(writtenDirectory(configuration.dataDirectory))", "Durability=\(configuration.durability)",
       "Compression=\(configuration.compression.rawValue)", "Cache=\(written(configuration.cacheSize))",
       "AccessLog=\(configuration.logsAccess ? "yes" : "no")", "MinFree=\(written(configuration.minimumFree))",
-      "Listen=",
+      "Disks=\(configuration.diskPatterns.joined(separator: " "))",
+      "DiskGrace=\(configuration.diskGrace.map(written) ?? "infinity")", "Listen=",
     ] + listen + ["[Peers]"] + peers + writtenLimits(configuration.limits) + [
       "[Access]", "AllowedClients=\(written(configuration.access.allowedClients))",
       "AllowedPeers=\(written(configuration.access.allowedPeers))",
