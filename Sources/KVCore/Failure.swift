@@ -53,6 +53,8 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
 
   /// Known only on the node that sent the request.
   package var peerCause: PeerCause?
+  /// Whether a system call has failed. Unlike damage, that says nothing about the value, and may pass.
+  package var mayPass = false
   /// Whether its cause is in the log already, so that not each request needs a line.
   package var isLogged = false
 

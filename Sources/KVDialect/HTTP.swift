@@ -227,7 +227,7 @@ package enum HTTPDialect {
 
   private static func head(of failure: Failure) -> HTTPResponseHead {
     var fields: HTTPFields = ["Cache-Control": "no-store"]
-    if failure.kind == .unavailable { fields.append("Retry-After", "1") }
+    if failure.kind == .unavailable || failure.mayPass { fields.append("Retry-After", "1") }
     if let outcome = failure.outcome { fields.append(PeerProtocol.outcomeField, outcome.rawValue) }
     if let algorithm = failure.wrongDigest { fields.append(PeerProtocol.wrongDigestField, algorithm.rawValue) }
     if failure.kind == .unauthorized {

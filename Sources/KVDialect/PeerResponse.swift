@@ -109,5 +109,6 @@ extension Failure {
     self.init(
       kind, message, outcome: fields[PeerProtocol.outcomeField].flatMap(WriteOutcome.init),
       wrongDigest: fields[PeerProtocol.wrongDigestField].flatMap(StatedDigest.Algorithm.init))
+    mayPass = kind == .storeFailed && fields["Retry-After"] != nil
   }
 }

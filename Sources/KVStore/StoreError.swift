@@ -29,7 +29,9 @@ package enum StoreError: Error, Equatable, Sendable {
 
   /// The error as it is told to the client that asked about the key.
   package func failure(_ operation: KVCore.Operation, _ key: Key) -> Failure {
-    Failure(kind, "\(operation.rawValue) \(key): \(reason)")
+    var failure = Failure(kind, "\(operation.rawValue) \(key): \(reason)")
+    if case .failed = self { failure.mayPass = true }
+    return failure
   }
 
   /// The error in words, without the key.

@@ -47,18 +47,25 @@ extension ValueService {
 
   /// The request for the list that the key holds now; nil if it holds none that the conditions name.
   private func namingList(_ request: ValueRequest) async throws(ExchangeError) -> ValueRequest? {
-    let present = try await state(of: request.key)
+    let present = try await knownState(of: request.key)
     guard let checksum = present.listChecksum, let whole = present.value else { return nil }
     var named = request
     named.preconditions = request.preconditions.naming(checksum, like: whole.state, now: .now)
     return named.preconditions == request.preconditions ? nil : named
   }
 
+  /// No condition names a damaged value; but one may well name a value that a disk only fails to read.
+  private func knownState(of key: Key) async throws(ExchangeError) -> CurrentValue {
+    let present = try await state(of: key)
+    guard let failure = present.damage, failure.mayPass else { return present }
+    throw .refused(Failure(failure.kind, failure.message, outcome: WriteOutcome.none))
+  }
+
   /// Refuses a long upload before its first byte if its condition fails already.
   func checkEarly(_ request: ValueRequest) async throws(ExchangeError) {
     try mappingFailures { () throws(Failure) in try ValueSize(of: request, limits: current.value.limits).checkStated() }
     guard !request.preconditions.isEmpty else { return }
-    let present = try await state(of: request.key).value
+    let present = try await knownState(of: request.key).value
     // It may be the value of an earlier attempt, which only the owners can tell.
     if request.options.idempotencyKey != nil, let present, present.byteCount == request.valueBytes { return }
     guard request.preconditions.evaluate(present?.state, for: .put) != .proceed else { return }

@@ -253,3 +253,16 @@ await_sweep() {
   del 1 "$key"
   eventually 30 has_part_files 0
 }
+
+@test "a condition is not judged while the disk fails to read the list" {
+  start_cluster
+  assert_equal 201 "$(http --upload-file "$film" "$(url 2 "$key")")"
+  tag=$(field ETag)
+  inject 1 fgetxattr:error=EIO
+  # A node remembers the attributes of a file until its inode changes.
+  find "$CLUSTER/node1/values" -type f -exec chmod u+r {} +
+  assert_equal 500 "$(http -H "If-Match: $tag" --upload-file "$film" "$(url 2 "$key")")"
+  assert_equal none "$(field Kvnode-Outcome)"
+  end_injection
+  assert_equal 204 "$(http -H "If-Match: $tag" --upload-file "$film" "$(url 2 "$key")")"
+}
