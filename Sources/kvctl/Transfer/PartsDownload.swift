@@ -6,7 +6,7 @@ import KVLinux
 /// The parts of a value that is stored so, and the hosts that have each.
 struct PartMap: Sendable {
   let list: PartList
-  private let layout: Layout
+  let layout: Layout
 
   /// Asks a node; nil if the value is one file, there is none, or the node does not tell.
   static func find(_ key: Key, _ nodes: Nodes) async -> PartMap? {
