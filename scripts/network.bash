@@ -50,7 +50,7 @@ start_readers_cluster() {
   done
   local deadline=$((SECONDS + 300))
   until curl --silent "http://$NETWORK.1:7776/?cluster" |
-    jq -en 'input.nodes | all(.layout > 1 and (.progress | not)) and (map(.layout) | unique | length == 1)' &>/dev/null; do
+    jq -en 'input.nodes | all(.layout > 0 and (.progress | not)) and (map(.layout) | unique | length == 1)' &>/dev/null; do
     ((SECONDS < deadline)) || return 1
     sleep 0.5
   done

@@ -44,7 +44,7 @@ def start(binary: str, directory: str) -> list[Node]:
             node.start()
         for node in group:
             node.await_service()
-            while (status := json.loads(ask(node, "GET", "/?status"))).get("layout", 0) < 2 or "progress" in status:
+            while (status := json.loads(ask(node, "GET", "/?status"))).get("layout", 0) < 1 or "progress" in status:
                 time.sleep(0.2)
     return nodes
 
