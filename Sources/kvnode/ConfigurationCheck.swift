@@ -64,7 +64,8 @@ struct ConfigurationCheck {
   private var access: String? {
     let access = configuration.access
     guard access.isGuarded else { return nil }
-    let tokens = access.tokensFile == nil ? "no tokens" : Counted(access.tokens.count, "token").description
+    var tokens = access.hasTokens ? Counted(access.tokens.count, "token").description : "no tokens"
+    if access.usesClusterTokens { tokens += " and those kept in the cluster" }
     return "\(tokens), without one: \(access.anonymous?.description ?? "all from this host, none from others")"
   }
 

@@ -9,10 +9,11 @@ struct GrantsTests {
   }
 
   @Test(arguments: [
-    ("none", "none"), ("all", "read,write,delete,list,status"), ("read", "read"), ("list,read", "read,list"),
-    ("read:a", "read:a"), ("all:a/", "read,write,delete,list:a/"), ("read,read  status", "read status"),
+    ("none", "none"), ("all", "all"), ("read", "read"), ("list,read", "read,list"),
+    ("read:a", "read:a"), ("all:a/", "all:a/"), ("read,read  status", "read status"),
     ("read:a:b%20c", "read:a%3Ab%20c"), ("read:", "read"), ("write:%FF", "write:%FF"),
-    ("create,list:a/", "create,list:a/"), ("create,write", "write"),
+    ("create,list:a/", "create,list:a/"), ("create,write", "write"), ("manage,read:a/", "read,manage:a/"),
+    ("read,write,delete,list,status", "read,write,delete,list,status"),
   ])
   func areReadAndWritten(text: String, written: String) throws {
     let grants = try Grants(parsing: text)

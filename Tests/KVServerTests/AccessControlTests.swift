@@ -186,7 +186,8 @@ import TestSupport
     try await Wire.test {
       let streams = try await Loopback.streams()
       let failure = await AccessControl().refusal(
-        ofAdmin: Need(.status), "GET /status", .none, over: streams.near.take(), isOwnHost: isOwnHost, configuration)
+        ofAdmin: Need(.status), "GET /status", .none, over: streams.near.take(), isOwnHost: isOwnHost,
+        Cluster(configuration))
       #expect(failure?.kind == (isOwnHost ? nil : .forbidden))
     }
   }

@@ -10,5 +10,5 @@ package enum AccessRule: String, Sendable {
 }
 
 extension Access {
-  package var rule: AccessRule { tokensFile != nil ? .tokens : anonymous != nil ? .anonymous : .open }
+  package var rule: AccessRule { hasTokens ? .tokens : anonymous != nil ? .anonymous : .open }
 }

@@ -14,6 +14,8 @@ package enum Permission: String, Sendable, CaseIterable {
   case list
   /// What nodes tell of themselves and of the layout.
   case status
+  /// To set rules by prefix and, if it is not confined to one, to make and revoke access keys.
+  case manage
 
   /// Whether it is about keys, and may be confined to some of them.
   var isAboutKeys: Bool { self != .status }
@@ -103,9 +105,10 @@ package struct Grant: Sendable, Equatable {
 
   /// The text that reads back as this grant.
   fileprivate var text: String {
-    // Earlier releases know no other word than write.
+    // Earlier releases know neither create nor manage, but write and all.
     let told = permissions.contains(.write) ? permissions.subtracting([.create]) : permissions
-    let names = Permission.allCases.filter(told.contains).map(\.rawValue).joined(separator: ",")
+    let isAll = permissions == Set(Permission.allCases.filter { prefix.isEmpty || $0.isAboutKeys })
+    let names = isAll ? "all" : Permission.allCases.filter(told.contains).map(\.rawValue).joined(separator: ",")
     return prefix.isEmpty ? names : "\(names):\(String(decoding: PercentCoding.encode(prefix), as: UTF8.self))"
   }
 }
@@ -121,7 +124,8 @@ package struct Grants: Sendable, Equatable, CustomStringConvertible {
 
   fileprivate static let expected = SettingError(
     expected:
-      "none, or permissions such as read,list or read,write:backup/ (read, create, write, delete, list, status or all)")
+      "none, or permissions such as read,list or read,write:backup/ "
+      + "(read, create, write, delete, list, status, manage or all)")
 
   private let grants: [Grant]
 
@@ -141,6 +145,9 @@ package struct Grants: Sendable, Equatable, CustomStringConvertible {
     for word in words { grants.append(try Grant(parsing: word)) }
     self.grants = grants
   }
+
+  /// What either allows.
+  package func adding(_ other: Grants) -> Grants { Grants(grants + other.grants) }
 
   /// Whether one of them allows it.
   package func permit(_ need: Need) -> Bool {

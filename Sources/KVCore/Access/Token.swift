@@ -113,7 +113,7 @@ package struct TokenList: Sendable, Equatable {
   /// The most tokens: all of them are compared with each that comes.
   package static let countMax = 1024
 
-  private let tokens: [Token]
+  package let tokens: [Token]
 
   /// Tokens with names of their own.
   package init(_ tokens: [Token]) { self.tokens = tokens }

@@ -62,6 +62,12 @@ extension ConfigurationReader {
   /// A host that passes for a node needs no token: so it must be said who may.
   private mutating func checkGuard() {
     let access = configuration.access
+    if access.usesClusterTokens, configuration.peers.count > 1, deciding["Secret"] == nil,
+      configuration.tls.betweenNodes != .required, let assignment = deciding["ClusterTokens"]
+    {
+      let message = "expected Peers=required in [TLS] or Secret= in [Cluster] beside it: hosts send each other the keys"
+      return errors.append(ConfigurationProblem(assignment, message))
+    }
     guard access.isGuarded, configuration.peers.count > 1, deciding["AllowedPeers"] == nil,
       deciding["Secret"] == nil, configuration.tls.betweenNodes != .required,
       let assignment = deciding["Tokens"] ?? deciding["Anonymous"]
@@ -73,7 +79,7 @@ extension ConfigurationReader {
 
   /// Where tokens are asked for, there must be some.
   private mutating func checkTokens() {
-    guard configuration.access.tokensFile == nil else { return }
+    guard !configuration.access.hasTokens else { return }
     if configuration.access.adminTakesTokens, let assignment = deciding["AdminTokens"] {
       errors.append(ConfigurationProblem(assignment, "expected Tokens= beside it"))
     }

@@ -145,6 +145,7 @@ struct ConfigurationReader {
     ("AllowedPeers", { $0.add(\.access.allowedPeers, $1, AddressBlock.parseList) }),
     ("Open", { $0.set(\.access.isOpenToAll, $1, Switch.parse) }),
     ("Tokens", { $0.set(\.access.tokensFile, $1, CredentialPath.parse) }),
+    ("ClusterTokens", { $0.set(\.access.usesClusterTokens, $1, Switch.parse) }),
     ("AdminTokens", { $0.set(\.access.adminTakesTokens, $1, Switch.parse) }),
     ("Anonymous", { $0.set(\.access.anonymous, $1, Grants.init(parsing:)) }),
   ]

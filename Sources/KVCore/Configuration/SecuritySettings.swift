@@ -100,6 +100,8 @@ package struct Access: Sendable, Equatable {
   package var isOpenToAll = false
   /// The file with the tokens, an absolute path; nil if there are none.
   package var tokensFile: String?
+  /// Whether the access keys that are kept in the cluster count too.
+  package var usesClusterTokens = false
   /// What the file has. Only a node reads it: until then no token is known.
   package var tokens = TokenList([])
   /// What a client that shows no token may do; nil if nothing is said of it.
@@ -111,12 +113,32 @@ package struct Access: Sendable, Equatable {
   /// The defaults.
   package init() {}
 
+  /// What rules by prefix allow every client.
+  private var publicGrants = Grants.none
+
+  /// The same with what is kept in the cluster. If a name is used twice, the file's token has it.
+  package func adding(_ settings: SharedSettings) -> Access {
+    var access = self
+    let names = Set(tokens.tokens.map(\.name))
+    if usesClusterTokens {
+      access.tokens = TokenList(tokens.tokens + settings.tokens.tokens.filter { !names.contains($0.name) })
+    }
+    access.publicGrants = settings.publicGrants
+    return access
+  }
+
+  /// Whether clients are told apart by tokens.
+  package var hasTokens: Bool { tokensFile != nil || usesClusterTokens }
+
   /// Whether it depends on who asks what may be asked.
-  package var isGuarded: Bool { tokensFile != nil || anonymous != nil }
+  package var isGuarded: Bool { hasTokens || anonymous != nil }
+
+  /// What every client may do, with or without a token, if the host is guarded.
+  package var commonGrants: Grants { anonymous?.adding(publicGrants) ?? publicGrants }
 
   /// What may be asked without a token. Where only tokens are spoken of, other hosts need one, and the own one does not.
   package func anonymousGrants(isOwnHost: Bool) -> Grants {
-    anonymous ?? (tokensFile == nil || isOwnHost ? .all : .none)
+    anonymous == nil && (!hasTokens || isOwnHost) ? .all : commonGrants
   }
 
   /// Whether there is no list.

@@ -12,13 +12,17 @@ package final class Cluster: Sendable {
   package let topology: Topology
   /// What browsers may do here.
   package let crossOrigin: CrossOrigin
+  /// This host's copy of the access keys and rules that are kept in the cluster.
+  package let settings: SharedSettings
+  /// Who may do what, by the configuration and those together.
+  package let access: Access
 
   /// The view of a configuration that has been checked, and of the layout that the nodes have decided on.
   package init(
     _ configuration: Configuration, layout: Layout? = nil, disk: DiskID? = nil, known: [Peer] = [],
-    isAlone: Bool = false
+    isAlone: Bool = false, settings: SharedSettings = SharedSettings()
   ) {
-    self.configuration = configuration
+    (self.configuration, self.settings, access) = (configuration, settings, configuration.access.adding(settings))
     crossOrigin = CrossOrigin(configuration)
     topology = Topology(
       nodeName: configuration.nodeName, peers: configuration.peers, digest: MD5.digest, layout: layout, ownDisk: disk,
@@ -51,8 +55,18 @@ package final class CurrentCluster: Sendable {
       let old = stored
       stored = Cluster(
         configuration, layout: old.topology.layout, disk: old.topology.ownDisk,
-        known: old.topology.peers + old.topology.others, isAlone: old.topology.isAlone)
+        known: old.topology.peers + old.topology.others, isAlone: old.topology.isAlone, settings: old.settings)
       return old.configuration
+    }
+  }
+
+  /// Uses other access keys and rules from now on.
+  package func take(_ settings: SharedSettings) {
+    stored.withLock { stored in
+      let topology = stored.topology
+      stored = Cluster(
+        stored.configuration, layout: topology.layout, disk: topology.ownDisk, known: topology.peers + topology.others,
+        isAlone: topology.isAlone, settings: settings)
     }
   }
 
@@ -61,12 +75,12 @@ package final class CurrentCluster: Sendable {
     stored.withLock { stored in
       let old = stored
       guard old.topology.layout == nil, !old.topology.isAlone else { return }
-      stored = Cluster(old.configuration, known: old.topology.others, isAlone: true)
+      stored = Cluster(old.configuration, known: old.topology.others, isAlone: true, settings: old.settings)
     }
   }
 
   /// Adopts another layout.
   package func take(_ layout: Layout, disk: DiskID, known: [Peer]) {
-    stored.withLock { $0 = Cluster($0.configuration, layout: layout, disk: disk, known: known) }
+    stored.withLock { $0 = Cluster($0.configuration, layout: layout, disk: disk, known: known, settings: $0.settings) }
   }
 }

@@ -58,7 +58,7 @@ struct AdminConnection: Sendable {
       keepAlive = try head.bodyFraming() == .none && head.keepAlive
       let refusal = await access.refusal(
         ofAdmin: Self.need(of: head), String(decoding: head.target.path, as: UTF8.self), Credential(head.fields),
-        over: stream, isOwnHost: isOwnHost, current.value.configuration)
+        over: stream, isOwnHost: isOwnHost, current.value)
       if let refusal { return (AdminPage(refusal), head.method != "HEAD") }
       if head.method == "POST" { return (try await order(head, isOwnHost: isOwnHost), true) }
       return (await page(head), head.method != "HEAD")

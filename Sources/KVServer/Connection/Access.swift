@@ -27,22 +27,20 @@ final class AccessControl: Sendable {
 
   /// Who asks. Where tokens are not spoken of, nothing looks at them.
   func caller(_ client: borrowing Client, _ cluster: Cluster) -> Caller {
-    guard cluster.configuration.access.tokensFile != nil else { return .nobody }
-    let configuration = cluster.configuration
-    let access = configuration.access
+    guard cluster.access.hasTokens else { return .nobody }
     let credential = client.shown?.credential ?? .none
-    if case .pass(let pass) = credential { return caller(pass, configuration) }
-    return Self.caller(credential, certifiedAs: client.body.stream.clientName, access)
+    if case .pass(let pass) = credential { return caller(pass, cluster) }
+    return Self.caller(credential, certifiedAs: client.body.stream.clientName, cluster.access)
   }
 
   /// The holder of the token in whose name a pass is, as long as the token may read the value; a pass allows nothing else.
-  private func caller(_ pass: ReadPass, _ configuration: Configuration) -> Caller {
+  private func caller(_ pass: ReadPass, _ cluster: Cluster) -> Caller {
     let recognises = { [ownKey] (code: [UInt8], text: [UInt8]) in
-      configuration.cluster.secret.map { $0.recognises(code, of: text) }
+      cluster.configuration.cluster.secret.map { $0.recognises(code, of: text) }
         ?? areEqualInConstantTime(HMACSHA256.code(text, key: ownKey), code)
     }
     if let flaw = pass.flaw(at: .now, recognises: recognises) { return .unknown(reason: flaw) }
-    guard let token = configuration.access.tokens.token(named: pass.holder) else {
+    guard let token = cluster.access.tokens.token(named: pass.holder) else {
       return .unknown(reason: "the pass is in the name of \(pass.holder), whose token is not known here")
     }
     let grants = token.grants.permit(Need(.read, keys: pass.key)) ? Grants([Grant([.read], prefix: pass.key)]) : .none
@@ -166,13 +164,13 @@ final class AccessControl: Sendable {
   ) async throws(ExchangeError) {
     if let failure = refusalOfAddress(subject(), isPeer: false, client, cluster) { throw .refused(failure) }
     let mustBeEncrypted = cluster.configuration.tls.required != .no
-    guard cluster.configuration.access.isGuarded || mustBeEncrypted else { return }
+    guard cluster.access.isGuarded || mustBeEncrypted else { return }
     if mustBeEncrypted, !client.body.stream.isEncrypted { throw .refused(.notEncrypted(subject())) }
     if case .unknown(let reason) = caller {
       await holdBack(client.ipAddress)
       throw .refused(Failure(.unauthorized, "\(subject()): \(reason)"))
     }
-    let access = cluster.configuration.access
+    let access = cluster.access
     let anonymous = access.anonymousGrants(isOwnHost: client.isOnOwnHost)
     for need in needs {
       if let failure = Self.refusal(of: need, subject(), caller, anonymous, access) { throw .refused(failure) }
@@ -194,7 +192,7 @@ final class AccessControl: Sendable {
   ) throws(ExchangeError) {
     guard access.isGuarded else { return }
     let anonymous = access.anonymousGrants(isOwnHost: client.isOnOwnHost)
-    let held = if case .holder(let token) = caller { [token.grants, access.anonymous ?? .none] } else { [anonymous] }
+    let held = if case .holder(let token) = caller { [token.grants, access.commonGrants] } else { [anonymous] }
     if held.contains(where: { $0.permitAny(need.permission, below: need.keys) }) { return }
     if let failure = Self.refusal(of: need, subject, caller, anonymous, access) { throw .refused(failure) }
   }
@@ -204,15 +202,15 @@ final class AccessControl: Sendable {
     _ need: Need, to caller: Caller, at client: borrowing Client, _ cluster: Cluster
   ) -> Bool {
     need.permission == .create
-      && !permits(Need(.write, keys: need.keys), to: caller, at: client, cluster.configuration.access)
+      && !permits(Need(.write, keys: need.keys), to: caller, at: client, cluster.access)
   }
 
   /// Why the admin port does not answer what takes that; nil if it does.
   func refusal(
     ofAdmin need: Need?, _ subject: String, _ credential: Credential, over stream: borrowing Stream,
-    isOwnHost: Bool, _ configuration: Configuration
+    isOwnHost: Bool, _ cluster: Cluster
   ) async -> Failure? {
-    let access = configuration.access
+    let (configuration, access) = (cluster.configuration, cluster.access)
     guard let need else { return nil }
     // What does not leave the host need not be encrypted.
     if configuration.tls.required == .all, !stream.isEncrypted, !isOwnHost { return .notEncrypted(subject) }
@@ -233,11 +231,11 @@ final class AccessControl: Sendable {
     let permission = need.permission == .create ? .write : need.permission
     if case .holder(let token) = caller {
       // Whatever every client may do needs no permission of its own.
-      if token.grants.permit(need) || access.anonymous?.permit(need) == true { return nil }
+      if token.grants.permit(need) || access.commonGrants.permit(need) { return nil }
       return Failure(.forbidden, "\(subject()): the token \(token.name) lacks \(permission) permission")
     }
     if anonymous.permit(need) { return nil }
-    guard access.tokensFile != nil else {
+    guard access.hasTokens else {
       return Failure(
         .forbidden, "\(subject()): nobody has \(permission) permission (Anonymous=)")
     }
@@ -261,8 +259,8 @@ private func refusalOfAddress(
     return client.isOnOwnHost
       ? nil : .otherHost(client.ipAddress, subject(), node: cluster.configuration.nodeName)
   }
-  guard !cluster.configuration.access.isUnrestricted, let address = client.ipAddress else { return nil }
-  let access = cluster.configuration.access
+  guard !cluster.access.isUnrestricted, let address = client.ipAddress else { return nil }
+  let access = cluster.access
   guard isPeer ? !access.permitsPeer(at: address) : !access.permitsClient(at: address) else { return nil }
   let setting = isPeer ? "AllowedPeers" : "AllowedClients"
   return Failure(.forbidden, "\(subject()): \(address) is not allowed (\(setting)=)")

@@ -116,7 +116,7 @@ final class ResumableUploads: Sendable {
       throw .refused(Failure(.notFound, "\(request.subject): no such upload; it may have expired (UploadExpiry=)"))
     }
     // Not 403: after a 404 clients begin another upload, and one whose token was replaced is not stuck.
-    let knowsTokens = values.current.value.configuration.access.tokensFile != nil
+    let knowsTokens = values.current.value.access.hasTokens
     guard !knowsTokens || upload.record.admits(token: request.tokenName) else {
       throw .refused(Failure(.notFound, "\(request.subject): another token has begun this upload; begin a new one"))
     }

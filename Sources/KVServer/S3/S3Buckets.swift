@@ -30,7 +30,7 @@ extension S3Gateway {
   func listBuckets(
     _ listing: S3BucketListing, _ exchange: S3Exchange, at client: borrowing Client
   ) async throws(ExchangeError) -> Response {
-    let access = exchange.cluster.configuration.access
+    let access = exchange.cluster.access
     guard !access.isGuarded || access.anonymous != nil || exchange.caller.name != nil else {
       throw ExchangeError(S3Error(.accessDenied))
     }

@@ -17,7 +17,7 @@ extension S3Gateway {
     _ setting: S3BucketSetting, _ exchange: S3Exchange, _ document: [UInt8]
   ) async throws(ExchangeError) -> Response {
     try await bucket(exchange)
-    let anonymous = exchange.cluster.configuration.access.anonymousGrants(isOwnHost: false)
+    let anonymous = exchange.cluster.access.anonymousGrants(isOwnHost: false)
     let isPublic = [Permission.read, .list, .create, .delete].contains {
       anonymous.permitAny($0, below: Array("\(exchange.bucket)/".utf8))
     }
@@ -71,7 +71,7 @@ extension S3Gateway {
     case "", "private", "bucket-owner-read", "bucket-owner-full-control": return true
     case "public-read":
       let need = Need(exchange.request.key == nil ? .list : .read, keys: exchange.key.bytes)
-      return exchange.cluster.configuration.access.anonymousGrants(isOwnHost: false).permit(need)
+      return exchange.cluster.access.anonymousGrants(isOwnHost: false).permit(need)
     default: return false
     }
   }

@@ -40,7 +40,7 @@ extension S3Gateway {
     let objects = wanted.objects.map { object in
       if object.error != nil { return object }
       let need = Need(.delete, keys: S3Name.object(object.key, in: exchange.bucket).bytes)
-      let mayDelete = access.permits(need, to: exchange.caller, at: client, exchange.cluster.configuration.access)
+      let mayDelete = access.permits(need, to: exchange.caller, at: client, exchange.cluster.access)
       return mayDelete ? object : object.failing(S3Error(.accessDenied))
     }
     try await checkBucket(exchange)

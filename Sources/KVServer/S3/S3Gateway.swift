@@ -61,7 +61,7 @@ final class S3Gateway: Sendable {
     try await access.check(needs, exchange.subject, from: exchange.caller, at: client, exchange.cluster)
     if let need = exchange.needForAnyKey {
       try access.checkAny(
-        need, exchange.subject, from: exchange.caller, at: client, exchange.cluster.configuration.access)
+        need, exchange.subject, from: exchange.caller, at: client, exchange.cluster.access)
     }
     var exchange = exchange
     for need in needs where access.allowsOnlyCreating(need, to: exchange.caller, at: client, exchange.cluster) {
@@ -145,7 +145,7 @@ final class S3Gateway: Sendable {
   private func exchange(
     _ arrival: S3Arrival, _ cluster: Cluster, _ client: borrowing Client
   ) -> Result<S3Exchange, S3Error> {
-    let access = cluster.configuration.access
+    let access = cluster.access
     do throws(S3Error) {
       let request = try arrival.request.get()
       guard let signature = try S3Signature(arrival.signedHead) else {
@@ -154,7 +154,7 @@ final class S3Gateway: Sendable {
           S3Exchange(arrival, request, self.access.caller(client, cluster), payload, seed: nil, cluster))
       }
       // Where no client has a token, there is nothing to check a signature with, and nothing that it would be needed for.
-      guard access.tokensFile != nil else {
+      guard access.hasTokens else {
         return .success(S3Exchange(arrival, request, .nobody, signature.payload, seed: nil, cluster))
       }
       let (token, secret) = try Self.signer(signature.accessKey, cluster)
@@ -168,7 +168,7 @@ final class S3Gateway: Sendable {
 
   /// The token that is an access key, and the secret that it signs with.
   static func signer(_ accessKey: String, _ cluster: Cluster) throws(S3Error) -> (Token, secret: String) {
-    guard let token = cluster.configuration.access.tokens.token(named: accessKey), let secret = token.signingSecret
+    guard let token = cluster.access.tokens.token(named: accessKey), let secret = token.signingSecret
     else {
       throw S3Error(.invalidAccessKeyID, details: [.accessKey: accessKey])
     }

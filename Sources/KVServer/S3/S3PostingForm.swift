@@ -61,7 +61,7 @@ extension S3Gateway {
     do throws(S3Error) {
       var (caller, isSigned, byteCounts) = (exchange.caller, exchange.isSigned, ClosedRange<Int>?.none)
       if let authorization = try S3FormAuthorization(form) {
-        if exchange.cluster.configuration.access.tokensFile != nil {
+        if exchange.cluster.access.hasTokens {
           let (token, secret) = try Self.signer(authorization.accessKey, exchange.cluster)
           try authorization.verify(secret: secret, Self.hashes)
           (caller, isSigned) = (AccessControl.holder(of: token), true)

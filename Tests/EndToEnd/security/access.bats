@@ -356,7 +356,7 @@ sys.stdin.read()
   assert_equal 20 "$(grep -c '^many[0-9]*=sha256:[0-9a-f]\{64\} read$' "$tokens")"
   printf '# no end' >>"$tokens"
   new_token two --allow all --prefix c >token
-  assert_matches 'two=sha256:[0-9a-f]{64} read,write,delete,list:c status' "$(tail -n 1 "$tokens")"
+  assert_matches 'two=sha256:[0-9a-f]{64} all:c status' "$(tail -n 1 "$tokens")"
 }
 
 @test "what is secret may come as credentials, by their names" {

@@ -1,0 +1,45 @@
+import KVHTTP
+
+/// What must be the same on all hosts and changes often: access keys, and rules by prefix. The cluster keeps it in one record, of
+/// which each host has a copy.
+package struct SharedSettings: Equatable, Sendable {
+  /// The most rules. Each request without a token is compared with those for public access.
+  package static let rulesMax = 4096
+
+  /// In the order in which they were made.
+  package var tokens = TokenList([])
+  /// In the order in which they were made. Of those about origins, the first that fits a request decides.
+  package private(set) var rules: [PrefixRule] = []
+  /// The policies of buckets as their clients wrote them, by the bucket's name. Only `rules` have an effect.
+  package private(set) var policyTexts: [String: [UInt8]] = [:]
+
+  package init() {}
+
+  init(tokens: TokenList, rules: [PrefixRule], policyTexts: [String: [UInt8]]) {
+    (self.tokens, self.rules, self.policyTexts) = (tokens, rules, policyTexts)
+  }
+
+  package var isEmpty: Bool { tokens.count == 0 && rules.isEmpty }
+
+  /// Removes some rules and adds others at the end. A policy's text goes once the rules of its bucket no longer are what it says.
+  package mutating func replaceRules(where isReplaced: (PrefixRule) -> Bool, by added: [PrefixRule]) {
+    let removed = rules.filter(isReplaced)
+    guard removed != added else { return }
+    rules = rules.filter { !isReplaced($0) } + added
+    for rule in removed + added where rule.publicAccess?.isAccessList == false {
+      policyTexts[String(decoding: rule.prefix.prefix { $0 != HTTPByte.slash }, as: UTF8.self)] = nil
+    }
+  }
+
+  /// Replaces what a bucket gives to all clients, apart from its ACL. `rules` must be what the text says.
+  package mutating func setPolicy(of bucket: String, text: [UInt8]?, rules: [PrefixRule]) {
+    let prefix = Array("\(bucket)/".utf8)
+    replaceRules(where: { $0.prefix.starts(with: prefix) && $0.publicAccess?.isAccessList == false }, by: rules)
+    policyTexts[bucket] = rules.isEmpty ? nil : text
+  }
+
+  /// What the rules allow every client.
+  package var publicGrants: Grants {
+    Grants(rules.compactMap { rule in rule.publicAccess.map { Grant($0.permissions, prefix: rule.prefix) } })
+  }
+}
