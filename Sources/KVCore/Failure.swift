@@ -41,7 +41,7 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
   package var message: String
 
   /// What is known of a write that was not confirmed.
-  package let outcome: WriteOutcome?
+  package private(set) var outcome: WriteOutcome?
 
   /// By which algorithm a value did not have the digest that was stated.
   package let wrongDigest: StatedDigest.Algorithm?
@@ -69,6 +69,13 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
     self.wrongDigest = wrongDigest
     self.s3Code = s3Code
     self.s3Details = s3Details
+  }
+
+  /// The same about a request that has changed nothing.
+  package var withNothingWritten: Failure {
+    var failure = self
+    failure.outcome = WriteOutcome.none
+    return failure
   }
 
   /// Whether the cluster is to blame, and not the client that asked.

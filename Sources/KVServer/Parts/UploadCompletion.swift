@@ -47,7 +47,7 @@ extension ValueService {
     } catch {
       guard case .refused(let failure) = error else { throw error }
       if failure.kind == .storeFailed { return CurrentValue(value: nil, damage: failure) }
-      throw .refused(Failure(failure.kind, failure.message, outcome: WriteOutcome.none))
+      throw .refused(failure.withNothingWritten)
     }
   }
 }

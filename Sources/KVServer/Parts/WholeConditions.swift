@@ -58,7 +58,7 @@ extension ValueService {
   private func knownState(of key: Key) async throws(ExchangeError) -> CurrentValue {
     let present = try await state(of: key)
     guard let failure = present.damage, failure.mayPass else { return present }
-    throw .refused(Failure(failure.kind, failure.message, outcome: WriteOutcome.none))
+    throw .refused(failure.withNothingWritten)
   }
 
   /// Refuses a long upload before its first byte if its condition fails already.

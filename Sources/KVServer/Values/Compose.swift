@@ -31,7 +31,7 @@ extension LocalValues {
       await store.dropUpload(upload, of: request.key)
       // No round has begun, so the caller may send the bytes to the other owners.
       guard case .refused(let failure) = error, failure.kind == .storeFailed else { throw error }
-      throw .refused(Failure(failure.kind, failure.message, outcome: WriteOutcome.none))
+      throw .refused(failure.withNothingWritten)
     }
   }
 
@@ -156,7 +156,7 @@ extension Failure {
   /// The disk fails before a value is complete.
   fileprivate init(composing request: ValueRequest, _ error: StoreError) {
     let failure = error.failure(request.operation, request.key)
-    self.init(failure.kind, failure.message, outcome: WriteOutcome.none)
+    self = failure.withNothingWritten
   }
 
   /// A value cannot be made of what was listed.

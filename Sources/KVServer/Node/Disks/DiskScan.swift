@@ -24,7 +24,7 @@ extension DiskKeeper {
   /// Also looks at what was left alone so far.
   mutating func rescan(_ intent: (Mount) -> DiskTable.Intent) async {
     let devices = matching.filter { intent($0) != .none }.map(\.device)
-    // Only a store that is opened anew takes changes again.
+    // Only a store that is opened again takes changes again.
     let readOnly = runs.values.filter { devices.contains($0.device) && $0.failedSync != nil }
     if !readOnly.isEmpty {
       for run in readOnly { run.stop() }
