@@ -67,6 +67,12 @@ extension NodeAnswer {
     case .backlog(let count):
       writer.write(UInt8(14))
       writer.write(count)
+    case .settings(let note):
+      writer.write(UInt8(17))
+      note.write(to: &writer)
+    case .tokenUses(let uses):
+      writer.write(UInt8(18))
+      uses.write(to: &writer)
     case .values(let answers):
       writer.write(UInt8(11))
       writer.write(answers) { $1.write(to: &$0) }
@@ -119,6 +125,8 @@ extension NodeAnswer {
     case 16:
       self = .sharedDigests(
         try reader.list(max: Slot.groupCount) { reader throws(ByteReader.Malformed) in try reader.integer64() })
+    case 17: self = .settings(try SettingsNote(reading: &reader))
+    case 18: self = .tokenUses(try TokenUses(reading: &reader))
     case let other: throw ByteReader.Malformed("the answer \(other)")
     }
     try reader.end()

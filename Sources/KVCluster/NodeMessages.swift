@@ -42,6 +42,10 @@ package enum NodeQuestion: Hashable, Sendable {
   case registers([RegisterQuestion])
   /// You are much slower than the other hosts. Answered by `backlog`.
   case slow(SlownessNote)
+  /// These are my access keys and rules. Do you have later ones?
+  case settings(SettingsNote)
+  /// When were tokens last used at your host?
+  case tokenUses
 }
 
 /// A question about what is held of a key, which changes nothing: such are put together.
@@ -171,6 +175,9 @@ package enum NodeAnswer: Hashable, Sendable {
   case uploads([VersionID])
   /// How many keys wait for repair here.
   case backlog(UInt32)
+  /// What the caller has sent is durable here.
+  case settings(SettingsNote)
+  case tokenUses(TokenUses)
   /// The peer uses another layout, of that version.
   case otherLayout(UInt64)
 }

@@ -74,6 +74,10 @@ extension NodeQuestion {
     case .uploads(let uploads):
       writer.write(UInt8(17))
       writer.write(uploads) { $0.write($1) }
+    case .settings(let note):
+      writer.write(UInt8(23))
+      note.write(to: &writer)
+    case .tokenUses: writer.write(UInt8(24))
     case .values(let questions):
       writer.write(UInt8(12))
       writer.write(questions) { $1.write(to: &$0) }
@@ -117,6 +121,8 @@ extension NodeQuestion {
     case 22:
       self = .sharedDigests(
         version: try reader.integer64(), of: Member(try reader.integer16()), with: Member(try reader.integer16()))
+    case 23: self = .settings(try SettingsNote(reading: &reader))
+    case 24: self = .tokenUses
     case let other: throw ByteReader.Malformed("the question \(other)")
     }
     try reader.end()

@@ -11,6 +11,8 @@ package indirect enum Request: Equatable, Sendable {
   case list(ListRequest)
   /// Something about this node rather than a key, asked by a client or, with its mark, by another node.
   case node(NodeRequest, relayed: RelayMark? = nil)
+  /// Something about access keys or rules.
+  case settings(SettingsRequest)
   /// What only nodes ask each other; the body says what.
   case message(RelayMark)
 
@@ -19,7 +21,7 @@ package indirect enum Request: Equatable, Sendable {
     switch self {
     case .value(let request): request.subject
     case .upload(let request): request.subject
-    case .list, .node, .message: operationName
+    case .list, .node, .settings, .message: operationName
     }
   }
 
@@ -30,6 +32,7 @@ package indirect enum Request: Equatable, Sendable {
     case .upload(let request): request.operation.rawValue
     case .list: "LIST"
     case .node(let request, _): request.name
+    case .settings(let request): request.name
     case .message: "MESSAGE"
     }
   }
@@ -40,6 +43,7 @@ package indirect enum Request: Equatable, Sendable {
     case .value(let request): request.operation == .put
     case .upload(let request): request.operation == .put
     case .list, .node: false
+    case .settings(let request): request == .addToken
     case .message: true
     }
   }
@@ -61,7 +65,7 @@ package indirect enum Request: Equatable, Sendable {
       case .upload(let request): request.key.isReserved
       case .list(let request): request.isOfReserved
       case .node(.parts(let key), _): key.isReserved
-      case .node, .message: false
+      case .node, .settings, .message: false
       }
     guard isReserved else { return nil }
     let prefix = PrintableText.escape(Key.reservedPrefix)
@@ -77,7 +81,7 @@ package indirect enum Request: Equatable, Sendable {
     case .upload(var request):
       request.onlyCreates = true
       self = .upload(request)
-    case .list, .node, .message: break
+    case .list, .node, .settings, .message: break
     }
   }
 
@@ -85,7 +89,7 @@ package indirect enum Request: Equatable, Sendable {
   package var relayed: RelayMark? {
     switch self {
     case .value(let request): request.relayed
-    case .upload: nil
+    case .upload, .settings: nil
     case .list(let request): request.relayed
     case .node(_, let mark): mark
     case .message(let mark): mark

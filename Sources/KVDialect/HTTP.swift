@@ -25,7 +25,7 @@ package enum HTTPDialect {
     try checkNothingElseIsMeant(head.fields)
     if let upload = try ResumableRequest(head, now: now) { return .upload(upload) }
     if servesPage, let page = NodeRequest(page: head) {
-      return try withoutBody(.node(page, relayed: try PeerProtocol.mark(head.fields)), head)
+      return try checkingBody(.node(page, relayed: try PeerProtocol.mark(head.fields)), head)
     }
     if head.target.path.count > 1, let operation = Operation(method: head.method),
       head.target.query == nil || operation.isRead && !head.target.hasKnownParameter
@@ -34,20 +34,17 @@ package enum HTTPDialect {
     }
     let query = try translatingError(Failure.init) { () throws(HTTPSyntaxError) in try HTTPQuery(head.target.query) }
     if let request = try LeftoversRequest(head, query).map(NodeRequest.leftovers) ?? NodeRequest(head, query) {
-      return try withoutBody(.node(request, relayed: try PeerProtocol.mark(head.fields)), head)
+      return try checkingBody(.node(request, relayed: try PeerProtocol.mark(head.fields)), head)
     }
-    if let mark = try PeerProtocol.messageMark(head, query) {
-      let framing = try translatingError(Failure.init) { () throws(HTTPSyntaxError) in try head.bodyFraming() }
-      try checkBody(.message(mark), framing)
-      return .message(mark)
-    }
-    if let list = try ListRequest(head, query) { return try withoutBody(.list(list), head) }
+    if let request = try SettingsRequest(head, query) { return try checkingBody(.settings(request), head) }
+    if let mark = try PeerProtocol.messageMark(head, query) { return try checkingBody(.message(mark), head) }
+    if let list = try ListRequest(head, query) { return try checkingBody(.list(list), head) }
     let request = try valueRequest(head, now: now)
     try check(query, request)
     return .value(request)
   }
 
-  private static func withoutBody(_ request: Request, _ head: HTTPRequestHead) throws(Failure) -> Request {
+  private static func checkingBody(_ request: Request, _ head: HTTPRequestHead) throws(Failure) -> Request {
     try checkBody(request, try translatingError(Failure.init) { () throws(HTTPSyntaxError) in try head.bodyFraming() })
     return request
   }

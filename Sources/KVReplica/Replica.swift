@@ -34,7 +34,8 @@ package struct Replica: Sendable {
     _ peers: PeerClient,
     _ metrics: Metrics, _ executors: Executors, _ logger: Logger, beside host: HostMembers? = nil
   ) throws {
-    let layouts = try LayoutStore(store, current, stranded, joining, logger: logger, beside: host?.layouts)
+    let settings = host?.layouts.settings ?? SettingsExchange(SettingsCopy(store, current, logger), peers, store.clock)
+    let layouts = try LayoutStore(store, current, stranded, joining, settings, logger: logger, beside: host?.layouts)
     let acceptors = Acceptors(
       layouts: layouts, registers: Registers(store), store: store, peers: peers,
       missed: RepairQueue { layouts.known?.hasCopies == true })
@@ -58,7 +59,9 @@ package struct Replica: Sendable {
     let mover = GroupMover(layouts: layouts, keys: keys, peerRequests: peerRequests, network: executors.network)
     repair = RepairLoop(coordinator, peerRequests.sharedDigests, current, metrics, executors, logger)
     var onNetwork: [any Worker] =
-      host == nil ? [exchange, LayoutWorker(proposer), SpeedWatch(acceptors)] : [LayoutWorker(proposer)]
+      host == nil
+      ? [exchange, LayoutWorker(proposer), SpeedWatch(acceptors), LeaseRenewal(exchange: settings)]
+      : [LayoutWorker(proposer)]
     onNetwork += [any Worker](repeating: mover, count: GroupMover.groupWidth)
     onNetwork += [GroupSweeper(layouts: layouts, acceptors: acceptors, stranded: stranded)]
     let uploadSweeper = UploadSweeper(store: store, peers: peers, current: current, network: executors.network)

@@ -26,6 +26,8 @@ package final class Store: Sendable {
   package let usage = StoreUsage()
   /// Copies of values that other hosts own, which give way to those of this one.
   package let cache = ValueCache()
+  /// When values count as stored.
+  package let clock: StampClock
   /// What there is, in order.
   package let index: ValueIndex
   /// Why bytes in the staging area are still needed.
@@ -61,9 +63,9 @@ package final class Store: Sendable {
   /// block where they are made. So many small values stay open at most.
   package init(
     path: String, durability: Durability, minimumFree: DiskAmount, stateDirectory: String? = nil,
-    threads: StoreThreads? = nil, closer: FileCloser? = nil, keptOpenMax: Int = 128
+    threads: StoreThreads? = nil, closer: FileCloser? = nil, keptOpenMax: Int = 128, clock: StampClock = StampClock()
   ) throws(StoreOpenError) {
-    self.threads = threads
+    (self.threads, self.clock) = (threads, clock)
     knownValues = KnownValues(openCountMax: keptOpenMax)
     dataDirectory = try DataDirectory.open(path: path, stateDirectory: stateDirectory)
     votes = try BallotStore(in: dataDirectory.root, path: path, memory: dataDirectory.memory)

@@ -60,7 +60,7 @@ struct TokenListTests {
     ("a=\(hash) read\na=\(hash) read", "tokens:2: expected each name once; line 1 has it already"),
     ("a=\(hash) read until=2027-02-29", "tokens:1: expected a day such as"),
     ("a=\(hash) until=2027-02-28 read", "tokens:1: expected none"),
-    ("a=\(hash) s3:short read", "tokens:1: expected s3: and a secret of 16 to 128"),
+    ("a=\(hash) s3:short read", "tokens:1: expected s3: and a secret of 8 to 128"),
     ("read", "tokens:1: expected name=sha256:… permissions"),
   ])
   func whatCannotBeUnderstoodIsRefused(text: String, start: String) {

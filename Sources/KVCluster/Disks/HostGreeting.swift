@@ -19,8 +19,12 @@ package struct HostGreeting: Hashable, Sendable {
   /// That of the data directory.
   package let host: Hello
   package let disks: [Hello]
+  /// Nil from a release that keeps no settings in the cluster.
+  package let settings: SettingsNote?
 
-  package init(_ host: Hello, disks: [Hello] = []) { (self.host, self.disks) = (host, disks) }
+  package init(_ host: Hello, disks: [Hello] = [], settings: SettingsNote? = nil) {
+    (self.host, self.disks, self.settings) = (host, disks, settings)
+  }
 
   package var all: [Hello] { [host] + disks }
 
@@ -37,6 +41,7 @@ package struct HostGreeting: Hashable, Sendable {
       (disk.wish, disk.addresses) = (DesiredMembers(hosts: [], copies: 1, rule: .ranges), [])
       Self.write(disk, to: &writer)
     }
+    writer.write(settings) { $1.write(to: &$0) }
   }
 
   init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
@@ -50,7 +55,7 @@ package struct HostGreeting: Hashable, Sendable {
     guard host.diskNumber == 0, disks.allSatisfy({ $0.diskNumber > 0 && $0.host == host.name }) else {
       throw ByteReader.Malformed("the disks of another host")
     }
-    self.init(host, disks: disks)
+    self.init(host, disks: disks, settings: try reader.optional(SettingsNote.init(reading:)))
   }
 
   private static func write(_ hello: Hello, to writer: inout ByteWriter) {

@@ -44,6 +44,7 @@ extension Request {
       Need(.status)
     case .node(.pass(let key), _), .node(.parts(let key), _): Need(.read, keys: key.bytes)
     case .node(.leftovers(let request), _): Need(request.frees ? .delete : .list, keys: request.prefix)
+    case .settings(let request): request.need
     case .node(.health, _), .node(.welcome, _), .node(.methods, _), .node(.methodsOfNode, _), .message: nil
     }
   }

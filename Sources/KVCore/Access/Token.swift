@@ -56,7 +56,8 @@ package struct Token: Sendable, Equatable {
   private static let digestOpening = "sha256:"
   private static let untilOpening = "until="
   private static let secretOpening = "s3:"
-  private static let secretBytes = 16...128
+  /// The shortest is that of MinIO, whose keys can be brought along.
+  package static let secretBytes = 8...128
 
   /// Reads what stands behind the name and the equals sign.
   fileprivate init(name: String, parsing text: String) throws(SettingError) {

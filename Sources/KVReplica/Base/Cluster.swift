@@ -29,6 +29,11 @@ package final class Cluster: Sendable {
       known: known, isAlone: isAlone)
   }
 
+  /// Whether it matters that this host's copy of the settings is the latest.
+  package var usesSettings: Bool { access.usesClusterTokens || !settings.isEmpty }
+
+  package var hasExpiry: Bool { settings.rules.contains { $0.expiry != nil } }
+
   /// The limits in force.
   package var limits: Limits { configuration.limits }
 

@@ -34,6 +34,7 @@ package final class Metrics: Sendable {
     var movedValues = 0
     var movedBytes = 0
     var expiredUploads = 0
+    var expiredValues = 0
     /// By whether an earlier session was taken up again.
     var handshakes: [Bool: Int] = [:]
     var refusedConnections: [ConnectionRefusal: Int] = [:]
@@ -77,6 +78,9 @@ package final class Metrics: Sendable {
 
   /// An upload in parts was given up that no client has ended.
   package func countExpiredUpload() { state.withLock { $0.expiredUploads += 1 } }
+
+  /// This host has deleted a value by a rule.
+  package func countExpiredValue() { state.withLock { $0.expiredValues += 1 } }
 
   /// A request is over.
   package func end(_ record: RequestRecord) {
@@ -157,6 +161,9 @@ package final class Metrics: Sendable {
     text.single(
       "kvnode_expired_uploads_total", .counter, "Uploads in parts that were given up because nobody had ended them.",
       Double(state.expiredUploads))
+    text.single(
+      "kvnode_expired_values_total", .counter, "Values that this host has deleted by a rule.",
+      Double(state.expiredValues))
     text.single("kvnode_requests_in_flight", .gauge, "Requests being served.", Double(state.inFlightCount))
     writeHandshakes(state, to: &text)
     writeRefusals(state, to: &text)

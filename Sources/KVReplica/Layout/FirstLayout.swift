@@ -23,7 +23,10 @@ extension LayoutStore {
         joining.begin(count: max(countBefore - store.usage.total.count.values, 1))
         logger.notice("values that this host stored before it belonged to a cluster are being taken into the cluster")
       }
-      return true
+      if isFurtherDisk || isKept(SettingsVersion.key.slot) || settings.copy.forget() { return true }
+      note("cannot switch to layout \(layout.version): the file 'settings' cannot be written", as: \.obstacle)
+      stayAlone()
+      return false
     } catch {
       note("cannot switch to layout \(layout.version): moving values to joining/ failed: \(error)", as: \.obstacle)
       stayAlone()

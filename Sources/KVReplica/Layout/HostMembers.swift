@@ -45,7 +45,10 @@ package final class HostMembers: Sendable {
     state.withLock { $0.disks = disks }
   }
 
-  var greeting: HostGreeting { HostGreeting(layouts.hello, disks: state.withLock { $0.disks }.map(\.layouts.hello)) }
+  var greeting: HostGreeting {
+    HostGreeting(
+      layouts.hello, disks: state.withLock { $0.disks }.map(\.layouts.hello), settings: layouts.settings.note)
+  }
 
   /// Has the disks hear of each other, as hosts do by greetings. Returns what they have told.
   @discardableResult

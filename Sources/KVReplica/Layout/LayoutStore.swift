@@ -63,6 +63,8 @@ package final class LayoutStore: Sendable {
   private let stranded: StrandedValues
   /// What of the values from before the first layout the cluster does not have yet.
   package let joining: JoiningRecord
+  /// The host's access keys and rules.
+  package let settings: SettingsExchange
   package let logger: Logger
   /// Whether there was nothing on the disk at the start.
   package let isFresh: Bool
@@ -77,8 +79,8 @@ package final class LayoutStore: Sendable {
 
   /// Reads what the disk has of it, and has the node use that. `host` is that of the data directory, if this is a further disk.
   init(
-    _ store: Store, _ current: CurrentCluster, _ stranded: StrandedValues, _ joining: JoiningRecord, logger: Logger,
-    beside host: LayoutStore?
+    _ store: Store, _ current: CurrentCluster, _ stranded: StrandedValues, _ joining: JoiningRecord,
+    _ settings: SettingsExchange, logger: Logger, beside host: LayoutStore?
   )
     throws
   {
@@ -90,7 +92,7 @@ package final class LayoutStore: Sendable {
     file.record.tabulate(like: host?.known)
     self.store = store
     self.current = current
-    (self.stranded, self.joining) = (stranded, joining)
+    (self.stranded, self.joining, self.settings) = (stranded, joining, settings)
     self.logger = logger
     // A first layout that did not come into force before the process ended.
     if file.record.known == nil { try store.returnFromJoining() }

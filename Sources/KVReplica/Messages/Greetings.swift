@@ -17,6 +17,7 @@ extension PeerRequestHandler {
     let cluster = layouts.current.value
     if let peer = cluster.topology.peer(named: greeting.host.name) {
       for hello in greeting.all { acceptors.peers.watch.spoke(peer.disk(hello.diskNumber)) }
+      hearSettings(in: greeting, of: peer, askedAt: nil)
       // It has no vote before it has been found, and counts for nothing here until it is.
       if greeting.all.count(where: layouts.heard.noteCall) > 0, greeting.host.disk != layouts.ownDisk {
         _ = backgroundTasks.take(about: nil) { await exchange(with: peer, cluster) }
@@ -47,19 +48,26 @@ extension PeerRequestHandler {
   /// Tells a host how this one does and hears how it does.
   @discardableResult
   package func exchange(with peer: Peer, _ cluster: Cluster) async -> Exchanged {
-    let own = host.greeting
+    let (own, askedAt) = (host.greeting, Instant.now)
     switch await reply(to: own, of: peer, cluster) {
     case .answer(.greeting(let greeting, let layout, let remembered)):
       acceptors.peers.watch.note(peer, isOutdated: false)
       _ = host.take(greeting, by: .answer)
       host.notePutBack(own, remembered)
       if let layout { await host.learn(layout, at: layouts) }
+      hearSettings(in: greeting, of: peer, askedAt: askedAt)
       return .heard
     case .notUnderstood:
       acceptors.peers.watch.note(peer, isOutdated: true)
       return .outdated
     case .answer, .silence: return .silence
     }
+  }
+
+  private func hearSettings(in greeting: HostGreeting, of peer: Peer, askedAt: Instant?) {
+    guard greeting.host.name == peer.name, let cluster = greeting.host.cluster, cluster == layouts.known?.cluster
+    else { return }
+    layouts.settings.hear(greeting.settings, of: peer.name, askedAt: askedAt)
   }
 
   /// A host of an earlier release is told of the data directory alone, until another process answers there.

@@ -37,10 +37,26 @@ package struct PeerRequestHandler: Sendable {
       try await delete(keys)
       return NodeAnswer.noted.bytes
     }
+    if let reply = try await answerAboutSettings(question, to: mark, cluster) { return reply.bytes }
     guard let reply = await take(question) else {
       throw .refused(Failure(.unavailable, "MESSAGE: this node cannot vote now"))
     }
     return reply.bytes
+  }
+
+  /// Nil for other questions. A host that is still on its own may have settings of its own, which must not spread.
+  private func answerAboutSettings(_ question: NodeQuestion, to mark: RelayMark, _ cluster: Cluster)
+    async throws(ExchangeError) -> NodeAnswer?
+  {
+    guard question.isAboutSettings else { return nil }
+    guard let name = mark.layout?.cluster, name == cluster.topology.relayMark.layout?.cluster else {
+      throw .refused(Failure(.unavailable, "MESSAGE: \(mark.node) and this host are not in one cluster yet"))
+    }
+    guard case .settings(let note) = question else { return .tokenUses(layouts.settings.copy.uses) }
+    guard let answer = await layouts.settings.answer(note, of: mark.node) else {
+      throw .refused(Failure(.unavailable, "MESSAGE: this host cannot store access keys and rules now"))
+    }
+    return .settings(answer)
   }
 
   /// The same for a question that can be read already: this node's own too.
@@ -92,8 +108,8 @@ package struct PeerRequestHandler: Sendable {
     case .slow(let note):
       acceptors.peers.slow.take(note, about: layouts.current.value.configuration.nodeName)
       return .backlog(UInt32(acceptors.missed.withBacklog { $0.pendingCount }))
-    case .delete:
-      // It is no vote: the caller has the means for it.
+    case .delete, .settings, .tokenUses:
+      // They are no votes: the caller has the means for them.
       return nil
     }
   }

@@ -35,4 +35,11 @@ extension NodeQuestion {
     default: false
     }
   }
+
+  var isAboutSettings: Bool {
+    switch self {
+    case .settings, .tokenUses: true
+    default: false
+    }
+  }
 }

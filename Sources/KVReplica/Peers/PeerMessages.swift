@@ -120,7 +120,7 @@ extension NodeQuestion {
   /// Whether the caller can do without it at a node of an earlier release.
   fileprivate var hasFallback: Bool {
     switch self {
-    case .uploads, .registers, .slow, .greeting: true
+    case .uploads, .registers, .slow, .greeting, .settings, .tokenUses: true
     default: false
     }
   }

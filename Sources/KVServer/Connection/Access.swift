@@ -24,6 +24,10 @@ final class AccessControl: Sendable {
   private let failedCallers = Mutex(FailedCallers())
   /// Signs passes where the cluster has no secret: then no other node knows them, nor this one once it is started anew.
   private let ownKey = [UInt8].random(count: 32)
+  /// Nil where only the configuration counts.
+  private let settings: SettingsExchange?
+
+  init(settings: SettingsExchange? = nil) { self.settings = settings }
 
   /// Who asks. Where tokens are not spoken of, nothing looks at them.
   func caller(_ client: borrowing Client, _ cluster: Cluster) -> Caller {
@@ -85,62 +89,12 @@ final class AccessControl: Sendable {
     return .unknown(reason: "the token \(token.name) was good until \(day)")
   }
 
-  /// Why a request that says it is a node's is refused; nil if it is believed. Nodes need no token, so it must be known who
-  /// is one, by a certificate, by the cluster's secret or at least by address.
-  func doubt(
-    about mark: RelayMark, _ request: Request, at client: borrowing Client, _ cluster: Cluster
-  ) -> Failure? {
-    let configuration = cluster.configuration
-    if let failure = refusalOfAddress(request.subject, isPeer: true, client, cluster) { return failure }
-    if configuration.tls.required == .all, !client.body.stream.isEncrypted { return .notEncrypted(request.subject) }
-    let reason =
-      Self.lackOfCertificate(mark, request, client.body.stream, cluster)
-      ?? Self.lackOfSecret(mark, request, client.shown?.signature, configuration)
-    return reason.map { Failure(.forbidden, "\(request.subject): \($0)") }
-  }
-
-  /// Why the connection does not count as a node's; nil if it does, or need not.
-  private static func lackOfCertificate(
-    _ mark: RelayMark, _ request: Request, _ stream: borrowing Stream, _ cluster: Cluster
-  ) -> String? {
-    guard cluster.configuration.tls.betweenNodes == .required else { return nil }
-    var hosts = [PeerAddress.Host.name(mark.node.lowercased())]
-    let peer = cluster.topology.peer(named: mark.node)
-    if let host = peer?.address.host ?? stream.peer?.address.map(PeerAddress.Host.address) { hosts.append(host) }
-    guard stream.isFrom(hosts) else { return "\(mark.node) shows no certificate of its own (Peers= in [TLS])" }
-    if cluster.mayBeNode(mark.node) { return nil }
-    // One that was let go asks what has become of it, and `PeerRequestHandler` tells it nothing else.
-    if case .message = request { return nil }
-    return "\(mark.node) is no node of this cluster (Peers= in [TLS])"
-  }
-
-  /// Why a request does not count as a node's; nil if it does.
-  private static func lackOfSecret(
-    _ mark: RelayMark, _ request: Request, _ signature: PeerSignature?, _ configuration: Configuration
-  ) -> String? {
-    let access = configuration.access
-    let isKnownOtherwise =
-      !access.allowedPeers.isEmpty || !access.isGuarded || configuration.tls.betweenNodes == .required
-    guard let secret = configuration.cluster.secret else {
-      return isKnownOtherwise ? nil : "nothing says that \(mark.node) is a node (Secret=, AllowedPeers=)"
-    }
-    let isShown =
-      signature.map { secret.recognises($0.code, of: $0.text(for: configuration.nodeName)) }
-      ?? (secret.acceptsUnsigned && isKnownOtherwise)
-    guard isShown else {
-      return "\(mark.node) does not show that it knows the secret of \(configuration.nodeName) (Secret=)"
-    }
-    // A node that may come unsigned has nothing to sign.
-    guard let signature else { return nil }
-    if case .message = request, signature.bodyDigest == nil { return "\(mark.node) does not sign what it says" }
-    return nil
-  }
-
   /// Refuses what a client may not ask. A client that shows wrong tokens again and again waits for each answer.
   nonisolated(nonsending) func check(
     _ request: Request, from caller: Caller, at client: borrowing Client, _ cluster: Cluster
   ) async throws(ExchangeError) {
     guard let need = request.need else {
+      if case .settings = request { return try await check([], request.subject, from: caller, at: client, cluster) }
       if let failure = refusalOfAddress(request.subject, isPeer: false, client, cluster) {
         throw .refused(failure)
       }
@@ -178,6 +132,34 @@ final class AccessControl: Sendable {
     if needs.isEmpty, access.isGuarded, caller.name == nil, anonymous == .none {
       throw .refused(Failure(.unauthorized, "\(subject()): a token is needed"))
     }
+    if case .holder(let token) = caller { settings?.copy.noteUse(of: token) }
+    guard let settings, cluster.usesSettings, !settings.isConfirmed else { return }
+    for need in needs where !Self.isCertain(need, caller, isOwnHost: client.isOnOwnHost, cluster, settings) {
+      let reason = "\(cluster.topology.hostName) reaches too few hosts to know whether keys and rules have changed"
+      throw .refused(Failure(.unavailable, "\(subject()): \(reason)", outcome: WriteOutcome.none))
+    }
+  }
+
+  /// Whether a host that may have missed a revocation can allow that. It goes on with what needs no host that it has not heard from.
+  /// Anything else would fail, unless the others come back in the middle of the request.
+  private static func isCertain(
+    _ need: Need, _ caller: Caller, isOwnHost: Bool, _ cluster: Cluster, _ settings: SettingsExchange
+  ) -> Bool {
+    let own = cluster.configuration.access
+    let ownCaller = caller.name.flatMap(own.tokens.token(named:)) == nil ? .nobody : caller
+    if refusal(of: need, "", ownCaller, own.anonymousGrants(isOwnHost: isOwnHost), own) == nil { return true }
+    guard ![.list, .manage].contains(need.permission), let key = try? Key(need.keys) else {
+      return need.permission == .status
+    }
+    let readsAnyCopy = need.permission == .read && cluster.configuration.cluster.reads == .any
+    return settings.isVouched(for: key.slot, byOne: readsAnyCopy, cluster.topology)
+  }
+
+  /// What a client may do by its token and by the configuration. Public prefixes are left out: their names may be meant as secrets.
+  func grants(of caller: Caller, at client: borrowing Client, _ cluster: Cluster) -> Grants {
+    let access = cluster.configuration.access
+    guard case .holder(let token) = caller else { return access.anonymousGrants(isOwnHost: client.isOnOwnHost) }
+    return token.grants.adding(access.commonGrants)
   }
 
   /// Whether a client may do that. Without access settings every client may.
@@ -220,6 +202,7 @@ final class AccessControl: Sendable {
       await holdBack(stream.peer?.address)
       return Failure(.unauthorized, "\(subject): \(reason)")
     }
+    if case .holder(let token) = caller { settings?.copy.noteUse(of: token) }
     return Self.refusal(of: need, subject, caller, access.anonymous ?? .none, access)
   }
 
@@ -248,39 +231,5 @@ final class AccessControl: Sendable {
   nonisolated(nonsending) func holdBack(_ address: IPAddress?) async {
     let pause = failedCallers.withLock { $0.failed(address, at: .now) }
     if pause > .zero { _ = await IOExecutor.current.wait(until: .after(pause), interruptible: true) }
-  }
-}
-
-/// Clients and nodes may be confined to addresses of their own, and a connection tells which it is by its request.
-private func refusalOfAddress(
-  _ subject: @autoclosure () -> String, isPeer: Bool, _ client: borrowing Client, _ cluster: Cluster
-) -> Failure? {
-  if cluster.configuration.servesThisHostOnly {
-    return client.isOnOwnHost
-      ? nil : .otherHost(client.ipAddress, subject(), node: cluster.configuration.nodeName)
-  }
-  guard !cluster.access.isUnrestricted, let address = client.ipAddress else { return nil }
-  let access = cluster.access
-  guard isPeer ? !access.permitsPeer(at: address) : !access.permitsClient(at: address) else { return nil }
-  let setting = isPeer ? "AllowedPeers" : "AllowedClients"
-  return Failure(.forbidden, "\(subject()): \(address) is not allowed (\(setting)=)")
-}
-
-extension Client {
-  /// Whether the other end is on this node's own host.
-  fileprivate var isOnOwnHost: Bool { ipAddress.map { $0.isLoopback || $0 == localAddress } ?? false }
-}
-
-extension Failure {
-  fileprivate static func notEncrypted(_ subject: String) -> Failure {
-    Failure(.forbidden, "\(subject): the connection must be encrypted (Required= in [TLS])")
-  }
-
-  /// What another host is told by a node that no operator has set up yet. It names the node, for the answer may come through
-  /// another one, whose reader would take "this host" for that.
-  fileprivate static func otherHost(_ address: IPAddress?, _ subject: String, node: String) -> Failure {
-    let who = address.map { "\($0) is not \(node)'s own host" } ?? "it is not known that \(node)'s own host asks"
-    let remedy = "on \(node) list [Peers], or set AllowedClients=, Tokens= or Open=yes in [Access]"
-    return Failure(.forbidden, "\(subject): \(who), and no other is allowed yet: \(remedy)")
   }
 }

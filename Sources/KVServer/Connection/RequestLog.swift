@@ -128,7 +128,7 @@ struct RequestLabels: Sendable {
     switch request {
     case .value(let request): request.options.upload == nil
     case .upload, .list: true
-    case .node, .message, nil: false
+    case .node, .settings, .message, nil: false
     }
   }
 

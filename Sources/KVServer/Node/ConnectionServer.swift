@@ -18,6 +18,8 @@ final class ConnectionServer: Sendable {
   private let access: AccessControl
   private let certificate: ServerCertificate
   private let s3: S3Gateway
+  private let settings: SettingsService
+  private let exchange: SettingsExchange
   private let backgroundTasks: BackgroundTasks
 
   init(
@@ -26,6 +28,7 @@ final class ConnectionServer: Sendable {
   ) {
     (self.requests, self.disks, self.isLocal, self.record) = (requests, disks, isLocal, record)
     (self.access, self.certificate, self.s3, self.backgroundTasks) = (access, certificate, s3, backgroundTasks)
+    (settings, exchange) = (SettingsService(record: s3.settings), s3.settings.exchange)
   }
 
   /// Serves one connection until it ends.
@@ -99,7 +102,11 @@ final class ConnectionServer: Sendable {
   nonisolated(nonsending) private func serve(_ arrival: Client.Arrival, of client: inout Client) async {
     let first = requests.current.value
     let mustFound = first.topology.layoutVersion == nil && first.configuration.isListImplied && arrival.isAboutValues
-    let cluster = mustFound ? await requests.peerRequests.layouts.foundAlone() : first
+    var cluster = mustFound ? await requests.peerRequests.layouts.foundAlone() : first
+    if arrival.dependsOnSettings(exchange, cluster) {
+      if !exchange.isConfirmed { await exchange.confirm() }
+      cluster = requests.current.value
+    }
     if case .s3(let asked) = arrival { return await s3.serve(asked, cluster, of: &client) }
     if case .request(let request) = arrival, let number = request.relayed?.diskNumber, number > 0 {
       return await serve(request, atDisk: number, cluster, of: &client)
@@ -120,14 +127,23 @@ final class ConnectionServer: Sendable {
           upload.tokenName = caller.name
           request = .upload(upload)
         }
-        if case .node(.pass(let key), _) = request {
-          // Only here it is known who asks.
-          return try await requests.sender.send(Answer(access.pass(to: key, for: caller, cluster)), to: &client)
-        }
-        let signature = client.shown?.signature
-        let answer = try await requests.answer(request, route, cluster, signature, &client.body)
+        let answer = try await answer(request, route, from: caller, cluster, &client)
         return try await requests.sender.send(answer, to: &client)
       }
+    }
+  }
+
+  /// Only here it is known who asks.
+  nonisolated(nonsending) private func answer(
+    _ request: Request, _ route: Topology.Route, from caller: Caller, _ cluster: Cluster, _ client: inout Client
+  ) async throws(ExchangeError) -> Answer {
+    switch request {
+    case .node(.pass(let key), _): return Answer(access.pass(to: key, for: caller, cluster))
+    case .settings(let asked):
+      if !request.hasBody { try await client.body.receiveNothing(for: request) }
+      let allowed = access.grants(of: caller, at: client, cluster)
+      return Answer(try await settings.answer(asked, allowed: allowed, cluster, &client.body))
+    default: return try await requests.answer(request, route, cluster, client.shown?.signature, &client.body)
     }
   }
 
@@ -217,7 +233,20 @@ extension Client.Arrival {
   fileprivate var isAboutValues: Bool {
     switch self {
     case .s3, .request(.value), .request(.upload), .request(.list), .request(.node(.leftovers, _)): true
+    case .request(.settings(let request)): request != .listRules && request != .listTokens
     case .request, .refused, .gone, .paused: false
+    }
+  }
+
+  /// Whether it must not be served by outdated keys and rules. A cluster that uses none asks once after a start at most.
+  fileprivate func dependsOnSettings(_ exchange: SettingsExchange, _ cluster: Cluster) -> Bool {
+    guard cluster.usesSettings || cluster.access.isGuarded && exchange.isStarting else { return false }
+    switch self {
+    case .s3, .request(.settings): return true
+    case .request(let request) where request.relayed == nil: return request.need != nil
+    // A value must not get its time from this host's clock before that has been compared with the others.
+    case .request(.value(let request)): return request.operation == .put && exchange.isStarting && cluster.hasExpiry
+    case .request, .refused, .gone, .paused: return false
     }
   }
 }

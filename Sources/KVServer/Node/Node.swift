@@ -148,6 +148,7 @@ package final class Node: Sendable {
       }
     }
     await disks.close()
+    await parts.replica.layouts.settings.copy.save()
     await parts.close()
     logger.info("stopped")
   }
@@ -207,7 +208,7 @@ package final class Node: Sendable {
         var keeper = self.diskKeeper.withLock { $0.take() }
         await keeper?.run()
       }
-      await parts.work(server.requests.values, selfCheck, and: parts.hostWorkers)
+      await parts.work(server.requests.values, selfCheck, and: parts.hostWorkers(server.requests.values.singleFiles))
     }
   }
 

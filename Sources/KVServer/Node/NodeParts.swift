@@ -24,7 +24,7 @@ struct NodeParts: Sendable {
   let metrics: Metrics
   let health = Health(ageMax: SelfCheck.interval * 3)
   let admission = Admission()
-  let access = AccessControl()
+  let access: AccessControl
   let pipes: PipePool
   let configurationRecord = ConfigurationRecord()
   let joining = JoiningRecord()
@@ -45,7 +45,7 @@ struct NodeParts: Sendable {
     (dataPath, self.stateDirectory, metrics, pipes) = (
       configuration.dataDirectory, stateDirectory, Metrics(), PipePool()
     )
-    store = try Self.store(configuration, stateDirectory, executors, keptOpenMax: budget.keptOpenMax)
+    store = try Self.store(configuration, stateDirectory, executors, StampClock(), keptOpenMax: budget.keptOpenMax)
     let current = CurrentCluster(
       Cluster(configuration.diskPatterns.isEmpty ? configuration : configuration.listingItself))
     let certificate = try ServerCertificate(configuration.tls, logger)
@@ -56,6 +56,7 @@ struct NodeParts: Sendable {
       secret: { current.value.configuration.cluster.secret }, tls: { certificate.peerContext }, dial: dial,
       ownName: { current.value.configuration.nodeName })
     replica = try Replica(store, current, stranded, joining, peers, metrics, executors, logger)
+    access = AccessControl(settings: replica.layouts.settings)
     lastCheck = LastCheck(stateDirectory: stateDirectory, storeCreatedAtSeconds: store.dataDirectory.createdAtSeconds)
     history = History(metrics)
     incomplete = IncompleteValues(logger: logger)
@@ -70,7 +71,8 @@ struct NodeParts: Sendable {
       host.certificate, host.metrics, host.pipes, host.lastCheck, host.history
     )
     (dataPath, stateDirectory) = (configuration.dataDirectory, host.stateDirectory.map { "\($0)/disk-\(diskID)" })
-    store = try Self.store(configuration, stateDirectory, executors, keptOpenMax: budget.keptOpenMax / 8)
+    store = try Self.store(
+      configuration, stateDirectory, executors, host.store.clock, keptOpenMax: budget.keptOpenMax / 8)
     let current = CurrentCluster(Cluster(configuration))
     self.current = current
     peers = host.peers.forDisk(
@@ -78,17 +80,19 @@ struct NodeParts: Sendable {
       backgroundTasks: BackgroundTasks(on: [executors.network] + executors.connections.executors))
     replica = try Replica(
       store, current, stranded, joining, peers, metrics, executors, logger, beside: host.replica.peerRequests.host)
+    access = host.access
     incomplete = IncompleteValues(logger: logger)
   }
 
   private static func store(
-    _ configuration: Configuration, _ stateDirectory: String?, _ executors: Executors, keptOpenMax: Int
+    _ configuration: Configuration, _ stateDirectory: String?, _ executors: Executors, _ clock: StampClock,
+    keptOpenMax: Int
   ) throws -> Store {
     do throws(StoreOpenError) {
       return try Store(
         path: configuration.dataDirectory, durability: configuration.durability,
         minimumFree: configuration.minimumFree, stateDirectory: stateDirectory, threads: executors.ofStore,
-        closer: executors.closer, keptOpenMax: keptOpenMax)
+        closer: executors.closer, keptOpenMax: keptOpenMax, clock: clock)
     } catch {
       throw error.needsAdministrator ? StoreRefusal(description: "\(error)") : error
     }

@@ -63,7 +63,7 @@ extension NodeParts {
     }
   }
 
-  var hostWorkers: [PlacedWorker] {
+  func hostWorkers(_ values: ValueService) -> [PlacedWorker] {
     let (network, pace) = (executors.network, SelfCheck.interval)
     return [
       (executors.disk, CacheKeeper(store: store, current: current, pace: pace)),
@@ -72,6 +72,8 @@ extension NodeParts {
       (network, IdleConnections(pool: peers.local.pool, pace: pace)),
       (network, PeerProbe(peers: peers, current: current, network: network)),
       (network, HistoryKeeper(history: history, metrics: metrics)),
+      (network, SettingsKeeper(record: SettingsRecord(values: values))),
+      (network, ExpiryWorker(values: values, metrics: metrics, logger: logger)),
     ]
   }
 

@@ -52,6 +52,7 @@ final class RequestHandler: Sendable {
         body.answerFields = [ResumableRequest.Field.limit: "max-size=\(bytesMax)"]
       }
       return Answer(await node.answer(request, cluster))
+    case .settings: preconditionFailure("only the connection knows who asks")
     case .message(let mark):
       let message = try await body.receiveMessage(request, signature)
       let reply = try await peerRequests.answer(message, to: mark, cluster) { keys throws(ExchangeError) in

@@ -19,6 +19,8 @@ final class S3Gateway: Sendable {
   let record: RequestLog
   let leases = BucketLeases()
 
+  var settings: SettingsRecord { SettingsRecord(values: values.singleFiles) }
+
   init(values: LargeValues, sender: AnswerSender, access: AccessControl, record: RequestLog) {
     (self.values, self.sender, self.access, self.record) = (values, sender, access, record)
   }

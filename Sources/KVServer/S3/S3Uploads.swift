@@ -9,7 +9,7 @@ import KVS3
 extension S3Gateway {
   func createUpload(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
     // By time, so that those of one object are in the order in which they began.
-    let milliseconds = Instant.wallNanoseconds / 1_000_000
+    let milliseconds = values.singleFiles.own.store.clock.nanoseconds / 1_000_000
     let id = Hexadecimal.digits(BigEndian.bytes(milliseconds) + [UInt8].random(count: 8))
     let name = exchange.upload(id).name
     guard name.count <= Key.bytesMax else { throw ExchangeError(S3Error(.keyTooLong)) }

@@ -6,9 +6,6 @@ import KVStore
 
 /// Files whose keys have a value already, which cannot be read. The file takes its place if it has the bytes that were stored.
 extension Intake {
-  /// The condition that a key's file is damaged: its owner takes such a file for older than all others.
-  static let isDamaged: HTTPFields = ["If-Unmodified-Since": "Thu, 01 Jan 1970 00:00:00 GMT"]
-
   /// Stores the value again if the cluster has the same one in parts, and one of them is missing.
   func complete(
     _ key: Key, from value: borrowing StoredValue, _ checksum: ValueChecksum
@@ -26,7 +23,7 @@ extension Intake {
   ) async throws(ExchangeError) -> Outcome {
     guard let held = await recorded(key) else { return .obstructed("'\(key)' cannot be read in the cluster") }
     guard held.descriptor.checksum == checksum else { return .refused(.isOccupiedByDamage) }
-    return try await replace(key, by: value, if: Self.isDamaged)
+    return try await replace(key, by: value, if: .ifDamaged)
   }
 
   private func replace(

@@ -1,3 +1,4 @@
+import KVCluster
 import KVCore
 import KVDialect
 import KVHTTP
@@ -46,6 +47,8 @@ struct Intake: Sendable {
       guard let value = try store.open(name, in: place) else { return .gone }
       // A host that belongs to no cluster is member 0.
       if let ballot = value.attribute?.ballot, ballot.member != Member(0) { return .outdated }
+      // The access keys and rules of a host on its own are not the cluster's.
+      if key == SettingsVersion.key { return .outdated }
       if await takeHere(key, value, in: store) { return .taken }
       return await take(key, value)
     } catch {
@@ -105,7 +108,7 @@ struct Intake: Sendable {
     let present: ValueHead?
     do throws(ExchangeError) { present = try await values.head(key) } catch {
       guard error.kind == .storeFailed else { throw error }
-      return Self.isDamaged
+      return .ifDamaged
     }
     guard let checksum = present?.checksum else { return isFree }
     let tag = "\"\(checksum.entityTag)\""

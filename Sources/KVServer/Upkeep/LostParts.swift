@@ -58,7 +58,7 @@ struct LostParts: Worker {
     let lost = held.max { $0.ballot < $1.ballot }?.descriptor
     let conditions = [
       lost.map { Preconditions(holding: $0.checksum, version: $0.upload) },
-      try? Preconditions(Intake.isDamaged, now: .now),
+      try? Preconditions(.ifDamaged, now: .now),
     ]
     for case let condition? in conditions where (try? await values.delete(key, if: condition)) != nil {
       logger.warning("deleted a key of the nodes' own, as no intact copy is left", metadata: ["key": "\(key)"])

@@ -55,11 +55,11 @@ struct UploadCollector: Worker {
         let isAbandoned = address == nil && hasLapsed(value, key, watched[key])
         if let name, await isCompleted(name, value) { _ = try? await singleFiles.delete(key) }
         // The copy that was listed may be out of date.
-        guard isAbandoned || isExpired(value.modifiedAt),
+        guard isAbandoned || isExpired(value.modifiedAt) || name.map(isAbortedByRule) == true,
           let upload = try? await PartUpload(recordedAt: key, address, singleFiles, values.hosts),
           upload.changedAt == value.modifiedAt
         else { return }
-        await giveUp(upload)
+        await giveUp(upload, isAbandoned: isAbandoned)
       }
     }
   }
@@ -79,14 +79,21 @@ struct UploadCollector: Worker {
     return Instant.now.since(since) >= UploadLease.duration
   }
 
-  private func giveUp(_ upload: PartUpload) async {
+  private func isAbortedByRule(_ name: S3UploadName) -> Bool {
+    let exchange = values.singleFiles.peerRequests.layouts.settings
+    guard exchange.isConfirmed, let begunAt = name.begunAt, let now = exchange.passedTime else { return false }
+    return exchange.copy.current.value.settings.abortsUpload(of: name.object, begunAt: begunAt, at: now)
+  }
+
+  private func giveUp(_ upload: PartUpload, isAbandoned: Bool) async {
     let (key, hasExpired) = (upload.record.key, isExpired(upload.changedAt))
     guard (try? await values.giveUp(upload)) == true else { return }
-    guard hasExpired else {
+    guard hasExpired || !isAbandoned else {
       return logger.info("an upload in parts is given up, as its request has ended", metadata: ["key": "\(key)"])
     }
     metrics.countExpiredUpload()
-    logger.info("an unfinished upload is given up (UploadExpiry=)", metadata: ["key": "\(key)"])
+    logger.info(
+      "an unfinished upload is given up (\(hasExpired ? "UploadExpiry=" : "a rule"))", metadata: ["key": "\(key)"])
   }
 
   private mutating func sweep(_ group: UploadSurvey.Group) async {

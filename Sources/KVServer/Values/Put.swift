@@ -125,7 +125,7 @@ extension LocalValues {
     }
     let descriptor = ValueVersion(
       upload: upload, kind: .value, valueBytes: value.count,
-      committedAtNanoseconds: request.options.storedAtNanoseconds ?? Instant.wallNanoseconds, checksum: checksum.value,
+      committedAtNanoseconds: request.options.storedAtNanoseconds ?? store.clock.nanoseconds, checksum: checksum.value,
       request: request.token)
     return (
       ReceivedValue(descriptor: descriptor, digests: fields.digests), SmallContent(bytes: value, fields: fields)

@@ -32,20 +32,22 @@ package struct FieldsChange: Sendable {
   }
 
   /// What is recorded of a value after the change; nil if it is another one or lacks a digest.
-  fileprivate func applied(to present: ValueAttribute, _ kept: ValueFields, at ballot: Ballot) -> Store.ChangedFields? {
+  fileprivate func applied(to present: ValueAttribute, _ kept: ValueFields, at ballot: Ballot, _ clock: StampClock)
+    -> Store.ChangedFields?
+  {
     guard present.checksum == checksum, present.valueBytes == byteCount, let fields = fields(replacing: kept) else {
       return nil
     }
     var attribute = present
     (attribute.ballot, attribute.request) = (ballot, nil)
     attribute.upload = VersionID(member: ballot.member, counter: ballot.counter)
-    attribute.committedAtNanoseconds = storedAt(replacing: present)
+    attribute.committedAtNanoseconds = storedAt(replacing: present, clock)
     return Store.ChangedFields(attribute: attribute, fields: fields)
   }
 
   /// When the value counts as stored. Clients know times by the second: if they mean that of the value, it keeps its own.
-  func storedAt(replacing present: ValueAttribute) -> Int64 {
-    guard let wanted = storedAtNanoseconds else { return Instant.wallNanoseconds }
+  func storedAt(replacing present: ValueAttribute, _ clock: StampClock) -> Int64 {
+    guard let wanted = storedAtNanoseconds else { return clock.nanoseconds }
     let before = present.committedAtNanoseconds
     return HTTPDate(nanosecondsSince1970: before) == HTTPDate(nanosecondsSince1970: wanted) ? before : wanted
   }
@@ -84,7 +86,7 @@ extension Store {
         let made = try self.change(key, in: place, for: .client(epoch: epoch, ballot: ballot)) {
           () throws(StoreError) in
           try check(condition, in: place)
-          return .setFields(shared) { change.applied(to: $0, $1, at: ballot) }
+          return .setFields(shared) { [clock] in change.applied(to: $0, $1, at: ballot, clock) }
         }
         guard let made else { return nil }
         try await makeDurable(made, in: place)

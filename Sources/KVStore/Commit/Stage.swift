@@ -121,7 +121,7 @@ package struct StagedValue: ~Copyable {
     do throws(SystemError) {
       let ballot = try store.votes.stamp()
       attribute = ValueAttribute(
-        valueBytes: byteCount, committedAtNanoseconds: storedAtNanoseconds ?? Instant.wallNanoseconds,
+        valueBytes: byteCount, committedAtNanoseconds: storedAtNanoseconds ?? store.clock.nanoseconds,
         checksum: checksum.value,
         upload: VersionID(member: ballot.member, counter: ballot.counter), ballot: ballot, request: request)
       if !fields.isEmpty { try shared.file.setAttribute(ValueFields.attributeName, fields.encoded) }

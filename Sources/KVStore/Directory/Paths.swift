@@ -45,6 +45,9 @@ package enum StoreName {
   /// The file with the use of the disk over a month, and the same on its way.
   static let growth = "growth"
   static let newGrowth = "growth.new"
+  /// This host's copy of the access keys and rules, and the same on its way.
+  static let settings = "settings"
+  static let newSettings = "settings.new"
   /// What is written to `staging/` to see whether the disk works.
   static let probe = "probe"
   /// The extended attribute that holds the key of a file in quarantine, for its name may be cut short.

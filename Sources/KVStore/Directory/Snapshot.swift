@@ -45,7 +45,7 @@ package struct Snapshot: ~Copyable, Sendable {
       // These come first: the disk must not seem to have come further than its values.
       for name in [
         StoreName.identifier, StoreName.node, StoreName.layout, StoreName.alone, StoreName.growth, StoreName.label,
-        StoreName.disks,
+        StoreName.disks, StoreName.settings,
       ] {
         try copy(name, to: target)
       }

@@ -58,7 +58,7 @@ extension Store {
     guard let value = try valueWith(change.checksum, change.byteCount, of: key), value.status.linkCount == 1,
       var attribute = value.attribute, let fields = change.fields(replacing: value.head.fields)
     else { return nil }
-    attribute.committedAtNanoseconds = change.storedAt(replacing: attribute)
+    attribute.committedAtNanoseconds = change.storedAt(replacing: attribute, clock)
     (attribute.upload, attribute.request) = (upload, nil)
     let sealed = FieldsUpload(key: key, attribute: attribute, fields: fields)
     try freeingSpace { () throws(SystemError) in

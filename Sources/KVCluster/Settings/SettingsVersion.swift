@@ -1,0 +1,125 @@
+import KVCore
+
+/// Which state of the shared settings is the later one.
+package struct SettingsStamp: Hashable, Comparable, Sendable {
+  /// That of a cluster whose settings were never changed.
+  package static let none = SettingsStamp(revision: 0, nonce: 0)
+
+  package let revision: UInt64
+  /// If the record is lost with a disk, a revision can be used twice. All hosts still choose the same of the two.
+  private let nonce: UInt64
+
+  private init(revision: UInt64, nonce: UInt64) { (self.revision, self.nonce) = (revision, nonce) }
+
+  package func next(nonce: UInt64) -> SettingsStamp { SettingsStamp(revision: revision + 1, nonce: nonce) }
+
+  package static func < (left: SettingsStamp, right: SettingsStamp) -> Bool {
+    (left.revision, left.nonce) < (right.revision, right.nonce)
+  }
+
+  func write(to writer: inout ByteWriter) {
+    writer.write(revision)
+    writer.write(nonce)
+  }
+
+  init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
+    self.init(revision: try reader.count(), nonce: try reader.integer64())
+  }
+}
+
+/// One state of the shared settings: the value of their reserved key, and what each host keeps of it.
+package struct SettingsVersion: Hashable, Sendable {
+  /// No client can read, list or write it.
+  package static let key: Key = {
+    guard let key = try? Key(Key.reservedPrefix + "settings".utf8) else { preconditionFailure("it is short") }
+    return key
+  }()
+  package static let writtenBytesMax = 1 << 20
+  package static let none = SettingsVersion(SharedSettings(), .none)
+  private static let heading = Array("kvnode settings 1\n".utf8)
+
+  package let settings: SharedSettings
+  package let stamp: SettingsStamp
+
+  package init(_ settings: SharedSettings, _ stamp: SettingsStamp) { (self.settings, self.stamp) = (settings, stamp) }
+
+  package func hash(into hasher: inout Hasher) { hasher.combine(stamp) }
+
+  package var bytes: [UInt8] {
+    var writer = ByteWriter()
+    stamp.write(to: &writer)
+    settings.write(to: &writer)
+    return Self.heading + writer.bytes
+  }
+
+  package init(_ bytes: [UInt8]) throws(ByteReader.Malformed) {
+    guard bytes.starts(with: Self.heading) else { throw ByteReader.Malformed("a format of a later release") }
+    var reader = ByteReader(Array(bytes.dropFirst(Self.heading.count)))
+    stamp = try SettingsStamp(reading: &reader)
+    settings = try SharedSettings(reading: &reader)
+    try reader.end()
+  }
+}
+
+/// What a host tells of its copy of the settings, and of its clock. Every greeting has one.
+package struct SettingsNote: Hashable, Sendable {
+  package let stamp: SettingsStamp
+  /// Its time of day, since 1970.
+  package let clockNanoseconds: Int64
+  /// The copy itself, if the other host may lack it.
+  package var version: SettingsVersion?
+
+  package init(stamp: SettingsStamp, clockNanoseconds: Int64) {
+    (self.stamp, self.clockNanoseconds) = (stamp, min(max(clockNanoseconds, 0), 1 << 62))
+  }
+
+  func write(to writer: inout ByteWriter) {
+    stamp.write(to: &writer)
+    writer.write(clockNanoseconds)
+    writer.write(version) { $0.write($1.bytes) }
+  }
+
+  init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
+    self.init(stamp: try SettingsStamp(reading: &reader), clockNanoseconds: try reader.signed64())
+    version = try reader.optional { reader throws(ByteReader.Malformed) in
+      try SettingsVersion(try reader.bytes(max: SettingsVersion.writtenBytesMax))
+    }
+  }
+}
+
+/// When tokens were last used, in seconds since 1970. A token is known by its hash, so that a new one of the same name starts unused.
+package struct TokenUses: Hashable, Sendable {
+  private var seconds: [UInt64: UInt32] = [:]
+
+  package init() {}
+
+  package subscript(token: Token) -> Int? { seconds[Self.name(token)].map(Int.init) }
+
+  package mutating func note(_ token: Token, atSeconds now: Int) { seconds[Self.name(token)] = UInt32(clamping: now) }
+
+  /// Takes the later of both times for each token.
+  package mutating func merge(_ other: TokenUses) { seconds.merge(other.seconds, uniquingKeysWith: max) }
+
+  /// Forgets all other tokens.
+  package mutating func keep(_ tokens: TokenList) {
+    let names = Set(tokens.tokens.map(Self.name))
+    seconds = seconds.filter { names.contains($0.key) }
+  }
+
+  private static func name(_ token: Token) -> UInt64 { token.digest.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } }
+
+  package func write(to writer: inout ByteWriter) {
+    writer.write(seconds.sorted { $0.key < $1.key }) { writer, use in
+      writer.write(use.key)
+      writer.write(use.value)
+    }
+  }
+
+  package init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
+    // Those of the file and of the cluster.
+    let uses = try reader.list(max: 2 * TokenList.countMax) { reader throws(ByteReader.Malformed) in
+      (try reader.integer64(), try reader.integer32())
+    }
+    seconds = Dictionary(uses, uniquingKeysWith: max)
+  }
+}

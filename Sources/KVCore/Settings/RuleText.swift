@@ -1,0 +1,77 @@
+import KVHTTP
+
+/// How rules are shown, by kvctl and the page alike.
+extension PrefixRule {
+  /// The kinds of effects. Programs rely on the raw values.
+  package enum Kind: String, CaseIterable, Sendable {
+    case expiry
+    case publicAccess = "public"
+    case origins
+  }
+
+  package var kind: Kind {
+    switch effect {
+    case .expiry: .expiry
+    case .publicAccess: .publicAccess
+    case .origins: .origins
+    }
+  }
+
+  /// What it does, in words that are safe for a terminal.
+  package var text: String {
+    let words =
+      switch effect {
+      case .expiry(let expiry): expiry.text
+      case .publicAccess(let access): "public: \(access.names.joined(separator: ", "))"
+      case .origins(let allowed):
+        "origins: \(allowed.origins.joined(separator: " "))"
+          + (allowed.methods == AllowedOrigins.allMethods ? "" : " (\(allowed.methods.joined(separator: ", ")))")
+      }
+    return PrintableText.escape(Array(words.utf8))
+  }
+
+  /// An entry of the answer to `GET /?rules`.
+  package var json: JSONObject {
+    var object = JSONObject()
+    object.add("prefix", String(decoding: PercentCoding.encode(prefix), as: UTF8.self))
+    object.add("kind", kind.rawValue)
+    object.add("text", text)
+    if let name { object.add("name", name) }
+    if case .after(let seconds) = expiry?.moment { object.add("seconds", seconds) }
+    if let publicAccess { object.add("permissions", publicAccess.names.joined(separator: ",")) }
+    if let origins { object.add("origins", origins.origins.joined(separator: " ")) }
+    return object
+  }
+}
+
+extension PublicAccess {
+  /// The names of its permissions, in their usual order.
+  var names: [String] { Permission.allCases.filter(permissions.contains).map(\.rawValue) }
+}
+
+extension Expiry {
+  /// Whether only some of the values below the prefix expire.
+  package var isFiltered: Bool { !tags.isEmpty || largerThanBytes != nil || smallerThanBytes != nil }
+
+  fileprivate var text: String {
+    var conditions = tags.map { "tagged \($0.name)=\($0.value)" }
+    if let largerThanBytes { conditions.append("larger than \(Quantity.exactBytes(largerThanBytes))") }
+    if let smallerThanBytes { conditions.append("smaller than \(Quantity.exactBytes(smallerThanBytes))") }
+    let condition = conditions.isEmpty ? "" : " if \(conditions.listed)"
+    var parts: [String] = []
+    if case .after(let seconds) = moment {
+      parts.append("expires after \(Quantity.span(seconds: seconds))\(condition)")
+    }
+    if case .at(let date) = moment { parts.append("expires at \(date.timestamp)\(condition)") }
+    if let uploadSeconds { parts.append("uploads are aborted after \(Quantity.span(seconds: uploadSeconds))") }
+    return (isEnabled ? "" : "disabled: ") + parts.joined(separator: "; ")
+  }
+}
+
+extension Quantity {
+  /// A time span exactly, as `TimeSpan` reads it: `7d`, `1h 30min`.
+  package static func span(seconds: Int) -> String {
+    let parts = [(seconds / 86_400, "d"), (seconds / 3600 % 24, "h"), (seconds / 60 % 60, "min"), (seconds % 60, "s")]
+    return seconds == 0 ? "0s" : parts.filter { $0.0 > 0 }.map { "\($0)\($1)" }.joined(separator: " ")
+  }
+}

@@ -1,0 +1,122 @@
+import KVHTTP
+
+/// How shared settings are written. docs/value-format.md specifies it.
+extension SharedSettings {
+  private static let textBytesMax = 1 << 20
+
+  package func write(to writer: inout ByteWriter) {
+    writer.write(tokens.tokens.map { "\($0.line)\n" }.joined())
+    writer.write(rules) { $1.write(to: &$0) }
+    writer.write(policyTexts.sorted { $0.key < $1.key }) { writer, policy in
+      writer.write(policy.key)
+      writer.write(policy.value)
+    }
+  }
+
+  package init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
+    let lines = try reader.bytes(max: Self.textBytesMax)
+    let tokens = try translatingError({ ByteReader.Malformed("\($0)") }) { () throws(ConfigurationError) in
+      try TokenList(parsing: lines, named: "tokens")
+    }
+    let rules = try reader.list(max: Self.rulesMax, PrefixRule.init(reading:))
+    let policies = try reader.list(max: Self.rulesMax) { reader throws(ByteReader.Malformed) in
+      (try reader.text(max: Key.bytesMax), try reader.bytes(max: Self.textBytesMax))
+    }
+    self.init(tokens: tokens, rules: rules, policyTexts: Dictionary(policies) { first, _ in first })
+  }
+}
+
+extension PrefixRule {
+  fileprivate func write(to writer: inout ByteWriter) {
+    writer.write(prefix)
+    writer.write(name) { $0.write($1) }
+    switch effect {
+    case .expiry(let expiry):
+      writer.write(UInt8(1))
+      expiry.write(to: &writer)
+    case .publicAccess(let access):
+      writer.write(UInt8(2))
+      writer.write(access.names) { $0.write($1) }
+      writer.write(access.isAccessList)
+    case .origins(let allowed):
+      writer.write(UInt8(3))
+      for texts in [allowed.origins, allowed.methods, allowed.headers, allowed.exposedHeaders] {
+        writer.write(texts) { $0.write($1) }
+      }
+      writer.write(number: allowed.maxAgeSeconds)
+    }
+  }
+
+  fileprivate init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
+    prefix = try reader.bytes(max: Key.bytesMax)
+    guard !prefix.isEmpty, !Key.isReserved(prefix) else {
+      throw ByteReader.Malformed("a rule for all keys, or for those of the nodes")
+    }
+    name = try reader.optional { reader throws(ByteReader.Malformed) in try reader.word() }
+    switch try reader.byte() {
+    case 1: effect = .expiry(try Expiry(reading: &reader))
+    case 2:
+      let names = try reader.words()
+      let permissions = Set(names.compactMap(Permission.init)).intersection(PublicAccess.possible)
+      guard !names.isEmpty, permissions.count == names.count else {
+        throw ByteReader.Malformed("permissions that cannot be public")
+      }
+      effect = .publicAccess(PublicAccess(permissions, isAccessList: try reader.bool()))
+    case 3:
+      effect = .origins(
+        AllowedOrigins(
+          try reader.words(), methods: try reader.words(), headers: try reader.words(),
+          exposedHeaders: try reader.words(), maxAgeSeconds: try reader.number(in: 0...Int.max)))
+    case let other: throw ByteReader.Malformed("a rule of kind \(other)")
+    }
+  }
+}
+
+extension Expiry {
+  fileprivate func write(to writer: inout ByteWriter) {
+    var (seconds, date) = (Int?.none, Int?.none)
+    if case .after(let span) = moment { seconds = span }
+    if case .at(let time) = moment { date = time.secondsSince1970 }
+    for number in [seconds, date, uploadSeconds, largerThanBytes, smallerThanBytes] { writer.write(number: number) }
+    writer.write(tags) { writer, tag in
+      writer.write(tag.name)
+      writer.write(tag.value)
+    }
+    writer.write(isEnabled)
+    writer.write(hasBarePrefix)
+  }
+
+  fileprivate init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
+    let (seconds, date) = (try reader.number(in: 1...Self.secondsMax), try reader.number(in: -(1 << 40)...(1 << 40)))
+    guard seconds == nil || date == nil else { throw ByteReader.Malformed("an expiry with a time span and a date") }
+    self.init(seconds.map(Moment.after) ?? date.map { .at(HTTPDate(secondsSince1970: $0)) })
+    uploadSeconds = try reader.number(in: 1...Self.secondsMax)
+    (largerThanBytes, smallerThanBytes) = (try reader.number(in: 0...Int.max), try reader.number(in: 0...Int.max))
+    tags = try reader.list(max: ByteReader.wordsMax) { reader throws(ByteReader.Malformed) in
+      Tag(name: try reader.word(), value: try reader.word())
+    }
+    (isEnabled, hasBarePrefix) = (try reader.bool(), try reader.bool())
+  }
+}
+
+extension ByteWriter {
+  fileprivate mutating func write(number: Int?) { write(number) { $0.write(Int64($1)) } }
+}
+
+extension ByteReader {
+  fileprivate static let wordsMax = 1024
+
+  fileprivate mutating func word() throws(Malformed) -> String { try text(max: 4096) }
+
+  fileprivate mutating func words() throws(Malformed) -> [String] {
+    try list(max: Self.wordsMax) { reader throws(Malformed) in try reader.word() }
+  }
+
+  fileprivate mutating func number(in range: ClosedRange<Int>) throws(Malformed) -> Int? {
+    try optional { reader throws(Malformed) in
+      let number = Int(try reader.signed64())
+      guard range.contains(number) else { throw Malformed("the number \(number)") }
+      return number
+    }
+  }
+}

@@ -1,0 +1,105 @@
+import KVHTTP
+
+/// What a client asks about access keys and rules. docs/protocol.md specifies it.
+package enum SettingsRequest: Equatable, Sendable {
+  case listTokens
+  /// The body is the token's line.
+  case addToken
+  case revokeToken(name: String)
+  case listRules
+  /// Each effect replaces that of its kind.
+  case setRules(prefix: [UInt8], [PrefixRule.Effect])
+  case removeRules(prefix: [UInt8], Set<PrefixRule.Kind>)
+
+  /// The request in one word.
+  package var name: String {
+    switch self {
+    case .listTokens, .addToken, .revokeToken: "TOKENS"
+    case .listRules, .setRules, .removeRules: "RULES"
+    }
+  }
+
+  /// Nil for the list of rules, of which each client sees its part.
+  var need: Need? {
+    switch self {
+    case .listTokens, .addToken, .revokeToken: Need(.manage)
+    case .listRules: nil
+    case .setRules(let prefix, _), .removeRules(let prefix, _): Need(.manage, keys: prefix)
+    }
+  }
+}
+
+/// The changes that such requests make.
+extension SharedSettings {
+  /// Adding the same token again changes nothing, so that a request can be repeated.
+  package mutating func add(_ token: Token) throws(Failure) {
+    if tokens.tokens.contains(token) { return }
+    guard tokens.token(named: token.name) == nil else {
+      throw Failure(.conflict, "TOKENS: there is a key named \(token.name) already; revoke it, or choose another name")
+    }
+    guard tokens.token(digest: token.digest) == nil else {
+      throw Failure(.conflict, "TOKENS: another key has the same secret; each key needs its own")
+    }
+    guard tokens.count < TokenList.countMax else {
+      throw Failure(.conflict, "TOKENS: the cluster has \(TokenList.countMax) keys, which is the limit; revoke one")
+    }
+    tokens = TokenList(tokens.tokens + [token])
+  }
+
+  /// False if there is no such token.
+  package mutating func revoke(_ name: String) -> Bool {
+    guard let token = tokens.token(named: name) else { return false }
+    tokens = TokenList(tokens.tokens.filter { $0 != token })
+    return true
+  }
+
+  /// Replaces the rules of the same kind and prefix. Those for some tags or sizes only are about other values, and stay.
+  package mutating func set(_ effect: PrefixRule.Effect, for prefix: [UInt8]) {
+    var rule = PrefixRule(prefix: prefix, effect)
+    let isReplaced = { [kind = rule.kind] (other: PrefixRule) in
+      other.prefix == prefix && other.kind == kind && other.expiry.map { $0.moment != nil && !$0.isFiltered } ?? true
+    }
+    // What a client of S3 has said besides stays true.
+    if var expiry = rule.expiry, let earlier = rules.first(where: isReplaced) {
+      expiry.uploadSeconds = earlier.expiry.flatMap { $0.isEnabled ? $0.uploadSeconds : nil }
+      (rule.name, rule.effect) = (earlier.name, .expiry(expiry))
+    }
+    replaceRules(where: isReplaced, by: [rule])
+  }
+
+  /// False if there are no such rules.
+  package mutating func remove(_ kinds: Set<PrefixRule.Kind>, of prefix: [UInt8]) -> Bool {
+    let count = rules.count
+    replaceRules(where: { $0.prefix == prefix && kinds.contains($0.kind) }, by: [])
+    return rules.count < count
+  }
+}
+
+extension Expiry {
+  /// Reads a time span of whole seconds.
+  package init(parsingSpan text: String) throws(SettingError) {
+    let (seconds, rest) = try TimeSpan(parsing: text).duration.components
+    guard rest == 0, (1...Self.secondsMax).contains(Int(seconds)) else {
+      throw SettingError(
+        expected: "a time span of whole seconds, from 1s to \(Quantity.span(seconds: Self.secondsMax))")
+    }
+    self.init(.after(seconds: Int(seconds)))
+  }
+}
+
+extension AllowedOrigins {
+  private static let countMax = 64
+
+  /// Reads origins, separated by blanks or commas.
+  package init(parsing text: String) throws(SettingError) {
+    let origins = try HTTPSettings.parseOrigins(text)
+    let isPlain = { (origin: String) in
+      origin.utf8.allSatisfy { (0x21...0x7E).contains($0) } && origin.count { $0 == "*" } <= 1
+    }
+    guard (1...Self.countMax).contains(origins.count), origins.allSatisfy(isPlain) else {
+      throw SettingError(
+        expected: "1 to \(Self.countMax) origins such as https://app.example.com, each with one * at most")
+    }
+    self.init(origins)
+  }
+}

@@ -1,0 +1,97 @@
+import KVCore
+import KVHTTP
+
+/// `/?tokens` and `/?rules`. The path is `/`, since earlier releases would store or delete any other.
+extension SettingsRequest {
+  /// The longest line of a token.
+  package static let bodyBytesMax = 256 << 10
+
+  /// The request in a head, or nil if it is about something else.
+  init?(_ head: HTTPRequestHead, _ query: HTTPQuery) throws(Failure) {
+    guard head.target.path == [HTTPByte.slash], let topic = query.parameters.first?.name,
+      ["tokens", "rules"].contains(topic), ["GET", "PUT", "DELETE"].contains(head.method)
+    else { return nil }
+    let parameters = Array(query.parameters.dropFirst())
+    do throws(SettingError) {
+      switch (topic, head.method, parameters.first?.name) {
+      case ("tokens", "GET", nil): self = .listTokens
+      case ("tokens", "PUT", nil): self = .addToken
+      case ("tokens", "DELETE", "name") where parameters.count == 1:
+        self = .revokeToken(name: try NodeName.parse(parameters[0].text))
+      case ("rules", "GET", nil): self = .listRules
+      case ("rules", "PUT", "prefix") where parameters.count > 1:
+        self = .setRules(prefix: try Self.prefix(parameters[0].value), try parameters.dropFirst().map(Self.effect))
+      case ("rules", "DELETE", "prefix"):
+        let kinds = try parameters.dropFirst().map(Self.kind)
+        self = .removeRules(
+          prefix: try Self.prefix(parameters[0].value), Set(kinds.isEmpty ? PrefixRule.Kind.allCases : kinds))
+      default:
+        throw SettingError(
+          expected: topic == "tokens"
+            ? "GET or PUT /?tokens, or DELETE /?tokens&name=NAME"
+            : "GET /?rules, PUT /?rules&prefix=PREFIX with expire=, public or origins=, or DELETE /?rules&prefix=PREFIX"
+        )
+      }
+    } catch {
+      throw Failure(.badRequest, "\(topic.uppercased()): \(error); nothing was done")
+    }
+  }
+
+  /// What an unset variable leaves must not expire or publish all keys.
+  package static func prefix(_ bytes: [UInt8]) throws(SettingError) -> [UInt8] {
+    guard (1...Key.bytesMax).contains(bytes.count), !Key.isReserved(bytes) else {
+      throw SettingError(expected: "a prefix of 1 to \(Key.bytesMax) bytes, such as photos/")
+    }
+    return bytes
+  }
+
+  private static func effect(_ parameter: HTTPQuery.Parameter) throws(SettingError) -> PrefixRule.Effect {
+    switch parameter.name {
+    case "expire": .expiry(try Expiry(parsingSpan: parameter.text))
+    case "public" where parameter.value.isEmpty: .publicAccess(PublicAccess([.read]))
+    case "origins": .origins(try AllowedOrigins(parsing: parameter.text))
+    default: throw SettingError(expected: "expire=SPAN, public or origins=LIST after the prefix")
+    }
+  }
+
+  private static func kind(_ parameter: HTTPQuery.Parameter) throws(SettingError) -> PrefixRule.Kind {
+    guard parameter.name == "kind", let kind = PrefixRule.Kind(rawValue: parameter.text) else {
+      throw SettingError(expected: "kind=expiry, kind=public or kind=origins after the prefix")
+    }
+    return kind
+  }
+
+  /// The head by which a client asks, without any field.
+  package var head: HTTPRequestHead {
+    let (method, query): (String, [String]) =
+      switch self {
+      case .listTokens: ("GET", ["tokens"])
+      case .addToken: ("PUT", ["tokens"])
+      case .revokeToken(let name): ("DELETE", ["tokens", "name=\(name)"])
+      case .listRules: ("GET", ["rules"])
+      case .setRules(let prefix, let effects):
+        ("PUT", ["rules", "prefix=\(Self.encoded(prefix))"] + effects.map(Self.parameter))
+      case .removeRules(let prefix, let kinds):
+        ("DELETE", ["rules", "prefix=\(Self.encoded(prefix))"] + kinds.map { "kind=\($0.rawValue)" }.sorted())
+      }
+    return HTTPRequestHead(method: method, target: HTTPTarget(key: [], query: Array(query.joined(separator: "&").utf8)))
+  }
+
+  private static func parameter(_ effect: PrefixRule.Effect) -> String {
+    switch effect {
+    case .expiry(let expiry):
+      guard case .after(let seconds) = expiry.moment else { preconditionFailure("only S3 sets dates") }
+      return "expire=\(seconds)"
+    case .publicAccess: return "public"
+    case .origins(let allowed): return "origins=\(encoded(allowed.origins.joined(separator: " ").utf8))"
+    }
+  }
+
+  private static func encoded(_ bytes: some Sequence<UInt8>) -> String {
+    String(decoding: PercentCoding.encode(component: bytes), as: UTF8.self)
+  }
+}
+
+extension HTTPQuery.Parameter {
+  fileprivate var text: String { String(decoding: value, as: UTF8.self) }
+}

@@ -1,0 +1,110 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVLinux
+import KVStore
+import Logging
+import Synchronization
+
+/// This host's copy of the access keys and rules: in force through `CurrentCluster`, and durable in the data directory.
+package final class SettingsCopy: Sendable {
+  private struct State {
+    var wanted: SettingsCopyFile
+    var saved: SettingsCopyFile
+    var generation = 0
+    var trouble = RepeatedError()
+  }
+
+  /// The host's view, also if one of its disks asks.
+  package let current: CurrentCluster
+  /// Other settings are in force.
+  package let changes = Event()
+  private let store: Store
+  private let logger: Logger
+  private let state: Mutex<State>
+
+  /// A file that cannot be used counts as empty, which allows nothing. The other hosts have what it said.
+  init(_ store: Store, _ current: CurrentCluster, _ logger: Logger) {
+    var file = SettingsCopyFile()
+    do throws(ByteReader.Malformed) { file = try SettingsCopyFile(in: store.dataDirectory.root) } catch {
+      logger.error("the data directory's file 'settings' cannot be used; keys and rules are fetched again: \(error)")
+    }
+    (self.store, self.current, self.logger) = (store, current, logger)
+    state = Mutex(State(wanted: file, saved: file))
+    if file.version != .none { current.take(file.version.settings) }
+  }
+
+  package var version: SettingsVersion { state.withLock { $0.wanted.version } }
+
+  /// When tokens were last used at this host.
+  package var uses: TokenUses {
+    var uses = state.withLock { $0.wanted.uses }
+    uses.keep(current.value.access.tokens)
+    return uses
+  }
+
+  package func noteUse(of token: Token) {
+    let seconds = HTTPDate.now.secondsSince1970
+    state.withLock { $0.wanted.uses.note(token, atSeconds: seconds) }
+  }
+
+  /// Whether the version in force is on the disk.
+  package var isDurable: Bool { state.withLock { $0.saved.version.stamp == $0.wanted.version.stamp } }
+
+  /// It changes when this host joins a cluster. What was read before must not get into that one.
+  package var generation: Int { state.withLock { $0.generation } }
+
+  /// Puts a version in force unless a later one is. False if the one in force is not durable.
+  @discardableResult
+  package func adopt(_ version: SettingsVersion, since generation: Int? = nil) async -> Bool {
+    let isNews = state.withLock { state in
+      guard state.wanted.version.stamp < version.stamp, generation ?? state.generation == state.generation else {
+        return false
+      }
+      state.wanted.version = version
+      current.take(version.settings)
+      return true
+    }
+    if isNews {
+      logger.info("access keys and rules have changed", metadata: ["revision": "\(version.stamp.revision)"])
+      changes.signal()
+    }
+    return isDurable ? true : await save()
+  }
+
+  /// Writes the file if anything has changed. False if that fails.
+  @discardableResult
+  package func save() async -> Bool {
+    if state.withLock({ $0.wanted == $0.saved }) { return true }
+    return await store.changingLayout { write() }
+  }
+
+  /// Drops what this host had before it joined a cluster, where its expiry would delete the values of others. Called while the layout
+  /// is changed. False if that is not durable.
+  func forget() -> Bool {
+    let hadSettings = state.withLock { state in
+      state.generation += 1
+      current.take(SharedSettings())
+      return !exchange(&state.wanted.version, with: .none).settings.isEmpty
+    }
+    if hadSettings {
+      logger.warning("this host's access keys and rules give way to those of the cluster that it joins")
+    }
+    return state.withLock { $0.saved.version == .none } || write()
+  }
+
+  private func write() -> Bool {
+    let tokens = current.value.access.tokens
+    let file = state.withLock { state in
+      state.wanted.uses.keep(tokens)
+      return state.wanted
+    }
+    do throws(SystemError) { try file.write(in: store.dataDirectory.root) } catch {
+      let reason = "the data directory's file 'settings' cannot be written: \(error)"
+      if state.withLock({ $0.trouble.note(reason, at: .now) }) { logger.error("\(reason)") }
+      return false
+    }
+    state.withLock { ($0.saved, $0.trouble) = (file, RepeatedError()) }
+    return true
+  }
+}

@@ -1,0 +1,228 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVLinux
+import KVStore
+import Synchronization
+
+/// Keeps the hosts' copies of the settings equal, and knows whether this host's is the latest (`SettingsLease`). In a small, healthy
+/// cluster the greetings do all of that, and nothing is sent from here.
+package final class SettingsExchange: Sendable {
+  /// How long a request waits for a host that may have later settings.
+  private static let patience = Duration.seconds(1)
+  /// How long a change waits for a host to store it.
+  private static let publishingPatience = Duration.seconds(3)
+
+  /// What each greeting needs of the cluster.
+  private struct View {
+    let cluster: Cluster
+    let storing: StoringHosts
+    let otherNames: [String]
+    let hasExpiry: Bool
+
+    init(_ cluster: Cluster) {
+      (self.cluster, storing, hasExpiry) = (cluster, StoringHosts(cluster.topology), cluster.hasExpiry)
+      otherNames = cluster.topology.otherPeers.map(\.name)
+    }
+  }
+
+  private struct State {
+    var view: View?
+    var lease = SettingsLease()
+    var clocks = ClockReadings()
+    /// The hosts that have told of later settings.
+    var ahead: Set<String> = []
+    /// Since when each question is under way.
+    var asking: [String: Instant] = [:]
+    /// The settings for which the leases of absent hosts have been waited out.
+    var waitedOut = SettingsStamp.none
+  }
+
+  package let copy: SettingsCopy
+  /// A host has told of later settings.
+  let news = Event()
+  private let answered = Event()
+  private let peers: PeerClient
+  private let clock: StampClock
+  private let state = Mutex(State())
+  /// Each request looks at these. The end is 0 while a host is known to be ahead.
+  private let leaseEndNanoseconds = Atomic<Int64>(0)
+  private let hasAsked = Atomic(false)
+
+  init(_ copy: SettingsCopy, _ peers: PeerClient, _ clock: StampClock) {
+    (self.copy, self.peers, self.clock) = (copy, peers, clock)
+  }
+
+  // MARK: Requests
+
+  /// Whether the other hosts have not been asked since the start.
+  package var isStarting: Bool { !hasAsked.load(ordering: .relaxed) }
+
+  package var isConfirmed: Bool { Instant.now.nanoseconds < leaseEndNanoseconds.load(ordering: .acquiring) }
+
+  /// Asks the other hosts for later settings, and waits a moment unless enough have answered.
+  package func confirm() async {
+    renew()
+    while true {
+      let subscription = Event.Subscription(to: [answered])
+      guard !isConfirmed, let lastAsked = state.withLock({ $0.asking.values.max() }) else {
+        subscription.cancel()
+        break
+      }
+      guard await subscription.wait(until: lastAsked.advanced(by: Self.patience)) == .ready else { break }
+    }
+    if copy.current.value.topology.layout != nil { hasAsked.store(true, ordering: .relaxed) }
+  }
+
+  /// Whether so many of a slot's owners are this host or vouch for its copy. Without a lease, a request must need no other.
+  package func isVouched(for slot: Slot, byOne: Bool, _ topology: Topology) -> Bool {
+    let (owners, now) = (topology.ownerNames(of: slot).map(MemberName.host(of:)), Instant.now)
+    let count = state.withLock { state in
+      owners.count { $0 == topology.hostName || state.lease.isVouched(by: $0, at: now) }
+    }
+    return count > (byOne ? 0 : owners.count / 2)
+  }
+
+  /// A time of day that has certainly come; nil if no other host's clock is known.
+  package var passedTime: HTTPDate? {
+    let isOnlyHost = StoringHosts(copy.current.value.topology).others.isEmpty
+    return state.withLock {
+      $0.clocks.passedNanoseconds(own: Instant.wallNanoseconds, at: .now, isOnlyHost: isOnlyHost)
+    }
+    .map(HTTPDate.init(nanosecondsSince1970:))
+  }
+
+  // MARK: Between hosts
+
+  /// What this host tells.
+  var note: SettingsNote { SettingsNote(stamp: copy.version.stamp, clockNanoseconds: Instant.wallNanoseconds) }
+
+  /// Takes note of what a host of this cluster has told, in an answer if `askedAt` is given. An earlier release tells nothing.
+  func hear(_ note: SettingsNote?, of host: String, askedAt: Instant?) {
+    let isAhead = note.map { copy.version.stamp < $0.stamp } ?? false
+    update { state in
+      if let note { state.clocks.note(note.clockNanoseconds, of: host, at: .now) }
+      if isAhead {
+        state.ahead.insert(host)
+      } else if let askedAt {
+        state.lease.vouch(host, askedAt: askedAt)
+      }
+    }
+    if isAhead { news.signal() }
+  }
+
+  /// The answer to a host of this cluster; nil if the settings that it has sent cannot be stored.
+  func answer(_ note: SettingsNote, of host: String) async -> SettingsNote? {
+    if let version = note.version, await !copy.adopt(version) { return nil }
+    hear(note, of: host, askedAt: nil)
+    var (answer, version) = (self.note, copy.version)
+    if note.stamp < version.stamp { answer.version = version }
+    return answer
+  }
+
+  /// Sends the questions that are due, without waiting for the answers.
+  func renew() {
+    let cluster = copy.current.value
+    let due = update { state in
+      guard cluster.topology.layout != nil else { return [Peer]() }
+      let names = state.ahead.union(state.lease.due(among: StoringHosts(cluster.topology), at: .now))
+      let due = cluster.topology.otherPeers.filter { names.contains($0.name) && state.asking[$0.name] == nil }
+      for peer in due { state.asking[peer.name] = .now }
+      return due
+    }
+    for peer in due {
+      let end: @Sendable () -> Void = { [self] in
+        update { state in
+          state.ahead.remove(peer.name)
+          state.asking[peer.name] = nil
+        }
+        answered.signal()
+      }
+      let isTaken = peers.backgroundTasks.take(about: nil) { [self] in
+        _ = await ask(note, of: peer, cluster)
+        end()
+      }
+      if !isTaken { end() }
+    }
+  }
+
+  var hasNews: Bool { state.withLock { !$0.ahead.isEmpty } }
+
+  /// False unless the host has answered, and knows settings.
+  private func ask(_ question: SettingsNote, of peer: Peer, _ cluster: Cluster) async -> Bool {
+    let askedAt = Instant.now
+    switch await peers.reply(to: .settings(question), of: peer, cluster) {
+    case .answer(.settings(let note)):
+      if let version = note.version { await copy.adopt(version) }
+      hear(note, of: peer.name, askedAt: askedAt)
+      return true
+    case .notUnderstood: hear(nil, of: peer.name, askedAt: askedAt)
+    case .answer, .silence: break
+    }
+    return false
+  }
+
+  @discardableResult
+  private func update<Result: Sendable>(_ change: (inout State) -> Result) -> Result {
+    let cluster = copy.current.value
+    return state.withLock { state in
+      let view = state.view.flatMap { $0.cluster === cluster ? $0 : nil } ?? View(cluster)
+      let (hosts, names) = (view.storing, view.otherNames)
+      state.view = view
+      let result = change(&state)
+      state.lease.keep(names)
+      state.clocks.keep(names)
+      if !state.ahead.isEmpty { state.ahead.formIntersection(names) }
+      // The list of hosts may change.
+      let end = state.lease.end(among: hosts).map { min($0, .after(SettingsLease.duration)) }
+      leaseEndNanoseconds.store(state.ahead.isEmpty ? end?.nanoseconds ?? 0 : 0, ordering: .releasing)
+      if end != nil { hasAsked.store(true, ordering: .relaxed) }
+      clock.setFloor(
+        offsetNanoseconds: state.clocks.floorOffsetNanoseconds(
+          own: Instant.wallNanoseconds, at: .now, valuesExpire: view.hasExpiry))
+      return result
+    }
+  }
+
+  // MARK: All hosts
+
+  /// Has all hosts use this one's copy. Returns those that have not stored it, once none of them can serve by an earlier one.
+  package func publish(_ subject: String) async throws(Failure) -> [String] {
+    let (cluster, version) = (copy.current.value, copy.version)
+    var note = SettingsNote(stamp: version.stamp, clockNanoseconds: Instant.wallNanoseconds)
+    note.version = version
+    let absent = await askAll(cluster) { [self, note] in await ask(note, of: $0, cluster) ? true : nil }.absent
+    guard await copy.adopt(version) else {
+      throw Failure(.storeFailed, "\(subject): \(cluster.topology.hostName) cannot store the change", outcome: .unknown)
+    }
+    guard !StoringHosts(cluster.topology).haveMajority(among: absent) else {
+      let reason = "the change is stored, but \(absent.listed) may still serve without it; repeat it once they answer"
+      throw Failure(.unavailable, "\(subject): \(reason)", outcome: .unknown)
+    }
+    guard !absent.isEmpty, state.withLock({ $0.waitedOut < version.stamp }) else { return absent }
+    guard await IOExecutor.current.wait(until: .after(SettingsLease.waitingTime)) == .timedOut else {
+      throw Failure(.unavailable, "\(subject): the node stops; repeat the request", outcome: .unknown)
+    }
+    state.withLock { $0.waitedOut = max($0.waitedOut, version.stamp) }
+    return absent
+  }
+
+  /// When tokens were last used at any host, and the hosts that have not said so.
+  package func allUses() async -> (uses: TokenUses, absent: [String]) {
+    let cluster = copy.current.value
+    let (answers, absent) = await askAll(cluster) { [peers] peer in
+      if case .tokenUses(let uses)? = await peers.ask(.tokenUses, of: peer, cluster) { uses } else { nil }
+    }
+    return (answers.reduce(into: copy.uses) { $0.merge($1) }, absent)
+  }
+
+  private func askAll<Answer: Sendable>(_ cluster: Cluster, _ ask: @escaping @Sendable (Peer) async -> Answer?) async
+    -> (answers: [Answer], absent: [String])
+  {
+    let hosts = cluster.topology.isAlone ? [] : cluster.topology.otherPeers
+    let answers = await peers.backgroundTasks.complete(
+      [Answer?](repeating: nil, count: hosts.count), about: nil, within: Self.publishingPatience
+    ) { await ask(hosts[$0]) }
+    return (answers.compactMap(\.self), zip(hosts, answers).filter { $1 == nil }.map(\.0.name))
+  }
+}

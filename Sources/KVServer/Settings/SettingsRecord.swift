@@ -1,0 +1,123 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVLinux
+import KVReplica
+
+/// The access keys and rules as the cluster keeps them: one value under a reserved key, changed by compare-and-swap. Requests never
+/// read it; they use their host's copy.
+struct SettingsRecord: Sendable {
+  private static let attemptsMax = 30
+  private static let resendsMax = 3
+
+  let values: ValueService
+
+  var exchange: SettingsExchange { values.peerRequests.layouts.settings }
+
+  /// Makes a change, and returns once all hosts that can be reached use it. The result names the others.
+  ///
+  /// `edit` is called again if another change came between. Its own change may be in the settings by then.
+  func change(_ subject: String, _ edit: (inout SharedSettings) throws(Failure) -> Void) async throws(ExchangeError)
+    -> [String]
+  {
+    let generation = exchange.copy.generation
+    for attempt in 1...Self.attemptsMax {
+      let stored = try await read(subject)
+      // The record may have been lost with a disk, and is then made again from the latest copy.
+      if stored.stamp < exchange.copy.version.stamp || stored.stamp == .none { await exchange.confirm() }
+      var version = exchange.copy.version
+      var settings = version.settings
+      try mappingFailures { () throws(Failure) in try edit(&settings) }
+      if settings != version.settings {
+        version = SettingsVersion(settings, version.stamp.next(nonce: .random(in: .min ... .max)))
+      }
+      if version.stamp == .none { return [] }
+      if version.stamp != stored.stamp, try await !write(version, if: stored.condition, subject) {
+        _ = await IOExecutor.current.wait(until: .after(.milliseconds(Int.random(in: 0...20 * attempt))))
+        continue
+      }
+      await exchange.copy.adopt(version, since: generation)
+      do throws(Failure) { return try await exchange.publish(subject) } catch { throw .refused(error) }
+    }
+    throw .refused(
+      Failure(.unavailable, "\(subject): too many other changes came between; try again", outcome: .unknown))
+  }
+
+  /// Adopts a change whose host died before it had told the others, and stores the record again if it was lost.
+  func reconcile() async throws(ExchangeError) {
+    let (subject, version) = ("SETTINGS", exchange.copy.version)
+    let stored = try await read(subject)
+    if stored.stamp < version.stamp { _ = try await write(version, if: stored.condition, subject) }
+  }
+
+  /// Reads the record into this host's copy. Returns its stamp, and the condition that it has not changed.
+  private func read(_ subject: String) async throws(ExchangeError) -> (stamp: SettingsStamp, condition: Preconditions) {
+    var request = ValueRequest(.get, SettingsVersion.key)
+    (request.consistency, request.options.isInternal) = (.majority, true)
+    let generation = exchange.copy.generation
+    do throws(ExchangeError) {
+      guard let answer = try await values.answerIfPresent(request), case .value(let head) = answer.response else {
+        return (.none, Preconditions(holding: nil))
+      }
+      let bytes = try await values.bytes(of: answer, to: request, max: SettingsVersion.writtenBytesMax)
+      let version = try Self.version(bytes ?? [], subject)
+      await exchange.copy.adopt(version, since: generation)
+      return (version.stamp, Preconditions(holding: head.checksum))
+    } catch {
+      // The write succeeds only if the file is marked as damaged.
+      if error.kind == .storeFailed, exchange.copy.version.stamp != .none,
+        let isDamaged = try? Preconditions(.ifDamaged, now: .now)
+      {
+        return (.none, isDamaged)
+      }
+      throw Self.told(error, of: request, subject)
+    }
+  }
+
+  private static func version(_ bytes: [UInt8], _ subject: String) throws(ExchangeError) -> SettingsVersion {
+    do throws(ByteReader.Malformed) { return try SettingsVersion(bytes) } catch {
+      throw .refused(Failure(.conflict, "the stored keys and rules have \(error); upgrade this host"))
+    }
+  }
+
+  /// False if the record has changed.
+  private func write(_ version: SettingsVersion, if condition: Preconditions, _ subject: String)
+    async throws(ExchangeError) -> Bool
+  {
+    let bytes = version.bytes
+    try mappingFailures { () throws(Failure) in try Self.check(version, bytes, subject) }
+    var request = ValueRequest(.put, SettingsVersion.key)
+    (request.preconditions, request.options.idempotencyKey) = (condition, .random())
+    for resends in 0... {
+      do throws(ExchangeError) {
+        _ = try await values.answer(request, bytes: bytes)
+        break
+      } catch {
+        if error.kind == .preconditionFailed { return false }
+        guard error.kind == .unavailable, resends < Self.resendsMax else {
+          throw Self.told(error, of: request, subject)
+        }
+      }
+    }
+    return true
+  }
+
+  /// No host may be sent what it could not read.
+  private static func check(_ version: SettingsVersion, _ bytes: [UInt8], _ subject: String) throws(Failure) {
+    guard version.settings.rules.count <= SharedSettings.rulesMax, bytes.count <= SettingsVersion.writtenBytesMax else {
+      let limits =
+        "\(SharedSettings.rulesMax) rules, and \(Quantity.bytes(SettingsVersion.writtenBytesMax)) of keys and rules"
+      throw Failure(.badRequest, "\(subject): a cluster has at most \(limits); remove some first")
+    }
+    do throws(ByteReader.Malformed) { _ = try SettingsVersion(bytes) } catch {
+      throw Failure(.badRequest, "\(subject): it cannot be stored: \(error); nothing was done")
+    }
+  }
+
+  /// A failure about the record, without its key.
+  private static func told(_ error: ExchangeError, of request: ValueRequest, _ subject: String) -> ExchangeError {
+    guard case .refused(let failure) = error else { return error }
+    let message = "\(subject): \(failure.reason(about: request.subject))"
+    return .refused(Failure(failure.kind, message, outcome: request.operation.isRead ? WriteOutcome.none : .unknown))
+  }
+}

@@ -1,0 +1,107 @@
+import KVCluster
+import KVCore
+import KVDialect
+import KVHTTP
+import KVReplica
+
+/// Answers `/?tokens` and `/?rules`. No answer has a secret or a hash.
+struct SettingsService: Sendable {
+  let record: SettingsRecord
+
+  /// `allowed` is all that the client may do.
+  func answer(_ request: SettingsRequest, allowed: Grants, _ cluster: Cluster, _ body: inout RequestBody)
+    async throws(ExchangeError) -> Response
+  {
+    let subject = request.name
+    switch request {
+    case .listTokens: return await tokens()
+    case .addToken:
+      let token = try await receiveToken(cluster, &body)
+      return Self.done(try await record.change(subject) { settings throws(Failure) in try settings.add(token) })
+    case .revokeToken(let name): return try await revoke(name, cluster)
+    case .listRules: return Self.rules(allowed, cluster)
+    case .setRules(let prefix, let effects):
+      return Self.done(try await record.change(subject) { for effect in effects { $0.set(effect, for: prefix) } })
+    case .removeRules(let prefix, let kinds):
+      var isFound = false
+      let absent = try await record.change(subject) { isFound = $0.remove(kinds, of: prefix) || isFound }
+      guard isFound else {
+        let reason = "there is no such rule for '\(PrintableText.escape(prefix))' (kvctl rule list)"
+        throw .refused(Failure(.notFound, "\(subject): \(reason)"))
+      }
+      return Self.done(absent)
+    }
+  }
+
+  private static func done(_ absent: [String]) -> Response {
+    var object = JSONObject()
+    object.add("unreached", absent)
+    return .json(object.bytes)
+  }
+
+  private func receiveToken(_ cluster: Cluster, _ body: inout RequestBody) async throws(ExchangeError) -> Token {
+    let line = try await body.receiveText(about: "TOKENS", bytesMax: SettingsRequest.bodyBytesMax)
+    let (access, host) = (cluster.configuration.access, cluster.configuration.nodeName)
+    guard access.usesClusterTokens else {
+      let remedy = "set ClusterTokens=yes in [Access] on every host, or use a tokens file"
+      throw .refused(Failure(.conflict, "TOKENS: \(host) does not use keys that are kept in the cluster: \(remedy)"))
+    }
+    let list: TokenList
+    do throws(ConfigurationError) { list = try TokenList(parsing: line, named: "TOKENS") } catch {
+      throw .refused(Failure(.badRequest, "TOKENS: \(error.problems.first?.message ?? "")"))
+    }
+    guard list.count == 1, let token = list.tokens.first else {
+      throw .refused(Failure(.badRequest, "TOKENS: expected one line as in a tokens file"))
+    }
+    guard access.tokens.token(named: token.name) == nil, access.tokens.token(digest: token.digest) == nil else {
+      throw .refused(Failure(.conflict, "TOKENS: the tokens file of \(host) has that name or secret; choose another"))
+    }
+    return token
+  }
+
+  private func revoke(_ name: String, _ cluster: Cluster) async throws(ExchangeError) -> Response {
+    var isFound = false
+    // Also if it is gone: the request may repeat one that broke off before all hosts knew.
+    let absent = try await record.change("TOKENS") { isFound = $0.revoke(name) || isFound }
+    let access = cluster.configuration.access
+    if let file = access.tokensFile, access.tokens.token(named: name) != nil {
+      let remedy = "remove its line there on every host, and reload"
+      throw .refused(Failure(.conflict, "TOKENS: \(name) is in the file \(file), and still works: \(remedy)"))
+    }
+    guard isFound else {
+      throw .refused(Failure(.notFound, "TOKENS: there is no key named \(name) (kvctl token list)"))
+    }
+    return Self.done(absent)
+  }
+
+  private func tokens() async -> Response {
+    let (uses, absent) = await record.exchange.allUses()
+    let cluster = record.values.current.value
+    let sources = [("file", cluster.configuration.access.tokens), ("cluster", cluster.settings.tokens)]
+    var object = JSONObject()
+    object.add("tokens", sources.flatMap { source, list in list.tokens.map { Self.json($0, source, uses[$0]) } })
+    object.add("unreached", absent)
+    return .json(object.bytes)
+  }
+
+  private static func json(_ token: Token, _ source: String, _ usedAtSeconds: Int?) -> JSONObject {
+    var object = JSONObject()
+    object.add("name", token.name)
+    object.add("allow", token.grants.description)
+    object.add("source", source)
+    if token.signingSecret != nil { object.add("s3", 1) }
+    if let day = token.until { object.add("until", day.description) }
+    if let usedAtSeconds { object.add("used", HTTPDate(secondsSince1970: usedAtSeconds).timestamp) }
+    return object
+  }
+
+  private static func rules(_ allowed: Grants, _ cluster: Cluster) -> Response {
+    let shown = cluster.settings.rules.filter { rule in
+      [Permission.list, .manage].contains { allowed.permitAny($0, below: rule.prefix) }
+    }
+    var object = JSONObject()
+    object.add("allowed", allowed.description)
+    object.add("rules", shown.map(\.json))
+    return .json(object.bytes)
+  }
+}
