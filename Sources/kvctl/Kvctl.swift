@@ -18,7 +18,7 @@ struct Kvctl: ParsableCommand {
     version: Version.current,
     subcommands: [
       Put.self, Get.self, Cat.self, Sync.self, Copy.self, Move.self, Delete.self, Stat.self, List.self, DiskUsage.self,
-      Purge.self, Where.self, Status.self, LayoutCommand.self, DiskCommand.self, TokenCommand.self,
+      Purge.self, Where.self, Status.self, LayoutCommand.self, DiskCommand.self, TokenCommand.self, RuleCommand.self,
       CertificateCommand.self, Check.self,
       Adopt.self,
       Compress.self, SnapshotCommand.self, Bench.self, CompleteKeys.self,

@@ -68,6 +68,13 @@ struct CommandError: Error, Equatable, Sendable {
     try translatingError({ CommandError(.failure, "\(name): \($0.reason)") }, call)
   }
 
+  /// Parses an argument. `what` names it in the usage error.
+  static func reading<Value>(
+    _ what: String, _ text: String, _ parse: (String) throws(SettingError) -> Value
+  ) throws(CommandError) -> Value {
+    do throws(SettingError) { return try parse(text) } catch { throw CommandError(.usage, "\(what): \(error)") }
+  }
+
   /// What a node answered with a status of HTTP.
   init(httpStatus: Int, _ message: String) {
     let status: ExitStatus =

@@ -83,11 +83,14 @@ final class KeyListing {
   }
 
   /// How many values there are from here on, and their bytes.
-  func total(_ progress: ProgressBar) async throws(CommandError) -> (values: Int, bytes: Int) {
+  func total(_ progress: ProgressBar, where counts: (ListedValue) -> Bool = { _ in true }) async throws(CommandError)
+    -> (values: Int, bytes: Int)
+  {
     var sum = (values: 0, bytes: 0)
     while let part = try await next() {
-      let bytes = part.values.reduce(0) { $0 + ($1.byteCount ?? 0) }
-      sum = (sum.values + part.values.count, sum.bytes + bytes)
+      let values = part.values.filter(counts)
+      let bytes = values.reduce(0) { $0 + ($1.byteCount ?? 0) }
+      sum = (sum.values + values.count, sum.bytes + bytes)
       progress.label = "LIST \(Quantity.values(sum.values))"
       progress.moved(bytes)
     }

@@ -1,0 +1,170 @@
+import ArgumentParser
+import KVCore
+import KVHTTP
+import KVLinux
+
+/// `kvctl token new`.
+struct NewToken: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "new", abstract: "Create an access key, and print its secret once.",
+    discussion: """
+      With ClusterTokens=yes in [Access], as kvctl init sets it, the key is kept in the cluster and works on all hosts at \
+      once. Otherwise it is added to this host's tokens file: copy the new line to every host and reload kvnode there.
+      """)
+
+  private static let usualPermissions = "read,write,delete,list"
+
+  @Argument(help: "The key's name: 1 to \(NodeName.bytesMax) letters, digits, '.', '_' or '-'.")
+  var name: String
+
+  @Option(
+    help: ArgumentHelp(
+      """
+      Permissions, separated by commas: read, create, write, delete, list, status, manage or all (default with --bucket \
+      or --prefix: \(usualPermissions)).
+      """, valueName: "list"))
+  var allow: String?
+
+  @Option(
+    name: .customLong("bucket"),
+    help: ArgumentHelp(
+      "Limit the key to this bucket, and make it an S3 access key. May be repeated.", valueName: "name"))
+  var buckets: [String] = []
+
+  @Option(
+    name: .customLong("prefix"),
+    help: ArgumentHelp(
+      "Limit the token to keys with this prefix, percent-encoded as in a URL. May be repeated.", valueName: "prefix"))
+  var prefixes: [String] = []
+
+  @Option(help: ArgumentHelp("The last day (UTC) on which the token is valid, such as 2027-06-30.", valueName: "day"))
+  var until: String?
+
+  @Option(help: ArgumentHelp("Add it to this tokens file, and not to the cluster or Tokens=.", valueName: "file"))
+  var file: String?
+
+  @Flag(
+    name: .customLong("s3"),
+    help:
+      """
+      Make it an S3 access key too: the name is the key ID, and the token is the secret. The hosts then keep the secret \
+      itself.
+      """)
+  var signsS3 = false
+
+  @Option(
+    help: ArgumentHelp(
+      "Bring an S3 key along from another store: read its secret from FILE, or from standard input with -.",
+      valueName: "file"),
+    completion: .file())
+  var secretFile: String?
+
+  @OptionGroup var nodeOptions: NodeOptions
+  @OptionGroup(visibility: .private) var progress: ProgressOption
+
+  func validate() throws {
+    guard allow == nil, buckets.isEmpty, prefixes.isEmpty else { return }
+    throw ValidationError("say what the key may do, with --allow, --bucket or --prefix")
+  }
+
+  func run() throws {
+    try ending { () throws(CommandError) in
+      let path = try self.path()
+      let text = try secretFile.map(Self.secret) ?? Token.text(.random(count: Token.randomByteCount))
+      let token = try token(text)
+      if let path {
+        try TokensFile(path: path).add(token)
+      } else {
+        let question = SettingsQuestion(try nodeOptions.load())
+        try Runtime.run { () async throws(CommandError) in try await question.add(token) }
+      }
+      if secretFile == nil { try StandardOutput().write("\(text)\n") }
+      let told =
+        path.map { "\($0) has \(name) now; let every host have this line, then run there: systemctl reload kvnode" }
+        ?? "the key \(name) allows \(token.grants)\(secretFile == nil ? "; its secret is not shown again" : "")"
+      Process.writeError("kvctl: \(told)\n")
+      for prefix in prefixes where !prefix.hasSuffix("/") && !prefix.lowercased().hasSuffix("%2f") {
+        let shown = PrintableText.escape(Array(prefix.utf8))
+        Process.writeError("kvctl: note: the prefix \(shown) also opens \(shown)s/ and all other keys that begin so\n")
+      }
+    }
+  }
+
+  /// The tokens file; nil if the key is for the cluster.
+  private func path() throws(CommandError) -> String? {
+    if let file { return file }
+    let access = try nodeOptions.configurationOption.load().access
+    if access.usesClusterTokens { return nil }
+    guard let file = access.tokensFile else {
+      if try nodeOptions.load().isNamed { return nil }
+      throw CommandError(
+        .configuration, "no file for the token: set ClusterTokens=yes or Tokens= in [Access], or name one by --file")
+    }
+    guard file.hasPrefix("/") else {
+      throw CommandError(.configuration, "Tokens=\(file) is a credential: name the file that it comes from by --file")
+    }
+    return file
+  }
+
+  private static func secret(in path: String) throws(CommandError) -> String {
+    let bytes = Token.secretBytes
+    let contents = try CommandError.naming(path) { () throws(SystemError) in
+      let file = path == "-" ? try File.standardInput() : try File(path: path, waiting: true)
+      var contents: [UInt8] = []
+      while contents.count <= 8 * bytes.upperBound {
+        let piece = try ThreadBuffer.withBytes { buffer throws(SystemError) in
+          let count = try file.readNext(into: &buffer)
+          return [UInt8](copying: buffer.bytes.extracting(first: count))
+        }
+        if piece.isEmpty { break }
+        contents += piece
+      }
+      return contents
+    }
+    let lines = TextFile.lines(of: contents).map(TextFile.trimmed).filter { !$0.isEmpty }
+    guard lines.count == 1, bytes.contains(lines[0].count), lines[0].allSatisfy({ (0x21...0x7E).contains($0) }) else {
+      let expected = "one line with a secret of \(bytes.lowerBound) to \(bytes.upperBound) letters, digits and signs"
+      throw CommandError(.usage, "--secret-file \(PrintableText.escape(Array(path.utf8))): expected \(expected)")
+    }
+    return String(decoding: lines[0], as: UTF8.self)
+  }
+
+  private func token(_ text: String) throws(CommandError) -> Token {
+    let token = Token(
+      name: try CommandError.reading("the name", name, NodeName.parse), digest: SHA256.digest(Array(text.utf8)),
+      grants: try CommandError.reading("--allow and --prefix", try words(), Grants.init(parsing:)),
+      until: try until.map { day throws(CommandError) in try CommandError.reading("--until", day, Day.init(parsing:)) },
+      signingSecret: signsS3 || !buckets.isEmpty || secretFile != nil ? text : nil)
+    guard token.grants != .none else {
+      throw CommandError(.usage, "--allow: a token that allows nothing is of no use")
+    }
+    if let day = token.until, day.isOver(at: .now) { throw CommandError(.usage, "--until: \(day) is over") }
+    return token
+  }
+
+  /// Each prefix gets what is about keys; the state of nodes has none.
+  private func words() throws(CommandError) -> String {
+    let allow = allow ?? Self.usualPermissions
+    guard !prefixes.isEmpty || !buckets.isEmpty else { return allow }
+    guard !allow.contains(where: { ": \t".contains($0) }) else {
+      throw CommandError(.usage, "--allow: expected permissions alone, for their prefixes are named by --prefix")
+    }
+    // What an unset variable leaves must not open all keys, nor a blank begin another permission.
+    guard prefixes.allSatisfy({ !$0.isEmpty && !$0.contains(where: \.isWhitespace) }) else {
+      throw CommandError(.usage, "--prefix: expected the beginning of a key, percent-encoded")
+    }
+    let folders = try buckets.map { bucket throws(CommandError) in
+      guard let name = try? NodeName.parse(bucket.hasSuffix("/") ? String(bucket.dropLast()) : bucket) else {
+        throw CommandError(.usage, "--bucket: expected a bucket's name such as photos; for a part of one use --prefix")
+      }
+      return "\(name)/"
+    }
+    let names = allow.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
+    let aboutKeys = names.filter { $0 != Permission.status.rawValue }.joined(separator: ",")
+    var words = aboutKeys.isEmpty ? [] : (folders + prefixes).map { "\(aboutKeys):\($0)" }
+    if names.contains(Permission.status.rawValue) || names.contains("all") {
+      words.append(Permission.status.rawValue)
+    }
+    return words.joined(separator: " ")
+  }
+}

@@ -1,0 +1,94 @@
+import ArgumentParser
+import KVCore
+import KVDialect
+import KVHTTP
+import KVLinux
+
+/// `kvctl rule`.
+struct RuleCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "rule", abstract: "Make values expire, or public, by the prefix of their keys.",
+    subcommands: [SetRule.self, List.self, Remove.self])
+
+  /// The argument that names a rule's prefix.
+  struct Prefix: ParsableArguments {
+    @Argument(help: "What the keys begin with, such as photos/ for a bucket.", completion: .keys)
+    var prefix: String
+
+    @Flag(
+      name: [.customShort("e"), .customLong("encoded")],
+      help: "The prefix is percent-encoded, as in a URL, so that it can hold any byte.")
+    var isEncoded = false
+
+    func parse() throws(CommandError) -> [UInt8] {
+      let bytes = try KeyText.bytes(prefix, isEncoded: isEncoded, what: "the prefix")
+      do throws(SettingError) { return try SettingsRequest.prefix(bytes) } catch {
+        throw CommandError(.usage, "RULES: \(error)")
+      }
+    }
+  }
+
+  /// `kvctl rule list`.
+  struct List: ParsableCommand {
+    static let configuration = CommandConfiguration(abstract: "List the rules, also those that S3 clients have set.")
+
+    @OptionGroup var nodeOptions: NodeOptions
+    @OptionGroup(visibility: .private) var progress: ProgressOption
+    @OptionGroup var json: JSONOption
+
+    func run() throws {
+      try ending { () throws(CommandError) in
+        let (question, isJSON) = (SettingsQuestion(try nodeOptions.load()), json.isOn)
+        try Runtime.run { () async throws(CommandError) in
+          let answer = try await question.ask(.listRules)
+          try StandardOutput().write(isJSON ? "\(answer.text)\n" : Self.table(answer))
+        }
+      }
+    }
+
+    private static func table(_ answer: SettingsAnswer) -> String {
+      guard !answer.rows.isEmpty else { return "no rules\n" }
+      let rows = answer.rows.map { row in
+        let prefix = Array((row["prefix"] ?? "").utf8)
+        return [
+          PrintableText.escape((try? PercentCoding.decode(prefix.span)) ?? prefix), row["text"] ?? "",
+          row["name"] ?? "-",
+        ]
+      }
+      return TableText.text([["PREFIX", "RULE", "S3 ID"]] + rows.sorted { $0[0] < $1[0] })
+    }
+  }
+
+  /// `kvctl rule remove`.
+  struct Remove: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Remove the rules of a prefix: all of them, or those of the kinds that are named.")
+
+    @OptionGroup var prefix: Prefix
+
+    @Flag(help: "Remove its expiry.")
+    var expire = false
+
+    @Flag(name: .customLong("public"), help: "Remove its public access.")
+    var isPublic = false
+
+    @Flag(help: "Remove its origins.")
+    var origins = false
+
+    @OptionGroup var nodeOptions: NodeOptions
+    @OptionGroup(visibility: .private) var progress: ProgressOption
+
+    func run() throws {
+      try ending { () throws(CommandError) in
+        let named = [(expire, PrefixRule.Kind.expiry), (isPublic, .publicAccess), (origins, .origins)]
+        let (prefix, kinds) = (try prefix.parse(), Set(named.filter(\.0).map(\.1)))
+        let question = SettingsQuestion(try nodeOptions.load())
+        try Runtime.run { () async throws(CommandError) in
+          try await question.change(.removeRules(prefix: prefix, kinds))
+          try await question.tellOfWiderRules(than: prefix, kinds.isEmpty ? Set(PrefixRule.Kind.allCases) : kinds)
+          try StandardOutput().write("\(PrintableText.escape(prefix)): removed\n")
+        }
+      }
+    }
+  }
+}

@@ -1,0 +1,103 @@
+import ArgumentParser
+import KVCore
+import KVHTTP
+import KVLinux
+
+/// `kvctl rule set`.
+struct SetRule: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "set", abstract: "Set rules for all keys with a prefix, on all hosts.",
+    discussion: """
+      Each option replaces the prefix's rule of that kind; the others stay. Before it sets an expiry, it shows how much \
+      would be deleted at once and asks for confirmation; if standard input is not a terminal, --yes is required.
+      """)
+
+  @OptionGroup var prefix: RuleCommand.Prefix
+
+  @Option(
+    help: ArgumentHelp("Delete values this long after they were stored, such as 7d or 90s.", valueName: "time"))
+  var expire: String?
+
+  @Flag(name: .customLong("public"), help: "Let every client read the values without a key. Listing still needs one.")
+  var isPublic = false
+
+  @Option(
+    help: ArgumentHelp(
+      "Let scripts of these sites make requests, such as https://app.example.com, separated by commas; or *.",
+      valueName: "list"))
+  var origins: String?
+
+  @Flag(help: "Do not ask for confirmation.")
+  var yes = false
+
+  @Flag(help: "Show the rules, and what would be deleted at once; change nothing.")
+  var dryRun = false
+
+  @OptionGroup var nodeOptions: NodeOptions
+  @OptionGroup var progress: ProgressOption
+
+  func validate() throws {
+    if expire == nil, !isPublic, origins == nil {
+      throw ValidationError("name a rule: --expire, --public or --origins")
+    }
+  }
+
+  func run() throws {
+    try ending { () throws(CommandError) in
+      let (prefix, effects, nodes) = (try prefix.parse(), try effects(), try nodeOptions.load())
+      let (asks, dryRun, showsProgress) = (!yes && !dryRun, dryRun, !progress.isOff)
+      let (rules, shown) = (effects.map { PrefixRule(prefix: prefix, $0) }, PrintableText.escape(prefix))
+      if prefix.last != HTTPByte.slash {
+        Process.writeError("kvctl: note: the prefix \(shown) also covers \(shown)s/ and all other keys that begin so\n")
+      }
+      try Runtime.run { () async throws(CommandError) in
+        if case .after(let seconds) = rules.first?.expiry?.moment {
+          try await Self.announce(prefix, olderThanSeconds: seconds, asks: asks, nodes, showsProgress: showsProgress)
+        }
+        let question = SettingsQuestion(nodes)
+        if !dryRun { try await question.change(.setRules(prefix: prefix, effects)) }
+        try await question.tellOfWiderRules(than: prefix, Set(rules.map(\.kind)).intersection([.expiry]))
+        try StandardOutput().write(rules.map { "\(shown): \(dryRun ? "would be set: " : "")\($0.text)\n" }.joined())
+      }
+    }
+  }
+
+  /// The expiry comes first.
+  private func effects() throws(CommandError) -> [PrefixRule.Effect] {
+    var effects: [PrefixRule.Effect] = []
+    if let expire { effects.append(.expiry(try CommandError.reading("--expire", expire, Expiry.init(parsingSpan:)))) }
+    if isPublic { effects.append(.publicAccess(PublicAccess([.read]))) }
+    if let origins {
+      effects.append(.origins(try CommandError.reading("--origins", origins, AllowedOrigins.init(parsing:))))
+    }
+    return effects
+  }
+
+  /// Says what would be deleted at once. A key that may set rules need not be allowed to list, so a failure only ends a question.
+  private static func announce(
+    _ prefix: [UInt8], olderThanSeconds seconds: Int, asks: Bool, _ nodes: Nodes, showsProgress: Bool
+  ) async throws(CommandError) {
+    let (progress, limit) = (
+      ProgressBar("LIST", isWanted: showsProgress),
+      HTTPDate(secondsSince1970: max(HTTPDate.now.secondsSince1970 - seconds, 0)).timestamp
+    )
+    let counted = await Result(of: { () async throws(CommandError) in
+      try await KeyListing(ListRequest(prefix: prefix), nodes).total(progress) { $0.time ?? "" <= limit }
+    })
+    progress.end()
+    let text: String
+    switch counted {
+    case .success(let sum):
+      text =
+        "\(Quantity.values(sum.values)) (\(Quantity.bytes(sum.bytes))) below \(PrintableText.escape(prefix)) would be deleted at once"
+    case .failure(let error):
+      if asks { throw CommandError(error.status, "\(error.message); add --yes to set the expiry without a count") }
+      text = "what would be deleted at once cannot be counted: \(error.message)"
+    }
+    guard asks else { return Process.writeError("kvctl: \(text)\n") }
+    guard Terminal.isStandardInput else {
+      throw CommandError(.usage, "RULES: \(text); standard input is not a terminal, so add --yes; nothing was set")
+    }
+    try Confirmation.ask("\(text). Set the expiry?", orElse: "nothing was set")
+  }
+}

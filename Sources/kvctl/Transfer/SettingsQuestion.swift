@@ -1,0 +1,121 @@
+import KVCore
+import KVDialect
+import KVHTTP
+import KVLinux
+
+/// Asks any host about the access keys and rules of its cluster, or has it change them.
+struct SettingsQuestion: Sendable {
+  private static let answerBytesMax = 16 << 20
+  /// A change waits for hosts that do not answer.
+  private static let answerTimeoutMin = Duration.seconds(60)
+
+  private let nodes: Nodes
+
+  init(_ nodes: Nodes) { self.nodes = nodes }
+
+  /// Has the cluster keep a token. The same one may be added again.
+  func add(_ token: Token) async throws(CommandError) {
+    do throws(CommandError) { try await change(.addToken, Array("\(token.line)\n".utf8)) } catch {
+      guard error.status == .unreachable, !error.isUnsent else { throw error }
+      throw CommandError(
+        .unreachable, "\(error.message); if kvctl token list shows \(token.name), revoke it and create it again")
+    }
+  }
+
+  /// Makes a change, and names the hosts that do not use it yet.
+  func change(_ request: SettingsRequest, _ body: [UInt8] = []) async throws(CommandError) {
+    let absent = try await ask(request, body).unreached
+    guard !absent.isEmpty else { return }
+    let (subject, verb) = absent.count == 1 ? ("it", "serves") : ("they", "serve")
+    Process.writeError(
+      "kvctl: warning: not confirmed by \(absent.listed) (down, or of an earlier release); "
+        + "\(subject) will get the change before \(subject) \(verb) with the others again\n")
+  }
+
+  /// Names the rules of shorter prefixes, which hold for these keys too.
+  func tellOfWiderRules(than prefix: [UInt8], _ kinds: Set<PrefixRule.Kind>) async throws(CommandError) {
+    guard !kinds.isEmpty, let answer = try? await ask(.listRules) else { return }
+    for row in answer.rows where kinds.contains(where: { $0.rawValue == row["kind"] }) {
+      let encoded = Array((row["prefix"] ?? "").utf8)
+      guard let wider = try? PercentCoding.decode(encoded.span), wider != prefix, prefix.starts(with: wider) else {
+        continue
+      }
+      Process.writeError("kvctl: note: the rule of \(PrintableText.escape(wider)) holds too: \(row["text"] ?? "")\n")
+    }
+  }
+
+  func ask(_ request: SettingsRequest, _ body: [UInt8] = []) async throws(CommandError) -> SettingsAnswer {
+    var (head, limits) = (request.head, nodes.configuration.limits)
+    limits.idleTimeout = max(limits.idleTimeout, Self.answerTimeoutMin)
+    if head.method == "PUT" { head.fields.append("Content-Length", "\(body.count)") }
+    let connection = try await NodeConnection.open(nodes.candidates, limits, subject: request.name)
+    let answer = try await connection.ask(head, body)
+    guard answer.status == 200 else {
+      let error = try await connection.failure(answer, method: head.method)
+      guard answer.status == 400, !error.message.hasPrefix(request.name) else { throw error }
+      throw CommandError(.failure, "\(request.name): \(connection.endpoint) runs an earlier release; upgrade it")
+    }
+    let text = try await connection.receiveText(answer, method: head.method, bytesMax: Self.answerBytesMax)
+    do throws(JSONError) { return try SettingsAnswer(parsing: text) } catch {
+      throw CommandError(.failure, "\(request.name): the answer of \(connection.endpoint) cannot be read: \(error)")
+    }
+  }
+}
+
+/// An answer about keys or rules. Its texts are safe for a terminal.
+struct SettingsAnswer {
+  /// The JSON as it came.
+  let text: String
+  /// The tokens or the rules, each with its members.
+  private(set) var rows: [[String: String]] = []
+  private(set) var unreached: [String] = []
+
+  init(parsing bytes: [UInt8]) throws(JSONError) {
+    text = String(decoding: bytes, as: UTF8.self)
+    var reader = JSONReader(bytes)
+    try Self.members(&reader) { name, reader throws(JSONError) in
+      switch name {
+      case "tokens", "rules": rows = try Self.elements(&reader, Self.row)
+      case "unreached": unreached = try Self.elements(&reader, Self.word)
+      default: try reader.skipValue()
+      }
+    }
+    try reader.finish()
+  }
+
+  private static func row(_ reader: inout JSONReader) throws(JSONError) -> [String: String] {
+    var row: [String: String] = [:]
+    try members(&reader) { name, reader throws(JSONError) in row[name] = try word(&reader) }
+    return row
+  }
+
+  private static func word(_ reader: inout JSONReader) throws(JSONError) -> String {
+    switch try reader.takeValue() {
+    case .string(let text): PrintableText.escape(Array(text.utf8))
+    case .integer(let number): "\(number)"
+    }
+  }
+
+  private static func members(
+    _ reader: inout JSONReader, _ take: (String, inout JSONReader) throws(JSONError) -> Void
+  ) throws(JSONError) {
+    try reader.take(UInt8(ascii: "{"))
+    repeat {
+      let name = try reader.takeString()
+      try reader.take(UInt8(ascii: ":"))
+      try take(name, &reader)
+    } while reader.takeIfNext(UInt8(ascii: ","))
+    try reader.take(UInt8(ascii: "}"))
+  }
+
+  private static func elements<Element>(
+    _ reader: inout JSONReader, _ take: (inout JSONReader) throws(JSONError) -> Element
+  ) throws(JSONError) -> [Element] {
+    try reader.take(UInt8(ascii: "["))
+    if reader.takeIfNext(UInt8(ascii: "]")) { return [] }
+    var elements: [Element] = []
+    repeat { elements.append(try take(&reader)) } while reader.takeIfNext(UInt8(ascii: ","))
+    try reader.take(UInt8(ascii: "]"))
+    return elements
+  }
+}
