@@ -29,6 +29,8 @@ struct RelayAttempts {
   /// The first owner that left a read unanswered within `stallMax`. It may only be slow.
   private var passedOver: Peer?
   private var isSecondChance = false
+  /// The last owner, if that was silent too. It gets all the time once the other has had its second chance.
+  private var waitedFor: Peer?
   /// The owners that have not answered.
   private var silent: Set<String> = []
 
@@ -38,9 +40,9 @@ struct RelayAttempts {
 
   /// How long the owner has for its first answer; nil for all of `IdleTimeout=`.
   var answerTimeout: Duration? {
-    guard request.operation != .delete, isSecondChance || !others.isEmpty else { return nil }
+    guard request.operation != .delete, isSecondChance || !others.isEmpty || passedOver != nil else { return nil }
     // An owner asks the others itself, and gives each of them `ConnectTimeout=`.
-    return isSecondChance || request.operation == .put ? connectTimeout * 2 : Self.stallMax
+    return others.isEmpty || request.operation == .put ? connectTimeout * 2 : Self.stallMax
   }
 
   /// Turns to the next owner, or throws what the client is told.
@@ -56,7 +58,9 @@ struct RelayAttempts {
       owner = others.removeFirst()
     } else if progress < .answered, let slow = passedOver.take() {
       // A last owner that does answer has waited for the slow ones itself.
-      (owner, isSecondChance) = (slow, true)
+      (waitedFor, owner, isSecondChance) = (progress == .asked ? owner : nil, slow, true)
+    } else if progress < .answered, let last = waitedFor.take() {
+      (owner, isSecondChance) = (last, false)
     } else if progress < .answered, silent.count > 1 {
       let names = silent.sorted().joined(separator: ", ")
       throw telling(
