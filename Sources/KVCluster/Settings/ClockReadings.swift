@@ -16,9 +16,7 @@ package struct ClockReadings: Sendable {
   }
 
   /// Forgets hosts that have left.
-  package mutating func keep(_ hosts: [String]) {
-    if readings.count > hosts.count { readings = readings.filter { hosts.contains($0.key) } }
-  }
+  package mutating func keep(_ hosts: Set<String>) { readings = readings.filter { hosts.contains($0.key) } }
 
   /// A time that has certainly come: most clocks show it or a later one. Nil if there are other hosts, and none was heard lately.
   package func passedNanoseconds(own: Int64, at now: Instant, isOnlyHost: Bool) -> Int64? {

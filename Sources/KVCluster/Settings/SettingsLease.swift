@@ -22,9 +22,7 @@ package struct SettingsLease: Sendable {
   }
 
   /// Forgets hosts that have left.
-  package mutating func keep(_ hosts: [String]) {
-    if askedAt.count > hosts.count { askedAt = askedAt.filter { hosts.contains($0.key) } }
-  }
+  package mutating func keep(_ hosts: Set<String>) { askedAt = askedAt.filter { hosts.contains($0.key) } }
 
   package func isVouched(by host: String, at now: Instant) -> Bool {
     askedAt[host].map { now.since($0) < Self.duration } ?? false

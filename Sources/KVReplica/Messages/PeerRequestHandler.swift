@@ -50,7 +50,10 @@ package struct PeerRequestHandler: Sendable {
   {
     guard question.isAboutSettings else { return nil }
     guard let name = mark.layout?.cluster, name == cluster.topology.relayMark.layout?.cluster else {
-      throw .refused(Failure(.unavailable, "MESSAGE: \(mark.node) and this host are not in one cluster yet"))
+      var failure = Failure(.unavailable, "MESSAGE: \(mark.node) and this host are not in one cluster yet")
+      // It is so for a moment whenever a host joins. If it lasts, the greetings report it.
+      failure.isLogged = true
+      throw .refused(failure)
     }
     guard case .settings(let note) = question else { return .tokenUses(layouts.settings.copy.uses) }
     guard let answer = await layouts.settings.answer(note, of: mark.node) else {

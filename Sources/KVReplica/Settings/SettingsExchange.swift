@@ -17,12 +17,12 @@ package final class SettingsExchange: Sendable {
   private struct View {
     let cluster: Cluster
     let storing: StoringHosts
-    let otherNames: [String]
+    let otherNames: Set<String>
     let hasExpiry: Bool
 
     init(_ cluster: Cluster) {
       (self.cluster, storing, hasExpiry) = (cluster, StoringHosts(cluster.topology), cluster.hasExpiry)
-      otherNames = cluster.topology.otherPeers.map(\.name)
+      otherNames = Set(cluster.topology.otherPeers.map(\.name))
     }
   }
 
@@ -36,6 +36,17 @@ package final class SettingsExchange: Sendable {
     var asking: [String: Instant] = [:]
     /// The settings for which the leases of absent hosts have been waited out.
     var waitedOut = SettingsStamp.none
+
+    /// Forgets hosts that have left.
+    mutating func follow(_ cluster: Cluster) -> View {
+      if let view, view.cluster === cluster { return view }
+      let view = View(cluster)
+      self.view = view
+      lease.keep(view.otherNames)
+      clocks.keep(view.otherNames)
+      ahead.formIntersection(view.otherNames)
+      return view
+    }
   }
 
   package let copy: SettingsCopy
@@ -101,6 +112,7 @@ package final class SettingsExchange: Sendable {
   func hear(_ note: SettingsNote?, of host: String, askedAt: Instant?) {
     let isAhead = note.map { copy.version.stamp < $0.stamp } ?? false
     update { state in
+      guard state.view?.otherNames.contains(host) == true else { return }
       if let note { state.clocks.note(note.clockNanoseconds, of: host, at: .now) }
       if isAhead {
         state.ahead.insert(host)
@@ -166,15 +178,10 @@ package final class SettingsExchange: Sendable {
   private func update<Result: Sendable>(_ change: (inout State) -> Result) -> Result {
     let cluster = copy.current.value
     return state.withLock { state in
-      let view = state.view.flatMap { $0.cluster === cluster ? $0 : nil } ?? View(cluster)
-      let (hosts, names) = (view.storing, view.otherNames)
-      state.view = view
+      let view = state.follow(cluster)
       let result = change(&state)
-      state.lease.keep(names)
-      state.clocks.keep(names)
-      if !state.ahead.isEmpty { state.ahead.formIntersection(names) }
       // The list of hosts may change.
-      let end = state.lease.end(among: hosts).map { min($0, .after(SettingsLease.duration)) }
+      let end = state.lease.end(among: view.storing).map { min($0, .after(SettingsLease.duration)) }
       leaseEndNanoseconds.store(state.ahead.isEmpty ? end?.nanoseconds ?? 0 : 0, ordering: .releasing)
       if end != nil { hasAsked.store(true, ordering: .relaxed) }
       clock.setFloor(
