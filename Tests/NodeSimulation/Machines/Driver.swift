@@ -11,7 +11,7 @@ final class Driver: Sendable {
     let executor: IOExecutor
     let fuse: Fuse
     /// By how much its host's wall clock is ahead.
-    var skewNanoseconds: Int64 = 0
+    var skewNanoseconds: @Sendable () -> Int64 = { 0 }
     /// How long a piece of work waits before it runs.
     var delaySeconds: @Sendable (inout Randomness) -> Double = { _ in 0 }
   }
@@ -107,7 +107,7 @@ final class Driver: Sendable {
     while !isOver() {
       guard state.withLock({ Self.gather(&$0) }) else { return false }
       while let (lane, index, process) = state.withLock({ Self.choose(&$0) }) {
-        simulated_system_set_skew(lane.skewNanoseconds)
+        simulated_system_set_skew(lane.skewNanoseconds())
         lane.fuse.run { lane.executor.runQueued(index) }
         simulated_system_set_skew(0)
         refresh(process)

@@ -21,6 +21,7 @@ final class SimulatedHost: Sendable {
     var isInstalled = false
     var startFailure: String?
     var slowSeconds = 0.0
+    var clockErrorSeconds: Int64 = 0
     var stalledUntilSeconds = 0.0
   }
 
@@ -62,6 +63,12 @@ final class SimulatedHost: Sendable {
     set { state.withLock { $0.slowSeconds = newValue } }
   }
 
+  /// By how much its wall clock is ahead, beside its usual skew.
+  var clockErrorSeconds: Int64 {
+    get { state.withLock { $0.clockErrorSeconds } }
+    set { state.withLock { $0.clockErrorSeconds = newValue } }
+  }
+
   private var stallSeconds: Double { max(state.withLock { $0.stalledUntilSeconds } - driver.seconds, 0) }
 
   /// Has the node stand still for so long, as between SIGSTOP and SIGCONT.
@@ -77,7 +84,9 @@ final class SimulatedHost: Sendable {
     for disk in [dataDisk, systemDisk] + bay.disks { try disk.mount() }
     var lanes = try
       (["network", "disk", "sync"] + repeatElement("further", count: bay.disks.isEmpty ? 0 : DiskBay.laneCount)).map {
-        Driver.Lane(executor: try IOExecutor(name: $0, threadCount: 0), fuse: fuse, skewNanoseconds: skewNanoseconds)
+        Driver.Lane(
+          executor: try IOExecutor(name: $0, threadCount: 0), fuse: fuse,
+          skewNanoseconds: { [self] in skewNanoseconds + clockErrorSeconds * 1_000_000_000 })
       }
     lanes[0].delaySeconds = { [self] _ in stallSeconds }
     lanes[1].delaySeconds = { [self] in stallSeconds + $0.ticks(0...slowSeconds / 10) }

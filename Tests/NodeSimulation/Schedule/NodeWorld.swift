@@ -74,7 +74,7 @@ final class NodeWorld: Sendable {
     let end = driver.seconds + Self.faultSeconds
     let clients = Array(repeating: workload.run, count: Workload.clientCount)
     await withDiscardingTaskGroup { group in
-      for actor in clients + [causeFaults, tendDisks, administrator.run] {
+      for actor in clients + [causeFaults, tendDisks, administrator.run, changeKeys] {
         group.addTask { await self.endingOnError { try await actor(end) } }
       }
     }
@@ -95,6 +95,8 @@ final class NodeWorld: Sendable {
       try await liveWithSickLink()
     }
     if setting.has(.lostDisks) { try await liveWithLostDisks() }
+    if setting.has(.accessKeys) { try await liveWithMissedRevocations() }
+    if setting.has(.expiry) { try await liveWithExpiry() }
     if setting.has(.crowd) { try await crowdOneKey() }
     try await readWithoutSpareCopies()
   }

@@ -1,3 +1,4 @@
+import KVCluster
 import KVCore
 import SimulationSupport
 
@@ -60,9 +61,9 @@ extension NodeWorld {
     }
   }
 
-  /// The value of each key. Beside these and their parts, only the bucket may be stored.
+  /// The value of each key. Beside these and their parts, only the bucket and the settings may be stored.
   private func values(in contents: [Key: StoredFile.Content]) throws -> [Int?] {
-    var others = contents
+    var others = contents.filter { $0.key != SettingsVersion.key }
     let values = try Keys.all.map { key -> Int? in
       guard let content = others.removeValue(forKey: try Key(Keys.name(key).utf8)) else { return nil }
       let joined = try content.parts?.flatMap { part in

@@ -12,6 +12,8 @@ enum Feature: String, CaseIterable, Sendable {
   case errors, fullDisk, slowDisk, rot, emptyDisk, restore, disaster, pulledDisks
   // Stories that follow the faults.
   case fullOwner, sickHost, lostDisks
+  // Access keys change amid the faults; both have a story too.
+  case accessKeys, expiry
   // In place of all others, and only if chosen.
   case maintenance
 
@@ -21,6 +23,7 @@ enum Feature: String, CaseIterable, Sendable {
     case .fullSize: 0.002
     case .sickHost, .lostDisks: 0.02
     case .failsInTurn, .missesChanges, .crowd, .fullOwner: 0.05
+    case .accessKeys, .expiry: 0.1
     case .members, .reorders, .relaxed, .emptyDisk, .restore, .disaster: 0.15
     case .journal, .multipart, .diskChanges, .pulledDisks: 0.5
     default: 0.3
@@ -29,7 +32,8 @@ enum Feature: String, CaseIterable, Sendable {
 
   /// Whether kvnode promises something about it only with three copies.
   fileprivate var needsCopies: Bool {
-    [.relaxed, .failsInTurn, .missesChanges, .rot, .emptyDisk, .restore, .sickHost, .lostDisks].contains(self)
+    [.relaxed, .failsInTurn, .missesChanges, .rot, .emptyDisk, .restore, .sickHost, .lostDisks, .accessKeys].contains(
+      self)
   }
 }
 
@@ -59,6 +63,8 @@ struct Setting: Sendable, CustomStringConvertible {
     if features.contains(.lostDisks) {
       features = features.subtracting([.members, .missesChanges, .diskChanges]).union([.disks])
     }
+    // A host that has lost its copy of the keys vouches for any other until it has heard of a later one.
+    if !features.isDisjoint(with: [.restore, .emptyDisk, .relaxed]) { features.remove(.accessKeys) }
     let hasDisks = features.contains(.disks)
     // The first four tell of hosts with one store.
     features.subtract(hasDisks ? [.rot, .disaster, .fullOwner, .sickHost] : [.diskChanges, .pulledDisks])
@@ -103,6 +109,10 @@ struct Setting: Sendable, CustomStringConvertible {
     // Room for two of the large values, so that they displace each other.
     if has(.cache) { configuration.cacheSize = .bytes(150_000) }
     if has(.parts) { configuration.cluster.splitAboveBytes = 30_000 }
+    if has(.accessKeys) {
+      (configuration.access.usesClusterTokens, configuration.access.anonymous) = (true, .all)
+      configuration.cluster.secret = try? ClusterSecret(parsing: Array(repeating: 0x61, count: 32), named: "secret")
+    }
     return configuration
   }
 }
