@@ -1,0 +1,36 @@
+import KVCore
+import KVHTTP
+import Testing
+
+@testable import KVDialect
+
+@Suite struct SettingsRequestTests {
+  private static let prefix: [UInt8] = Array("a b+c&d=/".utf8) + [0xFF, 0]
+
+  @Test(arguments: [
+    SettingsRequest.listTokens, .addToken, .revokeToken(name: "a.b"), .listRules,
+    .removeRules(prefix: prefix, [.expiry, .origins]),
+    .setRules(
+      prefix: prefix,
+      [
+        .expiry(Expiry(.after(seconds: 90))), .publicAccess(PublicAccess([.read])),
+        .origins(AllowedOrigins(["*", "http://a"])),
+      ]),
+  ])
+  func itReadsBack(request: SettingsRequest) throws {
+    #expect(try SettingsRequest(request.head, HTTPQuery(request.head.target.query)) == request)
+  }
+
+  @Test(arguments: [
+    "PUT rules", "PUT rules&prefix=a", "PUT rules&prefix=&public", "PUT rules&prefix=a&public=no",
+    "PUT rules&prefix=a&keep=1",
+    "PUT rules&prefix=a&expire=0", "PUT rules&prefix=a&origins=", "PUT rules&prefix=a&origins=http://a%0Ab%01",
+    "DELETE rules", "DELETE rules&prefix=a&public", "DELETE tokens", "DELETE tokens&name=a&name=b", "GET tokens&name=a",
+  ])
+  func whatIsNotUnderstoodIsRefused(text: String) throws {
+    let words = text.split(separator: " ")
+    let head = HTTPRequestHead(method: String(words[0]), target: HTTPTarget(key: [], query: Array(words[1].utf8)))
+    let query = try HTTPQuery(head.target.query)
+    #expect(throws: Failure.self) { try SettingsRequest(head, query) }
+  }
+}
