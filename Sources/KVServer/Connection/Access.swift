@@ -146,8 +146,10 @@ final class AccessControl: Sendable {
     _ need: Need, _ caller: Caller, isOwnHost: Bool, _ cluster: Cluster, _ settings: SettingsExchange
   ) -> Bool {
     let own = cluster.configuration.access
-    let ownCaller = caller.name.flatMap(own.tokens.token(named:)) == nil ? .nobody : caller
-    if refusal(of: need, "", ownCaller, own.anonymousGrants(isOwnHost: isOwnHost), own) == nil { return true }
+    let isKeyOfCluster = caller.name.map { own.tokens.token(named: $0) == nil } ?? false
+    if !isKeyOfCluster, refusal(of: need, "", caller, own.anonymousGrants(isOwnHost: isOwnHost), own) == nil {
+      return true
+    }
     guard ![.list, .manage].contains(need.permission), let key = try? Key(need.keys) else {
       return need.permission == .status
     }
