@@ -82,8 +82,13 @@ extension Problem {
       let parts = holders.map { "\($0.value) on \($0.names.listed)" }
       return parts.count > 1 ? [Problem(code, parts.joined(separator: "; "))] : []
     }
+    let settings = AgreedSettings.all.flatMap { setting in
+      compare(.settingsDiffer) { $0.settings?[setting] }.map {
+        Problem(.settingsDiffer, "\(setting.name)= is \($0.reason)", severity: setting.isAboutSecurity ? nil : .note)
+      }
+    }
     return compare(.listsDiffer, own: fingerprint, \.fingerprint) + compare(.accessDiffers, \.access?.description)
-      + compare(.versionsDiffer, \.version)
+      + settings + compare(.versionsDiffer, \.version)
   }
 }
 

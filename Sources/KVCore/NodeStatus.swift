@@ -52,6 +52,8 @@ package struct NodeStatus: Equatable, Sendable {
   package var isOnlyNoted = false
   /// What clients on other machines need; nil for a node of an earlier release, which does not tell.
   package var access: AccessRule?
+  /// What should be the same on all hosts; nil for a node of an earlier release.
+  package var settings: AgreedSettings?
   /// Empty without `Disks=`. The figures above are then the sums of theirs.
   package var disks: [DiskStatus] = []
   /// Empty for a node of an earlier release.
@@ -111,6 +113,7 @@ package struct NodeStatus: Equatable, Sendable {
     fullInDays = object.integer("full_in_days")
     roomBytes = object.integer("room")
     access = object.string("access").flatMap(AccessRule.init)
+    settings = object.string("settings").map(AgreedSettings.init(parsing:))
     disks = (0...MemberName.diskNumbers.upperBound).compactMap {
       object.string("disk.\($0)").flatMap(DiskStatus.init(parsing:))
     }
@@ -186,6 +189,7 @@ package struct NodeStatus: Equatable, Sendable {
     if let fullInDays { object.add("full_in_days", fullInDays) }
     if let roomBytes { object.add("room", roomBytes) }
     if let access { object.add("access", access.rawValue) }
+    if let settings { object.add("settings", settings.description) }
     reported.add(to: &object)
   }
 

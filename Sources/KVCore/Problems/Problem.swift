@@ -36,6 +36,7 @@ package struct Problem: Equatable, Sendable {
     case wrongName = "wrong_name"
     case listsDiffer = "lists_differ"
     case accessDiffers = "access_differs"
+    case settingsDiffer = "settings_differ"
     case versionsDiffer = "versions_differ"
     /// A sentence of an earlier release, or a code of a later one.
     case other

@@ -126,6 +126,9 @@ package struct Wording: Equatable, Sendable {
     .accessDiffers: Wording(
       .critical, .list, "The hosts' access settings differ",
       remedy: "Copy the settings of [Access] and the file of Tokens= to every host, \(reload)"),
+    .settingsDiffer: Wording(
+      .warning, .list, "Settings differ between the hosts",
+      remedy: "Make them the same on every host, for Tokens= the lines of its file, \(reload)"),
     .versionsDiffer: Wording(
       .note, .list, "The hosts run different versions", remedy: "Upgrade the others too, one at a time."),
   ]
@@ -175,6 +178,7 @@ extension Problem {
     switch code {
     case .listsDiffer: "the peer lists differ: \(detail)"
     case .accessDiffers: "the access settings differ: \(detail)"
+    case .settingsDiffer: "a setting differs: \(detail)"
     case .versionsDiffer: "the versions differ: \(detail)"
     case .diskDown, .diskGivenUp: "disk \(disk ?? 0) \(wording.one): \(detail)"
     case _ where disk != nil: "disk \(disk ?? 0): \(detail.isEmpty ? wording.one : detail)"

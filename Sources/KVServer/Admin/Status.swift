@@ -52,6 +52,7 @@ struct OwnStatus: Sendable {
     status.fullInDays = growth.value.days(untilUsed: store.room(in: space))
     if space.totalBytes > 0 { status.roomBytes = share.valueBytes(filling: store.room(in: space), cluster.topology) }
     status.access = cluster.configuration.access.rule
+    status.settings = AgreedSettings(cluster.configuration, digest: SHA256.digest)
     let own = problems(of: verdict, space) + notices.problems
     let ofDisks = disks().add(to: &status, self, own)
     status.report(own + ofDisks)

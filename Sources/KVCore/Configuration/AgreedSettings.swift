@@ -1,0 +1,90 @@
+import KVHTTP
+
+/// The settings that should be the same on all hosts, each as a word that hosts compare. No word gives away a token, a secret, a
+/// prefix or an address.
+package struct AgreedSettings: Sendable, Equatable, CustomStringConvertible {
+  /// One of them.
+  package struct Setting: Sendable {
+    package let name: String
+    /// Whether a host that differs may let in clients or clear text that the others keep out.
+    package let isAboutSecurity: Bool
+    fileprivate let word: @Sendable (Configuration, _ fingerprint: ([String]) -> String) -> String
+
+    fileprivate init(
+      _ name: String, isAboutSecurity: Bool = false,
+      _ word: @escaping @Sendable (Configuration, ([String]) -> String) -> String
+    ) {
+      (self.name, self.isAboutSecurity, self.word) = (name, isAboutSecurity, word)
+    }
+  }
+
+  /// `[Peers]`, `Replicas=` and `Placement=` are not among them: the hosts agree on those by themselves.
+  package static let all: [Setting] = [
+    Setting("Tokens", isAboutSecurity: true) { $1($0.access.tokens.tokens.map(summary)) },
+    Setting("ClusterTokens", isAboutSecurity: true) { host, _ in word(host.access.usesClusterTokens) },
+    // For clients on other machines. A host with a local proxy rightly has Anonymous=none where the others have no such line.
+    Setting("Anonymous", isAboutSecurity: true) { host, fingerprint in
+      let grants = host.access.anonymousGrants(isOwnHost: false)
+      return grants == .all || grants == .none
+        ? "\(grants)" : fingerprint("\(grants)".split(separator: " ").map(String.init))
+    },
+    Setting("AdminTokens", isAboutSecurity: true) { host, _ in word(host.access.adminTakesTokens) },
+    Setting("Secret", isAboutSecurity: true) { host, _ in presence(host.cluster.secretFile) },
+    Setting("Peers", isAboutSecurity: true) { host, _ in host.tls.betweenNodes.rawValue },
+    Setting("Required", isAboutSecurity: true) { host, _ in host.tls.required.rawValue },
+    Setting("Certificate") { host, _ in presence(host.tls.certificateFile) },
+    Setting("ClientAuthorities") { host, _ in presence(host.tls.clientAuthoritiesFile) },
+    Setting("MinimumVersion") { host, _ in host.tls.minimumVersion.rawValue },
+    Setting("AllowedClients") { $1($0.access.allowedClients.map { "\($0)" }) },
+    Setting("AllowedOrigins") { $1($0.http.allowedOrigins) },
+    Setting("SplitAbove") { host, _ in "\(host.cluster.splitAboveBytes >> 20)M" },
+    Setting("PartRetention") { host, _ in "\(host.cluster.partRetention.components.seconds)s" },
+    Setting("Domain") { $1([$0.s3.domain].compactMap(\.self)) },
+    Setting("Region") { host, _ in host.s3.region ?? unset },
+    Setting("UploadExpiry") { host, _ in "\(host.s3.uploadExpiry.components.seconds)s" },
+    Setting("EntityTag") { host, _ in host.s3.entityTag.rawValue },
+  ]
+
+  private static let unset = "unset"
+  private static let fingerprintBytes = 4
+
+  private var words: [String: String] = [:]
+
+  /// Those of a configuration. Lists are compared by a fingerprint, in which their order does not count.
+  package init(_ configuration: Configuration, digest: ([UInt8]) -> [UInt8]) {
+    for setting in Self.all {
+      words[setting.name] = setting.word(configuration) { items in
+        let bytes = Array(Set(items).sorted().joined(separator: "\n").utf8)
+        return items.isEmpty ? "none" : "#" + Hexadecimal.digits(Array(digest(bytes).prefix(Self.fingerprintBytes)))
+      }
+    }
+  }
+
+  /// Reads `description`. Settings of a later release are left out.
+  package init(parsing text: String) {
+    for word in text.split(separator: " ") {
+      let parts = word.split(separator: "=", maxSplits: 1)
+      guard parts.count == 2, let setting = Self.all.first(where: { $0.name == parts[0] }) else { continue }
+      // It goes to a terminal.
+      words[setting.name] = PrintableText.escape(Array(parts[1].utf8))
+    }
+  }
+
+  /// Nil if the host does not report that setting.
+  package subscript(setting: Setting) -> String? { words[setting.name] }
+
+  /// `Tokens=#3f9c01aa ClusterTokens=yes …`
+  package var description: String {
+    Self.all.compactMap { setting in self[setting].map { "\(setting.name)=\($0)" } }.joined(separator: " ")
+  }
+
+  /// Two bytes of the hash tell a new token from the old one of that name, and are too few to confirm a guess.
+  private static func summary(_ token: Token) -> String {
+    let hash = Hexadecimal.digits(Array(token.digest.prefix(2)))
+    return "\(token.name) \(hash) \(token.signingSecret != nil) \(token.grants) \(token.until?.description ?? "")"
+  }
+
+  private static func word(_ isOn: Bool) -> String { isOn ? "yes" : "no" }
+
+  private static func presence(_ file: String?) -> String { file == nil ? unset : "set" }
+}
