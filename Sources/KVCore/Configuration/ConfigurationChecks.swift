@@ -20,6 +20,7 @@ extension ConfigurationReader {
     }
     checkAccess()
     checkWeights()
+    configuration.tls.expectedHosts = expectedHosts
     return (configuration, warnings.problems)
   }
 
@@ -118,6 +119,15 @@ extension ConfigurationReader {
     if tls.betweenNodes != .no, tls.peerAuthoritiesFile == nil, let assignment = deciding["Peers"] {
       errors.append(ConfigurationProblem(assignment, "expected PeerAuthorities= beside it"))
     }
+  }
+
+  /// With `Peers=required` the others verify this host's address when they connect. A host that only relays does its work by the
+  /// connections that it makes itself, for which its name is enough.
+  private var expectedHosts: [PeerAddress.Host] {
+    guard configuration.tls.betweenNodes == .required, configuration.peers.count > 1,
+      let own = configuration.peers.first(where: { $0.name == configuration.nodeName })
+    else { return [] }
+    return [own.address.host] + (own.weight == 0 ? [.name(own.name.lowercased())] : [])
   }
 
   /// Warns of what is said of nodes and has no effect.

@@ -36,6 +36,8 @@ package struct TLSSettings: Sendable, Equatable {
   package var peerAuthoritiesFile: String?
   /// Whether the kernel encrypts what is sent, if it can.
   package var encryptsInKernel = false
+  /// The certificate must be for one of these, or the other hosts refuse it; empty if they need not look at it.
+  package var expectedHosts: [PeerAddress.Host] = []
 
   /// Nothing is encrypted.
   package init() {}

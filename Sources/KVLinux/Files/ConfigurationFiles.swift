@@ -86,6 +86,10 @@ package struct ConfigurationFiles: Sendable {
   ) throws(ConfigurationError) {
     guard configuration.cluster.secret?.acceptsUnsigned == true else { return }
     let access = configuration.access
+    if access.usesClusterTokens, configuration.tls.betweenNodes != .required {
+      let message = "unsigned: expected no such line beside ClusterTokens=yes: hosts send each other the keys"
+      throw ConfigurationError(problems: [ConfigurationProblem(file: path, line: nil, message: message)])
+    }
     guard access.isGuarded, access.allowedPeers.isEmpty, configuration.tls.betweenNodes != .required else {
       let message = "nodes that sign nothing are accepted too (unsigned)"
       return warnings.append(ConfigurationProblem(file: path, line: nil, message: message))

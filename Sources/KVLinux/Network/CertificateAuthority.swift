@@ -97,6 +97,14 @@ package struct CertificateAuthority: ~Copyable {
     return try Self.pair(issued, hostKey)
   }
 
+  /// Whether the first certificate in a PEM file's contents is for all of these names and addresses.
+  package static func certificate(_ contents: [UInt8], isFor hosts: [PeerAddress.Host]) -> Bool {
+    defer { ERR_clear_error() }
+    guard let certificate = reading(contents, { PEM_read_bio_X509($0, nil, nil, nil) }) else { return false }
+    defer { X509_free(certificate) }
+    return hosts.allSatisfy { $0.isNamed(in: certificate) }
+  }
+
   private static func unsigned(_ name: String, _ key: OpaquePointer, days: Int) throws(TLSError) -> OpaquePointer {
     let certificate = try made("a certificate", X509_new())
     let isMade =
@@ -154,5 +162,16 @@ package struct CertificateAuthority: ~Copyable {
   private static func made(_ subject: String, _ pointer: OpaquePointer?) throws(TLSError) -> OpaquePointer {
     guard let pointer else { throw .last(subject) }
     return pointer
+  }
+}
+
+extension PeerAddress.Host {
+  /// Whether it is among a certificate's alternative names; the subject does not count (RFC 9525).
+  func isNamed(in certificate: OpaquePointer) -> Bool {
+    switch self {
+    case .name(let name):
+      X509_check_host(certificate, name, name.utf8.count, UInt32(X509_CHECK_FLAG_NEVER_CHECK_SUBJECT), nil) == 1
+    case .address(let address): X509_check_ip_asc(certificate, "\(address)", 0) == 1
+    }
   }
 }

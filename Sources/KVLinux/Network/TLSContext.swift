@@ -107,6 +107,11 @@ package final class TLSContext: @unchecked Sendable {
 
   deinit { SSL_CTX_free(context) }
 
+  /// Whether the certificate that it shows is for that name or address.
+  package func isFor(_ host: PeerAddress.Host) -> Bool {
+    SSL_CTX_get0_certificate(context).map(host.isNamed(in:)) ?? false
+  }
+
   /// How its sessions reach their sockets.
   var socketMethod: OpaquePointer? { usesKernel ? Self.kernelSocketMethod : Self.usualSocketMethod }
 

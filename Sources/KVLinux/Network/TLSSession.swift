@@ -114,13 +114,7 @@ package final class TLSSession: @unchecked Sendable {
   /// Whether the other side has shown a certificate, from one of the authorities for nodes, that is for one of the hosts.
   package func isFrom(_ hosts: [PeerAddress.Host]) -> Bool {
     guard let certificate = certificate(trustedAs: .peer) else { return false }
-    return hosts.contains { host in
-      switch host {
-      case .name(let name):
-        X509_check_host(certificate, name, name.utf8.count, UInt32(X509_CHECK_FLAG_NEVER_CHECK_SUBJECT), nil) == 1
-      case .address(let address): X509_check_ip_asc(certificate, "\(address)", 0) == 1
-      }
-    }
+    return hosts.contains { $0.isNamed(in: certificate) }
   }
 
   private func certificate(trustedAs trust: TLSTrust) -> OpaquePointer? {

@@ -173,10 +173,17 @@ package struct TLSContexts: Sendable {
     let usesKernel = settings.encryptsInKernel && Socket.kernelEncrypts
     lacksKernel = settings.encryptsInKernel && !usesKernel
     let certificate = TLSContext.Certificate(file: file, privateKeyFile: key)
-    accepting = try TLSContext(
+    let context = try TLSContext(
       accepting: certificate, minimumVersion: settings.minimumVersion,
       peerAuthoritiesFile: settings.peerAuthoritiesFile, clientAuthoritiesFile: settings.clientAuthoritiesFile,
       usesKernel: usesKernel)
+    if let host = settings.expectedHosts.first, !settings.expectedHosts.contains(where: context.isFor) {
+      throw TLSError(
+        subject: file,
+        reason: "the certificate is not for \(host), this host's address in [Peers], so the other hosts would refuse it"
+      )
+    }
+    accepting = context
     let encrypts = settings.betweenNodes != .no
     connecting =
       encrypts

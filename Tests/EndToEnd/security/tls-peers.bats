@@ -175,12 +175,27 @@ claims() { printf '%s\n' -H "Kvnode-Relayed-By: node$1" -H "Kvnode-Peers: $(fing
 }
 
 @test "a node with a certificate for another host is not talked to, and the reason is told" {
-  for node in "${NODES[@]}"; do use_tls "$node" Peers=required; done
+  for node in "${NODES[@]}"; do use_tls "$node" Peers=accepted; done
   make_certificate 1 ours IP:127.0.0.9
   start_cluster
   own=$(key_owned_by 1 own)
   assert_equal "ERROR: GET $own: node1 (127.0.0.1:7776) cannot be reached: the certificate: IP address mismatch" \
     "$(get 2 "$own")"
+}
+
+@test "with Peers=required, a certificate for another host is refused at the start, and replaces no good one" {
+  use_tls 1 Peers=required
+  start_node 1
+  make_certificate 1 ours DNS:www.example.org
+  kill -HUP "$(node_pid 1)"
+  eventually 10 health_tells 'the old one stays'
+  curl --silent --fail --cacert "$CLUSTER/pem/ours.pem" 'https://127.0.0.1:7776/?health'
+  kill_node 1
+  run -78 timeout 60 "$KVNODE" --config "$CLUSTER/node1.conf"
+  assert_matches "1.pem: the certificate is not for 127.0.0.1, this host's address in \[Peers\]" "$output"
+  # It may be for a public name if the other hosts do not look at it.
+  use_tls 1 Peers=no
+  start_node 1
 }
 
 # bats test_tags=slow
