@@ -10,6 +10,7 @@
 #include <malloc.h>
 #include <sched.h>
 #include <signal.h>
+#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -156,6 +157,23 @@ int clinux_share_blocks(int source, off_t source_offset, off_t bytes, int target
 int clinux_event_descriptor(void) { return eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC); }
 
 int clinux_memory_file(const char *name) { return memfd_create(name, MFD_CLOEXEC); }
+
+pid_t clinux_spawn(const char *arguments, int count, int input, int output, int errors) {
+  char **list = calloc((size_t)count + 1, sizeof *list);
+  if (!list) return -1;
+  for (int index = 0; index < count; index++, arguments += strlen(arguments) + 1) list[index] = (char *)arguments;
+  posix_spawn_file_actions_t actions;
+  posix_spawn_file_actions_init(&actions);
+  const int descriptors[] = {input, output, errors};
+  int code = 0;
+  for (int number = 0; number < 3 && !code; number++) code = posix_spawn_file_actions_adddup2(&actions, descriptors[number], number);
+  pid_t child = -1;
+  if (!code) code = posix_spawnp(&child, list[0], &actions, NULL, list, environ);
+  posix_spawn_file_actions_destroy(&actions);
+  free(list);
+  if (code) errno = code;
+  return code ? -1 : child;
+}
 
 int clinux_timer_descriptor(void) { return timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC); }
 

@@ -18,9 +18,8 @@ struct Kvctl: ParsableCommand {
     version: Version.current,
     subcommands: [
       Put.self, Get.self, Cat.self, Sync.self, Copy.self, Move.self, Delete.self, Stat.self, List.self, DiskUsage.self,
-      Purge.self, Where.self, Status.self, LayoutCommand.self, DiskCommand.self, TokenCommand.self, RuleCommand.self,
-      CertificateCommand.self, Check.self,
-      Adopt.self,
+      Purge.self, Where.self, Status.self, InitCommand.self, JoinCommand.self, HostCommand.self, LayoutCommand.self,
+      DiskCommand.self, TokenCommand.self, RuleCommand.self, CertificateCommand.self, Check.self, Adopt.self,
       Compress.self, SnapshotCommand.self, Bench.self, CompleteKeys.self,
     ])
 

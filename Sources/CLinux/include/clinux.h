@@ -45,6 +45,8 @@ int clinux_fallocate(int file, off_t bytes);
 int clinux_share_blocks(int source, off_t source_offset, off_t bytes, int target, off_t target_offset);
 int clinux_event_descriptor(void);
 int clinux_memory_file(const char *name);
+// Starts a program with these standard descriptors, and returns its id. The arguments follow each other, each ended by NUL.
+pid_t clinux_spawn(const char *arguments, int count, int input, int output, int errors);
 int clinux_timer_descriptor(void);
 // The time is one of CLOCK_MONOTONIC.
 int clinux_timer_set(int timer, int64_t nanoseconds);

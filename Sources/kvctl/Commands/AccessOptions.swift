@@ -14,7 +14,7 @@ struct TokenOption: ParsableArguments {
     help: ArgumentHelp(
       """
       Read the token from FILE, which must be private to its owner (default: KVNODE_TOKEN_FILE, else the token in \
-      KVNODE_TOKEN).
+      KVNODE_TOKEN, else for root on a host of the cluster /etc/kvnode/root.token).
       """,
       valueName: "file"),
     completion: .file())
@@ -22,10 +22,15 @@ struct TokenOption: ParsableArguments {
 
   /// The token, or nil if nothing is said of one.
   func load() throws(CommandError) -> String? {
-    if let file = file ?? Process.environment(Self.fileVariable) { return try Self.checked(Self.read(file), file) }
+    if let file = file ?? Process.environment(Self.fileVariable) { return try Self.token(in: file) }
     guard let text = Process.environment(Self.variable) else { return nil }
     return try Self.checked(Array(text.utf8), Self.variable)
   }
+
+  /// Whether a token is named.
+  var isSet: Bool { (file ?? Process.environment(Self.fileVariable) ?? Process.environment(Self.variable)) != nil }
+
+  static func token(in path: String) throws(CommandError) -> String { try checked(read(path), path) }
 
   private static func read(_ path: String) throws(CommandError) -> [UInt8] {
     let file = try SecretFile.open(path, with: "token")
@@ -101,9 +106,10 @@ struct MannerOptions: ParsableArguments {
   /// What they say. Nodes that turn away what is not encrypted are not spoken to otherwise.
   func load(_ configuration: Configuration, _ nodes: [NodeAddress] = []) throws(CommandError) -> Endpoint.Manner {
     let file = authorities ?? Process.environment(Self.authoritiesVariable)
-    var manner = Endpoint.Manner(token: try tokenOption.load())
+    let rootToken = try rootToken(configuration, nodes)
+    var manner = Endpoint.Manner(token: rootToken == nil ? try tokenOption.load() : rootToken)
     // A user who names one so does not want the others to be asked, and shown a token, in clear text.
-    let isAsked = nodes.contains { $0.isEncrypted == true }
+    let isAsked = nodes.contains { $0.isEncrypted == true } || rootToken != nil && configuration.tls.betweenNodes != .no
     let shown = try shownCertificate()
     guard file != nil || shown != nil || configuration.tls.required != .no || isAsked else { return manner }
     // A certificate that has signed itself is its own authority.
@@ -121,6 +127,15 @@ struct MannerOptions: ParsableArguments {
       throw CommandError(.configuration, "\(error)")
     }
     return manner
+  }
+
+  /// Whether the user says who asks.
+  var namesCaller: Bool { tokenOption.isSet || (certificate ?? Process.environment(Self.certificateVariable)) != nil }
+
+  /// Root's token, if it is to be shown to these nodes.
+  func rootToken(_ configuration: Configuration, _ nodes: [NodeAddress]) throws(CommandError) -> String? {
+    guard !namesCaller, RootToken.listed(nodes, in: configuration) == nodes else { return nil }
+    return try RootToken.load(configuration)
   }
 
   private func shownCertificate() throws(CommandError) -> TLSContext.Certificate? {

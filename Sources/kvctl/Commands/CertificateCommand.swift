@@ -5,8 +5,8 @@ import KVLinux
 /// `kvctl cert`.
 struct CertificateCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "cert", abstract: "Create a certificate authority and certificates for hosts or clients.",
-    subcommands: [Init.self, Client.self])
+    commandName: "cert", abstract: "Create or renew certificates for hosts or clients.",
+    subcommands: [Init.self, Renew.self, Client.self])
 
   /// `kvctl cert init`.
   struct Init: ParsableCommand {
@@ -19,6 +19,7 @@ struct CertificateCommand: ParsableCommand {
         """)
 
     @OptionGroup var making: MakingOptions
+    @OptionGroup var names: NamesOption
     @OptionGroup var configurationOption: ConfigurationOption
     @OptionGroup(visibility: .private) var progress: ProgressOption
 
@@ -28,12 +29,54 @@ struct CertificateCommand: ParsableCommand {
         guard !peers.isEmpty else {
           throw CommandError(.configuration, "there are no [Peers] to make certificates for")
         }
-        try making.make(
-          by: PairFiles.authority,
-          peers.map { peer in
-            let ownName = PeerAddress.Host.name(peer.name.lowercased())
-            return (peer.name, peer.address.host == ownName ? [ownName] : [peer.address.host, ownName])
-          })
+        let further = try names.names(among: peers)
+        try making.make(by: PairFiles.authority, peers.map { ($0.name, HostCertificate.hosts(of: $0, further)) })
+      }
+    }
+  }
+
+  /// `kvctl cert renew`.
+  struct Renew: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Give this host a new certificate while it serves, and with --ssh all hosts.",
+      discussion: """
+        It is for a cluster that kvctl init has made. The authority stays the same, so clients notice nothing. Further \
+        names are kept in /etc/kvnode/names.
+        """)
+
+    @OptionGroup var sshOptions: SSHOptions
+    @OptionGroup var names: NamesOption
+    @OptionGroup var validity: DaysOption
+    @OptionGroup var ownHost: OwnHostOptions
+
+    func run() throws {
+      try ending { () throws(CommandError) in
+        let member = try Membership(try ownHost.directory())
+        let (own, peers) = (member.configuration.nodeName, member.configuration.peers)
+        let file = try CertificateName.file(member.files[.names], adding: try names.names(among: peers))
+        let deliveries = peers.filter { $0.name == own || sshOptions.user != nil }.map { peer in
+          var delivery = member.delivery(.renew, to: peer, [.names: file])
+          delivery.bundle.days = validity.days
+          return delivery
+        }
+        guard !deliveries.isEmpty else { throw CommandError(.failure, "\(own) is not in the cluster any more") }
+        let rollout = Rollout(directory: member.directory, ownName: own, user: sshOptions.user)
+        let steps = try rollout.check(deliveries)
+        try ownHost.isDryRun ? StandardOutput().write(lines: steps) : rollout.send(deliveries)
+        guard deliveries.count < peers.count else { return }
+        try StandardOutput().write("The other hosts keep their certificates: run this there too, or add --ssh.\n")
+      }
+    }
+  }
+
+  /// How long certificates are valid.
+  struct DaysOption: ParsableArguments {
+    @Option(help: ArgumentHelp("How many days the certificates are valid.", valueName: "days"))
+    var days = HostCertificate.daysDefault
+
+    func validate() throws {
+      guard (1...HostCertificate.authorityDays).contains(days) else {
+        throw ValidationError("--days is 1 to \(HostCertificate.authorityDays)")
       }
     }
   }
@@ -69,20 +112,10 @@ struct CertificateCommand: ParsableCommand {
 
   /// Where certificates are made, and for how long.
   struct MakingOptions: ParsableArguments {
-    /// How long an authority is good, and so the longest that what it gives can be.
-    private static let authorityDays = 3650
-
     @Argument(help: "The directory for the files; it is created if needed.", completion: .directory)
     var directory: String
 
-    @Option(help: ArgumentHelp("How many days the certificates are valid.", valueName: "days"))
-    var days = 825
-
-    func validate() throws {
-      guard (1...Self.authorityDays).contains(days) else {
-        throw ValidationError("--days is 1 to \(Self.authorityDays)")
-      }
-    }
+    @OptionGroup var validity: DaysOption
 
     /// Makes what is not there yet.
     func make(by authorityName: String, _ owners: [(name: String, hosts: [PeerAddress.Host])]) throws(CommandError) {
@@ -98,8 +131,8 @@ struct CertificateCommand: ParsableCommand {
         Process.writeError("kvctl: \(directory) has keys already, which stay, for \(present.joined(separator: ", "))\n")
       }
       for owner in owners where !present.contains(owner.name) {
-        let pair = try Self.making { () throws(TLSError) in
-          try authority.issue(name: owner.name, hosts: owner.hosts, days: days)
+        let pair = try HostCertificate.making { () throws(TLSError) in
+          try authority.issue(name: owner.name, hosts: owner.hosts, days: validity.days)
         }
         try files.write(pair, owner.name)
         try StandardOutput().write("\(directory)/\(owner.name).pem\n")
@@ -110,20 +143,14 @@ struct CertificateCommand: ParsableCommand {
     private func authority(_ name: String, in files: PairFiles) throws(CommandError) -> CertificateAuthority {
       if files.has(name) {
         let pair = try files.read(name)
-        return try Self.making { () throws(TLSError) in try CertificateAuthority(pair) }
+        return try HostCertificate.making { () throws(TLSError) in try CertificateAuthority(pair) }
       }
-      let made = try Self.making { () throws(TLSError) in
-        try CertificateAuthority(name: "kvnode \(name) of \(Process.hostName)", days: Self.authorityDays)
+      let made = try HostCertificate.making { () throws(TLSError) in
+        try CertificateAuthority(name: "kvnode \(name) of \(Process.hostName)", days: HostCertificate.authorityDays)
       }
-      try files.write(try Self.making { () throws(TLSError) in try made.pair }, name)
+      try files.write(try HostCertificate.making { () throws(TLSError) in try made.pair }, name)
       try StandardOutput().write("\(directory)/\(name).pem\n")
       return made
-    }
-
-    private static func making<Result: ~Copyable>(
-      _ make: () throws(TLSError) -> Result
-    ) throws(CommandError) -> Result {
-      try translatingError({ CommandError(.failure, "\($0)") }, make)
     }
   }
 }

@@ -17,8 +17,11 @@ struct ConfigurationOption: ParsableArguments {
     completion: .file())
   var config: String?
 
+  /// Nil for the standard one.
+  var name: String? { config ?? Process.environment(Self.variable) }
+
   /// The configuration alone.
-  func load() throws(CommandError) -> Configuration { try Self.read(config ?? Process.environment(Self.variable)) }
+  func load() throws(CommandError) -> Configuration { try Self.read(name) }
 
   /// What a file says, or the standard one. What is odd about it is the node's to tell.
   static func read(_ name: String?) throws(CommandError) -> Configuration {
@@ -59,6 +62,11 @@ struct NodeOptions: ParsableArguments {
     let (config, nodes) = try chosen()
     let isRead = config != nil || nodes.isEmpty
     let configuration = isRead ? try ConfigurationOption.read(config) : Configuration(nodeName: "")
+    // Root's token holds for this host's cluster also if its hosts are named.
+    let own = isRead ? configuration : mannerOptions.namesCaller ? nil : try? configurationOption.load()
+    if let own, let listed = RootToken.listed(nodes, in: own), try mannerOptions.rootToken(own, listed) != nil {
+      return Nodes(configuration, named: listed, manner: try mannerOptions.load(own, listed))
+    }
     return Nodes(configuration, named: nodes, manner: try mannerOptions.load(configuration, nodes))
   }
 

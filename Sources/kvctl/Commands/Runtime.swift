@@ -38,6 +38,19 @@ enum Runtime {
     if let error = outcome.error { throw error }
   }
 
+  /// The same for work with a result.
+  static func value<Value: Sendable>(
+    _ work: @escaping @Sendable () async throws(CommandError) -> Value
+  ) throws(CommandError) -> Value {
+    let result = Mutex<Value?>(nil)
+    try run { () async throws(CommandError) in
+      let value = try await work()
+      result.withLock { $0 = value }
+    }
+    guard let value = result.withLock({ $0 }) else { preconditionFailure("work that does not throw has a result") }
+    return value
+  }
+
   /// Carries an error from one thread to the other.
   private final class Outcome: Sendable {
     private let stored = Mutex<CommandError?>(nil)

@@ -73,18 +73,33 @@ struct SettlingWait: Sendable {
   private static let period = Duration.seconds(1)
   /// A host that has just come back needs a moment to find out what it has missed.
   private static let quietCount = 3
+  private static let problemsMax = 5
 
   let question: ClusterQuestion
 
   func run(isJSON: Bool) async throws(CommandError) {
+    let report = try await settled()
+    try StandardOutput().write(isJSON ? StatusText.json(report) : "all copies are where they belong\n")
+  }
+
+  /// The first report in which nothing is left to do, also by `lack`. With `patience`, it fails if the reason for waiting stays
+  /// the same for so long.
+  func settled(
+    patience: Duration? = nil, lack: (ClusterReport) -> String? = { _ in nil }
+  ) async throws(CommandError) -> ClusterReport {
     var (quiet, told) = (0, "")
+    var last = (reason: String?.none, since: Instant.now)
     while true {
       let report = await question.report()
       if let lack = report.lackOfPermission { throw CommandError(.failure, "STATUS: \(lack)") }
-      let reason = report.unsettled
+      let reason = report.unsettled ?? lack(report)
       quiet = reason == nil ? quiet + 1 : 0
-      guard quiet < Self.quietCount else {
-        return try StandardOutput().write(isJSON ? StatusText.json(report) : "all copies are where they belong\n")
+      guard quiet < Self.quietCount else { return report }
+      if reason != last.reason { last = (reason, .now) }
+      if let patience, let reason, Instant.now.since(last.since) > patience {
+        let details = report.problems.prefix(Self.problemsMax).map { "\($0)\n" }.joined()
+        throw CommandError(
+          .unreachable, "still waiting: \(reason)\n\(details)correct that, and run the same command again")
       }
       // Figures change all the time; a log gets a line only for what is new.
       let kind = (reason ?? told).filter { !$0.isNumber }

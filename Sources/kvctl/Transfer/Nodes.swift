@@ -19,9 +19,11 @@ struct Nodes: Sendable {
 
   /// This host's node alone.
   init(ownOnly configuration: Configuration, manner: Endpoint.Manner) {
+    // Its certificate is for its address in the list, and seldom for the loopback address.
+    let listed = configuration.peers.filter { $0.name == configuration.nodeName && manner.tls != nil }
     var configuration = configuration
     configuration.peers = []
-    self.init(configuration, named: [], manner: manner)
+    self.init(configuration, named: listed.map { NodeAddress($0.address) }, manner: manner)
   }
 
   /// Whether the user named nodes, of which nothing else is known.

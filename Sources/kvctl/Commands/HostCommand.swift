@@ -1,0 +1,124 @@
+import ArgumentParser
+import KVCore
+import KVHTTP
+
+/// `kvctl host`.
+struct HostCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "host", abstract: "Add, remove or replace a host of a cluster that kvctl init has made.",
+    discussion: """
+      Run it as root on a host that stays. It shows the plan, asks, changes the files of all hosts, and waits until the \
+      values have moved. Without --ssh it writes a bundle for each other host, for kvctl join.
+      """,
+    subcommands: [Add.self, Remove.self, Replace.self])
+
+  /// `kvctl host add`.
+  struct Add: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Add a host that has the packages installed.",
+      discussion: "It gets the cluster's settings and a certificate. Without --disks it has Disks= as this host has it."
+    )
+
+    @Argument(help: ArgumentHelp("The new host, such as node4=192.0.2.14.", valueName: "name=address"))
+    var host: String
+
+    @OptionGroup var disks: DisksOption
+    @OptionGroup var options: ChangeOptions
+
+    func run() throws {
+      try ending { () throws(CommandError) in
+        let new = try ClusterList.peer(parsing: host)
+        var change = try options.change()
+        try change.member.checkFree(new)
+        (change.new, change.disks) = (new, disks.patterns)
+        try change.run(options)
+      }
+    }
+  }
+
+  /// `kvctl host remove`.
+  struct Remove: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Move a host's values to the others, and take it out of the cluster.",
+      discussion: "At the end its node is stopped and the cluster's keys are deleted there. It may also be a lost host."
+    )
+
+    @Argument(help: "The host's name.")
+    var name: String
+
+    @OptionGroup var options: ChangeOptions
+
+    func run() throws {
+      try ending { () throws(CommandError) in
+        var change = try options.change()
+        change.old = try change.member.other(named: name)
+        try change.run(options)
+      }
+    }
+  }
+
+  /// `kvctl host replace`.
+  struct Replace: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Put a newly installed machine in the place of a host, and fill it.",
+      discussion: """
+        With one argument, the machine has the name and the address of the lost host. A host that still runs needs a \
+        successor with another name.
+        """)
+
+    @Argument(help: "The old host's name.")
+    var name: String
+
+    @Argument(help: ArgumentHelp("The new host, if its name or address is another.", valueName: "name=address"))
+    var successor: String?
+
+    @OptionGroup var disks: DisksOption
+    @OptionGroup var options: ChangeOptions
+
+    func run() throws {
+      try ending { () throws(CommandError) in
+        let named = try successor.map(ClusterList.peer(parsing:))
+        var change = try options.change()
+        let old = try change.member.other(named: name)
+        // It takes the old one's share and zone, unless the argument says otherwise.
+        let new =
+          named.map {
+            Peer(
+              name: $0.name, address: $0.address, weight: $0.weight == 1 ? old.weight : $0.weight,
+              zone: $0.zone ?? old.zone)
+          } ?? old
+        try change.member.checkFree(new, replacing: old)
+        (change.old, change.new, change.disks) = (old, new, disks.patterns)
+        try change.run(options)
+      }
+    }
+  }
+}
+
+extension Membership {
+  /// A host that is in the list, or was; not this one.
+  fileprivate func other(named name: String) throws(CommandError) -> Peer {
+    guard name != configuration.nodeName else {
+      throw CommandError(.usage, "this host is \(name); run this on a host that stays")
+    }
+    guard let peer = peer(named: name) ?? list.removed(name) else {
+      let shown = PrintableText.escape(Array(name.utf8))
+      throw CommandError(.usage, "there is no host '\(shown)'; the hosts are \(configuration.peers.map(\.name).listed)")
+    }
+    return peer
+  }
+
+  /// Fails if another host has its name or its address. One that is listed just so is from an earlier run of the same command.
+  fileprivate func checkFree(_ new: Peer, replacing old: Peer? = nil) throws(CommandError) {
+    let others = configuration.peers.filter { $0.name != old?.name }
+    let isRepeated = old.map { peer(named: $0.name) == nil } ?? true
+    if let other = others.first(where: {
+      ($0.name == new.name || $0.address == new.address) && ($0 != new || !isRepeated)
+    }) {
+      throw CommandError(.usage, "\(other) is in the cluster already; kvctl host replace puts another in its place")
+    }
+    guard let old, old.name != new.name, old.address == new.address else { return }
+    throw CommandError(
+      .usage, "a machine at the address of \(old.name) keeps that name: kvctl host replace \(old.name)")
+  }
+}

@@ -1,0 +1,127 @@
+import ArgumentParser
+import KVCore
+import KVLinux
+
+/// `kvctl init`.
+struct InitCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "init", abstract: "Make a new cluster of these hosts, closed and with three copies.",
+    discussion: """
+      Run it as root on one of the hosts, once all have the packages. The hosts encrypt what they send each other, and \
+      clients need an access key. Without --ssh it writes a bundle for each other host, for kvctl join. It is safe to \
+      run it again.
+      """)
+
+  @Argument(help: ArgumentHelp("A host, such as node1=192.0.2.11.", valueName: "name=address"))
+  var hosts: [String]
+
+  @OptionGroup var disks: DisksOption
+  @OptionGroup var sshOptions: SSHOptions
+  @OptionGroup var copies: CopiesOption
+  @OptionGroup var names: NamesOption
+
+  @Flag(name: .customLong("require-tls"), help: "Refuse clients that do not use TLS.")
+  var requiresTLS = false
+
+  @Flag(name: .customLong("open"), help: "Use no keys and no TLS: every machine that reaches a host may do everything.")
+  var isOpen = false
+
+  @OptionGroup var ownHost: OwnHostOptions
+
+  func validate() throws {
+    guard !isOpen || !requiresTLS && names.names.isEmpty else {
+      throw ValidationError("--open makes no certificates, so it cannot be combined with --require-tls or --name")
+    }
+  }
+
+  func run() throws {
+    try ending { () throws(CommandError) in
+      let (wish, directory) = (try wish(), try ownHost.directory())
+      let founding = try Founding(wish, in: directory)
+      let rollout = Rollout(directory: directory, ownName: founding.own.name, user: sshOptions.user)
+      let isJoined = rollout.user == nil && Self.haveAllJoined(wish.peers, directory)
+      let deliveries = isJoined ? Array(founding.deliveries.prefix(1)) : founding.deliveries
+      let steps = try rollout.check(deliveries, showsContents: true)
+      let output = try StandardOutput()
+      try output.write(lines: summary(wish, copies: founding.copies))
+      guard !ownHost.isDryRun else { return try output.write(lines: steps) }
+      try rollout.send(deliveries)
+      guard rollout.user != nil || deliveries.count == 1 else {
+        return try output.write(
+          "Then run this command here again, to try the cluster\(isOpen ? "" : " and get its first key").\n")
+      }
+      try FirstUse(member: try Membership(directory)).run()
+    }
+  }
+
+  private func wish() throws(CommandError) -> Founding.Wish {
+    let peers = try hosts.map(ClusterList.peer(parsing:))
+    for (index, peer) in peers.enumerated() {
+      guard let other = peers[..<index].first(where: { $0.name == peer.name || $0.address == peer.address }) else {
+        continue
+      }
+      throw CommandError(.usage, "\(other) and \(peer): each host needs a name and an address of its own")
+    }
+    return Founding.Wish(
+      peers: peers, disks: disks.patterns ?? [], copies: copies.count, names: try names.names(among: peers),
+      isOpen: isOpen, requiresTLS: requiresTLS)
+  }
+
+  private func summary(_ wish: Founding.Wish, copies: Int) -> [String] {
+    let access =
+      isOpen
+      ? "open to all, without TLS"
+      : "no access without a key, TLS between hosts\(requiresTLS ? " and for clients" : "")"
+    return ["\(Counted(wish.peers.count, "host")), \(Counted(copies, "copy", "copies")) of each value, \(access)."]
+      + [SetupSettings.caution(copies: copies, wish.peers)].compactMap(\.self)
+  }
+
+  /// Whether the bundles of an earlier run have been used, so that none are needed.
+  private static func haveAllJoined(_ peers: [Peer], _ directory: HostDirectory) -> Bool {
+    guard let member = try? Membership(directory), member.configuration.peers == peers,
+      let report = try? member.report()
+    else { return false }
+    return report.entries.allSatisfy { $0.status?.fingerprint == report.fingerprint }
+  }
+}
+
+/// `kvctl join`.
+struct JoinCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "join", abstract: "Install a bundle that kvctl init or kvctl host wrote for this host.",
+    discussion: "Run it as root. It writes this host's files, and restarts or reloads kvnode.")
+
+  @Argument(help: "The bundle, or - for standard input.", completion: .file())
+  var bundle: String
+
+  @OptionGroup var disks: DisksOption
+  @OptionGroup var ownHost: OwnHostOptions
+
+  func run() throws {
+    try ending { () throws(CommandError) in
+      let name = bundle == "-" ? "standard input" : bundle
+      let bytes = try CommandError.naming(name) { () throws(SystemError) in try read() }
+      var bundle: Bundle
+      do throws(SettingError) { bundle = try Bundle(parsing: bytes) } catch {
+        throw CommandError(.failure, "\(name): \(error)")
+      }
+      bundle.disks = disks.patterns ?? bundle.disks
+      try StandardOutput().write(
+        lines: try Installation.run(bundle, in: try ownHost.directory(), isDryRun: ownHost.isDryRun))
+    }
+  }
+
+  private func read() throws(SystemError) -> [UInt8] {
+    let file = bundle == "-" ? try File.standardInput() : try File(path: bundle, waiting: true)
+    var contents: [UInt8] = []
+    while contents.count <= Bundle.bytesMax {
+      let count = try ThreadBuffer.withBytes { bytes throws(SystemError) in
+        let count = try file.readNext(into: &bytes)
+        contents.append(copying: bytes.bytes.extracting(first: count))
+        return count
+      }
+      if count == 0 { break }
+    }
+    return contents
+  }
+}

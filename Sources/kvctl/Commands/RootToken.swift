@@ -1,0 +1,40 @@
+import KVCore
+import KVLinux
+
+/// The token that root's kvctl uses if none is named: `root.token`, beside the file of `Tokens=`. It goes only to the hosts of that
+/// configuration, and encrypted if these encrypt among themselves.
+enum RootToken {
+  /// Nil if there is none that this user may read.
+  static func load(_ configuration: Configuration) throws(CommandError) -> String? {
+    guard let tokens = configuration.access.tokensFile, let slash = tokens.lastIndex(of: "/") else { return nil }
+    let path = tokens[...slash] + HostFile.rootToken.rawValue
+    do throws(SystemError) { _ = try File(path: String(path)) } catch { return nil }
+    return try TokenOption.token(in: String(path))
+  }
+
+  /// How root speaks to the hosts of its configuration.
+  static func manner(_ configuration: Configuration) throws(CommandError) -> Endpoint.Manner {
+    var manner = Endpoint.Manner(token: try load(configuration))
+    guard configuration.tls.betweenNodes != .no else { return manner }
+    do throws(TLSError) { manner.tls = try TLSContext(connectingTo: configuration.tls.peerAuthoritiesFile) } catch {
+      throw CommandError(.configuration, "\(error)")
+    }
+    return manner
+  }
+
+  /// The addresses at which the configuration lists the named hosts; nil if one is not listed, or is to be asked in clear text.
+  /// A host's name stands for its listed address, wherever DNS would lead.
+  static func listed(_ nodes: [NodeAddress], in configuration: Configuration) -> [NodeAddress]? {
+    let found = nodes.compactMap { node -> NodeAddress? in
+      let isLocal = node.address.host == .name("localhost")
+      let peer =
+        configuration.peers.first { $0.address == node.address }
+        ?? configuration.peers.first {
+          $0.address.port == node.address.port
+            && (isLocal ? $0.name == configuration.nodeName : node.address.host == .name($0.name.lowercased()))
+        }
+      return node.isEncrypted == false ? nil : peer.map { NodeAddress($0.address, isEncrypted: node.isEncrypted) }
+    }
+    return found.count == nodes.count ? found : nil
+  }
+}

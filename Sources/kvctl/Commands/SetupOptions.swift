@@ -1,0 +1,122 @@
+import ArgumentParser
+import KVCore
+import KVLinux
+
+/// The options of commands that change the files of this host.
+struct OwnHostOptions: ParsableArguments {
+  @Flag(name: .customLong("dry-run"), help: "Show what would be written, and change nothing.")
+  var isDryRun = false
+
+  @OptionGroup var configurationOption: ConfigurationOption
+  @OptionGroup(visibility: .private) var nodeOption: NodeOption
+  @OptionGroup(visibility: .private) var progress: ProgressOption
+
+  func validate() throws {
+    guard nodeOption.nodes.isEmpty else {
+      throw ValidationError("this is run on a host of the cluster: it does not take --node")
+    }
+  }
+
+  func directory() throws(CommandError) -> HostDirectory { try HostDirectory(configurationOption) }
+}
+
+/// The options that say how the other hosts get their files.
+struct SSHOptions: ParsableArguments {
+  @Flag(help: "Reach the other hosts with ssh, as root at their addresses.")
+  var ssh = false
+
+  @Option(
+    name: .customLong("ssh-user"),
+    help: ArgumentHelp("Like --ssh, but log in as this user, who may use sudo without a password.", valueName: "user"))
+  var otherUser: String?
+
+  /// Nil without ssh.
+  var user: String? { otherUser ?? (ssh ? "root" : nil) }
+
+  func validate() throws {
+    guard let otherUser, otherUser.hasPrefix("-") || (try? NodeName.parse(otherUser)) == nil else { return }
+    throw ValidationError("--ssh-user: expected a name of letters, digits, '.', '_' or '-'")
+  }
+}
+
+/// The option that names a new host's disks.
+struct DisksOption: ParsableArguments {
+  @Option(
+    name: .customLong("disks"),
+    help: ArgumentHelp(
+      "Store the values on the file systems mounted there, such as '/mnt/disk*'; '' for none. May be repeated.",
+      valueName: "pattern"))
+  var texts: [String] = []
+
+  /// Nil if the option is not given.
+  var patterns: [String]? { texts.isEmpty ? nil : texts.flatMap { $0.split(separator: " ").map(String.init) } }
+
+  func validate() throws {
+    guard (patterns ?? []).allSatisfy({ $0.hasPrefix("/") && !$0.hasSuffix("/") && DiskSettings.isPlain($0) }) else {
+      throw ValidationError(
+        "--disks: expected mount points such as /mnt/disk1 or '/mnt/disk*', without a slash at the end")
+    }
+  }
+}
+
+/// The option that says how many copies there are.
+struct CopiesOption: ParsableArguments {
+  @Option(
+    name: .customLong("copies"), help: ArgumentHelp("Keep so many copies of each value, 1 to 7.", valueName: "count"))
+  var count: Int?
+
+  func validate() throws {
+    guard (1...7).contains(count ?? 1) else { throw ValidationError("--copies is 1 to 7") }
+  }
+}
+
+/// The option that puts further names into certificates.
+struct NamesOption: ParsableArguments {
+  @Option(
+    name: .customLong("name"),
+    help: ArgumentHelp(
+      "A further DNS name or IP address for the certificates of all hosts, or as HOST=NAME of one. May be repeated.",
+      valueName: "name"),
+    transform: { try CertificateName(parsing: $0) })
+  var names: [CertificateName] = []
+
+  /// The names; fails if one is for a host that is not there.
+  func names(among peers: [Peer]) throws(CommandError) -> [CertificateName] {
+    for case let owner? in names.map(\.owner) where !peers.contains(where: { $0.name == owner }) {
+      throw CommandError(.usage, "--name: \(owner) is not one of the hosts")
+    }
+    return names
+  }
+}
+
+/// The options of `kvctl host`.
+struct ChangeOptions: ParsableArguments {
+  @OptionGroup var sshOptions: SSHOptions
+  @OptionGroup var copies: CopiesOption
+
+  @Flag(help: "Do not ask for confirmation.")
+  var yes = false
+
+  @Flag(name: .customLong("no-wait"), help: "Do not wait until the values have moved.")
+  var skipsWait = false
+
+  @OptionGroup var ownHost: OwnHostOptions
+
+  var isDryRun: Bool { ownHost.isDryRun }
+
+  /// A change that is still to be told which hosts it is about.
+  func change() throws(CommandError) -> HostChange {
+    let member = try Membership(try ownHost.directory())
+    let rollout = Rollout(directory: member.directory, ownName: member.configuration.nodeName, user: sshOptions.user)
+    return HostChange(member: member, rollout: rollout, copies: copies.count)
+  }
+
+  /// Fails unless the user agrees to the plan.
+  func confirm() throws(CommandError) {
+    guard !yes else { return }
+    guard Terminal.isStandardInput else {
+      throw CommandError(.usage, "standard input is not a terminal: --yes is needed; nothing was changed")
+    }
+    try Confirmation.ask("Go on?", orElse: "nothing was changed")
+  }
+}

@@ -1,0 +1,124 @@
+import KVCore
+import KVHTTP
+
+/// The text of `cluster.conf`. A change touches only the lines that it is about, so what a person has added stays.
+struct ClusterList: Equatable, Sendable {
+  /// Of two versions of the file, the one with the higher number after this is the later one.
+  private static let revisionOpening = "# Revision "
+  /// Before the line of a host that was removed, so that `kvctl host remove` finds its address when it is run again.
+  private static let removedOpening = "# Removed: "
+
+  private var lines: [String]
+
+  init(_ contents: [UInt8]) {
+    lines = TextFile.lines(of: contents).map { String(decoding: $0, as: UTF8.self) }
+    if lines.last == "" { lines.removeLast() }
+  }
+
+  /// That of a new cluster.
+  init(peers: [Peer], copies: Int, revision: Int = 1) {
+    lines =
+      [
+        "# The same on all hosts. kvctl host changes it, and copies it to the others.",
+        "\(Self.revisionOpening)\(revision)",
+      ]
+      + ["[Peers]"] + peers.map(Self.line) + ["", "[Cluster]", "Replicas=\(copies)", "Placement=rendezvous"]
+  }
+
+  var bytes: [UInt8] { [UInt8](lines: lines) }
+
+  var revision: Int {
+    let number = lines.first { $0.hasPrefix(Self.revisionOpening) }?.dropFirst(Self.revisionOpening.count)
+    return number.flatMap { UInt32($0) }.map(Int.init) ?? 0
+  }
+
+  /// The hosts in order.
+  func peers() throws(CommandError) -> [Peer] {
+    // Empty lines in the place of all others keep the numbers in messages right.
+    let section = Set(indices(in: "Peers"))
+    let kept = lines.indices.map { section.contains($0) ? lines[$0] : "" }
+    do throws(ConfigurationError) { return try Self.peers(in: kept) } catch {
+      throw CommandError(.configuration, "\(error)")
+    }
+  }
+
+  /// The host of that name as it was listed before it was removed.
+  func removed(_ name: String) -> Peer? {
+    lines.last { $0.hasPrefix("\(Self.removedOpening)\(name)=") }
+      .flatMap { try? Self.peer(parsing: String($0.dropFirst(Self.removedOpening.count))) }
+  }
+
+  /// The next revision: without one host, with another in its place or at the end, and with so many copies.
+  func changing(removing old: Peer? = nil, adding new: Peer? = nil, copies: Int? = nil) -> ClusterList {
+    var list = self
+    list.lines.removeAll { line in new.map { line.hasPrefix("\(Self.removedOpening)\($0.name)=") } ?? false }
+    let section = list.indices(in: "Peers")
+    let place = section.first { Self.key(of: list.lines[$0]) == old?.name && old != nil }
+    let added = [new.map(Self.line)].compactMap(\.self)
+    if let place, let old {
+      let note = old.name == new?.name ? [] : [Self.removedOpening + Self.line(old)]
+      list.lines.replaceSubrange(place...place, with: added + note)
+    } else if let last = section.last(where: { Self.key(of: list.lines[$0]) != nil }) {
+      list.lines.insert(contentsOf: added, at: last + 1)
+    }
+    if let copies { list.setCopies(copies) }
+    guard list != self else { return self }
+    let line = "\(Self.revisionOpening)\(revision + 1)"
+    let index = list.lines.firstIndex { $0.hasPrefix(Self.revisionOpening) }
+    if let index { list.lines[index] = line } else { list.lines.insert(line, at: 0) }
+    return list
+  }
+
+  private mutating func setCopies(_ count: Int) {
+    let index = indices(in: "Cluster").last { Self.key(of: lines[$0])?.lowercased() == "replicas" }
+    if let index { lines[index] = "Replicas=\(count)" } else { lines += ["[Cluster]", "Replicas=\(count)"] }
+  }
+
+  /// The lines of a section, with its headers.
+  private func indices(in section: String) -> [Int] {
+    var isInside = false
+    return lines.indices.filter { index in
+      let text = lines[index].filter { !$0.isWhitespace }
+      if text.hasPrefix("[") { isInside = text.lowercased() == "[\(section.lowercased())]" }
+      return isInside
+    }
+  }
+
+  private static func key(of line: String) -> String? {
+    let text = line.filter { !$0.isWhitespace }
+    guard !text.hasPrefix("#"), !text.hasPrefix(";"), let equals = text.firstIndex(of: "=") else { return nil }
+    return String(text[..<equals])
+  }
+
+  /// A host's line in `[Peers]`.
+  static func line(_ peer: Peer) -> String {
+    let address = "\(peer.address)"
+    let short =
+      peer.address.port == PeerAddress.portDefault ? address.dropLast(":\(peer.address.port)".count) : address[...]
+    return "\(peer.name)=\(short)" + (peer.weight == 1 ? "" : " weight=\(peer.weight)")
+      + (peer.zone.map { " zone=\($0)" } ?? "")
+  }
+
+  /// Reads an argument: such a line, or a name that is its own address.
+  static func peer(parsing text: String) throws(CommandError) -> Peer {
+    let shown = PrintableText.escape(Array(text.utf8))
+    let line = text.contains("=") ? text : "\(text)=\(text)"
+    guard text.utf8.allSatisfy({ (0x20...0x7E).contains($0) && $0 != UInt8(ascii: "\\") }),
+      (try? NodeName.parse(String(line.prefix { $0 != "=" }))) != nil, text.contains("=") || IPAddress(text) == nil
+    else {
+      let hint = text.hasPrefix("/") ? "; put the pattern of --disks in quotes" : ""
+      throw CommandError(.usage, "'\(shown)': expected NAME=ADDRESS, such as node1=192.0.2.11\(hint)")
+    }
+    // Beside a host that stores values, since this one may have weight=0.
+    let lines = ["[Peers]", line, "\(line.hasPrefix("_=") ? "__" : "_")=other.invalid"]
+    do throws(ConfigurationError) { return try peers(in: lines)[0] } catch {
+      throw CommandError(.usage, error.problems.first?.message ?? "'\(shown)' is no host")
+    }
+  }
+
+  private static func peers(in lines: [String]) throws(ConfigurationError) -> [Peer] {
+    let contents = [UInt8](lines: lines + ["[Cluster]", "Placement=rendezvous"])
+    return try Configuration.parse(files: [(HostFile.list.rawValue, contents)], hostName: "", isNode: false)
+      .configuration.peers
+  }
+}

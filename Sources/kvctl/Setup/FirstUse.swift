@@ -1,0 +1,74 @@
+import KVCore
+import KVDialect
+import KVHTTP
+import KVLinux
+
+/// The end of `kvctl init`: tries the cluster, makes the administrator's key, and says how to use it.
+struct FirstUse: Sendable {
+  private static let keyName = "admin"
+  private static let patience = Duration.seconds(90)
+
+  let member: Membership
+
+  private var isClosed: Bool { member.configuration.access.usesClusterTokens }
+
+  func run() throws(CommandError) {
+    try member.awaitSettling(patience: Self.patience)
+    let nodes = try member.nodes()
+    try Runtime.run { () async throws(CommandError) in try await Self.storeAndFetch(nodes) }
+    let output = try StandardOutput()
+    try output.write("The cluster serves: a value was stored, fetched and deleted.\n")
+    let hasKey = isClosed ? try makeKey(nodes) : true
+    try output.write(lines: hasKey ? usage : ["The secret of the key admin is on the host where kvctl init first ran."])
+  }
+
+  /// In at the first host, and out at the last.
+  private static func storeAndFetch(_ nodes: Nodes) async throws(CommandError) {
+    let name = "kvctl-init-\(Hexadecimal.digits(.random(count: 8)))"
+    let (target, value, limits) = (
+      HTTPTarget(key: Array(name.utf8)), [UInt8].random(count: 1024), nodes.configuration.limits
+    )
+    let entrance = try await NodeConnection.open(Array(nodes.all.prefix(1)), limits, subject: "PUT \(name)")
+    let head = HTTPRequestHead(method: "PUT", target: target, fields: ["Content-Length": "\(value.count)"])
+    let answer = try await entrance.ask(head, value)
+    guard (200..<300).contains(answer.status) else { throw try await entrance.failure(answer, method: "PUT") }
+    let exit = try await NodeConnection.open(Array(nodes.all.suffix(1)), limits, subject: "GET \(name)")
+    let fetched = try await exit.text(HTTPRequestHead(method: "GET", target: target), bytesMax: value.count)
+    exit.subject = "DEL \(name)"
+    let end = try await exit.ask(HTTPRequestHead(method: "DELETE", target: target))
+    guard end.status == 204 else { throw try await exit.failure(end, method: "DELETE") }
+    guard fetched == value else { throw CommandError(.checksumMismatch, "GET \(name): other bytes than were stored") }
+  }
+
+  /// Whether this host has the key's secret. The secret is on the disk before the cluster knows it, so no run loses it; and a key
+  /// that was made once is not made again, so no run brings a revoked one back.
+  private func makeKey(_ nodes: Nodes) throws(CommandError) -> Bool {
+    guard member.files[.adminToken] == nil else { return true }
+    guard let text = member.files[.pendingAdminToken]?.settingLines.first else { return false }
+    let token = Token(name: Self.keyName, digest: SHA256.digest(Array(text.utf8)), grants: .all, signingSecret: text)
+    try Runtime.run { () async throws(CommandError) in try await SettingsQuestion(nodes).add(token) }
+    try member.directory.write(.adminToken, [UInt8](lines: [text]))
+    try member.directory.remove(.pendingAdminToken)
+    return true
+  }
+
+  private var usage: [String] {
+    let (directory, configuration) = (member.directory, member.configuration)
+    let address = (member.peer(named: configuration.nodeName) ?? configuration.peers[0]).address
+    guard isClosed else {
+      return [
+        "Every machine that reaches the hosts can read and change all values:", "",
+        "  aws --endpoint-url \(ShellWord("http://\(address)")) --no-sign-request s3 ls",
+        "  curl -f \(ShellWord("http://\(address)/?list"))",
+      ]
+    }
+    let (secret, authority) = (ShellWord(directory.path(of: .adminToken)), ShellWord(directory.path(of: .authority)))
+    return [
+      "The access key is \(Self.keyName), and its secret is in \(secret). Clients need that and \(authority):", "",
+      "  export AWS_ACCESS_KEY_ID=\(Self.keyName) AWS_SECRET_ACCESS_KEY=$(cat \(secret)) "
+        + "AWS_DEFAULT_REGION=\(configuration.s3.reportedRegion)",
+      "  aws --endpoint-url \(ShellWord("https://\(address)")) --ca-bundle \(authority) s3 ls",
+      "  curl -f --cacert \(authority) -u \"\(Self.keyName):$(cat \(secret))\" \(ShellWord("https://\(address)/?list"))",
+    ]
+  }
+}

@@ -1,0 +1,102 @@
+import KVCore
+import KVLinux
+
+/// The bundles of a new cluster, from the arguments of `kvctl init` and what an earlier run has left on this host.
+struct Founding {
+  /// What the arguments ask for.
+  struct Wish {
+    let peers: [Peer]
+    let disks: [String]
+    let copies: Int?
+    let names: [CertificateName]
+    let isOpen: Bool
+    let requiresTLS: Bool
+  }
+
+  let own: Peer
+  let copies: Int
+  /// This host's comes first: it keeps the keys for a second run.
+  let deliveries: [Rollout.Delivery]
+
+  init(_ wish: Wish, in directory: HostDirectory) throws(CommandError) {
+    let (found, current) = (try directory.read(), try directory.configuration())
+    // Files of a host without the identifier are none of ours, and its checks refuse them.
+    let present = found[.identifier] == nil ? [:] : found
+    let cluster = present[.identifier]?.settingLines.first ?? Bundle.newIdentifier()
+    let own = try Self.own(among: wish.peers, current)
+    try Self.compare(wish, present, current, directory)
+    var files = wish.isOpen ? [:] : try SetupSettings.keys(completing: present, cluster: cluster)
+    if !wish.isOpen { files[.names] = try CertificateName.file(present[.names], adding: wish.names) }
+    files[.accessSettings] =
+      present[.accessSettings] ?? SetupSettings.access(isOpen: wish.isOpen, requiresTLS: wish.requiresTLS)
+    let diskCount = (try? MountTable())?.disks(matching: wish.disks + current.diskPatterns).count ?? 0
+    let earlier = present[.list].map(ClusterList.init)
+    let isSame = current.peers == wish.peers && earlier != nil
+    copies =
+      wish.copies ?? (isSame ? current.cluster.copies : SetupSettings.copies(wish.peers, ownDiskCount: diskCount))
+    let list = ClusterList(peers: wish.peers, copies: copies, revision: (earlier?.revision ?? 0) + 1)
+    files[.list] = isSame && copies == current.cluster.copies ? present[.list] : list.bytes
+    var bundle = Bundle(purpose: .found, cluster: cluster, host: own.name, files: files)
+    bundle.settings = try Self.settings(of: bundle, isRepeated: earlier != nil, current, directory)
+    let isKeyDue = !wish.isOpen && earlier == nil
+    let secret = [UInt8](lines: [Token.text(.random(count: Token.randomByteCount))])
+    deliveries = ([own] + wish.peers.filter { $0 != own }).map { peer in
+      (bundle.host, bundle.disks) = (peer.name, peer.weight > 0 ? wish.disks : [])
+      bundle.files[.pendingAdminToken] = isKeyDue && peer == own ? secret : nil
+      return (peer, bundle)
+    }
+    self.own = own
+  }
+
+  private static func own(among peers: [Peer], _ current: Configuration) throws(CommandError) -> Peer {
+    let candidates = OwnHost.candidates(among: peers, named: current.nodeName)
+    guard candidates.count == 1 else {
+      throw CommandError(
+        .usage,
+        "this host, \(current.nodeName), is not one of \(peers.map(\.name).listed) by its name or address; "
+          + "run this on one of them, or set Name= in [Node]")
+    }
+    return candidates[0]
+  }
+
+  /// A second run completes the first. It may correct the list until the hosts have agreed on one, and changes nothing else.
+  private static func compare(
+    _ wish: Wish, _ present: [HostFile: [UInt8]], _ current: Configuration, _ directory: HostDirectory
+  ) throws(CommandError) {
+    guard present[.accessSettings] != nil else { return }
+    let settings = directory.path(of: .accessSettings)
+    let isAgreed = present[.list] != nil && current.layoutHosts != nil
+    let difference: String? =
+      if wish.isOpen != (present[.authority] == nil) {
+        "it is \(wish.isOpen ? "closed" : "open"); docs/security.md shows how to change that"
+      } else if wish.requiresTLS, current.tls.required == .no {
+        "it does not require TLS; add Required=clients in [TLS] to \(settings) on every host"
+      } else if !wish.disks.allSatisfy(current.diskPatterns.contains) {
+        "it has other disks; edit Disks= in \(directory.path(of: .hostSettings)) on every host"
+      } else if isAgreed, current.peers != wish.peers {
+        "its hosts are \(current.peers.map(ClusterList.line).joined(separator: " ")); change them with kvctl host"
+      } else if isAgreed, let copies = wish.copies, copies != current.cluster.copies {
+        "it has Replicas=\(current.cluster.copies); edit \(directory.path(of: .list)) on every host"
+      } else {
+        nil
+      }
+    if let difference { throw CommandError(.failure, "this host is in a cluster already, and \(difference)") }
+  }
+
+  /// What every host must have. For a new cluster that is what these files say, whatever else this host's configuration has.
+  private static func settings(
+    of bundle: Bundle, isRepeated: Bool, _ current: Configuration, _ directory: HostDirectory
+  ) throws(CommandError) -> AgreedSettings {
+    guard !isRepeated else { return AgreedSettings(current, digest: SHA256.digest) }
+    let files = [
+      (HostFile.hostSettings.rawValue, SetupSettings.host(bundle, directory)),
+      (HostFile.accessSettings.rawValue, bundle.files[.accessSettings] ?? []),
+    ]
+    do throws(ConfigurationError) {
+      let parsed = try Configuration.parse(files: files, hostName: bundle.host, isNode: false)
+      return AgreedSettings(parsed.configuration, digest: SHA256.digest)
+    } catch {
+      throw CommandError(.configuration, "\(error)")
+    }
+  }
+}

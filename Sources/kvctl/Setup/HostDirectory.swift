@@ -1,0 +1,148 @@
+import KVCore
+import KVLinux
+
+/// A file that `kvctl init` gives a host. They are written in this order, so that a host is closed before it has a list of hosts,
+/// and a file is there before a setting names it.
+enum HostFile: String, CaseIterable, Sendable {
+  case identifier = "cluster-id"
+  case authority = "authority.pem"
+  case authorityKey = "authority.key"
+  case names
+  /// With its key in the same file, so that one rename renews both.
+  case certificate = "host.pem"
+  case rootToken = "root.token"
+  case tokens
+  /// The secret of the key `admin`, before and after the cluster has taken it. It stays on the host that made it.
+  case pendingAdminToken = "admin.token.new"
+  case adminToken = "admin.token"
+  case hostSettings = "host.conf"
+  case nameSettings = "names.conf"
+  case accessSettings = "access.conf"
+  case list = "cluster.conf"
+
+  /// Who may read a file.
+  enum Readers { case all, node, root }
+
+  /// Those that are the same on all hosts, and so travel in bundles.
+  static let shared: [HostFile] = [.authority, .authorityKey, .names, .rootToken, .tokens, .accessSettings, .list]
+
+  var isDropIn: Bool { rawValue.hasSuffix(".conf") }
+
+  var readers: Readers {
+    switch self {
+    case .identifier, .authority, .names, .hostSettings, .nameSettings, .accessSettings, .list: .all
+    case .certificate, .tokens: .node
+    case .authorityKey, .rootToken, .pendingAdminToken, .adminToken: .root
+    }
+  }
+}
+
+/// The places of those files on this host: `/etc/kvnode.conf.d`, and `/etc/kvnode`, whose group is the node's.
+struct HostDirectory: Sendable {
+  private static let bytesMax = 1 << 20
+
+  /// The configuration's main file.
+  let main: String
+  private let name: String?
+
+  /// Those beside the configuration that the options name.
+  init(_ option: ConfigurationOption) throws(CommandError) {
+    name = option.name
+    main =
+      name.map { $0.hasPrefix("/") ? $0 : "\(Process.resolvedPath(".") ?? ".")/\($0)" }
+      ?? ConfigurationFiles.standardPath
+    guard main.hasSuffix(".conf") else {
+      throw CommandError(.usage, "\(main): expected the name of a configuration that ends in .conf")
+    }
+    for path in [keys, dropIns] {
+      do throws(SystemError) { try Directory(path: path).checkWritable() } catch {
+        let advice = error.isAbsent ? "install the package kvnode on this host" : "run this as root"
+        throw CommandError(.failure, "\(path): \(error.reason); \(advice)")
+      }
+    }
+  }
+
+  var keys: String { String(main.dropLast(".conf".count)) }
+  var dropIns: String { "\(main).d" }
+
+  func path(of file: HostFile) -> String { "\(file.isDropIn ? dropIns : keys)/\(file.rawValue)" }
+
+  /// The contents of those that are there.
+  func read() throws(CommandError) -> [HostFile: [UInt8]] {
+    var files: [HostFile: [UInt8]] = [:]
+    for file in HostFile.allCases {
+      do throws(SystemError) { files[file] = try File(path: path(of: file)).contents(bytesMax: Self.bytesMax) } catch {
+        guard error.isAbsent else { throw CommandError(.failure, "\(path(of: file)): \(error.reason)") }
+      }
+    }
+    return files
+  }
+
+  /// The configuration that this host has, or would have with these files.
+  func configuration(with files: [HostFile: [UInt8]] = [:]) throws(CommandError) -> Configuration {
+    do throws(ConfigurationError) {
+      let added = files.filter(\.key.isDropIn).map { (name: path(of: $0), contents: $1) }
+      let kept = try ConfigurationFiles(named: name == nil ? nil : main).read().filter { file in
+        !added.contains { $0.name == file.name }
+      }
+      // The main file's name is the beginning of all others, so it comes first.
+      let all = (kept + added).sorted { $0.name < $1.name }
+      return try Configuration.parse(files: all, hostName: Process.hostName, isNode: false).configuration
+    } catch {
+      throw CommandError(.configuration, "\(error)")
+    }
+  }
+
+  /// Keeps other commands from changing the files while the result lives.
+  func lock() throws(CommandError) -> File {
+    let file = try CommandError.naming(keys) { () throws(SystemError) in try File(path: keys) }
+    guard try CommandError.naming(keys, { () throws(SystemError) in try file.lock() }) else {
+      throw CommandError(.failure, "another kvctl is changing \(keys); try again when it has ended")
+    }
+    return file
+  }
+
+  func write(_ file: HostFile, _ contents: [UInt8]) throws(CommandError) {
+    try Self.write(contents, as: file.rawValue, in: file.isDropIn ? dropIns : keys, for: file.readers)
+  }
+
+  func remove(_ file: HostFile) throws(CommandError) {
+    try CommandError.naming(path(of: file)) { () throws(SystemError) in
+      let directory = try Directory(path: file.isDropIn ? dropIns : keys)
+      if try directory.removeFile(file.rawValue) { try directory.sync() }
+    }
+  }
+
+  /// Replaces a file at once and durably. It has its owner and mode before it has its contents.
+  static func write(
+    _ contents: [UInt8], as name: String, in path: String, for readers: HostFile.Readers
+  ) throws(CommandError) {
+    try CommandError.naming("\(path)/\(name)") { () throws(SystemError) in
+      let directory = try Directory(path: path)
+      let hidden = ".\(name).new"
+      _ = try directory.removeFile(hidden)
+      let file =
+        readers == .all
+        ? try directory.createFile(hidden, isReadableByAll: true) : try File(newPrivatePath: "\(path)/\(hidden)")
+      if readers == .node {
+        try file.give(toOwnerOf: directory)
+        try file.shareWithGroup()
+      }
+      try contents.withBytes { bytes throws(SystemError) in try file.write(bytes, at: 0) }
+      try file.sync()
+      try directory.rename(hidden, to: name, in: directory)
+      try directory.sync()
+    }
+  }
+}
+
+extension [UInt8] {
+  /// The lines of a text file that are neither empty nor comments.
+  var settingLines: [String] {
+    TextFile.lines(of: self).map { String(decoding: TextFile.trimmed($0), as: UTF8.self) }
+      .filter { !$0.isEmpty && !$0.hasPrefix("#") }
+  }
+
+  /// A text file with these lines.
+  init(lines: [String]) { self = Array(lines.map { "\($0)\n" }.joined().utf8) }
+}

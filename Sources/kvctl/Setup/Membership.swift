@@ -1,0 +1,54 @@
+import KVCluster
+import KVCore
+import KVLinux
+
+/// This host as one of a cluster that `kvctl init` has made.
+struct Membership: Sendable {
+  let directory: HostDirectory
+  let cluster: String
+  let files: [HostFile: [UInt8]]
+  let configuration: Configuration
+  let list: ClusterList
+
+  init(_ directory: HostDirectory) throws(CommandError) {
+    (self.directory, files, configuration) = (directory, try directory.read(), try directory.configuration())
+    guard let cluster = files[.identifier]?.settingLines.first, let list = files[.list].map(ClusterList.init) else {
+      let advice = configuration.peers.isEmpty ? "run this on one that is" : "change it by hand, as docs/hosts.md shows"
+      throw CommandError(.configuration, "this host is in no cluster that kvctl init has made; \(advice)")
+    }
+    guard try list.peers() == configuration.peers else {
+      throw CommandError(.configuration, "[Peers] is also set outside \(directory.path(of: .list)); move it there")
+    }
+    (self.cluster, self.list) = (cluster, list)
+  }
+
+  func peer(named name: String) -> Peer? { configuration.peers.first { $0.name == name } }
+
+  /// A bundle for that host with some of the cluster's files.
+  func delivery(_ purpose: Bundle.Purpose, to peer: Peer, _ files: [HostFile: [UInt8]]) -> Rollout.Delivery {
+    (peer, Bundle(purpose: purpose, cluster: cluster, host: peer.name, files: files))
+  }
+
+  /// The cluster's hosts, to be asked with root's token whatever the environment names.
+  func nodes() throws(CommandError) -> Nodes {
+    Nodes(configuration, named: [], manner: try RootToken.manner(configuration))
+  }
+
+  /// What the hosts say now.
+  func report() throws(CommandError) -> ClusterReport {
+    let question = ClusterQuestion(nodes: try nodes())
+    return try Runtime.value { await question.report() }
+  }
+
+  /// Returns once the listed hosts, and no others, have all values. Fails if nothing changes for so long.
+  func awaitSettling(patience: Duration) throws(CommandError) {
+    let wait = SettlingWait(question: ClusterQuestion(nodes: try nodes()))
+    let listed = Set(configuration.peers.filter { $0.weight > 0 }.map(\.name))
+    _ = try Runtime.value { () async throws(CommandError) in
+      try await wait.settled(patience: patience) { report in
+        guard let layout = report.layout?.layout else { return listed.count > 1 ? "no layout yet" : nil }
+        return Set(layout.current.members.map(\.host)) == listed ? nil : "the hosts have not agreed on the list yet"
+      }
+    }
+  }
+}

@@ -1,0 +1,37 @@
+# shellcheck shell=bash
+# Four hosts as the packages leave them, on the loopback addresses, for the commands that set clusters up. $CLUSTER/nodeN.conf,
+# nodeN.conf.d and nodeN stand for /etc/kvnode.conf, /etc/kvnode.conf.d and /etc/kvnode. To be loaded after support and kvctl.
+
+# shellcheck disable=SC2034 # For the suites.
+readonly THREE=(node1=127.0.0.1 node2=127.0.0.2 node3=127.0.0.3)
+
+prepare_hosts() {
+  local node
+  unset KVNODE_TOKEN KVNODE_TOKEN_FILE KVNODE_CA
+  cd "$BATS_TEST_TMPDIR" || return
+  export KVNODE CLUSTER=$BATS_TEST_TMPDIR/cluster PATH=$HELPERS/fakes/hosts:${KVCTL%/*}:$PATH
+  require_free_ports
+  for node in "${NODES[@]}"; do install_host "$node"; done
+}
+
+# install_host N: also in the place of one that was there.
+install_host() {
+  if [[ -e $CLUSTER/node$1.pid ]]; then kill_node "$1"; fi
+  rm -rf "$CLUSTER/node$1" "$CLUSTER/node$1".* "$CLUSTER/data$1"
+  mkdir -p "$CLUSTER/node$1" "$CLUSTER/node$1.conf.d" "$CLUSTER/data$1"
+  chmod 750 "$CLUSTER/node$1"
+  printf '%s\n' '[Node]' "Name=node$1" "Listen=127.0.0.$1:$PORT" "AdminListen=127.0.0.$1:7777" "DataDirectory=$CLUSTER/data$1" \
+    '[Limits]' ConnectTimeout=30s >"$CLUSTER/node$1.conf"
+}
+
+# at N ARGUMENT...: kvctl, as root runs it on that host.
+at() { KVNODE_CONFIG=$CLUSTER/node$1.conf "$KVCTL" "${@:2}"; }
+
+# What is in the hosts' /etc.
+files() { find "$CLUSTER"/node? "$CLUSTER"/node?.conf.d -type f -exec sha256sum {} + | sort -k 2; }
+
+# answer N PATH CURL-ARGUMENT...: the status with which that host answers a request in clear text.
+answer() { curl --silent --max-time 60 --output body --write-out '%{http_code}' "http://127.0.0.$1:$PORT/$2" "${@:3}"; }
+
+# has_file N KEY: whether that host has a copy.
+has_file() { compgen -G "$CLUSTER/data$1/values/*/$2" >/dev/null; }
