@@ -47,24 +47,42 @@ struct CertificateCommand: ParsableCommand {
     @OptionGroup var sshOptions: SSHOptions
     @OptionGroup var names: NamesOption
     @OptionGroup var validity: DaysOption
+
+    @Flag(
+      name: .customLong("new-authority"),
+      help: "Also replace the authority and root's token, as after a theft. Clients then need the new authority.pem.")
+    var replacesAuthority = false
+
     @OptionGroup var ownHost: OwnHostOptions
+
+    func validate() throws {
+      guard !replacesAuthority || sshOptions.user != nil else {
+        throw ValidationError("--new-authority changes all hosts in three steps, so it needs --ssh")
+      }
+    }
 
     func run() throws {
       try ending { () throws(CommandError) in
         let member = try Membership(try ownHost.directory())
-        let (own, peers) = (member.configuration.nodeName, member.configuration.peers)
-        let file = try CertificateName.file(member.files[.names], adding: try names.names(among: peers))
-        let deliveries = peers.filter { $0.name == own || sshOptions.user != nil }.map { peer in
-          var delivery = member.delivery(.renew, to: peer, [.names: file])
-          delivery.bundle.days = validity.days
-          return delivery
+        let (own, all) = (member.configuration.nodeName, member.configuration.peers)
+        guard member.peer(named: own) != nil else {
+          throw CommandError(.failure, "\(own) is not in the cluster any more")
         }
-        guard !deliveries.isEmpty else { throw CommandError(.failure, "\(own) is not in the cluster any more") }
+        let renewal = Renewal(
+          member: member, peers: all.filter { $0.name == own || sshOptions.user != nil },
+          names: try CertificateName.file(member.files[.names], adding: try names.names(among: all)),
+          days: validity.days)
+        let steps = replacesAuthority ? try renewal.stepsToNewAuthority() : renewal.steps
         let rollout = Rollout(directory: member.directory, ownName: own, user: sshOptions.user)
-        let steps = try rollout.check(deliveries)
-        try ownHost.isDryRun ? StandardOutput().write(lines: steps) : rollout.send(deliveries)
-        guard deliveries.count < peers.count else { return }
-        try StandardOutput().write("The other hosts keep their certificates: run this there too, or add --ssh.\n")
+        let plan = try rollout.check(steps.flatMap(\.self))
+        let output = try StandardOutput()
+        guard !ownHost.isDryRun else { return try output.write(lines: plan) }
+        try rollout.send(steps.flatMap(\.self))
+        if replacesAuthority {
+          try output.write("Give the clients the new \(member.directory.path(of: .authority)).\n")
+        }
+        guard renewal.peers.count < all.count else { return }
+        try output.write("The other hosts keep their certificates: run this there too, or add --ssh.\n")
       }
     }
   }

@@ -14,6 +14,8 @@ struct Bundle: Equatable, Sendable {
     case update
     /// The host gets a new certificate.
     case renew
+    /// The host trusts other authorities, or root gets another token.
+    case rekey
     /// The host has no values any more, and gives up the cluster's keys.
     case leave
 

@@ -44,7 +44,11 @@ struct Installation {
     for (file, contents) in bundle.files where present[file] != contents {
       // An authority without its key is left from a run that broke off.
       let isUnfinished = file == .authority && present[.authorityKey] == nil && present[.list] == nil
-      if present[file] == nil || file == .list || file == .names || isUnfinished { written[file] = contents }
+      let follows = file == .list || file == .names || bundle.purpose == .rekey
+      if present[file] == nil || follows || isUnfinished { written[file] = contents }
+    }
+    if bundle.purpose == .rekey, let token = bundle.files[.rootToken], let tokens = present[.tokens] {
+      written[.tokens] = SetupSettings.tokens(tokens, withRoot: token.settingLines.first ?? "")
     }
     guard bundle.purpose.isFirst else { return }
     if present[.identifier] == nil { written[.identifier] = [UInt8](lines: [bundle.cluster]) }
@@ -65,7 +69,7 @@ struct Installation {
     guard configuration.tls.certificateFile == directory.path(of: .certificate),
       let own = configuration.peers.first(where: { $0.name == bundle.host })
     else {
-      guard bundle.purpose == .renew else { return }
+      guard bundle.purpose == .renew || bundle.purpose == .rekey else { return }
       throw CommandError(
         .failure, "\(bundle.host) does not use \(directory.path(of: .certificate)), so there is nothing to renew")
     }

@@ -4,6 +4,7 @@ import KVLinux
 /// What `kvctl init` writes, apart from the list of hosts.
 enum SetupSettings {
   private static let copiesWanted = 3
+  private static let rootName = "root"
 
   /// `host.conf`: what differs between hosts, and where the files lie.
   static func host(_ bundle: Bundle, _ directory: HostDirectory) -> [UInt8] {
@@ -41,9 +42,19 @@ enum SetupSettings {
     }
     guard files[.tokens] == nil else { return files }
     let text = files[.rootToken]?.settingLines.first ?? Token.text(.random(count: Token.randomByteCount))
-    let token = Token(name: "root", digest: SHA256.digest(Array(text.utf8)), grants: .all)
-    (files[.rootToken], files[.tokens]) = ([UInt8](lines: [text]), [UInt8](lines: [token.line]))
+    (files[.rootToken], files[.tokens]) = ([UInt8](lines: [text]), [UInt8](lines: [rootLine(text)]))
     return files
+  }
+
+  /// A file of tokens in which root has another one.
+  static func tokens(_ contents: [UInt8], withRoot text: String) -> [UInt8] {
+    let lines = TextFile.lines(of: contents).map { String(decoding: $0, as: UTF8.self) }
+    let isRoot = { (line: String) in line.filter { !$0.isWhitespace }.hasPrefix("\(rootName)=") }
+    return Array(lines.map { isRoot($0) ? rootLine(text) : $0 }.joined(separator: "\n").utf8)
+  }
+
+  private static func rootLine(_ text: String) -> String {
+    Token(name: rootName, digest: SHA256.digest(Array(text.utf8)), grants: .all).line
   }
 
   /// Three, if there are as many places. Of the other hosts' disks it is only known that each has one.

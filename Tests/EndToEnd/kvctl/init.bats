@@ -1,6 +1,6 @@
 # kvctl init, join and cert renew, on hosts whose ssh and systemctl are fakes. machines/readme has the real ones.
 
-# shellcheck disable=SC2154 # support.bash and bats set variables.
+# shellcheck disable=SC2016,SC2154 # Backticks of Markdown; support.bash and bats set variables.
 
 load ../helpers/lib/support
 load ../helpers/lib/kvctl
@@ -134,7 +134,7 @@ refused() {
   assert_matches 'cut off or changed' "$stderr"
   ends_with 1 at 2 join "$CLUSTER/node1/root.token"
   assert_equal "kvctl: $CLUSTER/node1/root.token: expected a bundle that kvctl wrote" "$stderr"
-  at 2 join node2.bundle
+  KVNODE_CONFIG=$CLUSTER/node2.conf bash -c "$(snippet docs/hosts.md '**Without `--ssh`**')"
   at 3 join - <node3.bundle
   mv node2.bundle old
   rm node3.bundle
@@ -180,4 +180,22 @@ refused() {
   files >before
   at 1 init "${THREE[@]}" --ssh
   files | diff before -
+}
+
+@test "a new authority makes a stolen host's keys worthless, also after a run that broke off" {
+  at 1 init "${THREE[@]}" --ssh
+  cp -a "$CLUSTER/node3" stolen
+  at 2 token new kept --allow list --file "$CLUSTER/node2/tokens" >kept
+  ends_with 64 at 2 cert renew --new-authority
+  touch "$CLUSTER/node3.broken"
+  ends_with 1 at 2 cert renew --new-authority --ssh
+  rm "$CLUSTER/node3.broken"
+  ends_with 0 at 1 ls
+  ends_with 0 at 2 cert renew --new-authority --ssh
+  for node in 1 2 3; do
+    echo value | at "$node" put "key$node"
+    assert_equal 401 "$(answer "$node" '?list' --user ":$(cat stolen/root.token)")"
+    run ! openssl verify -CAfile "$CLUSTER/node$node/authority.pem" stolen/host.pem
+  done
+  assert_equal 200 "$(answer 2 '?list' --user ":$(cat kept)")"
 }
