@@ -44,7 +44,7 @@ struct HostChange {
     try output.write("The cluster goes on by itself if you stop waiting with Ctrl-C.\n")
     try Membership(member.directory).awaitSettling(patience: Self.patience)
     try output.write("All copies are where they belong.\n")
-    if let leaving { try dismiss(leaving, isUp: isOldUp) }
+    if let leaving { try dismiss(leaving, by: list, isUp: isOldUp) }
   }
 
   /// The new host, unless the list has it already.
@@ -81,13 +81,11 @@ struct HostChange {
       entry.bundle.settings = AgreedSettings(member.configuration, digest: SHA256.digest)
       deliveries.append(entry)
     }
-    guard list != member.list else { return deliveries }
     let staying = planned.peers.filter { $0.name != new?.name }
-    let told = staying.filter { $0.name != rollout.ownName } + (reachesOld ? [leaving].compactMap(\.self) : [])
-    return deliveries
-      + (told + staying.filter { $0.name == rollout.ownName }).map {
-        member.delivery(.update, to: $0, [.list: list.bytes])
-      }
+    let others = staying.filter { $0.name != rollout.ownName } + (reachesOld ? [leaving].compactMap(\.self) : [])
+    // If this host has the list already, so have the others; but it may not have been reloaded.
+    let told = (list == member.list ? [] : others) + staying.filter { $0.name == rollout.ownName }
+    return deliveries + told.map { member.delivery(.update, to: $0, [.list: list.bytes]) }
   }
 
   private func plan(_ planned: Configuration, _ report: ClusterReport, isOldUp: Bool) -> [String] {
@@ -116,8 +114,9 @@ struct HostChange {
   }
 
   /// Stops a host that has no values any more, and takes the cluster's keys from it.
-  private func dismiss(_ peer: Peer, isUp: Bool) throws(CommandError) {
-    let delivery = member.delivery(.leave, to: peer, [:])
+  private func dismiss(_ peer: Peer, by list: ClusterList, isUp: Bool) throws(CommandError) {
+    // The list's revision keeps this bundle from being used after the host was added again.
+    let delivery = member.delivery(.leave, to: peer, [.list: list.bytes])
     if !isUp, (try? rollout.check([delivery])) == nil {
       return try StandardOutput().write(
         "\(peer.name) cannot be reached, and keeps the cluster's keys: erase its disks, or run this again when it is back.\n"

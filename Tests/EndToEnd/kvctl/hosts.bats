@@ -50,7 +50,7 @@ count_at() { find "$CLUSTER/data$1/values" -type f -name 'tree*' | wc -l; }
 }
 
 # bats test_tags=slow
-@test "a host is added, also after a run that broke off, and another is removed and gives up its keys" {
+@test "a host is added, also after a run that broke off, and another is removed, gives up its keys and comes back" {
   touch "$CLUSTER/node3.broken"
   ends_with 1 at 1 host add node4=127.0.0.4 --ssh --yes
   rm "$CLUSTER/node3.broken"
@@ -66,6 +66,9 @@ count_at() { find "$CLUSTER/data$1/values" -type f -name 'tree*' | wc -l; }
   assert_equal '' "$(find "$CLUSTER/node1" "$CLUSTER/node1.conf.d" -type f)"
   assert_equal '20 20 20' "$(count_at 2) $(count_at 3) $(count_at 4)"
   ends_with 0 at 2 status
+  # With the data directory that it had.
+  ends_with 0 at 2 host add node1=127.0.0.1 --ssh --yes
+  serves_all 1
 }
 
 # bats test_tags=slow

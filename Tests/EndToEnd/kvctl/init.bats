@@ -185,7 +185,7 @@ refused() {
 @test "a new authority makes a stolen host's keys worthless, also after a run that broke off" {
   at 1 init "${THREE[@]}" --ssh
   cp -a "$CLUSTER/node3" stolen
-  at 2 token new kept --allow list --file "$CLUSTER/node2/tokens" >kept
+  at 2 token new kept --allow list --file "$CLUSTER/node2/tokens" >kept.token
   ends_with 64 at 2 cert renew --new-authority
   touch "$CLUSTER/node3.broken"
   ends_with 1 at 2 cert renew --new-authority --ssh
@@ -197,5 +197,5 @@ refused() {
     assert_equal 401 "$(answer "$node" '?list' --user ":$(cat stolen/root.token)")"
     run ! openssl verify -CAfile "$CLUSTER/node$node/authority.pem" stolen/host.pem
   done
-  assert_equal 200 "$(answer 2 '?list' --user ":$(cat kept)")"
+  assert_equal 200 "$(answer 2 '?list' --user ":$(cat kept.token)")"
 }
