@@ -129,14 +129,14 @@ explain() {
   echo "The packages for further hosts, which need no Swift, are"
   printf '    %s\n' "${packages[@]}"
   echo
-  echo "The configuration is /etc/kvnode.conf. To make a cluster, install the package on every host, list all of them"
-  echo "in /etc/kvnode.conf.d/cluster.conf, the same on each,"
-  echo
-  printf '    [Peers]\n    node1=192.0.2.11\n    node2=192.0.2.12\n'
-  echo
   if [[ -d /run/systemd/system ]]; then
-    echo "and run: systemctl reload kvnode"
+    echo "The configuration is /etc/kvnode.conf. To make a cluster, install the packages on every host, and run here as root:"
+    echo
+    echo "    kvctl init node1=192.0.2.11 node2=192.0.2.12 node3=192.0.2.13 --ssh"
   else
+    echo "The configuration is /etc/kvnode.conf. To make a cluster, install the package on every host, list all of them"
+    echo "in /etc/kvnode.conf.d/cluster.conf, the same on each,"
+    printf '\n    [Peers]\n    node1=192.0.2.11\n    node2=192.0.2.12\n\n'
     echo "and run: pkill -HUP -x -u kvnode kvnode"
     echo "To stop the node: pkill -x -u kvnode kvnode; its log is /var/log/kvnode.log."
   fi

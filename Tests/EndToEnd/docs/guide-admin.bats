@@ -26,7 +26,7 @@ has_progress() { [[ $(status "$1" progress) == *"$2"* ]]; }
 # adds_host: types the commands that add node4, on node1. The directories node1 to node4 are /etc of the hosts.
 adds_host() {
   local host
-  snippet docs/hosts.md 'Install kvnode on the new host' >typed
+  snippet docs/hosts.md 'Add the new host at' >typed
   for host in node1 node2 node3 node4; do mkdir -p "$host/kvnode" "$host/kvnode.conf.d"; done
   PATH=$PWD/commands:$PATH HOSTS=$PWD unshare --mount bash -euo pipefail -c 'mount --bind node1 /etc && source typed' >told 2>&1
   # Nothing is to be told, such as of files that are not there.

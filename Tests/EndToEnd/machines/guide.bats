@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # What the documents tell administrators to type, as it stands there, on hosts as they would have them: three bare machines that
-# become the cluster of the README, and a fourth that serves alone before it joins them. The tests go on from each other.
+# become a cluster by hand, and a fourth that serves alone before it joins them. The tests go on from each other.
 
 # bats file_tags=slow
 
@@ -43,7 +43,7 @@ prepare_host() {
   on "$1" sh -c 'printf "StrictHostKeyChecking no\nLogLevel ERROR\n" >/root/.ssh/config'
 }
 
-# typed HOST PAGE WORDS: runs that example as root on a host; on all three of the README; or on a client, in this directory. What
+# typed HOST PAGE WORDS: runs that example as root on a host; on all three hosts; or on a client, in this directory. What
 # it asks for is standard input.
 typed() {
   local node hosts=("$1") commands token=
@@ -60,7 +60,7 @@ typed() {
   done
 }
 
-# kvctl on a host, with the token that the README has made.
+# kvctl on a host, with the token that the guide has made.
 kvctl_on() { on "$1" env KVNODE_TOKEN="$(on node1 cat /root/admin.token)" kvctl "${@:2}"; }
 
 # Every host answers, and every value has its copies.
@@ -74,6 +74,13 @@ has_moved() {
 
 # await_copies HOST: waits as the documents say.
 await_copies() { on "$1" env KVNODE_TOKEN="$(on node1 cat /root/admin.token)" timeout 600 kvctl status --wait; }
+
+# reinstall HOST: nothing of kvnode is left on it, and then it gets the packages.
+reinstall() {
+  on "$1" sh -c 'apt-get purge -y -q kvnode kvctl; umount /var/lib/kvnode; sed -i /kvnode/d /etc/fstab
+    rm -rf /etc/kvnode* /etc/systemd/system/kvnode* /var/lib/kvnode* /srv/kvnode; systemctl daemon-reload' </dev/null
+  rig install "$1" "$KVNODE_DEB" "$KVCTL_DEB"
+}
 
 is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
 
@@ -128,26 +135,26 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
   [ "$(on node4 kvctl cat backup/monday.tar)" = cat ]
 }
 
-@test "README: three hosts with three copies" {
+@test "hosts.md: three hosts with three copies" {
   typed all README.md '`install.sh` leaves'
-  typed all README.md 'On each host, as root'
+  typed all docs/hosts.md 'On each host, as root'
   eventually has_layout node1
   on node1 sh -c 'echo value >/root/value && kvctl put first /root/value'
   [ "$(on node3 kvctl get first)" = value ]
 }
 
-@test "README: an access key for S3" {
-  typed node1 README.md '### An access key for S3'
+@test "security.md: an access key for S3" {
+  typed node1 docs/security.md 'To close a cluster'
   eventually is_well
   [[ $(get node1 node2 first) == 'ERROR: '*'token'* ]]
   (umask 077 && on node1 cat /root/admin.token >admin.token)
   echo cat >cat.jpg
-  typed client README.md 'The access key is'
-  typed client README.md 'For `kvctl`, on'
+  typed client docs/security.md 'The access key is'
+  typed client docs/security.md 'For `kvctl`, on'
   cmp cat.jpg copy.jpg
 }
 
-@test "README: a replaced disk" {
+@test "disks.md: a disk that is replaced while the host is off" {
   rig poweroff node3
   rig disk node3 200
   # As mkfs leaves it.
@@ -156,7 +163,7 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
   rig start node3
   has_property node3 ActiveState failed
   [ "$(get node1 node1 photos/cat.jpg)" = cat ]
-  typed node3 README.md '### A replaced disk'
+  typed node3 docs/disks.md '## A replaced disk'
   await_copies node3
   on node3 sh -c 'grep -q cat /var/lib/kvnode/values/*/photos%2Fcat.jpg'
   eventually is_well
@@ -173,7 +180,7 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
 @test "hosts.md: a host that has served alone is added" {
   on node4 sh -c 'cd; echo other >other; for key in photos/cat.jpg first own; do kvctl put $key other; done'
   typed node1 docs/hosts.md 'To see beforehand'
-  typed node1 docs/hosts.md 'Install kvnode on the new host'
+  typed node1 docs/hosts.md 'Add the new host at'
   eventually has_moved 4
   is_stored own other
   is_stored photos/cat.jpg cat
@@ -217,7 +224,7 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
 }
 
 @test "security.md: a token" {
-  typed node1 docs/security.md '## Tokens'
+  typed node1 docs/security.md 'A further token'
   on node1 cat /root/backup.token >backup.token
   echo a >a
   typed client docs/security.md 'The client shows it'
@@ -242,6 +249,20 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
   typed node1 docs/security.md '### Client certificates'
   on node1 tar -C /root -c ca | tar -x
   [ "$(typed client docs/security.md 'The client then needs no token')" = a ]
+}
+
+@test "hosts.md: with certificates, a lost host is set up again, and a host is added" {
+  reinstall node3
+  typed node1 docs/hosts.md 'To give a reinstalled'
+  await_copies node1
+  on node3 sh -c 'grep -q value /var/lib/kvnode/values/*/mykey'
+  reinstall node4
+  typed node1 docs/hosts.md 'To see beforehand'
+  typed node1 docs/hosts.md 'If the hosts use [certificates]'
+  typed node1 docs/hosts.md 'Add the new host at'
+  await_copies node1
+  has_moved 4
+  eventually is_well
 }
 
 @test "network.md: certificates of certbot" {

@@ -1,0 +1,150 @@
+#!/usr/bin/env bats
+# The README's cluster, typed as it stands there, on four fresh machines with two disks each. The tests go on from each other.
+
+# bats file_tags=slow
+
+# shellcheck disable=SC2016,SC2154 # Expanded in the machines; machines.bash sets variables.
+load machines
+
+setup_file() {
+  ssh-keygen -q -N '' -t ed25519 -f "$BATS_FILE_TMPDIR/key"
+  boot_machines prepare_host
+  dpkg-deb --extract "$KVCTL_DEB" "$BATS_FILE_TMPDIR/client"
+}
+
+teardown_file() { end_cluster; }
+
+setup() {
+  cd "$BATS_FILE_TMPDIR" || return
+  [ ! -e failed ] || skip "a test before this one failed"
+}
+
+teardown() {
+  [ -z "${BATS_TEST_COMPLETED:-}" ] || return 0
+  touch "$BATS_FILE_TMPDIR/failed"
+  on node2 sh -c 'kvctl status; kvctl disk list; kvctl token list' || true
+  journal node1 --unit=kvnode.service --priority=info --lines=40
+}
+
+# A machine with empty disks, the packages in root's home, and a key with which root logs in to all.
+prepare_host() {
+  rig poweroff "$1"
+  new_disks "$1"
+  rig start "$1"
+  rig push "$1" "$KVNODE_DEB" "/root/$(basename "$KVNODE_DEB")"
+  rig push "$1" "$KVCTL_DEB" "/root/$(basename "$KVCTL_DEB")"
+  on "$1" sh -c 'umask 077; mkdir -p /root/.ssh; cd /root/.ssh; cat >id_ed25519; ssh-keygen -y -f id_ed25519 >authorized_keys
+    printf "StrictHostKeyChecking no\nLogLevel ERROR\n" >config' <"$BATS_FILE_TMPDIR/key"
+}
+
+new_disks() {
+  local number point
+  for number in 1 2; do
+    point=$(rig bay "$1")/disk$number
+    if mountpoint -q "$point"; then umount "$point"; fi
+    rm -f "$BATS_FILE_TMPDIR/$1-$number.img"
+    mkfs.ext4 -q -F -m 0 -b 4096 "$BATS_FILE_TMPDIR/$1-$number.img" 300M
+    mount --mkdir -o loop "$BATS_FILE_TMPDIR/$1-$number.img" "$point"
+  done
+}
+
+# typed HOST PAGE WORDS: runs that example as root on a host, or on a client in this directory.
+typed() {
+  local commands
+  commands=$(documented commands "$2" "$3")
+  if [ "$1" = client ]; then client "$commands"; else on "$1" bash -euo pipefail -c "cd; $commands" </dev/null; fi
+}
+
+client() {
+  on node2 cat /etc/hosts >hosts
+  rig outside unshare --mount env HOME="$PWD" PATH="$PWD/client/usr/bin:$PATH" bash -euo pipefail -c "mount --bind hosts /etc/hosts; $1"
+}
+
+# answer URL CURL-ARGUMENT...: the status that a client gets.
+answer() { rig outside curl --silent --max-time 60 --output body --write-out '%{http_code}' "$@"; }
+
+# has_disks COUNT: so many are in use, and no data directory stores values.
+has_disks() { [ "$(on node2 kvctl disk list | grep -cE '^node[1-4]/[1-9][0-9]* +ok ')" = "$1" ] && ! on node2 kvctl disk list | grep -E '^node[1-4](/0)? +ok '; }
+
+@test "four commands make a closed cluster on all disks" {
+  local node
+  for node in node1 node2 node3; do typed "$node" README.md '`install.sh` leaves'; done
+  typed node1 README.md 'Then on one of the hosts' | tee printed
+  has_disks 6
+  for node in 1 2 3; do
+    on "node$node" kvctl status
+    [ "$(answer "http://192.0.2.1$node:7776/?list")" = 401 ]
+  done
+  [ "$(on node2 stat -c '%U %G %a' /etc/kvnode/{host.pem,authority.key} | xargs)" = 'root kvnode 640 root root 600' ]
+  on node1 tar -C /etc/kvnode -c admin.token authority.pem | tar -x
+  # The lines that it prints, where a client has the two files.
+  client "$(sed -n 's,/etc/kvnode/,,g; s/^  //p' printed)"
+  echo cat >cat.jpg
+  typed client README.md 'The cluster now has'
+  cmp cat.jpg copy.jpg
+}
+
+@test "other local users have no rights, and the package's own services work" {
+  local user
+  for user in nobody kvnode; do
+    run on node2 setpriv --reuid "$user" --regid "$(on node2 id -g "$user")" --clear-groups kvctl cat photos/cat.jpg
+    [[ $status = 1 && $output == *'a token is needed'* ]]
+  done
+  [ "$(on node2 kvctl cat photos/cat.jpg)" = cat ]
+  on node2 systemctl start kvnode-scrub
+  [ "$(on node2 cat /var/lib/kvnode-state/last-check)" = 0 ]
+  rig install node2 "$KVNODE_DEB_NEXT" "$KVCTL_DEB_NEXT"
+  on node2 timeout 600 kvctl status --wait
+}
+
+@test "a key for an application, a public bucket and an expiry take one command each" {
+  typed node3 README.md 'On any host, make a key' | tee printed
+  grep -o -m 1 'kvnode_[0-9a-f]*' printed >app.token
+  [ "$(answer http://192.0.2.11:7776/photos/dog.jpg --user "app:$(cat app.token)" --upload-file cat.jpg)" = 201 ]
+  [ "$(answer http://192.0.2.11:7776/other --user "app:$(cat app.token)" --upload-file cat.jpg)" = 403 ]
+  [ "$(answer http://192.0.2.12:7776/photos/dog.jpg)" = 200 ]
+  on node1 kvctl rule list | grep 'tmp/.*7d'
+}
+
+@test "a fourth host takes one command" {
+  typed node4 README.md '`install.sh` leaves'
+  typed node1 README.md 'Add a fourth host'
+  has_disks 8
+  on node4 kvctl status
+  [ "$(answer http://192.0.2.14:7776/photos/cat.jpg)" = 200 ]
+  [ "$(answer http://192.0.2.14:7776/other)" = 401 ]
+}
+
+@test "the host on which the cluster was made is lost, and takes one command" {
+  on node1 sh -c 'apt-get purge -y -q kvnode kvctl && rm -rf /etc/kvnode* /var/lib/kvnode*' </dev/null
+  rig poweroff node1
+  new_disks node1
+  rig start node1
+  typed node1 README.md '`install.sh` leaves'
+  typed node2 README.md 'If a host is lost'
+  has_disks 8
+  on node1 kvctl status
+  [ "$(answer http://192.0.2.11:7776/photos/new.jpg --user "app:$(cat app.token)" --upload-file cat.jpg)" = 201 ]
+  [ "$(on node1 kvctl cat photos/cat.jpg)" = cat ]
+}
+
+@test "security.md: certificates and the authority are renewed while the nodes run" {
+  local process
+  process=$(property node3 MainPID)
+  typed node4 docs/security.md '**Every host has the authority'
+  [ "$(answer https://s3.example.org:7776/photos/cat.jpg --cacert authority.pem --resolve s3.example.org:7776:192.0.2.13)" = 200 ]
+  typed node4 docs/security.md '**A stolen system disk**'
+  fails answer https://192.0.2.13:7776/photos/cat.jpg --cacert authority.pem
+  has_property node3 MainPID "$process"
+  on node3 timeout 600 kvctl status --wait
+  on node3 kvctl status
+}
+
+@test "a host is removed, and stays off after a boot" {
+  on node1 kvctl host remove node4 --ssh --yes
+  has_disks 6
+  [ -z "$(on node4 find /etc/kvnode /etc/kvnode.conf.d -type f)" ]
+  rig reboot node4
+  has_property node4 ActiveState inactive
+  fails answer 'http://192.0.2.14:7776/?health'
+}
