@@ -24,7 +24,7 @@ extension NodeWorld {
   }
 
   private func keepStoring(_ key: String, until endSeconds: Double) async throws {
-    while driver.seconds < endSeconds {
+    while driver.seconds < endSeconds, !Task.isCancelled {
       let (begun, host) = (driver.seconds, driver.draw { $0.pick(administrator.members) })
       let isStored = await client.send("PUT", key, [], Values.bytes(of: 1), to: host.index).outcome == .done
       await pause(max(begun + Self.certainSeconds - 0.7 - driver.seconds, 0))
@@ -40,7 +40,7 @@ extension NodeWorld {
   private func upsetClock(until endSeconds: Double) async throws {
     guard administrator.members.count > 1 else { return }
     let host = driver.draw { $0.pick(administrator.members) }
-    while driver.seconds < endSeconds {
+    while driver.seconds < endSeconds, !Task.isCancelled {
       host.clockErrorSeconds = driver.draw { $0.pick([-86_400, -10, 0, 10, 86_400]) }
       driver.note("clock jumps", "the clock of \(host.name) is wrong by \(host.clockErrorSeconds) s")
       if driver.draw({ $0.chance(0.3) }) {

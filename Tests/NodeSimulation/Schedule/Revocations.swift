@@ -15,7 +15,7 @@ extension NodeWorld {
     try await withThrowingDiscardingTaskGroup { group in
       group.addTask { try await self.tryRevoked(revoked, until: endSeconds) }
       for number in 0... {
-        guard driver.seconds < endSeconds else { break }
+        guard driver.seconds < endSeconds, !Task.isCancelled else { break }
         let name = "key\(number)"
         // A creation that was not answered may still take effect, also a second time.
         let isCreated = await create(name, at: drawMember()).status == 200
@@ -30,7 +30,7 @@ extension NodeWorld {
   /// A host that has left the list is told of no change, and may lag by a lease.
   private func tryRevoked(_ revoked: Names, until endSeconds: Double) async throws {
     var steady = administrator.members
-    while driver.seconds < endSeconds {
+    while driver.seconds < endSeconds, !Task.isCancelled {
       await pause(driver.draw { $0.ticks(0...0.1) })
       steady = steady.filter { host in administrator.members.contains { $0 === host } }
       guard let name = revoked.all.withLock({ $0.last }), !steady.isEmpty else { continue }
