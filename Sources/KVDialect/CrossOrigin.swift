@@ -2,7 +2,7 @@ import KVCore
 import KVHTTP
 
 /// What browsers are told about scripts of other sites (Fetch Standard, section 3.2), and which names of this node they may
-/// use. All of it is off unless `[HTTP]` says otherwise. Every request asks for it, so it is made once.
+/// use. All of it is off unless `[HTTP]` or a rule says otherwise. Every request asks for it, so it is made once.
 package final class CrossOrigin: Sendable {
   /// How long a browser may remember what it was told.
   private static let maxAgeSeconds = 600
@@ -21,11 +21,14 @@ package final class CrossOrigin: Sendable {
   private let nodeName: String
   /// Clients of S3 write a bucket before it.
   private let domain: String?
+  /// Nil if there are none.
+  private let rules: OriginRules?
 
-  /// What a configuration says of it.
-  package init(_ configuration: Configuration) {
+  /// What a configuration and the rules of the cluster say of it.
+  package init(_ configuration: Configuration, _ shared: SharedSettings = SharedSettings()) {
     (settings, peers, nodeName) = (configuration.http, configuration.peers, configuration.nodeName)
     domain = configuration.s3.domain
+    rules = OriginRules(shared, domain: domain)
   }
 
   /// Whether there is a page for browsers.
@@ -33,12 +36,43 @@ package final class CrossOrigin: Sendable {
 
   /// The fields that a response to the request gets besides. Where there is a page, all else that a browser shows is kept
   /// apart from it: a value may be HTML, and must not act for the user of the page, nor see the user's token.
-  package func fields(for head: HTTPRequestHead) -> HTTPFields {
-    var fields = fieldsForScripts(head)
+  package func fields(for head: HTTPRequestHead, isS3: Bool = false) -> HTTPFields {
+    var fields = fieldsByRules(head, isS3: isS3) ?? fieldsForScripts(head)
     guard servesPage else { return fields }
     if NodeRequest.isForPage(head) { fields.append("Vary", "Accept") }
     if NodeRequest(page: head) == nil { fields.append(contentsOf: Self.apart) }
     return fields
+  }
+
+  /// Whether `AllowedOrigins=` allows the request's origin everything.
+  private func isListed(_ head: HTTPRequestHead) -> Bool {
+    guard let origin = head.fields["Origin"] else { return false }
+    return settings.allowedOrigins.contains("*") || settings.allowedOrigins.contains(origin.lowercased())
+  }
+
+  /// The rules that decide about a request; nil if `AllowedOrigins=` does.
+  private func decidingRules(_ head: HTTPRequestHead, isS3: Bool) -> [AllowedOrigins]? {
+    guard let found = rules?.rules(for: head, isS3: isS3), !found.isEmpty, !isListed(head) else { return nil }
+    return found
+  }
+
+  private func fieldsByRules(_ head: HTTPRequestHead, isS3: Bool) -> HTTPFields? {
+    guard let found = decidingRules(head, isS3: isS3) else { return nil }
+    var fields = found.first(allowing: head)?.fields(for: head) ?? [:]
+    // Also without an origin: a cache must not give that response to a script.
+    fields.append(
+      "Vary", head.isPreflight ? "Origin, Access-Control-Request-Method, Access-Control-Request-Headers" : "Origin")
+    return fields
+  }
+
+  /// Whether it is a preflight that a rule allows, which S3 answers with 200. Refuses one that the rules for its key do not allow.
+  package func checkPreflight(_ head: HTTPRequestHead) throws(Failure) -> Bool {
+    guard rules != nil, head.isPreflight, let origin = head.fields["Origin"],
+      let found = decidingRules(head, isS3: true)
+    else { return false }
+    guard found.first(allowing: head) == nil else { return true }
+    let quoted = HTTPSyntaxError.quote(Array(origin.utf8).span)
+    throw Failure(.forbidden, "no rule allows pages of \(quoted) this method with these headers (kvctl rule list)")
   }
 
   private func fieldsForScripts(_ head: HTTPRequestHead) -> HTTPFields {
@@ -48,7 +82,7 @@ package final class CrossOrigin: Sendable {
     guard isAny || settings.allowedOrigins.contains(origin.lowercased()) else { return ["Vary": "Origin"] }
     var fields: HTTPFields = ["Access-Control-Allow-Origin": isAny ? "*" : origin, "Vary": "Origin"]
     fields.append("Access-Control-Expose-Headers", Self.exposed)
-    guard head.method == "OPTIONS", head.fields.contains("Access-Control-Request-Method") else { return fields }
+    guard head.isPreflight else { return fields }
     // S3 and resumable uploads have further ones.
     fields.append("Access-Control-Allow-Methods", "\(HTTPDialect.methods), POST, PATCH")
     let wanted = head.fields.all("Access-Control-Request-Headers").filter { !$0.isEmpty }.joined(separator: ", ")
@@ -62,7 +96,7 @@ package final class CrossOrigin: Sendable {
   package func checkHost(_ head: HTTPRequestHead) throws(Failure) {
     guard !settings.allowedHosts.isEmpty || servesPage, let host = head.fields["Host"] else { return }
     // A signed request may use any name, and the browser asks first. No script can send or read that question.
-    if !listsHosts, head.method == "OPTIONS", head.fields.contains("Access-Control-Request-Method") { return }
+    if !listsHosts, head.isPreflight { return }
     try checkHost(host)
   }
 
@@ -70,15 +104,33 @@ package final class CrossOrigin: Sendable {
   package var listsHosts: Bool { !settings.allowedHosts.isEmpty }
 
   /// Refuses what another site's page would change. Browsers ask beforehand whether it may, but for requests as forms make them;
-  /// and there are such in the dialect of S3.
-  package func checkOrigin(_ head: HTTPRequestHead) throws(Failure) {
+  /// and there are such in the dialect of S3. A form is checked again once its key is known.
+  package func checkOrigin(_ head: HTTPRequestHead, formKey: Key? = nil) throws(Failure) {
+    guard isForeignChange(head) else { return }
+    let found = formKey.map { rules?.rules(for: .init(keys: $0.bytes)) } ?? rules?.rules(for: head, isS3: true)
+    guard found?.first(allowing: head) == nil else { return }
+    throw refusal(head)
+  }
+
+  /// Refuses a change in plain HTTP whose preflight was allowed only because its key is the name of a bucket.
+  package func checkPlainOrigin(_ head: HTTPRequestHead) throws(Failure) {
+    guard let rules, isForeignChange(head), rules.rules(for: head, isS3: true).first(allowing: head) != nil,
+      rules.rules(for: head, isS3: false).first(allowing: head) == nil
+    else { return }
+    throw refusal(head)
+  }
+
+  /// Whether a page of a site that `AllowedOrigins=` does not name would change something.
+  private func isForeignChange(_ head: HTTPRequestHead) -> Bool {
     guard !["GET", "HEAD", "OPTIONS"].contains(head.method), let origin = head.fields["Origin"]?.lowercased() else {
-      return
+      return false
     }
-    let isOwn = head.fields["Host"].map { origin.hasSuffix("://\($0.lowercased())") } ?? false
-    guard !isOwn, !settings.allowedOrigins.contains("*"), !settings.allowedOrigins.contains(origin) else { return }
-    let quoted = HTTPSyntaxError.quote(Array(origin.utf8).span)
-    throw Failure(.forbidden, "pages of \(quoted) may change nothing here (AllowedOrigins=)")
+    return !(head.fields["Host"].map { origin.hasSuffix("://\($0.lowercased())") } ?? false) && !isListed(head)
+  }
+
+  private func refusal(_ head: HTTPRequestHead) -> Failure {
+    let quoted = HTTPSyntaxError.quote(Array((head.fields["Origin"] ?? "").lowercased().utf8).span)
+    return Failure(.forbidden, "pages of \(quoted) may change nothing here (AllowedOrigins=)")
   }
 
   /// Refuses a name that is not known to be this node's.

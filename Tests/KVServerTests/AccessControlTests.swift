@@ -34,7 +34,7 @@ import TestSupport
     try await near.send(Array(request.utf8))
     let cluster = Cluster(configuration)
     guard let place = Admission().enter(Admission.Limits(clientsMax: 1, peersMax: 1)) else { return "no place" }
-    var client = Client(pair.far.take(), place, cluster)
+    var client = Client(pair.far.take(), place, CurrentCluster(cluster))
     guard case .request(let asked) = await client.nextRequest() else { return "no request" }
     if let mark = asked.relayed { return told(access.doubt(about: mark, asked, at: client, cluster)) }
     let caller = access.caller(client, Cluster(configuration))

@@ -20,7 +20,7 @@ import TestSupport
       let number = socket.descriptor.number
       guard let place = Admission().enter(Admission.Limits(clientsMax: 1, peersMax: 1)) else { throw Missing() }
       var client = Client(
-        Stream(socket, idleTimeout: .seconds(60)), place, Cluster(Configuration(nodeName: "node1")))
+        Stream(socket, idleTimeout: .seconds(60)), place, CurrentCluster(Cluster(Configuration(nodeName: "node1"))))
       guard case .request = await client.nextRequest() else { throw Missing() }
       try await client.send(
         .value(ValueHead(byteCount: 5, checksum: nil, modifiedAt: HTTPDate(nanosecondsSince1970: 0))))

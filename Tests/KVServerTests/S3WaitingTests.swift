@@ -20,7 +20,7 @@ import TestSupport
     try await wire.send("\(request)\r\n\(usual)\(fields)\r\n")
     guard let place = Admission().enter(Admission.Limits(clientsMax: 1, peersMax: 1)) else { return "no place" }
     let configuration = try Configuration.parse(files: [("kvnode.conf", Array("[Node]\nName=a\n".utf8))], hostName: "a")
-    var client = Client(far.take(), place, Cluster(configuration.configuration))
+    var client = Client(far.take(), place, CurrentCluster(Cluster(configuration.configuration)))
     guard case .s3 = await client.nextRequest() else { return "no request of S3" }
     for _ in 0..<2 { try await client.sendProgress() }
     try await client.send(.failure(failure))

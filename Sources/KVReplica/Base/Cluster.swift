@@ -23,7 +23,7 @@ package final class Cluster: Sendable {
     isAlone: Bool = false, settings: SharedSettings = SharedSettings()
   ) {
     (self.configuration, self.settings, access) = (configuration, settings, configuration.access.adding(settings))
-    crossOrigin = CrossOrigin(configuration)
+    crossOrigin = CrossOrigin(configuration, settings)
     topology = Topology(
       nodeName: configuration.nodeName, peers: configuration.peers, digest: MD5.digest, layout: layout, ownDisk: disk,
       known: known, isAlone: isAlone)

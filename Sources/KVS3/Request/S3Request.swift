@@ -18,7 +18,7 @@ package struct S3Request: Equatable, Sendable {
   /// Browsers ask beforehand whether they may send one: that is answered as to any script.
   package init?(_ head: HTTPRequestHead, domain: String?) throws(S3Error) {
     if head.method == "OPTIONS" { return nil }
-    let host = domain.flatMap { Self.bucket(inHost: head.fields["Host"] ?? "", domain: $0) }
+    let host = domain.flatMap(head.bucketInHost)
     guard host != nil || Self.isMarked(head) else { return nil }
     try self.init(head, host: host)
   }
@@ -43,14 +43,6 @@ package struct S3Request: Equatable, Sendable {
     if head.fields.hasFieldOfS3 || head.bringsForm || head.fields.contains(prefix: "amz-sdk-") { return true }
     if let authorization = head.fields["Authorization"], S3Authorization.isScheme(authorization) { return true }
     return head.target.isSigned || head.target.asksForS3 || head.method == "GET" && head.target.isFirstListing
-  }
-
-  /// The bucket in `bucket.domain`, or in `bucket.domain:port`.
-  private static func bucket(inHost host: String, domain: String) -> String? {
-    let name = host.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)[0].lowercased()
-    let suffix = ".\(domain.lowercased())"
-    guard name.hasSuffix(suffix), name.utf8.count > suffix.utf8.count else { return nil }
-    return String(name.dropLast(suffix.count))
   }
 
   /// What the path is about, if a bucket is named by the host or is the path's first segment.
@@ -109,7 +101,7 @@ extension HTTPTarget {
   }
 
   /// Whether it has a signature of AWS's. Of the query of another nothing is read, as it need not be one that S3 would take.
-  var isSigned: Bool {
+  package var isSigned: Bool {
     hasParameter("X-Amz-Signature") || hasParameter("X-Amz-Algorithm") || isSignedByVersion2
   }
 

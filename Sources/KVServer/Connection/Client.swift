@@ -45,8 +45,11 @@ struct Client: ~Copyable {
     var folder: String?
     /// Whether the node's health is the answer if the client can read no such value.
     var isHealthProbe = false
+    /// Whether it is a preflight that a rule allows.
+    var isPreflightOfRule = false
 
     func answer(to response: Response) -> Response {
+      if isPreflightOfRule, case .methods = response { return .written(HTTPResponseHead(status: 200), []) }
       guard let folder, case .failure(let failure) = response, failure.kind == .notFound else { return response }
       return .written(HTTPResponseHead(status: 302, fields: ["Location": folder, "Cache-Control": "no-store"]), [])
     }
@@ -57,7 +60,10 @@ struct Client: ~Copyable {
   private var life = ClientLife()
   private let peer: SocketAddress?
   private var place: Place
+  /// As it was when the connection began.
   private let cluster: Cluster
+  /// Rules about origins change while a browser keeps its connection.
+  private let current: CurrentCluster
   /// What the answer to the current request follows from besides; nothing until its head has been read.
   private var manner = AnswerManner()
   /// What the current request shows.
@@ -65,11 +71,11 @@ struct Client: ~Copyable {
   /// The current request, where a client of S3 sent it: it is answered as S3 would.
   private var s3: S3Arrival?
 
-  init(_ stream: consuming Stream, _ place: consuming Place, _ cluster: Cluster) {
+  init(_ stream: consuming Stream, _ place: consuming Place, _ current: CurrentCluster) {
     peer = stream.peer
     body = RequestBody(stream)
     self.place = place
-    self.cluster = cluster
+    (self.current, cluster) = (current, current.value)
   }
 
   private var limits: Limits { cluster.limits }
@@ -110,7 +116,7 @@ struct Client: ~Copyable {
         isFirst ? .whole(limits.headerTimeout) : .fromFirstByte(limits.headerTimeout, pauseMax: pauseMax)
       _ = try await messages.head(from: &body.stream, within: patience) { stream in
         arrival = parseRequestHead(
-          &stream, &life, &body.reader, cluster.configuration.s3, cluster.crossOrigin, &manner, &shown)
+          &stream, &life, &body.reader, cluster.configuration.s3, current.value.crossOrigin, &manner, &shown)
         return arrival != nil
       }
       if case .s3(let asked)? = arrival { s3 = asked }

@@ -22,11 +22,13 @@ func parseRequestHead(
     life.askedNonsense()
     return .refused(Failure(error))
   case .success(let head):
-    manner.fields = crossOrigin.fields(for: head)
+    let arrival = arrival(head, &life, &body, s3, crossOrigin, &manner)
+    let isS3 = if case .s3 = arrival { true } else { false }
+    manner.fields = crossOrigin.fields(for: head, isS3: isS3)
     if crossOrigin.servesPage { manner.folder = NodeRequest.folder(meantBy: head) }
     manner.isHealthProbe = head.isHealthProbeOfMinIO
     shown = Client.Shown(head)
-    return arrival(head, &life, &body, s3, crossOrigin)
+    return arrival
   }
 }
 
@@ -97,7 +99,7 @@ private func checkLength(_ line: ArraySlice<UInt8>) throws(Failure) {
 
 private func arrival(
   _ head: HTTPRequestHead, _ life: inout ClientLife, _ body: inout BodyReader, _ s3: S3Settings?,
-  _ crossOrigin: CrossOrigin
+  _ crossOrigin: CrossOrigin, _ manner: inout Client.AnswerManner
 ) -> Client.Arrival {
   do throws(HTTPSyntaxError) {
     body = BodyReader(try head.bodyFraming())
@@ -117,6 +119,12 @@ private func arrival(
         return .s3(arrival)
       }
       try crossOrigin.checkHost(head)
+      try crossOrigin.checkPlainOrigin(head)
+      // As in S3. Plain HTTP has its own use for OPTIONS, but no signed URLs.
+      if head.method == "OPTIONS", head.target.isSigned, !head.fields.contains("Access-Control-Request-Method") {
+        throw Failure(.badRequest, "OPTIONS of a signed URL needs Origin and Access-Control-Request-Method")
+      }
+      manner.isPreflightOfRule = try crossOrigin.checkPreflight(head)
       return .request(try HTTPDialect.request(head, now: .now, servesPage: crossOrigin.servesPage))
     } catch {
       // Well-formed HTTP that asks for nothing we have; the connection goes on if there is no body to skip.

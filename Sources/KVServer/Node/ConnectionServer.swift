@@ -36,7 +36,7 @@ final class ConnectionServer: Sendable {
   /// A task keeps the memory of its deepest calls until it ends. So this one only waits, and requests are served by child tasks:
   /// an idle connection costs the same whatever it has asked before.
   nonisolated(nonsending) func connection(_ stream: consuming Stream, _ place: consuming Place) async {
-    var client = Client(stream, place, requests.current.value)
+    var client = Client(stream, place, requests.current)
     guard await isEncryptedAsOffered(&client) else { return }
     while true {
       let arrival = await client.nextRequest()

@@ -12,6 +12,9 @@ extension S3Gateway {
     let decoder = try await receiveFields(exchange, &file, from: &client.body)
     let form = try mappingFailures { () throws(S3Error) in try S3Form(decoder, bucket: exchange.bucket) }
     let (wanted, byteCounts) = try await upload(form, exchange, at: client)
+    do throws(Failure) { try exchange.cluster.crossOrigin.checkOrigin(exchange.head, formKey: wanted.key) } catch {
+      throw .refused(error)
+    }
     let upload = try await allowed(wanted, at: client)
     try checkAccessList(upload)
     if case .notImplemented(let what, let header) = upload.request.action {
