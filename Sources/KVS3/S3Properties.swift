@@ -27,6 +27,8 @@ package struct S3Properties: Equatable, Sendable {
   package var replaced: String?
   /// Who stored it.
   package var owner: String?
+  /// With a bucket.
+  package var publicAccessBlock: S3PublicAccessBlock?
   package var tags: [S3Tags.Tag] = []
 
   package init() {}
@@ -56,6 +58,7 @@ package struct S3Properties: Equatable, Sendable {
       ("etag", tag), ("upload", uploadID), ("count", partCount.map { "\($0)" }), ("owner", owner),
       ("replaced", replaced), ("algorithm", hasMD5Checksum ? "MD5" : nil), ("stated", statedDigests),
       ("sum", checksum.map { "\($0.algorithm.rawValue),\($0.kind.rawValue),\($0.text)" }),
+      ("block", publicAccessBlock.map { "\($0.bits)" }),
     ]
     if hasSizes, !partSizes.isEmpty { pairs.append(("parts", Self.runs(partSizes))) }
     if hasChecksums, !partChecksums.isEmpty { pairs.append(("sums", partChecksums.joined(separator: ","))) }
@@ -106,6 +109,7 @@ package struct S3Properties: Equatable, Sendable {
     case "upload": uploadID = value
     case "count": partCount = Int(decimalDigits: value)
     case "owner": owner = value
+    case "block": publicAccessBlock = Int(decimalDigits: value).map(S3PublicAccessBlock.init(bits:))
     case "replaced": replaced = value
     case "algorithm": hasMD5Checksum = value == "MD5"
     case "stated": statedDigests = value

@@ -104,7 +104,7 @@ struct S3RequestTests {
       ("DELETE /bbb/k?uploadId=u", .abortUpload(uploadID: "u")),
       ("PUT /bbb/k?partNumber=10000&uploadId=u", .uploadPart(number: 10_000, uploadID: "u")),
       ("PUT /bbb?versioning", .putBucketSetting(.versioning)),
-      ("DELETE /bbb?lifecycle", .deleteBucketSetting),
+      ("DELETE /bbb?lifecycle", .deleteBucketSetting(.lifecycle)), ("DELETE /bbb?metrics", .deleteBucketSetting(nil)),
       ("DELETE /bbb?versioning", .notImplemented("deleting ?versioning of a bucket")),
       ("GET /bbb?metrics", .notImplemented("?metrics of a bucket")),
       ("POST /bbb/k?select&select-type=2", .notImplemented("?select of an object")),

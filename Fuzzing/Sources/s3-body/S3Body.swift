@@ -4,8 +4,8 @@ import KVHTTP
 import KVLinux
 import KVS3
 
-/// The input is a byte that decides how a body is cut into pieces, and the body: a document, or else chunks of AWS's, a text
-/// for a document, and what is kept of an object.
+/// The input is a byte that decides how a body is cut into pieces, and the body: a document, a policy, or else chunks of AWS's, a
+/// text for a document, and what is kept of an object.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
   let bytes = input(start, count)
@@ -13,6 +13,10 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
   let body = Array(bytes.dropFirst())
   if body.first == UInt8(ascii: "<") {
     checkDocument(body)
+    return 0
+  }
+  if body.first == UInt8(ascii: "{") {
+    checkPolicy(body)
     return 0
   }
   for isSigned in [false, true] {
@@ -92,12 +96,43 @@ private func checkDocument(_ body: [UInt8]) {
   mayFail { () throws(S3Error) in _ = try S3Completion(document) }
   mayFail { () throws(S3Error) in _ = try S3Deletions(document, bucket: "bbb") }
   mayFail { () throws(S3Error) in _ = try S3BucketLocation.region(document) }
+  mayFail { () throws(S3Error) in _ = try S3PublicAccessBlock(document) }
+  checkRules(document)
   if let list = try? S3AccessList(document) {
     require(read(list.document).flatMap { try? S3AccessList($0) } == list, "a list is read as it was written")
   }
   if let tags = try? S3Tags(document) {
     require(read(tags.document).flatMap { try? S3Tags($0) } == tags, "tags are read as they were written")
   }
+}
+
+private let bucket = S3BucketRules(of: "bbb")
+
+/// The rules of a document are the bucket's own, and so are those of the document that is shown for them.
+private func checkRules(_ document: XMLElement) {
+  var settings = SharedSettings()
+  mayFail { () throws(S3Error) in try bucket.setLifecycle(S3Lifecycle(document, for: bucket), in: &settings) }
+  mayFail { () throws(S3Error) in try bucket.setCORS(S3CORS(document, for: bucket), in: &settings) }
+  require(settings.rules.allSatisfy(bucket.contains), "a bucket sets only its own rules")
+  if let shown = try? bucket.lifecycleDocument(settings) {
+    require(
+      read(shown).flatMap { try? S3Lifecycle($0, for: bucket) }?.rules == settings.rules, "a lifecycle comes back")
+  }
+  if let shown = try? bucket.corsDocument(settings) {
+    require(read(shown).flatMap { try? S3CORS($0, for: bucket) }?.rules == settings.rules, "CORS rules come back")
+  }
+}
+
+private func checkPolicy(_ text: [UInt8]) {
+  var settings = SharedSettings()
+  mayFail { () throws(S3Error) in
+    settings.replaceRules(where: { _ in false }, by: try S3BucketPolicy(text, for: bucket).rules)
+  }
+  require(settings.rules.allSatisfy(bucket.contains), "a bucket opens only its own keys")
+  guard let shown = try? bucket.policyDocument(settings), shown.count <= S3BucketPolicy.bytesMax else { return }
+  let again = (try? S3BucketPolicy(shown, for: bucket))?.rules ?? []
+  let grants = { (rules: [PrefixRule]) in rules.map { Grant($0.publicAccess?.permissions ?? [], prefix: $0.prefix) } }
+  require(grants(again) == grants(settings.rules), "the policy that is shown opens the same")
 }
 
 private func read(_ document: [UInt8]) -> XMLElement? { try? XMLDocument.parse(document) }

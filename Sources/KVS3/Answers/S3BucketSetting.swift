@@ -1,13 +1,13 @@
 import KVCore
 
-/// What S3 keeps of a bucket beside its objects, under its names in queries. Here all buckets have the same, which is what
-/// new ones have there; clients ask in passing, and go on.
+/// What S3 keeps of a bucket beside its objects, under its names in queries. Lifecycle, CORS and policy are rules
+/// (`S3BucketRules`). Of most others all buckets have what new ones have in S3; clients ask in passing, and go on.
 package enum S3BucketSetting: String, CaseIterable, Sendable {
   case location, versioning, logging, notification, requestPayment, accelerate
   case policyStatus, policy, lifecycle, cors, encryption, objectLock = "object-lock", website, replication
   case ownershipControls, publicAccessBlock
 
-  /// The document that says it, or an error where S3 has one for what is not set. `region` is where buckets are.
+  /// The document of a new bucket, or an error if S3 has one for what is not set. `region` is where buckets are.
   package func document(region: String) throws(S3Error) -> [UInt8] {
     switch self {
     case .location: locationDocument(region)
@@ -29,8 +29,8 @@ package enum S3BucketSetting: String, CaseIterable, Sendable {
     }
   }
 
-  /// Whether a document asks for what holds for every bucket. `isPublic` is whether clients without a key may use this one.
-  package func isInForce(_ wanted: XMLElement, isPublic: Bool) -> Bool {
+  /// Whether a document asks for what holds for every bucket.
+  package func isInForce(_ wanted: XMLElement) -> Bool {
     func says(_ root: String, _ allowed: [String: [String]] = [:]) -> Bool {
       wanted.name == root && wanted.children.allSatisfy { allowed[$0.name]?.contains($0.word) ?? false }
     }
@@ -40,17 +40,13 @@ package enum S3BucketSetting: String, CaseIterable, Sendable {
     case .requestPayment: return says("RequestPaymentConfiguration", ["Payer": ["BucketOwner"]])
     case .logging: return says("BucketLoggingStatus")
     case .notification: return says("NotificationConfiguration")
-    case .lifecycle: return says("LifecycleConfiguration")
-    case .cors: return says("CORSConfiguration")
     case .ownershipControls:
-      // No access list has any effect.
+      // Objects have no owners or access lists of their own.
       return wanted.name == "OwnershipControls" && wanted.children.count == 1
         && wanted["Rule"]?["ObjectOwnership"]?.word == "BucketOwnerEnforced"
-    case .publicAccessBlock:
-      let values = isPublic ? ["false"] : ["false", "true"]
-      let names = ["BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets"]
-      return says("PublicAccessBlockConfiguration", Dictionary(uniqueKeysWithValues: names.map { ($0, values) }))
-    case .location, .policyStatus, .policy, .encryption, .objectLock, .website, .replication: return false
+    case .location, .policyStatus, .policy, .lifecycle, .cors, .publicAccessBlock, .encryption, .objectLock, .website,
+      .replication:
+      return false
     }
   }
 

@@ -62,6 +62,7 @@ package struct S3Error: Error, Equatable, Sendable, CustomStringConvertible {
     case invalidURI = "InvalidURI"
     case keyTooLong = "KeyTooLongError"
     case malformedPOSTRequest = "MalformedPOSTRequest"
+    case malformedPolicy = "MalformedPolicy"
     case malformedXML = "MalformedXML"
     case maxPostPreDataLengthExceeded = "MaxPostPreDataLengthExceededError"
     case metadataTooLarge = "MetadataTooLarge"
@@ -117,8 +118,8 @@ extension S3Error.Code {
     case .authorizationHeaderMalformed, .authorizationQueryParametersError, .badDigest, .contentSHA256Mismatch,
       .entityTooLarge, .entityTooSmall, .incompleteBody, .invalidArgument, .invalidBucketName, .invalidDigest,
       .invalidLocationConstraint, .invalidPart, .invalidPartOrder, .invalidPolicyDocument, .invalidRequest,
-      .invalidStorageClass, .invalidTag, .invalidURI, .keyTooLong, .malformedPOSTRequest, .malformedXML,
-      .maxPostPreDataLengthExceeded, .metadataTooLarge, .requestTimeout:
+      .invalidStorageClass, .invalidTag, .invalidURI, .keyTooLong, .malformedPOSTRequest, .malformedPolicy,
+      .malformedXML, .maxPostPreDataLengthExceeded, .metadataTooLarge, .requestTimeout:
       400
     }
   }
@@ -163,7 +164,7 @@ extension S3Error.Code {
       "There is no such configuration."
     case .authorizationHeaderMalformed, .authorizationQueryParametersError, .invalidArgument, .invalidDigest,
       .invalidLocationConstraint, .invalidPolicyDocument, .invalidRequest, .invalidStorageClass, .invalidTag,
-      .malformedPOSTRequest, .maxPostPreDataLengthExceeded, .metadataTooLarge, .operationAborted:
+      .malformedPOSTRequest, .malformedPolicy, .maxPostPreDataLengthExceeded, .metadataTooLarge, .operationAborted:
       "The request is not valid."
     }
   }

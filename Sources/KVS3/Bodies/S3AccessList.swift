@@ -63,7 +63,7 @@ package struct S3AccessList: Equatable, Sendable {
     (self.owner, self.grants) = (owner, grants)
   }
 
-  /// The name of the usual list that this one is for something of that owner; nil if it is none of the two that can be in force.
+  /// The name of the usual list that this one is for something of that owner; nil if it is none that can be in force.
   package func cannedName(owner: S3Owner) -> String? {
     let others = grants.filter { grant in
       guard case .user(let user) = grant.grantee else { return true }
@@ -71,7 +71,8 @@ package struct S3AccessList: Equatable, Sendable {
     }
     guard self.owner.id == owner.id, others.count < grants.count else { return nil }
     if others.isEmpty { return "private" }
-    return others == [Grant(grantee: .everyone, permission: .read)] ? "public-read" : nil
+    guard others.allSatisfy({ $0.grantee == .everyone }) else { return nil }
+    return [[.read]: "public-read", [.read, .write]: "public-read-write"][Set(others.map(\.permission))]
   }
 
   /// The answer to who asks for it.

@@ -169,7 +169,7 @@ extension S3PostPolicy {
 
 extension HTTPDate {
   /// Reads `2030-01-01T00:00:00`, perhaps a fraction, and `Z` or an offset such as `+02:00`, `+0200` or `+02`.
-  fileprivate init?(iso8601 text: String) {
+  init?(iso8601 text: String) {
     let bytes = Array(text.uppercased().utf8)
     guard let local = HTTPDate(timestamp: Array(bytes.prefix(19)) + Array("Z".utf8)) else { return nil }
     var zone = bytes.dropFirst(19)

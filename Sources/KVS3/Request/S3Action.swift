@@ -4,12 +4,12 @@ package enum S3Action: Equatable, Sendable {
   case createBucket
   case headBucket
   case deleteBucket
-  /// What a bucket is set to, which is the same for all, or that there is no such setting.
+  /// What a bucket is set to, or that there is no such setting.
   case bucketSetting(S3BucketSetting)
-  /// The setting is in the body. It succeeds only if it asks for what is so already.
+  /// The setting is in the body.
   case putBucketSetting(S3BucketSetting)
-  /// Of a setting that no bucket has.
-  case deleteBucketSetting
+  /// Nil for a setting that cannot be asked for either.
+  case deleteBucketSetting(S3BucketSetting?)
   case getBucketTagging
   case putBucketTagging
   case deleteBucketTagging

@@ -33,7 +33,9 @@ struct S3ActionReader {
   }
 
   private func bucket() throws(S3Error) -> S3Action {
-    if head.method == "DELETE", query.first(of: S3QueryNames.deletableSettings) != nil { return .deleteBucketSetting }
+    if head.method == "DELETE", query.first(of: S3QueryNames.deletableSettings) != nil {
+      return .deleteBucketSetting(setting)
+    }
     if let name = query.first(of: S3QueryNames.absentOfBuckets) { return .notImplemented("?\(name) of a bucket") }
     switch head.method {
     case "GET": return try bucketQuestion()

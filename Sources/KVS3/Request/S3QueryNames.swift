@@ -22,7 +22,7 @@ struct S3QueryNames {
     "annotation", "encryption", "legal-hold", "part", "renameObject", "restore", "retention", "select", "torrent",
   ]
 
-  /// The settings of a bucket that S3 can delete. No bucket here has any of them.
+  /// The settings of a bucket that S3 can delete.
   static let deletableSettings = [
     "analytics", "cors", "encryption", "intelligent-tiering", "inventory", "lifecycle", "metadataConfiguration",
     "metadataTable", "metrics", "ownershipControls", "policy", "publicAccessBlock", "replication", "website",

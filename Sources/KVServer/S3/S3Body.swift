@@ -7,11 +7,11 @@ import KVS3
 import KVWire
 
 extension S3Action {
-  fileprivate var bringsList: Bool { isCompletion || self == .deleteObjects }
+  fileprivate var bringsList: Bool { isCompletion || self == .deleteObjects || self == .putBucketSetting(.lifecycle) }
 }
 
 extension RequestBody {
-  /// The longest document that a request may bring that names many objects or parts.
+  /// The longest document that a request may bring that names many objects, parts or rules.
   private static let listBytesMax = 4 << 20
   /// The longest of another kind.
   private static let documentBytesMax = 64 << 10

@@ -6,17 +6,23 @@ import KVS3
 
 /// Buckets. Each is an empty value under a name of its own; who made it and its tags are kept beside it.
 extension S3Gateway {
+  /// How often a change of a bucket begins again because another client has changed it.
+  private static let changeAttemptsMax = 16
+
   /// What is kept of a bucket that must be there, and its owner's, if the client names one.
   @discardableResult
   func bucket(_ exchange: S3Exchange) async throws(ExchangeError) -> S3Properties {
+    S3Properties(try await bucketHead(exchange).fields)
+  }
+
+  private func bucketHead(_ exchange: S3Exchange) async throws(ExchangeError) -> ValueHead {
     guard let bucket = try await head(S3Name.bucket(exchange.bucket)) else {
       throw ExchangeError(S3Error(.noSuchBucket))
     }
-    let properties = S3Properties(bucket.fields)
-    if let expected = exchange.request.expectedOwner, expected != properties.owner {
+    if let expected = exchange.request.expectedOwner, expected != S3Properties(bucket.fields).owner {
       throw ExchangeError(S3Error(.accessDenied, "the bucket belongs to somebody else"))
     }
-    return properties
+    return bucket
   }
 
   /// Fails as `bucket` does, but mostly without asking.
@@ -30,8 +36,9 @@ extension S3Gateway {
   func listBuckets(
     _ listing: S3BucketListing, _ exchange: S3Exchange, at client: borrowing Client
   ) async throws(ExchangeError) -> Response {
-    let access = exchange.cluster.access
-    guard !access.isGuarded || access.anonymous != nil || exchange.caller.name != nil else {
+    // A public rule does not put its bucket into the list.
+    let access = exchange.cluster.configuration.access
+    guard !access.isGuarded || access.commonGrants != Grants.none || exchange.caller.name != nil else {
       throw ExchangeError(S3Error(.accessDenied))
     }
     var buckets: [(name: String, created: HTTPDate)] = []
@@ -76,15 +83,29 @@ extension S3Gateway {
             .invalidLocationConstraint, "the region is \(region) (Region=)", details: [.locationConstraint: wanted]))
       }
     }
-    let name = S3Name.bucket(exchange.bucket)
-    if try await values.head(try Self.key(name), consistency: .majority) == nil {
-      let need = Need(.create, keys: Array("\(exchange.bucket)/".utf8))
-      try await access.check([need], exchange.subject, from: exchange.caller, at: client, exchange.cluster)
-      var properties = S3Properties()
-      properties.owner = exchange.owner.id
-      _ = try await put(name, properties, if: ["If-None-Match": "*"])
+    let acl = try Self.acl(named: exchange.head.fields["x-amz-acl"] ?? "", exchange)
+    let isSo = acl == .private || exchange.has(acl)
+    if !isSo { try await checkMayManage(exchange, at: client) }
+    // The bucket comes first: if the node is killed in between, nothing is public.
+    if try await createIfAbsent(exchange, at: client) {
+      if acl != .private { try await setACL(acl, exchange, S3Properties(), at: client) }
+    } else if !isSo {
+      // Some tools create their bucket before each upload, with the ACL that they mean for the object.
+      throw ExchangeError(S3Error(.notImplemented, "the bucket exists with another ACL; change that with PutBucketAcl"))
     }
     return .written(HTTPResponseHead(status: 200, fields: ["Location": "/\(exchange.bucket)"]), [])
+  }
+
+  /// Returns whether this request has created the bucket.
+  private func createIfAbsent(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError) -> Bool {
+    let name = S3Name.bucket(exchange.bucket)
+    guard try await values.head(try Self.key(name), consistency: .majority) == nil else { return false }
+    let need = Need(.create, keys: exchange.rules.prefix)
+    try await access.check([need], exchange.subject, from: exchange.caller, at: client, exchange.cluster)
+    try checkWithoutRules([need], exchange, at: client)
+    var properties = S3Properties()
+    properties.owner = exchange.owner.id
+    return try await put(name, properties, if: ["If-None-Match": "*"])
   }
 
   func headBucket(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
@@ -94,42 +115,60 @@ extension S3Gateway {
   }
 
   /// Answers once no host has a lease of the bucket any more, also if another request has deleted it, or may have.
-  func deleteBucket(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    let outcome = await Result(of: { () async throws(ExchangeError) in try await removeBucket(exchange) })
+  func deleteBucket(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError) -> Response {
+    let outcome: Result<Response, ExchangeError>
+    do throws(ExchangeError) { outcome = .success(try await removeBucket(exchange, at: client)) } catch {
+      outcome = .failure(error)
+    }
     _ = await IOExecutor.current.wait(until: .after(BucketLeases.deletionDelay))
     return try outcome.get()
   }
 
-  private func removeBucket(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
+  private func removeBucket(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError) -> Response
+  {
     try await bucket(exchange)
     var request = ListRequest(prefix: Array("\(exchange.bucket)/".utf8))
     request.limit = 1
     guard try await page(request, exchange.cluster).entries.isEmpty else {
       throw ExchangeError(S3Error(.bucketNotEmpty))
     }
+    // The rules go first: if the node is killed in between, a new bucket of that name inherits nothing.
+    if !exchange.rules.all(in: exchange.cluster.settings).isEmpty {
+      try await checkMayManage(exchange, at: client)
+      try await removeRules(exchange)
+    }
     guard try await values.delete(try Self.key(S3Name.bucket(exchange.bucket))) else {
       throw ExchangeError(S3Error(.noSuchBucket))
     }
+    // Another request may have set some meanwhile, and have found the bucket still there.
+    try await removeRules(exchange)
     return .written(HTTPResponseHead(status: 204), [])
   }
 
   func changeBucketTags(_ exchange: S3Exchange, _ document: [UInt8]) async throws(ExchangeError) -> Response {
-    var properties = try await bucket(exchange)
+    let present = try await bucket(exchange).tags
+    var wanted: [S3Tags.Tag] = []
     switch exchange.request.action {
     case .getBucketTagging:
-      guard !properties.tags.isEmpty else { throw ExchangeError(S3Error(.noSuchTagSet)) }
-      let tags = try mappingFailures { () throws(S3Error) in try S3Tags(properties.tags, of: .bucket) }
-      return .xml(tags.document)
+      guard !present.isEmpty else { throw ExchangeError(S3Error(.noSuchTagSet)) }
+      return .xml(try mappingFailures { () throws(S3Error) in try S3Tags(present, of: .bucket) }.document)
     case .putBucketTagging:
-      properties.tags = try mappingFailures { () throws(S3Error) in
-        try S3Tags(try XMLDocument.s3(document), of: .bucket).tags
-      }
-    default: properties.tags = []
+      wanted = try mappingFailures { () throws(S3Error) in try S3Tags(try XMLDocument.s3(document), of: .bucket).tags }
+    default: break
     }
-    // It is the same bucket, though its time changes.
-    guard try await put(S3Name.bucket(exchange.bucket), properties, if: ["If-Match": "*"]) else {
-      throw ExchangeError(S3Error(.noSuchBucket))
-    }
+    try await changeBucket(exchange) { $0.tags = wanted }
     return .written(HTTPResponseHead(status: 204), [])
+  }
+
+  /// Changes what is kept of a bucket, without undoing a concurrent change. It is the same bucket, though its time changes.
+  func changeBucket(_ exchange: S3Exchange, _ edit: (inout S3Properties) -> Void) async throws(ExchangeError) {
+    for _ in 0..<Self.changeAttemptsMax {
+      let present = try await bucketHead(exchange)
+      var (properties, conditions) = (S3Properties(present.fields), ["If-Match": "*"] as HTTPFields)
+      edit(&properties)
+      conditions.demand(present)
+      if try await put(S3Name.bucket(exchange.bucket), properties, if: conditions) { return }
+    }
+    throw ExchangeError(S3Error(.operationAborted, "other clients keep changing the bucket; try again"))
   }
 }

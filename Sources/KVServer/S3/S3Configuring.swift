@@ -4,80 +4,127 @@ import KVLinux
 import KVReplica
 import KVS3
 
-/// Settings and access lists. kvnode keeps none: it reports what holds for all buckets, and accepts a change only if it asks for
-/// what is so already.
+/// Settings and access lists. Some are the bucket's rules. For the others kvnode reports what holds for all buckets, and accepts a
+/// change only if it asks for what is so already.
 extension S3Gateway {
   func answer(_ setting: S3BucketSetting, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    try await bucket(exchange)
-    let region = exchange.cluster.configuration.s3.reportedRegion
-    return .xml(try mappingFailures { () throws(S3Error) in try setting.document(region: region) })
+    let bucket = try await bucket(exchange)
+    let (rules, settings) = (exchange.rules, exchange.cluster.settings)
+    let document = try mappingFailures { () throws(S3Error) -> [UInt8] in
+      if setting == .publicAccessBlock, let block = bucket.publicAccessBlock {
+        return block.document(exchange.openness)
+      }
+      return switch setting {
+      case .lifecycle: try rules.lifecycleDocument(settings)
+      case .cors: try rules.corsDocument(settings)
+      case .policy: try rules.policyDocument(settings)
+      case .policyStatus: exchange.openness.document
+      default: try setting.document(region: exchange.cluster.configuration.s3.reportedRegion)
+      }
+    }
+    var fields: HTTPFields = ["Content-Type": setting == .policy ? "application/json" : "application/xml"]
+    if setting == .lifecycle { fields.append(Self.transitionMinimum.name, Self.transitionMinimum.value) }
+    return .written(HTTPResponseHead(status: 200, fields: fields), document)
   }
 
   func change(
-    _ setting: S3BucketSetting, _ exchange: S3Exchange, _ document: [UInt8]
+    _ setting: S3BucketSetting, _ exchange: S3Exchange, _ document: [UInt8], at client: borrowing Client
   ) async throws(ExchangeError) -> Response {
-    try await bucket(exchange)
-    let anonymous = exchange.cluster.access.anonymousGrants(isOwnHost: false)
-    let isPublic = [Permission.read, .list, .create, .delete].contains {
-      anonymous.permitAny($0, below: Array("\(exchange.bucket)/".utf8))
-    }
-    guard let wanted = try? XMLDocument.s3(document), setting.isInForce(wanted, isPublic: isPublic) else {
-      throw Self.notImplemented("changing ?\(setting.rawValue) of a bucket")
+    let bucket = try await bucket(exchange)
+    switch setting {
+    case .lifecycle: return try await putLifecycle(exchange, document, at: client)
+    case .cors: return try await putCORS(exchange, document, at: client)
+    case .policy: return try await putPolicy(exchange, document, bucket, at: client)
+    case .publicAccessBlock: try await blockPublicAccess(exchange, document)
+    default:
+      guard let wanted = try? XMLDocument.s3(document), setting.isInForce(wanted) else {
+        throw Self.notImplemented("changing ?\(setting.rawValue) of a bucket")
+      }
     }
     return .written(HTTPResponseHead(status: 200), [])
   }
 
-  func deleteSetting(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    try await bucket(exchange)
+  /// A block keeps S3's calls from opening the bucket. It does not close what is open, so it is refused then.
+  private func blockPublicAccess(_ exchange: S3Exchange, _ document: [UInt8]) async throws(ExchangeError) {
+    let block = try mappingFailures { () throws(S3Error) in try S3PublicAccessBlock(try XMLDocument.s3(document)) }
+    guard block.blocked.isDisjoint(with: exchange.openness) else {
+      throw ExchangeError(
+        S3Error(
+          .notImplemented,
+          "a PublicAccessBlock cannot close a public bucket; first remove the policy, ACL, rule or Anonymous= that opens it"
+        ))
+    }
+    try await changeBucket(exchange) { $0.publicAccessBlock = block }
+  }
+
+  func deleteSetting(
+    _ setting: S3BucketSetting?, _ exchange: S3Exchange, at client: borrowing Client
+  ) async throws(ExchangeError) -> Response {
+    let (bucket, rules) = (try await bucket(exchange), exchange.rules)
+    switch setting {
+    case .lifecycle:
+      try await changeRules(exchange, at: client) { settings throws(S3Error) in
+        try rules.setLifecycle(nil, in: &settings)
+      }
+    case .cors:
+      try await changeRules(exchange, at: client) { settings throws(S3Error) in try rules.setCORS(nil, in: &settings) }
+    case .policy: try await changeRules(exchange, at: client) { rules.setPolicy(nil, in: &$0) }
+    case .publicAccessBlock where bucket.publicAccessBlock != nil:
+      try await changeBucket(exchange) { $0.publicAccessBlock = nil }
+    default: break
+    }
     return .written(HTTPResponseHead(status: 204), [])
   }
 
-  /// Tokens decide who may do what. The list says what S3 has for that: the owner may do all.
+  /// Tokens decide who may do what. The list says what S3 has for that, that the owner may do all, and the bucket's ACL.
   func accessList(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    let owner = try await owner(exchange)
-    return .xml(try mappingFailures { () throws(S3Error) in try S3AccessList(owner: owner).document })
+    let owner = exchange.owner(try await bucketAndObject(exchange))
+    let acl = exchange.request.key == nil ? exchange.rules.acl(in: exchange.cluster.settings) : .private
+    return .xml(
+      try mappingFailures { () throws(S3Error) in try S3AccessList(canned: acl.rawValue, owner: owner).document })
   }
 
   func changeAccess(
-    to canned: String?, _ exchange: S3Exchange, _ document: [UInt8]
+    to canned: String?, _ exchange: S3Exchange, _ document: [UInt8], at client: borrowing Client
   ) async throws(ExchangeError) -> Response {
-    let owner = try await owner(exchange)
-    guard !exchange.head.fields.contains(prefix: "x-amz-grant-"),
-      let name = canned ?? (try? S3AccessList(try XMLDocument.s3(document)))?.cannedName(owner: owner),
-      isInForce(name, exchange)
-    else { throw Self.accessByList }
+    let bucket = try await bucketAndObject(exchange)
+    let name = canned ?? (try? S3AccessList(try XMLDocument.s3(document)))?.cannedName(owner: exchange.owner(bucket))
+    let acl = try Self.acl(named: name, exchange)
+    if exchange.request.key == nil { try await setACL(acl, exchange, bucket, at: client) }
     return .written(HTTPResponseHead(status: 200), [])
   }
 
-  /// Refuses to create a bucket or an object with an access list that would not be in force.
+  /// Refuses to create an object with an access list that would not be in force.
   func checkAccessList(_ exchange: S3Exchange) throws(ExchangeError) {
     switch exchange.request.action {
-    case .createBucket, .putObject, .copyObject, .createUpload: break
+    case .putObject, .copyObject, .createUpload:
+      _ = try Self.acl(named: exchange.head.fields["x-amz-acl"] ?? "", exchange)
     default: return
     }
-    let isSo = exchange.head.fields["x-amz-acl"].map { isInForce($0, exchange) } ?? true
-    guard isSo, !exchange.head.fields.contains(prefix: "x-amz-grant-") else { throw Self.accessByList }
   }
 
-  /// The owner of the bucket or object, which must exist.
-  private func owner(_ exchange: S3Exchange) async throws(ExchangeError) -> S3Owner {
-    let owner = exchange.owner(try await bucket(exchange))
-    if exchange.request.key != nil { _ = try await object(exchange) }
-    return owner
-  }
-
-  private func isInForce(_ canned: String, _ exchange: S3Exchange) -> Bool {
-    switch canned {
-    case "", "private", "bucket-owner-read", "bucket-owner-full-control": return true
-    case "public-read":
-      let need = Need(exchange.request.key == nil ? .list : .read, keys: exchange.key.bytes)
-      return exchange.cluster.access.anonymousGrants(isOwnHost: false).permit(need)
-    default: return false
+  /// The ACL that a request asks for, if a bucket can get it, or an object has it already.
+  static func acl(named name: String?, _ exchange: S3Exchange) throws(ExchangeError) -> S3BucketACL {
+    guard !exchange.head.fields.contains(prefix: "x-amz-grant-"), let acl = name.flatMap(S3BucketACL.init(canned:))
+    else {
+      throw notImplemented("an ACL other than private, public-read and public-read-write")
     }
+    guard exchange.request.key != nil, acl != .private else { return acl }
+    let anonymous = exchange.cluster.access.anonymousGrants(isOwnHost: false)
+    guard acl == .publicRead, anonymous.permit(Need(.read, keys: exchange.key.bytes)) else {
+      throw ExchangeError(
+        S3Error(
+          .notImplemented,
+          "an object has no ACL of its own: public-read is accepted once a bucket policy or kvctl rule has made its key public"
+        ))
+    }
+    return acl
   }
 
-  private static let accessByList = ExchangeError(
-    S3Error(
-      .notImplemented,
-      "who may do what is said by tokens and by Anonymous=, which do not allow what the access list is to allow"))
+  /// What is kept of the bucket. If the request names an object, that must exist too.
+  private func bucketAndObject(_ exchange: S3Exchange) async throws(ExchangeError) -> S3Properties {
+    let bucket = try await bucket(exchange)
+    if exchange.request.key != nil { _ = try await object(exchange) }
+    return bucket
+  }
 }

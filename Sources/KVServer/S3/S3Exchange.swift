@@ -75,6 +75,27 @@ final class S3Exchange: Sendable {
     }
   }
 
+  /// Whether it reads or sets the bucket's rules. Then `manage` does in the place of what it `needs`.
+  var isAboutRules: Bool {
+    switch request.action {
+    case .bucketSetting(let setting), .putBucketSetting(let setting), .deleteBucketSetting(let setting?):
+      [.lifecycle, .cors, .policy, .policyStatus, .publicAccessBlock].contains(setting)
+    case .getACL, .putACL: request.key == nil
+    default: false
+    }
+  }
+
+  /// Whether a public rule can allow it. Such a rule opens objects, not the bucket itself or the uploads of other clients.
+  var mayBePublic: Bool {
+    switch request.action {
+    case .bucketSetting(let setting): setting == .location
+    case .deleteBucket, .putBucketSetting, .deleteBucketSetting, .getBucketTagging, .putBucketTagging,
+      .deleteBucketTagging, .getACL, .putACL, .listUploads:
+      false
+    default: true
+    }
+  }
+
   /// What it takes.
   var needs: [Need] {
     let object = Array("\(bucket)/".utf8) + objectKey
@@ -86,6 +107,8 @@ final class S3Exchange: Sendable {
     case .putBucketTagging, .deleteBucketTagging, .putBucketSetting, .deleteBucketSetting, .putACL:
       [Need(.write, keys: object)]
     case .deleteBucket, .deleteObject: [Need(.delete, keys: object)]
+    // Libraries ask for it before all else.
+    case .bucketSetting(.location) where !rules.openings(in: cluster.settings).isEmpty: []
     case .headBucket, .bucketSetting, .getBucketTagging, .listUploads: [Need(.list, keys: object)]
     case .listObjects(let listing): [Need(.list, keys: object + listing.prefix)]
     // Each key is looked at by itself, once it is known.

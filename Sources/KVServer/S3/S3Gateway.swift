@@ -59,8 +59,9 @@ final class S3Gateway: Sendable {
     -> S3Exchange
   {
     try checkHost(exchange)
-    let needs = exchange.needs
+    let needs = exchange.isAboutRules && mayManage(exchange, at: client) ? [exchange.needToManage] : exchange.needs
     try await access.check(needs, exchange.subject, from: exchange.caller, at: client, exchange.cluster)
+    if !exchange.mayBePublic { try checkWithoutRules(needs, exchange, at: client) }
     if let need = exchange.needForAnyKey {
       try access.checkAny(
         need, exchange.subject, from: exchange.caller, at: client, exchange.cluster.access)
@@ -71,6 +72,13 @@ final class S3Gateway: Sendable {
       try await checkUploadIsOwn(exchange)
     }
     return exchange
+  }
+
+  /// Refuses what only a public rule would allow.
+  func checkWithoutRules(_ needs: [Need], _ exchange: S3Exchange, at client: borrowing Client) throws(ExchangeError) {
+    let configured = exchange.cluster.configuration.access
+    guard !needs.allSatisfy({ access.permits($0, to: exchange.caller, at: client, configured) }) else { return }
+    throw ExchangeError(S3Error(.accessDenied, "\(exchange.subject): only the objects of the bucket are public"))
   }
 
   /// Refuses a request under a name that is not this node's. With `Page=yes` alone, a verified signature passes: a site that has
@@ -121,10 +129,10 @@ final class S3Gateway: Sendable {
     case .listBuckets(let listing): try await listBuckets(listing, exchange, at: client)
     case .createBucket: try await createBucket(exchange, document, at: client)
     case .headBucket: try await headBucket(exchange)
-    case .deleteBucket: try await deleteBucket(exchange)
+    case .deleteBucket: try await deleteBucket(exchange, at: client)
     case .bucketSetting(let setting): try await answer(setting, exchange)
-    case .putBucketSetting(let setting): try await change(setting, exchange, document)
-    case .deleteBucketSetting: try await deleteSetting(exchange)
+    case .putBucketSetting(let setting): try await change(setting, exchange, document, at: client)
+    case .deleteBucketSetting(let setting): try await deleteSetting(setting, exchange, at: client)
     case .getBucketTagging, .putBucketTagging, .deleteBucketTagging: try await changeBucketTags(exchange, document)
     case .listObjects(let listing): try await listObjects(listing, exchange)
     case .deleteObjects: try await deleteObjects(exchange, document, at: client)
@@ -136,7 +144,7 @@ final class S3Gateway: Sendable {
     case .listUploads(let listing): try await listUploads(listing, exchange)
     case .abortUpload(let id): try await abortUpload(id, exchange)
     case .getACL: try await accessList(exchange)
-    case .putACL(let canned): try await changeAccess(to: canned, exchange, document)
+    case .putACL(let canned): try await changeAccess(to: canned, exchange, document, at: client)
     case .getObject, .headObject, .putObject, .postObject, .copyObject, .uploadPart, .copyPart, .completeUpload,
       .notImplemented:
       preconditionFailure("these are served elsewhere")

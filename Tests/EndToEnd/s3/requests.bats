@@ -168,7 +168,8 @@ by_host() {
   refuses NotImplemented 501 1 absent/x --upload-file value -H 'x-amz-object-lock-legal-hold: ON'
   refuses NotImplemented 501 1 absent/x --upload-file value -H 'x-amz-acl: public-read'
   refuses NotImplemented 501 1 absent/x --upload-file value -H 'x-amz-grant-read: id=x'
-  refuses NotImplemented 501 1 absent-too -X PUT -H 'x-amz-acl: public-read'
+  refuses NotImplemented 501 1 absent-too -X PUT -H 'x-amz-acl: authenticated-read'
+  refuses NotImplemented 501 1 absent -X PUT -H 'x-amz-acl: public-read'
   assert_equal 200 "$(s3 1 absent/y --upload-file value -H 'x-amz-acl: bucket-owner-full-control')"
   assert_equal 200 "$(s3 1 'absent/y?acl' -X PUT -H 'x-amz-acl: private')"
   refuses InvalidRequest 400 1 absent/x --upload-file value -H 'x-amz-checksum-blake3: AAAA'

@@ -146,7 +146,7 @@ def settings() -> None:
     s3.create_bucket(Bucket="public")
     refused(s3.put_public_access_block, "NotImplemented", {}, Bucket="public", **block)
     refused(s3.put_bucket_versioning, "NotImplemented", {}, VersioningConfiguration={"Status": "Enabled"})
-    rule = {"Status": "Enabled", "Prefix": "", "Expiration": {"Days": 1}}
+    rule = {"Status": "Enabled", "Prefix": "", "NoncurrentVersionExpiration": {"NoncurrentDays": 1}}
     refused(s3.put_bucket_lifecycle_configuration, "NotImplemented", {}, LifecycleConfiguration={"Rules": [rule]})
     policy = {name: s3.get_bucket_acl(Bucket=BUCKET)[name] for name in ("Owner", "Grants")}
     s3.put_bucket_acl(Bucket=BUCKET, AccessControlPolicy=policy)
@@ -199,7 +199,8 @@ def form_fields() -> None:
         print(f"--form-string\n{name}={value}")
 
 
-s3 = connect()
-s3.create_bucket(Bucket=BUCKET)
-CHECKS = [details, first_part, making_buckets, deleted_buckets, settings, any_case, retries, large_retries, form_fields]
-{check.__name__: check for check in CHECKS}[sys.argv[1]]()
+if __name__ == "__main__":
+    s3 = connect()
+    s3.create_bucket(Bucket=BUCKET)
+    CHECKS = [details, first_part, making_buckets, deleted_buckets, settings, any_case, retries, large_retries, form_fields]
+    {check.__name__: check for check in CHECKS}[sys.argv[1]]()

@@ -1,0 +1,97 @@
+import KVCore
+import KVHTTP
+
+/// The lifecycle configuration of a bucket, from and into its rules.
+///
+/// S3 counts whole days. A rule of kvctl is shown with its days rounded up, and with its exact time span in its ID. If it comes
+/// back with that ID and those days, it keeps its time span. Under any other ID, a day is a day.
+extension S3BucketRules {
+  /// Replaces the bucket's rules of expiry; nil removes them.
+  package func setLifecycle(_ lifecycle: S3Lifecycle?, in settings: inout SharedSettings) throws(S3Error) {
+    let byID = Dictionary(all(in: settings).filter { $0.expiry != nil }.map { (lifecycleID(of: $0), $0) }) { first, _ in
+      first
+    }
+    var rules = lifecycle?.rules ?? []
+    for (index, rule) in rules.enumerated() {
+      guard let id = rule.name, id.hasPrefix(Self.kvctlMark) else { continue }
+      guard let present = byID[id] else { throw Self.staleID(id) }
+      rules[index] = restoring(present, in: rule)
+    }
+    settings.replaceRules(where: { contains($0) && $0.expiry != nil }, by: rules)
+  }
+
+  /// A rule as a client has put it back, with the exact figures of all that the client has not changed.
+  private func restoring(_ present: PrefixRule, in wanted: PrefixRule) -> PrefixRule {
+    guard let old = present.expiry, var expiry = wanted.expiry else { return wanted }
+    if case .after(let seconds) = old.moment, expiry.moment == .after(seconds: Self.roundedUp(seconds)) {
+      expiry.moment = old.moment
+    }
+    if expiry.uploadSeconds == old.uploadSeconds.map(Self.roundedUp) { expiry.uploadSeconds = old.uploadSeconds }
+    expiry.hasBarePrefix = old.hasBarePrefix
+    let isSamePrefix = wanted.prefix == prefix + shownPrefix(of: present).utf8
+    if isSamePrefix, expiry == old { return present }
+    return PrefixRule(prefix: isSamePrefix ? present.prefix : wanted.prefix, .expiry(expiry))
+  }
+
+  private static func days(_ seconds: Int) -> Int { (seconds + S3Lifecycle.daySeconds - 1) / S3Lifecycle.daySeconds }
+
+  private static func roundedUp(_ seconds: Int) -> Int { days(seconds) * S3Lifecycle.daySeconds }
+
+  private func lifecycleID(of rule: PrefixRule) -> String {
+    guard case .after(let seconds) = rule.expiry?.moment else { return rule.name ?? kvctlID(of: rule) }
+    // kvctl keeps the name of a rule whose time span it changes.
+    if let name = rule.name, seconds == Self.roundedUp(seconds) { return name }
+    let units = [(S3Lifecycle.daySeconds, "d"), (3600, "h"), (60, "min")]
+    let (length, unit) = units.first { seconds.isMultiple(of: $0.0) } ?? (1, "s")
+    return kvctlID(of: rule, saying: ["\(seconds / length)\(unit)"])
+  }
+
+  /// The answer to GetBucketLifecycleConfiguration.
+  package func lifecycleDocument(_ settings: SharedSettings) throws(S3Error) -> [UInt8] {
+    var rules = all(in: settings).filter { $0.expiry != nil }[...]
+    guard !rules.isEmpty else { throw S3Error(.noSuchLifecycleConfiguration) }
+    return XMLWriter.document("LifecycleConfiguration") { writer in
+      while let rule = rules.popFirst(), var expiry = rule.expiry {
+        let removesMarkers = expiry.moment == nil && expiry.uploadSeconds == nil
+        if removesMarkers, rule.name != nil, rules.first?.name == rule.name {
+          expiry.uploadSeconds = rules.removeFirst().expiry?.uploadSeconds
+        }
+        writer.element("Rule") { writer in
+          writer.element("ID", lifecycleID(of: rule))
+          writer.filter(shownPrefix(of: rule), expiry)
+          writer.element("Status", expiry.isEnabled ? "Enabled" : "Disabled")
+          switch expiry.moment {
+          case .after(let seconds): writer.element("Expiration") { $0.element("Days", Self.days(seconds)) }
+          case .at(let date): writer.element("Expiration") { $0.element("Date", date) }
+          case nil where removesMarkers: writer.element("Expiration") { $0.element("ExpiredObjectDeleteMarker", true) }
+          case nil: break
+          }
+          guard let seconds = expiry.uploadSeconds else { return }
+          writer.element("AbortIncompleteMultipartUpload") { $0.element("DaysAfterInitiation", Self.days(seconds)) }
+        }
+      }
+    }
+  }
+}
+
+extension XMLWriter {
+  fileprivate mutating func filter(_ prefix: String, _ expiry: Expiry) {
+    if expiry.hasBarePrefix, expiry.conditionCount == 0 {
+      return prefix.isEmpty ? element("Filter", "") : element("Prefix", prefix)
+    }
+    let isSingle = expiry.conditionCount + (prefix.isEmpty ? 0 : 1) <= 1
+    func conditions(_ writer: inout XMLWriter) {
+      // OpenTofu waits until it gets what it has put, and puts an empty prefix unless one condition stands alone.
+      if !isSingle || expiry.conditionCount == 0 { writer.element("Prefix", prefix) }
+      for tag in expiry.tags {
+        writer.element("Tag") { writer in
+          writer.element("Key", tag.name)
+          writer.element("Value", tag.value)
+        }
+      }
+      if let bytes = expiry.largerThanBytes { writer.element("ObjectSizeGreaterThan", bytes) }
+      if let bytes = expiry.smallerThanBytes { writer.element("ObjectSizeLessThan", bytes) }
+    }
+    element("Filter") { isSingle ? conditions(&$0) : $0.element("And", conditions) }
+  }
+}

@@ -1,0 +1,146 @@
+import KVCore
+import KVHTTP
+
+/// A bucket's lifecycle configuration, as rules of expiry.
+///
+/// A rule without a time stands for `ExpiredObjectDeleteMarker`, which has nothing to do: there are no delete markers. If S3's
+/// rule aborts uploads too, it is two rules of one name.
+package struct S3Lifecycle: Equatable, Sendable {
+  /// As in S3.
+  package static let rulesMax = 1000
+  static let daySeconds = 86_400
+  private static let days = 1...Expiry.secondsMax / daySeconds
+
+  /// Each has a name.
+  package private(set) var rules: [PrefixRule] = []
+
+  package init(_ document: XMLElement, for bucket: S3BucketRules) throws(S3Error) {
+    guard document.name == "LifecycleConfiguration" else {
+      throw S3Error(.malformedXML, "the document is no LifecycleConfiguration")
+    }
+    try document.check(holdsOnly: [], repeated: ["Rule"])
+    guard document.children.count <= Self.rulesMax else {
+      throw S3Error(.invalidRequest, "a bucket has at most \(Self.rulesMax) lifecycle rules")
+    }
+    var names: Set<String> = []
+    for element in document.children {
+      guard let name = try S3BucketRules.name(element.leaf("ID")?.text) else { continue }
+      guard names.insert(name).inserted else {
+        throw S3Error(argument: "ID", name, "two rules have the ID \(name.quoted)")
+      }
+    }
+    // The same document gets the same IDs, so that putting it again changes nothing.
+    var freeNames = (1...).lazy.map { "rule-\($0)" }.filter { [names] in !names.contains($0) }.makeIterator()
+    for element in document.children {
+      rules += try Self.rules(element, named: S3BucketRules.name(element["ID"]?.text) ?? freeNames.next(), bucket)
+    }
+  }
+
+  private static func rules(_ element: XMLElement, named name: String?, _ bucket: S3BucketRules) throws(S3Error)
+    -> [PrefixRule]
+  {
+    try checkIsPossible(element)
+    try element.check(holdsOnly: ["ID", "Status", "Prefix", "Filter", "Expiration", "AbortIncompleteMultipartUpload"])
+    guard let status = try element.leaf("Status")?.word, ["Enabled", "Disabled"].contains(status) else {
+      throw S3Error(.malformedXML, "the Status of a rule is neither Enabled nor Disabled")
+    }
+    var expiry = Expiry(try element["Expiration"].flatMap(moment))
+    expiry.isEnabled = status == "Enabled"
+    let prefix = try bucket.prefix(try readFilter(of: element, into: &expiry))
+    let removesMarkers = try element["Expiration"]?.truth("ExpiredObjectDeleteMarker") ?? false
+    guard !removesMarkers || expiry.moment == nil else {
+      throw S3Error(.malformedXML, "an Expiration cannot have ExpiredObjectDeleteMarker beside Days or Date")
+    }
+    var expiries = removesMarkers ? [expiry] : []
+    if let abort = element["AbortIncompleteMultipartUpload"] {
+      expiry.uploadSeconds = try uploadSeconds(abort, expiry)
+    }
+    if expiry.moment != nil || expiry.uploadSeconds != nil { expiries.append(expiry) }
+    guard !expiries.isEmpty else {
+      throw S3Error(.invalidRequest, "a rule needs an Expiration or an AbortIncompleteMultipartUpload")
+    }
+    return expiries.map { PrefixRule(prefix: prefix, name: name, .expiry($0)) }
+  }
+
+  private static func checkIsPossible(_ rule: XMLElement) throws(S3Error) {
+    for element in rule.children {
+      switch element.name {
+      case "Transition", "NoncurrentVersionTransition":
+        throw S3Error(
+          .invalidStorageClass, "a rule cannot have a \(element.name): the only storage class is STANDARD",
+          details: element["StorageClass"].map { [.storageClassRequested: $0.word] } ?? [:])
+      case "NoncurrentVersionExpiration", "DelMarkerExpiration", "AllVersionsExpiration":
+        throw S3Error(.notImplemented, "a rule cannot have a \(element.name): objects have only one version")
+      default: continue
+      }
+    }
+  }
+
+  private static func moment(_ expiration: XMLElement) throws(S3Error) -> Expiry.Moment? {
+    try expiration.check(holdsOnly: ["Days", "Date", "ExpiredObjectDeleteMarker"])
+    let days = try expiration.number("Days", in: days)
+    guard let text = try expiration.leaf("Date")?.word else { return days.map { .after(seconds: $0 * daySeconds) } }
+    guard days == nil else { throw S3Error(.malformedXML, "an Expiration has both Days and Date") }
+    guard let date = HTTPDate(iso8601: text),
+      (0..<HTTPDate.seconds(year: 10_000, month: 1, day: 1)) ~= date.secondsSince1970,
+      date.secondsSince1970.isMultiple(of: daySeconds)
+    else { throw S3Error(argument: "Date", text, "a Date must be at midnight UTC, such as 2030-01-01T00:00:00Z") }
+    return .at(date)
+  }
+
+  private static func uploadSeconds(_ abort: XMLElement, _ expiry: Expiry) throws(S3Error) -> Int {
+    try abort.check(holdsOnly: ["DaysAfterInitiation"])
+    guard let days = try abort.number("DaysAfterInitiation", in: days) else {
+      throw S3Error(.malformedXML, "AbortIncompleteMultipartUpload lacks DaysAfterInitiation")
+    }
+    guard expiry.conditionCount == 0 else {
+      throw S3Error(.invalidRequest, "a rule with AbortIncompleteMultipartUpload cannot filter by tags or size")
+    }
+    return days * daySeconds
+  }
+
+  /// Returns the prefix. Conditions that stand side by side must all hold, with or without `And` around them.
+  private static func readFilter(of rule: XMLElement, into expiry: inout Expiry) throws(S3Error) -> String {
+    var filter = rule["Filter"] ?? XMLElement(name: "Filter")
+    if let all = filter["And"] {
+      try filter.check(holdsOnly: ["And"])
+      filter = all
+    }
+    try filter.check(holdsOnly: ["Prefix", "ObjectSizeGreaterThan", "ObjectSizeLessThan"], repeated: ["Tag"])
+    expiry.tags = try tags(filter)
+    expiry.largerThanBytes = try filter.number("ObjectSizeGreaterThan", in: 0...HTTPHeadLimits.bodyBytesMax)
+    expiry.smallerThanBytes = try filter.number("ObjectSizeLessThan", in: 1...HTTPHeadLimits.bodyBytesMax)
+    guard expiry.largerThanBytes ?? 0 < expiry.smallerThanBytes ?? .max else {
+      throw S3Error(.invalidRequest, "ObjectSizeGreaterThan must be less than ObjectSizeLessThan")
+    }
+    let prefix = try filter.leaf("Prefix")?.text ?? ""
+    guard let bare = try rule.leaf("Prefix")?.text else {
+      // OpenTofu tells an empty Filter from one with an empty Prefix.
+      expiry.hasBarePrefix = filter.children.isEmpty
+      return prefix
+    }
+    // Some libraries write an empty Filter with every rule.
+    guard prefix.isEmpty, expiry.conditionCount == 0 else {
+      throw S3Error(.malformedXML, "a rule has both a Prefix and a Filter")
+    }
+    expiry.hasBarePrefix = !bare.isEmpty
+    return bare
+  }
+
+  private static func tags(_ filter: XMLElement) throws(S3Error) -> [Expiry.Tag] {
+    var tags: [S3Tags.Tag] = []
+    for element in filter.all("Tag") {
+      try element.check(holdsOnly: ["Key", "Value"])
+      guard let key = try element.leaf("Key") else { throw S3Error(.malformedXML, "a Tag lacks its Key") }
+      tags.append(S3Tags.Tag(key: key.text, value: try element.leaf("Value")?.text ?? ""))
+    }
+    // It has the limits of an object's tags, and keeps the client's order.
+    _ = try S3Tags(tags)
+    return tags.map { Expiry.Tag(name: $0.key, value: $0.value) }
+  }
+}
+
+extension Expiry {
+  /// How many conditions a value must meet besides its prefix.
+  var conditionCount: Int { tags.count + [largerThanBytes, smallerThanBytes].count { $0 != nil } }
+}

@@ -1,0 +1,98 @@
+import KVCore
+
+/// A canned ACL that a bucket can have. Objects have no ACLs of their own, so it holds for all of them.
+package enum S3BucketACL: String, CaseIterable, Sendable {
+  case `private`
+  case publicRead = "public-read"
+  case publicReadWrite = "public-read-write"
+
+  /// Nil for an ACL that rules cannot express.
+  package init?(canned name: String) {
+    self.init(rawValue: ["", "bucket-owner-read", "bucket-owner-full-control"].contains(name) ? "private" : name)
+  }
+
+  fileprivate var permissions: Set<Permission> {
+    switch self {
+    case .private: []
+    case .publicRead: [.read, .list]
+    case .publicReadWrite: [.read, .list, .write, .delete]
+    }
+  }
+}
+
+extension S3BucketRules {
+  package func acl(in settings: SharedSettings) -> S3BucketACL {
+    guard let access = all(in: settings).compactMap(\.publicAccess).first(where: \.isAccessList) else {
+      return .private
+    }
+    return access.permissions.contains(.write) ? .publicReadWrite : .publicRead
+  }
+
+  package func setACL(_ acl: S3BucketACL, in settings: inout SharedSettings) {
+    let rule = PrefixRule(prefix: prefix, .publicAccess(PublicAccess(acl.permissions, isAccessList: true)))
+    settings.replaceRules(
+      where: { contains($0) && $0.publicAccess?.isAccessList == true }, by: acl == .private ? [] : [rule])
+  }
+}
+
+/// The ways in which a bucket is, or must not be made, public.
+package struct S3Openness: OptionSet, Sendable {
+  package static let byACL = S3Openness(rawValue: 1)
+  package static let byPolicy = S3Openness(rawValue: 2)
+
+  package let rawValue: Int
+
+  package init(rawValue: Int) { self.rawValue = rawValue }
+
+  /// How a bucket is public. What `Anonymous=` or an open cluster allows counts as both.
+  package init(of bucket: S3BucketRules, _ settings: SharedSettings, configured: Grants) {
+    let isOpen = PublicAccess.possible.contains { configured.permitAny($0, below: bucket.prefix) }
+    self.init(
+      isOpen ? [.byACL, .byPolicy] : bucket.openings(in: settings).map { $0.isAccessList ? Self.byACL : .byPolicy })
+  }
+
+  private init(_ ways: [S3Openness]) { self = ways.reduce([]) { $0.union($1) } }
+
+  /// The answer to GetBucketPolicyStatus.
+  package var document: [UInt8] { XMLWriter.document("PolicyStatus") { $0.element("IsPublic", !isEmpty) } }
+}
+
+/// A bucket's PublicAccessBlock: which of S3's calls must not make it public.
+package struct S3PublicAccessBlock: Equatable, Sendable {
+  /// One bit each, in this order.
+  private static let switches: [(name: String, element: XMLWriter.Name, blocks: S3Openness)] = [
+    ("BlockPublicAcls", "BlockPublicAcls", .byACL), ("IgnorePublicAcls", "IgnorePublicAcls", .byACL),
+    ("BlockPublicPolicy", "BlockPublicPolicy", .byPolicy),
+    ("RestrictPublicBuckets", "RestrictPublicBuckets", .byPolicy),
+  ]
+
+  /// What is kept with the bucket.
+  let bits: Int
+
+  init(bits: Int) { self.bits = bits }
+
+  package init(_ document: XMLElement) throws(S3Error) {
+    guard document.name == "PublicAccessBlockConfiguration" else {
+      throw S3Error(.malformedXML, "the document is no PublicAccessBlockConfiguration")
+    }
+    try document.check(holdsOnly: Self.switches.map(\.name))
+    var bits = 0
+    for (index, each) in Self.switches.enumerated() where try document.truth(each.name) == true { bits |= 1 << index }
+    self.bits = bits
+  }
+
+  package var blocked: S3Openness {
+    Self.switches.enumerated().filter { isSet($0.offset) }.reduce([]) { $0.union($1.element.blocks) }
+  }
+
+  private func isSet(_ index: Int) -> Bool { bits >> index & 1 == 1 }
+
+  /// The answer to GetPublicAccessBlock. It claims no block that kvctl or the configuration has passed by.
+  package func document(_ openness: S3Openness) -> [UInt8] {
+    XMLWriter.document("PublicAccessBlockConfiguration") { writer in
+      for (index, each) in Self.switches.enumerated() {
+        writer.element(each.element, isSet(index) && openness.isDisjoint(with: each.blocks))
+      }
+    }
+  }
+}

@@ -1,0 +1,133 @@
+import KVCore
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVS3
+
+/// The calls that set a bucket's rules: lifecycle, CORS, policy and ACL. They change the record that `kvctl rule` changes.
+extension S3Gateway {
+  /// A change of the rules of one bucket.
+  typealias RulesEdit = (inout SharedSettings) throws(S3Error) -> Void
+
+  /// What AWS says with every lifecycle configuration. OpenTofu waits until it sees it.
+  static let transitionMinimum = (
+    name: "x-amz-transition-default-minimum-object-size", value: "all_storage_classes_128K"
+  )
+
+  func putLifecycle(_ exchange: S3Exchange, _ document: [UInt8], at client: borrowing Client)
+    async throws(ExchangeError) -> Response
+  {
+    let (name, value) = Self.transitionMinimum
+    guard exchange.head.fields[name] ?? value == value else {
+      throw Self.notImplemented("another \(name)", header: name)
+    }
+    let rules = exchange.rules
+    let lifecycle = try mappingFailures { () throws(S3Error) in
+      try S3Lifecycle(try XMLDocument.s3(document), for: rules)
+    }
+    try await setRules(exchange, at: client) { settings throws(S3Error) in
+      try rules.setLifecycle(lifecycle, in: &settings)
+    }
+    return .written(HTTPResponseHead(status: 200, fields: [name: value]), [])
+  }
+
+  func putCORS(_ exchange: S3Exchange, _ document: [UInt8], at client: borrowing Client)
+    async throws(ExchangeError) -> Response
+  {
+    let rules = exchange.rules
+    let cors = try mappingFailures { () throws(S3Error) in try S3CORS(try XMLDocument.s3(document), for: rules) }
+    try await setRules(exchange, at: client) { settings throws(S3Error) in try rules.setCORS(cors, in: &settings) }
+    return .written(HTTPResponseHead(status: 200), [])
+  }
+
+  func putPolicy(_ exchange: S3Exchange, _ document: [UInt8], _ bucket: S3Properties, at client: borrowing Client)
+    async throws(ExchangeError) -> Response
+  {
+    let rules = exchange.rules
+    let policy = try mappingFailures { () throws(S3Error) in try S3BucketPolicy(document, for: rules) }
+    if !policy.rules.isEmpty { try Self.check(.byPolicy, isNotBlockedIn: bucket) }
+    try await setRules(exchange, at: client) { rules.setPolicy(policy, in: &$0) }
+    return .written(HTTPResponseHead(status: 204), [])
+  }
+
+  func setACL(_ acl: S3BucketACL, _ exchange: S3Exchange, _ bucket: S3Properties, at client: borrowing Client)
+    async throws(ExchangeError)
+  {
+    if acl != .private { try Self.check(.byACL, isNotBlockedIn: bucket) }
+    try await setRules(exchange, at: client, isSo: exchange.has(acl)) { exchange.rules.setACL(acl, in: &$0) }
+  }
+
+  private static func check(_ way: S3Openness, isNotBlockedIn bucket: S3Properties) throws(ExchangeError) {
+    guard bucket.publicAccessBlock?.blocked.contains(way) == true else { return }
+    throw ExchangeError(
+      S3Error(.accessDenied, "the bucket's PublicAccessBlock forbids public access; change that first"))
+  }
+
+  /// Sets rules of a bucket that was there a moment ago. If it has been deleted meanwhile, they go too.
+  private func setRules(_ exchange: S3Exchange, at client: borrowing Client, isSo: Bool = false, _ edit: RulesEdit)
+    async throws(ExchangeError)
+  {
+    guard try await changeRules(exchange, at: client, isSo: isSo, edit),
+      try await values.head(try Self.key(S3Name.bucket(exchange.bucket)), consistency: .majority) == nil
+    else { return }
+    try await removeRules(exchange)
+    throw ExchangeError(S3Error(.noSuchBucket))
+  }
+
+  /// Changes the rules, for a client that may manage the bucket. A request that asks for what is so already (`isSo`, or by this
+  /// host's copy of the rules) needs neither that permission nor the record. Returns whether the record was reached.
+  @discardableResult
+  func changeRules(_ exchange: S3Exchange, at client: borrowing Client, isSo: Bool = false, _ edit: RulesEdit)
+    async throws(ExchangeError) -> Bool
+  {
+    var edited = exchange.cluster.settings
+    try mappingFailures { () throws(S3Error) in try edit(&edited) }
+    let isSo = isSo || edited == exchange.cluster.settings
+    if isSo, !mayManage(exchange, at: client) { return false }
+    try await checkMayManage(exchange, at: client)
+    do throws(ExchangeError) {
+      // Also if it is so: the record may have a change that a failed request has not brought to this host.
+      _ = try await settings.change(exchange.subject) { settings throws(Failure) in
+        do throws(S3Error) { try edit(&settings) } catch { throw Failure(error) }
+      }
+      return true
+    } catch {
+      guard isSo, case .refused(let failure) = error, failure.isOurs else { throw error }
+      return false
+    }
+  }
+
+  /// Removes the rules of a bucket, if this host knows of any by now.
+  func removeRules(_ exchange: S3Exchange) async throws(ExchangeError) {
+    let rules = exchange.rules
+    guard !rules.all(in: values.current.value.settings).isEmpty else { return }
+    _ = try await settings.change(exchange.subject) { rules.removeAll(from: &$0) }
+  }
+
+  func mayManage(_ exchange: S3Exchange, at client: borrowing Client) -> Bool {
+    access.permits(exchange.needToManage, to: exchange.caller, at: client, exchange.cluster.access)
+  }
+
+  func checkMayManage(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError) {
+    try await access.check(
+      [exchange.needToManage], exchange.subject, from: exchange.caller, at: client, exchange.cluster)
+  }
+}
+
+extension S3Exchange {
+  var rules: S3BucketRules { S3BucketRules(of: bucket) }
+
+  var needToManage: Need { Need(.manage, keys: rules.prefix) }
+
+  /// What `Anonymous=` or an open cluster allows clients on other hosts, without the rules.
+  private var configuredGrants: Grants { cluster.configuration.access.anonymousGrants(isOwnHost: false) }
+
+  var openness: S3Openness { S3Openness(of: rules, cluster.settings, configured: configuredGrants) }
+
+  /// Whether the bucket has that ACL, or the configuration gives all clients what `public-read` gives in S3: the listing.
+  func has(_ acl: S3BucketACL) -> Bool {
+    let present = rules.acl(in: cluster.settings)
+    return acl == present
+      || acl == .publicRead && present == .private && configuredGrants.permit(Need(.list, keys: rules.prefix))
+  }
+}
