@@ -20,6 +20,16 @@ const patienceMilliseconds = 15_000;
 /** Asks how the hosts do, and shows it. */
 async function refreshCluster() {
   cluster.askedAt ??= Date.now();
+  await learnRights();
+  if (!isGuest()) await askForCluster();
+  // The user may have entered a token meanwhile.
+  await learnRights();
+  if (isGuest()) Object.assign(cluster, { nodes: [], alarms: [], answeredAt: undefined, error: undefined });
+  cluster.askedAt = undefined;
+  showCluster();
+}
+
+async function askForCluster() {
   try {
     const signal = AbortSignal.timeout(30_000);
     const { nodes, availability, survives, problems } = await askForJSON("/?cluster", { signal });
@@ -31,8 +41,6 @@ async function refreshCluster() {
   } catch (error) {
     cluster.error = error;
   }
-  cluster.askedAt = undefined;
-  showCluster();
 }
 
 /** The layout, which is asked for only when there is another one: where there are many hosts, it is long. */

@@ -24,7 +24,7 @@ async function openDetails(key) {
     showCommands(key);
     const path = requestPath(key);
     const [owners] = await Promise.all([
-      askForJSON(`${path}?owners`, { signal }).catch((error) => ({ reason: error.message })),
+      !isGuest() && askForJSON(`${path}?owners`, { signal }).catch((error) => ({ reason: error.message })),
       showPreview(entry, path, signal),
     ]);
     if (!signal.aborted) fill(byID("details-facts"), facts(entry, owners));
@@ -83,7 +83,7 @@ function facts({ size, time, type, etag }, owners) {
     fact("Stored", dateText(time)),
     fact("Type", printable(type ?? "unknown")),
     fact("Checksum", element("code", {}, printable(etag ?? "none recorded"))),
-    fact("Hosts", owners?.owners ? printable(listText(owners.disks ?? owners.owners)) : owners?.reason ?? "…"),
+    !isGuest() && fact("Hosts", owners?.owners ? printable(listText(owners.disks ?? owners.owners)) : owners?.reason ?? "…"),
   ];
 }
 

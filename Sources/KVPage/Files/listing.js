@@ -84,7 +84,7 @@ function rowElement(row, index) {
   return element("tr", { "data-row": index, "data-key": isFolder ? undefined : id, "aria-rowindex": index + 2,
     class: [isFolder && "folder", id === details.key && "open"].filter(Boolean).join(" ") || undefined },
   element("td", { class: "tick" }, tick(row, index, name, tabindex)),
-  element("th", { scope: "row" }, link, row.undecided && undecidedMark(), row.damaged && damagedMark()),
+  element("th", { scope: "row" }, link, isFolder && publicMark(id), row.undecided && undecidedMark(), row.damaged && damagedMark()),
   isFolder ? [element("td"), element("td"), element("td", { "data-label": "Type" }, "folder")] : valueCells(row));
 }
 

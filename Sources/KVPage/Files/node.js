@@ -48,13 +48,13 @@ function askForToken(reason) {
 }
 
 /** The answer to a request, if it is good or its status is among those that are expected. */
-async function ask(path, { method = "GET", fields = {}, body, expected = [], signal, mayAsk = true } = {}) {
+async function ask(path, { method = "GET", fields = {}, body, expected = [], signal, mayAsk = true, showsToken = true } = {}) {
   let response;
   const shown = token.value;
   try {
     response = await fetch(location.origin + path, {
       method, body, signal,
-      headers: { ...fields, ...token.fields },
+      headers: { ...fields, ...(showsToken && token.fields) },
       // Without them the browser does not ask for a password itself, and keep it.
       credentials: "omit",
       cache: "no-store",

@@ -19,6 +19,7 @@ function refreshAll() {
   refreshCluster();
   refreshHistory();
   refreshValues();
+  if (shownView() === "buckets") refreshBuckets();
 }
 
 /** The port for the administrator has no values, but may know the one that has. */
@@ -26,6 +27,7 @@ function prepareValues() {
   const place = document.documentElement.dataset.values;
   byID("values-here").hidden = !hasValues;
   byID("values-elsewhere").hidden = hasValues;
+  byID("buckets-nav").hidden = !hasValues;
   if (hasValues) return on("values-nav", "click", follow);
   const isServed = place !== "nowhere";
   byID("values-off").hidden = isServed;
@@ -81,7 +83,8 @@ function listenToListing() {
   on("listing", "keydown", pressInListing);
   on("choose-all", "change", ({ target }) => chooseAll(target.checked));
   on("all", "click", () => (values.loading ? values.loading.abort() : loadMore(Infinity)));
-  on("reload", "click", refreshValues);
+  on("reload", "click", () => Promise.all([refreshValues(), learnRights(true)]));
+  on("reload-buckets", "click", refreshBuckets);
   on("details-close", "click", leaveDetails);
   on("details", "keydown", (event) => event.key === "Escape" && leaveDetails());
   const withChosen = (action) => async () => {

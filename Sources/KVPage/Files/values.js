@@ -32,6 +32,7 @@ function openPrefix({ prefix, search, delimiter, sort }, count) {
   byID("search").value = search;
   byID("delimiter").value = delimiter;
   showPlace();
+  showFolderRules();
   return loadValues(count);
 }
 
@@ -67,9 +68,13 @@ async function loadMore(count, isQuiet = false) {
       else showCounts();
     } while (values.next && loadedCount() < Math.min(count, listedMax));
   } catch (error) {
+    if (error.status === 403) await learnRights();
     // Something else is loaded now, or nothing more is wanted.
     if (values.loading !== loading) return;
-    if (error.name !== "AbortError") values.error = error;
+    // A token that may list only some prefixes in this folder sees those.
+    const below = error.status === 403 ? listablePrefixes().filter((prefix) => prefix !== values.prefix && covers(values.prefix, prefix)) : [];
+    if (below.length > 0) values.folders = below;
+    else if (error.name !== "AbortError") values.error = error;
   }
   values.loading = undefined;
   byID("listing").removeAttribute("aria-busy");

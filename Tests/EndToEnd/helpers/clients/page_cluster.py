@@ -8,6 +8,7 @@ import os
 import signal
 import subprocess
 import sys
+import urllib.request
 
 from browser import Browser
 from page import NODE, exchange, fetch, store
@@ -264,6 +265,8 @@ def accessible(axe):
     store(b"value.txt", b"text", "text/plain")
     with open("value.txt", "w", encoding="utf-8") as file:
         file.write("other")
+    for prefix in ("folder/", "tmp/"):
+        urllib.request.urlopen(urllib.request.Request(NODE + "/?rules&prefix=%s&expire=1d&public" % prefix, b"", method="PUT"))
     with open(axe, encoding="utf-8") as file:
         source = file.read()
     for width, dark in ((1280, False), (390, True)):
@@ -295,6 +298,9 @@ def accessible(axe):
             check(page, "a question")
             page.click("#question-no")
             page.click("#details-close")
+            page.click("nav a", "Buckets")
+            page.until_text("#other-rows", "expires after")
+            check(page, "buckets")
             page.click("nav a", "Guide")
             check(page, "guide")
             page.click("nav a", "Cluster")

@@ -1,0 +1,86 @@
+// What the user may do, and the rules that it may see. A key for one bucket is led to its files.
+
+const rights = {
+  /** The token that the rest is about, and the request that finds it out. */
+  token: undefined,
+  asked: undefined,
+  /** Each has `permissions` and a `prefix`. Undefined while they are not known. */
+  grants: undefined,
+  rules: [],
+};
+
+/** Reads permissions as the tokens file has them: `read,list:photos/ status`. */
+function parseGrants(text) {
+  return text.split(" ").filter((word) => word && word !== "none").map((word) => {
+    const [, names, prefix = ""] = word.match(/^([^:]*)(?::(.*))?$/);
+    return { permissions: names.split(","), prefix: normalizedKey(prefix) };
+  });
+}
+
+const gives = ({ permissions }, permission) => permissions.includes(permission) || permissions.includes("all");
+
+/** Whether a prefix includes all keys that begin with another. Dots are encoded only where they are a whole segment. */
+const covers = (prefix, other) => other.replaceAll("%2E", ".").startsWith(prefix.replaceAll("%2E", "."));
+
+const lacksStatus = () => rights.grants?.every((grant) => grant.prefix !== "" || !gives(grant, "status")) ?? false;
+
+/** The widest prefixes that the user may list. */
+function listablePrefixes() {
+  const prefixes = [...new Set(rights.grants?.filter((grant) => gives(grant, "list")).map(({ prefix }) => prefix))].sort();
+  return prefixes.filter((prefix) => !prefixes.some((other) => other !== prefix && covers(other, prefix)));
+}
+
+/** Whether the user is here for files alone. Then the page does not ask for the cluster, which would be refused. A folder may be public. */
+const isGuest = () => lacksStatus() && (token.value !== "" || (shownView() === "values" && values.prefix !== ""));
+
+/** Finds out the rights, once for each token unless they are to be fresh. */
+function learnRights(isFresh = false) {
+  if (!hasValues) return undefined;
+  const isNew = rights.token !== token.value;
+  if (isNew) Object.assign(rights, { token: token.value, grants: undefined, rules: [] });
+  if (isNew || isFresh) rights.asked = askForRights(token.value, isNew);
+  return rights.asked;
+}
+
+async function askForRights(shown, isNew) {
+  // A host of an earlier release does not know the question. The page then tries everything.
+  const answer = await askForJSON("/?rules", { mayAsk: false, signal: AbortSignal.timeout(patienceMilliseconds) })
+    .catch((error) => (error.status === 401 && shown === "" ? { allowed: "none" } : {}));
+  if (shown !== rights.token) return;
+  Object.assign(rights, { grants: answer.allowed === undefined ? undefined : parseGrants(answer.allowed), rules: answer.rules ?? [] });
+  byID("cluster-nav").hidden = shown !== "" && lacksStatus();
+  showFolderRules();
+  if (values.isListed) showRows();
+  if (isNew && shown !== "" && shownView() === "buckets") refreshBuckets();
+  if (isNew && shown !== "" && lacksStatus()) land();
+}
+
+/** Leads from the start of the page to the files of the token. */
+function land() {
+  const { view, prefix, open, search } = placeOfAddress();
+  if (view !== "cluster" && (view !== "values" || prefix !== "" || open !== undefined || search !== "")) return;
+  const [only, ...others] = listablePrefixes();
+  history.replaceState(history.state, "", addressOfPlace({ prefix: others.length > 0 ? "" : only ?? "" }));
+  arrive();
+}
+
+/** The rules that hold for all keys with a prefix. */
+const rulesCovering = (prefix) => rights.rules.filter((rule) => covers(rule.prefix, prefix));
+
+/** What the rules allow every client with all keys that have a prefix. */
+const publicPermissions = (prefix) => rulesCovering(prefix).flatMap((rule) => rule.permissions?.split(",") ?? []);
+
+const publicMark = (prefix) => publicPermissions(prefix).length > 0 && [" ", element("span", { class: "public" }, "public")];
+
+/** A rule in words, with its prefix unless that is the place where it is shown. */
+function ruleItem({ prefix, kind, text, name }, place) {
+  return element("li", {}, prefix !== place && [element("bdi", { class: "prefix" }, keyText(prefix)), " "],
+    element("bdi", { class: kind === "public" && "public" }, printable(text || "does nothing")),
+    name && [" ", element("bdi", { class: "quiet" }, printable(name))]);
+}
+
+function showFolderRules() {
+  const rules = rulesCovering(values.prefix);
+  byID("folder-rules").hidden = rules.length === 0;
+  fill(byID("folder-rules"), rules.map((rule) => ruleItem(rule, values.prefix)));
+}
