@@ -90,8 +90,7 @@ mc() { "$client" --quiet --config-dir "$PWD/mc" "$@"; }
   use_mc
   export MC_HOST_new=$MC_HOST_k
   mc mb new/photos
-  mc anonymous set download new/photos
-  mc ilm rule add --expire-days 7 --prefix tmp/ new/photos
+  eval "$(snippet docs/s3.md 'Rules with a shorter prefix')"
   assert_equal $'photos/ public: read, list\nphotos/tmp/ expires after 7d' "$(rules photos/)"
 }
 
