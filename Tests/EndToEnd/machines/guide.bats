@@ -66,6 +66,8 @@ kvctl_on() { on "$1" env KVNODE_TOKEN="$(on node1 cat /root/admin.token)" kvctl 
 # Every host answers, and every value has its copies.
 is_well() { kvctl_on node1 status >status 2>&1 && ! grep -qE '^(layout|copies|problem):' status; }
 
+tells() { grep -q "$1" <(kvctl_on node1 status 2>&1); }
+
 # The cluster has so many hosts, and nothing is on its way any more.
 has_moved() {
   [ "$(kvctl_on node1 layout | grep -c ':7776$')" = "$1" ] && { kvctl_on node1 status >status 2>&1 || true; } &&
@@ -230,6 +232,12 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
   typed client docs/security.md 'The client shows it'
   is_stored backup/a a
   typed node1 docs/security.md '**Backups that a thief'
+  on node1 systemctl reload kvnode
+  eventually tells 'problem: a setting differs: Tokens= is #.* on node1; #.* on node2 and node3'
+  for node in node2 node3; do
+    on node1 cat /etc/kvnode/tokens | on "$node" sh -c 'cat >/etc/kvnode/tokens && systemctl reload kvnode'
+  done
+  eventually is_well
 }
 
 @test "security.md: a secret for the hosts" {
