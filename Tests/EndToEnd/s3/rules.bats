@@ -131,6 +131,19 @@ ilm/ expires after 3d if smaller than 1024 bytes' "$(rules ilm/)"
   assert_equal '' "$(rules ilm/)"
 }
 
+# bats test_tags=slow
+@test "a lifecycle with a date that has passed deletes the objects with its tag, and no others" {
+  s3_curl -X PUT "$ENDPOINT/dated"
+  s3_curl --upload-file value -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' -H 'x-amz-tagging: keep=yes' "$ENDPOINT/dated/a"
+  s3_curl --upload-file value -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' -H 'x-amz-tagging: keep=no' "$ENDPOINT/dated/b"
+  aws --endpoint-url "$ENDPOINT" s3api put-bucket-lifecycle-configuration --bucket dated --lifecycle-configuration \
+    '{"Rules": [{"Status": "Enabled", "Filter": {"Tag": {"Key": "keep", "Value": "no"}}, "Expiration": {"Date": "2020-01-01"}}]}'
+  eventually 120 is_gone dated/b
+  assert_equal text "$(s3_curl "$ENDPOINT/dated/a")"
+}
+
+is_gone() { [[ $(http --user main:main "$(url 3 "$1")") == 404 ]]; }
+
 # bats test_tags=slow,needs:s3cmd
 @test "s3cmd sets a lifecycle, CORS and the bucket's ACL" {
   printf '[default]\naccess_key = main\nsecret_key = %s\nhost_base = 127.0.0.2:%s\nhost_bucket = 127.0.0.2:%s\nuse_https = False\n' \
