@@ -44,13 +44,17 @@ package struct OwnSlowness: Sendable {
   }
 
   /// What to report, if a sync takes so long here. A process that stalls finds its syncs slow too, so that is looked at first.
-  package func problem(syncMicroseconds: Int, at now: Instant) -> Problem? {
+  /// `isDisk` is for one of the disks of a host that is not slow itself, so that neither its link nor its processors are to blame.
+  package func problem(syncMicroseconds: Int, isDisk: Bool = false, at now: Instant) -> Problem? {
     guard let lasting, now.since(lasting.at) < Self.memory else { return nil }
     if lateSeconds > Self.stallShareMin * watchedSeconds {
       return Problem(.slowHost, figures: ["percent": Int(100 * lateSeconds / watchedSeconds)])
     }
     let usual = Int(lasting.note.syncMicroseconds)
-    guard syncMicroseconds >= max(Self.syncFactor * usual, Self.syncMicrosecondsMin) else { return Problem(.slowLink) }
+    guard syncMicroseconds >= max(Self.syncFactor * usual, Self.syncMicrosecondsMin) else {
+      return isDisk
+        ? Problem(.slowDisk, "requests wait for it, although most of its syncs are fast") : Problem(.slowLink)
+    }
     return Problem(.slowDisk, figures: ["sync_us": syncMicroseconds, "usual_us": usual])
   }
 }

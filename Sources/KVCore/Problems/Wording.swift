@@ -150,7 +150,7 @@ extension Problem {
       return "\(Quantity.bytes(free)) free, and \(Quantity.bytes(reserved)) must stay free (MinFree=)"
         + (count > 0 ? "; \(Self.lackingCopies(count))" : "")
     case .diskNearlyFull: return "\(Quantity.bytes(free)) free of \(Quantity.bytes(figures["total"] ?? 0))"
-    case .slowDisk:
+    case .slowDisk where reason.isEmpty:
       let (own, usual) = ((figures["sync_us"] ?? 0) / 1000, (figures["usual_us"] ?? 0) / 1000)
       return "a sync takes \(own) ms, and \(usual < 1 ? "less than 1" : "\(usual)") ms on another host"
     case .slowLink: return "other hosts wait for it, although its disk and its processors keep up"

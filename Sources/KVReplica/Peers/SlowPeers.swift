@@ -141,7 +141,8 @@ package final class SlowPeers: Sendable {
   /// What the status says of one of this host's further disks. If the whole host is slow, it says that.
   package func problem(ofDisk name: String, syncMicroseconds: Int) -> Problem? {
     state.withLock {
-      $0.own.isSlow(at: .now) ? nil : $0.ownDisks[name]?.problem(syncMicroseconds: syncMicroseconds, at: .now)
+      $0.own.isSlow(at: .now)
+        ? nil : $0.ownDisks[name]?.problem(syncMicroseconds: syncMicroseconds, isDisk: true, at: .now)
     }
   }
 

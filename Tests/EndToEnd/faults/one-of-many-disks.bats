@@ -207,3 +207,20 @@ teardown() { remove_disks; }
   umount --lazy 1/d2
   eventually 30 has_metric 1 kvnode_healthy 0
 }
+
+# Stores some values, and looks whether that disk is known to be slow.
+is_slow_under_writes() { store 20 >/dev/null && disk_is "$1" slow; }
+
+# bats test_tags=slow
+@test "a disk that stalls between fast syncs is named as a slow disk, not as a slow link" {
+  give_disks 1 4
+  found_alone 3
+  setpriv --pdeathsig TERM "$HELPERS/fakes/stutter.py" 1/d2 3>&- &
+  stutterer=$!
+  eventually 30 is_slow_under_writes node1/2 || missed=yes
+  run kvctl status
+  kill "$stutterer"
+  wait "$stutterer"
+  assert_equal '' "${missed-}"
+  run ! grep 'network link' <<<"$output"
+}
