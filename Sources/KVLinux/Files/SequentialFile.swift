@@ -1,5 +1,7 @@
 import CLinux
 import Glibc
+import KVCore
+import KVHTTP
 
 /// Files, pipes and terminals that are read and written from front to back, at the place where the last call
 /// left off.
@@ -30,6 +32,21 @@ extension File {
         try systemCall("read") { Glibc.read(descriptor.number, buffer.baseAddress, min(buffer.count, bytesMax)) }
       }
     }
+  }
+
+  /// Reads a file or a pipe to its end, or standard input for `-`. If there is more than the limit, so is the result.
+  package static func input(named path: String, bytesMax: Int) throws(SystemError) -> [UInt8] {
+    let file = path == "-" ? try standardInput() : try File(path: path, waiting: true)
+    var contents: [UInt8] = []
+    while contents.count <= bytesMax {
+      let count = try ThreadBuffer.withBytes { bytes throws(SystemError) in
+        let count = try file.readNext(into: &bytes)
+        contents.append(copying: bytes.bytes.extracting(first: count))
+        return count
+      }
+      if count == 0 { break }
+    }
+    return contents
   }
 
   /// Writes all the bytes. Blocks until there is room.

@@ -100,7 +100,9 @@ struct JoinCommand: ParsableCommand {
   func run() throws {
     try ending { () throws(CommandError) in
       let name = bundle == "-" ? "standard input" : bundle
-      let bytes = try CommandError.naming(name) { () throws(SystemError) in try read() }
+      let bytes = try CommandError.naming(name) { () throws(SystemError) in
+        try File.input(named: self.bundle, bytesMax: Bundle.bytesMax)
+      }
       var bundle: Bundle
       do throws(SettingError) { bundle = try Bundle(parsing: bytes) } catch {
         throw CommandError(.failure, "\(name): \(error)")
@@ -109,19 +111,5 @@ struct JoinCommand: ParsableCommand {
       try StandardOutput().write(
         lines: try Installation.run(bundle, in: try ownHost.directory(), isDryRun: ownHost.isDryRun))
     }
-  }
-
-  private func read() throws(SystemError) -> [UInt8] {
-    let file = bundle == "-" ? try File.standardInput() : try File(path: bundle, waiting: true)
-    var contents: [UInt8] = []
-    while contents.count <= Bundle.bytesMax {
-      let count = try ThreadBuffer.withBytes { bytes throws(SystemError) in
-        let count = try file.readNext(into: &bytes)
-        contents.append(copying: bytes.bytes.extracting(first: count))
-        return count
-      }
-      if count == 0 { break }
-    }
-    return contents
   }
 }

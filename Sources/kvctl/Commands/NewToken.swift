@@ -109,17 +109,7 @@ struct NewToken: ParsableCommand {
   private static func secret(in path: String) throws(CommandError) -> String {
     let bytes = Token.secretBytes
     let contents = try CommandError.naming(path) { () throws(SystemError) in
-      let file = path == "-" ? try File.standardInput() : try File(path: path, waiting: true)
-      var contents: [UInt8] = []
-      while contents.count <= 8 * bytes.upperBound {
-        let piece = try ThreadBuffer.withBytes { buffer throws(SystemError) in
-          let count = try file.readNext(into: &buffer)
-          return [UInt8](copying: buffer.bytes.extracting(first: count))
-        }
-        if piece.isEmpty { break }
-        contents += piece
-      }
-      return contents
+      try File.input(named: path, bytesMax: 8 * bytes.upperBound)
     }
     let lines = TextFile.lines(of: contents).map(TextFile.trimmed).filter { !$0.isEmpty }
     guard lines.count == 1, bytes.contains(lines[0].count), lines[0].allSatisfy({ (0x21...0x7E).contains($0) }) else {
