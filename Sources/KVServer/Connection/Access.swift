@@ -100,6 +100,16 @@ final class AccessControl: Sendable {
       }
       return
     }
+    if case .node(.leftovers, _) = request {
+      // A public rule opens values, not the uploads of other clients.
+      let own = cluster.configuration.access
+      let anonymous = own.anonymousGrants(isOwnHost: client.isOnOwnHost)
+      if own.isGuarded, permits(need, to: caller, at: client, cluster.access),
+        let failure = Self.refusal(of: need, request.subject, caller, anonymous, own)
+      {
+        throw .refused(failure)
+      }
+    }
     do throws(ExchangeError) {
       try await check([need], request.subject, from: caller, at: client, cluster)
     } catch {

@@ -47,6 +47,48 @@ is_empty() { [[ -z $(kvctl ls "$1") ]]; }
   run ! grep public/ body
 }
 
+@test "a bucket that all may list and delete in does not open the uploads of others" {
+  local s3=(-H 'x-amz-content-sha256: UNSIGNED-PAYLOAD')
+  start_closed_cluster
+  answers 200 1 root open -X PUT "${s3[@]}" -H 'x-amz-acl: public-read-write'
+  assert_all_answer 200 - 'open/?list'
+  assert_all_answer 401 - '?leftovers&below=open/'
+  assert_all_answer 401 - '?leftovers&below=open/&idle=0' -X DELETE
+  assert_all_answer 200 root '?leftovers&below=open/'
+}
+
+@test "a lifecycle aborts old uploads, and deletes objects by their size and age" {
+  local node s3=(-H 'x-amz-content-sha256: UNSIGNED-PAYLOAD')
+  start_with_clocks
+  answers 200 1 root bucket -X PUT "${s3[@]}"
+  answers 200 1 root 'bucket/tmp/old?uploads' -X POST "${s3[@]}"
+  answers 200 1 root 'bucket/other?uploads' -X POST "${s3[@]}"
+  store bucket/tmp/s
+  store bucket/tmp/large-and-old
+  for node in "${NODES[@]}"; do echo $((2 * 86400)) >"clock$node"; done
+  store bucket/tmp/large-and-new
+  answers 200 1 root 'bucket/tmp/new?uploads' -X POST "${s3[@]}"
+  # An expiry waits for the other hosts' clocks, and a rule of days is looked at seldom: so this one comes after those are known.
+  kvctl rule set sign/ --expire 1s --yes
+  store sign/a
+  eventually 15 is_gone sign/a
+  answers 200 1 root 'bucket?lifecycle' -X PUT "${s3[@]}" -d '<LifecycleConfiguration>
+    <Rule><Status>Enabled</Status><Filter><Prefix>tmp/</Prefix></Filter>
+      <AbortIncompleteMultipartUpload><DaysAfterInitiation>1</DaysAfterInitiation></AbortIncompleteMultipartUpload></Rule>
+    <Rule><Status>Enabled</Status><Expiration><Days>1</Days></Expiration>
+      <Filter><And><Prefix>tmp/</Prefix><ObjectSizeGreaterThan>22</ObjectSizeGreaterThan></And></Filter></Rule>
+    </LifecycleConfiguration>'
+  eventually 15 is_gone bucket/tmp/large-and-old
+  eventually 30 has_uploads other tmp/new
+  assert_equal $'bucket/tmp/large-and-new\nbucket/tmp/s' "$(kvctl ls bucket/)"
+}
+
+# has_uploads KEY...: the bucket has unfinished uploads of just these.
+has_uploads() {
+  answers 200 1 root 'bucket?uploads' -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' &&
+    [[ $(grep -oP '(?<=<Key>)[^<]+' body | paste -sd ' ') == "$*" ]]
+}
+
 @test "an expiry says what would go at once, asks, and then deletes only that" {
   start_closed_cluster
   store tmp/old
