@@ -43,6 +43,7 @@ private func checkMeaning(_ head: HTTPRequestHead) {
     switch try HTTPDialect.request(head, now: Fixture.now) {
     case .list(let list): return check(list)
     case .upload(let upload): return check(upload)
+    case .settings(let settings): return check(settings)
     case .node, .message: return
     case .value(let value): request = value
     }
@@ -52,6 +53,13 @@ private func checkMeaning(_ head: HTTPRequestHead) {
   } catch {
     checkTold(error)
   }
+}
+
+private func check(_ settings: SettingsRequest) {
+  var head = settings.head
+  head.fields = ["Host": "a", "Content-Length": "0"]
+  let again = try? HTTPDialect.request(head, now: Fixture.now)
+  require(again == .settings(settings), "written again, it is the same request about keys or rules")
 }
 
 private func check(_ upload: ResumableRequest) {

@@ -1,10 +1,12 @@
 import FuzzSupport
 import KVCore
 
-/// The input is the text of the tokens' file.
+/// The input is the text of the tokens' file, or the cluster's keys and rules as they are stored.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
   let bytes = input(start, count)
+  var reader = ByteReader(bytes)
+  if let settings = try? SharedSettings(reading: &reader) { check(settings) }
   do throws(ConfigurationError) {
     check(try TokenList(parsing: bytes, named: "tokens"), bytes)
   } catch {
@@ -15,6 +17,15 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     }
   }
   return 0
+}
+
+private func check(_ settings: SharedSettings) {
+  var writer = ByteWriter()
+  settings.write(to: &writer)
+  var reader = ByteReader(writer.bytes)
+  require((try? SharedSettings(reading: &reader)) == settings, "written again, they are the same keys and rules")
+  for rule in settings.rules { require(isOneLine(rule.text), "a rule is shown in one line") }
+  _ = settings.publicGrants
 }
 
 private func check(_ list: TokenList, _ bytes: [UInt8]) {
