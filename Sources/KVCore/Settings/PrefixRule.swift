@@ -62,7 +62,7 @@ package struct Expiry: Equatable, Sendable {
   /// Only values with more, or fewer, bytes expire.
   package var largerThanBytes: Int?
   package var smallerThanBytes: Int?
-  /// Whether S3's document had the prefix outside of a `Filter`. Tools compare what they get with what they have put.
+  /// Whether S3's document had the prefix outside of a `Filter`, or an empty `Filter`. Tools compare what they get with what they put.
   package var hasBarePrefix = false
 
   package init(_ moment: Moment?) { self.moment = moment }

@@ -64,7 +64,7 @@ extension Expiry {
     }
     if case .at(let date) = moment { parts.append("expires at \(date.timestamp)\(condition)") }
     if let uploadSeconds { parts.append("uploads are aborted after \(Quantity.span(seconds: uploadSeconds))") }
-    return (isEnabled ? "" : "disabled: ") + parts.joined(separator: "; ")
+    return (isEnabled ? "" : "disabled: ") + (parts.isEmpty ? "expires nothing" : parts.joined(separator: "; "))
   }
 }
 
