@@ -11,8 +11,12 @@ extension LayoutStore {
     let agreed = record.layout.flatMap { $0.version == 1 && $0.cluster == layout.cluster ? $0 : nil }
     let first = layout.version == 1 ? layout : agreed
     let own = first?.member(of: ownDisk)
+    // Rules that were made for this host's values must not delete, or publish, those that another host brings.
+    let isOnlyFounder = own != nil && first?.members.allSatisfy { $0.host == current.value.topology.hostName } == true
+    let dropsSettings = !isFurtherDisk && !isOnlyFounder
+    let droppedSlot = dropsSettings && settings.copy.version != .none ? SettingsVersion.key.slot : nil
     let isKept = { (slot: Slot) -> Bool in
-      guard let first, let own else { return false }
+      guard let first, let own, slot != droppedSlot else { return false }
       return first.view(of: slot).owners == [own]
     }
     // Nothing is committed alone any more that would be left behind.
@@ -23,7 +27,7 @@ extension LayoutStore {
         joining.begin(count: max(countBefore - store.usage.total.count.values, 1))
         logger.notice("values that this host stored before it belonged to a cluster are being taken into the cluster")
       }
-      if isFurtherDisk || isKept(SettingsVersion.key.slot) || settings.copy.forget() { return true }
+      if !dropsSettings || settings.copy.forget() { return true }
       note("cannot switch to layout \(layout.version): the file 'settings' cannot be written", as: \.obstacle)
       stayAlone()
       return false

@@ -164,6 +164,23 @@ has_uploads() {
   assert_equal 'no rules' "$(kvctl rule list)"
 }
 
+@test "if two hosts with values found a cluster, the rules of neither hold for the other's values" {
+  local node
+  sed -i '/^Replicas=/d' "$CLUSTER"/node?.conf.d/closed.conf
+  for node in 1 2; do
+    list_copies "$node" 1
+    start_node "$node"
+    answers 201 "$node" root "of$((3 - node))/a" -T root.token
+    kvctl_via "127.0.0.$node" rule set "of$node/" --expire 1s --public --yes
+  done
+  for node in 1 2; do list_copies "$node" 1 1 2 && reload "$node"; done
+  eventually 60 is_settled 0 1 2
+  # A change reads the record, wherever one is left.
+  kvctl rule set other/ --public
+  assert_equal "['other/']" "$(kvctl rule list --json | json '[r["prefix"] for r in d["rules"]]')"
+  for node in 1 2; do eventually 10 answers 200 1 root "of$node/a"; done
+}
+
 @test "the rules of a host on its own stay when it founds a cluster, and go when it joins one" {
   local node
   sed -i '/^Replicas=/d' "$CLUSTER"/node?.conf.d/closed.conf
