@@ -31,6 +31,17 @@ import Testing
       ])
   }
 
+  @Test func onlyARevocationOrTheEndOfPublicAccessTakesSomethingBack() throws {
+    var (earlier, later) = (SharedSettings(), SharedSettings())
+    try earlier.add(token("a", 1))
+    earlier.set(.expiry(Expiry(.after(seconds: 1))), for: prefix)
+    #expect(!later.allowsAll(of: earlier))
+    try later.add(token("a", 1))
+    #expect(later.allowsAll(of: earlier))
+    earlier.set(.publicAccess(PublicAccess([.write])), for: prefix)
+    #expect(!later.allowsAll(of: earlier))
+  }
+
   @Test func aPolicysTextGoesWithItsRules() {
     var settings = SharedSettings()
     settings.setPolicy(of: "b", text: [1], rules: [PrefixRule(prefix: prefix, .publicAccess(PublicAccess([.read])))])

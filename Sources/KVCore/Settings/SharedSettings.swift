@@ -38,6 +38,13 @@ package struct SharedSettings: Equatable, Sendable {
     policyTexts[bucket] = rules.isEmpty ? nil : text
   }
 
+  /// Whether no key and no public access of earlier settings has been taken back.
+  package func allowsAll(of earlier: SharedSettings) -> Bool {
+    self == earlier
+      || earlier.tokens.tokens.allSatisfy(tokens.tokens.contains)
+        && earlier.rules.allSatisfy { $0.publicAccess == nil || rules.contains($0) }
+  }
+
   /// What the rules allow every client.
   package var publicGrants: Grants {
     Grants(rules.compactMap { rule in rule.publicAccess.map { Grant($0.permissions, prefix: rule.prefix) } })

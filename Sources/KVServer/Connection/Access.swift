@@ -144,10 +144,22 @@ final class AccessControl: Sendable {
     }
     if case .holder(let token) = caller { settings?.copy.noteUse(of: token) }
     guard let settings, cluster.usesSettings, !settings.isConfirmed else { return }
-    for need in needs where !Self.isCertain(need, caller, isOwnHost: client.isOnOwnHost, cluster, settings) {
+    // A request that names its keys later may be about any.
+    let mayBeOutdated =
+      needs.isEmpty
+      ? Self.isKeyOfCluster(caller, cluster)
+        || caller.name == nil && access.isGuarded && cluster.settings.publicGrants != .none
+      : !needs.allSatisfy { [isOwnHost = client.isOnOwnHost] in
+        Self.isCertain($0, caller, isOwnHost: isOwnHost, cluster, settings)
+      }
+    if mayBeOutdated {
       let reason = "\(cluster.topology.hostName) reaches too few hosts to know whether keys and rules have changed"
       throw .refused(Failure(.unavailable, "\(subject()): \(reason)", outcome: WriteOutcome.none))
     }
+  }
+
+  private static func isKeyOfCluster(_ caller: Caller, _ cluster: Cluster) -> Bool {
+    caller.name.map { cluster.configuration.access.tokens.token(named: $0) == nil } ?? false
   }
 
   /// Whether a host that may have missed a revocation can allow that. It goes on with what needs no host that it has not heard from.
@@ -156,8 +168,9 @@ final class AccessControl: Sendable {
     _ need: Need, _ caller: Caller, isOwnHost: Bool, _ cluster: Cluster, _ settings: SettingsExchange
   ) -> Bool {
     let own = cluster.configuration.access
-    let isKeyOfCluster = caller.name.map { own.tokens.token(named: $0) == nil } ?? false
-    if !isKeyOfCluster, refusal(of: need, "", caller, own.anonymousGrants(isOwnHost: isOwnHost), own) == nil {
+    if !isKeyOfCluster(caller, cluster),
+      refusal(of: need, "", caller, own.anonymousGrants(isOwnHost: isOwnHost), own) == nil
+    {
       return true
     }
     guard ![.list, .manage].contains(need.permission), let key = try? Key(need.keys) else {

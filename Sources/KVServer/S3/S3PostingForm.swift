@@ -10,6 +10,10 @@ extension S3Gateway {
   func postObject(_ exchange: S3Exchange, from client: inout Client) async throws(ExchangeError) -> Answer {
     var file: [UInt8] = []
     let decoder = try await receiveFields(exchange, &file, from: &client.body)
+    // The client decides how long its fields take, and this host may have learned of a revocation meanwhile.
+    guard values.current.value.settings.allowsAll(of: exchange.cluster.settings) else {
+      throw .refused(Failure(.unavailable, "\(exchange.subject): access keys or rules have changed; try again"))
+    }
     let form = try mappingFailures { () throws(S3Error) in try S3Form(decoder, bucket: exchange.bucket) }
     let (wanted, byteCounts) = try await upload(form, exchange, at: client)
     do throws(Failure) { try exchange.cluster.crossOrigin.checkOrigin(exchange.head, formKey: wanted.key) } catch {

@@ -102,6 +102,9 @@ signed() {
   eventually 20 answers 200 2 reader "$own"
   assert_equal 401 "$(answer 2 revoked "$own")"
   assert_equal 503 "$(answer 2 reader "$other")"
+  # What names its keys only in its body.
+  assert_equal 503 "$(answer 2 reader 'bucket?delete' -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' -d '<Delete/>')"
+  assert_matches 'reaches too few hosts' "$(cat body)"
 }
 
 @test "keys that are made at the same time through all hosts are all kept" {
