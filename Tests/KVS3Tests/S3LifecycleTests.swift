@@ -88,6 +88,12 @@ struct S3LifecycleTests {
     #expect(try shown(settings).hasSuffix("\"><Rule>\(rule)</Rule></LifecycleConfiguration>"))
   }
 
+  @Test func aSpanOfKvctlDoesNotPassToOtherObjects() throws {
+    var settings = Self.settings([Self.rule("bbb/t/", seconds: 90)])
+    try bucket.setLifecycle(read(try shown(settings).replacing("<Prefix>t/", with: "<Prefix>logs/")), in: &settings)
+    #expect(settings.rules == [Self.rule("bbb/logs/", seconds: 86_400)])
+  }
+
   @Test func aSpanOfKvctlIsRoundedUpAndKeptUnlessItsDaysChange() throws {
     var settings = Self.settings([Self.rule("bbb/t/", seconds: 5400)])
     let text = try shown(settings)

@@ -23,14 +23,17 @@ extension S3BucketRules {
   /// A rule as a client has put it back, with the exact figures of all that the client has not changed.
   private func restoring(_ present: PrefixRule, in wanted: PrefixRule) -> PrefixRule {
     guard let old = present.expiry, var expiry = wanted.expiry else { return wanted }
+    let isSamePrefix = wanted.prefix == prefix + shownPrefix(of: present).utf8
+    // For other objects the days are meant as they stand: the exact time span may be far shorter.
+    guard isSamePrefix, expiry.tags == old.tags, expiry.largerThanBytes == old.largerThanBytes,
+      expiry.smallerThanBytes == old.smallerThanBytes
+    else { return PrefixRule(prefix: isSamePrefix ? present.prefix : wanted.prefix, .expiry(expiry)) }
     if case .after(let seconds) = old.moment, expiry.moment == .after(seconds: Self.roundedUp(seconds)) {
       expiry.moment = old.moment
     }
     if expiry.uploadSeconds == old.uploadSeconds.map(Self.roundedUp) { expiry.uploadSeconds = old.uploadSeconds }
     expiry.hasBarePrefix = old.hasBarePrefix
-    let isSamePrefix = wanted.prefix == prefix + shownPrefix(of: present).utf8
-    if isSamePrefix, expiry == old { return present }
-    return PrefixRule(prefix: isSamePrefix ? present.prefix : wanted.prefix, .expiry(expiry))
+    return expiry == old ? present : PrefixRule(prefix: present.prefix, .expiry(expiry))
   }
 
   private static func days(_ seconds: Int) -> Int { (seconds + S3Lifecycle.daySeconds - 1) / S3Lifecycle.daySeconds }
