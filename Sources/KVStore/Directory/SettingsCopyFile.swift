@@ -28,6 +28,13 @@ package struct SettingsCopyFile: Equatable, Sendable {
     try reader.end()
   }
 
+  /// Removes it from the data directory of a stopped node, with the state before it. Both have the secrets of S3 keys.
+  package static func remove(fromDataDirectory path: String) throws(SystemError) {
+    guard try File.status(ofPath: path) != nil else { return }
+    let root = try Directory(path: path)
+    for name in [StoreName.newSettings, StoreName.settings] { _ = try root.removeFile(name) }
+  }
+
   /// Writes it, durably.
   package func write(in root: borrowing Directory) throws(SystemError) {
     var writer = ByteWriter()

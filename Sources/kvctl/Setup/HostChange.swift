@@ -29,7 +29,7 @@ struct HostChange {
     let planned = try plannedConfiguration(list)
     let report = try member.report()
     let isOldUp = try isOldHostUp()
-    let deliveries = deliveries(list, planned, reachesOld: isOldUp)
+    let deliveries = deliveries(list, planned, report, reachesOld: isOldUp)
     let steps = try rollout.check(deliveries)
     try output.write(lines: plan(planned, report, isOldUp: isOldUp) + steps)
     guard !options.isDryRun else { return }
@@ -72,7 +72,9 @@ struct HostChange {
       .failure, "\(old) still runs; stop it, or give the new host another name, so that the values move to it")
   }
 
-  private func deliveries(_ list: ClusterList, _ planned: Configuration, reachesOld: Bool) -> [Rollout.Delivery] {
+  private func deliveries(_ list: ClusterList, _ planned: Configuration, _ report: ClusterReport, reachesOld: Bool)
+    -> [Rollout.Delivery]
+  {
     var deliveries: [Rollout.Delivery] = []
     if let new {
       var entry = member.delivery(.enter, to: new, member.files.filter { HostFile.shared.contains($0.key) })
@@ -83,8 +85,12 @@ struct HostChange {
     }
     let staying = planned.peers.filter { $0.name != new?.name }
     let others = staying.filter { $0.name != rollout.ownName } + (reachesOld ? [leaving].compactMap(\.self) : [])
-    // If this host has the list already, so have the others; but it may not have been reloaded.
-    let told = (list == member.list ? [] : others) + staying.filter { $0.name == rollout.ownName }
+    // This host may have the list already, and not have been reloaded. The others may lack it if they were to get bundles.
+    let behind = report.entries.filter { $0.status.map { $0.fingerprint != report.fingerprint } ?? false }.map(\.name)
+    let isDue = { (peer: Peer) in
+      list != member.list || behind.contains(peer.name) || peer == leaving && !behind.isEmpty
+    }
+    let told = others.filter(isDue) + staying.filter { $0.name == rollout.ownName }
     return deliveries + told.map { member.delivery(.update, to: $0, [.list: list.bytes]) }
   }
 

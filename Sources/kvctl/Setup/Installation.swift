@@ -101,6 +101,10 @@ struct Installation {
   private func leave() throws(CommandError) {
     guard present[.identifier] != nil else { return }
     try Service.stop.run()
+    let dataPath = try directory.configuration().dataDirectory
+    try CommandError.naming(dataPath) { () throws(SystemError) in
+      try SettingsCopyFile.remove(fromDataDirectory: dataPath)
+    }
     for file in HostFile.allCases.reversed() { try directory.remove(file) }
   }
 

@@ -51,6 +51,7 @@ count_at() { find "$CLUSTER/data$1/values" -type f -name 'tree*' | wc -l; }
 
 # bats test_tags=slow
 @test "a host is added, also after a run that broke off, and another is removed, gives up its keys and comes back" {
+  cp "$CLUSTER/node1/admin.token" .
   touch "$CLUSTER/node3.broken"
   ends_with 1 at 1 host add node4=127.0.0.4 --ssh --yes
   rm "$CLUSTER/node3.broken"
@@ -64,11 +65,21 @@ count_at() { find "$CLUSTER/data$1/values" -type f -name 'tree*' | wc -l; }
   ends_with 0 at 4 host remove node1 --ssh --yes
   node_is_gone 1
   assert_equal '' "$(find "$CLUSTER/node1" "$CLUSTER/node1.conf.d" -type f)"
+  run ! grep -rqF "$(cat admin.token)" "$CLUSTER/data1"
   assert_equal '20 20 20' "$(count_at 2) $(count_at 3) $(count_at 4)"
   ends_with 0 at 2 status
   # With the data directory that it had.
   ends_with 0 at 2 host add node1=127.0.0.1 --ssh --yes
   serves_all 1
+}
+
+# bats test_tags=slow
+@test "a change that was begun without ssh can be completed with it" {
+  ends_with 0 at 1 host add node4=127.0.0.4 --yes
+  ends_with 0 at 1 host add node4=127.0.0.4 --ssh --yes --no-wait
+  cmp "$CLUSTER"/node[13].conf.d/cluster.conf
+  ends_with 0 at 1 status --wait
+  serves_all 4
 }
 
 # bats test_tags=slow
