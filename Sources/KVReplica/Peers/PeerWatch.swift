@@ -58,6 +58,9 @@ package final class PeerWatch: Sendable {
     if isNews { logger.error("\(Self.outdated([peer.name]))", metadata: ["peer": "\(peer.name)"]) }
   }
 
+  /// Whether the node has kept several requests waiting, and has not reacted since.
+  func isSuspect(_ peer: Peer) -> Bool { state.withLock { $0.suspicions[Disk(peer)]?.standing != nil } }
+
   /// When it last reacted, or kept a request waiting.
   package func heardAt(_ peer: Peer) -> Instant? { state.withLock { $0.heardAt[peer.address] } }
 

@@ -8,10 +8,8 @@ import Synchronization
 /// Keeps the hosts' copies of the settings equal, and knows whether this host's is the latest (`SettingsLease`). In a small, healthy
 /// cluster the greetings do all of that, and nothing is sent from here.
 package final class SettingsExchange: Sendable {
-  /// How long a request waits for a host that may have later settings.
-  private static let patience = Duration.seconds(1)
-  /// How long a change waits for a host to store it.
-  private static let publishingPatience = Duration.seconds(3)
+  /// How long a request waits for a host that may have later settings, and a change for a host to store it.
+  private static let patience = Duration.seconds(3)
 
   /// What each greeting needs of the cluster.
   private struct View {
@@ -32,7 +30,7 @@ package final class SettingsExchange: Sendable {
     var clocks = ClockReadings()
     /// The hosts that have told of later settings.
     var ahead: Set<String> = []
-    /// Since when each question is under way.
+    /// The hosts that are being asked, and until when requests wait for each.
     var asking: [String: Instant] = [:]
     /// The settings for which the leases of absent hosts have been waited out.
     var waitedOut = SettingsStamp.none
@@ -56,7 +54,7 @@ package final class SettingsExchange: Sendable {
   private let peers: PeerClient
   private let clock: StampClock
   private let state = Mutex(State())
-  /// Each request looks at these. The end is 0 while a host is known to be ahead.
+  /// Each request looks at these.
   private let leaseEndNanoseconds = Atomic<Int64>(0)
   private let hasAsked = Atomic(false)
 
@@ -71,16 +69,16 @@ package final class SettingsExchange: Sendable {
 
   package var isConfirmed: Bool { Instant.now.nanoseconds < leaseEndNanoseconds.load(ordering: .acquiring) }
 
-  /// Asks the other hosts for later settings, and waits a moment unless enough have answered.
+  /// Asks the other hosts for later settings, and waits until enough have answered. Those that are known to hang are not waited for.
   package func confirm() async {
     renew()
     while true {
       let subscription = Event.Subscription(to: [answered])
-      guard !isConfirmed, let lastAsked = state.withLock({ $0.asking.values.max() }) else {
+      guard !isConfirmed, let deadline = state.withLock({ $0.asking.values.max() }) else {
         subscription.cancel()
         break
       }
-      guard await subscription.wait(until: lastAsked.advanced(by: Self.patience)) == .ready else { break }
+      guard await subscription.wait(until: deadline) == .ready else { break }
     }
     if copy.current.value.topology.layout != nil { hasAsked.store(true, ordering: .relaxed) }
   }
@@ -139,7 +137,7 @@ package final class SettingsExchange: Sendable {
       guard cluster.topology.layout != nil else { return [Peer]() }
       let names = state.ahead.union(state.lease.due(among: StoringHosts(cluster.topology), at: .now))
       let due = cluster.topology.otherPeers.filter { names.contains($0.name) && state.asking[$0.name] == nil }
-      for peer in due { state.asking[peer.name] = .now }
+      for peer in due { state.asking[peer.name] = peers.watch.isSuspect(peer) ? .now : .after(Self.patience) }
       return due
     }
     for peer in due {
@@ -182,7 +180,7 @@ package final class SettingsExchange: Sendable {
       let result = change(&state)
       // The list of hosts may change.
       let end = state.lease.end(among: view.storing).map { min($0, .after(SettingsLease.duration)) }
-      leaseEndNanoseconds.store(state.ahead.isEmpty ? end?.nanoseconds ?? 0 : 0, ordering: .releasing)
+      leaseEndNanoseconds.store(end?.nanoseconds ?? 0, ordering: .releasing)
       if end != nil { hasAsked.store(true, ordering: .relaxed) }
       clock.setFloor(
         offsetNanoseconds: state.clocks.floorOffsetNanoseconds(
@@ -228,7 +226,7 @@ package final class SettingsExchange: Sendable {
   {
     let hosts = cluster.topology.isAlone ? [] : cluster.topology.otherPeers
     let answers = await peers.backgroundTasks.complete(
-      [Answer?](repeating: nil, count: hosts.count), about: nil, within: Self.publishingPatience
+      [Answer?](repeating: nil, count: hosts.count), about: nil, within: Self.patience
     ) { await ask(hosts[$0]) }
     return (answers.compactMap(\.self), zip(hosts, answers).filter { $1 == nil }.map(\.0.name))
   }
