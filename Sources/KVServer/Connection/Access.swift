@@ -143,41 +143,11 @@ final class AccessControl: Sendable {
       throw .refused(Failure(.unauthorized, "\(subject()): a token is needed"))
     }
     if case .holder(let token) = caller { settings?.copy.noteUse(of: token) }
-    guard let settings, cluster.usesSettings, !settings.isConfirmed else { return }
-    // A request that names its keys later may be about any.
-    let mayBeOutdated =
-      needs.isEmpty
-      ? Self.isKeyOfCluster(caller, cluster)
-        || caller.name == nil && access.isGuarded && cluster.settings.publicGrants != .none
-      : !needs.allSatisfy { [isOwnHost = client.isOnOwnHost] in
-        Self.isCertain($0, caller, isOwnHost: isOwnHost, cluster, settings)
-      }
-    if mayBeOutdated {
-      let reason = "\(cluster.topology.hostName) reaches too few hosts to know whether keys and rules have changed"
-      throw .refused(Failure(.unavailable, "\(subject()): \(reason)", outcome: WriteOutcome.none))
-    }
-  }
-
-  private static func isKeyOfCluster(_ caller: Caller, _ cluster: Cluster) -> Bool {
-    caller.name.map { cluster.configuration.access.tokens.token(named: $0) == nil } ?? false
-  }
-
-  /// Whether a host that may have missed a revocation can allow that. It goes on with what needs no host that it has not heard from.
-  /// Anything else would fail, unless the others come back in the middle of the request.
-  private static func isCertain(
-    _ need: Need, _ caller: Caller, isOwnHost: Bool, _ cluster: Cluster, _ settings: SettingsExchange
-  ) -> Bool {
-    let own = cluster.configuration.access
-    if !isKeyOfCluster(caller, cluster),
-      refusal(of: need, "", caller, own.anonymousGrants(isOwnHost: isOwnHost), own) == nil
-    {
-      return true
-    }
-    guard ![.list, .manage].contains(need.permission), let key = try? Key(need.keys) else {
-      return need.permission == .status
-    }
-    let readsAnyCopy = need.permission == .read && cluster.configuration.cluster.reads == .any
-    return settings.isVouched(for: key.slot, byOne: readsAnyCopy, cluster.topology)
+    guard let settings, cluster.usesSettings, !settings.isConfirmed,
+      !AccessInDoubt(caller: caller, isOwnHost: client.isOnOwnHost, cluster: cluster, settings: settings).allows(needs)
+    else { return }
+    let reason = "\(cluster.topology.hostName) reaches too few hosts to know whether keys and rules have changed"
+    throw .refused(Failure(.unavailable, "\(subject()): \(reason)", outcome: WriteOutcome.none))
   }
 
   /// What a client may do by its token and by the configuration. Public prefixes are left out: their names may be meant as secrets.
@@ -232,7 +202,7 @@ final class AccessControl: Sendable {
   }
 
   /// Why the caller is not allowed what it asks, or nil if it is. It says nothing of what there is under a key.
-  private static func refusal(
+  static func refusal(
     of need: Need, _ subject: @autoclosure () -> String, _ caller: Caller, _ anonymous: Grants, _ access: Access
   ) -> Failure? {
     // No client misses the lesser of the two.
