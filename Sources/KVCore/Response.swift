@@ -77,9 +77,9 @@ package struct ValueHead: Equatable, Sendable {
   }
 
   /// Adds what tells versions of the value apart. Last-Modified is never after Date, though another node's clock may be ahead
-  /// (RFC 9110 section 8.8.2.1).
+  /// (RFC 9110 section 8.8.2.1). A node is told the stored time: if this clock is behind, the value would seem to have expired.
   package func appendVersion(now: HTTPDate, to fields: inout HTTPFields) {
-    let modifiedAt = min(modifiedAt, now)
+    let modifiedAt = upload == nil ? min(modifiedAt, now) : modifiedAt
     fields.append("Last-Modified", bytesMax: HTTPDate.byteCount) { modifiedAt.write(to: &$0) }
     if consistency == .any {
       fields.append(ReadConsistency.fieldName, consistency.rawValue)

@@ -71,8 +71,8 @@ struct ExpiryWorker: Worker {
       return sweep
     }
     let (due, rule, schedule) = (due(in: page, sweep.schedule, at: now), sweep.rule, sweep.schedule)
-    let results = await due.requestEach { key throws(ExchangeError) in
-      try await expire(key, by: rule, schedule, at: now)
+    let results = await due.requestEach { found throws(ExchangeError) in
+      try await expire(found.key, listedAs: found.listed, by: rule, schedule, at: now)
     }
     sweep.deletedCount += results.count { (try? $0.get()) == true }
     sweep.isIncomplete = sweep.isIncomplete || !page.missing.isEmpty || results.contains { (try? $0.get()) == nil }
@@ -106,22 +106,26 @@ struct ExpiryWorker: Worker {
     return try? await values.list(request, values.current.value).withWholeValues
   }
 
-  private func due(in page: ListPage, _ schedule: ExpirySchedule, at now: HTTPDate) -> [Key] {
+  private func due(in page: ListPage, _ schedule: ExpirySchedule, at now: HTTPDate) -> [(key: Key, listed: ListedValue)]
+  {
     let topology = values.current.value.topology
     return page.entries.compactMap { entry in
       guard case .value(let value) = entry, value.checksum != nil else { return nil }
       let isDue = { schedule.isDue(byteCount: value.byteCount, storedAt: value.modifiedAt, isFirstOwner: $0, at: now) }
       guard isDue(true), let key = try? Key(value.key), !key.isReserved else { return nil }
-      return isDue(topology.ownerNames(of: key.slot).first.map(MemberName.host(of:)) == topology.hostName) ? key : nil
+      return isDue(topology.ownerNames(of: key.slot).first.map(MemberName.host(of:)) == topology.hostName)
+        ? (key, value) : nil
     }
   }
 
   /// Deletes the key's value if it has expired. The copy that was listed may be out of date, and the key may be written meanwhile.
-  private func expire(_ key: Key, by rule: PrefixRule, _ schedule: ExpirySchedule, at now: HTTPDate)
+  private func expire(
+    _ key: Key, listedAs listed: ListedValue, by rule: PrefixRule, _ schedule: ExpirySchedule, at now: HTTPDate
+  )
     async throws(ExchangeError) -> Bool
   {
     guard let file = try await values.head(key, consistency: .majority), let checksum = file.checksum,
-      let value = file.isPartList ? file.whole : file,
+      let value = file.isPartList ? file.whole : file, value.modifiedAt == listed.modifiedAt,
       schedule.isDue(byteCount: value.byteCount, storedAt: value.modifiedAt, isFirstOwner: true, at: now)
     else { return false }
     let tags = S3Properties(value.fields).tags.map { Expiry.Tag(name: $0.key, value: $0.value) }
