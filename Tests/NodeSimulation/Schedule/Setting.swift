@@ -79,7 +79,10 @@ struct Setting: Sendable, CustomStringConvertible {
       : (0...memberCount).map { _ in
         hasDisks ? random.pick(memberCount < 3 ? [4 - memberCount, 3] : [0, 1, 2, 2, 3]) : 0
       }
-    placement = features.contains(.members) || hasDisks ? random.pick([.ranges, .rendezvous]) : .ranges
+    // That story moves values by another order of the list, which only ranges follow.
+    let needsRanges = features.isSuperset(of: [.oneCopy, .fullOwner])
+    placement =
+      (features.contains(.members) || hasDisks) && !needsRanges ? random.pick([.ranges, .rendezvous]) : .ranges
   }
 
   func has(_ feature: Feature) -> Bool { features.contains(feature) }
