@@ -16,11 +16,14 @@ package struct WriteOrder: Hashable, Sendable {
   package let conditions: [UInt8]
   /// Whether another owner may have made it already.
   package let mayBeWritten: Bool
+  /// Nil for a write that says nothing about versions. For all but a write, the descriptor is a deletion.
+  package let change: VersionChange?
 
   package init(
     epoch: UInt64, key: Key, descriptor: ValueVersion, source: Member, content: SmallContent?, conditions: [UInt8],
-    mayBeWritten: Bool
+    mayBeWritten: Bool, change: VersionChange? = nil
   ) {
+    self.change = change
     (self.epoch, self.key, self.descriptor, self.source) = (epoch, key, descriptor, source)
     (self.content, self.conditions, self.mayBeWritten) = (content, conditions, mayBeWritten)
   }
@@ -31,6 +34,10 @@ package enum WriteReport: Hashable, Sendable {
   /// It is decided; whether there was a value before, where that can be told: not where another owner has made the write
   /// and fallen silent.
   case done(existed: Bool?)
+  /// The key's history has changed, and this version was made, changed or removed. `isNew` is false as for `doneBefore`.
+  case versioned(VersionRecord, isNew: Bool)
+  /// The key's history does not allow it.
+  case declined(VersionRefusal)
   /// What the client asked for before by the same name is the value: nothing was to be done.
   case doneBefore
   /// Its condition does not hold; whether there is a value.
@@ -54,7 +61,8 @@ extension WriteOrder {
     writer.write(source.number)
     writer.write(content) { $1.write(to: &$0) }
     writer.write(conditions)
-    writer.write(mayBeWritten)
+    writer.write(flag: mayBeWritten, hasMore: change != nil)
+    change?.write(to: &writer)
   }
 
   init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
@@ -64,7 +72,8 @@ extension WriteOrder {
     source = Member(try reader.integer16())
     content = try reader.optional { reader throws(ByteReader.Malformed) in try SmallContent(reading: &reader) }
     conditions = try reader.bytes(max: Self.conditionBytesMax)
-    mayBeWritten = try reader.bool()
+    let (flag, hasChange) = try reader.flagAndMore()
+    (mayBeWritten, change) = (flag, hasChange ? try VersionChange(reading: &reader) : nil)
   }
 }
 
@@ -76,6 +85,12 @@ extension WriteReport {
     case .doneBefore: writer.write(UInt8(7))
     case .repeatedOtherwise: writer.write(UInt8(8))
     case .refused(let exists): Self.write(2, exists, to: &writer)
+    case .versioned(let record, let isNew):
+      Self.write(9, isNew, to: &writer)
+      record.write(to: &writer)
+    case .declined(let refusal):
+      writer.write(UInt8(10))
+      writer.write(refusal.rawValue)
     case .notWritten: writer.write(UInt8(3))
     case .unknown: writer.write(UInt8(4))
     case .moved(let mayBeWritten): Self.write(5, mayBeWritten, to: &writer)
@@ -96,6 +111,12 @@ extension WriteReport {
     case 6: self = .done(existed: nil)
     case 7: self = .doneBefore
     case 8: self = .repeatedOtherwise
+    case 9:
+      let isNew = try reader.bool()
+      self = .versioned(try VersionRecord(reading: &reader), isNew: isNew)
+    case 10:
+      guard let refusal = VersionRefusal(rawValue: try reader.byte()) else { throw ByteReader.Malformed("a refusal") }
+      self = .declined(refusal)
     case 5: self = .moved(mayBeWritten: try reader.bool())
     case let other: throw ByteReader.Malformed("the report \(other)")
     }

@@ -81,7 +81,8 @@ extension NodeStatus {
   /// Counts in the status of one of the host's disks.
   package mutating func add(_ disk: NodeStatus) {
     let sums: [WritableKeyPath<NodeStatus, Int>] = [
-      \.values, \.bytes, \.freeBytes, \.totalBytes, \.uncountedParts, \.savedBytes, \.quarantined, \.stranded,
+      \.values, \.bytes, \.freeBytes, \.totalBytes, \.uncountedParts, \.savedBytes, \.oldVersions, \.oldVersionBytes,
+      \.quarantined, \.stranded,
       \.joining, \.refused, \.behind,
     ]
     for field in sums { self[keyPath: field] += disk[keyPath: field] }

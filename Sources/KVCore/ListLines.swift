@@ -33,8 +33,10 @@ extension ListPage {
       if let checksum = value.checksum { checksum.writeEntityTag(to: &text) } else { text.append(text: "-") }
     }
     append(word: value.contentType ?? ValueFields.standardContentType, to: &text)
-    if value.tag != nil || value.isUndecided { append(word: value.tag ?? "", to: &text) }
-    if value.isUndecided { append(word: undecided, to: &text) }
+    let record = value.versionRecord
+    if value.tag != nil || value.isUndecided || record != nil { append(word: value.tag ?? "", to: &text) }
+    if value.isUndecided || record != nil { append(word: value.isUndecided ? undecided : "", to: &text) }
+    if let record { append(word: record.digits, to: &text) }
   }
 
   private static func append(word: String, to text: inout [UInt8]) {
@@ -57,7 +59,7 @@ extension ListPage {
     while try line.advance() {
       guard !isComplete else { throw Self.malformed }
       switch (line[0].text, line.words.count) {
-      case ("value", 6...8): entries.append(.value(try line.value()))
+      case ("value", 6...9): entries.append(.value(try line.value()))
       case ("prefix", 2): entries.append(.group(try line.decoded(1)))
       case ("member", 2):
         guard let number = UInt16(line[1].text) else { throw Self.malformed }
@@ -78,7 +80,7 @@ extension ListPage {
 
   /// A cursor over the lines of a text.
   private struct Line {
-    private static let wordsMax = 8
+    private static let wordsMax = 9
 
     let text: [UInt8]
     var words: [Range<Int>] = []
@@ -119,12 +121,15 @@ extension ListPage {
       let checksum = ValueChecksum(entityTag: text.span.extracting(words[4]))
       guard let byteCount = Int(decimalDigits: self[2]), let modifiedAt = HTTPDate(text.span.extracting(words[3])),
         (1...Key.bytesMax).contains(key.count), checksum != nil || self[4].spells("-"),
-        words.count <= 7 || self[7].spells(undecided)
+        words.count <= 7 || self[7].spells(undecided) || words.count == 9 && self[7].isEmpty
       else { throw malformed }
       var value = ListedValue(
         key: key, byteCount: byteCount, checksum: checksum, modifiedAt: modifiedAt,
         contentType: try string(5, unless: ValueFields.standardContentType), tag: try string(6, unless: ""))
-      value.isUndecided = words.count > 7
+      value.isUndecided = words.count > 7 && !self[7].isEmpty
+      guard words.count == 9 else { return value }
+      value.versionRecord = VersionRecord(digits: self[8])
+      guard value.versionRecord != nil else { throw malformed }
       return value
     }
   }

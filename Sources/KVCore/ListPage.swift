@@ -2,7 +2,7 @@ import KVHTTP
 
 /// What a listing tells of a value.
 package struct ListedValue: Equatable, Sendable {
-  package let key: [UInt8]
+  package var key: [UInt8]
   package let byteCount: Int
   /// Nil if none was recorded.
   package let checksum: ValueChecksum?
@@ -14,11 +14,14 @@ package struct ListedValue: Equatable, Sendable {
   /// Whether the key's owners hold different things, and too few of them answer to decide: then a GET fails, and this is
   /// only what one of them has.
   package var isUndecided = false
+  /// Nil unless its key keeps versions.
+  package var versionRecord: VersionRecord?
 
   package init(
     key: [UInt8], byteCount: Int, checksum: ValueChecksum?, modifiedAt: HTTPDate, contentType: String? = nil,
-    tag: String? = nil
+    tag: String? = nil, versionRecord: VersionRecord? = nil
   ) {
+    self.versionRecord = versionRecord
     self.tag = tag
     self.key = key
     self.byteCount = byteCount
@@ -35,6 +38,13 @@ extension ListedValue {
   /// The entry of a value that is known to be damaged. It has no checksum, so that no client takes it for its source.
   package init(damaged key: [UInt8], byteCount: Int, modifiedAt: HTTPDate) {
     self.init(key: key, byteCount: byteCount, checksum: nil, modifiedAt: modifiedAt, contentType: Self.damagedType)
+  }
+
+  /// The entry of a delete marker.
+  package init(marker record: VersionRecord, named name: [UInt8]) {
+    self.init(
+      key: name, byteCount: 0, checksum: nil, modifiedAt: HTTPDate(millisecondsSince1970: record.storedAtMilliseconds),
+      versionRecord: record)
   }
 
   /// Whether a GET is known to fail until the key is stored again. What a client has stored with that type has a checksum.
@@ -88,6 +98,18 @@ package struct ListPage: Equatable, Sendable {
   package init(entries: [ListEntry], next: [UInt8]?) {
     self.entries = entries
     self.next = next
+  }
+
+  /// The page without what only nodes are told. Programs rely on the number of words in a line.
+  package var withoutVersionRecords: ListPage {
+    let plain = entries.map { entry -> ListEntry in
+      guard case .value(var value) = entry, value.versionRecord != nil else { return entry }
+      value.versionRecord = nil
+      return .value(value)
+    }
+    var page = ListPage(entries: plain, next: next)
+    (page.missing, page.member) = (missing, member)
+    return page
   }
 
   /// The page as it is asked for.

@@ -48,8 +48,11 @@ package struct ListRequest: Equatable, Sendable {
 
   /// The group that a key of the listing belongs to, or nil if it stands for itself.
   package func group(of key: [UInt8]) -> [UInt8]? {
-    guard !delimiter.isEmpty, key.count >= prefix.count + delimiter.count else { return nil }
-    for start in prefix.count...(key.count - delimiter.count)
+    guard !delimiter.isEmpty else { return nil }
+    // The id of an old version is no part of its key.
+    let end = prefix.starts(with: Key.oldVersionsPrefix) ? key.dropFirst().firstIndex(of: 0) ?? key.count : key.count
+    guard end >= prefix.count + delimiter.count else { return nil }
+    for start in prefix.count...(end - delimiter.count)
     where key[start] == delimiter[0] && key[start...].starts(with: delimiter) {
       return Array(key[..<(start + delimiter.count)])
     }

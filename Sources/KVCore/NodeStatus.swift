@@ -23,6 +23,9 @@ package struct NodeStatus: Equatable, Sendable {
   package var uncountedParts = 0
   /// How much less than `bytes` the values take because they are packed.
   package var savedBytes = 0
+  /// How many of the values are old versions, and their bytes.
+  package var oldVersions = 0
+  package var oldVersionBytes = 0
   /// How many bytes the cache has; how many GETs it has answered since the start, and with how many bytes.
   package var cacheBytes = 0
   package var cacheHits = 0
@@ -97,6 +100,7 @@ package struct NodeStatus: Equatable, Sendable {
     // Absent where there is nothing to tell.
     uncountedParts = object.integer("counting") ?? 0
     savedBytes = object.integer("saved") ?? 0
+    (oldVersions, oldVersionBytes) = (object.integer("old_versions") ?? 0, object.integer("old_version_bytes") ?? 0)
     cacheBytes = object.integer("cache_bytes") ?? 0
     cacheHits = object.integer("cache_hits") ?? 0
     cacheSavedBytes = object.integer("cache_saved") ?? 0
@@ -173,6 +177,10 @@ package struct NodeStatus: Equatable, Sendable {
     object.add("health", health)
     if uncountedParts > 0 { object.add("counting", uncountedParts) }
     if savedBytes > 0 { object.add("saved", savedBytes) }
+    if oldVersions > 0 {
+      object.add("old_versions", oldVersions)
+      object.add("old_version_bytes", oldVersionBytes)
+    }
     if cacheBytes > 0 { object.add("cache_bytes", cacheBytes) }
     if cacheHits > 0 { object.add("cache_hits", cacheHits) }
     if cacheSavedBytes > 0 { object.add("cache_saved", cacheSavedBytes) }

@@ -13,6 +13,8 @@ package indirect enum Request: Equatable, Sendable {
   case node(NodeRequest, relayed: RelayMark? = nil)
   /// Something about access keys or rules.
   case settings(SettingsRequest)
+  /// Something about the versions of keys.
+  case versions(VersionRequest)
   /// What only nodes ask each other; the body says what.
   case message(RelayMark)
 
@@ -21,6 +23,7 @@ package indirect enum Request: Equatable, Sendable {
     switch self {
     case .value(let request): request.subject
     case .upload(let request): request.subject
+    case .versions(let request): request.subject
     case .list, .node, .settings, .message: operationName
     }
   }
@@ -33,6 +36,7 @@ package indirect enum Request: Equatable, Sendable {
     case .list: "LIST"
     case .node(let request, _): request.name
     case .settings(let request): request.name
+    case .versions(let request): request.name
     case .message: "MESSAGE"
     }
   }
@@ -42,7 +46,7 @@ package indirect enum Request: Equatable, Sendable {
     switch self {
     case .value(let request): request.operation == .put
     case .upload(let request): request.operation == .put
-    case .list, .node: false
+    case .list, .node, .versions: false
     case .settings(let request): request == .addToken
     case .message: true
     }
@@ -65,6 +69,7 @@ package indirect enum Request: Equatable, Sendable {
       case .upload(let request): request.key.isReserved
       case .list(let request): request.isOfReserved
       case .node(.parts(let key), _): key.isReserved
+      case .versions(let request): Key.isReserved(request.keys)
       case .node, .settings, .message: false
       }
     guard isReserved else { return nil }
@@ -81,7 +86,20 @@ package indirect enum Request: Equatable, Sendable {
     case .upload(var request):
       request.onlyCreates = true
       self = .upload(request)
-    case .list, .node, .settings, .message: break
+    case .list, .node, .settings, .versions, .message: break
+    }
+  }
+
+  /// Has a version that it makes name that writer.
+  package mutating func attribute(to writer: VersionWriter) {
+    switch self {
+    case .value(var request) where !request.operation.isRead:
+      request.options.versionTerms.writer = writer
+      self = .value(request)
+    case .versions(.restore(var request, let name)):
+      request.options.versionTerms.writer = writer
+      self = .versions(.restore(request, name))
+    default: break
     }
   }
 
@@ -89,7 +107,7 @@ package indirect enum Request: Equatable, Sendable {
   package var relayed: RelayMark? {
     switch self {
     case .value(let request): request.relayed
-    case .upload, .settings: nil
+    case .upload, .settings, .versions: nil
     case .list(let request): request.relayed
     case .node(_, let mark): mark
     case .message(let mark): mark

@@ -4,8 +4,8 @@ import KVHTTP
 /// of it.
 package indirect enum Response: Equatable, Sendable {
   /// The value is durable on its owner; `created` tells whether the key had none before, and `digests` those that were
-  /// wanted, as a field says them.
-  case stored(Key, checksum: ValueChecksum?, created: Bool?, digests: String? = nil)
+  /// wanted, as a field says them. `version` is there if the key keeps versions.
+  case stored(Key, checksum: ValueChecksum?, created: Bool?, digests: String? = nil, version: VersionRecord? = nil)
   /// The value's bytes, or the part asked for, follow, unless only the head was asked for.
   case value(ValueHead)
   /// The client has the value already.
@@ -13,7 +13,7 @@ package indirect enum Response: Equatable, Sendable {
   /// The value has so many bytes, and none where the client wants some.
   case rangeNotSatisfiable(byteCount: Int)
   /// The key has no value any more; `existed` tells whether it had one.
-  case deleted(Key, existed: Bool)
+  case deleted(Key, existed: Bool, marker: VersionRecord? = nil)
   /// A whole JSON text about the cluster rather than a key.
   case json([UInt8])
   /// What only nodes tell each other.
@@ -28,6 +28,14 @@ package indirect enum Response: Equatable, Sendable {
   case written(HTTPResponseHead, [UInt8])
   /// Nothing was done, or not all of it.
   case failure(Failure)
+
+  /// The version that a write has made.
+  package var writtenVersion: VersionRecord? {
+    switch self {
+    case .stored(_, _, _, _, let version), .deleted(_, _, let version): version
+    default: nil
+    }
+  }
 }
 
 /// What is told of a value ahead of its bytes.
@@ -44,6 +52,12 @@ package struct ValueHead: Equatable, Sendable {
   package let fields: ValueFields
   /// Its version: with which upload it came. Only nodes are told.
   package var upload: VersionID?
+  /// Nil unless its key keeps versions.
+  package var versionRecord: VersionRecord? {
+    get { boxedRecord?.value }
+    set { boxedRecord = newValue.map(Boxed.init) }
+  }
+  private var boxedRecord: Boxed<VersionRecord>?
   /// What it was answered from: `any` where too few of the owners could be asked whether it is still the value.
   package var consistency = ReadConsistency.majority
   /// What all answers with the value tell of it, put together before by `prepare`.
@@ -86,6 +100,7 @@ package struct ValueHead: Equatable, Sendable {
       fields.append("Age", "\(max(0, now.secondsSince1970 - modifiedAt.secondsSince1970))")
     }
     checksum?.appendEntityTag(to: &fields)
+    versionRecord?.append(to: &fields)
   }
 
   /// The same with the tag by which clients of S3 know it.

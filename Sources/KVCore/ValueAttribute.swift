@@ -3,13 +3,17 @@ import KVHTTP
 /// What is known of a value beyond its bytes, as the extended attribute `user.kvnode` of its file holds it.
 ///
 /// docs/value-format.md specifies the layout byte by byte. It has up to 63 bytes: up to 64, ext4 keeps an attribute inside
-/// an inode of 256 bytes; above, a further block is read for every value.
+/// an inode of 256 bytes; above, a further block is read for every value. Only that of a key with versions is longer.
 package struct ValueAttribute: Equatable, Sendable {
   /// The extended attribute's name (xattr(7)).
   package static let name = "user.kvnode"
+  /// What an old version has in its place. One file may be a key's value and its old version at once, each with a ballot of its own.
+  package static let oldVersionName = "user.kvnode.old"
   /// The size of the encoded attribute, without a token and with one.
   package static let byteCount = 55
-  package static let byteCountMax = 63
+  package static let byteCountWithToken = 63
+  /// The same with the record of a version.
+  package static let byteCountMax = byteCountWithToken + VersionRecord.bytesMax
   /// The size that it had before values had ballots.
   package static let firstByteCount = 34
 
@@ -27,7 +31,9 @@ package struct ValueAttribute: Equatable, Sendable {
   package var isDeletion: Bool
   /// By what a request is recognised that comes once more, where the client has said it.
   package var request: RequestToken?
+  package var versionRecord: VersionRecord?
 
+  private static let recordVersion: UInt8 = 3
   private static let version: UInt8 = 2
   private static let firstVersion: UInt8 = 1
   private static let algorithmXXH3128: UInt8 = 1
@@ -37,8 +43,9 @@ package struct ValueAttribute: Equatable, Sendable {
   /// An attribute for a value just staged.
   package init(
     valueBytes: Int, committedAtNanoseconds: Int64, checksum: ValueChecksum, upload: VersionID, ballot: Ballot,
-    isDeletion: Bool = false, request: RequestToken? = nil
+    isDeletion: Bool = false, request: RequestToken? = nil, versionRecord: VersionRecord? = nil
   ) {
+    self.versionRecord = versionRecord
     self.valueBytes = valueBytes
     self.committedAtNanoseconds = committedAtNanoseconds
     self.checksum = checksum
@@ -51,7 +58,7 @@ package struct ValueAttribute: Equatable, Sendable {
   /// The attribute's bytes.
   package var encoded: [UInt8] {
     var writer = ByteWriter()
-    writer.write(Self.version)
+    writer.write(versionRecord == nil ? Self.version : Self.recordVersion)
     writer.write(Self.algorithmXXH3128)
     writer.write(Int64(valueBytes))
     writer.write(committedAtNanoseconds)
@@ -60,14 +67,17 @@ package struct ValueAttribute: Equatable, Sendable {
     writer.write(ballot)
     writer.write((isDeletion ? Self.deletionFlag : 0) | (request == nil ? 0 : Self.requestFlag))
     if let request { writer.write(request.number) }
+    versionRecord?.write(to: &writer)
     return writer.bytes
   }
 
-  /// Reads an attribute, refusing what neither this version nor the one before it wrote.
+  /// Reads an attribute, refusing what no release so far has written.
   package init(decoding bytes: [UInt8]) throws(ValueAttributeError) {
     guard let version = bytes.first else { throw .wrongByteCount(0) }
-    guard version == Self.version || version == Self.firstVersion else { throw .unknownVersion(version) }
-    guard bytes.count >= Self.firstByteCount, bytes.count == Self.byteCount(version, bytes) else {
+    guard (Self.firstVersion...Self.recordVersion).contains(version) else { throw .unknownVersion(version) }
+    let fixedCount = Self.byteCount(version, bytes)
+    if version == Self.recordVersion { versionRecord = VersionRecord(decoding: Array(bytes.dropFirst(fixedCount))) }
+    guard version == Self.recordVersion ? versionRecord != nil : bytes.count == fixedCount else {
       throw .wrongByteCount(bytes.count)
     }
     guard bytes[1] == Self.algorithmXXH3128 else { throw .unknownAlgorithm(bytes[1]) }
@@ -77,13 +87,13 @@ package struct ValueAttribute: Equatable, Sendable {
     checksum = ValueChecksum(
       high: UInt64(bitPattern: BigEndian.integer(bytes[18..<26])),
       low: UInt64(bitPattern: BigEndian.integer(bytes[26..<34])))
-    if version == Self.version {
+    if version != Self.firstVersion {
       upload = VersionID(member: Self.member(bytes[34..<36]), counter: Self.counter(bytes[36..<44]))
       ballot = Ballot(counter: Self.counter(bytes[44..<52]), member: Self.member(bytes[52..<54]))
       guard bytes[54] & ~(Self.deletionFlag | Self.requestFlag) == 0 else { throw .unknownFlags(bytes[54]) }
       isDeletion = bytes[54] & Self.deletionFlag != 0
       guard !isDeletion || valueBytes == 0 else { throw .deletionOfBytes(valueBytes) }
-      request = bytes.count > Self.byteCount ? RequestToken(number: Self.counter(bytes[55..<63])) : nil
+      request = fixedCount > Self.byteCount ? RequestToken(number: Self.counter(bytes[55..<63])) : nil
     } else {
       // The time stands for what was not recorded: the same on each disk, and above that of any earlier value.
       (upload, ballot) = Self.versions(committedAtNanoseconds: committedAtNanoseconds)
@@ -92,10 +102,10 @@ package struct ValueAttribute: Equatable, Sendable {
     }
   }
 
-  /// How many bytes an attribute has that begins like this.
+  /// How many bytes an attribute has that begins like this, without a version's record.
   private static func byteCount(_ version: UInt8, _ bytes: [UInt8]) -> Int {
-    guard version == Self.version else { return firstByteCount }
-    return bytes.count > 54 && bytes[54] & requestFlag != 0 ? byteCountMax : byteCount
+    guard version != firstVersion else { return firstByteCount }
+    return bytes.count > 54 && bytes[54] & requestFlag != 0 ? byteCountWithToken : byteCount
   }
 
   /// What a value without a ballot of its own counts as: no member's, at the time at which it came.

@@ -70,6 +70,8 @@ package struct RequestOptions: Equatable, Sendable {
   package var isInternal = false
   /// Whether a reader has received wrong bytes of the version that `upload` names, so that this host is to verify its copy.
   package var isSuspect = false
+  /// What a write says about versions.
+  package var versionTerms = VersionTerms()
 
   /// None of them.
   package init() {}

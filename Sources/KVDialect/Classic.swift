@@ -29,7 +29,7 @@ package enum ClassicDialect {
   /// What is sent for a response; a value's bytes follow.
   package static func encode(_ response: Response) -> [UInt8] {
     switch response {
-    case .stored(let key, _, _, _): key.bytes + [UInt8(ascii: "\n")]
+    case .stored(let key, _, _, _, _): key.bytes + [UInt8(ascii: "\n")]
     case .value, .deleted: []
     case .notModified, .rangeNotSatisfiable, .json, .message, .text, .document, .methods, .written:
       preconditionFailure("the classic dialect has no way to ask for this")

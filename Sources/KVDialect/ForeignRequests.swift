@@ -7,6 +7,7 @@ extension HTTPTarget {
     encodedParameters.contains { parameter in
       let name = String(decoding: parameter.prefix { $0 != UInt8(ascii: "=") }, as: UTF8.self)
       return Self.questions.contains(name) || name == ReadPass.parameter || name.contains("%")
+        || VersionRequest.isAsked(by: parameter)
     }
   }
 

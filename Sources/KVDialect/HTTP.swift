@@ -38,6 +38,7 @@ package enum HTTPDialect {
     }
     if let request = try SettingsRequest(head, query) { return try checkingBody(.settings(request), head) }
     if let mark = try PeerProtocol.messageMark(head, query) { return try checkingBody(.message(mark), head) }
+    if let request = try VersionRequest(head, query, now: now) { return try checkingBody(.versions(request), head) }
     if let list = try ListRequest(head, query) { return try checkingBody(.list(list), head) }
     let request = try valueRequest(head, now: now)
     try check(query, request)
@@ -73,6 +74,7 @@ package enum HTTPDialect {
     do throws(HTTPSyntaxError) {
       request.preconditions = try Preconditions(head.fields, now: now, ignoresUnreadable: operation.isRead)
       if operation == .put { try readWhatIsStored(head.fields, &request) }
+      if !operation.isRead { try readVersionTerms(head.fields, &request) }
     } catch {
       throw Failure(.badRequest, "\(request.subject): \(error.reason)")
     }
@@ -95,6 +97,11 @@ package enum HTTPDialect {
     case (true, _), (_, .none), (_, .length(0)), (_, .chunked): return
     default: throw .needlessBody(of: request)
     }
+  }
+
+  static func readVersionTerms(_ fields: HTTPFields, _ request: inout ValueRequest) throws(HTTPSyntaxError) {
+    let terms = try VersionTerms(fields, isRelayed: request.relayed != nil)
+    if terms != VersionTerms() { request.options.versionTerms = terms }
   }
 
   static func readWhatIsStored(_ fields: HTTPFields, _ request: inout ValueRequest) throws(HTTPSyntaxError) {
@@ -174,10 +181,11 @@ package enum HTTPDialect {
 
   private static func parts(_ response: Response, now: HTTPDate) -> (head: HTTPResponseHead, text: [UInt8]) {
     switch response {
-    case .stored(_, let checksum, let created, let digests):
+    case .stored(_, let checksum, let created, let digests, let version):
       var fields: HTTPFields = [:]
       checksum?.appendEntityTag(to: &fields)
       if let digests { fields.append(ValueFields.digestName, digests) }
+      version?.append(to: &fields)
       return (HTTPResponseHead(status: created.map { $0 ? 201 : 204 } ?? 200, fields: fields), [])
     case .value(let value): return (head(of: value, now: now), [])
     case .notModified(let value):
@@ -192,8 +200,11 @@ package enum HTTPDialect {
       ]
       let text = "the range is not within the value, which has \(Counted(byteCount, "byte"))\n"
       return (HTTPResponseHead(status: 416, fields: fields), Array(text.utf8))
-    case .deleted(let key, let existed):
-      return existed ? (HTTPResponseHead(status: 204), []) : parts(.failure(.absent(.delete, key)), now: now)
+    case .deleted(let key, let existed, let marker):
+      var (head, text) =
+        existed ? (HTTPResponseHead(status: 204), []) : parts(.failure(.absent(.delete, key)), now: now)
+      marker?.append(to: &head.fields)
+      return (head, text)
     case .json(let text):
       let fields: HTTPFields = ["Content-Type": "application/json", "Cache-Control": "no-store"]
       return (HTTPResponseHead(status: 200, fields: fields), text)

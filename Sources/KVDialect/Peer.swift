@@ -41,6 +41,7 @@ package enum PeerProtocol {
     if request.consistency == .any { fields.append(ReadConsistency.fieldName, ReadConsistency.any.rawValue) }
     if let upload = request.options.upload { fields.append(uploadField, upload.text) }
     if request.options.isSuspect { fields.append(verifyField, "yes") }
+    if !request.operation.isRead { request.options.versionTerms.append(to: &fields) }
     if request.operation == .put { appendBody(of: request, to: &fields) }
     return HTTPRequestHead(
       method: request.operation.method, target: HTTPTarget(key: request.key.bytes), fields: fields)

@@ -13,7 +13,8 @@ extension PeerProtocol {
     case (.put, 200), (.put, 201), (.put, 204):
       let created = head.status == 200 ? nil : head.status == 201
       return .stored(
-        request.key, checksum: checksum(head.fields), created: created, digests: head.fields[ValueFields.digestName])
+        request.key, checksum: checksum(head.fields), created: created, digests: head.fields[ValueFields.digestName],
+        version: VersionRecord(head.fields))
     case (.head, 200) where request.options.range != nil:
       // Owners heed Range of GET alone, as HTTP has it; S3 has it of HEAD too.
       let now = head.fields["Date"].flatMap { HTTPDate.parse($0, now: HTTPDate(secondsSince1970: 0)) }
@@ -26,8 +27,8 @@ extension PeerProtocol {
         throw .bad("416 without the value's size")
       }
       return .rangeNotSatisfiable(byteCount: byteCount)
-    case (.delete, 204): return .deleted(request.key, existed: true)
-    case (.delete, 404): return .deleted(request.key, existed: false)
+    case (.delete, 204), (.delete, 404):
+      return .deleted(request.key, existed: head.status == 204, marker: VersionRecord(head.fields))
     case (_, 400...): return nil
     default: throw .bad("the unexpected status \(head.status)")
     }
@@ -60,7 +61,7 @@ extension PeerProtocol {
       guard let byteCount = head.status == 304 ? 0 : contentLength else { throw .bad("a value without Content-Length") }
       var value = ValueHead(
         byteCount: byteCount, checksum: checksum(fields), modifiedAt: modifiedAt, fields: kept)
-      (value.upload, value.consistency) = (upload, consistency)
+      (value.upload, value.consistency, value.versionRecord) = (upload, consistency, VersionRecord(fields))
       return value
     }
     guard let (range, byteCount) = fields["Content-Range"].flatMap(ContentRange.parse), range.count == contentLength
@@ -70,6 +71,7 @@ extension PeerProtocol {
     var value = ValueHead(
       byteCount: byteCount, checksum: checksum(fields), modifiedAt: modifiedAt, fields: kept)
     (value.range, value.upload, value.consistency) = (range, upload, consistency)
+    value.versionRecord = VersionRecord(fields)
     return value
   }
 

@@ -24,12 +24,12 @@ extension SettingsRequest {
       case ("rules", "DELETE", "prefix"):
         let kinds = try parameters.dropFirst().map(Self.kind)
         self = .removeRules(
-          prefix: try Self.prefix(parameters[0].value), Set(kinds.isEmpty ? PrefixRule.Kind.allCases : kinds))
+          prefix: try Self.prefix(parameters[0].value), Set(kinds.isEmpty ? Array(PrefixRule.Kind.removable) : kinds))
       default:
         throw SettingError(
           expected: topic == "tokens"
             ? "GET or PUT /?tokens, or DELETE /?tokens&name=NAME"
-            : "GET /?rules, PUT /?rules&prefix=PREFIX with expire=, public or origins=, or DELETE /?rules&prefix=PREFIX"
+            : "GET /?rules, PUT /?rules&prefix=PREFIX with expire=, keep=, public or origins=, or DELETE /?rules&prefix=PREFIX"
         )
       }
     } catch {
@@ -48,15 +48,18 @@ extension SettingsRequest {
   private static func effect(_ parameter: HTTPQuery.Parameter) throws(SettingError) -> PrefixRule.Effect {
     switch parameter.name {
     case "expire": .expiry(try Expiry(parsingSpan: parameter.text))
+    case "keep": .keep(seconds: try Expiry.seconds(in: parameter.text))
     case "public" where parameter.value.isEmpty: .publicAccess(PublicAccess([.read]))
     case "origins": .origins(try AllowedOrigins(parsing: parameter.text))
-    default: throw SettingError(expected: "expire=SPAN, public or origins=LIST after the prefix")
+    default: throw SettingError(expected: "expire=SPAN, keep=SPAN, public or origins=LIST after the prefix")
     }
   }
 
   private static func kind(_ parameter: HTTPQuery.Parameter) throws(SettingError) -> PrefixRule.Kind {
-    guard parameter.name == "kind", let kind = PrefixRule.Kind(rawValue: parameter.text) else {
-      throw SettingError(expected: "kind=expiry, kind=public or kind=origins after the prefix")
+    guard parameter.name == "kind", let kind = PrefixRule.Kind(rawValue: parameter.text),
+      PrefixRule.Kind.removable.contains(kind)
+    else {
+      throw SettingError(expected: "kind=expiry, kind=keep, kind=public or kind=origins after the prefix")
     }
     return kind
   }
@@ -82,6 +85,8 @@ extension SettingsRequest {
     case .expiry(let expiry):
       guard case .after(let seconds) = expiry.moment else { preconditionFailure("only S3 sets dates") }
       return "expire=\(seconds)"
+    case .keep(let seconds): return "keep=\(seconds)"
+    case .versioning: preconditionFailure("only S3 sets versioning")
     case .publicAccess: return "public"
     case .origins(let allowed): return "origins=\(encoded(allowed.origins.joined(separator: " ").utf8))"
     }

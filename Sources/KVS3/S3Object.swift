@@ -33,7 +33,7 @@ package struct S3Object: Equatable, Sendable {
 
   /// Nil unless the response says that the request has stored it.
   package init?(storedBy request: ValueRequest, _ response: Response) {
-    guard case .stored(_, let checksum, _, let digests) = response else { return nil }
+    guard case .stored(_, let checksum, _, let digests, _) = response else { return nil }
     self.init(S3Properties(request.options.fields), digests: digests, checksum)
   }
 

@@ -47,6 +47,8 @@ package final class Store: Sendable {
   let gates = OwnershipFence()
   /// Held while the disk gets ready to vote.
   let preparation = Mutex(())
+  /// Whether the file `format` allows versions.
+  let allowsVersions: Atomic<Bool>
   /// Held while the file `layout` changes.
   let layoutChanges = Mutex(())
   /// From which size on a file that has lost its name is freed only when that is durable, and no lock is held.
@@ -69,6 +71,9 @@ package final class Store: Sendable {
     knownValues = KnownValues(openCountMax: keptOpenMax)
     dataDirectory = try DataDirectory.open(path: path, stateDirectory: stateDirectory)
     votes = try BallotStore(in: dataDirectory.root, path: path, memory: dataDirectory.memory)
+    do throws(SystemError) { allowsVersions = Atomic(try DataDirectory.allowsVersions(dataDirectory.root)) } catch {
+      throw .unusable(path: path, error)
+    }
     index = ValueIndex(in: dataDirectory.root, path: path)
     self.closer = closer
     self.minimumFree = minimumFree
@@ -235,7 +240,7 @@ package final class Store: Sendable {
     do throws(SystemError) { status = try file.status() } catch { throw .failed(error) }
     guard status.isRegular else { return nil }
     do throws(StoreError) {
-      return try StoredValue.read(file, status)
+      return try StoredValue.read(file, status, of: place.key)
     } catch {
       if case .damaged = error { state.withLock { $0.damagedCount += 1 } }
       throw error

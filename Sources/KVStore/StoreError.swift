@@ -16,6 +16,8 @@ package enum StoreError: Error, Equatable, Sendable {
   case unsynced(reason: String)
   /// Other nodes own the key too, so that nothing is done without them.
   case shared
+  /// The key has versions, which only rounds may change, also with one owner.
+  case versioned
   /// A round that others have begun about the key is above this attempt.
   case outbid
   /// The value on disk is not what was stored.
@@ -45,6 +47,7 @@ package enum StoreError: Error, Equatable, Sendable {
     case .locked(let directory): "another process, such as a check that stands still, has \(directory) locked"
     case .unsynced(let reason): "it was changed, and it is not known whether the disk has that: \(reason)"
     case .shared: "other nodes have a say about it now; try again"
+    case .versioned: "it has versions now; try again"
     case .outbid: "others are writing it all the time; try again"
     case .damaged(let detail): "the stored value is damaged: \(detail)"
     case .preconditionFailed: "the precondition does not hold"
@@ -67,7 +70,7 @@ package enum StoreError: Error, Equatable, Sendable {
     switch self {
     case .full: .diskFull
     case .fieldsTooLarge: .headTooLarge
-    case .readOnly, .locked, .unsynced, .shared, .outbid: .unavailable
+    case .readOnly, .locked, .unsynced, .shared, .versioned, .outbid: .unavailable
     case .preconditionFailed: .preconditionFailed
     case .repeatedOtherwise: .repeatedOtherwise
     case .damaged, .failed: .storeFailed

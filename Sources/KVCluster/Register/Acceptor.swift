@@ -172,7 +172,7 @@ package struct Acceptor: Hashable, Sendable {
   private mutating func purge(
     _ ballot: Ballot, _ key: Key, _ group: UInt8, _ testimony: AcceptorState
   ) -> [Effect] {
-    guard let held = testimony.held, held.ballot == ballot, held.descriptor.kind == .deletion else {
+    guard let held = testimony.held, held.ballot == ballot, held.descriptor.isTombstone else {
       return [.answer(.done)]
     }
     guard rules.contains(.raisesFloor) else {

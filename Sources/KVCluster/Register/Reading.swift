@@ -44,7 +44,7 @@ package struct Reading: Sendable {
 
   /// Whether all owners hold the same deletion, so that it can be forgotten.
   package var deletionOfAll: Ballot? {
-    guard !view.isMoving, let highest, highest.descriptor.kind == .deletion else { return nil }
+    guard !view.isMoving, let highest, highest.descriptor.isTombstone else { return nil }
     let isHolder = { (testimony: AcceptorState) in testimony.ballot == highest.ballot }
     let isEnough =
       rules.contains(.purgesFromAll)

@@ -6,6 +6,17 @@ extension ByteReader {
     let bytes = try bytes(max: Key.bytesMax)
     do throws(KeyError) { return try Key(bytes) } catch { throw Malformed("a key that cannot be") }
   }
+
+  mutating func flagAndMore() throws(Malformed) -> (flag: Bool, hasMore: Bool) {
+    let bits = try byte()
+    guard bits < 4 else { throw Malformed("\(bits) where 0 to 3 belongs") }
+    return (bits & 1 != 0, bits & 2 != 0)
+  }
+}
+
+extension ByteWriter {
+  /// A flag, and whether something about versions follows at the end. A release without versions refuses the byte if it does.
+  mutating func write(flag: Bool, hasMore: Bool) { write(UInt8((flag ? 1 : 0) | (hasMore ? 2 : 0))) }
 }
 
 extension RegisterQuestion {
@@ -181,16 +192,17 @@ extension AcceptorState {
 extension ValueVersion {
   func write(to writer: inout ByteWriter) {
     writer.write(upload)
-    writer.write(kind == .deletion)
+    writer.write(flag: kind == .deletion, hasMore: versionRecord != nil)
     writer.write(UInt64(valueBytes))
     writer.write(committedAtNanoseconds)
     writer.write(checksum)
     writer.write(request) { $0.write($1.number) }
+    versionRecord?.write(to: &writer)
   }
 
   init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
     let upload = try reader.upload()
-    let isDeletion = try reader.bool()
+    let (isDeletion, hasRecord) = try reader.flagAndMore()
     guard let valueBytes = Int(exactly: try reader.integer64()), !isDeletion || valueBytes == 0 else {
       throw ByteReader.Malformed("a length that cannot be")
     }
@@ -201,6 +213,7 @@ extension ValueVersion {
     }
     self.init(
       upload: upload, kind: isDeletion ? .deletion : .value, valueBytes: valueBytes,
-      committedAtNanoseconds: committedAtNanoseconds, checksum: checksum, request: request)
+      committedAtNanoseconds: committedAtNanoseconds, checksum: checksum, request: request,
+      versionRecord: hasRecord ? try VersionRecord(reading: &reader) : nil)
   }
 }

@@ -72,6 +72,13 @@ package struct Round: Sendable {
   /// The first thing to do.
   package func start() -> [Effect] { [.wantBallot(above: highest, attempt: attempt)] }
 
+  /// The first thing to do if the write needs no promises: the caller has them at that ballot, or does not depend on what is there.
+  package mutating func start(proposingAt ballot: Ballot) -> [Effect] {
+    guard let write = purpose.write else { preconditionFailure("only a write is proposed") }
+    highest = ballot
+    return propose(write, at: ballot)
+  }
+
   /// How far it has come.
   package var progress: Progress {
     Progress(state: state, highest: highest, attempt: attempt, mayBeWritten: mayBeWritten)
@@ -174,6 +181,8 @@ package struct Round: Sendable {
     guard let write = purpose.write else {
       return isChosen ? finish(.chosen(current)) : confirm(current, at: ballot, mayLackBytes: purpose.isForReader)
     }
+    // Only a `HistoryChange` may replace a version, whatever this host's rules say.
+    if current?.descriptor.versionRecord != nil { return finish(.refused(current)) }
     // A write is acknowledged only if a quorum has its bytes.
     let isStored = isChosen && promises.isQuorum(of: view) { $0.held?.hasBytes == true }
     let isRepeat = current.map { write.repeats($0.descriptor) } == true && rules.contains(.recognisesRepeats)

@@ -15,11 +15,15 @@ package struct ValueVersion: Hashable, Sendable {
   package let checksum: ValueChecksum
   /// By what the write is recognised when its client repeats it, where the client has said it.
   package let request: RequestToken?
+  /// Nil unless its key keeps versions. A deletion with a record is a delete marker, and is not forgotten.
+  package var versionRecord: VersionRecord? { boxedRecord?.value }
+  private let boxedRecord: Boxed<VersionRecord>?
 
   package init(
     upload: VersionID, kind: Kind, valueBytes: Int, committedAtNanoseconds: Int64, checksum: ValueChecksum,
-    request: RequestToken? = nil
+    request: RequestToken? = nil, versionRecord: VersionRecord? = nil
   ) {
+    boxedRecord = versionRecord.map(Boxed.init)
     self.upload = upload
     self.kind = kind
     self.valueBytes = valueBytes
@@ -28,8 +32,11 @@ package struct ValueVersion: Hashable, Sendable {
     self.request = request
   }
 
+  /// Whether it is a deletion that can be forgotten once all owners hold it.
+  package var isTombstone: Bool { kind == .deletion && boxedRecord == nil }
+
   /// Whether both are about the same bytes. Files that came by other means at one time have one upload id.
-  func hasBytes(of other: ValueVersion) -> Bool {
+  package func hasBytes(of other: ValueVersion) -> Bool {
     upload == other.upload && hasContent(of: other)
   }
 

@@ -16,6 +16,8 @@ package enum Permission: String, Sendable, CaseIterable {
   case status
   /// To set rules by prefix and, if it is not confined to one, to make and revoke access keys.
   case manage
+  /// To remove versions for good, to lift legal holds, and to bypass governance.
+  case purge
 
   /// Whether it is about keys, and may be confined to some of them.
   var isAboutKeys: Bool { self != .status }
@@ -45,6 +47,7 @@ extension Request {
     case .node(.pass(let key), _), .node(.parts(let key), _): Need(.read, keys: key.bytes)
     case .node(.leftovers(let request), _): Need(request.frees ? .delete : .list, keys: request.prefix)
     case .settings(let request): request.need
+    case .versions(let request): request.needs.first
     case .node(.health, _), .node(.welcome, _), .node(.methods, _), .node(.methodsOfNode, _), .message: nil
     }
   }
@@ -106,7 +109,7 @@ package struct Grant: Sendable, Equatable {
 
   /// The text that reads back as this grant.
   fileprivate var text: String {
-    // Earlier releases know neither create nor manage, but write and all.
+    // Earlier releases know neither create, manage nor purge, but write and all.
     let told = permissions.contains(.write) ? permissions.subtracting([.create]) : permissions
     let isAll = permissions == Set(Permission.allCases.filter { prefix.isEmpty || $0.isAboutKeys })
     let names = isAll ? "all" : Permission.allCases.filter(told.contains).map(\.rawValue).joined(separator: ",")
@@ -126,7 +129,7 @@ package struct Grants: Sendable, Equatable, CustomStringConvertible {
   fileprivate static let expected = SettingError(
     expected:
       "none, or permissions such as read,list or read,write:backup/ "
-      + "(read, create, write, delete, list, status, manage or all)")
+      + "(read, create, write, delete, list, status, manage, purge or all)")
 
   private let grants: [Grant]
 

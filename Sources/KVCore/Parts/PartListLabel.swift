@@ -90,7 +90,7 @@ extension ValueHead {
     guard isPartList, let label = PartListLabel(parsing: fields.contentType), let fields = fields.ofWhole(label)
     else { return nil }
     var whole = ValueHead(byteCount: label.byteCount, checksum: label.checksum, modifiedAt: modifiedAt, fields: fields)
-    (whole.consistency, whole.upload) = (consistency, upload)
+    (whole.consistency, whole.upload, whole.versionRecord) = (consistency, upload, versionRecord)
     return whole
   }
 }
@@ -111,7 +111,7 @@ extension ListPage {
     var value = ListedValue(
       key: list.key, byteCount: label.byteCount, checksum: label.checksum, modifiedAt: list.modifiedAt,
       contentType: label.contentType, tag: list.tag)
-    value.isUndecided = list.isUndecided
+    (value.isUndecided, value.versionRecord) = (list.isUndecided, list.versionRecord)
     return .value(value)
   }
 }

@@ -13,6 +13,10 @@ package struct PrefixRule: Equatable, Sendable {
     case publicAccess(PublicAccess)
     /// Scripts of other sites may make requests.
     case origins(AllowedOrigins)
+    /// What is replaced or deleted stays for so long; 1 to `Expiry.secondsMax`.
+    case keep(seconds: Int)
+    /// A bucket has S3's versioning. The prefix is the bucket's.
+    case versioning(BucketVersioning)
   }
 
   /// Not empty. Those of a bucket begin with its name and a slash.
@@ -51,10 +55,15 @@ package struct Expiry: Equatable, Sendable {
     package init(name: String, value: String) { (self.name, self.value) = (name, value) }
   }
 
-  /// Nil if the rule is only about uploads.
+  /// Nil if the rule is only about uploads or old versions.
   package var moment: Moment?
   /// How long after its beginning an unfinished upload is aborted.
   package var uploadSeconds: Int?
+  /// How long after it was replaced an old version is removed, unless it is among the newest `newerVersionCount` old ones.
+  package var oldVersionSeconds: Int?
+  package var newerVersionCount: Int?
+  /// Whether a delete marker without old versions is removed; nil if S3's document does not say. A `moment` implies it.
+  package var removesLoneMarkers: Bool?
   /// A rule that is not enabled does nothing.
   package var isEnabled = true
   /// Only values with all of these expire.
@@ -67,11 +76,14 @@ package struct Expiry: Equatable, Sendable {
 
   package init(_ moment: Moment?) { self.moment = moment }
 
+  /// Whether the rule is about values of that size.
+  package func fits(byteCount: Int) -> Bool {
+    byteCount > largerThanBytes ?? -1 && byteCount < smallerThanBytes ?? .max
+  }
+
   /// When a value expires if it has the tags; nil if it never does by this rule.
   package func end(ofBytes byteCount: Int, storedAt: HTTPDate) -> HTTPDate? {
-    guard isEnabled, let moment, byteCount > largerThanBytes ?? -1, byteCount < smallerThanBytes ?? .max else {
-      return nil
-    }
+    guard isEnabled, let moment, fits(byteCount: byteCount) else { return nil }
     return switch moment {
     case .after(let seconds): HTTPDate(secondsSince1970: storedAt.secondsSince1970 + seconds)
     case .at(let date): date

@@ -7,6 +7,11 @@ extension PrefixRule {
     case expiry
     case publicAccess = "public"
     case origins
+    case keep
+    case versioning
+
+    /// Those that `kvctl rule` sets and removes. Only S3 sets a bucket's versioning, which ends with the bucket.
+    package static let removable: Set<Kind> = [.expiry, .publicAccess, .origins, .keep]
   }
 
   package var kind: Kind {
@@ -14,6 +19,8 @@ extension PrefixRule {
     case .expiry: .expiry
     case .publicAccess: .publicAccess
     case .origins: .origins
+    case .keep: .keep
+    case .versioning: .versioning
     }
   }
 
@@ -26,6 +33,8 @@ extension PrefixRule {
       case .origins(let allowed):
         "origins: \(allowed.origins.joined(separator: " "))"
           + (allowed.methods == AllowedOrigins.allMethods ? "" : " (\(allowed.methods.joined(separator: ", ")))")
+      case .keep(let seconds): "keeps replaced and deleted values for \(Quantity.span(seconds: seconds))"
+      case .versioning(let versioning): versioning.text
       }
     return PrintableText.escape(Array(words.utf8))
   }
@@ -38,9 +47,17 @@ extension PrefixRule {
     object.add("text", text)
     if let name { object.add("name", name) }
     if case .after(let seconds) = expiry?.moment { object.add("seconds", seconds) }
+    if let keepSeconds { object.add("seconds", keepSeconds) }
     if let publicAccess { object.add("permissions", publicAccess.names.joined(separator: ",")) }
     if let origins { object.add("origins", origins.origins.joined(separator: " ")) }
     return object
+  }
+}
+
+extension BucketVersioning {
+  fileprivate var text: String {
+    let standard = defaultRetention.map { ", by default \($0.mode) for \(Quantity.span(seconds: $0.days * 86_400))" }
+    return "S3 versioning is \(isEnabled ? "enabled" : "suspended")\(hasLocks ? ", with locks" : "")\(standard ?? "")"
   }
 }
 
@@ -63,6 +80,11 @@ extension Expiry {
       parts.append("expires after \(Quantity.span(seconds: seconds))\(condition)")
     }
     if case .at(let date) = moment { parts.append("expires at \(date.timestamp)\(condition)") }
+    if let oldVersionSeconds {
+      let exception = newerVersionCount.map { ", except the newest \($0)" } ?? ""
+      parts.append("old versions expire after \(Quantity.span(seconds: oldVersionSeconds))\(condition)\(exception)")
+    }
+    if removesLoneMarkers == true { parts.append("delete markers without versions are removed") }
     if let uploadSeconds { parts.append("uploads are aborted after \(Quantity.span(seconds: uploadSeconds))") }
     return (isEnabled ? "" : "disabled: ") + (parts.isEmpty ? "expires nothing" : parts.joined(separator: "; "))
   }

@@ -32,7 +32,7 @@ extension PrefixRule {
     writer.write(name) { $0.write($1) }
     switch effect {
     case .expiry(let expiry):
-      writer.write(UInt8(1))
+      writer.write(UInt8(expiry.isAboutVersions ? 6 : 1))
       expiry.write(to: &writer)
     case .publicAccess(let access):
       writer.write(UInt8(2))
@@ -44,6 +44,12 @@ extension PrefixRule {
         writer.write(texts) { $0.write($1) }
       }
       writer.write(number: allowed.maxAgeSeconds)
+    case .keep(let seconds):
+      writer.write(UInt8(4))
+      writer.write(number: seconds)
+    case .versioning(let versioning):
+      writer.write(UInt8(5))
+      versioning.write(to: &writer)
     }
   }
 
@@ -54,7 +60,7 @@ extension PrefixRule {
     }
     name = try reader.optional { reader throws(ByteReader.Malformed) in try reader.word() }
     switch try reader.byte() {
-    case 1: effect = .expiry(try Expiry(reading: &reader))
+    case 1: effect = .expiry(try Expiry(reading: &reader, isAboutVersions: false))
     case 2:
       let names = try reader.words()
       let permissions = Set(names.compactMap(Permission.init)).intersection(PublicAccess.possible)
@@ -67,12 +73,46 @@ extension PrefixRule {
         AllowedOrigins(
           try reader.words(), methods: try reader.words(), headers: try reader.words(),
           exposedHeaders: try reader.words(), maxAgeSeconds: try reader.number(in: 0...Int.max)))
+    case 4:
+      guard let seconds = try reader.number(in: 1...Expiry.secondsMax) else {
+        throw ByteReader.Malformed("no time span")
+      }
+      effect = .keep(seconds: seconds)
+    case 5: effect = .versioning(try BucketVersioning(reading: &reader))
+    case 6: effect = .expiry(try Expiry(reading: &reader, isAboutVersions: true))
     case let other: throw ByteReader.Malformed("a rule of kind \(other)")
     }
   }
 }
 
+extension BucketVersioning {
+  fileprivate func write(to writer: inout ByteWriter) {
+    writer.write(isEnabled)
+    writer.write(hasLocks)
+    writer.write(defaultRetention) { writer, retention in
+      writer.write(retention.mode.rawValue)
+      writer.write(number: retention.days)
+      writer.write(retention.isInYears)
+    }
+  }
+
+  fileprivate init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
+    self.init(isEnabled: try reader.bool(), hasLocks: try reader.bool())
+    defaultRetention = try reader.optional { reader throws(ByteReader.Malformed) in
+      guard let mode = VersionLock.Mode(rawValue: try reader.byte()),
+        let days = try reader.number(in: 1...DefaultRetention.daysMax)
+      else { throw ByteReader.Malformed("a default retention that cannot be") }
+      return DefaultRetention(mode, days: days, isInYears: try reader.bool())
+    }
+  }
+}
+
 extension Expiry {
+  /// Whether it says anything about old versions or markers.
+  package var isAboutVersions: Bool {
+    oldVersionSeconds != nil || newerVersionCount != nil || removesLoneMarkers != nil
+  }
+
   fileprivate func write(to writer: inout ByteWriter) {
     var (seconds, date) = (Int?.none, Int?.none)
     if case .after(let span) = moment { seconds = span }
@@ -84,9 +124,12 @@ extension Expiry {
     }
     writer.write(isEnabled)
     writer.write(hasBarePrefix)
+    guard isAboutVersions else { return }
+    for number in [oldVersionSeconds, newerVersionCount] { writer.write(number: number) }
+    writer.write(removesLoneMarkers) { $0.write($1) }
   }
 
-  fileprivate init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
+  fileprivate init(reading reader: inout ByteReader, isAboutVersions: Bool) throws(ByteReader.Malformed) {
     let (seconds, date) = (try reader.number(in: 1...Self.secondsMax), try reader.number(in: -(1 << 40)...(1 << 40)))
     guard seconds == nil || date == nil else { throw ByteReader.Malformed("an expiry with a time span and a date") }
     self.init(seconds.map(Moment.after) ?? date.map { .at(HTTPDate(secondsSince1970: $0)) })
@@ -96,6 +139,10 @@ extension Expiry {
       Tag(name: try reader.word(), value: try reader.word())
     }
     (isEnabled, hasBarePrefix) = (try reader.bool(), try reader.bool())
+    guard isAboutVersions else { return }
+    oldVersionSeconds = try reader.number(in: 1...Self.secondsMax)
+    newerVersionCount = try reader.number(in: 0...Int.max)
+    removesLoneMarkers = try reader.optional { reader throws(ByteReader.Malformed) in try reader.bool() }
   }
 }
 

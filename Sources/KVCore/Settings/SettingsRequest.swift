@@ -62,6 +62,9 @@ extension SharedSettings {
     // What a client of S3 has said besides stays true.
     if var expiry = rule.expiry, let earlier = rules.first(where: isReplaced) {
       expiry.uploadSeconds = earlier.expiry.flatMap { $0.isEnabled ? $0.uploadSeconds : nil }
+      if let kept = earlier.expiry, kept.isEnabled {
+        (expiry.oldVersionSeconds, expiry.newerVersionCount) = (kept.oldVersionSeconds, kept.newerVersionCount)
+      }
       (rule.name, rule.effect) = (earlier.name, .expiry(expiry))
     }
     replaceRules(where: isReplaced, by: [rule])
@@ -77,13 +80,16 @@ extension SharedSettings {
 
 extension Expiry {
   /// Reads a time span of whole seconds.
-  package init(parsingSpan text: String) throws(SettingError) {
+  package init(parsingSpan text: String) throws(SettingError) { self.init(.after(seconds: try Self.seconds(in: text))) }
+
+  /// The seconds of a rule's time span.
+  package static func seconds(in text: String) throws(SettingError) -> Int {
     let (seconds, rest) = try TimeSpan(parsing: text).duration.components
     guard rest == 0, (1...Self.secondsMax).contains(Int(seconds)) else {
       throw SettingError(
         expected: "a time span of whole seconds, from 1s to \(Quantity.span(seconds: Self.secondsMax))")
     }
-    self.init(.after(seconds: Int(seconds)))
+    return Int(seconds)
   }
 }
 

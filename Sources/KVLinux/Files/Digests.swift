@@ -62,10 +62,12 @@ extension RequestToken {
 }
 
 extension Key {
-  /// The key's slot: the first two bytes of MD5(key + LF), or what one of the nodes' own keys says.
+  /// The key's slot: the first two bytes of MD5(key + LF), or what one of the nodes' own keys says. An old version has that
+  /// of its key.
   package var slot: Slot {
     if let namedSlot { return namedSlot }
-    let start = MD5.words(of: bytes, followedBy: UInt8(ascii: "\n")).0
+    let placed = isOldVersion ? Key.unescaped(oldVersionsName: bytes) : bytes
+    let start = MD5.words(of: placed, followedBy: UInt8(ascii: "\n")).0
     return Slot(digestByte0: UInt8(truncatingIfNeeded: start), digestByte1: UInt8(truncatingIfNeeded: start >> 8))
   }
 }

@@ -16,6 +16,8 @@ package final class Cluster: Sendable {
   package let settings: SharedSettings
   /// Who may do what, by the configuration and those together.
   package let access: Access
+  /// Those of the settings' rules that make writes keep versions.
+  package let versionRules: [PrefixRule]
 
   /// The view of a configuration that has been checked, and of the layout that the nodes have decided on.
   package init(
@@ -23,7 +25,7 @@ package final class Cluster: Sendable {
     isAlone: Bool = false, settings: SharedSettings = SharedSettings()
   ) {
     (self.configuration, self.settings, access) = (configuration, settings, configuration.access.adding(settings))
-    crossOrigin = CrossOrigin(configuration, settings)
+    (crossOrigin, versionRules) = (CrossOrigin(configuration, settings), settings.versionRules)
     topology = Topology(
       nodeName: configuration.nodeName, peers: configuration.peers, digest: MD5.digest, layout: layout, ownDisk: disk,
       known: known, isAlone: isAlone)
@@ -32,7 +34,13 @@ package final class Cluster: Sendable {
   /// Whether it matters that this host's copy of the settings is the latest.
   package var usesSettings: Bool { access.usesClusterTokens || !settings.isEmpty }
 
-  package var hasExpiry: Bool { settings.rules.contains { $0.expiry != nil } }
+  /// Whether a wrong time of a value could have it removed early.
+  package var hasExpiry: Bool { !versionRules.isEmpty || settings.rules.contains { $0.expiry != nil } }
+
+  /// What a write of that access key records. Nil while no rule keeps versions: hosts of earlier releases would refuse it.
+  package func writer(_ tokenName: String?) -> VersionWriter? {
+    versionRules.isEmpty ? nil : tokenName.map(VersionWriter.init(tokenName:))
+  }
 
   /// The limits in force.
   package var limits: Limits { configuration.limits }

@@ -15,7 +15,8 @@ extension PeerRequestHandler {
       let slot = question.key.slot
       guard layouts.epoch(of: slot.group) == question.epoch, topology.epoch(ofOneOwned: slot) == question.epoch,
         topology.owns(slot),
-        let (head, bytes) = acceptors.store.readCached(question.key, bytesMax: SizeForecast.smallBytesMax)
+        let (head, bytes) = acceptors.store.readCached(question.key, bytesMax: SizeForecast.smallBytesMax),
+        head.versionRecord == nil
       else { return .alone }
       return .value(SmallValue(head, bytes))
     }

@@ -101,7 +101,7 @@ package final class Coordinator: Sendable {
         effects += round.step(.unsupplied(member))
         talk.giveUpSilentOwners()
       case .finish(let outcome):
-        if case .chosen(let held?) = outcome, held.descriptor.kind == .deletion { missed.noteDeleted(key) }
+        if case .chosen(let held?) = outcome, held.descriptor.isTombstone { missed.noteDeleted(key) }
         if case .chosen = outcome { await talk.awaitLaggards() }
         // An owner that gives no vote yet may do so in a moment.
         let isPassing = outcome == .notWritten && talk.hasAside
@@ -112,7 +112,7 @@ package final class Coordinator: Sendable {
     }
   }
 
-  nonisolated(nonsending) private func ballot(above highest: Ballot, _ attempt: Int) async -> Ballot? {
+  nonisolated(nonsending) func ballot(above highest: Ballot, _ attempt: Int) async -> Ballot? {
     if attempt > 1 {
       let most = Self.pauseMicroseconds << min(attempt, 8)
       _ = await IOExecutor.current.wait(until: .after(.microseconds(Int.random(in: most / 2...most))))

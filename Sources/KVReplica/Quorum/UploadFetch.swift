@@ -14,15 +14,21 @@ extension Acceptors {
   ) async -> Bool {
     guard source != cluster.topology.ownMember, let peer = cluster.topology.peer(of: source) else { return false }
     return await store.receiving(from: .cluster) {
-      (try? await receive(descriptor, of: key, from: peer, cluster, pace)) != nil
+      // A version that is being kept, or comes back, may lie only under its other key there.
+      for stored in [key, descriptor.twin(of: key)].compactMap(\.self)
+      where (try? await receive(descriptor, of: key, storedAs: stored, from: peer, cluster, pace)) != nil {
+        return true
+      }
+      return false
     }
   }
 
   /// Fails as a relayed GET would, or as a PUT.
   private func receive(
-    _ descriptor: ValueVersion, of key: Key, from peer: Peer, _ cluster: Cluster, _ pace: MovePace?
+    _ descriptor: ValueVersion, of key: Key, storedAs stored: Key, from peer: Peer, _ cluster: Cluster,
+    _ pace: MovePace?
   ) async throws(ExchangeError) {
-    var request = ValueRequest(.get, key)
+    var request = ValueRequest(.get, stored)
     request.options.upload = descriptor.upload
     // First, so that a full disk does not have its source begin the value again and again.
     var staged = try mappingStoreErrors(request) { () throws(StoreError) in

@@ -15,10 +15,24 @@ package struct Writes: Sendable {
     /// The bytes, where they are few; else this node has them.
     package let content: SmallContent?
     package let preconditions: Preconditions
+    /// As in `WriteOrder`.
+    package let change: VersionChange?
 
     /// What is to be written to a key, and when.
-    package init(key: Key, descriptor: ValueVersion, content: SmallContent?, preconditions: Preconditions) {
+    package init(
+      key: Key, descriptor: ValueVersion, content: SmallContent?, preconditions: Preconditions, change: VersionChange?
+    ) {
       (self.key, self.descriptor, self.content, self.preconditions) = (key, descriptor, content, preconditions)
+      self.change = change
+    }
+
+    var isDeletion: Bool { descriptor.kind == .deletion }
+    var condition: WriteCondition { WriteCondition(preconditions, for: isDeletion ? .delete : .put) }
+
+    /// Whether it is more than a write of the key's value.
+    fileprivate var needsHistory: Bool {
+      guard case .write(let terms)? = change else { return change != nil || key.isOldVersion }
+      return terms.needsHistory || key.isOldVersion
     }
   }
 
@@ -75,7 +89,8 @@ package struct Writes: Sendable {
     guard let peer = cluster.topology.peer(of: owner), isHeard(owner, layout) else { return .notAsked }
     let asked = WriteOrder(
       epoch: layout.groups[order.key.slot.group].epoch, key: order.key, descriptor: order.descriptor, source: own,
-      content: order.content, conditions: order.preconditions.lines, mayBeWritten: mayBeWritten)
+      content: order.content, conditions: order.preconditions.lines, mayBeWritten: mayBeWritten,
+      change: order.change)
     return await coordinator.acceptors.peers.order(asked, by: layout.version, of: peer, cluster)
   }
 
@@ -95,7 +110,8 @@ package struct Writes: Sendable {
       return nil
     }
     let mine = Order(
-      key: order.key, descriptor: order.descriptor, content: order.content, preconditions: preconditions)
+      key: order.key, descriptor: order.descriptor, content: order.content, preconditions: preconditions,
+      change: order.change)
     let bytes = Coordinator.Bytes(source: order.source, content: order.content)
     return .written(await run(mine, layout, bytes, mayBeWritten: order.mayBeWritten))
   }
@@ -104,8 +120,10 @@ package struct Writes: Sendable {
   nonisolated(nonsending) private func run(
     _ order: Order, _ layout: Layout, _ bytes: Coordinator.Bytes, mayBeWritten: Bool
   ) async -> WriteReport {
-    let isDeletion = order.descriptor.kind == .deletion
-    let condition = WriteCondition(order.preconditions, for: isDeletion ? .delete : .put)
+    guard !order.needsHistory, layouts.versionPolicy(of: order.key).isOff else {
+      return await changeHistory(order, layout, bytes, mayBeWritten: mayBeWritten)
+    }
+    let (isDeletion, condition) = (order.isDeletion, order.condition)
     let seen = Mutex<Bool?>(nil)
     let purpose = Round.Purpose(write: order.descriptor) { present in
       seen.withLock { $0 = present != nil }
@@ -113,6 +131,8 @@ package struct Writes: Sendable {
     }
     let result = await coordinator.run(purpose, order.key, layout, bytes, mayBeWritten: mayBeWritten)
     switch result.outcome {
+    case .refused(let held?) where held.descriptor.versionRecord != nil:
+      return await changeHistory(order, layout, bytes, mayBeWritten: result.mayBeWritten)
     case .chosen(let held?) where held.descriptor.upload != order.descriptor.upload: return .doneBefore
     case .refused(let held?) where order.descriptor.repeats(held.descriptor): return .repeatedOtherwise
     // A deletion is made only where there is a value.
@@ -122,6 +142,25 @@ package struct Writes: Sendable {
     case .unknown: return .unknown
     case .moved: return .moved(mayBeWritten: result.mayBeWritten)
     }
+  }
+
+  nonisolated(nonsending) private func changeHistory(
+    _ order: Order, _ layout: Layout, _ bytes: Coordinator.Bytes, mayBeWritten: Bool
+  ) async -> WriteReport {
+    let key = order.key.versionOf?.key ?? order.key
+    return await coordinator.turns.withTurn(of: key) { [layouts, coordinator] in
+      var change = HistoryChange(
+        coordinator: coordinator, layout: layout, order: order, bytes: bytes, key: key,
+        policy: layouts.versionPolicy(of: key), passedTime: { layouts.settings.passedTime }, mayBeWritten: mayBeWritten)
+      return await change.run()
+    } ?? (mayBeWritten ? .unknown : .notWritten)
+  }
+}
+
+extension LayoutStore {
+  /// By the host's copy of the rules, also if one of its disks asks.
+  package func versionPolicy(of key: Key) -> VersionPolicy {
+    VersionPolicy(of: key.bytes, settings.copy.current.value.versionRules)
   }
 }
 

@@ -99,7 +99,10 @@ package final class SettingsCopy: Sendable {
       state.wanted.uses.keep(tokens)
       return state.wanted
     }
-    do throws(SystemError) { try file.write(in: store.dataDirectory.root) } catch {
+    do throws(SystemError) {
+      if !file.version.settings.versionRules.isEmpty { try store.allowVersions() }
+      try file.write(in: store.dataDirectory.root)
+    } catch {
       let reason = "the data directory's file 'settings' cannot be written: \(error)"
       if state.withLock({ $0.trouble.note(reason, at: .now) }) { logger.error("\(reason)") }
       return false

@@ -156,7 +156,8 @@ package final class SettingsExchange: Sendable {
     }
   }
 
-  var hasNews: Bool { state.withLock { !$0.ahead.isEmpty } }
+  /// Whether a host has told of later settings that are not here yet.
+  package var hasNews: Bool { state.withLock { !$0.ahead.isEmpty } }
 
   /// False unless the host has answered, and knows settings.
   private func ask(_ question: SettingsNote, of peer: Peer, _ cluster: Cluster) async -> Bool {
@@ -210,6 +211,12 @@ package final class SettingsExchange: Sendable {
     }
     state.withLock { $0.waitedOut = max($0.waitedOut, version.stamp) }
     return absent
+  }
+
+  /// The hosts that do not answer, or are of a release without settings.
+  package func absentHosts() async -> [String] {
+    let (cluster, note) = (copy.current.value, note)
+    return await askAll(cluster) { [self] in await ask(note, of: $0, cluster) ? true : nil }.absent
   }
 
   /// When tokens were last used at any host, and the hosts that have not said so.

@@ -55,7 +55,7 @@ extension Permission {
     case .create, .write: "s3:PutObject"
     case .delete: "s3:DeleteObject"
     case .list: "s3:ListBucket"
-    case .status, .manage: preconditionFailure("\(self) is never public")
+    case .status, .manage, .purge: preconditionFailure("\(self) is never public")
     }
   }
 }

@@ -39,6 +39,7 @@ struct OwnStatus: Sendable {
       connections: admission.servedCount, health: verdict.reason ?? "ok")
     status.uncountedParts = store.usage.uncountedCount
     status.savedBytes = usage.savedBytes
+    (status.oldVersions, status.oldVersionBytes) = (usage.oldVersions, usage.oldVersionBytes)
     let cache = store.cache.counts
     (status.cacheBytes, status.cacheHits, status.cacheSavedBytes) = (cache.bytes, cache.hits, cache.savedBytes)
     status.quarantined = store.quarantinedCount

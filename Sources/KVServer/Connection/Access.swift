@@ -24,7 +24,7 @@ final class AccessControl: Sendable {
   private let failedCallers = Mutex(FailedCallers())
   /// Signs passes where the cluster has no secret: then no other node knows them, nor this one once it is started anew.
   private let ownKey = [UInt8].random(count: 32)
-  /// Nil where only the configuration counts.
+  /// Nil if only the configuration counts.
   private let settings: SettingsExchange?
 
   init(settings: SettingsExchange? = nil) { self.settings = settings }
@@ -100,23 +100,30 @@ final class AccessControl: Sendable {
       }
       return
     }
-    if case .node(.leftovers, _) = request {
-      // A public rule opens values, not the uploads of other clients.
-      let own = cluster.configuration.access
-      let anonymous = own.anonymousGrants(isOwnHost: client.isOnOwnHost)
-      if own.isGuarded, permits(need, to: caller, at: client, cluster.access),
-        let failure = Self.refusal(of: need, request.subject, caller, anonymous, own)
-      {
-        throw .refused(failure)
-      }
+    let needs = if case .versions(let request) = request { request.needs } else { [need] }
+    // A public rule opens values, not their old versions or the uploads of other clients.
+    switch request {
+    case .node(.leftovers, _), .versions: try checkWithoutRules(needs, request.subject, caller, client, cluster)
+    default: break
     }
     do throws(ExchangeError) {
-      try await check([need], request.subject, from: caller, at: client, cluster)
+      try await check(needs, request.subject, from: caller, at: client, cluster)
     } catch {
       // The page has nothing in it that a token protects, and asks for one itself.
       guard case .node(.page, _) = request, case .refused(let failure) = error, failure.kind == .unauthorized else {
         throw error
       }
+    }
+  }
+
+  /// Refuses what only a public rule would allow.
+  private func checkWithoutRules(
+    _ needs: [Need], _ subject: String, _ caller: Caller, _ client: borrowing Client, _ cluster: Cluster
+  ) throws(ExchangeError) {
+    let own = cluster.configuration.access
+    let anonymous = own.anonymousGrants(isOwnHost: client.isOnOwnHost)
+    for need in needs where own.isGuarded && permits(need, to: caller, at: client, cluster.access) {
+      if let failure = Self.refusal(of: need, subject, caller, anonymous, own) { throw .refused(failure) }
     }
   }
 

@@ -1,6 +1,7 @@
 import KVCluster
 import KVCore
 import KVDialect
+import KVHTTP
 import KVLinux
 import KVReplica
 import KVWire
@@ -127,7 +128,7 @@ struct RequestLabels: Sendable {
   var isForeground: Bool {
     switch request {
     case .value(let request): request.options.upload == nil
-    case .upload, .list: true
+    case .upload, .list, .versions: true
     case .node, .settings, .message, nil: false
     }
   }
@@ -146,6 +147,7 @@ struct RequestLabels: Sendable {
     var fields: Logger.Metadata = ["op": "\(operation)"]
     if case .value(let request) = request { fields["key"] = "\(Token.masked(request.key.description))" }
     if case .upload(let request) = request { fields["key"] = "\(Token.masked(request.key.description))" }
+    if case .versions(let request) = request { fields["key"] = "\(Token.masked(PrintableText.escape(request.keys)))" }
     if let peer { fields["peer"] = "\(peer)" }
     if let token { fields["token"] = "\(token)" }
     if let mark = request.relayed { fields["relayed_by"] = "\(mark.node)" }

@@ -184,10 +184,14 @@ struct ReplicatedListing: Sendable {
   /// What is decided; or of what the owners list what was written last, marked, if that cannot be found out.
   private func decided(_ key: Key, _ listed: [ListedValue]) async throws(ExchangeError) -> ListedValue? {
     let decision: Decision
-    do throws(StaleLayout) { decision = try await listing.decisions.decision(key, cluster) } catch {
+    // A current marker is listed under another name than that of its register.
+    let markedKey = key.versionOf.flatMap { $0.number == nil ? $0.key : nil }
+    do throws(StaleLayout) { decision = try await listing.decisions.decision(markedKey ?? key, cluster) } catch {
       throw .staleLayout(.listingOutdated)
     }
     switch decision {
+    case .chosen(let held, _) where markedKey != nil:
+      return held?.descriptor.versionRecord.flatMap { $0.isMarker ? ListedValue(marker: $0, named: key.bytes) : nil }
     case .chosen(let held?, let holders) where held.descriptor.kind == .value:
       if let value = listed.first(where: { held.descriptor.isTold(by: $0) }) { return value }
       return await told(key, held.descriptor, by: holders)
@@ -212,16 +216,24 @@ struct ReplicatedListing: Sendable {
       return value
     }
     // It has been written again since.
-    return ListedValue(
-      key: key.bytes, byteCount: descriptor.valueBytes, checksum: descriptor.checksum,
-      modifiedAt: HTTPDate(nanosecondsSince1970: descriptor.committedAtNanoseconds))
+    return ListedValue(key: key.bytes, descriptor)
+  }
+}
+
+extension ListedValue {
+  /// What can be told of a value without its fields.
+  init(key: [UInt8], _ descriptor: KVCluster.ValueVersion) {
+    self.init(
+      key: key, byteCount: descriptor.valueBytes, checksum: descriptor.checksum,
+      modifiedAt: HTTPDate(nanosecondsSince1970: descriptor.committedAtNanoseconds),
+      versionRecord: descriptor.versionRecord)
   }
 }
 
 extension KVCluster.ValueVersion {
   /// Whether a listing tells of this value.
   fileprivate func isTold(by value: ListedValue) -> Bool {
-    value.byteCount == valueBytes && value.checksum == checksum
+    value.byteCount == valueBytes && value.checksum == checksum && value.versionRecord == versionRecord
       && value.modifiedAt == HTTPDate(nanosecondsSince1970: committedAtNanoseconds)
   }
 }

@@ -123,6 +123,7 @@ final class ConnectionServer: Sendable {
         return try await requests.sender.send(answer, to: &client)
       case .request(var request):
         if try await admit(request, from: caller, cluster, &client) == .onlyCreating { request.demandAbsence() }
+        if let writer = cluster.writer(caller.name), request.relayed == nil { request.attribute(to: writer) }
         if case .upload(var upload) = request {
           upload.tokenName = caller.name
           request = .upload(upload)
@@ -232,7 +233,8 @@ final class ConnectionServer: Sendable {
 extension Client.Arrival {
   fileprivate var isAboutValues: Bool {
     switch self {
-    case .s3, .request(.value), .request(.upload), .request(.list), .request(.node(.leftovers, _)): true
+    case .s3, .request(.value), .request(.upload), .request(.list), .request(.versions), .request(.node(.leftovers, _)):
+      true
     case .request(.settings(let request)): request != .listRules && request != .listTokens
     case .request, .refused, .gone, .paused: false
     }
@@ -240,12 +242,15 @@ extension Client.Arrival {
 
   /// Whether it must not be served by outdated keys and rules. A cluster that uses none asks once after a start at most.
   fileprivate func dependsOnSettings(_ exchange: SettingsExchange, _ cluster: Cluster) -> Bool {
-    guard cluster.usesSettings || cluster.access.isGuarded && exchange.isStarting else { return false }
+    // A new or emptied host has no rules yet, and must not write without those that keep versions.
+    let isFetching = exchange.isStarting && exchange.hasNews
+    guard cluster.usesSettings || cluster.access.isGuarded && exchange.isStarting || isFetching else { return false }
     switch self {
     case .s3, .request(.settings): return true
     case .request(let request) where request.relayed == nil: return request.need != nil
     // A value must not get its time from this host's clock before that has been compared with the others.
-    case .request(.value(let request)): return request.operation == .put && exchange.isStarting && cluster.hasExpiry
+    case .request(.value(let request)):
+      return !request.operation.isRead && (exchange.isStarting && cluster.hasExpiry || isFetching)
     case .request, .refused, .gone, .paused: return false
     }
   }

@@ -208,7 +208,7 @@ package final class Node: Sendable {
         var keeper = self.diskKeeper.withLock { $0.take() }
         await keeper?.run()
       }
-      await parts.work(server.requests.values, selfCheck, and: parts.hostWorkers(server.requests.values.singleFiles))
+      await parts.work(server.requests.values, selfCheck, and: parts.hostWorkers(server.requests.values))
     }
   }
 

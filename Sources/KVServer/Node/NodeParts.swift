@@ -103,7 +103,8 @@ struct NodeParts: Sendable {
     let relay = Relay(peers: peers, pipes: pipes, lanes: executors.relays)
     let own = LocalValues(
       store: store, transfers: executors.transfers, digestThreads: executors.digests,
-      awaitFirstLayout: { [layouts = replica.layouts] in await layouts.awaitFounding() })
+      awaitFirstLayout: { [layouts = replica.layouts] in await layouts.awaitFounding() },
+      versionRules: { [host = replica.layouts.settings.copy.current] in host.value.versionRules })
     return ValueService(
       current: current, own: own,
       shared: ReplicatedValues(

@@ -63,7 +63,7 @@ extension NodeParts {
     }
   }
 
-  func hostWorkers(_ values: ValueService) -> [PlacedWorker] {
+  func hostWorkers(_ values: LargeValues) -> [PlacedWorker] {
     let (network, pace) = (executors.network, SelfCheck.interval)
     return [
       (executors.disk, CacheKeeper(store: store, current: current, pace: pace)),
@@ -72,7 +72,7 @@ extension NodeParts {
       (network, IdleConnections(pool: peers.local.pool, pace: pace)),
       (network, PeerProbe(peers: peers, current: current, network: network)),
       (network, HistoryKeeper(history: history, metrics: metrics)),
-      (network, SettingsKeeper(record: SettingsRecord(values: values))),
+      (network, SettingsKeeper(record: SettingsRecord(values: values.singleFiles))),
       (network, ExpiryWorker(values: values, metrics: metrics, logger: logger)),
     ]
   }

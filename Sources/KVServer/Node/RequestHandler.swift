@@ -45,13 +45,19 @@ final class RequestHandler: Sendable {
       }
       return Answer(.json(leftovers.json.bytes))
     case .list(let request):
-      let page = try await values.list(request, cluster).written(as: request.format)
+      let listed = try await values.list(request, cluster)
+      let page = (request.relayed == nil ? listed.withoutVersionRecords : listed).written(as: request.format)
       return Answer(request.format == .lines ? .text(String(decoding: page, as: UTF8.self)) : .json(page))
     case .node(let request, _):
       if request == .methods || request == .methodsOfNode, let bytesMax = cluster.limits.valueBytesMax {
         body.answerFields = [ResumableRequest.Field.limit: "max-size=\(bytesMax)"]
       }
       return Answer(await node.answer(request, cluster))
+    case .versions(let request):
+      // A copy takes as long as the value is large.
+      return try await body.keepInformed(if: request.isRestore) { [values] () async throws(ExchangeError) in
+        try await VersionedValues(values: values).answer(request)
+      }
     case .settings: preconditionFailure("only the connection knows who asks")
     case .message(let mark):
       let message = try await body.receiveMessage(request, signature)

@@ -79,8 +79,10 @@ extension LargeValues {
     // Only while this very list is in force are its parts certain to be there.
     put.preconditions = Preconditions(holding: head.checksum, version: head.upload)
     put.options.storedAtNanoseconds = request.options.storedAtNanoseconds
+    put.options.versionTerms = request.options.versionTerms
     put.options.fields = try request.listFields(byteCount: present.byteCount, sums)
-    _ = try await singleFiles.answer(put, bytes: list.written)
-    return Answer(.stored(request.key, checksum: sums.checksum, created: false, digests: sums.digests))
+    let version = try await singleFiles.answer(put, bytes: list.written).response.writtenVersion
+    return Answer(
+      .stored(request.key, checksum: sums.checksum, created: false, digests: sums.digests, version: version))
   }
 }

@@ -63,21 +63,23 @@ extension PartUpload {
     put.preconditions = request.preconditions
     put.options.idempotencyKey = request.options.idempotencyKey
     put.options.storedAtNanoseconds = request.options.storedAtNanoseconds
+    put.options.versionTerms = request.options.versionTerms
     put.options.fields = try request.listFields(byteCount: list.byteCount, sums)
     // Only an upload that has neither expired nor been cancelled gets past this, and from now on both leave its parts alone.
     try await change { $0.phase = .listing }
-    var created: Bool?
+    var (created, version) = (Bool?.none, VersionRecord?.none)
     do throws(ExchangeError) {
-      if case .stored(_, _, let isNew, _) = try await values.write(put, bytes: list.written).response {
-        created = isNew
+      if case .stored(_, _, let isNew, _, let made) = try await values.write(put, bytes: list.written).response {
+        (created, version) = (isNew, made)
       }
     } catch {
       // A client's repeated PUT has the same bytes in other parts.
       guard error.kind == .repeatedOtherwise else { throw error }
       let present = try await values.head(record.key, consistency: .majority)
       guard (present?.whole ?? present)?.checksum == sums.checksum else { throw error }
+      version = present?.versionRecord
     }
-    return .stored(record.key, checksum: sums.checksum, created: created, digests: sums.digests)
+    return .stored(record.key, checksum: sums.checksum, created: created, digests: sums.digests, version: version)
   }
 
   /// Has the key's owners make one file of the parts, which lie beside it.

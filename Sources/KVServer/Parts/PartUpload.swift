@@ -70,7 +70,7 @@ struct PartUpload: Sendable {
     for attempt in 1... {
       do throws(ExchangeError) {
         let answer = try await values.answer(request, bytes: next.written)
-        guard case .stored(_, let checksum?, _, _) = answer.response else { throw .broken(reason: "no checksum") }
+        guard case .stored(_, let checksum?, _, _, _) = answer.response else { throw .broken(reason: "no checksum") }
         (record, stored, changedAt) = (next, checksum, .now)
         return
       } catch {

@@ -159,7 +159,7 @@ extension PartUpload {
     } catch {
       throw told(error, of: request)
     }
-    guard case .stored(_, checksum.value, _, _) = response else {
+    guard case .stored(_, checksum.value, _, _, _) = response else {
       throw .refused(Failure(.storeFailed, "\(subject): a part has arrived at its host with a wrong checksum"))
     }
     let start = passage.offsets.lowerBound
@@ -223,7 +223,7 @@ extension PartUpload {
     var request = try partRequest(name)
     request.options.isComposed = true
     let answer = try? await values.answer(request, bytes: Composition(of: fragments).written)
-    guard case .stored(_, let checksum?, _, _)? = answer?.response else { return }
+    guard case .stored(_, let checksum?, _, _, _)? = answer?.response else { return }
     let joined = ValuePart(name, offsets: first.offsets.lowerBound..<last.offsets.upperBound, checksum: checksum)
     try await change { $0.add(joined) }
   }

@@ -44,7 +44,7 @@ extension PartUpload {
       return .stored(record.key, checksum: record.checksum, created: nil, digests: record.digests)
     }
     // The value is stored whatever becomes of this.
-    if case .stored(_, let checksum, _, let digests) = response { try? await noteComplete(checksum, digests) }
+    if case .stored(_, let checksum, _, let digests, _) = response { try? await noteComplete(checksum, digests) }
     return response
   }
 

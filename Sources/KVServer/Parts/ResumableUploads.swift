@@ -54,8 +54,7 @@ final class ResumableUploads: Sendable {
   private func create(
     _ stated: ValueRequest, _ request: ResumableRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
-    var put = stated
-    if request.onlyCreates { put.preconditions.demandAbsence() }
+    var put = asked(stated, by: request)
     put.valueBytes = request.valueBytes ?? (request.isLast ? stated.valueBytes : nil)
     // The owners of the parts are not known before there is a layout.
     let isPossible = cluster.topology.layout != nil || cluster.topology.otherPeers.isEmpty
@@ -93,6 +92,9 @@ final class ResumableUploads: Sendable {
     _ put: ValueRequest, for tokenName: String?, _ cluster: Cluster
   ) async throws(ExchangeError) -> PartUpload {
     try put.checkType()
+    guard put.options.versionTerms.expected == nil else {
+      throw .refused(Failure(.badRequest, "\(put.subject): a resumable upload takes no \(VersionTerms.expectedField)"))
+    }
     try await values.singleFiles.checkEarly(put)
     var record = UploadRecord(
       .random(), of: put.key, partBytes: values.partBytes(of: put, cluster), byteCount: put.valueBytes)
@@ -157,7 +159,14 @@ final class ResumableUploads: Sendable {
     guard request.valueBytes ?? put.valueBytes == put.valueBytes, put.valueBytes ?? .max >= record.offset else {
       throw .refused(Failure(.badRequest, "\(put.subject): the request says another length than the upload has"))
     }
+    return asked(put, by: request)
+  }
+
+  /// The PUT with what follows from who asks.
+  private func asked(_ put: ValueRequest, by request: ResumableRequest) -> ValueRequest {
+    var put = put
     if request.onlyCreates { put.preconditions.demandAbsence() }
+    put.options.versionTerms.writer = values.current.value.writer(request.tokenName)
     return put
   }
 }

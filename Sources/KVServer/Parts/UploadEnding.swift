@@ -48,7 +48,7 @@ extension LargeValues {
         let reason = "the upload stays until all hosts with copies of its key answer, and agree (kvctl status)"
         throw .refused(Failure(.unavailable, "\(upload.subject): \(reason)", outcome: WriteOutcome.none))
       }
-      if try await anyList(of: key)?.upload == upload.record.handle {
+      if try await list(of: upload.record.handle, key) != nil {
         _ = try await upload.removeRecord()
         return false
       }
@@ -57,7 +57,7 @@ extension LargeValues {
   }
 
   /// The list of parts that a key holds, whatever its label says.
-  func anyList(of key: Key) async throws(ExchangeError) -> PartList? {
+  private func anyList(of key: Key) async throws(ExchangeError) -> PartList? {
     if let list = try await partList(of: key)?.list { return list }
     // An earlier release takes a list whose file was copied without attributes for a client's value. The parts are then all that is
     // left of the real one.
@@ -69,6 +69,17 @@ extension LargeValues {
     guard let answer = try await singleFiles.answerIfPresent(get) else { return nil }
     return try await singleFiles.bytes(of: answer, to: get, max: PartList.writtenBytesMax)
       .flatMap(PartList.init(parsing:))
+  }
+
+  /// The list of an upload's parts, if a version of the key is that list. Fails if that is not certain.
+  ///
+  /// The current version is read first, since a version is kept before it is replaced.
+  func list(of upload: UploadHandle, _ key: Key) async throws(ExchangeError) -> PartList? {
+    if let list = try await anyList(of: key), list.upload == upload { return list }
+    return try await singleFiles.firstOldVersion(of: key) { old, listed throws(ExchangeError) in
+      guard listed.checksum == nil || PartListLabel(parsing: listed.contentType) != nil else { return nil }
+      return try await anyList(of: old).flatMap { $0.upload == upload ? $0 : nil }
+    }
   }
 }
 

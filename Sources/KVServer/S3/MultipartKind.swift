@@ -32,7 +32,9 @@ struct MultipartKind: UploadKind {
     do throws(ExchangeError) { response = try await values.answer(request, bytes: sources.written).response } catch {
       throw S3StatedBody.explained(error, of: request, .unsigned)
     }
-    guard case .stored(_, let checksum, _, let digests) = response else { throw .broken(reason: "nothing was stored") }
+    guard case .stored(_, let checksum, _, let digests, _) = response else {
+      throw .broken(reason: "nothing was stored")
+    }
     object = S3Object(properties, digests: digests, checksum)
   }
 

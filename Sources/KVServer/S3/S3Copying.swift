@@ -114,7 +114,9 @@ extension S3Gateway {
 
   /// The head of the value that a request has stored. Another client may have replaced it since, or deleted it.
   func stored(by request: ValueRequest, _ response: Response) async throws(ExchangeError) -> ValueHead {
-    guard case .stored(_, let checksum, _, let digests) = response else { throw .broken(reason: "nothing was stored") }
+    guard case .stored(_, let checksum, _, let digests, _) = response else {
+      throw .broken(reason: "nothing was stored")
+    }
     let present = try? await values.head(request.key)
     let fields = request.options.fields.with((try? StatedDigest.parse([ValueFields.digestName: digests ?? ""])) ?? [])
     let storedAt = present.flatMap { $0.checksum == checksum ? $0.modifiedAt : nil } ?? .now

@@ -43,6 +43,20 @@ struct SettingsRecord: Sendable {
       Failure(.unavailable, "\(subject): too many other changes came between; try again", outcome: .unknown))
   }
 
+  /// The same for a rule that keeps versions. It succeeds only once every host has it: one that had never heard of it could destroy what
+  /// it replaces.
+  func changeOnAllHosts(_ subject: String, _ edit: (inout SharedSettings) throws(Failure) -> Void)
+    async throws(ExchangeError)
+  {
+    func check(_ absent: [String], _ outcome: WriteOutcome) throws(ExchangeError) {
+      guard !absent.isEmpty else { return }
+      let reason = "versions need all hosts, and \(absent.listed) must be started or upgraded; then repeat the request"
+      throw .refused(Failure(.unavailable, "\(subject): \(reason)", outcome: outcome))
+    }
+    try check(await exchange.absentHosts(), .none)
+    try check(try await change(subject, edit), .unknown)
+  }
+
   /// Adopts a change whose host died before it had told the others, and stores the record again if it was lost.
   func reconcile() async throws(ExchangeError) {
     let (subject, version) = ("SETTINGS", exchange.copy.version)

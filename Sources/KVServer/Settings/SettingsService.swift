@@ -21,7 +21,12 @@ struct SettingsService: Sendable {
     case .revokeToken(let name): return try await revoke(name, cluster)
     case .listRules: return Self.rules(allowed, cluster)
     case .setRules(let prefix, let effects):
-      return Self.done(try await record.change(subject) { for effect in effects { $0.set(effect, for: prefix) } })
+      let edit = { (settings: inout SharedSettings) in for effect in effects { settings.set(effect, for: prefix) } }
+      guard effects.contains(where: { PrefixRule(prefix: prefix, $0).kind == .keep }) else {
+        return Self.done(try await record.change(subject, edit))
+      }
+      try await record.changeOnAllHosts(subject, edit)
+      return Self.done([])
     case .removeRules(let prefix, let kinds):
       var isFound = false
       let absent = try await record.change(subject) { isFound = $0.remove(kinds, of: prefix) || isFound }

@@ -3,10 +3,9 @@ import KVCore
 import KVHTTP
 import KVLinux
 import KVReplica
-import KVS3
 import Logging
 
-/// Deletes this host's values that have expired. It finds them in the index, a page for each rule in turn, so that a large prefix holds
+/// Deletes this host's values and old versions that have expired. It finds them in the index, a page for each rule in turn, so that a large prefix holds
 /// up no other.
 struct ExpiryWorker: Worker {
   private static let pageValuesMax = 1000
@@ -15,27 +14,37 @@ struct ExpiryWorker: Worker {
   private static let listingPause = Duration.microseconds(10)
   private static let retryPause = Duration.seconds(5)
 
+  /// How often the old versions of all keys are looked at, for those that no rule keeps any more.
+  private static let allVersionsSeconds = 86_400
+
+  private enum Subject: Equatable {
+    case values(PrefixRule)
+    case versions
+  }
+
   /// The way of one rule through its prefix.
   private struct Sweep {
-    let rule: PrefixRule
-    let schedule: ExpirySchedule
+    let subject: Subject
+    let prefix: [UInt8]
+    let periodSeconds: Int
+    var dueAt = Instant.now
     var from: [UInt8] = []
     var begunAt = Instant.now
-    var dueAt = Instant.now
     var deletedCount = 0
     var isIncomplete = false
   }
 
-  private let values: ValueService
+  private let versions: VersionedValues
   private let metrics: Metrics
   private let logger: Logger
   private var sweeps: [Sweep] = []
-  private var rules: [PrefixRule] = []
+  private var rules: [PrefixRule]?
 
-  init(values: ValueService, metrics: Metrics, logger: Logger) {
-    (self.values, self.metrics, self.logger) = (values, metrics, logger)
+  init(values: LargeValues, metrics: Metrics, logger: Logger) {
+    (versions, self.metrics, self.logger) = (VersionedValues(values: values), metrics, logger)
   }
 
+  private var values: ValueService { versions.singleFiles }
   private var exchange: SettingsExchange { values.peerRequests.layouts.settings }
 
   var events: [Event] { [exchange.copy.changes] }
@@ -51,44 +60,72 @@ struct ExpiryWorker: Worker {
   }
 
   private mutating func followRules() {
-    let present = values.current.value.settings.rules
-    guard present != rules else { return }
-    let earlier = Dictionary(grouping: sweeps, by: \.rule.prefix)
-    rules = present
-    sweeps = present.compactMap { rule in
-      earlier[rule.prefix]?.first { $0.rule == rule }
-        ?? rule.expiry.flatMap(ExpirySchedule.init).map { Sweep(rule: rule, schedule: $0) }
+    let cluster = values.current.value
+    // A host that has lost its copy of the rules must not take that for their removal.
+    guard cluster.settings.rules != rules, exchange.copy.version.stamp != .none else {
+      if exchange.copy.version.stamp == .none { (sweeps, rules) = ([], nil) }
+      return
     }
+    let earlier = Dictionary(grouping: sweeps, by: \.prefix)
+    rules = cluster.settings.rules
+    let hasVersions = values.own.store.mayHaveVersions || !cluster.versionRules.isEmpty
+    sweeps = cluster.settings.rules.flatMap { rule -> [Sweep] in
+      let periods: [(Subject, Int?)] = [
+        (.values(rule), rule.expiry.flatMap(ExpirySchedule.init)?.periodSeconds),
+        (.versions, hasVersions ? VersionExpiry.periodSeconds(of: rule) : nil),
+      ]
+      return periods.compactMap { subject, period in
+        earlier[rule.prefix]?.first { $0.subject == subject && $0.periodSeconds == period }
+          ?? period.map { Sweep(subject: subject, prefix: rule.prefix, periodSeconds: $0) }
+      }
+    }
+    guard hasVersions else { return }
+    let dueAt = Instant.after(.seconds(VersionExpiry.unruledSeconds + 2 * ExpirySchedule.marginSeconds))
+    sweeps.append(Sweep(subject: .versions, prefix: [], periodSeconds: Self.allVersionsSeconds, dueAt: dueAt))
   }
 
   /// Deletes what is due of the next page.
   private func advanced(_ sweep: Sweep) async -> Sweep {
     var sweep = sweep
     if sweep.from.isEmpty { (sweep.begunAt, sweep.isIncomplete) = (.now, false) }
-    let period = Duration.seconds(sweep.schedule.periodSeconds)
+    let period = Duration.seconds(sweep.periodSeconds)
     guard let now = await safeTime(), let page = await page(of: sweep, at: now) else {
       sweep.dueAt = .after(min(period, Self.retryPause))
       return sweep
     }
-    let (due, rule, schedule) = (due(in: page, sweep.schedule, at: now), sweep.rule, sweep.schedule)
-    let results = await due.requestEach { found throws(ExchangeError) in
-      try await expire(found.key, listedAs: found.listed, by: rule, schedule, at: now)
-    }
-    sweep.deletedCount += results.count { (try? $0.get()) == true }
+    let results = await expire(page, sweep, at: now)
+    let deletedCount = results.reduce(0) { $0 + ((try? $1.get()) ?? 0) }
+    sweep.deletedCount += deletedCount
     sweep.isIncomplete = sweep.isIncomplete || !page.missing.isEmpty || results.contains { (try? $0.get()) == nil }
     _ = await IOExecutor.current.wait(
-      until: .after(Self.deletionPause * due.count + Self.listingPause * page.entries.count))
+      until: .after(Self.deletionPause * max(results.count, deletedCount) + Self.listingPause * page.entries.count))
     sweep.from = page.next ?? []
     guard page.next == nil else { return sweep }
     // What has failed is not left for hours.
     sweep.dueAt = sweep.begunAt.advanced(by: sweep.isIncomplete ? min(period, Self.retryPause * 12) : period)
     if sweep.deletedCount > 0 {
       logger.info(
-        "deleted \(Counted(sweep.deletedCount, "expired value"))",
-        metadata: ["prefix": "\(PrintableText.escape(rule.prefix))"])
+        "deleted \(Counted(sweep.deletedCount, sweep.subject == .versions ? "old version" : "expired value"))",
+        metadata: ["prefix": "\(PrintableText.escape(sweep.prefix))"])
       sweep.deletedCount = 0
     }
     return sweep
+  }
+
+  /// How much was deleted of each key that seemed due.
+  private func expire(_ page: ListPage, _ sweep: Sweep, at now: HTTPDate) async -> [Result<Int, ExchangeError>] {
+    if case .values(let rule) = sweep.subject, let schedule = rule.expiry.flatMap(ExpirySchedule.init) {
+      return await due(in: page, schedule, at: now).requestEach { found throws(ExchangeError) in
+        try await expire(found.key, listedAs: found.listed, by: rule, schedule, at: now) ? 1 : 0
+      }
+    }
+    let settings = values.current.value.settings
+    let expiry = OldVersionExpiry(versions: versions, rules: settings.rules, now: now) { () throws(ExchangeError) in
+      guard exchange.isConfirmed, values.current.value.settings.rules == settings.rules else {
+        throw .broken(reason: "the rules may have changed")
+      }
+    }
+    return await expiry.candidates(in: page, periodSeconds: sweep.periodSeconds).requestEach(expiry.expire)
   }
 
   /// A time that has certainly come; nil while this host may have outdated rules or values, or knows only its own clock.
@@ -100,8 +137,13 @@ struct ExpiryWorker: Worker {
   }
 
   private func page(of sweep: Sweep, at now: HTTPDate) async -> ListPage? {
-    guard sweep.schedule.hasBegun(at: now) else { return ListPage(entries: [], next: nil) }
-    var request = ListRequest(prefix: sweep.rule.prefix)
+    var request = ListRequest(prefix: Key.oldVersionsPrefix(below: sweep.prefix))
+    if case .values(let rule) = sweep.subject { request.prefix = rule.prefix }
+    if case .values(let rule) = sweep.subject, rule.expiry.flatMap(ExpirySchedule.init)?.hasBegun(at: now) != true {
+      return ListPage(entries: [], next: nil)
+    }
+    // No key with versions is so long.
+    guard request.prefix.count <= Key.bytesMax else { return ListPage(entries: [], next: nil) }
     (request.from, request.limit, request.isOwnOnly, request.isPartial) = (sweep.from, Self.pageValuesMax, true, true)
     return try? await values.list(request, values.current.value).withWholeValues
   }
@@ -113,8 +155,7 @@ struct ExpiryWorker: Worker {
       guard case .value(let value) = entry, value.checksum != nil else { return nil }
       let isDue = { schedule.isDue(byteCount: value.byteCount, storedAt: value.modifiedAt, isFirstOwner: $0, at: now) }
       guard isDue(true), let key = try? Key(value.key), !key.isReserved else { return nil }
-      return isDue(topology.ownerNames(of: key.slot).first.map(MemberName.host(of:)) == topology.hostName)
-        ? (key, value) : nil
+      return isDue(topology.isFirstOwner(of: key)) ? (key, value) : nil
     }
   }
 
@@ -128,8 +169,7 @@ struct ExpiryWorker: Worker {
       let value = file.isPartList ? file.whole : file, value.modifiedAt == listed.modifiedAt,
       schedule.isDue(byteCount: value.byteCount, storedAt: value.modifiedAt, isFirstOwner: true, at: now)
     else { return false }
-    let tags = S3Properties(value.fields).tags.map { Expiry.Tag(name: $0.key, value: $0.value) }
-    guard rule.expiry?.tags.allSatisfy(tags.contains) == true else { return false }
+    guard let tags = rule.expiry?.tags, value.hasTags(tags) else { return false }
     guard exchange.isConfirmed else { throw .broken(reason: "the rule may have been removed") }
     guard values.current.value.settings.rules.contains(rule) else { return false }
     do throws(ExchangeError) {

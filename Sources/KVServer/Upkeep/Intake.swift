@@ -172,14 +172,8 @@ struct Intake: Sendable {
     var request = ValueRequest(.put, key)
     (request.body, request.valueBytes) = (.length(byteCount), byteCount)
     request.options.storedAtNanoseconds = max(value.storedAtNanoseconds, 0)
-    var kept: HTTPFields = [:]
-    value.head.fields.append(to: &kept)
-    do throws(HTTPSyntaxError) {
-      request.preconditions = try Preconditions(conditions, now: .now)
-      let digests = (try? StatedDigest.parse([ValueFields.digestName: value.head.fields.digests ?? ""])) ?? []
-      request.options.wantedDigests = digests.map(\.algorithm)
-      request.options.fields = try ValueFields(kept, digests: request.options.wantedDigests)
-    } catch {
+    try request.takeFields(of: value.head, about: request.subject)
+    do throws(HTTPSyntaxError) { request.preconditions = try Preconditions(conditions, now: .now) } catch {
       throw .refused(Failure(error))
     }
     return request

@@ -11,7 +11,7 @@ struct UploadSurvey: Sendable {
   enum Use {
     /// Its upload can go on.
     case unfinished
-    /// The value in force has it, or that cannot be found out.
+    /// A version of the key has it, or that cannot be found out.
     case needed
     /// A reader may still need it: its value was replaced or deleted.
     case retained
@@ -62,7 +62,8 @@ struct UploadSurvey: Sendable {
     while let question = inquiry.question {
       do throws(ExchangeError) {
         if question == .record { upload = try await PartUpload(at: address, values) }
-        inquiry.take(question == .record ? .record(upload?.record) : .key(try await values.anyList(of: key)))
+        inquiry.take(
+          question == .record ? .record(upload?.record) : .key(try await values.list(of: address.handle, key)))
       } catch {
         inquiry.take(.unknown)
       }

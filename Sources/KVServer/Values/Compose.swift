@@ -39,7 +39,9 @@ extension LocalValues {
     _ composition: Composition, _ request: ValueRequest, as upload: VersionID, _ find: PartFinder?,
     _ body: borrowing RequestBody
   ) async throws(ExchangeError) -> ReceivedValue {
-    if composition.byteCount > SmallContent.bytesMax, let change = FieldsChange(composition, request),
+    // The version that is replaced keeps its file.
+    let mayEditFile = request.options.versionTerms.amends || !request.changesHistory(versionRules())
+    if mayEditFile, composition.byteCount > SmallContent.bytesMax, let change = FieldsChange(composition, request),
       let sealed = try mappingStoreErrors(
         request, { () throws(StoreError) in try store.seal(change, of: request.key, as: upload) })
     {
@@ -75,7 +77,7 @@ extension LocalValues {
       changed = try await store.change(change, of: request.key, if: condition, epoch: epoch)
     } catch {
       // The others will decide about a value that is made the long way.
-      if case .shared = error { return nil }
+      if error == .shared || error == .versioned { return nil }
       throw .refused(error.failure(request.operation, request.key))
     }
     guard let changed else { return nil }

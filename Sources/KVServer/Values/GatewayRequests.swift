@@ -35,7 +35,7 @@ extension ValueAnswering {
     var request = ValueRequest(.delete, key)
     request.preconditions = preconditions
     guard let answer = try await answerIfPresent(request) else { return false }
-    guard case .deleted(_, let existed) = answer.response else { return true }
+    guard case .deleted(_, let existed, _) = answer.response else { return true }
     return existed
   }
 

@@ -16,9 +16,11 @@ struct ReceivedValue: Sendable {
 /// What came of a request that this node wanted to serve on its own.
 enum LocalOutcome {
   case done(Answer)
-  /// The value is here, but its key has got other owners meanwhile.
+  /// The value is here, but its key has versions, or has got other owners meanwhile.
   case shared(ReceivedValue)
   case outgrown(FirstFile)
+  /// The key has versions, so a round must delete it.
+  case versioned
 }
 
 /// Serves requests about the keys that this node owns, from its own store.
@@ -29,6 +31,8 @@ struct LocalValues: Sendable {
   let digestThreads: DigestThreads
   /// Waits while the hosts agree on the owners of keys; false if that takes too long.
   let awaitFirstLayout: @Sendable () async -> Bool
+  /// The host's rules that keep versions, as they are now.
+  let versionRules: @Sendable () -> [PrefixRule]
 
   /// Does what is asked, if this node has decided about the key alone since the layout of that version.
   nonisolated(nonsending) func serve(
@@ -56,6 +60,7 @@ struct LocalValues: Sendable {
     do throws(StoreError) {
       existed = try await store.delete(request.key, if: condition, epoch: epoch)
     } catch {
+      if case .versioned = error { return .versioned }
       if case .shared = error { throw .staleLayout(about: request.subject) }
       throw .refused(error.failure(request.operation, request.key))
     }

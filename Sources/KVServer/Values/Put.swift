@@ -54,13 +54,15 @@ extension LocalValues {
     return .done(Answer(response, receivedBytes: value.byteCount))
   }
 
-  /// Commits a value; nil if other nodes own the key too by now.
+  /// Commits a value; nil if the key has versions, or other nodes own it too by now.
   private func commit(
     _ value: inout StagedValue, _ fields: ValueFields, _ condition: WriteCondition, _ request: ValueRequest,
     _ epoch: UInt64
   ) async throws(ExchangeError) -> StagedValue.Commit? {
     while true {
+      if request.changesHistory(versionRules()) { return nil }
       do throws(StoreError) { return try await value.commit(fields: fields, if: condition) } catch {
+        if case .versioned = error { return nil }
         guard case .shared = error else { throw .refused(error.failure(request.operation, request.key)) }
       }
       guard await awaitFirstLayout() else { throw .refused(.foundingLasts(request.subject)) }

@@ -108,10 +108,10 @@ extension ReplicatedValues {
     throw .refused(unavailable(request))
   }
 
-  func unavailable(_ request: ValueRequest) -> Failure {
+  func unavailable(_ request: ValueRequest, about subject: String? = nil) -> Failure {
     Failure(
       .unavailable,
-      "\(request.subject): too few of the hosts with its copies are available\(silentOwners(of: request, after: "no answer from ")); nothing was done",
+      "\(subject ?? request.subject): too few of the hosts with its copies are available\(silentOwners(of: request, after: "no answer from ")); nothing was done",
       outcome: WriteOutcome.none)
   }
 

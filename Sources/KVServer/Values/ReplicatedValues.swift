@@ -6,7 +6,7 @@ import KVReplica
 import KVStore
 import KVWire
 
-/// Coordinates requests for keys that several hosts own. Hosts that do not own the key relay to the first owner that answers.
+/// Coordinates requests for keys that several hosts own, and writes of keys with versions. Hosts that do not own the key relay to the first owner that answers.
 ///
 /// A GET asks as many owners as are needed for a majority, once for all clients that want the same (`ReadCoalescer`), and sends the value
 /// from here or from the next owner that has it; if that breaks off, another owner sends the rest (`Failover`).
@@ -113,7 +113,7 @@ struct ReplicatedValues: Sendable {
       .compactMap(cluster.topology.peer(of:))
   }
 
-  nonisolated(nonsending) private func newUpload(_ request: ValueRequest) async throws(ExchangeError) -> VersionID {
+  nonisolated(nonsending) func newUpload(_ request: ValueRequest) async throws(ExchangeError) -> VersionID {
     do throws(SystemError) {
       let stamp = try await own.store.stamp()
       return VersionID(member: stamp.member, counter: stamp.counter)
@@ -122,10 +122,10 @@ struct ReplicatedValues: Sendable {
     }
   }
 
-  /// How the bytes get to the other owners; nil if they are so few that they go along with the question.
+  /// How the bytes get to the other owners; nil if there are none, or the bytes are so few that they go along with the question.
   private func push(of request: ValueRequest, as upload: VersionID, _ cluster: Cluster) -> UploadFanout? {
     if let byteCount = request.storedBytes, byteCount <= SmallContent.bytesMax { return nil }
-    guard let layout = cluster.topology.layout else { return nil }
+    guard let layout = cluster.topology.layout, layout.view(of: request.key.slot).voters.count > 1 else { return nil }
     return push(
       as: upload, to: otherOwners(of: request, cluster),
       countMin: layout.view(of: request.key.slot).owners.count / 2, cluster)
@@ -197,16 +197,13 @@ struct ReplicatedValues: Sendable {
     }
     let created = written.existed.map { !$0 }
     let response = Response.stored(
-      request.key, checksum: descriptor.checksum, created: created, digests: received.digests)
+      request.key, checksum: descriptor.checksum, created: created, digests: received.digests, version: written.record)
     return Answer(response, receivedBytes: descriptor.valueBytes)
   }
 
   nonisolated(nonsending) private func delete(_ request: ValueRequest) async throws(ExchangeError) -> Answer {
-    let deletion = ValueVersion(
-      upload: try await newUpload(request), kind: .deletion, valueBytes: 0,
-      committedAtNanoseconds: Instant.wallNanoseconds, checksum: ValueChecksum(high: 0, low: 0))
-    let written = try await write(deletion, nil, request)
-    return Answer(.deleted(request.key, existed: written.existed ?? true))
+    let written = try await write(.deletion(try await newUpload(request), Instant.wallNanoseconds), nil, request)
+    return Answer(.deleted(request.key, existed: written.existed ?? true, marker: written.record))
   }
 
   /// What came of a write that was made.
@@ -215,6 +212,7 @@ struct ReplicatedValues: Sendable {
     let existed: Bool?
     /// Whether it was made now, and not by an earlier attempt.
     var isNew = true
+    var record: VersionRecord?
   }
 
   /// Writes if the condition holds. A DELETE without a value changes nothing. `prepare` is called before each round.
@@ -222,10 +220,16 @@ struct ReplicatedValues: Sendable {
     _ descriptor: ValueVersion, _ content: SmallContent?, _ request: ValueRequest,
     preparing prepare: (Cluster) async -> Void = { _ in }
   ) async throws(ExchangeError) -> Written {
+    let terms = request.options.versionTerms
     let order = Writes.Order(
-      key: request.key, descriptor: descriptor, content: content, preconditions: request.preconditions)
+      key: request.key, descriptor: descriptor, content: content, preconditions: request.preconditions,
+      change: terms == VersionTerms() ? nil : .write(terms))
     switch await writes.decide(order, preparing: prepare) {
     case .done(let existed): return Written(existed: existed)
+    case .versioned(let record, let isNew):
+      return Written(existed: isNew ? terms.amends || !record.isCreation : nil, isNew: isNew, record: record)
+    case .declined(.absent): throw .refused(Failure(.badRequest, "\(request.subject): old versions cannot be written"))
+    case .declined(let refusal): throw .refused(Failure(refusal, about: request.subject))
     case .doneBefore: return Written(existed: nil, isNew: false)
     case .refused(exists: false)
     where descriptor.kind == .deletion && WriteCondition(request.preconditions, for: .delete).holds(nil):
@@ -238,10 +242,10 @@ struct ReplicatedValues: Sendable {
     }
   }
 
-  private func unknown(_ request: ValueRequest) -> Failure {
+  func unknown(_ request: ValueRequest, about subject: String? = nil) -> Failure {
     Failure(
       .unavailable,
-      "\(request.subject): a host with a copy does not answer\(silentOwners(of: request)), so it is not known whether it was done; a GET tells",
+      "\(subject ?? request.subject): a host with a copy does not answer\(silentOwners(of: request)), so it is not known whether it was done; a GET tells",
       outcome: .unknown)
   }
 }

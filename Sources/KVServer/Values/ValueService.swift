@@ -157,12 +157,17 @@ final class ValueService: Sendable {
     _ request: ValueRequest, _ route: Topology.Route, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> FileOutcome {
     switch route {
+    case .own where !request.operation.isRead && request.changesHistory(own.versionRules()):
+      try request.checkFitsVersions()
+      guard cluster.topology.layout != nil else { throw .staleLayout(.foundingLasts(request.subject)) }
+      return try await shared.serve(request, cluster, &body)
     case .own(let ownership) where ownership.isShared:
       return try await shared.serve(request, cluster, &body)
     case .own(let ownership):
       switch try await own.serve(request, cluster.limits, since: ownership.epoch, &body) {
       case .done(let answer): return .done(answer)
       case .outgrown(let first): return .outgrown(first)
+      case .versioned: return try await shared.serve(request, cluster, &body)
       case .shared(let received): return .done(try await shared.finishPut(request, received, telling: body))
       }
     case .peer(let owner, let others):

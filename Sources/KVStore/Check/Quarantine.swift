@@ -47,7 +47,7 @@ package struct Quarantine: ~Copyable, Sendable {
     _ name: String, of key: Key, in source: borrowing Directory, _ file: borrowing File
   ) throws(SystemError) -> String? {
     let inode = try file.status().inode
-    var record = Self.record(of: file)
+    var record = Self.record(in: file, of: key)
     let markName = try makeMark(stem: "\(name.prefix(Self.nameCharactersMax)).\(inode)", record: record)
     // Best effort: the file is worth keeping without its full name too.
     try? MovedKey.write(key, of: name, in: source, as: markName, in: directory)
@@ -56,7 +56,7 @@ package struct Quarantine: ~Copyable, Sendable {
         let exchange = try source.withExclusiveLock { () throws(SystemError) -> Exchange in
           // The node may have recorded a vote since, which it must not forget. What is in the mark is durable before the mark
           // is in place, and no disk is waited for under the lock.
-          let present = Self.record(of: file)
+          let present = Self.record(in: file, of: key)
           guard present == record else { return .outdated(present) }
           return try source.exchange(name, ifInode: inode, with: markName, in: directory) ? .done : .replaced
         }
@@ -88,8 +88,8 @@ package struct Quarantine: ~Copyable, Sendable {
   }
 
   /// What is recorded of a value; nil if nothing is, or it cannot be read.
-  private static func record(of file: borrowing File) -> [UInt8]? {
-    (try? file.attribute(ValueAttribute.name, bytesMax: ValueAttribute.byteCountMax)) ?? nil
+  private static func record(in file: borrowing File, of key: Key) -> [UInt8]? {
+    (try? ValueAttribute.bytes(in: file, of: key)) ?? nil
   }
 
   /// Has a mark say, durably, what is recorded of its value.

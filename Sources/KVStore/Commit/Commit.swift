@@ -83,6 +83,7 @@ extension Store {
 
   /// The directory that a key's value lies in, open.
   struct Place: ~Copyable {
+    let key: Key
     let path: ValuePath
     let directory: Directory
   }
@@ -127,7 +128,7 @@ extension Store {
       try dataDirectory.directory(at: path.directories[...])
     }
     guard let directory = opened else { return nil }
-    return Place(path: path, directory: directory)
+    return Place(key: key, path: path, directory: directory)
   }
 
   /// Opens the directory that a key's value is to lie in, after making it durably where it is missing.
@@ -137,7 +138,7 @@ extension Store {
     while true {
       attempts += 1
       do throws(SystemError) {
-        return Place(path: path, directory: try await makeDirectories(path.directories))
+        return Place(key: key, path: path, directory: try await makeDirectories(path.directories))
       } catch {
         // A DEL of another key took an emptied directory away in between.
         guard error.isAbsent, attempts < Self.placeAttemptsMax else { throw StoreError(writing: error) }

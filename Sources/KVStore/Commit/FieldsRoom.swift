@@ -15,8 +15,8 @@ extension File {
   /// The most bytes of fields that a new file takes; nil while the disk is full, which looks the same. The file's attributes
   /// are changed.
   func fieldsBytesMax() throws(SystemError) -> Int? {
-    // The longest that there is.
-    try setAttribute(ValueAttribute.name, [UInt8](repeating: 0, count: ValueAttribute.byteCountMax))
+    // The longest without versions.
+    try setAttribute(ValueAttribute.name, [UInt8](repeating: 0, count: ValueAttribute.byteCountWithToken))
     if takesFields(ValueFields.attributeBytesMax) { return ValueFields.attributeBytesMax }
     guard try hasSpace() else { return nil }
     var (taken, refused) = (0, ValueFields.attributeBytesMax)

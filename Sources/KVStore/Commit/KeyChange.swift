@@ -58,6 +58,7 @@ extension Store {
     defer { if index.isBehind { updateIndex() } }
     return try locks.withLock(for: key) { () throws(StoreError) -> KeyChange? in
       try checkFence(of: key, group: group, for: reason)
+      if case .client = reason { try checkHasNoVersions(in: place) }
       guard let edit = try decide() else { return nil }
       // The ballot goes with the file, and the disk must not accept a lower one afterwards.
       if reason.isAcknowledged, edit.removesKey { votes.forget(group: UInt8(group)) }
@@ -73,7 +74,9 @@ extension Store {
         // An edit that has failed may have changed the file too.
         index.note(key, made.flatMap { edit.isVisible ? .set($0.listed) : nil } ?? .unchanged, entry: entry)
         let (old, newBytes) = (made?.oldSize, made?.newBytes(after: edit))
-        usage.endChange(shard: group, from: old?.valueBytes, saving: old?.savedBytes ?? 0, to: newBytes)
+        usage.endChange(
+          shard: group, from: old?.valueBytes, saving: old?.savedBytes ?? 0, to: newBytes,
+          isOldVersion: key.isOldVersion)
       }
       made = try knownValues.changing(key) { () throws(StoreError) in try run(edit, of: key, in: place, for: reason) }
       made?.pending = pending

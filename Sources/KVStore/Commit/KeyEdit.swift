@@ -10,7 +10,7 @@ enum KeyEdit {
   case remove
   /// It is kept in `aside/`, unless it is a tombstone.
   case moveAside
-  /// The open file gets the same version at another ballot, if it is still the key's and has the ballot `over`.
+  /// The open file gets the same bytes at another ballot, perhaps with another record of their version, if it is still the key's and has the ballot `over`.
   case setBallot(SharedFile, ValueAttribute, over: Ballot?)
   /// The open file gets the version and the fields that `change` makes of the present ones, if it is still the key's.
   case setFields(SharedFile, change: (ValueAttribute, ValueFields) -> Store.ChangedFields?)
@@ -24,8 +24,10 @@ enum KeyEdit {
     }
   }
 
-  /// Whether readers get another answer afterwards.
-  var isVisible: Bool { if case .setBallot = self { false } else { true } }
+  /// Whether readers may get another answer afterwards.
+  var isVisible: Bool {
+    if case .setBallot(_, let attribute, _) = self { attribute.versionRecord != nil } else { true }
+  }
 }
 
 /// The system calls of each edit.
@@ -51,10 +53,13 @@ extension Store {
     case .setBallot(let shared, let attribute, let before):
       // A check may have put a mark in its place, which has the same ballot.
       guard try place.directory.status(of: name)?.inode == shared.file.status().inode,
-        try ValueAttribute.read(shared.file)?.ballot == before
+        try ValueAttribute.read(shared.file, of: key)?.ballot == before
       else { return nil }
-      try shared.file.setAttribute(ValueAttribute.name, attribute.encoded)
+      try attribute.write(to: shared.file, of: key)
       change.editedFile = shared
+      if edit.isVisible {
+        change.listed = ListedValue(key, attribute, (try? ValueFields.read(shared.file)) ?? ValueFields())
+      }
     case .setFields(let shared, let newFields):
       guard let changed = try setFields(of: shared.file, in: place, newFields) else { return nil }
       (change.editedFile, change.fields) = (shared, changed)

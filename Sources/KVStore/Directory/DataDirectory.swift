@@ -8,6 +8,8 @@ package struct DataDirectory: ~Copyable, Sendable {
   package static let format = "kvnode 1\n"
   /// What it says while files may be packed: releases that cannot read those refuse the directory.
   static let packedFormat = "kvnode 2\n"
+  /// What it says once keys may have versions, for good. Files may be packed then too.
+  static let versionsFormat = "kvnode 3\n"
   private static let formatBytesMax = 64
 
   package let root: Directory
@@ -123,14 +125,26 @@ package struct DataDirectory: ~Copyable, Sendable {
   }
 
   private static func check(format found: [UInt8], _ path: String) throws(StoreOpenError) {
-    guard found != Array(format.utf8), found != Array(packedFormat.utf8) else { return }
-    let expected = "\(format.dropLast())' or '\(packedFormat.dropLast())"
+    if [format, packedFormat, versionsFormat].contains(where: { $0.utf8.elementsEqual(found) }) { return }
+    let expected = "\(format.dropLast())', '\(packedFormat.dropLast())' or '\(versionsFormat.dropLast())"
     throw .unknownFormat(path: path, found: PrintableText.escape(found), expected: expected)
   }
 
   /// Whether the format of a data directory allows packed files.
   package static func allowsPacked(_ root: borrowing Directory) throws(SystemError) -> Bool {
-    try root.contents(of: StoreName.format, bytesMax: formatBytesMax) == Array(packedFormat.utf8)
+    let found = try root.contents(of: StoreName.format, bytesMax: formatBytesMax)
+    return found == Array(packedFormat.utf8) || found == Array(versionsFormat.utf8)
+  }
+
+  static func allowsVersions(_ root: borrowing Directory) throws(SystemError) -> Bool {
+    try root.contents(of: StoreName.format, bytesMax: formatBytesMax) == Array(versionsFormat.utf8)
+  }
+
+  /// Runs a change of the file `format`, which the node and a packer both make.
+  static func changingFormat(in root: borrowing Directory, _ change: () throws(SystemError) -> Void) throws(SystemError)
+  {
+    guard let values = try root.directory(StoreName.values) else { throw .absent(call: "openat") }
+    guard try values.withExclusiveLock(change) != nil else { throw .locked }
   }
 
   /// Fails unless the directory holds a store of this format already; makes nothing in it.

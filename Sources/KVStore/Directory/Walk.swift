@@ -132,9 +132,9 @@ extension Store {
     var walk = try Walk(values: dataDirectory.values, shard: ValuePath.shards[number])
     while let entry = walk.next() {
       switch entry {
-      case .value(_, let place, let name):
+      case .value(let key, let place, let name):
         guard let size = try size(of: name, in: place.directory, shard: number) else { continue }
-        count.add(StoreUsage.Count(values: 1, bytes: size.valueBytes, savedBytes: size.savedBytes))
+        count.add(StoreUsage.Count(of: key, bytes: size.valueBytes, savedBytes: size.savedBytes))
       case .stray: continue
       case .unreadable(let path, let error): throw error.naming(path)
       }

@@ -7,6 +7,8 @@ struct IndexedKey: Equatable {
   var record: KeyRecord?
   /// Nil if it has no value.
   var listed: ListedValue?
+  /// Its current delete marker, which is listed before its old versions.
+  var marker: ListedValue?
 }
 
 /// An opened map of an index, and the tables in it. docs/value-format.md describes them.
@@ -41,12 +43,15 @@ final class IndexMap: Sendable {
   }
 
   func indexed(_ key: Key, _ look: borrowing OrderedMap.Look) throws(SystemError) -> IndexedKey {
-    let name = IndexEntry.name(key.bytes)
-    var indexed = IndexedKey(record: try record(of: key, look))
-    if let bytes = try look.value(of: name, in: listing) {
-      indexed.listed = IndexEntry.decode(name, try IndexSeal.opened(bytes, name: name))
-    }
+    var indexed = IndexedKey(record: try record(of: key, look), listed: try listed(key.bytes, look))
+    if indexed.record?.isMarker == true { indexed.marker = try listed(key.oldVersionsStem, look) }
     return indexed
+  }
+
+  private func listed(_ key: [UInt8], _ look: borrowing OrderedMap.Look) throws(SystemError) -> ListedValue? {
+    let name = IndexEntry.name(key)
+    guard let bytes = try look.value(of: name, in: listing) else { return nil }
+    return IndexEntry.decode(name, try IndexSeal.opened(bytes, name: name))
   }
 
   /// Visits the records whose names begin with a prefix, until `visit` returns false.
@@ -82,10 +87,16 @@ final class IndexMap: Sendable {
     let (slot, record) = (key.slot, indexed.record)
     let name = KeyRecord.name(key, slot)
     let old: KeyRecord? = try Self.decode(change.value(of: name, in: keys), name)
+    if let marker = indexed.marker {
+      let name = IndexEntry.name(marker.key)
+      try change.put(name, IndexSeal.sealed(IndexEntry.encode(marker), name: name), in: listing)
+    } else if old?.isMarker == true {
+      _ = try change.remove(IndexEntry.name(key.oldVersionsStem), from: listing)
+    }
     guard old != record else { return }
     try put(record, name, in: keys, change)
-    let isDeletion = record?.isDeletion == true
-    if isDeletion || old?.isDeletion == true { try put(isDeletion ? record : nil, name, in: deletions, change) }
+    let isTombstone = record?.isTombstone == true
+    if isTombstone || old?.isTombstone == true { try put(isTombstone ? record : nil, name, in: deletions, change) }
     var sums = try Self.decode(change.value(of: slot.indexName, in: slots), slot.indexName) ?? SlotRecord()
     if let old { sums.add(old, sign: -1) }
     if let record { sums.add(record, sign: 1) }

@@ -29,12 +29,16 @@ extension Store {
     do throws(SystemError) {
       guard let file = try directory.openFile(name) else { return FileReading() }
       let status = try file.status()
-      guard let record = try record(of: key, file, status) else { return FileReading() }
-      if record.isDeletion { return FileReading(indexed: IndexedKey(record: record)) }
+      guard case (var record, let version)? = try self.record(of: key, file, status) else { return FileReading() }
+      if record.isDeletion {
+        record.isMarker = version != nil
+        let marker = version.map { ListedValue(marker: $0, named: key.oldVersionsStem) }
+        return FileReading(indexed: IndexedKey(record: record, marker: marker))
+      }
       if let listed = saved.listed(record.state), listed.byteCount == record.valueBytes {
         return FileReading(indexed: IndexedKey(record: record, listed: listed))
       }
-      return FileReading(indexed: IndexedKey(record: record, listed: try listed(key, file, status)))
+      return FileReading(indexed: IndexedKey(record: record, listed: try listed(key, file, status, version)))
     } catch {
       guard let status = try? directory.status(of: name) else { return FileReading(failure: error) }
       guard status.isRegular else { return FileReading(failure: error, isNoFile: true) }
@@ -46,15 +50,18 @@ extension Store {
   }
 
   /// Nil if it is no regular file.
-  private func record(of key: Key, _ file: borrowing File, _ status: File.Status) throws(SystemError) -> KeyRecord? {
+  private func record(of key: Key, _ file: borrowing File, _ status: File.Status) throws(SystemError) -> (
+    KeyRecord, VersionRecord?
+  )? {
     var label: PackedLabel?
     let state: KeyState
-    var isDeletion = false
-    switch try recorded(file, status, { label = $0.label }) {
+    var (isDeletion, version) = (false, VersionRecord?.none)
+    switch try recorded(file, status, of: key, { label = $0.label }) {
     case .held(nil): return nil
     case .held(let held?):
       state = KeyState(key: key, ballot: held.ballot, hasBytes: held.hasBytes)
       isDeletion = held.descriptor.kind == .deletion && status.byteCount == 0
+      version = held.descriptor.versionRecord
     case .nothing:
       // The ballot that the file gets when it is first voted on.
       let (_, ballot) = ValueAttribute.versions(committedAtNanoseconds: status.modifiedAtNanoseconds)
@@ -62,20 +69,25 @@ extension Store {
       label = try PackedLabel.read(file, status, nil)
     }
     let valueBytes = label?.valueBytes ?? status.byteCount
-    return KeyRecord(
+    let record = KeyRecord(
       state: state, isDeletion: isDeletion, valueBytes: valueBytes,
       savedBytes: valueBytes - (label?.fileBytes ?? valueBytes))
+    return (record, version)
   }
 
   /// A damaged value is listed too, by what little can be said of it.
-  private func listed(_ key: Key, _ file: consuming File, _ status: File.Status) throws(SystemError) -> ListedValue? {
+  private func listed(_ key: Key, _ file: consuming File, _ status: File.Status, _ version: VersionRecord?)
+    throws(SystemError) -> ListedValue?
+  {
     do throws(StoreError) {
-      guard let value = try StoredValue.read(file, status) else { return nil }
+      guard let value = try StoredValue.read(file, status, of: key) else { return nil }
       return ListedValue(key: key.bytes, value.head)
     } catch {
       if case .failed(let error) = error { throw error }
       let modifiedAt = HTTPDate(nanosecondsSince1970: status.modifiedAtNanoseconds)
-      return ListedValue(damaged: key.bytes, byteCount: status.byteCount, modifiedAt: modifiedAt)
+      var damaged = ListedValue(damaged: key.bytes, byteCount: status.byteCount, modifiedAt: modifiedAt)
+      damaged.versionRecord = version
+      return damaged
     }
   }
 }

@@ -11,17 +11,21 @@ protocol IndexRecord {
 /// What a key's file holds, be it a value, a tombstone or a mark: all that comparisons and counts need.
 struct KeyRecord: IndexRecord, Equatable {
   private static let nameKeyBytesMax = 400
-  private static let (bytesFlag, deletionFlag, packedFlag): (UInt8, UInt8, UInt8) = (1, 2, 4)
+  private static let (bytesFlag, deletionFlag, packedFlag, markerFlag): (UInt8, UInt8, UInt8, UInt8) = (1, 2, 4, 8)
 
   let state: KeyState
   let isDeletion: Bool
   /// The value's length, and how much shorter its file is because it is packed.
   var valueBytes = 0
   var savedBytes = 0
+  /// Whether the deletion is a delete marker, and so no tombstone.
+  var isMarker = false
+
+  var isTombstone: Bool { isDeletion && !isMarker }
 
   /// What the file adds to the counts.
   var count: StoreUsage.Count {
-    StoreUsage.Count(values: isDeletion ? 0 : 1, bytes: valueBytes, savedBytes: savedBytes)
+    isDeletion ? StoreUsage.Count() : StoreUsage.Count(of: state.key, bytes: valueBytes, savedBytes: savedBytes)
   }
 
   /// Its name in the index: the slot, and the key or a digest of it.
@@ -33,7 +37,7 @@ struct KeyRecord: IndexRecord, Equatable {
     writer.write(state.ballot)
     writer.write(
       (state.hasBytes ? Self.bytesFlag : 0) | (isDeletion ? Self.deletionFlag : 0)
-        | (savedBytes != 0 ? Self.packedFlag : 0))
+        | (savedBytes != 0 ? Self.packedFlag : 0) | (isMarker ? Self.markerFlag : 0))
     writer.write(Int64(valueBytes))
     if savedBytes != 0 { writer.write(Int64(savedBytes)) }
     if state.key.bytes.count > Self.nameKeyBytesMax { writer.write(state.key.bytes) }
@@ -55,7 +59,7 @@ extension KeyRecord {
     let bytes = name.dropFirst(2).first == 0 ? Array(name.dropFirst(3)) : try reader.bytes(max: Key.bytesMax)
     guard let key = try? Key(bytes) else { throw ByteReader.Malformed("no key") }
     state = KeyState(key: key, ballot: ballot, hasBytes: flags & Self.bytesFlag != 0)
-    isDeletion = flags & Self.deletionFlag != 0
+    (isDeletion, isMarker) = (flags & Self.deletionFlag != 0, flags & Self.markerFlag != 0)
   }
 }
 
@@ -111,15 +115,22 @@ extension StoreUsage.Count {
     values += sign * other.values
     bytes += sign * other.bytes
     savedBytes += sign * other.savedBytes
+    oldVersions += sign * other.oldVersions
+    oldVersionBytes += sign * other.oldVersionBytes
   }
 
   fileprivate func write(to writer: inout ByteWriter) {
     for number in [values, bytes, savedBytes] { writer.write(Int64(number)) }
+    // Last, and only if there are any, so that an upgrade needs no new index.
+    if oldVersions != 0 { for number in [oldVersions, oldVersionBytes] { writer.write(Int64(number)) } }
   }
 
   fileprivate init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
     self.init(
       values: Int(try reader.signed64()), bytes: Int(try reader.signed64()), savedBytes: Int(try reader.signed64()))
+    if (try? reader.end()) == nil {
+      (oldVersions, oldVersionBytes) = (Int(try reader.signed64()), Int(try reader.signed64()))
+    }
   }
 }
 

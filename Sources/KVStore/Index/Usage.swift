@@ -1,3 +1,4 @@
+import KVCore
 import Synchronization
 
 /// How many values the store holds and how many bytes they have, kept up to date without walking the disk.
@@ -11,6 +12,9 @@ package final class StoreUsage: Sendable {
     package var bytes = 0
     /// How much shorter their files are because they are packed.
     package var savedBytes = 0
+    /// How many of the values are old versions, and their bytes.
+    package var oldVersions = 0
+    package var oldVersionBytes = 0
   }
 
   private struct Shard {
@@ -33,11 +37,7 @@ package final class StoreUsage: Sendable {
     shards.withLock { shards in
       var total = Count()
       let counts = shards.values.compactMap(\.count)
-      for count in counts {
-        total.values += count.values
-        total.bytes += count.bytes
-        total.savedBytes += count.savedBytes
-      }
+      for count in counts { total.add(count) }
       return (total, counts.count)
     }
   }
@@ -52,13 +52,19 @@ package final class StoreUsage: Sendable {
   package func beginChange(shard: Int) { shards.withLock { $0[shard, default: Shard()].changesBegun += 1 } }
 
   /// It has been, or the attempt has failed; nil stands for no value.
-  package func endChange(shard: Int, from oldBytes: Int?, saving savedBytes: Int = 0, to newBytes: Int?) {
+  package func endChange(
+    shard: Int, from oldBytes: Int?, saving savedBytes: Int = 0, to newBytes: Int?, isOldVersion: Bool = false
+  ) {
     shards.withLock { shards in
       shards[shard, default: Shard()].changesEnded += 1
       guard var count = shards[shard]?.count else { return }
       // A file that was put into place by hand is not in the count until a walk has seen it, and may be removed before.
-      count.values = max(count.values + (newBytes == nil ? 0 : 1) - (oldBytes == nil ? 0 : 1), 0)
-      count.bytes = max(count.bytes + (newBytes ?? 0) - (oldBytes ?? 0), 0)
+      let (values, bytes) = ((newBytes == nil ? 0 : 1) - (oldBytes == nil ? 0 : 1), (newBytes ?? 0) - (oldBytes ?? 0))
+      (count.values, count.bytes) = (max(count.values + values, 0), max(count.bytes + bytes, 0))
+      if isOldVersion {
+        count.oldVersions = max(count.oldVersions + values, 0)
+        count.oldVersionBytes = max(count.oldVersionBytes + bytes, 0)
+      }
       count.savedBytes = max(count.savedBytes - savedBytes, 0)
       shards[shard]?.count = count
     }
@@ -102,5 +108,13 @@ package final class StoreUsage: Sendable {
       shards[shard, default: Shard()].count = count
       return true
     }
+  }
+}
+
+extension StoreUsage.Count {
+  /// What one value adds.
+  init(of key: Key, bytes: Int, savedBytes: Int) {
+    self.init(values: 1, bytes: bytes, savedBytes: savedBytes)
+    if key.isOldVersion { (oldVersions, oldVersionBytes) = (1, bytes) }
   }
 }

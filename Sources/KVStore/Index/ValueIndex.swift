@@ -179,6 +179,6 @@ extension ListedValue {
   package init(key: [UInt8], _ head: ValueHead) {
     self.init(
       key: key, byteCount: head.byteCount, checksum: head.checksum, modifiedAt: head.modifiedAt,
-      contentType: head.fields.contentType, tag: head.fields.s3Tag)
+      contentType: head.fields.contentType, tag: head.fields.s3Tag, versionRecord: head.versionRecord)
   }
 }

@@ -78,6 +78,11 @@ struct PackingDirectory: ~Copyable {
   /// Says durably whether values may be packed. While some wait in `joining/`, that stays so.
   func setFormat(allowsPacked: Bool) throws(SystemError) {
     guard try DataDirectory.allowsPacked(root) != allowsPacked else { return }
+    try DataDirectory.changingFormat(in: root) { () throws(SystemError) in try writeFormat(allowsPacked: allowsPacked) }
+  }
+
+  private func writeFormat(allowsPacked: Bool) throws(SystemError) {
+    if try DataDirectory.allowsVersions(root) { return }
     if !allowsPacked, try !root.groups(in: StoreName.joining).isEmpty { return }
     guard let old = try root.openFile(StoreName.format) else { throw .absent(call: "openat") }
     let file = try packing.createUnnamedFile()

@@ -49,9 +49,12 @@ package struct StoredValue: ~Copyable, Sendable {
   /// When it was stored, in nanoseconds since 1970.
   package var storedAtNanoseconds: Int64 { attribute?.committedAtNanoseconds ?? status.modifiedAtNanoseconds }
 
-  /// Reads what was recorded of a value's file, or nil if it says that the key was deleted.
-  package static func read(_ file: consuming File, _ status: File.Status) throws(StoreError) -> StoredValue? {
-    let record = try described(file, status)
+  /// Reads what was recorded of a value's file, or nil if it says that the key was deleted. Without the key, the
+  /// record of an old version may be outdated.
+  package static func read(_ file: consuming File, _ status: File.Status, of key: Key? = nil) throws(StoreError)
+    -> StoredValue?
+  {
+    let record = try described(file, status, key)
     if record.attribute?.isDeletion == true { return nil }
     return StoredValue(file, record)
   }
@@ -65,7 +68,7 @@ package struct StoredValue: ~Copyable, Sendable {
   package func cachedBytes(_ offsets: Range<Int>) -> [UInt8]? { label == nil ? file.cachedBytes(offsets) : nil }
 
   private static func described(
-    _ file: borrowing File, _ status: File.Status
+    _ file: borrowing File, _ status: File.Status, _ key: Key?
   ) throws(StoreError) -> KnownValues.Record {
     let attribute: ValueAttribute?
     let label: PackedLabel?
@@ -73,7 +76,7 @@ package struct StoredValue: ~Copyable, Sendable {
     let markedName: [UInt8]?
     do throws(SystemError) {
       markedName = try Quarantine.markedName(file, status)
-      attribute = try ValueAttribute.read(file)
+      attribute = try ValueAttribute.read(file, of: key)
       label = try PackedLabel.read(file, status, attribute)
       fields = try ValueFields.read(file)
     } catch {
@@ -86,10 +89,11 @@ package struct StoredValue: ~Copyable, Sendable {
     }
     if attribute == nil, fields == nil { fields = try ValueFields.recovered(from: file, status, label) }
     let modifiedAtNanoseconds = attribute?.committedAtNanoseconds ?? status.modifiedAtNanoseconds
-    let head = ValueHead(
+    var head = ValueHead(
       byteCount: label?.valueBytes ?? status.byteCount, checksum: attribute?.checksum ?? label?.checksum,
       modifiedAt: HTTPDate(nanosecondsSince1970: modifiedAtNanoseconds),
       fields: fields ?? ValueFields())
+    head.versionRecord = attribute?.versionRecord
     return KnownValues.Record(status: status, attribute: attribute, head: head, label: label)
   }
 }
@@ -100,13 +104,27 @@ extension ValueHead {
     self.init(
       byteCount: descriptor.valueBytes, checksum: descriptor.checksum,
       modifiedAt: HTTPDate(nanosecondsSince1970: descriptor.committedAtNanoseconds), fields: fields)
+    versionRecord = descriptor.versionRecord
   }
 }
 
 extension ValueAttribute {
   /// What a file's attribute says; nil if it has none that can be understood.
-  package static func read(_ file: borrowing File) throws(SystemError) -> ValueAttribute? {
-    try file.attribute(name, bytesMax: byteCountMax).flatMap { try? ValueAttribute(decoding: $0) }
+  /// The key matters for the ballot and the version's record, not for what is said of the bytes.
+  package static func read(_ file: borrowing File, of key: Key? = nil) throws(SystemError) -> ValueAttribute? {
+    try bytes(in: file, of: key).flatMap { try? ValueAttribute(decoding: $0) }
+  }
+
+  static func bytes(in file: borrowing File, of key: Key?) throws(SystemError) -> [UInt8]? {
+    if key?.isOldVersion == true, let bytes = try file.attribute(oldVersionName, bytesMax: byteCountMax) {
+      return bytes
+    }
+    return try file.attribute(name, bytesMax: byteCountMax)
+  }
+
+  /// Records it as the key's, beside bytes that the key's twin may share.
+  func write(to file: borrowing File, of key: Key) throws(SystemError) {
+    try file.setAttribute(key.isOldVersion && !isDeletion ? Self.oldVersionName : Self.name, encoded)
   }
 }
 

@@ -10,7 +10,7 @@ extension Store {
     _ held: AcceptedVersion, of key: Key, from source: Acceptor.Source, over before: Ballot?, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
     try checkWritable()
-    let attribute = ValueAttribute(held)
+    let attribute = try allowed(ValueAttribute(held))
     switch (source, held.descriptor.kind) {
     case (.staging, _):
       let name = StoreName.upload(held.descriptor.upload, of: key)
@@ -19,6 +19,8 @@ extension Store {
       let isPut =
         if hasBytes {
           try await rename(name, attribute, to: key, over: before, for: reason)
+        } else if try linkTwin(held.descriptor, of: key, as: name) {
+          try await renameLink(name, attribute, to: key, over: before, for: reason)
         } else {
           try await acceptFields(attribute, of: key, over: before, for: reason)
         }
@@ -34,20 +36,28 @@ extension Store {
     }
   }
 
+  private func renameLink(
+    _ name: String, _ attribute: ValueAttribute, to key: Key, over before: Ballot?, for reason: ChangeReason
+  ) async throws(StoreError) -> Bool {
+    defer { _ = try? dataDirectory.staging.removeFile(name) }
+    return try await rename(name, attribute, to: key, over: before, for: reason)
+  }
+
   private func stageEmptyFile(_ name: String) throws(SystemError) -> File {
     _ = try dataDirectory.staging.removeFile(name)
     return try dataDirectory.staging.createFile(name)
   }
 
-  /// Records a version for whose bytes there is no room. The file is a mark like that of a damaged value, so repair replaces it.
+  /// Records a version whose bytes are damaged, or find no room. The file is a mark, so repair replaces it.
   private func putMark(
     _ attribute: ValueAttribute, of key: Key, over before: Ballot?, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
     let name = "\(StoreName.upload(attribute.upload, of: key))-mark"
     defer { _ = try? dataDirectory.staging.removeFile(name) }
+    let markedName = quarantinedName(of: ValueVersion(attribute), key) ?? Quarantine.noRoomName
     let mark = try freeingSpace { () throws(SystemError) in
       let mark = try stageEmptyFile(name)
-      try mark.setAttribute(StoreName.markAttribute, Quarantine.noRoomName)
+      try mark.setAttribute(StoreName.markAttribute, markedName)
       try mark.setAttribute(StoreName.markedRecordAttribute, attribute.encoded)
       return mark
     }
@@ -66,7 +76,7 @@ extension Store {
   func put(
     _ held: AcceptedVersion, of key: Key, _ content: SmallContent, over before: Ballot?, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
-    let attribute = ValueAttribute(held)
+    let attribute = try allowed(ValueAttribute(held))
     var value = try stage(key, byteCount: content.bytes.count)
     let listed = try await value.take(content, as: attribute)
     let isPut = try await rename(value.name, attribute, listed, to: key, over: before, for: reason) { true }
@@ -79,7 +89,7 @@ extension Store {
   ) async throws(StoreError) -> Bool {
     let listed = try await describe(name, attribute, key)
     return try await rename(name, attribute, listed, to: key, over: before, for: reason) { () throws(StoreError) in
-      try stagedBallot(name) == attribute.ballot
+      try stagedBallot(name, of: key) == attribute.ballot
     }
   }
 
@@ -118,17 +128,17 @@ extension Store {
       if let markedName = try Quarantine.markedName(file, status) {
         return (try heldInQuarantine(markedName, file, status).ballot, markedName)
       }
-      return (try ValueAttribute.read(file)?.ballot, nil)
+      return (try ValueAttribute.read(file, of: place.key)?.ballot, nil)
     } catch {
       throw .failed(error)
     }
   }
 
   /// The ballot that staged bytes say. The same upload may have come once more since that was recorded: what came has not.
-  private func stagedBallot(_ name: String) throws(StoreError) -> Ballot? {
+  private func stagedBallot(_ name: String, of key: Key) throws(StoreError) -> Ballot? {
     do throws(SystemError) {
       guard let file = try dataDirectory.staging.openFile(name) else { return nil }
-      return try ValueAttribute.read(file)?.ballot
+      return try ValueAttribute.read(file, of: key)?.ballot
     } catch {
       throw .failed(error)
     }
@@ -153,7 +163,7 @@ extension Store {
   ) async throws(StoreError) -> ListedValue? {
     do throws(SystemError) {
       guard let file = try dataDirectory.staging.openFile(name) else { throw .absent(call: "openat") }
-      try file.setAttribute(ValueAttribute.name, attribute.encoded)
+      try attribute.write(to: file, of: key)
       try await syncs.settle(file)
       guard !attribute.isDeletion else { return nil }
       return ListedValue(key, attribute, try ValueFields.read(file) ?? ValueFields())

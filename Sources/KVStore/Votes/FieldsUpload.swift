@@ -55,11 +55,12 @@ extension Store {
     _ change: FieldsChange, of key: Key, as upload: VersionID
   ) throws(StoreError) -> (descriptor: ValueVersion, fields: ValueFields)? {
     try checkWritable()
-    guard let value = try valueWith(change.checksum, change.byteCount, of: key), value.status.linkCount == 1,
+    guard !key.isOldVersion, let value = try valueWith(change.checksum, change.byteCount, of: key),
+      value.status.linkCount == 1,
       var attribute = value.attribute, let fields = change.fields(replacing: value.head.fields)
     else { return nil }
     attribute.committedAtNanoseconds = change.storedAt(replacing: attribute, clock)
-    (attribute.upload, attribute.request) = (upload, nil)
+    (attribute.upload, attribute.request, attribute.versionRecord) = (upload, nil, nil)
     let sealed = FieldsUpload(key: key, attribute: attribute, fields: fields)
     try freeingSpace { () throws(SystemError) in
       _ = try sealed.write(FieldsUpload.name(upload, of: key), in: dataDirectory.staging)

@@ -68,13 +68,13 @@ extension Store {
     return keys.drop { key in last.map { !$0.bytes.lexicographicallyPrecedes(key.bytes) } ?? false }
   }
 
-  /// Removes the files of a group that say what was deleted.
+  /// Removes the tombstones of a group.
   package func forgetDeletions(of group: Int, if isCurrent: @escaping () -> Bool) async throws(StoreError) {
     try await perform { () async throws(StoreError) in
       let keys =
         if let keys = indexedDeletions(of: group) { keys[...] } else { try keys(of: group, behind: nil) { _ in true } }
       for key in keys {
-        guard let held = try await deletion(of: key), held.descriptor.kind == .deletion else { continue }
+        guard let held = try await deletion(of: key), held.descriptor.isTombstone else { continue }
         try await remove(key, holding: held.ballot, if: isCurrent)
       }
     }

@@ -17,7 +17,7 @@ package struct GroupSummary: Sendable {
 
   fileprivate mutating func add(_ key: Key, _ held: AcceptedVersion) {
     digest.add(KeyState(key: key, ballot: held.ballot, hasBytes: held.hasBytes), key.slot)
-    if held.descriptor.kind == .deletion, !isFull { deletions.append(key) }
+    if held.descriptor.isTombstone, !isFull { deletions.append(key) }
   }
 }
 
@@ -65,7 +65,7 @@ extension Store {
         case .value(let key, let place, let name):
           guard key.slot.group == group else { continue }
           do throws(StoreError) {
-            guard let held = try await held(name, in: place.directory) else { continue }
+            guard let held = try await held(name, in: place.directory, of: key) else { continue }
             summary.add(key, held)
           } catch {
             isWhole = false
@@ -83,11 +83,13 @@ extension Store {
     return summary
   }
 
-  private func held(_ name: String, in directory: borrowing Directory) async throws(StoreError) -> AcceptedVersion? {
+  private func held(_ name: String, in directory: borrowing Directory, of key: Key) async throws(StoreError)
+    -> AcceptedVersion?
+  {
     let file: File?
     do throws(SystemError) { file = try directory.openFile(name) } catch { throw .failed(error) }
     guard let file else { return nil }
-    return try await held(file)
+    return try await held(file, of: key)
   }
 
   /// The keys of a group of which this disk holds less than another. One that cannot be read counts too: its repair says what is

@@ -8,7 +8,7 @@ extension ValueVersion {
     self.init(
       upload: attribute.upload, kind: attribute.isDeletion ? .deletion : .value, valueBytes: attribute.valueBytes,
       committedAtNanoseconds: attribute.committedAtNanoseconds, checksum: attribute.checksum,
-      request: attribute.request)
+      request: attribute.request, versionRecord: attribute.versionRecord)
   }
 }
 
@@ -25,7 +25,8 @@ extension ValueAttribute {
     self.init(
       valueBytes: held.descriptor.valueBytes, committedAtNanoseconds: held.descriptor.committedAtNanoseconds,
       checksum: held.descriptor.checksum, upload: held.descriptor.upload, ballot: held.ballot,
-      isDeletion: held.descriptor.kind == .deletion, request: held.descriptor.request)
+      isDeletion: held.descriptor.kind == .deletion, request: held.descriptor.request,
+      versionRecord: held.descriptor.versionRecord)
   }
 }
 
@@ -36,7 +37,7 @@ extension Store {
     try await perform { () async throws(StoreError) in
       if case .held(let held) = try recorded(key) { return held }
       guard let file = try openFile(of: key) else { return nil }
-      return try await held(file)
+      return try await held(file, of: key)
     }
   }
 
@@ -52,7 +53,7 @@ extension Store {
     let changeStamp = knownValues.changeStamp(of: key)
     guard let file = try openFile(of: key) else { return .held(nil) }
     let recorded = try StoreError.reading { () throws(SystemError) in
-      try self.recorded(file, file.status()) { knownValues.keep($0, of: key, since: changeStamp) }
+      try self.recorded(file, file.status(), of: key) { knownValues.keep($0, of: key, since: changeStamp) }
     }
     // The file may have been cut short without this node. Comparisons must show that.
     if case .held(let held?) = recorded, !held.hasBytes, !index.isBehind { index.note(key) }
@@ -84,22 +85,22 @@ extension Store {
 
   /// `keep` gets what need not be read again.
   func recorded(
-    _ file: borrowing File, _ status: File.Status, _ keep: (KnownValues.Record) -> Void = { _ in }
+    _ file: borrowing File, _ status: File.Status, of key: Key, _ keep: (KnownValues.Record) -> Void = { _ in }
   ) throws(SystemError) -> Recorded {
     guard status.isRegular else { return .held(nil) }
     // A mark leads to another file.
     if let markedName = try Quarantine.markedName(file, status) {
       return .held(try heldInQuarantine(markedName, file, status))
     }
-    guard let attribute = try ValueAttribute.read(file) else { return .nothing(status) }
+    guard let attribute = try ValueAttribute.read(file, of: key) else { return .nothing(status) }
     let label = try PackedLabel.read(file, status, attribute)
     keep(KnownValues.Record(status: status, attribute: attribute, head: nil, label: label))
     return .held(AcceptedVersion(attribute, status, label))
   }
 
   /// What a key's file stands for.
-  func held(_ file: borrowing File) async throws(StoreError) -> AcceptedVersion? {
-    switch try StoreError.reading({ () throws(SystemError) in try recorded(file, file.status()) }) {
+  func held(_ file: borrowing File, of key: Key) async throws(StoreError) -> AcceptedVersion? {
+    switch try StoreError.reading({ () throws(SystemError) in try recorded(file, file.status(), of: key) }) {
     case .held(let held): held
     case .nothing(let status): try await describe(file, status)
     }

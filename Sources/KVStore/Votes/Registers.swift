@@ -27,7 +27,10 @@ package final class Registers: Sendable {
       let content = content.flatMap { $0.isContent(of: request.descriptor) ? $0 : nil }
       let answer = await answerInTurn(request, key, content, isCurrent)
       guard answer == .lacksBytes, let descriptor = request.descriptor else { return answer }
-      if mayLackBytes, await store.lackOfRoom(for: descriptor.valueBytes) != nil {
+      // A damaged value must not keep its key from being written, if that has versions.
+      if mayLackBytes,
+        descriptor.versionRecord != nil ? true : await store.lackOfRoom(for: descriptor.valueBytes) != nil
+      {
         return await answerInTurn(request, key, nil, isCurrent, mayLackBytes: true)
       }
       guard let source else { return answer }

@@ -38,6 +38,7 @@ extension Store {
     {
       return true
     }
+    if hasTwin(descriptor, of: key) { return true }
     do throws(SystemError) {
       guard let file = try dataDirectory.staging.openFile(StoreName.upload(descriptor.upload, of: key)),
         let attribute = try ValueAttribute.read(file)

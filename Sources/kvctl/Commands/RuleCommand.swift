@@ -85,7 +85,7 @@ struct RuleCommand: ParsableCommand {
         let question = SettingsQuestion(try nodeOptions.load())
         try Runtime.run { () async throws(CommandError) in
           try await question.change(.removeRules(prefix: prefix, kinds))
-          try await question.tellOfWiderRules(than: prefix, kinds.isEmpty ? Set(PrefixRule.Kind.allCases) : kinds)
+          try await question.tellOfWiderRules(than: prefix, kinds.isEmpty ? PrefixRule.Kind.removable : kinds)
           try StandardOutput().write("\(PrintableText.escape(prefix)): removed\n")
         }
       }

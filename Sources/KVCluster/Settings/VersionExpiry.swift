@@ -1,0 +1,63 @@
+import KVCore
+import KVHTTP
+
+/// Which of a key's old versions and markers the rules have removed. Each `now` is a time that has certainly come.
+package struct VersionExpiry: Sendable {
+  /// How long a hidden version stays without a rule. This host may not know yet of the rule that it was kept for.
+  package static let unruledSeconds = 10
+
+  private let policy: VersionPolicy
+  private let expiries: [Expiry]
+
+  package init(of key: [UInt8], _ rules: [PrefixRule]) {
+    policy = VersionPolicy(of: key, rules)
+    expiries = rules.compactMap { key.starts(with: $0.prefix) ? $0.expiry : nil }.filter(\.isEnabled)
+  }
+
+  /// How often the versions below a rule's prefix are looked at; nil if the rule removes none.
+  package static func periodSeconds(of rule: PrefixRule) -> Int? {
+    var span = rule.keepSeconds
+    if let expiry = rule.expiry, expiry.isEnabled, expiry.isAboutVersions || expiry.moment != nil {
+      span = expiry.oldVersionSeconds ?? 86_400
+    }
+    return span.flatMap { ExpirySchedule(Expiry(.after(seconds: $0)))?.periodSeconds }
+  }
+
+  /// Whether the fate of an old version depends on the key's current one.
+  package func needsCurrent(for record: VersionRecord) -> Bool { record.isNull && policy.versioning != nil }
+
+  /// Whether S3 shows an old version.
+  package func isShown(_ record: VersionRecord, current: VersionRecord?) -> Bool {
+    !record.isNull || policy.versioning != nil && record.isShownToS3(current: current)
+  }
+
+  /// An old version is due if it has all tags of one of these lists. `newerCount` old versions that S3 shows come before it.
+  package func tagLists(
+    removing old: ListedValue, current: VersionRecord?, newerCount: Int, at now: HTTPDate
+  ) -> [[Expiry.Tag]] {
+    guard let record = old.versionRecord, let replacedAt = record.replacedAtMilliseconds,
+      !record.lock.forbidsRemoval(at: now, bypassesGovernance: false)
+    else { return [] }
+    let age = Self.age(of: replacedAt, at: now)
+    guard isShown(record, current: current) else { return age >= policy.keepSeconds ?? Self.unruledSeconds ? [[]] : [] }
+    guard age >= policy.keepSeconds ?? 0 else { return [] }
+    return expiries.filter {
+      age >= $0.oldVersionSeconds ?? .max && newerCount >= $0.newerVersionCount ?? 0
+        && $0.fits(byteCount: old.byteCount)
+    }.map(\.tags)
+  }
+
+  /// Whether a current marker is due if its key has no old version.
+  package func removesLone(_ marker: VersionRecord, at now: HTTPDate) -> Bool {
+    guard isShown(marker, current: marker) else { return true }
+    let storedAt = HTTPDate(millisecondsSince1970: marker.storedAtMilliseconds)
+    return expiries.contains { expiry in
+      guard !expiry.isFiltered else { return false }
+      return expiry.removesLoneMarkers == true || expiry.end(ofBytes: 0, storedAt: storedAt).map { $0 < now } == true
+    }
+  }
+
+  private static func age(of milliseconds: Int64, at now: HTTPDate) -> Int {
+    now.secondsSince1970 - HTTPDate(millisecondsSince1970: milliseconds).secondsSince1970 - ExpirySchedule.marginSeconds
+  }
+}

@@ -1,0 +1,166 @@
+import KVHTTP
+
+/// What a PUT or DELETE says about versions.
+package struct VersionTerms: Hashable, Sendable {
+  /// The field with `expected`, which any client may send; and the one with all terms, which only nodes may.
+  package static let expectedField = "Kvnode-If-Current"
+  package static let nodesField = "Kvnode-Version-Terms"
+
+  package var writer: VersionWriter?
+  /// The lock that a new version gets. Without a retention it gets its bucket's default.
+  package var lock = VersionLock()
+  /// The write is made only while this version, which may be a marker, is the current one.
+  package var expected: VersionNumber?
+  /// Whether only the fields of the version under the key change, such as its tags. It stays the same version.
+  package var amends = false
+  /// Whether a DELETE adds a marker also if the key has no value, as in S3.
+  package var marksAbsent = false
+
+  package init() {}
+
+  /// Whether the write must see the key's history even if no rule keeps versions.
+  package var needsHistory: Bool { expected != nil || !lock.isEmpty }
+}
+
+/// The removal of one version for good.
+package struct VersionRemoval: Hashable, Sendable {
+  /// What must be true of the version's place in the history.
+  package enum Place: Hashable, Sendable {
+    /// It is an old version; if a time is given, since exactly then.
+    case old(replacedAtMilliseconds: Int64?)
+    /// It is the current version, and this is the newest one before it that S3 shows.
+    case current(follower: VersionNumber?)
+  }
+
+  /// Nil for a current value without a record.
+  package let number: VersionNumber?
+  package let place: Place
+  package let bypassesGovernance: Bool
+
+  package init(_ number: VersionNumber?, _ place: Place, bypassesGovernance: Bool = false) {
+    (self.number, self.place, self.bypassesGovernance) = (number, place, bypassesGovernance)
+  }
+}
+
+/// A change of a key's history, which one owner has the others decide.
+package enum VersionChange: Hashable, Sendable {
+  case write(VersionTerms)
+  case remove(VersionRemoval)
+  /// The number is nil for a current value without a record.
+  case lock(VersionNumber?, VersionLock.Change, bypassesGovernance: Bool)
+}
+
+/// Why a history was not changed.
+package enum VersionRefusal: UInt8, Error, Hashable, Sendable {
+  /// There is no such version.
+  case absent = 1
+  case locked
+  /// The version is not in the place where the sender has seen it.
+  case outdated
+  case keyTooLong
+  /// The current value has so many bytes of fields that no record fits beside them.
+  case fieldsTooLarge
+}
+
+extension VersionTerms {
+  fileprivate func write(to writer: inout ByteWriter) {
+    writer.write(self.writer) { $0.write($1.hash) }
+    lock.write(to: &writer)
+    writer.write(number: expected)
+    writer.write(amends)
+    writer.write(marksAbsent)
+  }
+
+  fileprivate init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
+    writer = try reader.optional { reader throws(ByteReader.Malformed) in VersionWriter(hash: try reader.integer64()) }
+    (lock, expected) = (try VersionLock(reading: &reader), try reader.versionNumber())
+    (amends, marksAbsent) = (try reader.bool(), try reader.bool())
+  }
+
+  /// Adds them to the head of a request to another node.
+  package func append(to fields: inout HTTPFields) {
+    guard self != VersionTerms() else { return }
+    var writer = ByteWriter()
+    write(to: &writer)
+    fields.append(Self.nodesField, Hexadecimal.digits(writer.bytes))
+  }
+
+  /// Reads a request's fields.
+  package init(_ fields: HTTPFields, isRelayed: Bool) throws(HTTPSyntaxError) {
+    if isRelayed, let digits = fields[Self.nodesField] {
+      var reader = ByteReader(Hexadecimal.bytes(ArraySlice(digits.utf8)) ?? [])
+      do throws(ByteReader.Malformed) {
+        try self.init(reading: &reader)
+        try reader.end()
+      } catch { throw .bad("\(Self.nodesField): \(error)") }
+      return
+    }
+    self.init()
+    guard let text = fields[Self.expectedField] else { return }
+    expected = VersionNumber(text.utf8)
+    guard expected != nil else {
+      throw .bad("\(Self.expectedField): expected the id of a version, as ?versions lists it")
+    }
+  }
+}
+
+extension VersionChange {
+  package func write(to writer: inout ByteWriter) {
+    switch self {
+    case .write(let terms):
+      writer.write(UInt8(1))
+      terms.write(to: &writer)
+    case .remove(let removal):
+      switch removal.place {
+      case .old(let replacedAt):
+        Self.write(2, removal.number, removal.bypassesGovernance, to: &writer)
+        writer.write(replacedAt) { $0.write($1) }
+      case .current(let follower):
+        Self.write(3, removal.number, removal.bypassesGovernance, to: &writer)
+        writer.write(number: follower)
+      }
+    case .lock(let number, .retention(let retention), let bypasses):
+      Self.write(4, number, bypasses, to: &writer)
+      VersionLock(retention).write(to: &writer)
+    case .lock(let number, .legalHold(let isOn), let bypasses):
+      Self.write(5, number, bypasses, to: &writer)
+      writer.write(isOn)
+    }
+  }
+
+  private static func write(_ kind: UInt8, _ number: VersionNumber?, _ bypasses: Bool, to writer: inout ByteWriter) {
+    writer.write(kind)
+    writer.write(number: number)
+    writer.write(bypasses)
+  }
+
+  package init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
+    let kind = try reader.byte()
+    if kind == 1 {
+      self = .write(try VersionTerms(reading: &reader))
+      return
+    }
+    let (number, bypasses) = (try reader.versionNumber(), try reader.bool())
+    switch kind {
+    case 2:
+      let time = try reader.optional { reader throws(ByteReader.Malformed) in try reader.milliseconds() }
+      self = .remove(VersionRemoval(number, .old(replacedAtMilliseconds: time), bypassesGovernance: bypasses))
+    case 3:
+      self = .remove(
+        VersionRemoval(number, .current(follower: try reader.versionNumber()), bypassesGovernance: bypasses))
+    case 4: self = .lock(number, .retention(try VersionLock(reading: &reader).retention), bypassesGovernance: bypasses)
+    case 5: self = .lock(number, .legalHold(try reader.bool()), bypassesGovernance: bypasses)
+    default: throw ByteReader.Malformed("the change \(kind) of versions")
+    }
+  }
+}
+
+extension ByteWriter {
+  fileprivate mutating func write(number: VersionNumber?) { write(number) { $0.write($1.ballot) } }
+}
+
+extension ByteReader {
+  fileprivate mutating func versionNumber() throws(Malformed) -> VersionNumber? {
+    try optional { reader throws(Malformed) in VersionNumber(try reader.ballot()) }
+  }
+}

@@ -1,0 +1,80 @@
+import KVHTTP
+
+/// S3's versioning of a bucket. Once set it can only be suspended, and with locks not even that.
+package struct BucketVersioning: Equatable, Sendable {
+  /// The retention of versions that are stored without one.
+  package struct DefaultRetention: Equatable, Sendable {
+    package static let daysMax = 36_500
+
+    package let mode: VersionLock.Mode
+    /// 1 to `daysMax`.
+    package let days: Int
+    /// Whether the client stated years, of 365 days each.
+    package let isInYears: Bool
+
+    package init(_ mode: VersionLock.Mode, days: Int, isInYears: Bool = false) {
+      (self.mode, self.days, self.isInYears) = (mode, days, isInYears)
+    }
+  }
+
+  /// False while it is suspended.
+  package var isEnabled: Bool
+  /// Whether Object Lock is enabled.
+  package var hasLocks: Bool
+  package var defaultRetention: DefaultRetention?
+
+  package init(isEnabled: Bool, hasLocks: Bool = false, defaultRetention: DefaultRetention? = nil) {
+    (self.isEnabled, self.hasLocks, self.defaultRetention) = (isEnabled, hasLocks, defaultRetention)
+  }
+}
+
+/// What the rules say about the versions of one key.
+package struct VersionPolicy: Equatable, Sendable {
+  /// For how long a replaced version stays at least: the longest time of the rules that fit.
+  package private(set) var keepSeconds: Int?
+  package private(set) var versioning: BucketVersioning?
+
+  /// The nodes' own keys have none, since no rule's prefix is reserved.
+  package init(of key: [UInt8], _ rules: [PrefixRule]) {
+    for rule in rules where key.starts(with: rule.prefix) && !Key.isReserved(key) {
+      if let seconds = rule.keepSeconds { keepSeconds = max(keepSeconds ?? 0, seconds) }
+      versioning = rule.versioning ?? versioning
+    }
+  }
+
+  package var isOff: Bool { keepSeconds == nil && versioning == nil }
+
+  /// Whether a current version is kept when it is replaced. What S3 has named or locked is kept whatever the rules say.
+  package func keeps(_ current: VersionRecord?) -> Bool {
+    keepSeconds != nil || versioning?.isEnabled == true || current.map { !$0.isNull || !$0.lock.isEmpty } == true
+  }
+
+  /// The record of a write that follows `previous`; nil if the key is to have no versions any more.
+  package func record(
+    _ number: VersionNumber, after previous: VersionRecord?, isMarker: Bool, atMilliseconds now: Int64,
+    _ terms: VersionTerms
+  ) -> VersionRecord? {
+    guard !isOff || keeps(previous) else { return nil }
+    let storedAt = min(max(now, (previous?.storedAtMilliseconds ?? -1) + 1), HTTPDate.millisecondsMax)
+    var record = VersionRecord(number: number, storedAtMilliseconds: storedAt)
+    (record.isMarker, record.isNull, record.writer) = (isMarker, versioning?.isEnabled != true, terms.writer)
+    // A bucket without versioning has no markers for S3.
+    record.nullNumber = !record.isNull ? previous?.nullNumber : isMarker && versioning == nil ? nil : number
+    guard !isMarker else { return record }
+    record.lock = terms.lock
+    if record.lock.retention == nil, let standard = versioning?.defaultRetention {
+      record.lock.retention = .init(standard.mode, untilMilliseconds: storedAt + Int64(standard.days) * 86_400_000)
+    }
+    return record
+  }
+}
+
+extension PrefixRule {
+  package var keepSeconds: Int? { if case .keep(let seconds) = effect { seconds } else { nil } }
+  package var versioning: BucketVersioning? { if case .versioning(let state) = effect { state } else { nil } }
+}
+
+extension SharedSettings {
+  /// The rules that make writes keep versions.
+  package var versionRules: [PrefixRule] { rules.filter { $0.keepSeconds != nil || $0.versioning != nil } }
+}

@@ -1,0 +1,180 @@
+import KVHTTP
+
+/// What a client asks about versions. docs/protocol.md specifies it.
+package enum VersionRequest: Equatable, Sendable {
+  case list(VersionListRequest)
+  /// A GET or HEAD of one version.
+  case read(ValueRequest, VersionName)
+  case remove(Key, VersionName)
+  /// A PUT whose value is a copy of one of its key's versions.
+  case restore(ValueRequest, VersionName)
+
+  /// The request in one word.
+  package var name: String {
+    switch self {
+    case .list: "VERSIONS"
+    case .read(let request, _): request.operation.rawValue
+    case .remove: Operation.delete.rawValue
+    case .restore: "RESTORE"
+    }
+  }
+
+  /// The request in words, for errors.
+  package var subject: String {
+    switch self {
+    case .list: name
+    case .read(let request, _), .restore(let request, _): "\(name) \(request.key)"
+    case .remove(let key, _): "\(name) \(key)"
+    }
+  }
+
+  package var isRestore: Bool { if case .restore = self { true } else { false } }
+
+  /// The key, or how the keys begin.
+  package var keys: [UInt8] {
+    switch self {
+    case .list(let request): request.prefix
+    case .read(let request, _), .restore(let request, _): request.key.bytes
+    case .remove(let key, _): key.bytes
+    }
+  }
+
+  /// All that it takes.
+  package var needs: [Need] {
+    let permissions: [Permission] =
+      switch self {
+      case .list: [.list]
+      case .read: [.read]
+      case .remove: [.purge]
+      case .restore: [.write, .read]
+      }
+    return permissions.map { Need($0, keys: keys) }
+  }
+}
+
+/// A place in a listing of versions, which goes by key and then newest first.
+package struct VersionPlace: Equatable, Sendable {
+  /// Any bytes, as in a prefix.
+  package let key: [UInt8]
+  /// Only the key's versions before this one follow.
+  package let after: VersionNumber
+
+  package init(_ key: [UInt8], after: VersionNumber) { (self.key, self.after) = (key, after) }
+
+  /// Before all versions of a key.
+  package static func start(of key: [UInt8]) -> VersionPlace { VersionPlace(key, after: .highest) }
+  /// After all versions of a key; or after all of a group, if the bytes belong to one.
+  package static func end(of key: [UInt8]) -> VersionPlace { VersionPlace(key, after: .lowest) }
+
+  /// The word for `next` and `start=`.
+  package var token: String { "\(after)-\(ListToken.encode(key))" }
+
+  package init?(token: [UInt8]) {
+    let count = VersionNumber.digitCount
+    guard let after = VersionNumber(token.prefix(count)), token.dropFirst(count).first == UInt8(ascii: "-"),
+      let key = ListToken.decode(Array(token.dropFirst(count + 1)))
+    else { return nil }
+    self.init(key, after: after)
+  }
+}
+
+/// Which versions are to be listed.
+package struct VersionListRequest: Equatable, Sendable {
+  package static let entriesMax = 1000
+
+  package var prefix: [UInt8]
+  /// Whether the prefix is a whole key, and longer keys are not meant.
+  package var isOfOneKey: Bool
+  package var from = VersionPlace.start(of: [])
+  package var limit = entriesMax
+  /// As in `ListRequest`, but without the bytes 0 to 2.
+  package var delimiter: [UInt8] = []
+  /// Whether the versions are left out that are hidden from S3.
+  package var isForS3 = false
+
+  package init(prefix: [UInt8], isOfOneKey: Bool = false) { (self.prefix, self.isOfOneKey) = (prefix, isOfOneKey) }
+}
+
+/// What a listing tells of a version.
+package struct ListedVersion: Equatable, Sendable {
+  /// Under the client's key. A marker has no bytes.
+  package let value: ListedValue
+  package let isCurrent: Bool
+
+  package init(_ value: ListedValue, isCurrent: Bool) { (self.value, self.isCurrent) = (value, isCurrent) }
+
+  /// Nil for a current value that was stored without versions.
+  package var record: VersionRecord? { value.versionRecord }
+  package var isMarker: Bool { record?.isMarker == true }
+  package var storedAtMilliseconds: Int64 { record?.storedAtMilliseconds ?? value.modifiedAt.millisecondsSince1970 }
+  /// The id outside of S3.
+  package var name: VersionName { record.map { .number($0.number) } ?? .null }
+  /// Where the listing goes on after it.
+  package var place: VersionPlace { VersionPlace(value.key, after: record?.number ?? .unnumbered) }
+
+  fileprivate var json: JSONObject {
+    var object = JSONObject()
+    object.add("key", String(decoding: PercentCoding.encode(value.key), as: UTF8.self))
+    object.add("version", name.description)
+    object.add("time", HTTPDate.timestamp(milliseconds: storedAtMilliseconds))
+    if !isMarker {
+      object.add("size", value.byteCount)
+      if let checksum = value.checksum { object.add("etag", checksum.entityTag) }
+      object.add("type", value.contentType ?? ValueFields.standardContentType)
+    }
+    let flags = [
+      ("current", isCurrent), ("deleted", isMarker), ("created", record?.isCreation == true),
+      ("hold", record?.lock.hasLegalHold == true), ("damaged", value.isDamaged), ("undecided", value.isUndecided),
+    ]
+    for (name, isSet) in flags where isSet { object.add(name, true) }
+    if !isCurrent, let time = record?.replacedAtMilliseconds {
+      object.add("replaced", HTTPDate.timestamp(milliseconds: time))
+    }
+    if let writer = record?.writer { object.add("writer", writer.description) }
+    if let retention = record?.lock.retention {
+      object.add("lock", retention.mode == .compliance ? "compliance" : "governance")
+      object.add("until", HTTPDate.timestamp(milliseconds: retention.untilMilliseconds))
+    }
+    return object
+  }
+}
+
+/// A page of a listing of versions. It may be short, or empty, although more follow.
+package struct VersionPage: Equatable, Sendable {
+  package var versions: [ListedVersion] = []
+  /// As in `ListPage`. They count towards the limit.
+  package var groups: [[UInt8]] = []
+  /// Nil after the last page.
+  package var next: VersionPlace?
+
+  package init() {}
+
+  package var count: Int { versions.count + groups.count }
+
+  package var json: JSONObject {
+    var object = JSONObject()
+    object.add("versions", versions.map(\.json))
+    object.add("prefixes", groups.map { String(decoding: PercentCoding.encode($0), as: UTF8.self) })
+    if let next { object.add("next", next.token) }
+    return object
+  }
+}
+
+extension VersionPlace: Comparable {
+  package static func < (left: VersionPlace, right: VersionPlace) -> Bool {
+    left.key == right.key ? left.after > right.after : left.key.lexicographicallyPrecedes(right.key)
+  }
+
+  /// The place before the old version with that name, which need not be a whole key.
+  package init(oldVersionsName name: [UInt8]) {
+    guard let (key, number) = (try? Key(name))?.versionOf, let ballot = number?.ballot, ballot.counter < .max else {
+      self = .start(of: Key.unescaped(oldVersionsName: name))
+      return
+    }
+    let above =
+      ballot.member.number == .max
+      ? Ballot(counter: ballot.counter + 1, member: Member(0))
+      : Ballot(counter: ballot.counter, member: Member(ballot.member.number + 1))
+    self.init(key.bytes, after: VersionNumber(above))
+  }
+}

@@ -1,0 +1,104 @@
+import KVCore
+import KVHTTP
+
+/// `?versions`, `?version=` and `?restore=`.
+extension VersionRequest {
+  /// Whether a parameter of a GET asks about versions. Links have `version=3` for other programs, so only an id counts.
+  static func isAsked(by parameter: ArraySlice<UInt8>) -> Bool {
+    let name = "version=".utf8
+    return parameter.elementsEqual("versions".utf8)
+      || parameter.starts(with: name) && VersionName(parameter.dropFirst(name.count)) != nil
+  }
+
+  /// The request in a head, or nil if it is about something else.
+  init?(_ head: HTTPRequestHead, _ query: HTTPQuery, now: HTTPDate) throws(Failure) {
+    let parameters = query.parameters
+    if head.method == "GET", parameters.contains(where: { $0.name == "versions" && $0.value.isEmpty }) {
+      self = .list(try VersionListRequest(head, query))
+      return
+    }
+    switch Operation(method: head.method) {
+    case .get?, .head?:
+      guard let name = parameters.lazy.compactMap({ $0.name == "version" ? VersionName($0.value) : nil }).first else {
+        return nil
+      }
+      self = .read(try HTTPDialect.valueRequest(head, now: now), name)
+    case .delete? where parameters.map(\.name) == ["version"]:
+      let request = try HTTPDialect.valueRequest(head, now: now)
+      guard request.preconditions.isEmpty, request.options.versionTerms == VersionTerms() else {
+        throw Failure(.badRequest, "\(request.subject): a version is removed without conditions; nothing was done")
+      }
+      self = .remove(request.key, try Self.name(in: parameters[0], about: request.subject))
+    case .put? where parameters.map(\.name) == ["restore"]:
+      var request = ValueRequest(.put, try HTTPDialect.key(head.target))
+      let subject = "RESTORE \(request.key)"
+      do throws(HTTPSyntaxError) {
+        request.preconditions = try Preconditions(head.fields, now: now)
+        try HTTPDialect.readVersionTerms(head.fields, &request)
+      } catch { throw Failure(.badRequest, "\(subject): \(error.reason)") }
+      self = .restore(request, try Self.name(in: parameters[0], about: subject))
+    default: return nil
+    }
+  }
+
+  private static func name(in parameter: HTTPQuery.Parameter, about subject: String) throws(Failure) -> VersionName {
+    guard let name = VersionName(parameter.value) else {
+      let reason = "\(parameter.name)= is not the id of a version, as ?versions lists it"
+      throw Failure(.badRequest, "\(subject): \(reason); nothing was done")
+    }
+    return name
+  }
+
+  /// The head by which a client asks, without any field.
+  package var head: HTTPRequestHead {
+    let (method, query): (String, String) =
+      switch self {
+      case .list(let request): ("GET", request.query)
+      case .read(let request, let name): (request.operation.method, "version=\(name)")
+      case .remove(_, let name): ("DELETE", "version=\(name)")
+      case .restore(_, let name): ("PUT", "restore=\(name)")
+      }
+    return HTTPRequestHead(method: method, target: HTTPTarget(key: keys, query: Array(query.utf8)))
+  }
+}
+
+extension VersionListRequest {
+  fileprivate init(_ head: HTTPRequestHead, _ query: HTTPQuery) throws(Failure) {
+    do throws(HTTPSyntaxError) { self.init(prefix: try head.target.keyBytes(), isOfOneKey: true) } catch {
+      throw Failure(error)
+    }
+    for parameter in query.parameters {
+      switch parameter.name {
+      case "versions": break
+      case "list": isOfOneKey = false
+      case "start":
+        guard let place = VersionPlace(token: parameter.value) else { throw Self.bad("start= is not a page's next") }
+        from = place
+      case "limit":
+        guard let count = Int(decimalDigits: parameter.value), (1...Self.entriesMax).contains(count) else {
+          throw Self.bad("limit= is not a number from 1 to \(Self.entriesMax)")
+        }
+        limit = count
+      case "delimiter":
+        guard (1...ListRequest.delimiterBytesMax).contains(parameter.value.count) else {
+          throw Self.bad("delimiter= is not 1 to \(ListRequest.delimiterBytesMax) bytes")
+        }
+        delimiter = parameter.value
+      default: throw Self.bad("the query \(HTTPSyntaxError.quote(Array(parameter.name.utf8).span)) has no meaning here")
+      }
+    }
+    guard prefix.count <= Key.bytesMax else { throw Self.bad("no key is longer than \(Key.bytesMax) bytes") }
+    if isOfOneKey, prefix.isEmpty { throw Self.bad("name a key, or ask for all with ?list&versions") }
+  }
+
+  private static func bad(_ reason: String) -> Failure { Failure(.badRequest, "VERSIONS: \(reason)") }
+
+  fileprivate var query: String {
+    var query = "\(isOfOneKey ? "" : "list&")versions&limit=\(limit)"
+    if from != .start(of: []) { query += "&start=\(from.token)" }
+    if !delimiter.isEmpty {
+      query += "&delimiter=\(String(decoding: PercentCoding.encode(component: delimiter), as: UTF8.self))"
+    }
+    return query
+  }
+}

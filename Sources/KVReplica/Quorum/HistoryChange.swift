@@ -1,0 +1,214 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVLinux
+import KVStore
+
+/// A change of a key that has versions: the only way in which such a key, or one of its old versions, is written.
+/// docs/replication.md explains the rules.
+///
+/// The key's register alone says which version is current. An old-version key with the current version's number counts for nothing, so
+/// a version can be stored there before it is replaced, and may stay there after it has come back.
+struct HistoryChange {
+  typealias Interruption = HistoryBallot.Interruption
+  typealias Found = HistoryBallot.Found
+
+  /// How often a ballot may be used up for what has to come first.
+  private static let spentMax = 8
+
+  let coordinator: Coordinator
+  let layout: Layout
+  let order: Writes.Order
+  let bytes: Coordinator.Bytes
+  /// The client's key.
+  let key: Key
+  let policy: VersionPolicy
+  /// A time that has certainly come, by the clocks of most hosts.
+  let passedTime: () -> HTTPDate?
+  var mayBeWritten: Bool
+  /// The keys that have got a tombstone in this attempt.
+  var deleted: [Key] = []
+
+  nonisolated(nonsending) mutating func run() async -> WriteReport {
+    var (highest, failedCount, spentCount, hasAside) = (Ballot.none, 0, 0, false)
+    while failedCount < Round.attemptsMax, spentCount < Self.spentMax {
+      guard coordinator.mayVote else { return .moved(mayBeWritten: mayBeWritten) }
+      guard let ballot = await coordinator.ballot(above: highest, failedCount + 1) else { break }
+      let registers = HistoryBallot(coordinator: coordinator, layout: layout, ballot: ballot)
+      (highest, deleted) = (ballot, [])
+      do throws(Interruption) {
+        let report = try await attempt(registers)
+        for key in deleted { await registers.forget(key) }
+        return report
+      } catch {
+        mayBeWritten = mayBeWritten || error.isTried
+        switch error {
+        case .failed(let above, _, let isAside): (highest, failedCount, hasAside) = (above, failedCount + 1, isAside)
+        case .moved: return .moved(mayBeWritten: mayBeWritten)
+        case .spent: spentCount += 1
+        }
+      }
+    }
+    if mayBeWritten { return .unknown }
+    if await hasNoRoomForRecord() { return .declined(.fieldsTooLarge) }
+    // An owner that gives no vote yet may do so in a moment.
+    return hasAside ? .moved(mayBeWritten: false) : .notWritten
+  }
+
+  nonisolated(nonsending) private mutating func attempt(_ registers: HistoryBallot) async throws(Interruption)
+    -> WriteReport
+  {
+    let current = try await registers.chosen(key)
+    let report =
+      switch order.change ?? .write(VersionTerms()) {
+      case .write(let terms) where terms.amends: try await amend(current, registers)
+      case .write where order.key != key: WriteReport.declined(.absent)
+      case .write(let terms): try await write(terms, over: current, registers)
+      case .remove(let removal): try await remove(removal, current, registers)
+      case .lock(let number, let change, let bypasses): try await lock(number, change, bypasses, current, registers)
+      }
+    return report == .declined(.locked) && mayBeWritten ? .unknown : report
+  }
+
+  /// Whether the owners have failed because of a value that was stored before its key had versions.
+  nonisolated(nonsending) private func hasNoRoomForRecord() async -> Bool {
+    guard let head = await coordinator.store.heads(of: [key])[0] else { return false }
+    return head.fields.encoded.count > VersionRecord.fieldsBytesMax
+  }
+
+  /// Keeps a change that some owners have accepted at a lower ballot from taking effect after this one.
+  nonisolated(nonsending) mutating func fence(_ current: Found?, _ registers: HistoryBallot) async throws(Interruption)
+  {
+    guard let current else { return try await delete(key, registers, isNew: false) }
+    try await registers.accept(current.descriptor, for: key, current.bytes, isNew: false)
+  }
+
+  nonisolated(nonsending) mutating func delete(_ key: Key, _ registers: HistoryBallot, isNew: Bool)
+    async throws(Interruption)
+  {
+    try await registers.accept(
+      .deletion(order.descriptor.upload, registers.nowNanoseconds), for: key, .none, isNew: isNew)
+    deleted.append(key)
+  }
+}
+
+/// PUT and DELETE.
+extension HistoryChange {
+  nonisolated(nonsending) private mutating func write(
+    _ terms: VersionTerms, over current: Found?, _ registers: HistoryBallot
+  ) async throws(Interruption) -> WriteReport {
+    if let report = try await earlierOutcome(current, of: key, registers) { return report }
+    let isRepeat = current.map { order.descriptor.repeats($0.descriptor) } == true
+    if !isRepeat, let refusal = refusal(terms, current) { return refusal }
+    let (number, previous, isDeletion) = (VersionNumber(registers.ballot), current?.record, order.isDeletion)
+    var record = policy.record(
+      number, after: previous, isMarker: isDeletion, atMilliseconds: registers.nowNanoseconds / 1_000_000, terms)
+    record?.isCreation = !isDeletion && current?.value == nil
+    guard record == nil || key.oldVersion(number) != nil else { return .declined(.keyTooLong) }
+    if let current, let record, !current.descriptor.isTombstone, policy.keeps(previous) {
+      try await keep(current, until: record.storedAtMilliseconds, registers)
+    }
+    let committedAt = record.map { min($0.storedAtMilliseconds, .max / 1_000_000) * 1_000_000 }
+    let written = order.descriptor.with(record, committedAtNanoseconds: committedAt)
+    try await registers.accept(written, for: key, bytes, isNew: true)
+    if written.isTombstone { deleted.append(key) }
+    if let superseded = previous?.nullNumber, superseded != record?.nullNumber, policy.keepSeconds == nil {
+      // It is hidden already. If this fails, it expires.
+      try? await removeSuperseded(superseded, registers)
+    }
+    return record.map { .versioned($0, isNew: true) } ?? .done(existed: current?.value != nil)
+  }
+
+  private func refusal(_ terms: VersionTerms, _ current: Found?) -> WriteReport? {
+    if let expected = terms.expected, expected != current?.record?.number { return .declined(.outdated) }
+    let isNeedless = order.isDeletion && current?.value == nil && !(terms.marksAbsent && policy.versioning != nil)
+    return !isNeedless && order.condition.holds(current?.value) ? nil : .refused(exists: current?.value != nil)
+  }
+
+  /// What has come of an earlier attempt of this write, or of the client's; nil if the write is still to be made.
+  nonisolated(nonsending) func earlierOutcome(_ found: Found?, of key: Key, _ registers: HistoryBallot)
+    async throws(Interruption) -> WriteReport?
+  {
+    let isOwn = found?.descriptor.upload == order.descriptor.upload
+    guard let found, isOwn || !mayBeWritten && order.descriptor.repeats(found.descriptor) else {
+      return mayBeWritten ? .unknown : nil
+    }
+    guard isOwn || found.descriptor.hasContent(of: order.descriptor) else { return .repeatedOtherwise }
+    // If no owner has the bytes, those that have come now are as good.
+    guard isOwn || found.holder != nil else { return nil }
+    // A write is acknowledged only if a quorum has its bytes.
+    try await registers.accept(found.descriptor, for: key, isOwn ? bytes : found.bytes, isNew: false)
+    return found.record.map { .versioned($0, isNew: isOwn) } ?? (isOwn ? .done(existed: nil) : .doneBefore)
+  }
+
+  /// Stores the current version under its old-version key. Only then may it be replaced.
+  nonisolated(nonsending) private func keep(_ current: Found, until time: Int64, _ registers: HistoryBallot)
+    async throws(Interruption)
+  {
+    guard var record = current.record, let old = key.oldVersion(record.number) else {
+      // Its number must be chosen first, or two attempts would keep it under two.
+      let numbered = current.descriptor.with(current.firstRecord(at: registers.ballot))
+      try await registers.accept(numbered, for: key, current.bytes, isNew: false)
+      throw .spent
+    }
+    (record.replacedAtMilliseconds, record.nullNumber) = (time, nil)
+    let bytes = record.isMarker ? .empty : current.bytes
+    try await registers.accept(current.descriptor.asOldVersion(record), for: old, bytes, isNew: false)
+  }
+
+  nonisolated(nonsending) private mutating func removeSuperseded(_ number: VersionNumber, _ registers: HistoryBallot)
+    async throws(Interruption)
+  {
+    guard let old = key.oldVersion(number), try await registers.chosen(old)?.record?.lock.isEmpty == true else {
+      return
+    }
+    try await delete(old, registers, isNew: false)
+  }
+}
+
+extension HistoryBallot {
+  var nowNanoseconds: Int64 { max(coordinator.store.clock.nanoseconds, 0) }
+}
+
+extension HistoryBallot.Found {
+  /// Nil for a deletion.
+  var value: ValueVersion? { descriptor.kind == .value ? descriptor : nil }
+
+  /// The record of a value that was stored before its key had versions.
+  func firstRecord(at ballot: Ballot) -> VersionRecord {
+    var record = VersionRecord(number: VersionNumber(ballot), storedAtMilliseconds: descriptor.committedAtMilliseconds)
+    (record.isNull, record.nullNumber) = (true, record.number)
+    return record
+  }
+}
+
+extension Coordinator.Bytes {
+  fileprivate static let empty = Coordinator.Bytes(source: nil, content: SmallContent(bytes: [], fields: ValueFields()))
+}
+
+extension ValueVersion {
+  var committedAtMilliseconds: Int64 { max(committedAtNanoseconds, 0) / 1_000_000 }
+
+  /// The same bytes as another version.
+  func with(_ record: VersionRecord?, committedAtNanoseconds time: Int64? = nil) -> ValueVersion {
+    ValueVersion(
+      upload: upload, kind: kind, valueBytes: valueBytes, committedAtNanoseconds: time ?? committedAtNanoseconds,
+      checksum: checksum, request: request, versionRecord: record)
+  }
+
+  /// An old marker is a value of no bytes, so that it is listed and is no tombstone.
+  fileprivate func asOldVersion(_ record: VersionRecord) -> ValueVersion {
+    ValueVersion(
+      upload: upload, kind: .value, valueBytes: valueBytes, committedAtNanoseconds: committedAtNanoseconds,
+      checksum: record.isMarker ? Checksum().value : checksum, versionRecord: record)
+  }
+
+  /// A tombstone, or with a record a marker.
+  package static func deletion(_ upload: VersionID, _ nanoseconds: Int64, _ record: VersionRecord? = nil)
+    -> ValueVersion
+  {
+    ValueVersion(
+      upload: upload, kind: .deletion, valueBytes: 0, committedAtNanoseconds: nanoseconds,
+      checksum: ValueChecksum(high: 0, low: 0), versionRecord: record)
+  }
+}

@@ -1,0 +1,108 @@
+import KVCluster
+import KVCore
+
+/// Changes of one version that is named: its removal, its lock and its fields.
+extension HistoryChange {
+  /// A version, and the register that counts for it.
+  private struct Target {
+    let key: Key
+    let found: Found
+    let record: VersionRecord
+  }
+
+  /// Nil if there is no such version. Without a number, a current value without a record is meant.
+  nonisolated(nonsending) private func target(_ number: VersionNumber?, _ current: Found?, _ registers: HistoryBallot)
+    async throws(Interruption) -> Target?
+  {
+    if let current, !current.descriptor.isTombstone, current.record?.number == number {
+      return Target(key: key, found: current, record: current.record ?? current.firstRecord(at: registers.ballot))
+    }
+    guard let number, let old = key.oldVersion(number), let found = try await registers.chosen(old), found.value != nil
+    else { return nil }
+    // Its file may have been copied without attributes.
+    let record =
+      found.record ?? VersionRecord(number: number, storedAtMilliseconds: found.descriptor.committedAtMilliseconds)
+    return Target(key: old, found: found, record: record)
+  }
+
+  nonisolated(nonsending) mutating func remove(_ removal: VersionRemoval, _ current: Found?, _ registers: HistoryBallot)
+    async throws(Interruption) -> WriteReport
+  {
+    guard let target = try await target(removal.number, current, registers) else {
+      // A value without a record may have got one meanwhile.
+      return .declined(removal.number == nil ? .outdated : .absent)
+    }
+    guard order.condition.holds(target.found.value) else { return .refused(exists: true) }
+    if target.record.lock.forbidsRemoval(at: passedTime(), bypassesGovernance: removal.bypassesGovernance) {
+      return .declined(.locked)
+    }
+    switch removal.place {
+    case .old(let time) where target.key != key && (time == nil || time == target.record.replacedAtMilliseconds):
+      try await fence(current, registers)
+      try await delete(target.key, registers, isNew: true)
+    case .current(nil) where target.key == key:
+      try await deleteKeptCopy(of: target, registers)
+      try await delete(key, registers, isNew: true)
+    case .current(let number?) where target.key == key && number != target.record.number:
+      guard let follower = try await self.target(number, current, registers) else { return .declined(.outdated) }
+      // A removal of the follower that some owners have accepted must not take effect any more.
+      try await registers.accept(follower.found.descriptor, for: follower.key, follower.found.bytes, isNew: false)
+      try await deleteKeptCopy(of: target, registers)
+      try await registers.accept(Self.promoted(follower, after: target), for: key, follower.found.bytes, isNew: true)
+    case .old, .current: return .declined(.outdated)
+    }
+    return .versioned(target.record, isNew: true)
+  }
+
+  /// A write that has failed, or is still on its way, may have kept the current version. It would be an old one after its removal.
+  nonisolated(nonsending) private mutating func deleteKeptCopy(of target: Target, _ registers: HistoryBallot)
+    async throws(Interruption)
+  {
+    guard target.found.record != nil, let old = key.oldVersion(target.record.number) else { return }
+    // If that write takes effect after all, this is the removal.
+    try await delete(old, registers, isNew: true)
+    mayBeWritten = true
+  }
+
+  private static func promoted(_ follower: Target, after removed: Target) -> ValueVersion {
+    var (record, descriptor) = (follower.record, follower.found.descriptor)
+    record.replacedAtMilliseconds = nil
+    record.nullNumber = removed.record.nullNumber == removed.record.number ? nil : removed.record.nullNumber
+    if record.isMarker { descriptor = .deletion(descriptor.upload, descriptor.committedAtNanoseconds) }
+    return descriptor.with(record)
+  }
+
+  nonisolated(nonsending) mutating func lock(
+    _ number: VersionNumber?, _ change: VersionLock.Change, _ bypassesGovernance: Bool, _ current: Found?,
+    _ registers: HistoryBallot
+  ) async throws(Interruption) -> WriteReport {
+    guard let target = try await target(number, current, registers), !target.record.isMarker else {
+      return .declined(number == nil ? .outdated : .absent)
+    }
+    var record = target.record
+    guard key.oldVersion(record.number) != nil else { return .declined(.keyTooLong) }
+    guard let lock = record.lock.changed(by: change, at: passedTime(), bypassesGovernance: bypassesGovernance) else {
+      return .declined(.locked)
+    }
+    record.lock = lock
+    if target.key != key { try await fence(current, registers) }
+    try await registers.accept(target.found.descriptor.with(record), for: target.key, target.found.bytes, isNew: true)
+    return .versioned(record, isNew: true)
+  }
+
+  /// Stores the same bytes with other fields, as the same version.
+  nonisolated(nonsending) mutating func amend(_ current: Found?, _ registers: HistoryBallot) async throws(Interruption)
+    -> WriteReport
+  {
+    let isOld = order.key != key
+    let found = isOld ? try await registers.chosen(order.key) : current
+    if let report = try await earlierOutcome(found, of: order.key, registers) { return report }
+    guard let value = found?.value, value.hasContent(of: order.descriptor), order.condition.holds(value),
+      !isOld || order.key.versionOf?.number != current?.record?.number
+    else { return .refused(exists: found?.value != nil) }
+    if isOld { try await fence(current, registers) }
+    let amended = order.descriptor.with(value.versionRecord, committedAtNanoseconds: value.committedAtNanoseconds)
+    try await registers.accept(amended, for: order.key, bytes, isNew: true)
+    return value.versionRecord.map { .versioned($0, isNew: true) } ?? .done(existed: true)
+  }
+}

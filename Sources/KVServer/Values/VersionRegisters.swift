@@ -1,0 +1,96 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVReplica
+import KVStore
+
+/// What the registers of a key and of its old versions hold. Any node can ask them.
+extension ValueService {
+  /// What is chosen, also if its bytes are damaged; nil if that is nothing or a tombstone. Before the first layout no key has versions.
+  func chosen(_ key: Key, about subject: String) async throws(ExchangeError) -> ValueVersion? {
+    try await current.retryingIfStale(current.value) { cluster throws(ExchangeError) in
+      let decision: Decision
+      do throws(StaleLayout) { decision = try await shared.coordinator.decision(key, cluster) } catch {
+        throw .staleLayout(about: subject)
+      }
+      guard case .chosen(let held, _) = decision else {
+        throw .refused(shared.unavailable(ValueRequest(.get, key), about: subject))
+      }
+      return held.flatMap { $0.descriptor.isTombstone ? nil : $0.descriptor }
+    }
+  }
+
+  /// A page of the old versions and current markers of keys, under their reserved names. Fails if it may lack one.
+  func oldVersions(_ request: ListRequest, of key: Key?) async throws(ExchangeError) -> ListPage {
+    var request = request
+    // The versions of one key need only its owners.
+    request.isPartial = key != nil
+    let page = try await list(request, current.value)
+    let owners = key.map { current.value.topology.ownerNames(of: $0.slot) }
+    let missing = page.missing.filter { name in
+      owners?.contains { $0 == name || MemberName.host(of: $0) == name } ?? true
+    }
+    guard missing.isEmpty else { throw .refused(.unlisted(by: missing)) }
+    return page
+  }
+
+  /// The first result that `look` has for one of a key's old versions, newest first.
+  func firstOldVersion<Result>(
+    of key: Key, before number: VersionNumber = .highest, pageSize: Int = ListRequest.entriesDefault,
+    _ look: (Key, ListedValue) async throws(ExchangeError) -> Result?
+  ) async throws(ExchangeError) -> Result? {
+    guard let start = key.oldVersion(number) else { return nil }
+    var request = ListRequest(prefix: key.oldVersionsStem)
+    (request.from, request.limit) = (start.bytes, pageSize)
+    while true {
+      guard !Task.isCancelled else { throw .broken(reason: "the node stops") }
+      let page = try await oldVersions(request, of: key)
+      for case .value(let value) in page.entries where value.key != start.bytes {
+        if let old = try? Key(value.key), let result = try await look(old, value) { return result }
+      }
+      guard let next = page.next else { return nil }
+      (request.from, request.limit) = (next, ListRequest.entriesDefault)
+    }
+  }
+}
+
+extension ValueRequest {
+  /// Whether its owners must vote on it although there is only one.
+  func changesHistory(_ rules: [PrefixRule]) -> Bool {
+    !operation.isRead
+      && (key.isOldVersion || options.versionTerms.needsHistory || !VersionPolicy(of: key.bytes, rules).isOff)
+  }
+
+  /// Refuses, before its first byte, a value that could not be kept as a version.
+  func checkFitsVersions() throws(ExchangeError) {
+    guard key.isOldVersion || key.oldVersion(.lowest) != nil else {
+      throw .refused(Failure(.keyTooLong, about: subject))
+    }
+    let byteCount = options.fields.byteCount(with: options.wantedDigests)
+    guard byteCount > VersionRecord.fieldsBytesMax else { return }
+    let reason =
+      "the fields to be kept have \(byteCount) bytes; with versions the most is \(VersionRecord.fieldsBytesMax)"
+    throw .refused(Failure(.badRequest, "\(subject): \(reason)"))
+  }
+}
+
+extension Failure {
+  /// What a client is told if a history was not changed.
+  init(_ refusal: VersionRefusal, about subject: String) {
+    let (kind, reason): (Kind, String) =
+      switch refusal {
+      case .absent: (.notFound, "no such version")
+      case .locked: (.forbidden, "the version is locked")
+      case .outdated: (.preconditionFailed, "another version is the current one")
+      case .keyTooLong:
+        (.badRequest, "a key with versions has at most \(Key.versionedBytesMax) bytes; use a shorter one")
+      case .fieldsTooLarge:
+        (
+          .conflict,
+          "its value cannot be kept, as that has more than \(VersionRecord.fieldsBytesMax) bytes of metadata; remove the"
+            + " version null first"
+        )
+      }
+    self.init(kind, "\(subject): \(reason)")
+  }
+}

@@ -1,0 +1,170 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVReplica
+
+/// Listings of versions: the listing of the values, merged with that of the old versions and markers.
+///
+/// The values are listed first. A version is kept before it is replaced, and stays kept when it comes back, so the second listing has
+/// every version that the first one has missed.
+extension VersionedValues {
+  /// How many pages are read for one, if most of what they have is hidden.
+  private static let pagesMax = 32
+
+  /// The versions of one key, as far as they were listed.
+  private struct History {
+    let key: [UInt8]
+    var current: ListedValue?
+    var olds: [ListedValue] = []
+  }
+
+  func list(_ request: VersionListRequest) async throws(ExchangeError) -> VersionPage {
+    guard !request.delimiter.contains(where: { $0 <= 2 }) else {
+      throw .refused(Failure(.badRequest, "VERSIONS: the delimiter has one of the bytes 0 to 2; use another"))
+    }
+    var page = VersionPage()
+    page.next = Self.start(of: request)
+    for _ in 0..<Self.pagesMax {
+      guard let from = page.next, page.count < request.limit else { break }
+      try await extend(&page, from: from, request)
+    }
+    return page
+  }
+
+  /// Nil if nothing can follow the place that is asked for.
+  private static func start(of request: VersionListRequest) -> VersionPlace? {
+    let from = request.from
+    if from.key.lexicographicallyPrecedes(request.prefix) { return .start(of: request.prefix) }
+    guard request.isOfOneKey ? from.key == request.prefix : from.key.starts(with: request.prefix) else { return nil }
+    guard from.after != .highest, let group = request.ofValues.group(of: from.key) else { return from }
+    return ListGathering.firstName(behind: group).map(VersionPlace.start)
+  }
+
+  private func extend(_ page: inout VersionPage, from: VersionPlace, _ request: VersionListRequest)
+    async throws(ExchangeError)
+  {
+    var (ofValues, ofOlds) = (request.ofValues, request.ofOldVersions(from: from))
+    // One more shows whether the page is the last, and one may be the key at which the last page ended.
+    let limit = max(request.limit - page.count, 16) + 2
+    (ofValues.from, ofValues.limit, ofOlds.limit) = (Array(from.key.prefix(Key.bytesMax)), limit, limit)
+    let oneKey = request.isOfOneKey ? try? Key(request.prefix) : nil
+    var (currents, olds) = (ListPage(entries: [], next: nil), ListPage(entries: [], next: nil))
+    if let oneKey {
+      currents = ListPage(entries: try await listedCurrent(oneKey).map { [.value($0)] } ?? [], next: nil)
+    } else {
+      currents = try await singleFiles.list(ofValues, values.current.value).withWholeValues
+      guard currents.missing.isEmpty else { throw .refused(.unlisted(by: currents.missing)) }
+    }
+    if ofOlds.prefix.count <= Key.bytesMax {
+      olds = try await singleFiles.oldVersions(ofOlds, of: oneKey).withWholeValues
+    }
+    let end = [currents.next.map(VersionPlace.start), olds.next.map(VersionPlace.init(oldVersionsName:))]
+      .compactMap(\.self).min()
+    page.next = end
+    var last = from
+    for entry in Self.merged(currents, olds) where end.map({ .start(of: entry.key) < $0 }) ?? true {
+      guard case .history(let history) = entry else {
+        guard page.count < request.limit else { return page.next = last }
+        page.groups.append(entry.key)
+        guard let behind = ListGathering.firstName(behind: entry.key) else { return page.next = nil }
+        last = .start(of: behind)
+        page.next = end.map { max($0, last) }
+        continue
+      }
+      for version in try await versions(history, isKnown: oneKey != nil, request)
+      where from < version.place && end.map({ version.place <= $0 }) ?? true {
+        guard page.count < request.limit else { return page.next = last }
+        page.versions.append(version)
+        last = version.place
+      }
+    }
+  }
+
+  private enum Entry {
+    case history(History)
+    case group([UInt8])
+
+    var key: [UInt8] {
+      switch self {
+      case .history(let history): history.key
+      case .group(let prefix): prefix
+      }
+    }
+  }
+
+  private static func merged(_ currents: ListPage, _ olds: ListPage) -> [Entry] {
+    var (histories, groups) = ([[UInt8]: History](), Set<[UInt8]>())
+    for entry in currents.entries {
+      switch entry {
+      case .group(let prefix): groups.insert(prefix)
+      case .value(let value): histories[value.key] = History(key: value.key, current: value)
+      }
+    }
+    for entry in olds.entries {
+      guard case .value(var value) = entry else {
+        groups.insert(Key.unescaped(oldVersionsName: entry.name))
+        continue
+      }
+      guard let (key, number) = (try? Key(value.key))?.versionOf else { continue }
+      value.key = key.bytes
+      guard let number else {
+        histories[key.bytes, default: History(key: key.bytes)].current = value
+        continue
+      }
+      // Its file may be unreadable, or have been copied without attributes.
+      value.versionRecord =
+        value.versionRecord
+        ?? VersionRecord(number: number, storedAtMilliseconds: max(value.modifiedAt.millisecondsSince1970, 0))
+      histories[key.bytes, default: History(key: key.bytes)].olds.append(value)
+    }
+    return (histories.values.map(Entry.history) + groups.map(Entry.group))
+      .sorted { $0.key.lexicographicallyPrecedes($1.key) }
+  }
+
+  private func versions(_ history: History, isKnown: Bool, _ request: VersionListRequest) async throws(ExchangeError)
+    -> [ListedVersion]
+  {
+    var current = history.current
+    // The marker may be on an earlier page, or the key was written between the two listings.
+    if current == nil, !isKnown, let key = try? Key(history.key) { current = try await listedCurrent(key) }
+    let record = current?.versionRecord
+    let olds = history.olds.filter { $0.versionRecord?.number != record?.number }
+    let all =
+      olds.map { ListedVersion($0, isCurrent: false) } + (current.map { [ListedVersion($0, isCurrent: true)] } ?? [])
+    return all.filter { !request.isForS3 || $0.record?.isShownToS3(current: record) != false }
+      .sorted { $0.place < $1.place }
+  }
+
+  /// What a listing would tell of a key's current version, which may be a marker.
+  private func listedCurrent(_ key: Key) async throws(ExchangeError) -> ListedValue? {
+    do throws(ExchangeError) {
+      if let head = try await singleFiles.head(key, consistency: .majority) {
+        return ListedValue(key: key.bytes, head.whole ?? head)
+      }
+    } catch {
+      guard error.kind == .storeFailed else { throw error }
+    }
+    guard values.current.value.topology.layout != nil,
+      let chosen = try await singleFiles.chosen(key, about: "VERSIONS \(key)")
+    else { return nil }
+    if let record = chosen.versionRecord, record.isMarker { return ListedValue(marker: record, named: key.bytes) }
+    // It is damaged, or has been written just now.
+    return ListedValue(key: key.bytes, chosen)
+  }
+}
+
+extension VersionListRequest {
+  fileprivate var ofValues: ListRequest {
+    var request = ListRequest(prefix: prefix)
+    if !isOfOneKey { request.delimiter = delimiter }
+    return request
+  }
+
+  fileprivate func ofOldVersions(from place: VersionPlace) -> ListRequest {
+    var request = ListRequest(prefix: Key.oldVersionsPrefix(below: prefix) + (isOfOneKey ? [0] : []))
+    let rest = place.after == .highest ? [] : [0] + place.after.description.utf8
+    request.from = Array((Key.oldVersionsPrefix(below: place.key) + rest).prefix(Key.bytesMax))
+    request.delimiter = ofValues.delimiter
+    return request
+  }
+}

@@ -1,0 +1,76 @@
+import KVCluster
+import KVCore
+import KVLinux
+import Synchronization
+
+/// How a version gets from its key to its old-version key, or back: by a hard link, which is staged like an upload. The two names have
+/// an attribute each, so a vote about one is none about the other.
+extension Store {
+  /// Makes earlier releases refuse the store, durably. They would serve markers as values, and lose what they replace.
+  package func allowVersions() throws(SystemError) {
+    if mayHaveVersions { return }
+    try DataDirectory.changingFormat(in: dataDirectory.root) { () throws(SystemError) in
+      if mayHaveVersions { return }
+      let text = Array(DataDirectory.versionsFormat.utf8)
+      try dataDirectory.root.replaceFile(StoreName.format, by: StoreName.newFormat, text)
+      allowsVersions.store(true, ordering: .releasing)
+    }
+  }
+
+  /// Whether keys may have versions, or ever had.
+  package var mayHaveVersions: Bool { allowsVersions.load(ordering: .acquiring) }
+
+  /// The attribute, once the store's format allows it.
+  func allowed(_ attribute: ValueAttribute) throws(StoreError) -> ValueAttribute {
+    if attribute.versionRecord != nil { try freeingSpace { () throws(SystemError) in try allowVersions() } }
+    return attribute
+  }
+
+  /// Fails if a write that this node decides alone would destroy a version.
+  func checkHasNoVersions(in place: borrowing Place) throws(StoreError) {
+    guard !place.key.isOldVersion else { throw .versioned }
+    guard mayHaveVersions, case .held(let held?) = try recorded(place.key) else { return }
+    if held.descriptor.versionRecord != nil { throw .versioned }
+  }
+
+  /// Whether the bytes of a version lie here under its other key.
+  func hasTwin(_ descriptor: ValueVersion, of key: Key) -> Bool {
+    guard let twin = descriptor.twin(of: key), case .held(let held?)? = try? recorded(twin) else { return false }
+    return held.hasBytes && held.descriptor.hasBytes(of: descriptor)
+  }
+
+  /// Gives those bytes a name in `staging/`. False if they are gone.
+  func linkTwin(_ descriptor: ValueVersion, of key: Key, as name: String) throws(StoreError) -> Bool {
+    guard let twin = descriptor.twin(of: key), let place = try openPlace(of: twin) else { return false }
+    return try freeingSpace { () throws(SystemError) in
+      // Fields are changed in place only under this lock, and only in a file with one name.
+      try locks.withLock(for: twin) { () throws(SystemError) in
+        guard let file = try place.directory.openFile(place.path.fileName),
+          let attribute = try ValueAttribute.read(file, of: twin), ValueVersion(attribute).hasBytes(of: descriptor)
+        else { return false }
+        // An old version that came with one attribute needs its own before the key gets that one.
+        if twin.isOldVersion { try attribute.write(to: file, of: twin) }
+        try dataDirectory.staging.link(file, as: name)
+        return true
+      }
+    }
+  }
+
+  /// Where in quarantine a version lies, by the mark under one of its two keys.
+  func quarantinedName(of descriptor: ValueVersion, _ key: Key) -> [UInt8]? {
+    guard let twin = descriptor.twin(of: key) else { return nil }
+    for key in [key, twin] {
+      guard let place = try? openPlace(of: key), let file = try? place.directory.openFile(place.path.fileName),
+        let status = try? file.status(), let name = try? Quarantine.markedName(file, status),
+        (try? heldInQuarantine(name, file, status))?.descriptor.hasBytes(of: descriptor) == true
+      else { continue }
+      return name
+    }
+    return nil
+  }
+}
+
+extension ValueVersion {
+  /// The other key under which its bytes may lie.
+  package func twin(of key: Key) -> Key? { kind == .value ? versionRecord.flatMap(key.twin) : nil }
+}
