@@ -10,6 +10,8 @@ package struct S3Object: Equatable, Sendable {
   package let checksum: S3Checksum?
   /// All that the store has computed of the bytes, also the MD5 that is only the tag.
   package let computedChecksums: [S3Checksum]
+  /// Nil unless its key keeps versions.
+  package var version: VersionRecord?
 
   /// `digests` are those that the store has computed, as `Repr-Digest` says them.
   package init(_ properties: S3Properties, digests: String?, _ checksum: ValueChecksum?) {
@@ -29,18 +31,21 @@ package struct S3Object: Equatable, Sendable {
 
   package init(_ value: ValueHead) {
     self.init(S3Properties(value.fields), digests: value.fields.digests, value.checksum)
+    version = value.versionRecord
   }
 
   /// Nil unless the response says that the request has stored it.
   package init?(storedBy request: ValueRequest, _ response: Response) {
     guard case .stored(_, let checksum, _, let digests, _) = response else { return nil }
     self.init(S3Properties(request.options.fields), digests: digests, checksum)
+    version = response.writtenVersion
   }
 
   /// The headers for the client that has stored it.
   package var receipt: HTTPFields {
     var fields: HTTPFields = ["ETag": "\"\(tag)\""]
     checksum?.append(to: &fields)
+    fields.append(newVersion: version)
     return fields
   }
 }

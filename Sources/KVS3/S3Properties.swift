@@ -1,3 +1,4 @@
+import KVCore
 import KVHTTP
 
 /// What S3 knows of an object beside the value: the text of the field `Kvnode-S3`, which is kept with it.
@@ -25,6 +26,10 @@ package struct S3Properties: Equatable, Sendable {
   package var statedDigests: String?
   /// With the record of a completion that has begun: what the object's key held before.
   package var replaced: String?
+  /// With the record of an upload: the lock that the object is to get.
+  package var lock = VersionLock()
+  /// With a bucket whose creation with Object Lock is not finished: the name that its rule is to have.
+  package var pendingLocks: String?
   /// Who stored it.
   package var owner: String?
   /// With a bucket.
@@ -58,7 +63,9 @@ package struct S3Properties: Equatable, Sendable {
       ("etag", tag), ("upload", uploadID), ("count", partCount.map { "\($0)" }), ("owner", owner),
       ("replaced", replaced), ("algorithm", hasMD5Checksum ? "MD5" : nil), ("stated", statedDigests),
       ("sum", checksum.map { "\($0.algorithm.rawValue),\($0.kind.rawValue),\($0.text)" }),
-      ("block", publicAccessBlock.map { "\($0.bits)" }),
+      ("block", publicAccessBlock.map { "\($0.bits)" }), ("locks", pendingLocks),
+      ("retention", lock.retention.map { "\($0.mode.s3Name),\($0.untilMilliseconds)" }),
+      ("hold", lock.hasLegalHold ? "ON" : nil),
     ]
     if hasSizes, !partSizes.isEmpty { pairs.append(("parts", Self.runs(partSizes))) }
     if hasChecksums, !partChecksums.isEmpty { pairs.append(("sums", partChecksums.joined(separator: ","))) }
@@ -110,6 +117,14 @@ package struct S3Properties: Equatable, Sendable {
     case "count": partCount = Int(decimalDigits: value)
     case "owner": owner = value
     case "block": publicAccessBlock = Int(decimalDigits: value).map(S3PublicAccessBlock.init(bits:))
+    case "locks": pendingLocks = value
+    case "hold": lock.hasLegalHold = value == "ON"
+    case "retention":
+      let words = value.split(separator: ",")
+      guard words.count == 2, let mode = VersionLock.Mode.byS3Name[String(words[0])], let until = Int64(words[1]) else {
+        return
+      }
+      lock.retention = VersionLock.Retention(mode, untilMilliseconds: until)
     case "replaced": replaced = value
     case "algorithm": hasMD5Checksum = value == "MD5"
     case "stated": statedDigests = value

@@ -60,7 +60,11 @@ package struct S3Answer {
   private func parts(_ error: S3Error) -> (HTTPResponseHead, [UInt8]) {
     var fields: HTTPFields = ["Content-Type": "application/xml", "x-amz-id-2": nodeName]
     if error.status == 503 { fields.append("Retry-After", "1") }
-    if error.status == 405 { fields.append("Allow", "GET, HEAD, PUT, POST, DELETE, OPTIONS") }
+    if error.status == 405 {
+      fields.append(
+        "Allow", error.details[.deleteMarkerField] == nil ? "GET, HEAD, PUT, POST, DELETE, OPTIONS" : "DELETE")
+    }
+    for name in S3Error.Detail.fields { if let text = error.details[name] { fields.append(name.rawValue, text) } }
     let document = error.completed(for: asked, request).document(
       resource: String(decoding: asked.target.path, as: UTF8.self), requestID: requestID, nodeName: nodeName)
     return (HTTPResponseHead(status: error.status, fields: fields), document)
@@ -72,6 +76,7 @@ package struct S3Answer {
     appendKept(value.fields, to: &fields)
     appendWhatTellsVersions(value, object, now: now, to: &fields)
     fields.append("Accept-Ranges", "bytes")
+    value.versionRecord?.lock.appendForS3(to: &fields)
     if reading?.wantsChecksum == true { checksum(of: value, object)?.append(to: &fields) }
     let properties = object.properties
     if !properties.tags.isEmpty { fields.append("x-amz-tagging-count", "\(properties.tags.count)") }
@@ -111,6 +116,7 @@ package struct S3Answer {
   ) {
     fields.append("Last-Modified", bytesMax: HTTPDate.byteCount) { min(value.modifiedAt, now).write(to: &$0) }
     fields.append("ETag", "\"\(object.tag)\"")
+    fields.append(version: value.versionRecord)
   }
 
   /// What a request says of the object that it stores, under the names by which the store keeps it.

@@ -1,7 +1,8 @@
 import KVCore
 
-/// What S3 keeps of a bucket beside its objects, under its names in queries. Lifecycle, CORS and policy are rules
-/// (`S3BucketRules`). Of most others all buckets have what new ones have in S3; clients ask in passing, and go on.
+/// What S3 keeps of a bucket beside its objects, under its names in queries. Lifecycle, CORS, policy, versioning and
+/// Object Lock are rules (`S3BucketRules`). Of most others all buckets have what new ones have in S3; clients ask in
+/// passing, and go on.
 package enum S3BucketSetting: String, CaseIterable, Sendable {
   case location, versioning, logging, notification, requestPayment, accelerate
   case policyStatus, policy, lifecycle, cors, encryption, objectLock = "object-lock", website, replication
@@ -35,7 +36,6 @@ package enum S3BucketSetting: String, CaseIterable, Sendable {
       wanted.name == root && wanted.children.allSatisfy { allowed[$0.name]?.contains($0.word) ?? false }
     }
     switch self {
-    case .versioning: return says("VersioningConfiguration", ["Status": ["Suspended"], "MfaDelete": ["Disabled"]])
     case .accelerate: return says("AccelerateConfiguration", ["Status": ["Suspended"]])
     case .requestPayment: return says("RequestPaymentConfiguration", ["Payer": ["BucketOwner"]])
     case .logging: return says("BucketLoggingStatus")
@@ -45,7 +45,7 @@ package enum S3BucketSetting: String, CaseIterable, Sendable {
       return wanted.name == "OwnershipControls" && wanted.children.count == 1
         && wanted["Rule"]?["ObjectOwnership"]?.word == "BucketOwnerEnforced"
     case .location, .policyStatus, .policy, .lifecycle, .cors, .publicAccessBlock, .encryption, .objectLock, .website,
-      .replication:
+      .replication, .versioning:
       return false
     }
   }

@@ -27,7 +27,7 @@ package struct S3Error: Error, Equatable, Sendable, CustomStringConvertible {
     XMLWriter.document("Error", hasNamespace: false) { writer in
       writer.element("Code", code.rawValue)
       writer.element("Message", message)
-      for name in Detail.allCases { if let text = details[name] { writer.element(name, text) } }
+      for name in Detail.allCases where !name.isField { if let text = details[name] { writer.element(name, text) } }
       writer.element("Resource", resource)
       writer.element("RequestId", requestID)
       writer.element("HostId", nodeName)
@@ -50,6 +50,7 @@ package struct S3Error: Error, Equatable, Sendable, CustomStringConvertible {
     case invalidAccessKeyID = "InvalidAccessKeyId"
     case invalidArgument = "InvalidArgument"
     case invalidBucketName = "InvalidBucketName"
+    case invalidBucketState = "InvalidBucketState"
     case invalidDigest = "InvalidDigest"
     case invalidLocationConstraint = "InvalidLocationConstraint"
     case invalidPart = "InvalidPart"
@@ -57,6 +58,7 @@ package struct S3Error: Error, Equatable, Sendable, CustomStringConvertible {
     case invalidPolicyDocument = "InvalidPolicyDocument"
     case invalidRange = "InvalidRange"
     case invalidRequest = "InvalidRequest"
+    case invalidRetentionPeriod = "InvalidRetentionPeriod"
     case invalidStorageClass = "InvalidStorageClass"
     case invalidTag = "InvalidTag"
     case invalidURI = "InvalidURI"
@@ -107,7 +109,7 @@ extension S3Error.Code {
       .replicationConfigurationNotFound, .serverSideEncryptionConfigurationNotFound:
       404
     case .methodNotAllowed: 405
-    case .bucketNotEmpty, .operationAborted: 409
+    case .bucketNotEmpty, .invalidBucketState, .operationAborted: 409
     case .missingContentLength: 411
     case .preconditionFailed: 412
     case .invalidRange: 416
@@ -119,7 +121,7 @@ extension S3Error.Code {
       .entityTooLarge, .entityTooSmall, .incompleteBody, .invalidArgument, .invalidBucketName, .invalidDigest,
       .invalidLocationConstraint, .invalidPart, .invalidPartOrder, .invalidPolicyDocument, .invalidRequest,
       .invalidStorageClass, .invalidTag, .invalidURI, .keyTooLong, .malformedPOSTRequest, .malformedPolicy,
-      .malformedXML, .maxPostPreDataLengthExceeded, .metadataTooLarge, .requestTimeout:
+      .malformedXML, .maxPostPreDataLengthExceeded, .metadataTooLarge, .requestTimeout, .invalidRetentionPeriod:
       400
     }
   }
@@ -150,7 +152,7 @@ extension S3Error.Code {
     case .noSuchKey: "The key does not exist."
     case .noSuchTagSet: "The bucket has no tags."
     case .noSuchUpload: "The upload does not exist: it was completed, aborted or never begun."
-    case .noSuchVersion: "The version does not exist: objects have one, whose name is null."
+    case .noSuchVersion: "The version does not exist."
     case .notImplemented: "This is not implemented."
     case .notModified: "Not Modified"
     case .preconditionFailed: "A condition of the request does not hold."
@@ -164,7 +166,8 @@ extension S3Error.Code {
       "There is no such configuration."
     case .authorizationHeaderMalformed, .authorizationQueryParametersError, .invalidArgument, .invalidDigest,
       .invalidLocationConstraint, .invalidPolicyDocument, .invalidRequest, .invalidStorageClass, .invalidTag,
-      .malformedPOSTRequest, .malformedPolicy, .maxPostPreDataLengthExceeded, .metadataTooLarge, .operationAborted:
+      .malformedPOSTRequest, .malformedPolicy, .maxPostPreDataLengthExceeded, .metadataTooLarge, .operationAborted,
+      .invalidBucketState, .invalidRetentionPeriod:
       "The request is not valid."
     }
   }

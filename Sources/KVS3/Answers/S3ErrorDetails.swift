@@ -41,6 +41,14 @@ extension S3Error {
     case expires = "Expires"
     case serverTime = "ServerTime"
     case maxAllowedSkewMilliseconds = "MaxAllowedSkewMilliseconds"
+    case deleteMarkerField = "x-amz-delete-marker"
+    case versionField = "x-amz-version-id"
+    case modifiedField = "Last-Modified"
+
+    /// These are headers of the answer, and no elements.
+    static let fields: [Detail] = [.deleteMarkerField, .versionField, .modifiedField]
+
+    var isField: Bool { Self.fields.contains(self) }
   }
 
   /// A parameter or header that cannot be used. `value` is nil if it is missing.
@@ -65,6 +73,8 @@ extension S3Error {
     let key = request?.key.map { String(decoding: $0, as: UTF8.self) }
     switch code {
     case .noSuchKey: return [.key: key]
+    case .noSuchVersion where !head.fields.contains("x-amz-copy-source"):
+      return [.key: key, .versionID: query?["versionId"]]
     case .noSuchBucket, .bucketNotEmpty, .noSuchBucketPolicy,
       .noSuchCORSConfiguration, .noSuchLifecycleConfiguration, .noSuchPublicAccessBlockConfiguration, .noSuchTagSet,
       .noSuchWebsiteConfiguration, .objectLockConfigurationNotFound, .ownershipControlsNotFound,

@@ -96,7 +96,7 @@ extension S3ObjectListing {
     return S3KeyText.text(prefix, isEncoded: encodesKeys && !isSame)
   }
 
-  private func text(_ key: [UInt8]) -> String { S3KeyText.text(key, isEncoded: encodesKeys) }
+  func text(_ key: [UInt8]) -> String { S3KeyText.text(key, isEncoded: encodesKeys) }
 }
 
 /// How keys stand in documents.

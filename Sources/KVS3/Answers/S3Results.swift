@@ -1,3 +1,4 @@
+import KVCore
 import KVHTTP
 
 /// What a completed upload has become.
@@ -55,10 +56,15 @@ package struct S3DeleteResult: Sendable {
   package let tag: String?
   /// Nil if the object is gone, or was not there.
   package let error: S3Error?
+  /// The delete marker that was added or removed.
+  package var marker: VersionName?
 
   package init(key: [UInt8], version: String? = nil, tag: String? = nil, error: S3Error? = nil) {
     (self.key, self.version, self.tag, self.error) = (key, version, tag, error)
   }
+
+  /// The version that is named, if there can be one of that id.
+  package var versionName: VersionName? { version.flatMap { VersionName($0.utf8) } }
 
   /// The same key, which was not deleted.
   package func failing(_ error: S3Error) -> S3DeleteResult { Self(key: key, version: version, tag: tag, error: error) }
@@ -70,6 +76,10 @@ package struct S3DeleteResult: Sendable {
         writer.element(result.error == nil ? "Deleted" : "Error") { writer in
           writer.element("Key", String(decoding: result.key, as: UTF8.self))
           writer.element("VersionId", ifPresent: result.version)
+          if let marker = result.marker {
+            writer.element("DeleteMarker", true)
+            writer.element("DeleteMarkerVersionId", marker.description)
+          }
           writer.element("Code", ifPresent: result.error?.code.rawValue)
           writer.element("Message", ifPresent: result.error?.message)
         }

@@ -32,8 +32,20 @@ package struct S3Deletions: Sendable {
     self.objects = objects
   }
 
+  /// The positions of each key's entries, in the order in which they are carried out. Older versions go first, so that none has to
+  /// become the current one only to be removed.
+  package static func turns(_ objects: [S3DeleteResult]) -> [[Int]] {
+    let ranks = objects.map { object -> VersionNumber in
+      if case .number(let number)? = object.versionName { number } else { object.version == nil ? .highest : .lowest }
+    }
+    return Dictionary(grouping: objects.indices) { objects[$0].key }.values.sorted { $0[0] < $1[0] }
+      .map { $0.sorted { (ranks[$0], $0) < (ranks[$1], $1) } }
+  }
+
   private static func error(_ element: XMLElement, _ key: [UInt8], _ bucket: String) -> S3Error? {
-    if let version = element["VersionId"]?.word, !["", "null"].contains(version) { return S3Error(.noSuchVersion) }
+    if let version = element["VersionId"]?.word, !version.isEmpty, VersionName(version.utf8) == nil {
+      return S3Error(.noSuchVersion)
+    }
     // What was to go only if it is still the same must not go anyway.
     for name in ["LastModifiedTime", "Size"] where element[name] != nil {
       return S3Error(.notImplemented, "deleting on the condition of \(name)")

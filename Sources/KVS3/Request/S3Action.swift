@@ -1,3 +1,5 @@
+import KVCore
+
 /// What a client of S3 asks for. Where an object is needed, the request names one.
 package enum S3Action: Equatable, Sendable {
   case listBuckets(S3BucketListing)
@@ -29,6 +31,8 @@ package enum S3Action: Equatable, Sendable {
   case getObjectTagging
   case putObjectTagging
   case deleteObjectTagging
+  case getLock(S3LockPart)
+  case putLock(S3LockPart)
 
   case createUpload
   case uploadPart(number: Int, uploadID: String)
@@ -46,6 +50,16 @@ package enum S3Action: Equatable, Sendable {
 
   /// Something that S3 has and we have not.
   case notImplemented(String, header: String? = nil)
+
+  /// Whether `versionId=` selects the version that it is about.
+  var takesVersion: Bool {
+    switch self {
+    case .getObject, .headObject, .deleteObject, .objectAttributes, .getObjectTagging, .putObjectTagging,
+      .deleteObjectTagging, .getLock, .putLock, .getACL, .putACL:
+      true
+    default: false
+    }
+  }
 
   /// Whether it goes through all bytes of an object, and its answer is a document, which may begin before that is done.
   package var mayTakeLong: Bool {
@@ -84,7 +98,7 @@ package struct S3ObjectListing: Equatable, Sendable {
   package enum Form: Equatable, Sendable {
     case version1
     case version2
-    /// All versions of each object, which is one.
+    /// All versions of each object.
     case versions
   }
 
@@ -96,6 +110,8 @@ package struct S3ObjectListing: Equatable, Sendable {
   package let delimiter: [UInt8]?
   /// The `marker` of version 1, the `start-after` of version 2, or the `key-marker` of versions, as it was said.
   package let marker: [UInt8]?
+  /// The `version-id-marker` of versions, as it was said.
+  package let versionMarker: String?
   /// As it was said; only version 2 has one.
   package let continuationToken: String?
   /// Only what comes behind this is wanted: a key, or a common prefix that the page before ended with. By the token where
@@ -117,6 +133,7 @@ package struct S3ObjectListing: Equatable, Sendable {
       case .versions: "key-marker"
       }
     marker = query.bytes(markerName)
+    versionMarker = query["version-id-marker"].flatMap { $0.isEmpty ? nil : $0 }
     continuationToken = form == .version2 ? query["continuation-token"] : nil
     let position = try continuationToken.flatMap { token throws(S3Error) in try Self.position(ofToken: token) }
     after = position ?? marker.flatMap { $0.isEmpty ? nil : $0 }
@@ -146,6 +163,8 @@ package struct S3Reading: Equatable, Sendable {
 package struct S3Copy: Equatable, Sendable {
   package let bucket: String
   package var key: [UInt8]
+  /// Nil for the current one.
+  package var version: VersionName?
   /// The key, if the pluses in it are no blanks: clients write them for both. It is meant only where there is no other.
   package let keyWithPluses: [UInt8]?
   /// The offsets of the first and last byte, or nil for all; only parts have them.

@@ -1,3 +1,4 @@
+import KVCore
 import KVHTTP
 
 /// Finds out what a request is to do, by its method, the names in its query and its fields.
@@ -67,9 +68,6 @@ struct S3ActionReader {
     if query.contains("acl") { return .putACL(canned: head.fields["x-amz-acl"]) }
     if query.contains("tagging") { return .putBucketTagging }
     if let setting { return .putBucketSetting(setting) }
-    if head.fields["x-amz-bucket-object-lock-enabled"]?.lowercased() == "true" {
-      return .notImplemented("locking objects", header: "x-amz-bucket-object-lock-enabled")
-    }
     return .createBucket
   }
 
@@ -77,13 +75,31 @@ struct S3ActionReader {
 
   private func object() throws(S3Error) -> S3Action {
     if let name = query.first(of: S3QueryNames.absentOfObjects) { return .notImplemented("?\(name) of an object") }
-    if let version = query["versionId"], !version.isEmpty, version != "null" {
-      throw S3Error(.noSuchVersion, details: [.versionID: version])
-    }
     if let name = Self.absentFields.first(where: { head.fields.contains(prefix: $0) }) {
       let header = head.fields.first { $0.name.lowercased().hasPrefix(name) }?.name
       return .notImplemented("what \(name) asks for", header: header)
     }
+    let action = try objectAction()
+    return unheededLockField(action).map { .notImplemented("what \($0) asks for in this request", header: $0) }
+      ?? action
+  }
+
+  /// A header about a lock that would have no effect. Some libraries repeat those of an upload with its parts and its completion.
+  private func unheededLockField(_ action: S3Action) -> String? {
+    guard head.statesLock else { return nil }
+    let heeded: [String] =
+      switch action {
+      case .putObject, .copyObject, .createUpload, .uploadPart, .copyPart, .completeUpload: VersionLock.s3Fields
+      default: []
+      }
+    return head.fields.map { $0.name.lowercased() }.first {
+      $0.hasPrefix(VersionLock.s3FieldPrefix) && !heeded.contains($0)
+    }
+  }
+
+  private var lockPart: S3LockPart? { S3LockPart.allCases.first { query.contains($0.rawValue) } }
+
+  private func objectAction() throws(S3Error) -> S3Action {
     switch head.method {
     case "GET": return try objectQuestion()
     case "HEAD": return .headObject(try reading())
@@ -98,13 +114,14 @@ struct S3ActionReader {
 
   /// What these ask for would be missed if it were not done.
   private static let absentFields = [
-    "x-amz-server-side-encryption", "x-amz-copy-source-server-side-encryption", "x-amz-object-lock-",
+    "x-amz-server-side-encryption", "x-amz-copy-source-server-side-encryption",
     "x-amz-website-redirect-location", "x-amz-write-offset-bytes", "x-amz-if-match-",
   ]
 
   private func objectQuestion() throws(S3Error) -> S3Action {
     if query.contains("acl") { return .getACL }
     if query.contains("tagging") { return .getObjectTagging }
+    if let lockPart { return .getLock(lockPart) }
     if query.contains("attributes") { return .objectAttributes(try attributesQuestion()) }
     if let uploadID = query["uploadId"] { return .listParts(try S3PartListing(uploadID: uploadID, query)) }
     return .getObject(try reading())
@@ -113,6 +130,7 @@ struct S3ActionReader {
   private func objectChange() throws(S3Error) -> S3Action {
     if query.contains("acl") { return .putACL(canned: head.fields["x-amz-acl"]) }
     if query.contains("tagging") { return .putObjectTagging }
+    if let lockPart { return .putLock(lockPart) }
     let copy = try S3Copy(head)
     if let uploadID = query["uploadId"] {
       guard let number = try query.number("partNumber", in: Self.partNumbers) else {
@@ -204,7 +222,7 @@ extension S3Copy {
   fileprivate init?(_ head: HTTPRequestHead) throws(S3Error) {
     guard let source = head.fields["x-amz-copy-source"] else { return nil }
     let hasPluses = source.utf8.contains(UInt8(ascii: "+"))
-    (bucket, key) = try Self.source(source.replacing("+", with: "%20"))
+    (bucket, key, version) = try Self.source(source.replacing("+", with: "%20"))
     keyWithPluses = hasPluses ? try Self.source(source).key : nil
     range = try head.fields["x-amz-copy-source-range"].map { text throws(S3Error) in
       guard case .from(let first, let last?) = ByteRange(parsing: text) else {
@@ -217,22 +235,20 @@ extension S3Copy {
     expectedOwner = head.fields["x-amz-source-expected-bucket-owner"]
   }
 
-  /// Reads `/bucket/key?versionId=null`, percent-encoded, with or without the first slash.
-  private static func source(_ text: String) throws(S3Error) -> (bucket: String, key: [UInt8]) {
+  /// Reads `/bucket/key?versionId=ID`, percent-encoded, with or without the first slash.
+  private static func source(_ text: String) throws(S3Error) -> (bucket: String, key: [UInt8], version: VersionName?) {
     let malformed = S3Error(argument: "x-amz-copy-source", text, "x-amz-copy-source is not bucket/key, percent-encoded")
     let parts = HTTPFields.bytes(text).split(separator: HTTPByte.questionMark, maxSplits: 1)
     guard let path = parts.first else { throw malformed }
-    if parts.count > 1, !parts[1].elementsEqual("versionId=null".utf8) {
-      let version = String(decoding: parts[1].trimmingPrefix("versionId=".utf8), as: UTF8.self)
-      throw S3Error(.noSuchVersion, details: [.versionID: version])
-    }
+    let id = parts.dropFirst().first.map { String(decoding: $0.trimmingPrefix("versionId=".utf8), as: UTF8.self) }
+    let version = try VersionName(s3: id)
     let decoded: [UInt8]
     do throws(HTTPSyntaxError) { decoded = try PercentCoding.decode(path.span) } catch { throw malformed }
     let names = decoded.drop { $0 == HTTPByte.slash }.split(separator: HTTPByte.slash, maxSplits: 1)
     guard names.count == 2 else { throw malformed }
     let bucket = String(decoding: names[0], as: UTF8.self)
     try S3BucketName.check(bucket)
-    return (bucket, try S3ObjectKey.checked(Array(names[1]), in: bucket))
+    return (bucket, try S3ObjectKey.checked(Array(names[1]), in: bucket), version)
   }
 
   private static func replaces(_ directive: String, _ head: HTTPRequestHead) throws(S3Error) -> Bool {

@@ -19,7 +19,7 @@ struct S3QueryNames {
     "metadataConfiguration", "metadataInventoryTable", "metadataJournalTable", "metadataTable", "metrics", "session",
   ]
   static let absentOfObjects = [
-    "annotation", "encryption", "legal-hold", "part", "renameObject", "restore", "retention", "select", "torrent",
+    "annotation", "encryption", "part", "renameObject", "restore", "select", "torrent",
   ]
 
   /// The settings of a bucket that S3 can delete.
@@ -44,9 +44,9 @@ struct S3QueryNames {
       case ("PUT", .bucket): (["acl", "tagging"] + Self.changeableSettings, [])
       case ("POST", .bucket): (["delete"], [])
       case ("DELETE", .bucket): (["tagging"] + Self.deletableSettings, [])
-      case ("GET", .object): (["acl", "attributes", "tagging", "uploadId"], Self.getOptions)
+      case ("GET", .object): (["acl", "attributes", "legal-hold", "retention", "tagging", "uploadId"], Self.getOptions)
       case ("HEAD", .object): ([], Self.readingOptions)
-      case ("PUT", .object): (["acl", "tagging", "uploadId"], ["partNumber", "versionId"])
+      case ("PUT", .object): (["acl", "legal-hold", "retention", "tagging", "uploadId"], ["partNumber", "versionId"])
       case ("POST", .object): (["uploadId", "uploads"], [])
       case ("DELETE", .object): (["tagging", "uploadId"], ["versionId"])
       default: ([], [])

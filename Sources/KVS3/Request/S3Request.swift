@@ -10,6 +10,8 @@ package struct S3Request: Equatable, Sendable {
   /// The object's key in the bucket.
   package let key: [UInt8]?
   package let action: S3Action
+  /// The version of the object that the action is about; nil for the current one.
+  package let version: VersionName?
   /// Who must own the bucket, where the client says so.
   package let expectedOwner: String?
 
@@ -30,7 +32,12 @@ package struct S3Request: Equatable, Sendable {
     expectedOwner = head.fields["x-amz-expected-bucket-owner"]
     let reader = S3ActionReader(head: head, query: try S3Query(head.target))
     do throws(S3Error) {
+      let named = key == nil ? nil : try VersionName(s3: reader.query["versionId"])
       action = try reader.action(on: bucket == nil ? .service : key == nil ? .bucket : .object)
+      version = action.takesVersion ? named : nil
+      if case .number(let number)? = named, version == nil {
+        throw S3Error(argument: "versionId", number.description, "this request cannot name a version")
+      }
     } catch {
       guard error.code == .noSuchVersion, !head.fields.contains("x-amz-copy-source"), let key else { throw error }
       throw error.with([.key: String(decoding: key, as: UTF8.self)])
@@ -42,7 +49,8 @@ package struct S3Request: Equatable, Sendable {
     // The second is what AWS's libraries send also where they sign nothing.
     if head.fields.hasFieldOfS3 || head.bringsForm || head.fields.contains(prefix: "amz-sdk-") { return true }
     if let authorization = head.fields["Authorization"], S3Authorization.isScheme(authorization) { return true }
-    return head.target.isSigned || head.target.asksForS3 || head.method == "GET" && head.target.isFirstListing
+    return head.target.isSigned || head.target.asksForS3 || head.target.asksForVersionsOfBucket
+      || head.method == "GET" && head.target.isFirstListing
   }
 
   /// What the path is about, if a bucket is named by the host or is the path's first segment.
@@ -81,7 +89,7 @@ extension HTTPTarget {
   /// What clients without keys ask a bucket or object for. These names stand alone; pages of the web have some of them with a
   /// value.
   private static let questionsOfS3: Set<[UInt8]> = Set(
-    ["acl", "attributes", "location", "policy", "tagging", "uploads", "versioning", "versions"].map { Array($0.utf8) })
+    ["acl", "attributes", "location", "policy", "tagging", "uploads", "versioning"].map { Array($0.utf8) })
   private static let parametersOfS3 = ["list-type=", "partNumber=", "uploadId=", "versionId="]
 
   /// Whether the query has something that only S3 has.
@@ -90,6 +98,17 @@ extension HTTPTarget {
       Self.questionsOfS3.contains(Array(parameter.last == UInt8(ascii: "=") ? parameter.dropLast() : parameter))
         || Self.parametersOfS3.contains { parameter.starts(with: $0.utf8) }
     }
+  }
+
+  /// Plain HTTP has `?versions` too. It is S3's if the path is a bucket's name, and no parameter of plain HTTP stands beside it.
+  fileprivate var asksForVersionsOfBucket: Bool {
+    let parameters = encodedParameters
+    guard parameters.contains(where: { $0.spells("versions") || $0.spells("versions=") }) else { return false }
+    let segments = path.split(separator: HTTPByte.slash)
+    return segments.count == 1 && (try? S3BucketName.check(String(decoding: segments[0], as: UTF8.self))) != nil
+      && !parameters.contains {
+        ["list", "limit", "start"].contains(where: $0.prefix { $0 != UInt8(ascii: "=") }.spells)
+      }
   }
 
   /// Whether it is the first version of ListObjects, which has no name of its own: a bucket, and only that request's parameters.

@@ -18,6 +18,18 @@ extension S3BucketRules {
       rules[index] = restoring(present, in: rule)
     }
     settings.replaceRules(where: { contains($0) && $0.expiry != nil }, by: rules)
+    activateMarkerRules(in: &settings)
+  }
+
+  /// A rule about markers says so only once its bucket has versioning. Until then hosts of earlier releases can read it.
+  func activateMarkerRules(in settings: inout SharedSettings) {
+    guard versioningRule(in: settings) != nil else { return }
+    let rules = all(in: settings).compactMap { rule -> PrefixRule? in
+      guard var expiry = rule.expiry else { return nil }
+      if !expiry.hasTime { expiry.removesLoneMarkers = true }
+      return PrefixRule(prefix: rule.prefix, name: rule.name, .expiry(expiry))
+    }
+    settings.replaceRules(where: { contains($0) && $0.expiry != nil }, by: rules)
   }
 
   /// A rule as a client has put it back, with the exact figures of all that the client has not changed.
@@ -55,9 +67,9 @@ extension S3BucketRules {
     guard !rules.isEmpty else { throw S3Error(.noSuchLifecycleConfiguration) }
     return XMLWriter.document("LifecycleConfiguration") { writer in
       while let rule = rules.popFirst(), var expiry = rule.expiry {
-        let removesMarkers = expiry.moment == nil && expiry.uploadSeconds == nil
+        let removesMarkers = !expiry.hasTime
         if removesMarkers, rule.name != nil, rules.first?.name == rule.name {
-          expiry.uploadSeconds = rules.removeFirst().expiry?.uploadSeconds
+          expiry = rules.removeFirst().expiry ?? expiry
         }
         writer.element("Rule") { writer in
           writer.element("ID", lifecycleID(of: rule))
@@ -68,6 +80,12 @@ extension S3BucketRules {
           case .at(let date): writer.element("Expiration") { $0.element("Date", date) }
           case nil where removesMarkers: writer.element("Expiration") { $0.element("ExpiredObjectDeleteMarker", true) }
           case nil: break
+          }
+          if let seconds = expiry.oldVersionSeconds {
+            writer.element("NoncurrentVersionExpiration") { writer in
+              writer.element("NoncurrentDays", Self.days(seconds))
+              if let count = expiry.newerVersionCount { writer.element("NewerNoncurrentVersions", count) }
+            }
           }
           guard let seconds = expiry.uploadSeconds else { return }
           writer.element("AbortIncompleteMultipartUpload") { $0.element("DaysAfterInitiation", Self.days(seconds)) }

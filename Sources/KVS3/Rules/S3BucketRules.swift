@@ -17,7 +17,13 @@ package struct S3BucketRules: Sendable {
   /// The bucket's rules, in their order.
   package func all(in settings: SharedSettings) -> [PrefixRule] { settings.rules.filter(contains) }
 
-  package func removeAll(from settings: inout SharedSettings) { settings.replaceRules(where: contains, by: []) }
+  /// Whether a rule goes before its bucket does. Versioning goes after it. A rule to keep values stays: otherwise a client could
+  /// empty the bucket, delete it, and have what was kept expire.
+  package func goesWithBucket(_ rule: PrefixRule) -> Bool {
+    contains(rule) && rule.keepSeconds == nil && rule.versioning == nil
+  }
+
+  package func removeAll(from settings: inout SharedSettings) { settings.replaceRules(where: goesWithBucket, by: []) }
 
   /// The rules that open keys of the bucket to all clients. That includes rules whose prefix is shorter than the bucket's.
   package func openings(in settings: SharedSettings) -> [PublicAccess] {
@@ -85,6 +91,21 @@ extension XMLElement {
     if let twice = single.first(where: { all($0).count > 1 }) {
       throw S3Error(.malformedXML, "\(name) has more than one \(twice)")
     }
+  }
+
+  /// The same for a whole document, whose root has one of those names.
+  func check(isNamed names: [String], holdsOnly single: [String]) throws(S3Error) {
+    guard names.contains(name) else { throw S3Error(.malformedXML, "the document is no \(names[0])") }
+    try check(holdsOnly: single)
+  }
+
+  /// What the word in an element stands for; nil if there is no such element.
+  func choice<Meaning>(_ name: String, _ meanings: [String: Meaning]) throws(S3Error) -> Meaning? {
+    guard let word = try leaf(name)?.word else { return nil }
+    guard let meaning = meanings[word] else {
+      throw S3Error(.malformedXML, "\(name) must be \(meanings.keys.sorted().joined(separator: " or "))")
+    }
+    return meaning
   }
 
   /// Those of that name, which must hold text alone.

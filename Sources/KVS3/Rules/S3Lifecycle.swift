@@ -3,8 +3,7 @@ import KVHTTP
 
 /// A bucket's lifecycle configuration, as rules of expiry.
 ///
-/// A rule without a time stands for `ExpiredObjectDeleteMarker`, which has nothing to do: there are no delete markers. If S3's
-/// rule aborts uploads too, it is two rules of one name.
+/// A rule without a time stands for `ExpiredObjectDeleteMarker`. If S3's rule has other actions too, it is two rules of one name.
 package struct S3Lifecycle: Equatable, Sendable {
   /// As in S3.
   package static let rulesMax = 1000
@@ -40,7 +39,9 @@ package struct S3Lifecycle: Equatable, Sendable {
     -> [PrefixRule]
   {
     try checkIsPossible(element)
-    try element.check(holdsOnly: ["ID", "Status", "Prefix", "Filter", "Expiration", "AbortIncompleteMultipartUpload"])
+    try element.check(holdsOnly: [
+      "ID", "Status", "Prefix", "Filter", "Expiration", "NoncurrentVersionExpiration", "AbortIncompleteMultipartUpload",
+    ])
     guard let status = try element.leaf("Status")?.word, ["Enabled", "Disabled"].contains(status) else {
       throw S3Error(.malformedXML, "the Status of a rule is neither Enabled nor Disabled")
     }
@@ -55,9 +56,12 @@ package struct S3Lifecycle: Equatable, Sendable {
     if let abort = element["AbortIncompleteMultipartUpload"] {
       expiry.uploadSeconds = try uploadSeconds(abort, expiry)
     }
-    if expiry.moment != nil || expiry.uploadSeconds != nil { expiries.append(expiry) }
+    if let old = element["NoncurrentVersionExpiration"] { try readOldVersions(old, into: &expiry) }
+    if expiry.hasTime { expiries.append(expiry) }
     guard !expiries.isEmpty else {
-      throw S3Error(.invalidRequest, "a rule needs an Expiration or an AbortIncompleteMultipartUpload")
+      throw S3Error(
+        .invalidRequest,
+        "a rule needs an Expiration, a NoncurrentVersionExpiration or an AbortIncompleteMultipartUpload")
     }
     return expiries.map { PrefixRule(prefix: prefix, name: name, .expiry($0)) }
   }
@@ -69,8 +73,10 @@ package struct S3Lifecycle: Equatable, Sendable {
         throw S3Error(
           .invalidStorageClass, "a rule cannot have a \(element.name): the only storage class is STANDARD",
           details: element["StorageClass"].map { [.storageClassRequested: $0.word] } ?? [:])
-      case "NoncurrentVersionExpiration", "DelMarkerExpiration", "AllVersionsExpiration":
-        throw S3Error(.notImplemented, "a rule cannot have a \(element.name): objects have only one version")
+      case "DelMarkerExpiration", "AllVersionsExpiration":
+        throw S3Error(
+          .notImplemented,
+          "a rule cannot have a \(element.name): use NoncurrentVersionExpiration and ExpiredObjectDeleteMarker")
       default: continue
       }
     }
@@ -86,6 +92,15 @@ package struct S3Lifecycle: Equatable, Sendable {
       date.secondsSince1970.isMultiple(of: daySeconds)
     else { throw S3Error(argument: "Date", text, "a Date must be at midnight UTC, such as 2030-01-01T00:00:00Z") }
     return .at(date)
+  }
+
+  private static func readOldVersions(_ element: XMLElement, into expiry: inout Expiry) throws(S3Error) {
+    try element.check(holdsOnly: ["NoncurrentDays", "NewerNoncurrentVersions"])
+    guard let days = try element.number("NoncurrentDays", in: days) else {
+      throw S3Error(.malformedXML, "NoncurrentVersionExpiration lacks NoncurrentDays")
+    }
+    expiry.oldVersionSeconds = days * daySeconds
+    expiry.newerVersionCount = try element.number("NewerNoncurrentVersions", in: 0...Int(Int32.max))
   }
 
   private static func uploadSeconds(_ abort: XMLElement, _ expiry: Expiry) throws(S3Error) -> Int {
@@ -141,6 +156,8 @@ package struct S3Lifecycle: Equatable, Sendable {
 }
 
 extension Expiry {
+  var hasTime: Bool { moment != nil || uploadSeconds != nil || oldVersionSeconds != nil }
+
   /// How many conditions a value must meet besides its prefix.
   var conditionCount: Int { tags.count + [largerThanBytes, smallerThanBytes].count { $0 != nil } }
 }

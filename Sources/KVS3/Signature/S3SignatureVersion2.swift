@@ -19,13 +19,15 @@ package struct S3SignatureVersion2: Sendable {
   private let expiryText: String
   private let signature: [UInt8]
 
-  /// Those that botocore signs. Other clients know fewer, but send no others.
+  /// Those that botocore signs. Other clients know fewer, but send no others. The two about locks must be signed too, or a URL
+  /// for an upload could change them.
   private static let signedParameters: Set<String> = [
     "accelerate", "acl", "analytics", "cors", "defaultObjectAcl", "delete", "inventory", "lifecycle", "location",
     "logging", "metrics", "notification", "object-lock", "partNumber", "policy", "replication", "requestPayment",
     "response-cache-control", "response-content-disposition", "response-content-encoding",
     "response-content-language", "response-content-type", "response-expires", "restore", "select", "select-type",
     "storageClass", "tagging", "torrent", "uploadId", "uploads", "versionId", "versioning", "versions", "website",
+    "legal-hold", "retention",
   ]
 
   /// Reads what an URL says; nil for one that is not signed so.

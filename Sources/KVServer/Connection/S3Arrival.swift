@@ -3,6 +3,7 @@ import KVDialect
 import KVHTTP
 import KVLinux
 import KVS3
+import Synchronization
 
 /// A request in the dialect of S3 as it came. Its connection holds it, so it is shared.
 final class S3Arrival: Sendable {
@@ -13,6 +14,7 @@ final class S3Arrival: Sendable {
   let request: Result<S3Request, S3Error>
   /// By which people find the request in a log.
   let id: String
+  private let earliestBeginning = Mutex<Instant?>(nil)
 
   private init(_ head: HTTPRequestHead, signed signedHead: HTTPRequestHead, _ request: Result<S3Request, S3Error>) {
     (self.head, self.signedHead, self.request) = (head, signedHead, request)
@@ -49,10 +51,14 @@ final class S3Arrival: Sendable {
     return (S3Arrival(head, signed: head, .success(request)), request)
   }
 
+  /// An answer that has begun cannot name its version any more. So it waits for as long as clients do: Java's SDK for 30 seconds.
+  func delayBeginning() { earliestBeginning.withLock { $0 = .after(.seconds(20)) } }
+
   /// How the answer begins where it takes long and the client knows that it may: with status 200, whatever comes of it. Nil
   /// where the client just has to wait.
   var beginning: Response? {
     guard case .success(let request) = request, request.action.mayTakeLong, head.version == .http11 else { return nil }
+    if let earliest = earliestBeginning.withLock({ $0 }), Instant.now < earliest { return nil }
     let fields: HTTPFields = [
       "Content-Type": "application/xml", "x-amz-request-id": id, "Transfer-Encoding": "chunked",
     ]

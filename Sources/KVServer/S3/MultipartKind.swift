@@ -35,7 +35,9 @@ struct MultipartKind: UploadKind {
     guard case .stored(_, let checksum, _, let digests, _) = response else {
       throw .broken(reason: "nothing was stored")
     }
+    try request.checkLock(of: response)
     object = S3Object(properties, digests: digests, checksum)
+    object?.version = response.writtenVersion
   }
 
   var doubt: ExchangeError {

@@ -86,8 +86,11 @@ extension S3Gateway {
     let acl = try Self.acl(named: exchange.head.fields["x-amz-acl"] ?? "", exchange)
     let isSo = acl == .private || exchange.has(acl)
     if !isSo { try await checkMayManage(exchange, at: client) }
+    let hasLocks = try mappingFailures { () throws(S3Error) in try exchange.head.asksForLocks }
     // The bucket comes first: if the node is killed in between, nothing is public.
-    if try await createIfAbsent(exchange, at: client) {
+    let isNew = try await createIfAbsent(exchange, hasLocks: hasLocks, at: client)
+    if hasLocks { try await finishLocks(exchange) }
+    if isNew {
       if acl != .private { try await setACL(acl, exchange, S3Properties(), at: client) }
     } else if !isSo {
       // Some tools create their bucket before each upload, with the ACL that they mean for the object.
@@ -97,14 +100,19 @@ extension S3Gateway {
   }
 
   /// Returns whether this request has created the bucket.
-  private func createIfAbsent(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError) -> Bool {
+  private func createIfAbsent(_ exchange: S3Exchange, hasLocks: Bool, at client: borrowing Client)
+    async throws(ExchangeError) -> Bool
+  {
     let name = S3Name.bucket(exchange.bucket)
     guard try await values.head(try Self.key(name), consistency: .majority) == nil else { return false }
     let need = Need(.create, keys: exchange.rules.prefix)
     try await access.check([need], exchange.subject, from: exchange.caller, at: client, exchange.cluster)
     try checkWithoutRules([need], exchange, at: client)
+    if hasLocks { try await checkAllHostsAreUp(exchange) }
+    // The deletion of an earlier bucket may have broken off.
+    try await removeVersioning(exchange)
     var properties = S3Properties()
-    properties.owner = exchange.owner.id
+    (properties.owner, properties.pendingLocks) = (exchange.owner.id, hasLocks ? Self.newRuleName() : nil)
     return try await put(name, properties, if: ["If-None-Match": "*"])
   }
 
@@ -121,19 +129,21 @@ extension S3Gateway {
       outcome = .failure(error)
     }
     _ = await IOExecutor.current.wait(until: .after(BucketLeases.deletionDelay))
-    return try outcome.get()
+    let response = try outcome.get()
+    // The bucket is gone whatever becomes of this, and the creation of the next one makes up for it.
+    try? await removeVersioning(exchange)
+    return response
   }
 
   private func removeBucket(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError) -> Response
   {
     try await bucket(exchange)
-    var request = ListRequest(prefix: Array("\(exchange.bucket)/".utf8))
-    request.limit = 1
-    guard try await page(request, exchange.cluster).entries.isEmpty else {
-      throw ExchangeError(S3Error(.bucketNotEmpty))
+    guard try await isEmpty(exchange) else {
+      let reason = exchange.versioning == nil ? nil : "The bucket is not empty: remove all versions and delete markers."
+      throw ExchangeError(S3Error(.bucketNotEmpty, reason))
     }
     // The rules go first: if the node is killed in between, a new bucket of that name inherits nothing.
-    if !exchange.rules.all(in: exchange.cluster.settings).isEmpty {
+    if exchange.versioning != nil || exchange.cluster.settings.rules.contains(where: exchange.rules.goesWithBucket) {
       try await checkMayManage(exchange, at: client)
       try await removeRules(exchange)
     }

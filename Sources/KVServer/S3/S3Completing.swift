@@ -27,7 +27,9 @@ extension S3Gateway {
     let result = S3CompleteResult(
       location: location, bucket: exchange.bucket,
       key: exchange.objectKey, tag: object.tag, checksum: object.checksum)
-    return .xml(result.document)
+    var fields: HTTPFields = [:]
+    fields.append(newVersion: object.version)
+    return .xml(result.document, fields)
   }
 
   private func complete(
@@ -110,13 +112,17 @@ extension S3Gateway {
     of upload: PartUpload, _ id: String, _ parts: [ListedValue], _ wanted: S3Completion, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> MultipartKind {
     var properties = S3Properties(upload.fields)
-    properties.uploadID = id
+    guard try [VersionLock(), properties.lock].contains(exchange.statedLock) else {
+      throw ExchangeError(S3Error(.invalidRequest, "the upload was created with another lock; state it there"))
+    }
+    let write = try exchange.newVersionTerms(properties.lock)
+    (properties.uploadID, properties.lock) = (id, VersionLock())
     properties.tag = Self.tag(of: parts)
     (properties.partCount, properties.partSizes) = (parts.count, parts.map(\.byteCount))
     let (wantedDigests, statedDigests) = try await settleChecksums(&properties, of: parts, wanted, exchange)
     var kept: HTTPFields = [:]
     upload.fields.append(to: &kept)
-    var request = try ValueRequest(storing: exchange.key, kept, properties, wanted: wantedDigests)
+    var request = try ValueRequest(storing: exchange.key, kept, properties, wanted: wantedDigests, write)
     (request.options.isComposed, request.options.digests) = (true, statedDigests)
     return MultipartKind(
       values: values, id: id, request: request, sources: try Self.sources(parts), properties: properties,

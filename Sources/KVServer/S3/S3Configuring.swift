@@ -18,6 +18,8 @@ extension S3Gateway {
       case .lifecycle: try rules.lifecycleDocument(settings)
       case .cors: try rules.corsDocument(settings)
       case .policy: try rules.policyDocument(settings)
+      case .versioning: rules.versioningDocument(settings)
+      case .objectLock: try rules.locksDocument(settings)
       case .policyStatus: exchange.openness.document
       default: try setting.document(region: exchange.cluster.configuration.s3.reportedRegion)
       }
@@ -35,6 +37,7 @@ extension S3Gateway {
     case .lifecycle: return try await putLifecycle(exchange, document, at: client)
     case .cors: return try await putCORS(exchange, document, at: client)
     case .policy: return try await putPolicy(exchange, document, bucket, at: client)
+    case .versioning, .objectLock: try await changeVersioning(setting, exchange, document, at: client)
     case .publicAccessBlock: try await blockPublicAccess(exchange, document)
     default:
       guard let wanted = try? XMLDocument.s3(document), setting.isInForce(wanted) else {
@@ -78,20 +81,22 @@ extension S3Gateway {
 
   /// Tokens decide who may do what. The list says what S3 has for that, that the owner may do all, and the bucket's ACL.
   func accessList(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    let owner = exchange.owner(try await bucketAndObject(exchange))
+    let (bucket, fields) = try await bucketAndObject(exchange)
+    let owner = exchange.owner(bucket)
     let acl = exchange.request.key == nil ? exchange.rules.acl(in: exchange.cluster.settings) : .private
     return .xml(
-      try mappingFailures { () throws(S3Error) in try S3AccessList(canned: acl.rawValue, owner: owner).document })
+      try mappingFailures { () throws(S3Error) in try S3AccessList(canned: acl.rawValue, owner: owner).document },
+      fields)
   }
 
   func changeAccess(
     to canned: String?, _ exchange: S3Exchange, _ document: [UInt8], at client: borrowing Client
   ) async throws(ExchangeError) -> Response {
-    let bucket = try await bucketAndObject(exchange)
+    let (bucket, fields) = try await bucketAndObject(exchange)
     let name = canned ?? (try? S3AccessList(try XMLDocument.s3(document)))?.cannedName(owner: exchange.owner(bucket))
     let acl = try Self.acl(named: name, exchange)
     if exchange.request.key == nil { try await setACL(acl, exchange, bucket, at: client) }
-    return .written(HTTPResponseHead(status: 200), [])
+    return .written(HTTPResponseHead(status: 200, fields: fields), [])
   }
 
   /// Refuses to create an object with an access list that would not be in force.
@@ -121,10 +126,8 @@ extension S3Gateway {
     return acl
   }
 
-  /// What is kept of the bucket. If the request names an object, that must exist too.
-  private func bucketAndObject(_ exchange: S3Exchange) async throws(ExchangeError) -> S3Properties {
-    let bucket = try await bucket(exchange)
-    if exchange.request.key != nil { _ = try await object(exchange) }
-    return bucket
+  /// What is kept of the bucket. If the request names an object, that must exist too, and the fields name its version.
+  private func bucketAndObject(_ exchange: S3Exchange) async throws(ExchangeError) -> (S3Properties, HTTPFields) {
+    (try await bucket(exchange), exchange.request.key == nil ? [:] : try await object(exchange).fields)
   }
 }

@@ -10,7 +10,8 @@ extension S3Gateway {
     _ copy: S3Copy, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> Response {
     let copy = try await chosen(copy, exchange)
-    let isOntoItself = copy.bucket == exchange.bucket && copy.key == exchange.objectKey
+    // A copy of a named version onto its key restores that version.
+    let isOntoItself = copy.bucket == exchange.bucket && copy.key == exchange.objectKey && copy.version == nil
     guard !isOntoItself || copy.replacesMetadata || copy.replacesTags else {
       throw ExchangeError(S3Error(.invalidRequest, "a copy of an object to itself has to change its metadata or tags"))
     }
@@ -19,23 +20,25 @@ extension S3Gateway {
     }
     let digests = try mappingFailures { () throws(S3Error) in try S3StatedBody(exchange).objectDigests }
     try await bucket(exchange)
-    let source = try await source(of: copy, exchange)
-    let conditions = try await S3Condition(exchange.head).fields(for: exchange.key, values)
-    var kept: HTTPFields = [:]
-    if copy.replacesMetadata { kept = S3Answer.kept(of: exchange.head) } else { source.fields.append(to: &kept) }
-    let known = S3Object(source)
-    let tags = copy.replacesTags ? stated : known.properties.tags
-    if isOntoItself, digests.isEmpty, wanted == nil || wanted == known.checksum?.algorithm {
-      var change = S3FieldsChange(kept: kept, properties: known.properties, conditions: conditions)
-      change.properties.tags = tags
-      return .xml(S3CopyResult(try await rewrite(source, change, exchange)).document(isPart: false))
+    let write = try exchange.newVersionTerms()
+    return try await answer(copy, exchange, isPart: false) { version throws(ExchangeError) in
+      let source = version.head
+      let conditions = try await S3Condition(exchange.head).fields(for: exchange.key, values)
+      var kept: HTTPFields = [:]
+      if copy.replacesMetadata { kept = S3Answer.kept(of: exchange.head) } else { source.fields.append(to: &kept) }
+      let known = S3Object(source)
+      let tags = copy.replacesTags ? stated : known.properties.tags
+      if isOntoItself, digests.isEmpty, wanted == nil || wanted == known.checksum?.algorithm {
+        var change = S3FieldsChange(kept: kept, properties: known.properties, conditions: conditions, write: write)
+        change.properties.tags = tags
+        return try await rewrite(version, change, exchange)
+      }
+      var new = S3Transfer(to: exchange.key, write)
+      (new.kept, new.properties.tags, new.conditions) = (kept, tags, conditions)
+      if isOntoItself { new.conditions.demand(source) }
+      (new.checksum, new.digests) = (wanted ?? known.checksum?.algorithm, digests)
+      return try await transfer(version.storedKey, source, new, exchange)
     }
-    var new = S3Transfer(to: exchange.key)
-    (new.kept, new.properties.tags, new.conditions) = (kept, tags, conditions)
-    if isOntoItself { new.conditions.demand(source) }
-    (new.checksum, new.digests) = (wanted ?? known.checksum?.algorithm, digests)
-    let made = try await transfer(S3Name.object(copy.key, in: copy.bucket), source, new, exchange)
-    return .xml(S3CopyResult(made).document(isPart: false))
   }
 
   func copyPart(
@@ -43,43 +46,91 @@ extension S3Gateway {
   ) async throws(ExchangeError) -> Response {
     let copy = try await chosen(copy, exchange)
     let begun = try await self.upload(upload, exchange)
-    let source = try await source(of: copy, exchange)
-    if let range = copy.range, range.upperBound >= source.byteCount {
-      throw ExchangeError(
-        S3Error(
-          .invalidRange, "the source has \(Counted(source.byteCount, "byte"))",
-          details: [.actualObjectSize: "\(source.byteCount)"]))
+    return try await answer(copy, exchange, isPart: true) { version throws(ExchangeError) in
+      let source = version.head
+      if let range = copy.range, range.upperBound >= source.byteCount {
+        throw ExchangeError(
+          S3Error(
+            .invalidRange, "the source has \(Counted(source.byteCount, "byte"))",
+            details: [.actualObjectSize: "\(source.byteCount)"]))
+      }
+      var new = S3Transfer(to: try Self.key(exchange.upload(upload).part(number)), S3WriteTerms())
+      (new.range, new.kept) = (copy.range, HTTPFields(ofPartOf: exchange.key))
+      new.checksum = S3Properties(begun.fields).checksum?.algorithm
+      new.digests = try mappingFailures { () throws(S3Error) in try S3StatedBody(exchange).objectDigests }
+      return try await transfer(version.storedKey, source, new, exchange)
     }
-    var new = S3Transfer(to: try Self.key(exchange.upload(upload).part(number)))
-    (new.range, new.kept) = (copy.range, HTTPFields(ofPartOf: exchange.key))
-    new.checksum = S3Properties(begun.fields).checksum?.algorithm
-    new.digests = try mappingFailures { () throws(S3Error) in try S3StatedBody(exchange).objectDigests }
-    let made = try await transfer(S3Name.object(copy.key, in: copy.bucket), source, new, exchange)
-    return .xml(S3CopyResult(made).document(isPart: true))
   }
 
-  /// The copy with the key that is there, where a plus in it may be one or a blank.
+  /// How often a copy begins again because the version that it names has moved to another key.
+  private static let copyAttemptsMax = 16
+  private static let sourceCondition = "x-amz-copy-source-If-Match"
+
+  /// Finds the source, and has `make` copy it.
+  private func answer(
+    _ copy: S3Copy, _ exchange: S3Exchange, isPart: Bool, _ make: (S3Version) async throws(ExchangeError) -> ValueHead
+  ) async throws(ExchangeError) -> Response {
+    var attempt = 0
+    while true {
+      attempt += 1
+      let source = try await source(of: copy, exchange)
+      do throws(ExchangeError) {
+        let made = try await make(source)
+        var fields: HTTPFields = [:]
+        fields.append(newVersion: made.versionRecord)
+        fields.append(version: source.head.versionRecord, as: "x-amz-copy-source-version-id")
+        return .xml(S3CopyResult(made).document(isPart: isPart), fields)
+      } catch {
+        guard copy.version != nil, attempt < Self.copyAttemptsMax, case .refused(let failure) = error,
+          S3Error(failure).details[.condition] == Self.sourceCondition
+        else { throw error }
+      }
+    }
+  }
+
+  /// The copy with the key that is there, where a plus in it may be one or a blank. Without versioning, `null` is just the object.
   private func chosen(_ copy: S3Copy, _ exchange: S3Exchange) async throws(ExchangeError) -> S3Copy {
-    guard let keyWithPluses = copy.keyWithPluses else { return copy }
     var copy = copy
-    if try await values.head(S3Name.object(copy.key, in: copy.bucket)) == nil { copy.key = keyWithPluses }
+    if let name = copy.version, !exchange.reachesOldVersions {
+      guard name == .null else { throw ExchangeError(S3Error(.noSuchVersion, details: [.versionID: name.description])) }
+      copy.version = nil
+    }
+    guard let keyWithPluses = copy.keyWithPluses else { return copy }
+    let key = S3Name.object(copy.key, in: copy.bucket)
+    let isThere =
+      copy.version == nil ? try await values.head(key) != nil : try await versions.find(copy.version, of: key) != nil
+    if !isThere { copy.key = keyWithPluses }
     return copy
   }
 
+  private func version(of copy: S3Copy, _ exchange: S3Exchange) async throws(ExchangeError) -> S3Version {
+    let (key, text) = (S3Name.object(copy.key, in: copy.bucket), String(decoding: copy.key, as: UTF8.self))
+    guard let name = copy.version else {
+      guard let head = try await values.head(key) else {
+        throw ExchangeError(S3Error(.noSuchKey, details: [.key: text]))
+      }
+      return S3Version(head, at: key, hasVersioning: exchange.cluster.settings.versioning(ofBucket: copy.bucket) != nil)
+    }
+    let (version, marker) = try await version(name, of: key)
+    if let version { return version }
+    if marker != nil {
+      throw ExchangeError(S3Error(.invalidRequest, "the source is a delete marker; name a version with a value"))
+    }
+    throw ExchangeError(S3Error(.noSuchVersion, details: [.key: text, .versionID: name.description]))
+  }
+
   /// What is to be copied, if it is as the client expects.
-  private func source(of copy: S3Copy, _ exchange: S3Exchange) async throws(ExchangeError) -> ValueHead {
+  private func source(of copy: S3Copy, _ exchange: S3Exchange) async throws(ExchangeError) -> S3Version {
     guard let bucket = try await head(S3Name.bucket(copy.bucket)) else {
       throw ExchangeError(S3Error(.noSuchBucket, details: [.bucketName: copy.bucket]))
     }
     if let expected = copy.expectedOwner, expected != S3Properties(bucket.fields).owner {
       throw ExchangeError(S3Error(.accessDenied, "the source's bucket belongs to somebody else"))
     }
-    guard let source = try await values.head(S3Name.object(copy.key, in: copy.bucket)) else {
-      throw ExchangeError(S3Error(.noSuchKey, details: [.key: String(decoding: copy.key, as: UTF8.self)]))
-    }
+    let source = try await version(of: copy, exchange)
     let conditions = S3Conditions.ofSource(exchange.head)
     let preconditions = try Preconditions(s3: conditions)
-    let verdict = preconditions.evaluate(source.stateWithTags, for: .get)
+    let verdict = preconditions.evaluate(source.head.stateWithTags, for: .get)
     guard verdict == .proceed else {
       let names = verdict == .notModified ? ("If-None-Match", "If-Modified-Since") : ("If-Match", "If-Unmodified-Since")
       let name = conditions.contains(names.0) ? names.0 : names.1
@@ -96,7 +147,7 @@ extension S3Gateway {
     properties.hasMD5Checksum = new.checksum == .md5
     var request = try ValueRequest(
       storing: new.key, new.kept, properties, if: new.conditions,
-      wanted: exchange.kept(new.checksum, hasMD5: source.fields.md5 != nil))
+      wanted: exchange.kept(new.checksum, hasMD5: source.fields.md5 != nil), new.write)
     request.options.digests = new.digests
     request.options.idempotencyKey = S3Condition(exchange.head).idempotencyKey
     let offsets = new.range.map { Range($0) } ?? 0..<source.byteCount
@@ -107,7 +158,7 @@ extension S3Gateway {
       guard error.kind == .conflict else { throw S3StatedBody.explained(error, of: request, .unsigned) }
       throw ExchangeError(
         S3Error(
-          .preconditionFailed, "the source was replaced meanwhile", details: [.condition: "x-amz-copy-source-If-Match"])
+          .preconditionFailed, "the source was replaced meanwhile", details: [.condition: Self.sourceCondition])
       )
     }
   }
@@ -117,16 +168,20 @@ extension S3Gateway {
     guard case .stored(_, let checksum, _, let digests, _) = response else {
       throw .broken(reason: "nothing was stored")
     }
+    try request.checkLock(of: response)
     let present = try? await values.head(request.key)
     let fields = request.options.fields.with((try? StatedDigest.parse([ValueFields.digestName: digests ?? ""])) ?? [])
     let storedAt = present.flatMap { $0.checksum == checksum ? $0.modifiedAt : nil } ?? .now
-    return ValueHead(byteCount: request.valueBytes ?? 0, checksum: checksum, modifiedAt: storedAt, fields: fields)
+    var head = ValueHead(byteCount: request.valueBytes ?? 0, checksum: checksum, modifiedAt: storedAt, fields: fields)
+    head.versionRecord = response.writtenVersion
+    return head
   }
 }
 
 /// A value that is made of the bytes of another.
 struct S3Transfer {
   let key: Key
+  let write: S3WriteTerms
   var range: ClosedRange<Int>?
   var kept: HTTPFields = [:]
   var properties = S3Properties()
@@ -135,7 +190,7 @@ struct S3Transfer {
   /// What the client says the bytes have.
   var digests: [StatedDigest] = []
 
-  init(to key: Key) { self.key = key }
+  init(to key: Key, _ write: S3WriteTerms) { (self.key, self.write) = (key, write) }
 }
 
 extension S3CopyResult {

@@ -8,26 +8,65 @@ import KVS3
 extension S3Gateway {
   func deleteObject(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
     try await checkBucket(exchange)
-    try await delete(exchange.key, if: S3Condition(exchange.head))
-    return .deleted(exchange.key, existed: true)
+    let marker = try await delete(exchange.key, exchange.version, if: S3Condition(exchange.head), exchange)
+    var fields: HTTPFields = [:]
+    if let name = exchange.version ?? marker { fields.append(VersionName.s3Field, name.description) }
+    if marker != nil { fields.append("x-amz-delete-marker", "true") }
+    return fields.isEmpty
+      ? .deleted(exchange.key, existed: true) : .written(HTTPResponseHead(status: 204, fields: fields), [])
   }
 
   /// How often a conditional deletion looks again because another client has written the object.
   private static let deletionAttemptsMax = 16
 
-  /// Deletes the very version of which the condition holds: the same bytes stored again can have another ETag.
-  private func delete(_ key: Key, if condition: S3Condition) async throws(ExchangeError) {
-    // What is not there need not be deleted.
-    guard !condition.isEmpty else { return _ = try await values.delete(key) }
-    for attempt in 1... {
-      let present = try await values.singleFiles.state(of: key)
-      var conditions = try condition.fields(given: present)
-      if let value = present.value { conditions.demand(value) }
-      do throws(ExchangeError) { return _ = try await values.delete(key, if: try Preconditions(s3: conditions)) } catch
-      {
+  /// Deletes an object or removes one of its versions, and returns the marker that was added or removed. A condition is about the very
+  /// version that goes: the same bytes stored again can have another ETag.
+  private func delete(_ key: Key, _ name: VersionName?, if condition: S3Condition, _ exchange: S3Exchange)
+    async throws(ExchangeError) -> VersionName?
+  {
+    var attempt = 0
+    while true {
+      attempt += 1
+      let fence = condition.isEmpty ? Preconditions() : try await fence(key, name, condition)
+      do throws(ExchangeError) {
+        guard let name else { return try await deleteCurrent(key, if: fence, exchange) }
+        // The caller has `purge`, or it could not name a version.
+        let bypasses = exchange.head.asksToBypassGovernance
+        return try await versions.remove(name, of: key, bypassesGovernance: bypasses, if: fence)?.isMarker == true
+          ? name : nil
+      } catch {
         guard error.kind == .preconditionFailed, attempt < Self.deletionAttemptsMax else { throw error }
       }
     }
+  }
+
+  /// The condition that a version is still the one that meets the client's.
+  private func fence(_ key: Key, _ name: VersionName?, _ condition: S3Condition) async throws(ExchangeError)
+    -> Preconditions
+  {
+    guard let name else {
+      let present = try await values.singleFiles.state(of: key)
+      var conditions = try condition.fields(given: present)
+      if let value = present.value { conditions.demand(value) }
+      return try Preconditions(s3: conditions)
+    }
+    let head = try await version(name, of: key).0?.head
+    _ = try condition.fields(given: CurrentValue(value: head, damage: nil))
+    // A number always names the same bytes. The owners know a value in parts by its upload, not by its checksum.
+    guard name == .null, let upload = head?.upload else { return Preconditions() }
+    return try Preconditions(s3: ["If-Match": "*", Preconditions.versionField: upload.text])
+  }
+
+  private func deleteCurrent(_ key: Key, if fence: Preconditions, _ exchange: S3Exchange) async throws(ExchangeError)
+    -> VersionName?
+  {
+    var request = ValueRequest(.delete, key)
+    request.preconditions = fence
+    request.options.versionTerms.writer = exchange.cluster.writer(exchange.caller.name)
+    request.options.versionTerms.marksAbsent = exchange.versioning != nil
+    let marker = try await values.answerIfPresent(request)?.response.writtenVersion
+    // The marker of a rule to keep values is hidden from S3.
+    return marker.flatMap { $0.isShownToS3(current: $0) ? $0.s3Name : nil }
   }
 
   func deleteObjects(
@@ -37,22 +76,39 @@ extension S3Gateway {
     let wanted = try mappingFailures { () throws(S3Error) in
       try S3Deletions(try XMLDocument.s3(controls.document), bucket: exchange.bucket, controls)
     }
+    let hasVersioning = exchange.versioning != nil
     let objects = wanted.objects.map { object in
       if object.error != nil { return object }
-      let need = Need(.delete, keys: S3Name.object(object.key, in: exchange.bucket).bytes)
+      if case .number? = object.versionName, !hasVersioning { return object.failing(S3Error(.noSuchVersion)) }
+      let permission: Permission = hasVersioning && object.version != nil ? .purge : .delete
+      let need = Need(permission, keys: S3Name.object(object.key, in: exchange.bucket).bytes)
       let mayDelete = access.permits(need, to: exchange.caller, at: client, exchange.cluster.access)
       return mayDelete ? object : object.failing(S3Error(.accessDenied))
     }
     try await checkBucket(exchange)
-    let removals = await objects.requestEach { object throws(ExchangeError) in
-      guard object.error == nil else { return }
-      try await self.delete(S3Name.object(object.key, in: exchange.bucket), if: S3Condition(ifMatch: object.tag))
+    // Changes of one key would only outbid each other.
+    let outcomes = await S3Deletions.turns(objects).requestEach { positions in
+      var results: [(Int, S3DeleteResult)] = []
+      for position in positions {
+        results.append((position, await self.delete(objects[position], hasVersioning, exchange)))
+      }
+      return results
     }
-    let results = zip(objects, removals).map { object, removal in
-      guard case .failure(let error) = removal else { return object }
+    var results = objects
+    for outcome in outcomes { for (position, result) in try outcome.get() { results[position] = result } }
+    return .xml(S3DeleteResult.document(results, isQuiet: wanted.isQuiet))
+  }
+
+  private func delete(_ object: S3DeleteResult, _ hasVersioning: Bool, _ exchange: S3Exchange) async -> S3DeleteResult {
+    guard object.error == nil else { return object }
+    let (key, name) = (S3Name.object(object.key, in: exchange.bucket), hasVersioning ? object.versionName : nil)
+    var result = object
+    do throws(ExchangeError) {
+      result.marker = try await delete(key, name, if: S3Condition(ifMatch: object.tag), exchange)
+    } catch {
       return object.failing(S3Error(error))
     }
-    return .xml(S3DeleteResult.document(results, isQuiet: wanted.isQuiet))
+    return result
   }
 }
 
@@ -65,7 +121,9 @@ extension S3Error {
 
 extension Response {
   /// A document.
-  static func xml(_ document: [UInt8]) -> Response {
-    .written(HTTPResponseHead(status: 200, fields: ["Content-Type": "application/xml"]), document)
+  static func xml(_ document: [UInt8], _ more: HTTPFields = [:]) -> Response {
+    var fields: HTTPFields = ["Content-Type": "application/xml"]
+    fields.append(contentsOf: more)
+    return .written(HTTPResponseHead(status: 200, fields: fields), document)
   }
 }

@@ -79,25 +79,30 @@ final class S3Exchange: Sendable {
   var isAboutRules: Bool {
     switch request.action {
     case .bucketSetting(let setting), .putBucketSetting(let setting), .deleteBucketSetting(let setting?):
-      [.lifecycle, .cors, .policy, .policyStatus, .publicAccessBlock].contains(setting)
+      [.lifecycle, .cors, .policy, .policyStatus, .publicAccessBlock, .versioning, .objectLock].contains(setting)
     case .getACL, .putACL: request.key == nil
     default: false
     }
   }
 
-  /// Whether a public rule can allow it. Such a rule opens objects, not the bucket itself or the uploads of other clients.
+  /// Whether a public rule can allow it. Such a rule opens objects, not the bucket itself, old versions, locks or the
+  /// uploads of other clients.
   var mayBePublic: Bool {
     switch request.action {
     case .bucketSetting(let setting): setting == .location
     case .deleteBucket, .putBucketSetting, .deleteBucketSetting, .getBucketTagging, .putBucketTagging,
-      .deleteBucketTagging, .getACL, .putACL, .listUploads:
+      .deleteBucketTagging, .getACL, .putACL, .listUploads, .getLock, .putLock:
       false
-    default: true
+    default: !reachesOldVersions && !head.statesLock
     }
   }
 
-  /// What it takes.
+  /// What it takes. A key that can only add values cannot lock them.
   var needs: [Need] {
+    request.key != nil && head.statesLock ? needsOfAction + [Need(.write, keys: key.bytes)] : needsOfAction
+  }
+
+  private var needsOfAction: [Need] {
     let object = Array("\(bucket)/".utf8) + objectKey
     return switch request.action {
     // Each bucket is shown to a client that may list it.
@@ -106,6 +111,7 @@ final class S3Exchange: Sendable {
     case .createBucket: []
     case .putBucketTagging, .deleteBucketTagging, .putBucketSetting, .deleteBucketSetting, .putACL:
       [Need(.write, keys: object)]
+    case .deleteObject where version != nil: [Need(.purge, keys: object)]
     case .deleteBucket, .deleteObject: [Need(.delete, keys: object)]
     // Libraries ask for it before all else.
     case .bucketSetting(.location) where !rules.openings(in: cluster.settings).isEmpty: []
@@ -114,13 +120,13 @@ final class S3Exchange: Sendable {
     // Each key is looked at by itself, once it is known.
     case .deleteObjects, .postObject: []
     case .getACL: [Need(request.key == nil ? .list : .read, keys: object)]
-    case .getObject, .headObject, .objectAttributes, .getObjectTagging: [Need(.read, keys: object)]
+    case .getObject, .headObject, .objectAttributes, .getObjectTagging, .getLock: [Need(.read, keys: object)]
     case .copyObject(let copy), .copyPart(let copy, _, _):
       [Need(.create, keys: object)]
         + [copy.key, copy.keyWithPluses].compactMap { $0 }.map { Need(.read, keys: Array("\(copy.bucket)/".utf8) + $0) }
     case .putObject, .createUpload, .uploadPart, .listParts, .completeUpload, .abortUpload:
       [Need(.create, keys: object)]
-    case .putObjectTagging, .deleteObjectTagging: [Need(.write, keys: object)]
+    case .putObjectTagging, .deleteObjectTagging, .putLock: [Need(.write, keys: object)]
     }
   }
 }

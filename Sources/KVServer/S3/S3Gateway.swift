@@ -62,7 +62,7 @@ final class S3Gateway: Sendable {
     let needs = exchange.isAboutRules && mayManage(exchange, at: client) ? [exchange.needToManage] : exchange.needs
     try await access.check(needs, exchange.subject, from: exchange.caller, at: client, exchange.cluster)
     if !exchange.mayBePublic { try checkWithoutRules(needs, exchange, at: client) }
-    if let need = exchange.needForAnyKey {
+    if let need = exchange.needForAnyKey, !mayPurgeAny(exchange, at: client) {
       try access.checkAny(
         need, exchange.subject, from: exchange.caller, at: client, exchange.cluster.access)
     }
@@ -72,6 +72,13 @@ final class S3Gateway: Sendable {
       try await checkUploadIsOwn(exchange)
     }
     return exchange
+  }
+
+  /// A DeleteObjects that names versions needs no `delete`.
+  private func mayPurgeAny(_ exchange: S3Exchange, at client: borrowing Client) -> Bool {
+    guard exchange.request.action == .deleteObjects, exchange.versioning != nil else { return false }
+    return access.grants(of: exchange.caller, at: client, exchange.cluster).permitAny(
+      .purge, below: exchange.rules.prefix)
   }
 
   /// Refuses what only a public rule would allow.
@@ -95,6 +102,9 @@ final class S3Gateway: Sendable {
     if exchange.request.action == .postObject { return try await postObject(exchange, from: &client) }
     let exchange = try await allowed(exchange, at: client)
     try checkAccessList(exchange)
+    if case .number? = exchange.request.version, exchange.versioning == nil {
+      throw ExchangeError(S3Error(.noSuchVersion))
+    }
     switch exchange.request.action {
     case .getObject(let reading): return try await read(.get, reading, exchange)
     case .headObject(let reading): return try await read(.head, reading, exchange)
@@ -109,6 +119,7 @@ final class S3Gateway: Sendable {
     }
     // The client's next request must not wait behind the removal of the parts.
     if case .completeUpload = exchange.request.action { client.closeAfterAnswer() }
+    if exchange.versioning?.isEnabled == true { exchange.arrival.delayBeginning() }
     let location = client.location(exchange.head.target.path, exchange)
     return Answer(
       try await client.keepInformed { () async throws(ExchangeError) in
@@ -134,11 +145,14 @@ final class S3Gateway: Sendable {
     case .putBucketSetting(let setting): try await change(setting, exchange, document, at: client)
     case .deleteBucketSetting(let setting): try await deleteSetting(setting, exchange, at: client)
     case .getBucketTagging, .putBucketTagging, .deleteBucketTagging: try await changeBucketTags(exchange, document)
+    case .listObjects(let listing) where exchange.reachesOldVersions: try await listVersions(listing, exchange)
     case .listObjects(let listing): try await listObjects(listing, exchange)
     case .deleteObjects: try await deleteObjects(exchange, document, at: client)
     case .deleteObject: try await deleteObject(exchange)
     case .objectAttributes(let question): try await objectAttributes(question, exchange)
     case .getObjectTagging, .putObjectTagging, .deleteObjectTagging: try await changeTags(exchange, document)
+    case .getLock(let part): try await lock(part, exchange)
+    case .putLock(let part): try await changeLock(part, exchange, document, at: client)
     case .createUpload: try await createUpload(exchange)
     case .listParts(let listing): try await listParts(listing, exchange)
     case .listUploads(let listing): try await listUploads(listing, exchange)

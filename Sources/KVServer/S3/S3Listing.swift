@@ -62,8 +62,3 @@ extension ListRequest {
     return position
   }
 }
-
-extension ListedValue {
-  /// The entity tag by which clients of S3 know it.
-  var s3Tag: String { tag ?? checksum?.entityTag ?? "" }
-}

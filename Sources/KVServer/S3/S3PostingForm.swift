@@ -34,6 +34,7 @@ extension S3Gateway {
     return try await put(upload.key, S3Answer.kept(of: upload.head), properties, conditions, upload) {
       request, _ throws(ExchangeError) in
       let response = try await store(request, in: &wrapped, &client.body)
+      try request.checkLock(of: response)
       let object = S3Object(storedBy: request, response)
       return Answer(
         object.map { answer(to: form, $0, exchange, at: client) } ?? response, receivedBytes: wrapped.byteCount)

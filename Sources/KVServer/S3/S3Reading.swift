@@ -15,7 +15,10 @@ extension S3Gateway {
       if let part = reading.part {
         request.options.range = try await range(ofPart: part, exchange, request.options.range)
       }
-      return try await values.answer(request)
+      guard let name = exchange.version else { return try await values.answer(request).shownToS3(exchange) }
+      let found = try await versions.read(request, name)
+      guard let answer = found?.answer else { throw await absence(found?.version.record, exchange) }
+      return answer.shownToS3(exchange)
     } catch {
       throw await explained(error, exchange)
     }
@@ -26,9 +29,7 @@ extension S3Gateway {
     ofPart number: Int, _ exchange: S3Exchange, _ range: String?
   ) async throws(ExchangeError) -> String? {
     guard range == nil else { throw ExchangeError(S3Error(.invalidRequest, "both a part and a range are asked for")) }
-    guard let object = try await values.head(exchange.key) else {
-      throw .refused(.absent(.get, exchange.key))
-    }
+    let object = try await object(exchange).head
     let properties = S3Properties(object.fields)
     let sizes = properties.partSizes
     if properties.partCount == nil, number == 1 { return object.byteCount == 0 ? nil : "bytes=0-" }
@@ -46,19 +47,15 @@ extension S3Gateway {
   /// An error of the store, less exact than what S3 would say: where there is no object, there may be no bucket.
   private func explained(_ error: ExchangeError, _ exchange: S3Exchange) async -> ExchangeError {
     guard case .refused(let failure) = error, failure.kind == .notFound, failure.s3Code == nil else { return error }
-    do throws(ExchangeError) {
-      try await bucket(exchange)
-      return ExchangeError(S3Error(.noSuchKey))
-    } catch {
-      return error
-    }
+    return await absenceOfCurrent(exchange)
   }
 
   /// What is known of an object beside its bytes.
   func objectAttributes(
     _ question: S3AttributesQuestion, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> Response {
-    let object = try await self.object(exchange)
+    let version = try await self.object(exchange)
+    let object = version.head
     let conditions = try Preconditions(s3: S3Conditions.ofObject(exchange.head), ignoresUnreadable: true)
     switch conditions.evaluate(object.stateWithTags, for: .get) {
     case .proceed: break
@@ -69,16 +66,21 @@ extension S3Gateway {
     let document = question.document(
       tag: known.tag, byteCount: object.byteCount, checksum: known.checksum, partCount: known.properties.partCount,
       parts: known.parts)
-    return .written(
-      HTTPResponseHead(
-        status: 200, fields: ["Content-Type": "application/xml", "Last-Modified": object.modifiedAt.formatted]),
-      document)
+    var fields = version.fields
+    fields.append("Last-Modified", object.modifiedAt.formatted)
+    return .xml(document, fields)
   }
+}
 
-  /// The head of the object that is asked about, or why there is none.
-  func object(_ exchange: S3Exchange) async throws(ExchangeError) -> ValueHead {
-    if let object = try await values.head(exchange.key) { return object }
-    try await bucket(exchange)
-    throw ExchangeError(S3Error(.noSuchKey))
+extension Answer {
+  /// The same answer, which names a version exactly if the bucket has versioning.
+  fileprivate func shownToS3(_ exchange: S3Exchange) -> Answer {
+    let hasVersioning = exchange.versioning != nil
+    return switch response {
+    case .value(let head) where hasVersioning != (head.versionRecord != nil):
+      Answer(.value(head.shownToS3(hasVersioning: hasVersioning)), value)
+    case .notModified(let head): Answer(.notModified(head.shownToS3(hasVersioning: hasVersioning)))
+    default: self
+    }
   }
 }

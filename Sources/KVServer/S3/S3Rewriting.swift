@@ -13,6 +13,7 @@ struct S3FieldsChange {
   var conditions: HTTPFields = [:]
   /// Whether the object keeps its time too.
   var keepsTime = false
+  var write = S3WriteTerms()
 }
 
 /// Changes of what is kept with an object, and not of its bytes: tags, and a copy of the object onto itself.
@@ -27,25 +28,31 @@ extension S3Gateway {
     case .getObjectTagging:
       let present = try await object(exchange)
       return .xml(
-        try mappingFailures { () throws(S3Error) in try S3Tags(S3Properties(present.fields).tags).document })
+        try mappingFailures { () throws(S3Error) in try S3Tags(S3Properties(present.head.fields).tags).document },
+        present.fields)
     case .putObjectTagging:
       wanted = try mappingFailures { () throws(S3Error) in try S3Tags(try XMLDocument.s3(document), of: .object).tags }
     default: wanted = []
     }
-    try await set(wanted, exchange)
+    let version = try await set(wanted, exchange)
     let isDeletion = exchange.request.action == .deleteObjectTagging
-    return .written(HTTPResponseHead(status: isDeletion ? 204 : 200), [])
+    return .written(HTTPResponseHead(status: isDeletion ? 204 : 200, fields: version.fields), [])
   }
 
-  private func set(_ tags: [S3Tags.Tag], _ exchange: S3Exchange) async throws(ExchangeError) {
-    for attempt in 1... {
+  private func set(_ tags: [S3Tags.Tag], _ exchange: S3Exchange) async throws(ExchangeError) -> S3Version {
+    var attempt = 0
+    while true {
+      attempt += 1
       do throws(ExchangeError) {
         let present = try await object(exchange)
-        var change = S3FieldsChange(kept: [:], properties: S3Properties(present.fields), keepsTime: true)
-        present.fields.append(to: &change.kept)
+        var change = S3FieldsChange(kept: [:], properties: S3Properties(present.head.fields), keepsTime: true)
+        present.head.fields.append(to: &change.kept)
         change.properties.tags = tags
+        if present.isRecorded || exchange.writeTerms.fieldsBytesMax == VersionRecord.fieldsBytesMax {
+          (change.write.terms.amends, change.write.fieldsBytesMax) = (true, VersionRecord.fieldsBytesMax)
+        }
         _ = try await rewrite(present, change, exchange)
-        return
+        return present
       } catch {
         guard case .refused(let failure) = error, [.preconditionFailed, .conflict].contains(failure.kind),
           attempt < Self.tagAttemptsMax
@@ -58,25 +65,26 @@ extension S3Gateway {
   ///
   /// Its owners make it of all of itself, for which they only change what is kept beside the bytes.
   func rewrite(
-    _ object: ValueHead, _ change: S3FieldsChange, _ exchange: S3Exchange
+    _ version: S3Version, _ change: S3FieldsChange, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> ValueHead {
+    let (key, object) = (version.storedKey, version.head)
     var conditions = change.conditions
     conditions.demand(object)
     guard let checksum = object.checksum, object.byteCount > 0 else {
       // There are no bytes, or no checksum says what they should be.
-      var new = S3Transfer(to: exchange.key)
+      var new = S3Transfer(to: key, change.write)
       (new.kept, new.properties, new.conditions) = (change.kept, change.properties, conditions)
       new.checksum = change.properties.checksum == nil ? S3Object(object).checksum?.algorithm : nil
-      return try await transfer(exchange.key, object, new, exchange)
+      return try await transfer(key, object, new, exchange)
     }
     let digests = (try? StatedDigest.parse([ValueFields.digestName: object.fields.digests ?? ""])) ?? []
     var request = try ValueRequest(
-      storing: exchange.key, change.kept, change.properties, if: conditions, wanted: digests.map(\.algorithm))
+      storing: key, change.kept, change.properties, if: conditions, wanted: digests.map(\.algorithm), change.write)
     request.options.isComposed = true
     if change.keepsTime {
       request.options.storedAtNanoseconds = Int64(max(object.modifiedAt.secondsSince1970, 0)) * 1_000_000_000
     }
-    let whole = Composition([Composition.Part(of: exchange.key, checksum, 0..<object.byteCount)])
+    let whole = Composition([Composition.Part(of: key, checksum, 0..<object.byteCount)])
     return try await stored(by: request, try await values.answer(request, bytes: whole.written).response)
   }
 }

@@ -25,7 +25,9 @@ extension S3Gateway {
     let lifecycle = try mappingFailures { () throws(S3Error) in
       try S3Lifecycle(try XMLDocument.s3(document), for: rules)
     }
-    try await setRules(exchange, at: client) { settings throws(S3Error) in
+    // A host of an earlier release could not read a rule about old versions.
+    let isNew = exchange.versioning == nil && lifecycle.rules.contains { $0.expiry?.isAboutVersions == true }
+    try await setRules(exchange, at: client, needsAllHosts: isNew) { settings throws(S3Error) in
       try rules.setLifecycle(lifecycle, in: &settings)
     }
     return .written(HTTPResponseHead(status: 200, fields: [name: value]), [])
@@ -64,10 +66,13 @@ extension S3Gateway {
   }
 
   /// Sets rules of a bucket that was there a moment ago. If it has been deleted meanwhile, they go too.
-  private func setRules(_ exchange: S3Exchange, at client: borrowing Client, isSo: Bool = false, _ edit: RulesEdit)
+  func setRules(
+    _ exchange: S3Exchange, at client: borrowing Client, isSo: Bool = false, needsAllHosts: Bool = false,
+    _ edit: RulesEdit
+  )
     async throws(ExchangeError)
   {
-    guard try await changeRules(exchange, at: client, isSo: isSo, edit),
+    guard try await changeRules(exchange, at: client, isSo: isSo, needsAllHosts: needsAllHosts, edit),
       try await values.head(try Self.key(S3Name.bucket(exchange.bucket)), consistency: .majority) == nil
     else { return }
     try await removeRules(exchange)
@@ -77,7 +82,10 @@ extension S3Gateway {
   /// Changes the rules, for a client that may manage the bucket. A request that asks for what is so already (`isSo`, or by this
   /// host's copy of the rules) needs neither that permission nor the record. Returns whether the record was reached.
   @discardableResult
-  func changeRules(_ exchange: S3Exchange, at client: borrowing Client, isSo: Bool = false, _ edit: RulesEdit)
+  func changeRules(
+    _ exchange: S3Exchange, at client: borrowing Client, isSo: Bool = false, needsAllHosts: Bool = false,
+    _ edit: RulesEdit
+  )
     async throws(ExchangeError) -> Bool
   {
     var edited = exchange.cluster.settings
@@ -85,6 +93,12 @@ extension S3Gateway {
     let isSo = isSo || edited == exchange.cluster.settings
     if isSo, !mayManage(exchange, at: client) { return false }
     try await checkMayManage(exchange, at: client)
+    if needsAllHosts {
+      try await settings.changeOnAllHosts(exchange.subject) { settings throws(Failure) in
+        do throws(S3Error) { try edit(&settings) } catch { throw Failure(error) }
+      }
+      return true
+    }
     do throws(ExchangeError) {
       // Also if it is so: the record may have a change that a failed request has not brought to this host.
       _ = try await settings.change(exchange.subject) { settings throws(Failure) in
@@ -100,7 +114,7 @@ extension S3Gateway {
   /// Removes the rules of a bucket, if this host knows of any by now.
   func removeRules(_ exchange: S3Exchange) async throws(ExchangeError) {
     let rules = exchange.rules
-    guard !rules.all(in: values.current.value.settings).isEmpty else { return }
+    guard values.current.value.settings.rules.contains(where: rules.goesWithBucket) else { return }
     _ = try await settings.change(exchange.subject) { rules.removeAll(from: &$0) }
   }
 

@@ -33,10 +33,12 @@ extension ValueRequest {
   /// What stores an object, or something else of S3's.
   init(
     storing key: Key, _ kept: HTTPFields, _ properties: S3Properties, if conditions: HTTPFields = [:],
-    wanted: [StatedDigest.Algorithm] = []
+    wanted: [StatedDigest.Algorithm] = [], _ write: S3WriteTerms = S3WriteTerms()
   ) throws(ExchangeError) {
     self.init(.put, key)
-    let fields = try mappingFailures { () throws(S3Error) in try Self.fields(kept, properties, wanted) }
+    let fields = try mappingFailures { () throws(S3Error) in
+      try Self.fields(kept, properties, wanted, bytesMax: write.fieldsBytesMax)
+    }
     preconditions = try Preconditions(s3: conditions)
     do throws(HTTPSyntaxError) {
       options.wantedDigests = wanted
@@ -44,11 +46,17 @@ extension ValueRequest {
     } catch {
       throw ExchangeError(S3Error(.metadataTooLarge, error.reason))
     }
+    options.versionTerms = write.terms
+    guard write.fieldsBytesMax < ValueFields.attributeBytesMax,
+      options.fields.byteCount(with: wanted) > write.fieldsBytesMax
+    else { return }
+    throw ExchangeError(
+      S3Error(.metadataTooLarge, "with versions, metadata and tags have at most \(write.fieldsBytesMax) bytes"))
   }
 
   /// What is kept beside the value: all of it has to fit together.
   private static func fields(
-    _ kept: HTTPFields, _ properties: S3Properties, _ wanted: [StatedDigest.Algorithm]
+    _ kept: HTTPFields, _ properties: S3Properties, _ wanted: [StatedDigest.Algorithm], bytesMax: Int
   ) throws(S3Error) -> HTTPFields {
     var fields: HTTPFields = [:]
     for field in kept where field.name != ValueFields.s3Name && field.name != ValueFields.digestName {
@@ -56,7 +64,7 @@ extension ValueRequest {
     }
     if properties.isEmpty { return fields }
     let others = (try? ValueFields(kept))?.byteCount(with: wanted) ?? 0
-    let room = ValueFields.attributeBytesMax - others - "\r\n\(ValueFields.s3Name): \r\n".utf8.count
+    let room = bytesMax - others - "\r\n\(ValueFields.s3Name): \r\n".utf8.count
     fields.append(ValueFields.s3Name, try properties.encoded(bytesMax: min(room, S3Properties.bytesMax)))
     return fields
   }

@@ -13,7 +13,7 @@ extension S3Gateway {
     let id = Hexadecimal.digits(BigEndian.bytes(milliseconds) + [UInt8].random(count: 8))
     let name = exchange.upload(id).name
     guard name.count <= Key.bytesMax else { throw ExchangeError(S3Error(.keyTooLong)) }
-    let properties = try mappingFailures { () throws(S3Error) in
+    var properties = try mappingFailures { () throws(S3Error) in
       var properties = S3Properties()
       properties.owner = exchange.owner.id
       properties.tags = try S3Tags(exchange.head).tags
@@ -25,7 +25,11 @@ extension S3Gateway {
       return properties
     }
     try await checkBucket(exchange)
-    _ = try await put(name, properties, keeping: S3Answer.kept(of: exchange.head))
+    let (kept, write) = (S3Answer.kept(of: exchange.head), try exchange.newVersionTerms())
+    // Metadata that the object cannot keep is refused before any part is sent.
+    _ = try ValueRequest(storing: exchange.key, kept, properties, write)
+    properties.lock = write.terms.lock
+    _ = try await put(name, properties, keeping: kept)
     var fields: HTTPFields = ["Content-Type": "application/xml"]
     if let checksum = properties.checksum {
       fields.append("x-amz-checksum-algorithm", checksum.algorithm.rawValue)

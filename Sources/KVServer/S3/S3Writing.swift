@@ -54,9 +54,11 @@ extension S3Gateway {
     let algorithm = wanted ?? stated.checksum?.algorithm
     var properties = properties
     properties.hasMD5Checksum = algorithm == .md5
+    // A part is no version.
+    let write = key.isReserved ? S3WriteTerms() : try exchange.newVersionTerms()
     var request = try ValueRequest(
       storing: key, kept, properties, if: conditions,
-      wanted: exchange.kept(algorithm, hasMD5: stated.digests.contains { $0.algorithm == .md5 }))
+      wanted: exchange.kept(algorithm, hasMD5: stated.digests.contains { $0.algorithm == .md5 }), write)
     request.options.digests = stated.digests
     request.options.idempotencyKey = S3Condition(exchange.head).idempotencyKey
     request.body = (try? exchange.head.bodyFraming()) ?? .none
@@ -64,6 +66,7 @@ extension S3Gateway {
     if case .length(let byteCount) = request.body { request.valueBytes = byteCount }
     do throws(ExchangeError) {
       let answer = try await store(request, stated.checksum)
+      try request.checkLock(of: answer.response)
       guard let object = S3Object(storedBy: request, answer.response) else { return answer }
       return Answer(
         .written(HTTPResponseHead(status: 200, fields: object.receipt), []), receivedBytes: answer.receivedBytes)

@@ -1,0 +1,120 @@
+import KVCore
+
+/// What a client wants of a bucket's versioning or Object Lock.
+package enum S3VersioningChange: Equatable, Sendable {
+  /// Nil if the document states none.
+  case status(isEnabled: Bool?)
+  /// Enables Object Lock, and replaces the default.
+  case locks(BucketVersioning.DefaultRetention?)
+
+  private static let yearDays = 365
+
+  /// Reads the document of PutBucketVersioning.
+  package init(versioning document: XMLElement) throws(S3Error) {
+    try document.check(isNamed: ["VersioningConfiguration"], holdsOnly: ["Status", "MfaDelete"])
+    if try document.choice("MfaDelete", ["Enabled": true, "Disabled": false]) == true {
+      throw S3Error(.notImplemented, "MfaDelete is not implemented; give purge only to keys that may remove versions")
+    }
+    self = .status(isEnabled: try document.choice("Status", ["Enabled": true, "Suspended": false]))
+  }
+
+  /// Reads the document of PutObjectLockConfiguration.
+  package init(locks document: XMLElement) throws(S3Error) {
+    try document.check(isNamed: ["ObjectLockConfiguration"], holdsOnly: ["ObjectLockEnabled", "Rule"])
+    guard try document.leaf("ObjectLockEnabled")?.word == "Enabled" else {
+      throw S3Error(.malformedXML, "ObjectLockEnabled must be Enabled: Object Lock cannot be turned off")
+    }
+    try document["Rule"]?.check(holdsOnly: ["DefaultRetention"])
+    self = .locks(try document["Rule"]?["DefaultRetention"].map(Self.retention))
+  }
+
+  private static func retention(_ element: XMLElement) throws(S3Error) -> BucketVersioning.DefaultRetention {
+    try element.check(holdsOnly: ["Mode", "Days", "Years"])
+    let (days, years) = (try element.leaf("Days")?.word, try element.leaf("Years")?.word)
+    guard let mode = try element.choice("Mode", VersionLock.Mode.byS3Name), days == nil || years == nil,
+      let count = (days ?? years).flatMap({ Int($0) })
+    else { throw S3Error(.malformedXML, "a DefaultRetention needs a Mode, and a number of either Days or Years") }
+    let (unitDays, daysMax) = (years == nil ? 1 : yearDays, BucketVersioning.DefaultRetention.daysMax)
+    guard (1...daysMax / unitDays).contains(count) else {
+      throw S3Error(
+        .invalidRetentionPeriod, "a default retention has 1 to \(daysMax) days, or 1 to \(daysMax / yearDays) years")
+    }
+    return BucketVersioning.DefaultRetention(mode, days: count * unitDays, isInYears: years != nil)
+  }
+
+  /// What becomes of a bucket's state, which is nil if it has never had versioning.
+  package func applied(to present: BucketVersioning?) throws(S3Error) -> BucketVersioning? {
+    switch self {
+    case .status(nil): return present
+    case .status(let isEnabled?):
+      guard present?.hasLocks == true else { return BucketVersioning(isEnabled: isEnabled) }
+      guard isEnabled else { throw S3Error(.invalidBucketState, "a bucket with Object Lock cannot suspend versioning") }
+      return present
+    case .locks(let retention):
+      guard present?.isEnabled == true else {
+        throw S3Error(.invalidBucketState, "Object Lock needs versioning; enable that first")
+      }
+      return BucketVersioning(isEnabled: true, hasLocks: true, defaultRetention: retention)
+    }
+  }
+
+  fileprivate static func write(_ retention: BucketVersioning.DefaultRetention, to writer: inout XMLWriter) {
+    writer.element("DefaultRetention") { writer in
+      writer.element("Mode", retention.mode.s3Name)
+      writer.element(retention.isInYears ? "Years" : "Days", retention.days / (retention.isInYears ? yearDays : 1))
+    }
+  }
+}
+
+/// A bucket's versioning and Object Lock, which are one rule.
+extension S3BucketRules {
+  /// Nil if the bucket has never had versioning.
+  package func versioningRule(in settings: SharedSettings) -> PrefixRule? { settings.rules.first(where: isVersioning) }
+
+  private func isVersioning(_ rule: PrefixRule) -> Bool { rule.versioning != nil && rule.prefix == prefix }
+
+  /// The rule's name tells it from that of an earlier bucket of the same name. `name` is used if the bucket has no rule yet.
+  package func change(_ change: S3VersioningChange, name: String, in settings: inout SharedSettings) throws(S3Error) {
+    let present = versioningRule(in: settings)
+    guard let state = try change.applied(to: present?.versioning) else { return }
+    set(state, name: present?.name ?? name, in: &settings)
+  }
+
+  /// Gives a new bucket Object Lock. If an earlier attempt has done so, the default that it has got since stays.
+  package func beginLocks(name: String, in settings: inout SharedSettings) {
+    guard versioningRule(in: settings)?.name != name || versioningRule(in: settings)?.versioning?.hasLocks != true
+    else { return }
+    set(BucketVersioning(isEnabled: true, hasLocks: true), name: name, in: &settings)
+  }
+
+  private func set(_ state: BucketVersioning, name: String, in settings: inout SharedSettings) {
+    settings.replaceRules(where: isVersioning, by: [PrefixRule(prefix: prefix, name: name, .versioning(state))])
+    activateMarkerRules(in: &settings)
+  }
+
+  /// The answer to GetBucketVersioning.
+  package func versioningDocument(_ settings: SharedSettings) -> [UInt8] {
+    let status = versioningRule(in: settings)?.versioning.map { $0.isEnabled ? "Enabled" : "Suspended" }
+    return XMLWriter.document("VersioningConfiguration") { $0.element("Status", ifPresent: status) }
+  }
+
+  /// The answer to GetObjectLockConfiguration.
+  package func locksDocument(_ settings: SharedSettings) throws(S3Error) -> [UInt8] {
+    guard let state = versioningRule(in: settings)?.versioning, state.hasLocks else {
+      throw S3Error(.objectLockConfigurationNotFound)
+    }
+    return XMLWriter.document("ObjectLockConfiguration") { writer in
+      writer.element("ObjectLockEnabled", "Enabled")
+      if let retention = state.defaultRetention {
+        writer.element("Rule") { S3VersioningChange.write(retention, to: &$0) }
+      }
+    }
+  }
+}
+
+extension SharedSettings {
+  /// Nil if the bucket has never had versioning. Every request of S3 asks, so this allocates nothing.
+  package func versioning(ofBucket name: String) -> BucketVersioning? {
+    rules.first { $0.versioning != nil && $0.prefix.dropLast().elementsEqual(name.utf8) }?.versioning
+  }
+}

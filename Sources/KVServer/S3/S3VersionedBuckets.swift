@@ -1,0 +1,81 @@
+import KVCore
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVS3
+
+/// A bucket's rule of versioning and Object Lock, from its creation to its deletion.
+///
+/// The rule is set after the bucket's record and removed after it, so a bucket that was acknowledged with locks never exists without
+/// them. Each rule has a random name, so a slow deletion cannot remove that of a later bucket.
+extension S3Gateway {
+  static func newRuleName() -> String { Hexadecimal.digits([UInt8].random(count: 8)) }
+
+  /// PutBucketVersioning and PutObjectLockConfiguration.
+  func changeVersioning(
+    _ setting: S3BucketSetting, _ exchange: S3Exchange, _ document: [UInt8], at client: borrowing Client
+  )
+    async throws(ExchangeError)
+  {
+    let change = try mappingFailures { () throws(S3Error) in
+      let root = try XMLDocument.s3(document)
+      return setting == .versioning ? try S3VersioningChange(versioning: root) : try S3VersioningChange(locks: root)
+    }
+    if change == .status(isEnabled: nil) { return }
+    // A bucket without versioning is as good as suspended for a client that cannot change it.
+    let isSo = exchange.versioning == nil && change == .status(isEnabled: false)
+    let name = Self.newRuleName()
+    try await setRules(exchange, at: client, isSo: isSo, needsAllHosts: true) { settings throws(S3Error) in
+      try exchange.rules.change(change, name: name, in: &settings)
+    }
+  }
+
+  /// Fails before a bucket is created that could not get its locks.
+  func checkAllHostsAreUp(_ exchange: S3Exchange) async throws(ExchangeError) {
+    let absent = await settings.exchange.absentHosts()
+    guard !absent.isEmpty else { return }
+    let reason =
+      "Object Lock needs all hosts, and \(absent.listed) must be started or upgraded; then repeat the request"
+    throw .refused(Failure(.unavailable, "\(exchange.subject): \(reason)", outcome: WriteOutcome.none))
+  }
+
+  /// Returns once all hosts know that a bucket has the locks that it was created for. Its record says so until then, which lets a
+  /// repeated CreateBucket finish the work without `manage`.
+  func finishLocks(_ exchange: S3Exchange) async throws(ExchangeError) {
+    guard let record = try await values.head(try Self.key(S3Name.bucket(exchange.bucket)), consistency: .majority)
+    else {
+      throw ExchangeError(S3Error(.operationAborted, "the bucket was deleted meanwhile; try again"))
+    }
+    guard let name = S3Properties(record.fields).pendingLocks else {
+      if values.current.value.settings.versioning(ofBucket: exchange.bucket)?.hasLocks == true { return }
+      throw ExchangeError(
+        S3Error(.invalidBucketState, "the bucket exists without Object Lock; enable it with PutObjectLockConfiguration")
+      )
+    }
+    try await settings.changeOnAllHosts(exchange.subject) { exchange.rules.beginLocks(name: name, in: &$0) }
+    try await changeBucket(exchange) { if $0.pendingLocks == name { $0.pendingLocks = nil } }
+  }
+
+  /// Whether S3 shows no object, version or marker.
+  func isEmpty(_ exchange: S3Exchange) async throws(ExchangeError) -> Bool {
+    guard exchange.versioning != nil else {
+      var request = ListRequest(prefix: exchange.rules.prefix)
+      request.limit = 1
+      return try await page(request, exchange.cluster).entries.isEmpty
+    }
+    var request = VersionListRequest(prefix: exchange.rules.prefix)
+    request.limit = 1
+    return try await shownVersions(request).count == 0
+  }
+
+  /// Removes the rule that a bucket had when the request came, now that the bucket is gone. If a write has overlapped the deletion, the
+  /// rule stays, and a new bucket of that name shows the versions.
+  func removeVersioning(_ exchange: S3Exchange) async throws(ExchangeError) {
+    guard let rule = exchange.rules.versioningRule(in: exchange.cluster.settings), try await isEmpty(exchange) else {
+      return
+    }
+    _ = try await settings.change(exchange.subject) { settings in
+      settings.replaceRules(where: { $0.versioning != nil && $0.prefix == rule.prefix && $0.name == rule.name }, by: [])
+    }
+  }
+}

@@ -1,0 +1,166 @@
+import KVCore
+import KVHTTP
+import KVReplica
+import KVS3
+
+/// A version of an object that has a value.
+struct S3Version {
+  /// The object's key if it is the current version, and else a reserved one.
+  let storedKey: Key
+  /// It has a record exactly if the bucket has versioning.
+  let head: ValueHead
+  /// Whether the store has a record of it, also if S3 shows none.
+  let isRecorded: Bool
+
+  init(_ head: ValueHead, at storedKey: Key, hasVersioning: Bool) {
+    (self.storedKey, isRecorded) = (storedKey, head.versionRecord != nil)
+    self.head = head.shownToS3(hasVersioning: hasVersioning)
+  }
+
+  /// The header that names it, if any.
+  var fields: HTTPFields {
+    var fields: HTTPFields = [:]
+    fields.append(version: head.versionRecord)
+    return fields
+  }
+}
+
+/// What a write of an object means for its key's versions.
+struct S3WriteTerms {
+  var terms = VersionTerms()
+  /// A version's record takes some of the room beside a value.
+  var fieldsBytesMax = ValueFields.attributeBytesMax
+}
+
+extension S3Exchange {
+  /// Nil if the bucket has never had versioning.
+  var versioning: BucketVersioning? { cluster.settings.versioning(ofBucket: bucket) }
+
+  /// The version that is named. Without versioning, `null` is just the object.
+  var version: VersionName? { request.version.flatMap { versioning == nil ? nil : $0 } }
+
+  /// Whether it may read what is not current any more.
+  var reachesOldVersions: Bool {
+    switch request.action {
+    case .listObjects(let listing): listing.form == .versions && versioning != nil
+    case .copyObject(let copy), .copyPart(let copy, _, _):
+      copy.version != nil && cluster.settings.versioning(ofBucket: copy.bucket) != nil
+    default: version != nil
+    }
+  }
+
+  /// The terms of a write to the object, without a lock.
+  var writeTerms: S3WriteTerms {
+    var write = S3WriteTerms()
+    write.terms.writer = cluster.writer(caller.name)
+    let rules = cluster.versionRules
+    if !rules.isEmpty, !VersionPolicy(of: key.bytes, rules).isOff {
+      write.fieldsBytesMax = VersionRecord.fieldsBytesMax
+    }
+    return write
+  }
+
+  /// The terms of a new version, with that lock or else the one that the request states.
+  func newVersionTerms(_ lock: VersionLock? = nil) throws(ExchangeError) -> S3WriteTerms {
+    var write = writeTerms
+    write.terms.lock = if let lock { lock } else { try statedLock }
+    if !write.terms.lock.isEmpty { try checkHasLocks() }
+    return write
+  }
+
+  var statedLock: VersionLock {
+    get throws(ExchangeError) {
+      try mappingFailures { () throws(S3Error) in try VersionLock(s3: head.fields, now: .now) }
+    }
+  }
+
+  func checkHasLocks() throws(ExchangeError) {
+    guard versioning?.hasLocks != true else { return }
+    throw ExchangeError(
+      S3Error(.invalidRequest, "the bucket has no Object Lock; enable it with PutObjectLockConfiguration"))
+  }
+}
+
+extension ValueRequest {
+  /// Fails if the value was stored without the lock that was asked for: its bucket was deleted while the bytes came.
+  func checkLock(of response: Response) throws(ExchangeError) {
+    guard !options.versionTerms.lock.isEmpty, case .stored = response, response.writtenVersion == nil else { return }
+    throw ExchangeError(S3Error(.operationAborted, "the bucket was deleted meanwhile, and the object has no lock"))
+  }
+}
+
+/// Finds and lists the versions of objects.
+extension S3Gateway {
+  var versions: VersionedValues { VersionedValues(values: values) }
+
+  /// The version that a request is about, or why there is none.
+  func object(_ exchange: S3Exchange) async throws(ExchangeError) -> S3Version {
+    if let name = exchange.version {
+      let (version, marker) = try await self.version(name, of: exchange.key)
+      guard let version else { throw await absence(marker, exchange) }
+      return version
+    }
+    guard let head = try await values.head(exchange.key) else { throw await absenceOfCurrent(exchange) }
+    return S3Version(head, at: exchange.key, hasVersioning: exchange.versioning != nil)
+  }
+
+  /// A version in a bucket with versioning, or the marker of that name, or neither.
+  func version(_ name: VersionName, of key: Key) async throws(ExchangeError) -> (S3Version?, marker: VersionRecord?) {
+    var request = ValueRequest(.head, key)
+    request.options.isInternal = true
+    guard let (found, answer) = try await versions.read(request, name) else { return (nil, nil) }
+    guard case .value(let head)? = answer?.response else { return (nil, found.record) }
+    return (S3Version(head, at: found.storedKey, hasVersioning: true), nil)
+  }
+
+  /// Why the object has no value: a marker may be its current version.
+  func absenceOfCurrent(_ exchange: S3Exchange) async -> ExchangeError {
+    let current = exchange.versioning == nil ? nil : try? await versions.find(nil, of: exchange.key)
+    let marker = current?.record.flatMap { $0.isMarker && $0.isShownToS3(current: $0) ? $0 : nil }
+    return await absence(marker, exchange)
+  }
+
+  /// Why the version that a request is about has no value: it is a marker, or there is none, or there is no bucket.
+  func absence(_ marker: VersionRecord?, _ exchange: S3Exchange) async -> ExchangeError {
+    do throws(ExchangeError) { try await bucket(exchange) } catch { return error }
+    let isNamed = exchange.version != nil
+    guard let marker else { return ExchangeError(S3Error(isNamed ? .noSuchVersion : .noSuchKey)) }
+    return ExchangeError(S3Error(marker: marker, isNamed: isNamed, method: exchange.head.method))
+  }
+
+  func listVersions(_ listing: S3ObjectListing, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
+    let owner = exchange.owner(try await bucket(exchange))
+    var request = VersionListRequest(prefix: exchange.rules.prefix + listing.prefix)
+    (request.delimiter, request.limit) = (listing.delimiter ?? [], listing.max)
+    request.from = try await start(of: listing, exchange)
+    let page = listing.max == 0 ? VersionPage() : try await shownVersions(request)
+    return .xml(listing.document(bucket: exchange.bucket, page, owner: owner))
+  }
+
+  /// A page of what S3 shows, which is empty only at the end.
+  func shownVersions(_ request: VersionListRequest) async throws(ExchangeError) -> VersionPage {
+    var request = request
+    request.isForS3 = true
+    while true {
+      guard !Task.isCancelled else { throw .broken(reason: "the node stops") }
+      let page = try await versions.list(request)
+      guard page.count == 0, let next = page.next else { return page }
+      request.from = next
+    }
+  }
+
+  private func start(of listing: S3ObjectListing, _ exchange: S3Exchange) async throws(ExchangeError) -> VersionPlace {
+    let key = exchange.rules.prefix + (listing.after ?? [])
+    guard let text = listing.versionMarker else { return listing.after == nil ? .start(of: key) : .end(of: key) }
+    guard listing.after != nil, let name = VersionName(text.utf8) else {
+      let reason = "a version-id-marker must be the id of a version, and needs a key-marker"
+      throw ExchangeError(S3Error(argument: "version-id-marker", text, reason))
+    }
+    if case .number(let number) = name { return VersionPlace(key, after: number) }
+    // If the version null has gone, so has its place. Then the key is listed again rather than left out.
+    guard let whole = try? Key(key), let found = try await versions.find(.null, of: whole) else {
+      return .start(of: key)
+    }
+    return VersionPlace(key, after: found.record?.number ?? .unnumbered)
+  }
+}
