@@ -48,60 +48,21 @@ package struct ClientOperation: Sendable {
   }
 }
 
-/// Whether one order of the operations explains all answers, each at a moment between its request and its answer: Wing and
-/// Gong's search (1993) with Lowe's memory of where it has been (2017).
+/// The judge of one key's history without versions.
 package struct Checker {
-  private struct Place: Hashable {
-    let taken: UInt128
-    let state: Int?
-
-    /// States are few and small.
-    func hash(into hasher: inout Hasher) {
-      hasher.combine(UInt64(truncatingIfNeeded: taken ^ taken >> 64) ^ UInt64(state ?? 0) << 58)
-    }
-  }
-
   /// A state is a value plus so many times its label.
   private static let labelUnit = 1 << 32
 
   private let operations: [ClientOperation]
 
   /// The operations on one key.
-  package init(_ operations: [ClientOperation]) {
-    self.operations = operations.filter { $0.result != .nothing }
-    precondition(self.operations.count <= 128, "a history has at most 128 operations")
-  }
+  package init(_ operations: [ClientOperation]) { self.operations = operations.filter { $0.result != .nothing } }
 
-  /// Whether that is so.
+  /// Whether one order of the operations explains all answers.
   package var isLinearizable: Bool {
-    var required: UInt128 = 0
-    for (index, operation) in operations.enumerated() where operation.ended < .infinity { required |= 1 << index }
-    // For each set of answered operations and state, the sets of unanswered ones with which it was reached.
-    var seen: [Place: [UInt128]] = [:]
-    // Places with fewer unanswered operations are all visited before those with one more.
-    var (stack, later) = ([Place(taken: 0, state: nil)], [Place]())
-    while !stack.isEmpty || !later.isEmpty {
-      if stack.isEmpty { swap(&stack, &later) }
-      let place = stack.removeLast()
-      if place.taken & required == required { return true }
-      // Unanswered operations may be left out, so to have used more of them opens no further way.
-      let (answered, used) = (Place(taken: place.taken & required, state: place.state), place.taken & ~required)
-      if seen[answered]?.contains(where: { $0 & ~used == 0 }) == true { continue }
-      seen[answered, default: []].append(used)
-      var deadline = Double.infinity
-      for index in operations.indices where place.taken >> index & 1 == 0 {
-        deadline = min(deadline, operations[index].ended)
-      }
-      // What began first is tried first: it is last on the stack.
-      for index in operations.indices.reversed()
-      where place.taken >> index & 1 == 0 && operations[index].begun <= deadline {
-        for state in Self.states(after: operations[index], place.state) {
-          let next = Place(taken: place.taken | 1 << index, state: state)
-          if required >> index & 1 == 1 { stack.append(next) } else { later.append(next) }
-        }
-      }
+    OrderSearch<Int?>(operations.map { ($0.begun, $0.ended) }).findsOrder(from: nil) {
+      Self.states(after: operations[$0], $1)
     }
-    return false
   }
 
   private static func states(after operation: ClientOperation, _ state: Int?) -> [Int?] {

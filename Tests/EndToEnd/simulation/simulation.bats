@@ -45,7 +45,9 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   for event in kills 'power cuts' partitions stalls 'calls failed' 'disks full' 'disks slowed' 'bits flipped' 'disks lost' \
     'disks restored' 'clusters restored' 'changes of the list' 'uploads completed' 'completions repeated' 'uploads aborted' \
     'objects copied' 'tags changed' listings 'values packed or unpacked' 'findings of checks' 'disks pulled' \
-    'disks hanging' 'changes of disks' 'keys revoked' 'clock jumps' 'values expired'; do
+    'disks hanging' 'changes of disks' 'keys revoked' 'clock jumps' 'values expired' 'versions removed' \
+    'removals of locked versions refused' 'locks and tags of versions changed' 'listings of versions' \
+    'changes of versions interrupted' 'old versions expired' 'locks ended'; do
     assert_matches "$event: [1-9]" "$output"
   done
 }

@@ -22,11 +22,15 @@ extension Workload {
     if driver.draw({ $0.chance(0.3) }) { await delete(source, holding: value) }
   }
 
+  static func tagging(_ count: Int) -> String {
+    let tags = (0..<count).map { "<Tag><Key>\($0)</Key><Value>any</Value></Tag>" }.joined()
+    return "<Tagging><TagSet>\(tags)</TagSet></Tagging>"
+  }
+
   /// Gives an object some number of tags.
   func changeTags(of key: Int) async {
     let count = driver.draw { 1 + $0.below(Self.tagCountMax) }
-    let tags = (0..<count).map { "<Tag><Key>\($0)</Key><Value>any</Value></Tag>" }.joined()
-    let document = Array("<Tagging><TagSet>\(tags)</TagSet></Tagging>".utf8)
+    let document = Array(Self.tagging(count).utf8)
     let result = await history.record(.relabel, key) { operation in
       operation.label = count
       let reply = await client.send("PUT", "\(Keys.name(key))?tagging", [SimulatedClient.s3], document, to: anyHost)

@@ -81,6 +81,12 @@ struct SimulatedClient: Sendable {
     return reply
   }
 
+  /// Sends a document of S3, with the digest that some of them need.
+  func putS3(_ target: String, _ document: String, to host: Int) async -> Reply {
+    let body = Array(document.utf8)
+    return await send("PUT", target, [Self.s3, "Content-MD5: \(Base64.encode(MD5.digest(body)))"], body, to: host)
+  }
+
   /// What a node reports of itself; nil if it does not.
   func status(of host: Int) async -> NodeStatus? {
     try? NodeStatus(parsing: await send("GET", "?status", to: host).body)

@@ -75,7 +75,7 @@ struct Workload: Sendable {
     let result = try await history.record(.get, key) { operation in
       reply = await client.send("GET", Keys.name(key), isS3 ? [SimulatedClient.s3] : [], to: host)
       operation.result = reply.status == 404 ? .found(nil) : .nothing
-      guard reply.status == 200, let value = try value(in: reply, of: key) else { return }
+      guard reply.status == 200, let value = try value(in: reply, of: "key \(key)") else { return }
       operation.result = .found(value)
       if isS3 { operation.label = reply.fields["x-amz-tagging-count"].flatMap { Int($0) } ?? 0 }
     }
@@ -83,15 +83,15 @@ struct Workload: Sendable {
   }
 
   /// Nil for bytes that have rotted: a GET sends them until a check finds them, with a checksum by which the client notices.
-  private func value(in reply: Reply, of key: Int) throws -> Int? {
+  func value(in reply: Reply, of key: String) throws -> Int? {
     guard let value = Values.value(of: reply.body) else {
       let tags = [Values.checksum(of: reply.body).entityTag, Hexadecimal.digits(MD5.digest(reply.body))]
       if tags.contains(where: { reply.fields["ETag"] == "\"\($0)\"" }) { throw Violation.certified(key) }
-      guard setting.has(.rot) else { throw Violation("key \(key) is served with bytes that no client has stored") }
+      guard setting.has(.rot) else { throw Violation("\(key) is served with bytes that no client has stored") }
       return nil
     }
     if let md5 = try ValueFields(ofStored: reply.fields).md5, md5 != MD5.digest(reply.body) {
-      throw Violation("key \(key) is served with a wrong MD5")
+      throw Violation("\(key) is served with a wrong MD5")
     }
     return value
   }
@@ -102,7 +102,7 @@ struct Workload: Sendable {
     driver.note("listings", "the cluster is listed")
     for key in Keys.all where tags[Keys.name(key)] != "" && history.hasRoom(for: key) {
       let value = try tags[Keys.name(key)].map { tag in
-        guard let value = history.value(tagged: tag) else { throw Violation.certified(key) }
+        guard let value = history.value(tagged: tag) else { throw Violation.certified("key \(key)") }
         return value
       }
       history.recordListed(value, of: key, since: begun)

@@ -17,6 +17,7 @@ final class SimulatedNetwork: Sendable {
     /// Hosts that no byte of other hosts reaches, nor theirs the others.
     var isolated: Set<Int> = []
     var slowHost: Int?
+    var trap: MessageTrap?
     var wires: [Int: (ends: Set<End>, task: Task<Void, Never>)] = [:]
     /// Wires that deliver nothing any more.
     var severed: Set<Int> = []
@@ -44,6 +45,16 @@ final class SimulatedNetwork: Sendable {
 
   /// Gives one host a slow link, or none.
   func slowDown(_ host: Int?) { state.withLock { $0.slowHost = host } }
+
+  /// Holds back the chosen messages between hosts, from now until `disarm`.
+  func hold(_ isChosen: @escaping @Sendable ([UInt8]) -> Bool) -> MessageTrap {
+    let trap = MessageTrap(isChosen)
+    state.withLock { $0.trap = trap }
+    return trap
+  }
+
+  /// Holds back no further message.
+  func disarm() { state.withLock { $0.trap = nil } }
 
   /// Ends all connections of a host whose process has died. What it has sent may still arrive, if that is allowed.
   func cutConnections(of host: Int, deliveringSent: Bool) {
@@ -127,16 +138,21 @@ final class SimulatedNetwork: Sendable {
       }
       await travel(between: ends)
       while isCut() { guard await pause(0.1) else { throw .stopped } }
-      if isFirstOpen { isFirstOpen = try await Self.move(&first, to: second) }
-      if isSecondOpen { isSecondOpen = try await Self.move(&second, to: first) }
+      if isFirstOpen { isFirstOpen = try await move(&first, to: second, from: ends[0], to: ends[1]) }
+      if isSecondOpen { isSecondOpen = try await move(&second, to: first, from: ends[1], to: ends[0]) }
     }
   }
 
   /// Moves what has arrived; false at the end of the stream.
-  private static func move(_ source: inout Stream, to target: borrowing Stream) async throws(StreamError) -> Bool {
+  private func move(_ source: inout Stream, to target: borrowing Stream, from sender: End, to receiver: End)
+    async throws(StreamError) -> Bool
+  {
     switch try source.fetch(bytesMax: 1 << 20) {
     case .wouldBlock: return true
     case .moved:
+      if let trap = state.withLock({ $0.trap }), case .host(let host) = sender, receiver != .client {
+        guard await trap.pass(source.unread, from: host) else { throw .stopped }
+      }
       try await target.send(source.takeUnread(source.unread.count))
       return true
     case .end:

@@ -18,6 +18,7 @@ struct Maintenance {
       startAndStop, completeTags, probe, leaveRelaxedMode, setAside, quarantine, quarantineDespiteWriter, pack,
       snapshot, join,
       adopt, killAmidChanges, cutPowerAmidChanges, cutPowerAtRest, cutPowerAfterRest, failSyncAtRest, takeDisk,
+      keepVersion,
     ]
     for (number, course) in courses.enumerated() {
       let disk = SimulatedDisk(path: "disk\(number)", .eachFile, driver, fuse, hasIndex: true)

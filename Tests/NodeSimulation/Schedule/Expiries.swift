@@ -37,7 +37,7 @@ extension NodeWorld {
   }
 
   /// A host on its own has no other clock to compare with.
-  private func upsetClock(until endSeconds: Double) async throws {
+  func upsetClock(until endSeconds: Double) async throws {
     guard administrator.members.count > 1 else { return }
     let host = driver.draw { $0.pick(administrator.members) }
     while driver.seconds < endSeconds, !Task.isCancelled {

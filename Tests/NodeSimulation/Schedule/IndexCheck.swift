@@ -35,7 +35,7 @@ struct IndexCheck {
     var digest = GroupDigest()
     try forEachFile(group) { key, place, name in
       guard let file = try place.directory.openFile(name) else { return }
-      let own = try ValueAttribute.read(file)
+      let own = try ValueAttribute.read(file, of: key)
       let marked = try file.ownAttributes()["user.kvnode.marked"].map { try ValueAttribute(decoding: $0) }
       let ballot = try required(own ?? marked).ballot
       digest.add(KeyState(key: key, ballot: ballot, hasBytes: own != nil), key.slot)

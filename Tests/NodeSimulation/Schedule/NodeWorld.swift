@@ -9,8 +9,8 @@ struct Violation: Error, CustomStringConvertible {
 
   init(_ description: String) { self.description = description }
 
-  static func certified(_ key: Int) -> Violation {
-    Violation("key \(key) has wrong bytes with a checksum that fits them")
+  static func certified(_ key: String) -> Violation {
+    Violation("\(key) has wrong bytes with a checksum that fits them")
   }
 }
 
@@ -31,6 +31,7 @@ final class NodeWorld: Sendable {
   let client: SimulatedClient
   let hosts: [SimulatedHost]
   let workload: Workload
+  let versions: VersionWorkload
   let administrator: Administrator
   private let process: Int
   private let fuse = Fuse()
@@ -44,6 +45,7 @@ final class NodeWorld: Sendable {
     client = SimulatedClient(network: network, driver: driver)
     hosts = (0..<setting.hostCount).map { SimulatedHost($0, setting, driver, network, closer) }
     workload = Workload(driver: driver, client: client, history: History(driver), setting: setting)
+    versions = VersionWorkload(workload)
     administrator = Administrator(of: hosts, setting, driver)
     for host in hosts { network.add(host) }
   }
@@ -72,7 +74,9 @@ final class NodeWorld: Sendable {
     if setting.has(.maintenance) { return try await Maintenance.run(driver, fuse) }
     try await found()
     let end = driver.seconds + Self.faultSeconds
-    let clients = Array(repeating: workload.run, count: Workload.clientCount)
+    let clients =
+      Array(repeating: workload.run, count: Workload.clientCount)
+      + Array(repeating: versions.run, count: setting.has(.versions) ? Workload.clientCount : 0)
     await withDiscardingTaskGroup { group in
       for actor in clients + [causeFaults, tendDisks, administrator.run, changeKeys] {
         group.addTask { await self.endingOnError { try await actor(end) } }
@@ -97,6 +101,8 @@ final class NodeWorld: Sendable {
     if setting.has(.lostDisks) { try await liveWithLostDisks() }
     if setting.has(.accessKeys) { try await liveWithMissedRevocations() }
     if setting.has(.expiry) { try await liveWithExpiry() }
+    if setting.has(.expiry), setting.has(.versions) { try await liveWithExpiringVersions() }
+    if setting.has(.interruptions) { try await InterruptedChanges.run(in: self) }
     if setting.has(.crowd) { try await crowdOneKey() }
     try await readWithoutSpareCopies()
   }
@@ -110,6 +116,7 @@ final class NodeWorld: Sendable {
       }
     }
     for key in Keys.cold { await workload.write(.put, key, at: 0) }
+    if setting.has(.versions) { try await beginVersions() }
   }
 
   /// Repeats a check until nothing is unsettled. The longest period of a node's background work passes at least twice meanwhile.
@@ -138,6 +145,7 @@ final class NodeWorld: Sendable {
     guard try await readAll(at: administrator.members) == values else {
       throw Violation("reads do not agree with the files")
     }
+    try await judgeVersions(at: administrator.members[0])
     return values
   }
 
@@ -171,6 +179,7 @@ final class NodeWorld: Sendable {
     let spareCount = administrator.copies == 3 && members.count >= 3 ? 1 : 0
     for host in formerMembers + members.prefix(spareCount) { host.kill() }
     try await readAll(at: Array(members.dropFirst(spareCount)))
+    try await judgeVersions(at: members[spareCount])
   }
 
   /// Has 32 clients write one key, while a host stands still for most of the time. The counts show how many stay in doubt.

@@ -9,7 +9,8 @@ extension NodeWorld {
     try await eventually {
       let statuses = try await settledStatuses()
       let files = try administrator.members.map { try $0.storedFiles() }
-      let values = try values(in: try agreedContents(files.flatMap(\.self)))
+      var contents = try agreedContents(files.flatMap(\.self))
+      let (versions, values) = (try takeVersions(from: &contents), try values(in: contents))
       for key in Set(files.joined().map(\.key))
       where files.count(where: { $0.contains { $0.key == key } }) < min(administrator.copies, files.count) {
         throw Unsettled("copies share a host without need")
@@ -18,7 +19,8 @@ extension NodeWorld {
         if let name = try host.stagedNames().first { throw Unsettled("staging/ of \(host.name) keeps \(name)") }
       }
       for (place, host) in administrator.members.enumerated() {
-        try await compareReports(of: host, statuses[place], with: files[place], values)
+        try await compareReports(of: host, statuses[place], with: files[place], values, versions)
+        try await compareVersions(at: host, with: versions)
       }
       return values
     }
@@ -54,7 +56,9 @@ extension NodeWorld {
       guard copies.count == administrator.copies else {
         throw Unsettled("\(copies[0].path) has \(copies.count) copies")
       }
-      guard let content = copies[0].content, copies.allSatisfy({ $0.content == content }) else {
+      guard let content = copies[0].content,
+        copies.allSatisfy({ $0.content == content && $0.content?.record == content.record })
+      else {
         throw Unsettled("the copies of \(copies[0].path) differ")
       }
       return content
@@ -72,19 +76,29 @@ extension NodeWorld {
         }
         return found.bytes
       }
-      guard let value = Values.value(of: joined ?? content.bytes) else { throw Violation.certified(key) }
+      guard let value = Values.value(of: joined ?? content.bytes) else { throw Violation.certified("key \(key)") }
       return value
     }
-    guard others.removeValue(forKey: try Key(Key.reservedPrefix + "bucket/\(Keys.bucket)".utf8)) != nil else {
+    guard others.removeValue(forKey: try Self.recordKey(ofBucket: Keys.bucket)) != nil else {
       throw Unsettled("the bucket is lost")
     }
     if let other = others.keys.first { throw Unsettled("an upload has left \(other)") }
     return values
   }
 
-  private func compareReports(of host: SimulatedHost, _ status: NodeStatus, with files: [StoredFile], _ values: [Int?])
+  static func recordKey(ofBucket name: String) throws -> Key { try Key(Key.reservedPrefix + "bucket/\(name)".utf8) }
+
+  private func compareReports(
+    of host: SimulatedHost, _ status: NodeStatus, with files: [StoredFile], _ values: [Int?],
+    _ versions: [StoredVersion]
+  )
     async throws
   {
+    let files = files.filter { !$0.isCurrentMarker }
+    let oldSizes = files.filter(\.key.isOldVersion).map { $0.content?.bytes.count ?? 0 }
+    guard status.oldVersions == oldSizes.count, status.oldVersionBytes == oldSizes.reduce(0, +) else {
+      throw Unsettled("\(host.name) counts \(status.oldVersions) old versions, and has \(oldSizes.count)")
+    }
     let byteCount = files.reduce(0) { $0 + ($1.content?.bytes.count ?? 0) }
     guard status.values == files.count, status.bytes == byteCount else {
       throw Unsettled(
@@ -94,6 +108,7 @@ extension NodeWorld {
     guard status.takesValues else { throw Unsettled("\(host.name) stays unhealthy: \(status.health)") }
     var tags: [String: String] = [:]
     for key in Keys.all { tags[Keys.name(key)] = values[key].map(Values.tag) }
+    for version in versions where version.isCurrent { tags[version.key] = version.entityTag }
     let own = tags.filter { name, _ in files.contains { $0.key.bytes.elementsEqual(name.utf8) } }
     guard await client.list(scope: "node", at: host.index) == own, await client.list(at: host.index) == tags else {
       throw Unsettled("a listing at \(host.name) does not agree with the files")

@@ -14,12 +14,14 @@ enum Feature: String, CaseIterable, Sendable {
   case fullOwner, sickHost, lostDisks
   // Access keys change amid the faults; both have a story too.
   case accessKeys, expiry
+  // Keys with versions; and the stories of changes that are interrupted, which need these.
+  case versions, interruptions
   // In place of all others, and only if chosen.
   case maintenance
 
   fileprivate var probability: Double {
     switch self {
-    case .maintenance: 0
+    case .maintenance, .versions, .interruptions: 0
     case .fullSize: 0.002
     case .sickHost, .lostDisks: 0.02
     case .failsInTurn, .missesChanges, .crowd, .fullOwner: 0.05
@@ -52,7 +54,12 @@ struct Setting: Sendable, CustomStringConvertible {
   /// A setting with the chosen features, or else with drawn ones.
   init(_ chosen: Set<Feature>?, _ random: inout Randomness) {
     var features = Set(Feature.allCases.filter { random.chance($0.probability) })
+    // From a stream of its own, so that the other schedules of a seed stay as they were.
+    var copy = random
+    var own = Randomness(seed: copy.next())
+    if own.chance(0.3) { features.insert(own.chance(0.15) ? .interruptions : .versions) }
     features = chosen ?? features
+    if features.contains(.interruptions) { features.insert(.versions) }
     if features.contains(.oneCopy) { features = features.filter { !$0.needsCopies } }
     // Three copies survive the loss of one.
     features.subtract([.restore, .emptyDisk, .rot].filter(features.contains).dropFirst())
@@ -68,6 +75,10 @@ struct Setting: Sendable, CustomStringConvertible {
     let hasDisks = features.contains(.disks)
     // The first four tell of hosts with one store.
     features.subtract(hasDisks ? [.rot, .disaster, .fullOwner, .sickHost] : [.diskChanges, .pulledDisks])
+    // These stories count on the values that they know, or lose history.
+    if !features.isDisjoint(with: [.disaster, .fullOwner, .sickHost]) {
+      features.subtract([.versions, .interruptions])
+    }
     self.features = features
     let mayBeFew = hasDisks && features.isDisjoint(with: [.members, .reorders, .missesChanges, .crowd, .restore])
     let memberCount =

@@ -13,12 +13,17 @@ struct StoredFile: Sendable {
   /// Nil if the file is a mark, or has not the bytes that its attribute records.
   let content: Content?
 
+  /// Whether it is a key's current delete marker, which is no value.
+  var isCurrentMarker: Bool { !key.isOldVersion && content?.record?.isMarker == true }
+
   /// What all copies of a version have in common.
   struct Content: Equatable, Sendable {
     let version: VersionID
     let fields: ValueFields
     let checksum: ValueChecksum
     let bytes: [UInt8]
+    /// A lock changes it without a new upload, so it may differ between copies until they are at rest.
+    let record: VersionRecord?
 
     var parts: [ValuePart]? { fields.isPartList ? PartList(parsing: bytes)?.parts : nil }
 
@@ -35,6 +40,7 @@ extension SimulatedHost {
   private func storedFiles(in store: String) throws -> [StoredFile] {
     let values = try Directory(path: "\(store)/\(StoreName.values)")
     let allowsPacked = try DataDirectory.allowsPacked(Directory(path: store))
+    let allowsVersions = try Directory(path: store).contents(of: "format", bytesMax: 64) == Array("kvnode 3\n".utf8)
     var files: [StoredFile] = []
     for shard in ValuePath.shards {
       var walk = try Walk(values: values, shard: shard)
@@ -42,17 +48,21 @@ extension SimulatedHost {
         guard case .value(let key, let place, let name) = entry, let file = try place.directory.openFile(name) else {
           throw Violation("\(self.name) has a stray file in values/\(shard)")
         }
-        let attribute = try ValueAttribute.read(file)
-        if attribute?.isDeletion == true { continue }
+        let attribute = try ValueAttribute.read(file, of: key)
+        if let attribute, attribute.isDeletion, attribute.versionRecord == nil { continue }
         let path = ([store] + place.path + [name]).joined(separator: "/")
         if !allowsPacked, (try? PackedLabel.read(file, file.status(), attribute)) != nil {
           throw Violation("\(path) is packed, which the file 'format' does not allow")
+        }
+        if !allowsVersions, attribute?.versionRecord != nil {
+          throw Violation("\(path) is a version, which the file 'format' does not allow")
         }
         let isDescribed = try !file.ownAttributes().isEmpty
         let lacksRoom = try Quarantine.markedName(file, file.status()) == Quarantine.noRoomName
         files.append(
           StoredFile(
-            key: key, path: path, isDescribed: isDescribed, lacksRoom: lacksRoom, content: try? Self.content(of: file)))
+            key: key, path: path, isDescribed: isDescribed, lacksRoom: lacksRoom,
+            content: try? Self.content(of: file, key)))
       }
     }
     return files
@@ -62,12 +72,18 @@ extension SimulatedHost {
     try storePaths.flatMap { try Directory(path: "\($0)/\(StoreName.staging)").names() }
   }
 
-  private static func content(of file: consuming File) throws -> StoredFile.Content? {
+  private static func content(of file: consuming File, _ key: Key) throws -> StoredFile.Content? {
     let status = try file.status()
-    guard let value = try StoredValue.read(file, status), let attribute = value.attribute else { return nil }
+    if let marker = try ValueAttribute.read(file, of: key), marker.isDeletion {
+      return StoredFile.Content(
+        version: marker.upload, fields: ValueFields(), checksum: marker.checksum, bytes: [],
+        record: marker.versionRecord)
+    }
+    guard let value = try StoredValue.read(file, status, of: key), let attribute = value.attribute else { return nil }
     let bytes = try PlainReader(value.label).bytes(value.file, 0..<attribute.valueBytes)
     guard Values.checksum(of: bytes) == attribute.checksum else { return nil }
     return StoredFile.Content(
-      version: attribute.upload, fields: value.head.fields, checksum: attribute.checksum, bytes: bytes)
+      version: attribute.upload, fields: value.head.fields, checksum: attribute.checksum, bytes: bytes,
+      record: attribute.versionRecord)
   }
 }

@@ -1,0 +1,26 @@
+import Synchronization
+
+/// A hold on the messages between hosts that a story has chosen.
+final class MessageTrap: Sendable {
+  private let isChosen: @Sendable ([UInt8]) -> Bool
+  private let state = Mutex<(sender: Int?, isReleased: Bool)>((nil, false))
+
+  /// `isChosen` gets the body of a request or response.
+  init(_ isChosen: @escaping @Sendable ([UInt8]) -> Bool) { self.isChosen = isChosen }
+
+  /// The host whose message was held first.
+  var sender: Int? { state.withLock { $0.sender } }
+
+  /// Lets the messages arrive, unless their sender or receiver has died.
+  func release() { state.withLock { $0.isReleased = true } }
+
+  /// Waits while these bytes are held. False if their connection has ended.
+  func pass(_ bytes: ArraySlice<UInt8>, from host: Int) async -> Bool {
+    let blankLine = "\r\n\r\n".utf8
+    let headEnd = bytes.indices.prefix(1000).first { bytes[$0...].starts(with: blankLine) }
+    guard isChosen(Array(headEnd.map { bytes[($0 + blankLine.count)...] } ?? bytes)) else { return true }
+    state.withLock { $0.sender = $0.sender ?? host }
+    while !state.withLock({ $0.isReleased }) { guard await pause(0.1) else { return false } }
+    return true
+  }
+}

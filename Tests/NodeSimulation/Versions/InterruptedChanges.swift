@@ -1,0 +1,176 @@
+import KVCluster
+import KVCore
+import SimulationSupport
+
+/// Changes of a history whose coordinator dies when only its own disk has accepted a step. The other hosts go on, and then that disk
+/// returns. Random faults hardly ever hit such a moment. The stories assert nothing: their keys are judged like all others.
+struct InterruptedChanges {
+  enum Story: CaseIterable {
+    case numbering, keeping, keptCopy, fencedLock, fencedRemoval, follower, doubt, listing
+  }
+
+  let world: NodeWorld
+  let key: VersionedKey
+
+  private var versions: VersionWorkload { world.versions }
+  private var anyHost: Int { world.driver.draw { $0.pick(world.administrator.members.filter(\.isUp)) }.index }
+
+  static func run(in world: NodeWorld) async throws {
+    guard world.administrator.copies == 3, world.administrator.members.count >= 3 else { return }
+    for (story, key) in zip(Story.allCases, world.versions.storyKeys) {
+      world.driver.tell("the story \(story)")
+      try await InterruptedChanges(world: world, key: key).run(story)
+    }
+    try await world.readAtRest()
+  }
+
+  private func run(_ story: Story) async throws {
+    switch story {
+    case .numbering: try await replaceFirstValueTwice()
+    case .keeping: try await replaceWhatIsNotChosen()
+    case .keptCopy: try await removeWhatWasKept()
+    case .fencedLock: try await changeFollower { id in await versions.hold(id, of: key, true, at: anyHost) }
+    case .fencedRemoval: try await changeFollower { id in await versions.remove(id, of: key, at: anyHost) }
+    case .follower: try await promoteWhatIsBeingRemoved()
+    case .doubt: try await overtakeWriteInDoubt()
+    case .listing: try await writeAmidListing()
+    }
+    try await world.startAll()
+    try await world.eventually(pauseSeconds: 1) { try await world.settledStatuses() }
+  }
+
+  // MARK: Stories
+
+  private func replaceFirstValueTwice() async throws {
+    try await interrupt { try await versions.put(key, at: $0) }
+    try await write()
+  }
+
+  /// The second write finds the first on one disk, and the third finds neither.
+  private func replaceWhatIsNotChosen() async throws {
+    let first = try await write()
+    let host = try await interrupt { try await versions.put(key, at: $0) }
+    if let host { try await rejoin(host) }
+    try await interrupt { try await versions.put(key, at: $0) }
+    try await insist { try await versions.put(key, expecting: first, at: anyHost) }
+  }
+
+  private func removeWhatWasKept() async throws {
+    let (_, current) = (try await write(), try await write())
+    try await interrupt { try await versions.put(key, at: $0) }
+    try await insist { await versions.remove(current, of: key, at: anyHost) }
+  }
+
+  /// One disk has the follower as the current version, while the others change it as an old one.
+  private func changeFollower(by change: (String) async -> VersionOperation) async throws {
+    let (follower, current) = (try await write(), try await write())
+    try await interrupt { await versions.remove(current, of: key, at: $0) }
+    try await insist { await change(follower) }
+  }
+
+  /// One disk has the follower's removal, and another has it as the current version. A reader meets them one after the other.
+  private func promoteWhatIsBeingRemoved() async throws {
+    let (follower, current) = (try await write(), try await write())
+    let first = try await interrupt(atOldVersion: follower) { await versions.remove(follower, of: key, at: $0) }
+    try await interrupt { await versions.remove(current, of: key, at: $0) }
+    guard let first else { return }
+    try await first.start()
+    try await insist { try await versions.read(follower, of: key, at: first.index) }
+  }
+
+  /// A write is chosen, but its coordinator's answer is late. Another write follows before the next owner is asked.
+  private func overtakeWriteInDoubt() async throws {
+    try await write()
+    for receiver in world.administrator.members {
+      let trap = world.network.hold { if case .written? = try? NodeAnswer($0) { true } else { false } }
+      async let held = versions.put(key, at: receiver.index)
+      await pause(1)
+      world.network.disarm()
+      try await write()
+      _ = try await held
+      trap.release()
+    }
+  }
+
+  /// A version is replaced between the two listings of which a listing of versions consists.
+  private func writeAmidListing() async throws {
+    try await write()
+    let lister = anyHost
+    world.network.slowDown(lister)
+    defer { world.network.slowDown(nil) }
+    for _ in 0..<6 {
+      async let listing: Void = versions.list("\(VersionedKey.bucket)/", limit: 1000, at: lister)
+      await pause(world.driver.draw { $0.ticks(0...0.4) })
+      if world.driver.draw({ $0.chance(0.3) }) {
+        try await versions.delete(key, at: anyHost)
+      } else {
+        try await write()
+      }
+      try await listing
+    }
+  }
+
+  // MARK: Steps
+
+  /// Returns the new version's id.
+  @discardableResult
+  private func write() async throws -> String {
+    try required(await insist { try await versions.put(key, at: anyHost) }.ids.first)
+  }
+
+  @discardableResult
+  private func insist(_ attempt: () async throws -> VersionOperation) async throws -> VersionOperation {
+    try await world.eventually(pauseSeconds: 1) {
+      let operation = try await attempt()
+      guard operation.result != .nothing, operation.result != .unknown else {
+        throw Unsettled("\(key.title) cannot be used while a host is down")
+      }
+      return operation
+    }
+  }
+
+  /// Has a host coordinate again, without the wait in which repair would settle what it has accepted.
+  private func rejoin(_ host: SimulatedHost) async throws {
+    try await host.start()
+    await pause(0.3)
+  }
+
+  /// Kills the coordinator of a change when it has accepted something for the key, or for its old version with that id, and no other
+  /// owner has. Returns that host, which stays down; nil if the change has not come so far.
+  @discardableResult
+  private func interrupt(
+    atOldVersion id: String? = nil, _ change: @Sendable (Int) async throws -> VersionOperation
+  ) async throws -> SimulatedHost? {
+    let own = try Key(key.name.utf8)
+    let register = try id.map { try required(VersionNumber($0.utf8).flatMap(own.oldVersion)) } ?? own
+    let receiver = world.hosts[anyHost]
+    let trap = world.network.hold { (try? NodeQuestion($0))?.proposes(for: register) == true }
+    async let operation = change(receiver.index)
+    let deadline = world.driver.seconds + 5
+    while trap.sender == nil, world.driver.seconds < deadline { await pause(0.05) }
+    await pause(0.1)
+    let coordinator = trap.sender.map { world.hosts[$0] }
+    if let coordinator {
+      world.driver.note("changes of versions interrupted", "\(coordinator.name) dies amid a change")
+      // The receiver would ask the next owner.
+      for host in [receiver, coordinator] { host.kill() }
+      if receiver !== coordinator { try await receiver.start() }
+    }
+    world.network.disarm()
+    _ = try await operation
+    trap.release()
+    return coordinator
+  }
+}
+
+extension NodeQuestion {
+  fileprivate func proposes(for key: Key) -> Bool {
+    let questions: [RegisterQuestion] =
+      switch self {
+      case .register(let question): [question]
+      case .registers(let questions): questions
+      default: []
+      }
+    return questions.contains { if case .accept = $0.request { $0.key == key } else { false } }
+  }
+}

@@ -1,0 +1,82 @@
+import KVCore
+import KVHTTP
+import KVLinux
+import SimulationSupport
+
+/// What must hold for old versions that expire and for locks that end, while the clock of one host jumps.
+extension NodeWorld {
+  private static let keepSeconds = 6.0
+  private static let briefPrefix = "brief/"
+
+  func liveWithExpiringVersions() async throws {
+    let (rule, host) = ("?rules&prefix=\(Self.briefPrefix)", administrator.members[0])
+    try await insist("PUT", "\(rule)&keep=\(Int(Self.keepSeconds))", at: host)
+    let (dated, keys) = ("\(VersionedKey.bucket)/dated", (0..<4).map { "\(Self.briefPrefix)\($0)" })
+    let id = try required(await insist("PUT", dated, Values.bytes(of: 1), at: host).fields[VersionRecord.numberField])
+    let (end, date) = (driver.seconds + 20, HTTPDate(secondsSince1970: HTTPDate.now.secondsSince1970 + 18))
+    try await insistOnS3("\(dated)?retention&versionId=\(id)", VersionWorkload.compliance(until: date.timestamp))
+    try await withThrowingDiscardingTaskGroup { group in
+      group.addTask { try await self.upsetClock(until: end) }
+      group.addTask { try await self.keepRemoving("\(dated)?version=\(id)", lockedUntil: date) }
+      for key in keys { group.addTask { try await self.keepReplacing(key, until: end) } }
+    }
+    try await awaitExpiry(of: keys)
+    // A write in doubt may have left a second version.
+    for version in try await client.versions(of: dated, at: host.index) ?? [] {
+      try await insist("DELETE", "\(dated)?version=\(version.id)", at: host, on: [204, 404])
+    }
+    try await insist("DELETE", rule, at: host, on: [200, 404])
+    try await readAtRest()
+  }
+
+  private var anyMember: Int { driver.draw { $0.pick(administrator.members) }.index }
+
+  private func keepRemoving(_ target: String, lockedUntil date: HTTPDate) async throws {
+    while !Task.isCancelled {
+      let status = await client.send("DELETE", target, to: anyMember).status
+      let lateSeconds = HTTPDate.now.secondsSince1970 - date.secondsSince1970
+      if status == 204 || status == 404 {
+        // The other clocks differ by up to a second.
+        guard lateSeconds >= -1 else { throw Violation("a version under compliance has gone early") }
+        return driver.note("locks ended", "\(target) is removed")
+      }
+      guard lateSeconds < 60 else { throw Violation("a lock does not end") }
+      await pause(0.5)
+    }
+  }
+
+  private func keepReplacing(_ key: String, until endSeconds: Double) async throws {
+    var previous: String?
+    while driver.seconds < endSeconds, !Task.isCancelled {
+      let (begun, certainSeconds) = (driver.seconds, Self.keepSeconds - 1)
+      let reply = await client.send("PUT", key, [], Values.bytes(of: 1), to: anyMember)
+      if let replaced = exchange(&previous, with: reply.fields[VersionRecord.numberField]) {
+        await pause(max(begun + certainSeconds - 0.7 - driver.seconds, 0))
+        let status = await client.send("GET", "\(key)?version=\(replaced)", to: anyMember).status
+        if status == 404, driver.seconds < begun + certainSeconds {
+          throw Violation("an old version has expired early")
+        }
+      }
+      await pause(driver.draw { $0.ticks(0.1...2) })
+    }
+  }
+
+  /// All old versions and lone markers must go. A clock that was ahead has dated some for tomorrow, so these are removed by id.
+  private func awaitExpiry(of keys: [String]) async throws {
+    let host = administrator.members[0]
+    await pause(3)
+    for key in keys { try await insist("DELETE", key, at: host, on: [204, 404]) }
+    let (deadline, soon) = (
+      driver.seconds + Self.keepSeconds + 60, HTTPDate(secondsSince1970: HTTPDate.now.secondsSince1970 + 60).timestamp
+    )
+    while true {
+      let left = try await client.versions(of: Self.briefPrefix, at: host.index)
+      if left?.isEmpty == true { return driver.note("old versions expired", "all old versions have expired") }
+      guard driver.seconds < deadline else { throw Violation("an old version does not expire") }
+      for version in left ?? [] where version.replacedTime ?? "" > soon {
+        _ = await client.send("DELETE", "\(version.key)?version=\(version.id)", to: host.index)
+      }
+      await pause(2)
+    }
+  }
+}
