@@ -114,7 +114,9 @@ package struct MergedListing: Sendable {
       return Self.newest(values.map(\.value)).map { .entry(.value($0)) }
     }
     for (_, value) in listed where isMajority(listed.count { $0.value == value }) { return .entry(.value(value)) }
-    return isMajority(answeredCount - listed.count) ? nil : .unsure(key, listed: listed.map(\.value))
+    // A marker that is replaced gets another name, and may have a majority under neither.
+    let isMarker = key.versionOf.map { $0.number == nil } == true && !listed.isEmpty
+    return isMajority(answeredCount - listed.count) && !isMarker ? nil : .unsure(key, listed: listed.map(\.value))
   }
 
   /// Of what is listed of a key, the value that was written last.

@@ -6,14 +6,16 @@ extension VersionRequest {
   /// Whether a parameter of a GET asks about versions. Links have `version=3` for other programs, so only an id counts.
   static func isAsked(by parameter: ArraySlice<UInt8>) -> Bool {
     let name = "version=".utf8
-    return parameter.elementsEqual("versions".utf8)
+    return parameter.spells("versions") || parameter.spells("versions=yes")
       || parameter.starts(with: name) && VersionName(parameter.dropFirst(name.count)) != nil
   }
 
   /// The request in a head, or nil if it is about something else.
   init?(_ head: HTTPRequestHead, _ query: HTTPQuery, now: HTTPDate) throws(Failure) {
     let parameters = query.parameters
-    if head.method == "GET", parameters.contains(where: { $0.name == "versions" && $0.value.isEmpty }) {
+    if head.method == "GET",
+      parameters.contains(where: { $0.name == "versions" && ($0.value.isEmpty || $0.value[...].spells("yes")) })
+    {
       self = .list(try VersionListRequest(head, query))
       return
     }
@@ -93,8 +95,9 @@ extension VersionListRequest {
 
   private static func bad(_ reason: String) -> Failure { Failure(.badRequest, "VERSIONS: \(reason)") }
 
+  /// After a key without a slash, a bare `?versions` would be S3's listing of a bucket.
   fileprivate var query: String {
-    var query = "\(isOfOneKey ? "" : "list&")versions&limit=\(limit)"
+    var query = "\(isOfOneKey ? "" : "list&")versions=yes&limit=\(limit)"
     if from != .start(of: []) { query += "&start=\(from.token)" }
     if !delimiter.isEmpty {
       query += "&delimiter=\(String(decoding: PercentCoding.encode(component: delimiter), as: UTF8.self))"

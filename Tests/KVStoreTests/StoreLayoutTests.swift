@@ -67,14 +67,15 @@ import TestSupport
     #expect(try fixture.get(try Key(text: "k")) == [1])
   }
 
-  @Test(arguments: [("kvnode 3\n", "kvnode 3\\x0a"), ("", ""), ("kvnode 1\n\n", "kvnode 1\\x0a\\x0a")])
+  @Test(arguments: [("kvnode 4\n", "kvnode 4\\x0a"), ("", ""), ("kvnode 1\n\n", "kvnode 1\\x0a\\x0a")])
   func refusesAnUnknownFormat(content: String, shown: String) async throws {
     let directory = try TemporaryDirectory()
     _ = try StoreFixture(directory)
     try directory.write(Array(content.utf8), to: "data/format")
     let path = directory.path + "/data"
     #expect(
-      error(directory) == "data directory \(path): its file 'format' says '\(shown)', expected 'kvnode 1' or 'kvnode 2'"
+      error(directory)
+        == "data directory \(path): its file 'format' says '\(shown)', expected 'kvnode 1', 'kvnode 2' or 'kvnode 3'"
     )
     #expect(try directory.read("data/format") == Array(content.utf8))
   }

@@ -67,7 +67,10 @@ struct HistoryChange {
       case .remove(let removal): try await remove(removal, current, registers)
       case .lock(let number, let change, let bypasses): try await lock(number, change, bypasses, current, registers)
       }
-    return report == .declined(.locked) && mayBeWritten ? .unknown : report
+    // A removal that finds its version gone has what it wanted. Any other refusal may be due to an earlier attempt.
+    guard mayBeWritten, case .declined(let refusal) = report else { return report }
+    if case .remove? = order.change, refusal != .locked { return report }
+    return .unknown
   }
 
   /// Whether the owners have failed because of a value that was stored before its key had versions.

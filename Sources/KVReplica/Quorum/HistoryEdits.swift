@@ -84,6 +84,8 @@ extension HistoryChange {
     guard let lock = record.lock.changed(by: change, at: passedTime(), bypassesGovernance: bypassesGovernance) else {
       return .declined(.locked)
     }
+    // Another client may have changed it back since.
+    if mayBeWritten, lock != record.lock { return .unknown }
     record.lock = lock
     if target.key != key { try await fence(current, registers) }
     try await registers.accept(target.found.descriptor.with(record), for: target.key, target.found.bytes, isNew: true)

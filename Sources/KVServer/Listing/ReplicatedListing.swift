@@ -183,15 +183,12 @@ struct ReplicatedListing: Sendable {
 
   /// What is decided; or of what the owners list what was written last, marked, if that cannot be found out.
   private func decided(_ key: Key, _ listed: [ListedValue]) async throws(ExchangeError) -> ListedValue? {
-    let decision: Decision
     // A current marker is listed under another name than that of its register.
     let markedKey = key.versionOf.flatMap { $0.number == nil ? $0.key : nil }
-    do throws(StaleLayout) { decision = try await listing.decisions.decision(markedKey ?? key, cluster) } catch {
-      throw .staleLayout(.listingOutdated)
-    }
-    switch decision {
+    switch try await decision(markedKey ?? key) {
     case .chosen(let held, _) where markedKey != nil:
-      return held?.descriptor.versionRecord.flatMap { $0.isMarker ? ListedValue(marker: $0, named: key.bytes) : nil }
+      let marker = try await marker(of: markedKey ?? key, current: held?.descriptor.versionRecord, listed)
+      return marker.map { ListedValue(marker: $0, named: key.bytes) }
     case .chosen(let held?, let holders) where held.descriptor.kind == .value:
       if let value = listed.first(where: { held.descriptor.isTold(by: $0) }) { return value }
       return await told(key, held.descriptor, by: holders)
@@ -201,6 +198,24 @@ struct ReplicatedListing: Sendable {
       value?.isUndecided = true
       return value
     }
+  }
+
+  private func decision(_ key: Key) async throws(ExchangeError) -> Decision {
+    do throws(StaleLayout) { return try await listing.decisions.decision(key, cluster) } catch {
+      throw .staleLayout(.listingOutdated)
+    }
+  }
+
+  /// A listed marker that has become an old version, which the owners' pages may lack; or else the current marker.
+  private func marker(of key: Key, current: VersionRecord?, _ listed: [ListedValue]) async throws(ExchangeError)
+    -> VersionRecord?
+  {
+    let numbers = Set(listed.compactMap(\.versionRecord?.number)).filter { $0 != current?.number }
+    for old in numbers.sorted(by: >).compactMap(key.oldVersion) {
+      guard case .chosen(let held, _) = try await decision(old) else { throw .staleLayout(.listingOutdated) }
+      if let record = held?.descriptor.versionRecord { return record }
+    }
+    return current?.isMarker == true ? current : nil
   }
 
   /// What is told of a value that came to be decided after its owners were asked. A descriptor alone does not say of what

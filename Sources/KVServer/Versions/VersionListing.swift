@@ -15,7 +15,23 @@ extension VersionedValues {
   private struct History {
     let key: [UInt8]
     var current: ListedValue?
-    var olds: [ListedValue] = []
+    var olds: [VersionNumber: ListedValue] = [:]
+
+    /// Takes an entry of the second listing.
+    mutating func add(_ value: ListedValue, _ number: VersionNumber?) {
+      if let number = number ?? value.versionRecord.flatMap({ $0.replacedAtMilliseconds == nil ? nil : $0.number }) {
+        olds[number] = value
+        // A value from before there were versions has got its number since the first listing.
+        if let first = current, first.versionRecord == nil, value.versionRecord?.isNull == true,
+          (first.checksum, first.modifiedAt) == (value.checksum, value.modifiedAt)
+        {
+          current = nil
+        }
+      } else if let first = exchange(&current, with: value), let number = first.versionRecord?.number {
+        // The marker has come since, and what it replaced may not be among the old versions yet.
+        olds[number] = first
+      }
+    }
   }
 
   func list(_ request: VersionListRequest) async throws(ExchangeError) -> VersionPage {
@@ -71,7 +87,7 @@ extension VersionedValues {
         page.next = end.map { max($0, last) }
         continue
       }
-      for version in try await versions(history, isKnown: oneKey != nil, request)
+      for version in try await versions(history, request)
       where from < version.place && end.map({ version.place <= $0 }) ?? true {
         guard page.count < request.limit else { return page.next = last }
         page.versions.append(version)
@@ -107,28 +123,25 @@ extension VersionedValues {
       }
       guard let (key, number) = (try? Key(value.key))?.versionOf else { continue }
       value.key = key.bytes
-      guard let number else {
-        histories[key.bytes, default: History(key: key.bytes)].current = value
-        continue
-      }
       // Its file may be unreadable, or have been copied without attributes.
-      value.versionRecord =
-        value.versionRecord
-        ?? VersionRecord(number: number, storedAtMilliseconds: max(value.modifiedAt.millisecondsSince1970, 0))
-      histories[key.bytes, default: History(key: key.bytes)].olds.append(value)
+      if let number, value.versionRecord == nil {
+        value.versionRecord =
+          VersionRecord(number: number, storedAtMilliseconds: max(value.modifiedAt.millisecondsSince1970, 0))
+      }
+      histories[key.bytes, default: History(key: key.bytes)].add(value, number)
     }
     return (histories.values.map(Entry.history) + groups.map(Entry.group))
       .sorted { $0.key.lexicographicallyPrecedes($1.key) }
   }
 
-  private func versions(_ history: History, isKnown: Bool, _ request: VersionListRequest) async throws(ExchangeError)
+  private func versions(_ history: History, _ request: VersionListRequest) async throws(ExchangeError)
     -> [ListedVersion]
   {
     var current = history.current
     // The marker may be on an earlier page, or the key was written between the two listings.
-    if current == nil, !isKnown, let key = try? Key(history.key) { current = try await listedCurrent(key) }
+    if current == nil, let key = try? Key(history.key) { current = try await listedCurrent(key) }
     let record = current?.versionRecord
-    let olds = history.olds.filter { $0.versionRecord?.number != record?.number }
+    let olds = history.olds.filter { $0.key != record?.number }.values
     let all =
       olds.map { ListedVersion($0, isCurrent: false) } + (current.map { [ListedVersion($0, isCurrent: true)] } ?? [])
     return all.filter { !request.isForS3 || $0.record?.isShownToS3(current: record) != false }

@@ -125,11 +125,11 @@ health() { admin_page "$1" "healthz?verbose"; }
 
 @test "a store of another layout ends the service in the state failed, until it is mended and started" {
   on node1 systemctl stop kvnode.service
-  on node1 sh -c 'cp -p /var/lib/kvnode/format /root/format && echo "kvnode 3" >/var/lib/kvnode/format'
+  on node1 sh -c 'cp -p /var/lib/kvnode/format /root/format && echo "kvnode 4" >/var/lib/kvnode/format'
   fails on node1 systemctl start kvnode.service
   eventually has_property node1 ActiveState failed
   has_property node1 ExecMainStatus 78
-  [[ $(on node1 systemctl status --no-pager kvnode.service) == *"its file 'format' says 'kvnode 3"* ]]
+  [[ $(on node1 systemctl status --no-pager kvnode.service) == *"its file 'format' says 'kvnode 4"* ]]
   on node1 sh -c 'cat /root/format >/var/lib/kvnode/format'
   on node1 systemctl start kvnode.service
   answers node1

@@ -1,0 +1,243 @@
+# Old versions over nc and HTTP, and as files.
+
+# shellcheck disable=SC2154 # support.bash and bats set variables.
+
+load ../helpers/lib/support
+load ../helpers/lib/kvctl
+load ../helpers/lib/layout
+load ../helpers/lib/parts
+
+setup() {
+  prepare_test_cluster
+  rm -rf "$CLUSTER"/node?
+  be_patient
+  cd "$BATS_TEST_TMPDIR" || return
+}
+
+teardown() { kill_cluster; }
+
+# start_with COPIES
+start_with() {
+  local node
+  for node in "${NODES[@]}"; do list_copies "$node" "$1" "${NODES[@]}"; done
+  start_cluster
+  eventually 30 is_settled 0 "${NODES[@]}"
+}
+
+# keep PREFIX SPAN
+keep() { assert_equal 200 "$(http -X PUT "$(url 1 "?rules&prefix=$1&keep=$2")")"; }
+
+# write N KEY TEXT [CURL-ARGUMENT...]: leaves the id of the version in `version`.
+write() {
+  assert_matches '^20[14]$' "$(http -X PUT --data-binary "$3" "${@:4}" "$(url "$1" "$2")")" >&2
+  version=$(field Kvnode-Version)
+}
+
+# ids N KEY: newest first.
+ids() { curl --silent --fail "$(url "$1" "$2?versions=yes")" | jq -r '.versions[].version'; }
+
+# history N KEY: the text of each version, newest first, with - for a deletion.
+history() {
+  local id
+  for id in $(ids "$1" "$2"); do
+    curl --silent --fail "$(url "$1" "$2?version=$id")" || printf -- -
+    echo
+  done | paste -sd ' '
+}
+
+has_history() { [[ $(history "$1" "$2") == "$3" ]]; }
+
+old_files() { find "$CLUSTER"/node?/values -name '%00kvnode%2Fold%2F*' -size +0; }
+
+has_old_files() { (($(old_files | wc -l) == $1)); }
+
+has_no_files() { [[ -z $(find "$CLUSTER"/node?/values -type f ! -name '*settings') ]]; }
+
+# keeps_in_every_dialect COPIES
+keeps_in_every_dialect() {
+  local node first
+  start_with "$1"
+  write 1 docs/a before
+  write 1 other one
+  keep docs/ 7d
+  write 2 docs/a http
+  first=$version
+  printf nc >text
+  assert_equal docs/a "$(put 3 docs/a text)"
+  assert_equal '' "$(del 4 docs/a)"
+  assert_equal 404 "$(http -X DELETE "$(url 1 docs/a)")"
+  write 1 other two
+  for node in "${NODES[@]}"; do
+    assert_equal '- nc http before' "$(history "$node" docs/a)"
+    assert_equal two "$(history "$node" other)"
+    assert_equal 404 "$(http "$(url "$node" docs/a)")"
+    assert_equal '["other"] []' "$(curl --silent "$(url "$node" '?list&delimiter=/')" | jq -c '.keys, .prefixes' | paste -sd ' ')"
+  done
+  eventually 30 has_old_files $((3 * $1))
+  assert_equal $((3 * $1)) "$(curl --silent "$(url 1 '?cluster')" | jq '[.. | .old_versions? // 0] | add')"
+  assert_equal 412 "$(http -X PUT -H "Kvnode-If-Current: $first" "$(url 2 "docs/a?restore=$first")")"
+  assert_equal 201 "$(http -X PUT -H "Kvnode-If-Current: $(ids 1 docs/a | head -n 1)" "$(url 2 "docs/a?restore=$first")")"
+  assert_equal 'http - nc http before' "$(history 3 docs/a)"
+  assert_equal 204 "$(http -X DELETE "$(url 4 "docs/a?version=$first")")"
+  assert_equal 404 "$(http -X DELETE "$(url 4 "docs/a?version=$first")")"
+  assert_equal 'http - nc before' "$(history 1 docs/a)"
+  # Links have such parameters for other programs.
+  assert_equal 200 "$(http "$(url 1 'docs/a?version=3')")"
+}
+
+@test "what nc and HTTP replace or delete stays, with one copy" { keeps_in_every_dialect 1; }
+
+@test "what nc and HTTP replace or delete stays, with three copies" { keeps_in_every_dialect 3; }
+
+@test "an old version is the very file that was the value, and the lines of value-format.md get it back" {
+  local inodes
+  start_with 3
+  keep docs/ 7d
+  random_file first 3000000
+  assert_equal 201 "$(http -T first "$(url 1 docs/report.pdf)")"
+  eventually 30 has_three_copies
+  inodes=$(stat -c %i "$CLUSTER"/node?/values/*/docs%2Freport.pdf | sort)
+  write 2 docs/report.pdf second
+  eventually 30 has_old_files 3
+  assert_equal "$inodes" "$(old_files | xargs stat -c %i | sort)"
+  assert_equal 'kvnode 3' "$(sort -u "$CLUSTER"/node?/format)"
+  kill_cluster
+  ln -s "$(old_files | head -n 1 | sed 's|/values/.*|/values|')" values
+  example docs/value-format.md 'This lists the old versions'
+  cmp first report.pdf
+}
+
+has_three_copies() { (($(find "$CLUSTER"/node?/values -name 'docs%2Freport.pdf' | wc -l) == 3)); }
+
+# bats test_tags=slow
+@test "a listing of versions has each once and in order, whatever the size of its pages" {
+  local key limit text
+  start_with 3
+  write 1 d/before old
+  keep d/ 7d
+  for key in a a%00b a%01 b/x b/y c gone/z; do
+    for text in 1 2 3; do write "$text" "d/$key" "$text"; done
+  done
+  for text in $(seq 40); do write 1 d/many "$text"; done
+  for key in c gone/z; do assert_equal 204 "$(http -X DELETE "$(url 2 "d/$key")")"; done
+  pages 1000 '' >all
+  assert_equal '3 d/a,3 d/a%00b,3 d/a%01,3 d/b/x,3 d/b/y,1 d/before,4 d/c,4 d/gone/z,40 d/many' \
+    "$(cut -d ' ' -f 1 all | uniq -c | awk '{ print $1, $2 }' | paste -sd ,)"
+  assert_equal 9 "$(grep -c ' true$' all)"
+  for limit in 1 2 7 19; do
+    pages "$limit" '' | diff all -
+    pages "$limit" '&delimiter=/' | sort | diff <(sed -E 's#^(d/(b|gone)/).*#\1#' all | sort -u) -
+  done
+}
+
+# pages LIMIT QUERY: a line for each entry below d/.
+pages() {
+  local next=''
+  for _ in $(seq 200); do
+    curl --silent --fail "$(url 3 "d/?list&versions&limit=$1$2${next:+&start=$next}")" >page
+    jq -r '(.versions[] | "\(.key) \(.version) \(.current // false)"), .prefixes[]' page
+    next=$(jq -r '.next // ""' page)
+    if [[ -z $next ]]; then return; fi
+  done
+  return 1
+}
+
+@test "an owner that has missed versions gets them, and they move with their keys" {
+  local number node before
+  start_with 3
+  keep docs/ 7d
+  for number in $(seq 8); do write 1 "docs/$number" one; done
+  kill_node 4
+  assert_equal 503 "$(http -X PUT "$(url 1 '?rules&prefix=more/&keep=1d')")"
+  grep 'node4 must be started' body
+  for number in $(seq 8); do write 2 "docs/$number" two; done
+  start_node 4
+  for number in $(seq 8); do assert_equal 204 "$(http -X DELETE "$(url 3 "docs/$number")")"; done
+  eventually 60 has_old_files 48
+  before=$(status 1 layout)
+  for node in "${NODES[@]}"; do
+    list_copies "$node" 1 3 4
+    reload "$node"
+  done
+  eventually 120 is_settled "$before" 3 4
+  eventually 60 has_old_files 16
+  kill_node 1
+  kill_node 2
+  for number in $(seq 8); do assert_equal '- two one' "$(history 3 "docs/$number")"; done
+}
+
+@test "old versions expire, also when their rule is removed, and leave no file" {
+  start_with 1
+  keep short/ 2s
+  keep long/ 7d
+  write 1 short/a one
+  write 1 short/a two
+  write 1 long/a one
+  assert_equal 204 "$(http -X DELETE "$(url 2 long/a)")"
+  eventually 30 has_history 1 short/a two
+  assert_equal 204 "$(http -X DELETE "$(url 2 short/a)")"
+  eventually 30 has_history 1 short/a ''
+  assert_equal '- one' "$(history 1 long/a)"
+  assert_equal 200 "$(http -X DELETE "$(url 1 '?rules&prefix=long/')")"
+  eventually 30 has_no_files
+}
+
+@test "a damaged value can be replaced, and a damaged or packed old version is handled like any value" {
+  local file
+  start_with 1
+  keep docs/ 7d
+  write 1 docs/a one
+  write 1 docs/a two
+  file=$(value_file docs/a docs%2Fa)
+  printf TWO | dd of="$file" conv=notrunc status=none
+  run "$KVCTL" check --repair --config "$CLUSTER/node$(owner_of docs/a).conf"
+  assert_equal 500 "$(http "$(url 1 docs/a)")"
+  yes | head -c 300000 >plain || true
+  assert_equal 204 "$(http -T plain "$(url 1 docs/a)")"
+  write 1 docs/a four
+  assert_equal 'null null true null' "$(curl --silent "$(url 2 'docs/a?versions')" | jq '.versions[].damaged' | paste -sd ' ')"
+  "$KVCTL" compress --older-than 0 --config "$CLUSTER/node$(owner_of docs/a).conf"
+  assert_equal '' "$(old_files | xargs -I {} find {} -size +100k)"
+  gives 2 "docs/a?version=$(ids 1 docs/a | sed -n 2p)" plain
+  assert_equal 'kvnode 3' "$(cat "$CLUSTER/node$(owner_of docs/a)/format")"
+}
+
+@test "a key or fields that leave no room for versions are refused with the number" {
+  local long
+  start_with 1
+  long=docs/$(printf 'x%.0s' $(seq 986))
+  write 1 "${long}y" before
+  keep docs/ 7d
+  write 1 "$long" one
+  write 2 "$long" two
+  assert_equal 'two one' "$(history 3 "$long")"
+  assert_equal 400 "$(http -X DELETE "$(url 1 "${long}y")")"
+  grep 'at most 991 bytes' body
+  assert_equal 204 "$(http -X DELETE "$(url 1 "${long}y?version=null")")"
+  assert_equal 400 "$(http -X PUT -d x -H "Kvnode-Meta-A: $(printf 'x%.0s' $(seq 3700))" "$(url 1 docs/b)")"
+  grep 'the most is 3700' body
+  for long in one two; do write 1 docs/b "$long" -H "Kvnode-Meta-A: $(printf 'x%.0s' $(seq 3640))" -H "Idempotency-Key: $long"; done
+  assert_equal 'two one' "$(history 3 docs/b)"
+}
+
+# bats test_tags=slow
+@test "the parts of an old version stay until it is removed" {
+  local first
+  configure all parts '[Cluster]' SplitAbove=64M PartRetention=1s
+  start_with 1
+  keep docs/ 7d
+  random_file large "$LARGE_BYTES"
+  assert_equal 201 "$(http -T large "$(url 1 docs/film)")"
+  first=$(field Kvnode-Version)
+  write 2 docs/film small
+  # Once these have gone, every host has looked at the others too.
+  assert_equal 201 "$(http -T large "$(url 1 film)")"
+  write 2 film small
+  eventually 60 has_part_files 3
+  gives 3 "docs/film?version=$first" large
+  assert_equal "$LARGE_BYTES" "$(curl --silent "$(url 2 'docs/film?versions')" | jq '.versions[1].size')"
+  assert_equal 204 "$(http -X PUT "$(url 4 "docs/film?restore=$first")")"
+  assert_equal 204 "$(http -X DELETE "$(url 4 "docs/film?version=$first")")"
+  eventually 60 has_part_files 3
+  gives 1 docs/film large
+}
