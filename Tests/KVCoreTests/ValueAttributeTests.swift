@@ -132,7 +132,7 @@ import Testing
     #expect(throws: ValueAttributeError.wrongByteCount(byteCount)) { try ValueAttribute(decoding: bytes) }
   }
 
-  @Test(arguments: [0, 3, 255] as [UInt8])
+  @Test(arguments: [0, 4, 255] as [UInt8])
   func refusesAnotherVersionWhateverItsSize(version: UInt8) {
     for byteCount in [1, 34, 55] {
       let bytes = Array(([version] + Self.fixture.dropFirst() + Self.fixture).prefix(byteCount))

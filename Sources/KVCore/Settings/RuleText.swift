@@ -48,6 +48,7 @@ extension PrefixRule {
     if let name { object.add("name", name) }
     if case .after(let seconds) = expiry?.moment { object.add("seconds", seconds) }
     if let keepSeconds { object.add("seconds", keepSeconds) }
+    if let versioning { object.add("state", versioning.isEnabled ? "enabled" : "suspended") }
     if let publicAccess { object.add("permissions", publicAccess.names.joined(separator: ",")) }
     if let origins { object.add("origins", origins.origins.joined(separator: " ")) }
     return object

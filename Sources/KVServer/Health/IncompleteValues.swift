@@ -71,7 +71,9 @@ final class IncompleteValues: Sendable {
       guard case .value(let value) = entry, let key = try? Key(value.key), let finding = finding(of: key),
         value.checksum == nil || value.checksum == finding.list
       else { return entry }
-      return .value(ListedValue(damaged: value.key, byteCount: 0, modifiedAt: value.modifiedAt))
+      var damaged = ListedValue(damaged: value.key, byteCount: 0, modifiedAt: value.modifiedAt)
+      damaged.versionRecord = value.versionRecord
+      return .value(damaged)
     }
     return ListPage(entries: entries, next: page.next)
   }

@@ -26,9 +26,11 @@ extension ValueService {
     try await forEachPage(below: prefix, isOwnOnly: isOwnOnly) { for value in $0 { await visit(value) } }
   }
 
-  /// Goes through this host's values that may be lists of parts, without a look at the others.
+  /// Goes through this host's values and old versions that may be lists of parts, without a look at the others.
   func forEachPartList(_ visit: (ListedValue) async -> Void) async throws(ExchangeError) {
-    try await forEachPage(below: [], isOwnOnly: true, isOfPartLists: true) { for value in $0 { await visit(value) } }
+    for prefix in [[], Key.oldVersionsPrefix] {
+      try await forEachPage(below: prefix, isOwnOnly: true, isOfPartLists: true) { for value in $0 { await visit(value) } }
+    }
   }
 
   private func forEachPage(
