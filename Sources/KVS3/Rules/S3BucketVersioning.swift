@@ -80,11 +80,10 @@ extension S3BucketRules {
     set(state, name: present?.name ?? name, in: &settings)
   }
 
-  /// Gives a new bucket Object Lock. If an earlier attempt has done so, the default that it has got since stays.
+  /// Gives a new bucket Object Lock. A default that it has got since an earlier attempt stays.
   package func beginLocks(name: String, in settings: inout SharedSettings) {
-    guard versioningRule(in: settings)?.name != name || versioningRule(in: settings)?.versioning?.hasLocks != true
-    else { return }
-    set(BucketVersioning(isEnabled: true, hasLocks: true), name: name, in: &settings)
+    let retention = versioningRule(in: settings)?.versioning?.defaultRetention
+    set(BucketVersioning(isEnabled: true, hasLocks: true, defaultRetention: retention), name: name, in: &settings)
   }
 
   private func set(_ state: BucketVersioning, name: String, in settings: inout SharedSettings) {

@@ -48,9 +48,9 @@ extension S3Gateway {
         var change = S3FieldsChange(kept: [:], properties: S3Properties(present.head.fields), keepsTime: true)
         present.head.fields.append(to: &change.kept)
         change.properties.tags = tags
-        if present.isRecorded || exchange.writeTerms.fieldsBytesMax == VersionRecord.fieldsBytesMax {
-          (change.write.terms.amends, change.write.fieldsBytesMax) = (true, VersionRecord.fieldsBytesMax)
-        }
+        change.write = exchange.writeTerms
+        if present.isRecorded { change.write.keepsVersions = true }
+        change.write.terms.amends = change.write.keepsVersions
         _ = try await rewrite(present, change, exchange)
         return present
       } catch {

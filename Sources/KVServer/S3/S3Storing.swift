@@ -47,7 +47,7 @@ extension ValueRequest {
       throw ExchangeError(S3Error(.metadataTooLarge, error.reason))
     }
     options.versionTerms = write.terms
-    guard write.fieldsBytesMax < ValueFields.attributeBytesMax,
+    guard write.keepsVersions,
       options.fields.byteCount(with: wanted) > write.fieldsBytesMax
     else { return }
     throw ExchangeError(

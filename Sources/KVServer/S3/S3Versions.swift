@@ -28,8 +28,10 @@ struct S3Version {
 /// What a write of an object means for its key's versions.
 struct S3WriteTerms {
   var terms = VersionTerms()
+  var keepsVersions = false
+
   /// A version's record takes some of the room beside a value.
-  var fieldsBytesMax = ValueFields.attributeBytesMax
+  var fieldsBytesMax: Int { keepsVersions ? VersionRecord.fieldsBytesMax : ValueFields.attributeBytesMax }
 }
 
 extension S3Exchange {
@@ -53,10 +55,7 @@ extension S3Exchange {
   var writeTerms: S3WriteTerms {
     var write = S3WriteTerms()
     write.terms.writer = cluster.writer(caller.name)
-    let rules = cluster.versionRules
-    if !rules.isEmpty, !VersionPolicy(of: key.bytes, rules).isOff {
-      write.fieldsBytesMax = VersionRecord.fieldsBytesMax
-    }
+    write.keepsVersions = !cluster.versionRules.isEmpty && !VersionPolicy(of: key.bytes, cluster.versionRules).isOff
     return write
   }
 
