@@ -73,7 +73,8 @@ struct S3LifecycleTests {
       ("<Status>Enabled</Status><Expiration><Days>0</Days></Expiration>", .invalidArgument),
       ("<Status>Enabled</Status><Expiration><Days>36501</Days></Expiration>", .invalidArgument),
       ("<Status>Enabled</Status><Expiration><Date>2030-01-01T00:00:01Z</Date></Expiration>", .invalidArgument),
-      ("\(daily)<Transition/>", .invalidStorageClass), ("\(daily)<NoncurrentVersionExpiration/>", .notImplemented),
+      ("\(daily)<Transition/>", .invalidStorageClass), ("\(daily)<NoncurrentVersionExpiration/>", .malformedXML),
+      ("\(daily)<AllVersionsExpiration/>", .notImplemented),
     ] as [(String, S3Error.Code)])
   func aRuleThatIsUnclearOrImpossibleFailsTheWhole(rule: String, code: S3Error.Code) {
     #expect(#expect(throws: S3Error.self) { try lifecycle(Self.daily, rule) }?.code == code)
@@ -85,6 +86,20 @@ struct S3LifecycleTests {
     var settings = SharedSettings()
     try bucket.setLifecycle(lifecycle(rule), in: &settings)
     #expect(settings.rules.map { $0.expiry?.moment } == [nil, nil])
+    #expect(try shown(settings).hasSuffix("\"><Rule>\(rule)</Rule></LifecycleConfiguration>"))
+  }
+
+  @Test func rulesAboutVersionsComeBackAndMarkersGoOnceTheBucketHasVersioning() throws {
+    let rule =
+      "<ID>m</ID><Filter></Filter><Status>Enabled</Status><Expiration><ExpiredObjectDeleteMarker>true"
+      + "</ExpiredObjectDeleteMarker></Expiration><NoncurrentVersionExpiration><NoncurrentDays>2</NoncurrentDays>"
+      + "<NewerNoncurrentVersions>3</NewerNoncurrentVersions></NoncurrentVersionExpiration>\(Self.abort)"
+    var settings = SharedSettings()
+    try bucket.setLifecycle(lifecycle(rule), in: &settings)
+    #expect(settings.rules.map { $0.expiry?.removesLoneMarkers } == [nil, nil])
+    try bucket.change(.status(isEnabled: true), name: "n", in: &settings)
+    let expiries = settings.rules.compactMap(\.expiry)
+    #expect(expiries.map(\.removesLoneMarkers) == [true, nil] && expiries.map(\.oldVersionSeconds) == [nil, 172_800])
     #expect(try shown(settings).hasSuffix("\"><Rule>\(rule)</Rule></LifecycleConfiguration>"))
   }
 

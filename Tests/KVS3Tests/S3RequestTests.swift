@@ -27,6 +27,7 @@ struct S3RequestTests {
       ("GET /b/k?Signature=1&Key-Pair-Id=a&Expires=1", [:], nil),
       ("GET /b/k?q=X-Amz-Signature=1", [:], nil), ("GET /b/k", ["x-amz-cf-id": "1"], nil),
       ("GET /b/?list-type=2", [:], "bbb/"), ("GET /b/?location", [:], "bbb/"), ("GET /b/?location=", [:], "bbb/"),
+      ("GET /b/?versions", [:], "bbb/"), ("GET /b/k?versions", [:], nil), ("GET /b/?list&versions", [:], nil),
       ("GET /b/?uploads", [:], "bbb/"), ("GET /b/k?location=here", [:], nil), ("GET /b/k?versionId=null", [:], "bbb/k"),
       ("OPTIONS /b/k?X-Amz-Signature=1", [:], nil), ("PUT /b/k", ["Content-Type": "multipart/form-data"], nil),
       ("POST /b/", ["Content-Type": "Multipart/Form-Data; boundary=a"], "bbb/"),
@@ -103,6 +104,7 @@ struct S3RequestTests {
       ("POST /bbb/k?uploads", .createUpload), ("POST /bbb/k?uploadId=u", .completeUpload(uploadID: "u")),
       ("DELETE /bbb/k?uploadId=u", .abortUpload(uploadID: "u")),
       ("PUT /bbb/k?partNumber=10000&uploadId=u", .uploadPart(number: 10_000, uploadID: "u")),
+      ("GET /bbb/k?retention", .getLock(.retention)), ("PUT /bbb/k?legal-hold", .putLock(.legalHold)),
       ("PUT /bbb?versioning", .putBucketSetting(.versioning)),
       ("DELETE /bbb?lifecycle", .deleteBucketSetting(.lifecycle)), ("DELETE /bbb?metrics", .deleteBucketSetting(nil)),
       ("DELETE /bbb?versioning", .notImplemented("deleting ?versioning of a bucket")),
@@ -115,7 +117,7 @@ struct S3RequestTests {
 
   @Test(arguments: [
     ("x-amz-server-side-encryption", "AES256"), ("x-amz-server-side-encryption-customer-key", "k"),
-    ("x-amz-object-lock-mode", "GOVERNANCE"), ("x-amz-write-offset-bytes", "5"),
+    ("x-amz-object-lock-other", "ON"), ("x-amz-write-offset-bytes", "5"),
   ])
   func whatWouldBeMissedIsNotPassedOver(name: String, value: String) throws {
     let action = try #require(try Self.request("PUT /bbb/k", [name: value])).action
@@ -131,6 +133,7 @@ struct S3RequestTests {
       ("GET /bbb?encoding-type=xml", .invalidArgument),
       ("GET /bbb?list-type=2&continuation-token=%21", .invalidArgument),
       ("GET /bbb/%C2%AE%C2%8A-", .invalidURI), ("GET /bbb/%AE", .invalidURI), ("GET /bbb/k?a=%2", .invalidURI),
+      ("PUT /bbb/k?versionId=ffffffffffffff00fffe", .invalidArgument), ("DELETE /bbb/k?retention", .invalidRequest),
       ("GET /bbb/k?versionId=1", .noSuchVersion), ("PUT /bbb/k?uploadId=u", .invalidArgument),
       ("PUT /bbb/k?uploadId=u&partNumber=0", .invalidArgument),
       ("PUT /bbb/k?uploadId=u&partNumber=10001", .invalidArgument), ("POST /bbb/k", .methodNotAllowed),

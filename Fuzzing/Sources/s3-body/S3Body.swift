@@ -98,6 +98,7 @@ private func checkDocument(_ body: [UInt8]) {
   mayFail { () throws(S3Error) in _ = try S3BucketLocation.region(document) }
   mayFail { () throws(S3Error) in _ = try S3PublicAccessBlock(document) }
   checkRules(document)
+  checkLocks(document)
   if let list = try? S3AccessList(document) {
     require(read(list.document).flatMap { try? S3AccessList($0) } == list, "a list is read as it was written")
   }
@@ -121,6 +122,24 @@ private func checkRules(_ document: XMLElement) {
   if let shown = try? bucket.corsDocument(settings) {
     require(read(shown).flatMap { try? S3CORS($0, for: bucket) }?.rules == settings.rules, "CORS rules come back")
   }
+}
+
+/// What is shown of a lock or of a bucket's versioning means the same.
+private func checkLocks(_ document: XMLElement) {
+  let now = HTTPDate(secondsSince1970: 0)
+  mayFail { () throws(S3Error) in _ = try S3VersioningChange(versioning: document) }
+  mayFail { () throws(S3Error) in _ = try VersionLock.Change(of: .legalHold, document, now: now) }
+  if let change = try? VersionLock.Change(of: .retention, document, now: now), case .retention(let retention?) = change
+  {
+    let shown = (try? VersionLock(retention).document(of: .retention)).flatMap(read)
+    require(shown.flatMap { try? VersionLock.Change(of: .retention, $0, now: now) } == change, "a retention comes back")
+  }
+  guard let change = try? S3VersioningChange(locks: document) else { return }
+  var settings = SharedSettings()
+  bucket.beginLocks(name: "name", in: &settings)
+  mayFail { () throws(S3Error) in try bucket.change(change, name: "name", in: &settings) }
+  let shown = (try? bucket.locksDocument(settings)).flatMap(read)
+  require(shown.flatMap { try? S3VersioningChange(locks: $0) } == change, "a default retention comes back")
 }
 
 private func checkPolicy(_ text: [UInt8]) {

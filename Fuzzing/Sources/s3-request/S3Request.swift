@@ -19,6 +19,7 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let tags = try S3Tags(head).tags
     require(try S3Tags(tags.reversed()).tags == tags, "tags have one order")
   }
+  mayFail { () throws(S3Error) in _ = try VersionLock(s3: head.fields, now: HTTPDate(secondsSince1970: 0)) }
   require(!S3Conditions.ofObject(head).contains(prefix: "x-amz-"), "conditions are HTTP's")
   mayFail { () throws(S3Error) in try checkSignature(head) }
   return 0

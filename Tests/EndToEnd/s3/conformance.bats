@@ -1,4 +1,4 @@
-# The tests of S3 by others: ceph/s3-tests, of which S3TESTS names a checkout. Those in helpers/data/s3-tests.txt need no versions,
+# The tests of S3 by others: ceph/s3-tests, of which S3TESTS names a checkout. Those in helpers/data/s3-tests.txt need no
 # encryption or grants to single users.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.

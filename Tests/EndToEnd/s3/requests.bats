@@ -164,8 +164,9 @@ by_host() {
   s3 1 absent -X PUT
   echo value >value
   refuses NotImplemented 501 1 absent/x --upload-file value -H 'x-amz-server-side-encryption: AES256'
-  refuses NotImplemented 501 1 'absent?versioning' -X PUT --data '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
-  refuses NotImplemented 501 1 absent/x --upload-file value -H 'x-amz-object-lock-legal-hold: ON'
+  refuses NotImplemented 501 1 'absent?versioning' -X PUT --data '<VersioningConfiguration><MfaDelete>Enabled</MfaDelete></VersioningConfiguration>'
+  refuses NotImplemented 501 1 absent/x --upload-file value -H 'x-amz-object-lock-other: ON'
+  refuses InvalidRequest 400 1 absent/x --upload-file value -H 'x-amz-object-lock-legal-hold: ON'
   refuses NotImplemented 501 1 absent/x --upload-file value -H 'x-amz-acl: public-read'
   refuses NotImplemented 501 1 absent/x --upload-file value -H 'x-amz-grant-read: id=x'
   refuses NotImplemented 501 1 absent-too -X PUT -H 'x-amz-acl: authenticated-read'

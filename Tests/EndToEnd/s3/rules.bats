@@ -20,9 +20,6 @@ setup_file() {
   eventually 60 has_layout
 }
 
-# add_key NAME PERMISSIONS
-add_key() { echo "$1=sha256:$(printf %s "$1" | sha256sum | cut -d ' ' -f 1) s3:$SECRET $2" >>"$CLUSTER/tokens"; }
-
 has_layout() { curl --silent --user main:main "$(url 2 '?status')" | jq -e '.layout and (.progress | not)'; }
 
 teardown_file() { kill_cluster; }
@@ -123,8 +120,8 @@ ilm/ expires after 7d
 ilm/tmp/ expires after 2d if tagged a=b, tagged c=d and larger than 1024 bytes
 ilm/ expires after 3d if smaller than 1024 bytes' "$(rules ilm/)"
   assert_matches 'kvctl:90min:short/' "$(mc ilm rule ls k/ilm)"
-  run ! mc ilm rule add --noncurrent-expire-days 1 k/ilm
-  assert_matches 'only one version' "$output"
+  run ! mc ilm rule add --noncurrent-expire-newer 1 k/ilm
+  assert_matches 'lacks NoncurrentDays' "$output"
   mc ilm rule rm --id kvctl:90min:short/ k/ilm
   assert_equal 3 "$(rules ilm/ | wc -l)"
   mc ilm rule rm --all --force k/ilm

@@ -145,9 +145,9 @@ def settings() -> None:
     s3.put_public_access_block(Bucket=BUCKET, **block)
     s3.create_bucket(Bucket="public")
     refused(s3.put_public_access_block, "NotImplemented", {}, Bucket="public", **block)
-    refused(s3.put_bucket_versioning, "NotImplemented", {}, VersioningConfiguration={"Status": "Enabled"})
-    rule = {"Status": "Enabled", "Prefix": "", "NoncurrentVersionExpiration": {"NoncurrentDays": 1}}
-    refused(s3.put_bucket_lifecycle_configuration, "NotImplemented", {}, LifecycleConfiguration={"Rules": [rule]})
+    refused(s3.put_bucket_versioning, "NotImplemented", {}, VersioningConfiguration={"Status": "Enabled", "MFADelete": "Enabled"})
+    rule = {"Status": "Enabled", "Prefix": "", "NoncurrentVersionTransitions": [{"NoncurrentDays": 1, "StorageClass": "GLACIER"}]}
+    refused(s3.put_bucket_lifecycle_configuration, "InvalidStorageClass", {}, LifecycleConfiguration={"Rules": [rule]})
     policy = {name: s3.get_bucket_acl(Bucket=BUCKET)[name] for name in ("Owner", "Grants")}
     s3.put_bucket_acl(Bucket=BUCKET, AccessControlPolicy=policy)
     policy["Grants"].append({"Grantee": {"Type": "CanonicalUser", "ID": "reader"}, "Permission": "WRITE"})

@@ -22,6 +22,9 @@ configure_s3() {
   configure all s3 '[Access]' "Tokens=$tokens" '[Cluster]' "Secret=$secret"
 }
 
+# add_key NAME PERMISSIONS
+add_key() { echo "$1=sha256:$(printf %s "$1" | sha256sum | cut -d ' ' -f 1) s3:$SECRET $2" >>"$CLUSTER/tokens"; }
+
 # start_copies_for_s3 [NAME...]: a cluster with three copies of each value on four nodes, for all tests of a file.
 start_copies_for_s3() {
   export CLUSTER=$BATS_FILE_TMPDIR/cluster
