@@ -86,7 +86,7 @@ import Testing
     bytes += [0x01, 0x23, 0x45, 0x67, 0x89, 0xAB, 0xCD, 0xEF]
     var expected = Self.attribute
     expected.request = RequestToken(number: 0x0123_4567_89AB_CDEF)
-    #expect(ValueAttribute.byteCountMax == bytes.count)
+    #expect(ValueAttribute.byteCountWithToken == bytes.count)
     #expect(try ValueAttribute(decoding: bytes) == expected)
     #expect(expected.encoded == bytes)
     for byteCount in 55..<bytes.count {

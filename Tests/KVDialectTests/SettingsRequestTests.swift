@@ -23,7 +23,7 @@ import Testing
 
   @Test(arguments: [
     "PUT rules", "PUT rules&prefix=a", "PUT rules&prefix=&public", "PUT rules&prefix=a&public=no",
-    "PUT rules&prefix=a&keep=1",
+    "PUT rules&prefix=a&hold=1", "PUT rules&prefix=a&keep=0", "DELETE rules&prefix=a&kind=versioning",
     "PUT rules&prefix=a&expire=0", "PUT rules&prefix=a&origins=", "PUT rules&prefix=a&origins=http://a%0Ab%01",
     "DELETE rules", "DELETE rules&prefix=a&public", "DELETE tokens", "DELETE tokens&name=a&name=b", "GET tokens&name=a",
   ])

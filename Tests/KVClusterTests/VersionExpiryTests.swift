@@ -1,0 +1,70 @@
+import KVCore
+import KVHTTP
+import Testing
+
+@testable import KVCluster
+
+@Suite struct VersionExpiryTests {
+  private static let enabled = PrefixRule.Effect.versioning(BucketVersioning(isEnabled: true))
+
+  private static func lifecycle(_ edit: (inout Expiry) -> Void) -> PrefixRule.Effect {
+    var expiry = Expiry(nil)
+    edit(&expiry)
+    return .expiry(expiry)
+  }
+
+  private func expiry(_ effects: [PrefixRule.Effect]) -> VersionExpiry {
+    VersionExpiry(of: Array("b/k".utf8), effects.map { PrefixRule(prefix: Array("b/".utf8), $0) })
+  }
+
+  private func record(isNull: Bool = false) -> VersionRecord {
+    var record = VersionRecord(number: VersionNumber(Ballot(counter: 1, member: Member(1))), storedAtMilliseconds: 0)
+    (record.isNull, record.replacedAtMilliseconds) = (isNull, 1_000_000)
+    return record
+  }
+
+  /// How many seconds after its replacement a version is first due; nil if not within 1000.
+  private func age(
+    _ record: VersionRecord, _ effects: PrefixRule.Effect..., current: VersionRecord? = nil, newerCount: Int = 0
+  ) -> Int? {
+    let old = ListedValue(
+      key: [1], byteCount: 1, checksum: nil, modifiedAt: .init(secondsSince1970: 0), versionRecord: record)
+    return (0..<1000).first { seconds in
+      let now = HTTPDate(secondsSince1970: 1000 + ExpirySchedule.marginSeconds + seconds)
+      return !expiry(effects).tagLists(removing: old, current: current, newerCount: newerCount, at: now).isEmpty
+    }
+  }
+
+  @Test func aHiddenVersionStaysForTheLongestKeepRule() {
+    #expect(age(record(isNull: true), .keep(seconds: 30), .keep(seconds: 70)) == 70)
+    #expect(age(record(isNull: true)) == VersionExpiry.unruledSeconds)
+  }
+
+  @Test func whatS3ShowsGoesOnlyByALifecycleAndNotBeforeTheKeepRuleAllows() {
+    let old = Self.lifecycle { $0.oldVersionSeconds = 50 }
+    #expect(age(record(), Self.enabled, .keep(seconds: 30)) == nil)
+    #expect(age(record()) == nil)
+    #expect(age(record(), Self.enabled, old) == 50)
+    #expect(age(record(), Self.enabled, old, .keep(seconds: 70)) == 70)
+    var current = record()
+    current.nullNumber = current.number
+    #expect(age(record(isNull: true), Self.enabled, current: current) == nil)
+  }
+
+  @Test func theNewestAndTheLockedStay() {
+    let old = Self.lifecycle { ($0.oldVersionSeconds, $0.newerVersionCount) = (50, 2) }
+    #expect(age(record(), Self.enabled, old, newerCount: 1) == nil)
+    var locked = record()
+    locked.lock = VersionLock(.init(.governance, untilMilliseconds: 1_502_000))
+    #expect(age(locked, Self.enabled, old, newerCount: 2) == 500)
+  }
+
+  @Test func aLoneMarkerOfS3GoesOnlyByARule() {
+    let now = HTTPDate(secondsSince1970: 100)
+    #expect(expiry([.keep(seconds: 1000)]).removesLone(record(isNull: true), at: now))
+    #expect(!expiry([Self.enabled]).removesLone(record(), at: now))
+    #expect(expiry([Self.enabled, Self.lifecycle { $0.removesLoneMarkers = true }]).removesLone(record(), at: now))
+    #expect(!expiry([Self.enabled, .expiry(Expiry(.after(seconds: 100)))]).removesLone(record(), at: now))
+    #expect(expiry([Self.enabled, .expiry(Expiry(.after(seconds: 99)))]).removesLone(record(), at: now))
+  }
+}
