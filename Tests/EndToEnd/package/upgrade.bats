@@ -290,3 +290,21 @@ checksums_beside_e1af79b() {
 @test "S3's newer checksums are checked or refused beside e1af79b, with one copy" { checksums_beside_e1af79b 1; }
 
 @test "S3's newer checksums are checked or refused beside e1af79b, with three copies" { checksums_beside_e1af79b 3; }
+
+@test "versions wait for the last host of e1af79b, which then refuses the store" {
+  local node rule
+  start_beside_e1af79b 3
+  rule=$(url 1 '?rules&prefix=docs/&keep=7d')
+  echo before | curl --silent --fail --upload-file - "$(url 2 docs/a)"
+  assert_matches 'node2, node3 and node4 must be started or upgraded' "$(curl --silent -X PUT "$rule")"
+  assert_equal 'kvnode 1' "$(sort -u "$CLUSTER"/node?/format)"
+  assert_equal null "$(curl --silent --fail "$(url 1 'docs/a?versions')" | jq -r '.versions[].version')"
+  for node in 2 3 4; do replace_node "$node" "$KVNODE"; done
+  curl --silent --fail -X PUT "$rule"
+  assert_equal '' "$(del 3 docs/a)"
+  assert_equal before "$(curl --silent --fail "$(url 4 "docs/a?version=$(
+    curl --silent --fail "$(url 1 'docs/a?versions')" | jq -r '.versions[1].version')")")"
+  kill_node 2
+  run -78 timeout 60 "$KVNODE_E1AF79B" --config "$CLUSTER/node2.conf"
+  assert_matches "its file 'format' says 'kvnode 3" "$output"
+}
