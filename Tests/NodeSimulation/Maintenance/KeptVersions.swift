@@ -30,6 +30,11 @@ extension Maintenance {
         throw Violation("a version was copied instead of linked")
       }
     }
+    store.set(ValuePath.shards.map { _ in GroupOwnership(epoch: 0, isShared: false) })
+    do {
+      try await put(keys[0], in: store)
+      throw Violation("a sole owner replaces a version without a round")
+    } catch StoreError.versioned {}
   }
 
   private func accept(_ version: ValueVersion, for key: Key, in store: Store) async throws {

@@ -92,10 +92,17 @@ struct InterruptedChanges {
     }
   }
 
-  /// A version is replaced between the two listings of which a listing of versions consists.
+  /// A version is replaced while the owners' pages of old versions are on their way, and then at any moment of a slow listing.
   private func writeAmidListing() async throws {
     try await write()
-    let lister = anyHost
+    let (lister, name) = (anyHost, "%00kvnode".utf8)
+    let trap = world.network.hold { body in body.indices.contains { body[$0...].starts(with: name) } }
+    async let held: Void = versions.list("\(VersionedKey.bucket)/", limit: 1000, at: lister)
+    await pause(0.2)
+    world.network.disarm()
+    try await write()
+    trap.release()
+    try await held
     world.network.slowDown(lister)
     defer { world.network.slowDown(nil) }
     for _ in 0..<6 {

@@ -20,6 +20,7 @@ extension NodeWorld {
       group.addTask { try await self.keepRemoving("\(dated)?version=\(id)", lockedUntil: date) }
       for key in keys { group.addTask { try await self.keepReplacing(key, until: end) } }
     }
+    try await replaceAfterStartWithSlowClock(keys)
     try await awaitExpiry(of: keys)
     // A write in doubt may have left a second version.
     for version in try await client.versions(of: dated, at: host.index) ?? [] {
@@ -48,17 +49,47 @@ extension NodeWorld {
   private func keepReplacing(_ key: String, until endSeconds: Double) async throws {
     var previous: String?
     while driver.seconds < endSeconds, !Task.isCancelled {
-      let (begun, certainSeconds) = (driver.seconds, Self.keepSeconds - 1)
+      let begun = driver.seconds
       let reply = await client.send("PUT", key, [], Values.bytes(of: 1), to: anyMember)
       if let replaced = exchange(&previous, with: reply.fields[VersionRecord.numberField]) {
-        await pause(max(begun + certainSeconds - 0.7 - driver.seconds, 0))
-        let status = await client.send("GET", "\(key)?version=\(replaced)", to: anyMember).status
-        if status == 404, driver.seconds < begun + certainSeconds {
-          throw Violation("an old version has expired early")
-        }
+        try await checkKept(replaced, of: key, since: begun)
       }
       await pause(driver.draw { $0.ticks(0.1...2) })
     }
+  }
+
+  /// Reads an old version shortly before it may go. The other clocks differ by up to a second.
+  private func checkKept(_ id: String, of key: String, since begun: Double) async throws {
+    let certain = begun + Self.keepSeconds - 1
+    await pause(max(certain - 0.7 - driver.seconds, 0))
+    if await client.send("GET", "\(key)?version=\(id)", to: anyMember).status == 404, driver.seconds < certain {
+      throw Violation("an old version has expired early")
+    }
+  }
+
+  /// A host starts with its clock a day behind, and must decide about writes at once. The versions that they replace are old enough to
+  /// go, if their time as old versions is taken to begin too early.
+  private func replaceAfterStartWithSlowClock(_ keys: [String]) async throws {
+    let members = driver.draw { $0.shuffled(administrator.members) }
+    guard members.count > 1 else { return }
+    let (slow, receiver, keys) = (members[0], members[1], keys.map { "\($0)a" })
+    var ids: [String?] = []
+    for key in keys { ids.append(try await insist("PUT", key, at: receiver).fields[VersionRecord.numberField]) }
+    await pause(Self.keepSeconds + 3)
+    slow.kill()
+    slow.clockErrorSeconds = -86_400
+    try await slow.start()
+    let begun = driver.seconds
+    try await withThrowingDiscardingTaskGroup { group in
+      for case (let key, let id?) in zip(keys, ids) {
+        group.addTask {
+          _ = await self.client.send("DELETE", key, to: receiver.index)
+          try await self.checkKept(id, of: key, since: begun)
+        }
+      }
+    }
+    slow.clockErrorSeconds = 0
+    for key in keys { try await insist("DELETE", key, at: receiver, on: [204, 404]) }
   }
 
   /// All old versions and lone markers must go. A clock that was ahead has dated some for tomorrow, so these are removed by id.
