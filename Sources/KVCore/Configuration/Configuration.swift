@@ -57,7 +57,7 @@ package struct Configuration: Sendable, Equatable {
   /// Whether `peers` has this host although the files have no `[Peers]`.
   package private(set) var isListImplied = false
 
-  /// The same with a list of this host alone, if there is none: its disks need a layout even if there is no other host.
+  /// The same with a list of this host alone, if there is none: its disks or versions need a layout even if there is no other host.
   package var listingItself: Configuration {
     guard peers.isEmpty else { return self }
     var configuration = self

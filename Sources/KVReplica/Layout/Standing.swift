@@ -63,7 +63,22 @@ extension LayoutStore {
 
   /// Ends that, and waits a moment for the layout. Returns the cluster as it is then.
   package func foundAlone() async -> Cluster {
-    guard store.usage.total.count.values == 0 else { return current.value }
+    store.usage.total.count.values == 0 ? await awaitOwnLayout() : current.value
+  }
+
+  /// Versions are changed by rounds, which need a layout. So a host without `[Peers]` becomes a cluster of its own. False if there is
+  /// no layout yet.
+  package func prepareForVersions() async -> Bool {
+    guard known == nil else { return true }
+    if current.value.configuration.peers.isEmpty {
+      // The format tells the next start to list this host again.
+      guard await store.changingLayout({ (try? store.allowVersions()) != nil }) else { return false }
+      _ = current.replace(by: current.value.configuration.listingItself)
+    }
+    return await awaitOwnLayout().topology.layout != nil
+  }
+
+  private func awaitOwnLayout() async -> Cluster {
     state.withLock { $0.isLayoutWanted = true }
     changes.signal()
     _ = try? await current.retryingIfStale(current.value, for: .seconds(5)) { cluster throws(ExchangeError) in

@@ -46,8 +46,8 @@ struct NodeParts: Sendable {
       configuration.dataDirectory, stateDirectory, Metrics(), PipePool()
     )
     store = try Self.store(configuration, stateDirectory, executors, StampClock(), keptOpenMax: budget.keptOpenMax)
-    let current = CurrentCluster(
-      Cluster(configuration.diskPatterns.isEmpty ? configuration : configuration.listingItself))
+    let needsLayout = !configuration.diskPatterns.isEmpty || store.mayHaveVersions
+    let current = CurrentCluster(Cluster(needsLayout ? configuration.listingItself : configuration))
     let certificate = try ServerCertificate(configuration.tls, logger)
     (self.current, self.certificate) = (current, certificate)
     peers = PeerClient(

@@ -54,6 +54,10 @@ struct SettingsRecord: Sendable {
       throw .refused(Failure(.unavailable, "\(subject): \(reason)", outcome: outcome))
     }
     try check(await exchange.absentHosts(), .none)
+    guard await values.peerRequests.layouts.prepareForVersions() else {
+      let reason = "versions need the hosts to have agreed on a list (kvctl status); then repeat the request"
+      throw .refused(Failure(.unavailable, "\(subject): \(reason)", outcome: WriteOutcome.none))
+    }
     try check(try await change(subject, edit), .unknown)
   }
 

@@ -89,6 +89,30 @@ keeps_in_every_dialect() {
 
 @test "what nc and HTTP replace or delete stays, with three copies" { keeps_in_every_dialect 3; }
 
+@test "a host without [Peers] keeps versions, also after a restart and a reload, and shares them with hosts that join it" {
+  local node
+  sed -i '/^\[Peers\]/,$d' "$CLUSTER/node1.conf"
+  start_node 1
+  write 1 docs/a one
+  keep docs/ 7d
+  write 1 docs/a two
+  kill_node 1
+  start_node 1
+  reload_and_wait 1
+  write 1 docs/a three
+  assert_equal 'three two one' "$(history 1 docs/a)"
+  assert_equal 'null null' "$(status 1 progress) $(status 1 attention)"
+  for node in 1 2 3; do list_copies "$node" 3 1 2 3; done
+  start_node 2
+  start_node 3
+  reload 1
+  eventually 120 is_settled 1 1 2 3
+  eventually 60 has_old_files 6
+  kill_node 1
+  write 2 docs/a four
+  assert_equal 'four three two one' "$(history 3 docs/a)"
+}
+
 @test "an old version is the very file that was the value, and the lines of value-format.md get it back" {
   local inodes
   start_with 3
