@@ -7,24 +7,30 @@ import SimulationSupport
 extension NodeWorld {
   private static let keepSeconds = 6.0
   private static let briefPrefix = "brief/"
+  private static let datedPrefix = "\(VersionedKey.bucket)/dated/"
 
   func liveWithExpiringVersions() async throws {
     let (rule, host) = ("?rules&prefix=\(Self.briefPrefix)", administrator.members[0])
     try await insist("PUT", "\(rule)&keep=\(Int(Self.keepSeconds))", at: host)
-    let (dated, keys) = ("\(VersionedKey.bucket)/dated", (0..<4).map { "\(Self.briefPrefix)\($0)" })
-    let id = try required(await insist("PUT", dated, Values.bytes(of: 1), at: host).fields[VersionRecord.numberField])
+    let keys = (0..<4).map { "\(Self.briefPrefix)\($0)" }
     let (end, date) = (driver.seconds + 20, HTTPDate(secondsSince1970: HTTPDate.now.secondsSince1970 + 18))
-    try await insistOnS3("\(dated)?retention&versionId=\(id)", VersionWorkload.compliance(until: date.timestamp))
+    // Several, so that the host with the wrong clock decides about one.
+    var locked: [String] = []
+    for key in (0..<4).map({ "\(Self.datedPrefix)\($0)" }) {
+      let id = try required(await insist("PUT", key, at: host).fields[VersionRecord.numberField])
+      try await insistOnS3("\(key)?retention&versionId=\(id)", VersionWorkload.compliance(until: date.timestamp))
+      locked.append("\(key)?version=\(id)")
+    }
     try await withThrowingDiscardingTaskGroup { group in
       group.addTask { try await self.upsetClock(until: end) }
-      group.addTask { try await self.keepRemoving("\(dated)?version=\(id)", lockedUntil: date) }
+      for target in locked { group.addTask { try await self.keepRemoving(target, lockedUntil: date) } }
       for key in keys { group.addTask { try await self.keepReplacing(key, until: end) } }
     }
     try await replaceAfterStartWithSlowClock(keys)
     try await awaitExpiry(of: keys)
     // A write in doubt may have left a second version.
-    for version in try await client.versions(of: dated, at: host.index) ?? [] {
-      try await insist("DELETE", "\(dated)?version=\(version.id)", at: host, on: [204, 404])
+    for version in try await client.versions(of: Self.datedPrefix, at: host.index) ?? [] {
+      try await insist("DELETE", "\(version.key)?version=\(version.id)", at: host, on: [204, 404])
     }
     try await insist("DELETE", rule, at: host, on: [200, 404])
     try await readAtRest()
@@ -42,7 +48,7 @@ extension NodeWorld {
         return driver.note("locks ended", "\(target) is removed")
       }
       guard lateSeconds < 60 else { throw Violation("a lock does not end") }
-      await pause(0.5)
+      await pause(1)
     }
   }
 

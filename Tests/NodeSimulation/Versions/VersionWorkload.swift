@@ -191,7 +191,8 @@ struct VersionWorkload: Sendable {
     for key in keys where key.name.hasPrefix(name) && key.hasRoom {
       let shown = all.filter { $0.key == key.name }
       guard !shown.contains(where: \.isUndecided) else { continue }
-      try learn(shown, of: key)
+      // A value from before that gets its id between two pages is listed under both names.
+      try learn(all.count > limit ? shown.filter { $0.id != VersionChecker.unnumbered } : shown, of: key)
       await key.record(.list, since: begun) { ($0.ids, $0.result) = (shown.map(\.id), .done) }
     }
   }
