@@ -5,9 +5,8 @@ function showCommands(key) {
   fill(byID("commands"), Object.entries(fetchCommands(key)).map(([tool, line]) =>
     element("div", { class: "command" }, element("h4", {}, tool), line
       ? [element("pre", { tabindex: "0", "aria-label": `The command for ${tool}` }, element("code", {}, line)),
-        element("button", { type: "button", "data-tool": tool, onclick: () => copyText(line, `Copied for ${tool}`) }, "Copy",
-          element("span", { class: "unseen" }, ` the command for ${tool}`))]
-      : element("p", { class: "quiet" }, `${tool} cannot fetch this value.`))));
+        button(["Copy", element("span", { class: "unseen" }, ` the command for ${tool}`)], () => copyText(line, `Copied for ${tool}`), { "data-tool": tool })]
+      : remark(`${tool} cannot fetch this value.`))));
 }
 
 /** Copies text, and says what that was. */

@@ -18,7 +18,7 @@ async function openDetails(key) {
   try {
     const entry = listing.rows.find((row) => row.key === key) ?? await findEntry(key, signal);
     if (signal.aborted) return;
-    if (!entry) return fill(byID("preview"), element("p", { class: "quiet" }, "There is no value with this name. It may have been deleted or renamed."));
+    if (!entry) return fill(byID("preview"), remark("There is no value with this name. It may have been deleted or renamed."));
     fill(byID("details-actions"), actions(entry));
     fill(byID("details-facts"), facts(entry));
     showCommands(key);
@@ -29,7 +29,7 @@ async function openDetails(key) {
     ]);
     if (!signal.aborted) fill(byID("details-facts"), facts(entry, owners));
   } catch (error) {
-    if (!signal.aborted) fill(byID("preview"), element("p", { class: "quiet" }, error.message));
+    if (!signal.aborted) fill(byID("preview"), remark(error.message));
   }
 }
 
@@ -55,13 +55,12 @@ function closeDetails() {
 }
 
 function actions(entry) {
-  const button = (id, text, action) => element("button", { type: "button", id, onclick: action }, text);
   return [
-    button("details-download", "Download", () => download([entry])),
-    button("details-link", "Copy link", () => copyText(addressOfValue(entry.key), "Link copied")),
-    token.value && button("details-pass", "Copy link for 4 hours", () => copyPass(entry.key)),
-    button("details-move", "Rename…", () => rename([entry])),
-    element("button", { type: "button", id: "details-delete", class: "dangerous", onclick: () => removeValues([entry]) }, "Delete…"),
+    button("Download", () => download([entry]), { id: "details-download" }),
+    button("Copy link", () => copyText(addressOfValue(entry.key), "Link copied"), { id: "details-link" }),
+    token.value && button("Copy link for 4 hours", () => copyPass(entry.key), { id: "details-pass" }),
+    button("Rename…", () => rename([entry]), { id: "details-move" }),
+    button("Delete…", () => removeValues([entry]), { id: "details-delete", class: "dangerous" }),
   ];
 }
 

@@ -13,6 +13,10 @@ function element(name, attributes = {}, ...children) {
   return node;
 }
 
+const button = (text, onclick, attributes) => element("button", { type: "button", onclick, ...attributes }, text);
+
+const remark = (text) => element("p", { class: "quiet" }, text);
+
 const byID = (id) => document.getElementById(id);
 
 /** Shows children in an element, in place of what it has. What has the focus there keeps it, if it is still there, or a link alike. */

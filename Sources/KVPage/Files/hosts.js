@@ -98,7 +98,7 @@ function hostRow(node, layout, isMeant) {
       element("small", {}, `${bytesText(told.free)} free of ${bytesText(told.total)}${fullText(told)}${cacheText(told)}`)] : "–"),
     hostCell("Values", told ? [told.counting ? "counting…" : countText(told.values), element("small", {}, bytesText(told.bytes))] : "–"),
     hostCell("Connections", told && !node.error ? [countText(told.connections), " ",
-      element("button", { type: "button", id: `plots-of-${node.node}`, class: "quiet", onclick: () => showHistoryOf(node.node) }, "Plots")] : "–"),
+      button("Plots", () => showHistoryOf(node.node), { id: `plots-of-${node.node}`, class: "quiet" })] : "–"),
     hostCell("Up for", told && !node.error ? spanText(told.uptime) : "–"),
     hostCell("Layout", told?.layout ? `${told.layout}` : "–"),
     hostCell("Version", told ? printable(told.version) : "–"));

@@ -9,9 +9,8 @@ function startJob(text) {
   const controller = new AbortController();
   const label = element("span", { class: "job-text" }, text);
   const bar = element("progress", { "aria-label": text });
-  const button = element("button", { type: "button", onclick: () => controller.abort() }, "Stop");
-  const row = element("li", {}, label, bar, button);
-  const job = { controller, signal: controller.signal, label, bar, button, row, shownAt: 0 };
+  const row = element("li", {}, label, bar, button("Stop", () => controller.abort()));
+  const job = { controller, signal: controller.signal, label, bar, row, shownAt: 0 };
   jobs.add(job);
   byID("jobs").append(row);
   byID("jobs").hidden = false;
@@ -36,7 +35,7 @@ function endJob(job, text, failures = []) {
   };
   if (failures.length === 0 && !job.signal.aborted) return close();
   const shown = failures.slice(0, 100);
-  fill(job.row, element("span", { class: "job-text" }, text), element("button", { type: "button", onclick: close }, "Close"),
+  fill(job.row, element("span", { class: "job-text" }, text), button("Close", close),
     failures.length > 0 && element("ul", {}, shown.map((failure) => element("li", {}, element("bdi", {}, failure))),
       failures.length > shown.length && element("li", {}, `and ${countText(failures.length - shown.length)} more`)));
 }

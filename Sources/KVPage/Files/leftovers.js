@@ -8,7 +8,7 @@ async function showLeftovers() {
   const text = found && leftoversText(found);
   if (!text || values.prefix !== "") return;
   fill(byID("leftovers"), element("span", {}, `Beside the values: ${text}.`),
-    element("button", { type: "button", id: "free-leftovers", onclick: () => freeLeftovers(text) }, "Free the space"));
+    button("Free the space", () => freeLeftovers(text), { id: "free-leftovers" }));
   byID("leftovers").hidden = false;
 }
 

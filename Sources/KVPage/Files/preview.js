@@ -18,8 +18,6 @@ function previewKind(type = "", key) {
   return Object.keys(byName).find((kind) => byName[kind].test(extension ?? "")) ?? "text";
 }
 
-const remark = (text) => element("p", { class: "quiet" }, text);
-
 async function showPreview(entry, path, signal) {
   const kind = previewKind(entry.type, entry.key);
   if (entry.size === 0) return fill(byID("preview"), remark("The value is empty."));
