@@ -12,13 +12,14 @@ struct Kvctl: ParsableCommand {
     usage: "kvctl [<options>] <subcommand>",
     discussion: """
       Exit status: 0 success; 1 other failure; 2 no such key; 3 checksum mismatch; 4 a host is unreachable or \
-      unavailable; 5 the condition of --if-match or --no-clobber was not met; 64 wrong usage; 78 invalid \
+      unavailable; 5 a condition, such as --if-match or --no-clobber, was not met; 64 wrong usage; 78 invalid \
       configuration; 130 stopped by a signal, such as Ctrl-C. If several values fail for different reasons, it is 1.
       """,
     version: Version.current,
     subcommands: [
       Put.self, Get.self, Cat.self, Sync.self, Copy.self, Move.self, Delete.self, Stat.self, List.self, DiskUsage.self,
-      Purge.self, Where.self, Status.self, InitCommand.self, JoinCommand.self, HostCommand.self, LayoutCommand.self,
+      Versions.self, Undelete.self, Undo.self, Purge.self, Where.self, Status.self, InitCommand.self, JoinCommand.self,
+      HostCommand.self, LayoutCommand.self,
       DiskCommand.self, TokenCommand.self, RuleCommand.self, CertificateCommand.self, Check.self, Adopt.self,
       Compress.self, SnapshotCommand.self, Bench.self, CompleteKeys.self,
     ])
@@ -31,7 +32,7 @@ struct Kvctl: ParsableCommand {
       Process.writeError("kvctl: an argument is not UTF-8; write keys percent-encoded and add --encoded\n")
       Process.exit(ExitStatus.usage.rawValue)
     }
-    let arguments = Array(CommandLine.arguments.dropFirst())
+    let arguments = Invocation.renamingVersion(in: Array(CommandLine.arguments.dropFirst()))
     let command = Invocation.command(in: arguments)
     if let command, !commandNames.contains(command) {
       let guess = Invocation.nearest(to: command, among: commandNames).map { ": did you mean \($0)?" }

@@ -132,6 +132,11 @@ struct MetricsPage: Sendable {
       text.single("kvnode_store_bytes", .gauge, "Bytes of the values stored on this node.", Double(now.bytes))
       text.single(
         "kvnode_store_saved_bytes", .gauge, "Bytes of the disk that packing values saves.", Double(now.savedBytes))
+      text.single(
+        "kvnode_store_old_versions", .gauge, "Old versions among the values stored on this node.",
+        Double(now.oldVersions))
+      text.single(
+        "kvnode_store_old_version_bytes", .gauge, "Bytes of these old versions.", Double(now.oldVersionBytes))
     }
     text.single(
       "kvnode_store_free_bytes", .gauge, "Bytes free on the file system with the values.", Double(now.freeBytes))

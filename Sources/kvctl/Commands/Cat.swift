@@ -17,17 +17,22 @@ struct Cat: ParsableCommand {
   @Flag(name: [.customShort("e"), .customLong("encoded")], help: "The keys are percent-encoded, as in a URL.")
   var isEncoded = false
 
+  @OptionGroup var versionOption: VersionOption
   @OptionGroup var retryOptions: RetryOptions
   @OptionGroup var nodeOptions: NodeOptions
   @OptionGroup(visibility: .private) var progress: ProgressOption
+
+  func validate() throws {
+    guard keys.count == 1 || versionOption.id == nil else { throw ValidationError("--version needs exactly one key") }
+  }
 
   func run() throws {
     try ending { () throws(CommandError) in
       var parsed: [Key] = []
       for text in keys { parsed.append(try KeyText.key(text, isEncoded: isEncoded)) }
-      let (nodes, retries) = (try nodeOptions.load(), retryOptions.forOne)
+      let (version, nodes, retries) = (try versionOption.parse(), try nodeOptions.load(), retryOptions.forOne)
       try Runtime.run { [parsed] () async throws(CommandError) in
-        for key in parsed { try await Get.get(key, nil, nodes, retries, showsProgress: false) }
+        for key in parsed { try await Get.get(key, version, nil, nodes, retries, showsProgress: false) }
       }
     }
   }

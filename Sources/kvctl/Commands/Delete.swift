@@ -9,6 +9,7 @@ struct Delete: ParsableCommand {
     commandName: "del", abstract: "Delete values.",
     usage: """
       kvctl del [<options>] <key> ...
+      kvctl del [<options>] <key> --version <id>
       kvctl del [<options>] --from <file>|-
       kvctl del -r [<options>] <prefix>
       kvctl del -r [<options>] --all
@@ -17,6 +18,8 @@ struct Delete: ParsableCommand {
       With -r, it deletes all values whose keys begin with the prefix and a slash. It first shows how many there are \
       and asks for confirmation; if standard input is not a terminal, --yes is required. An empty prefix is refused: \
       use --all to delete every value in the cluster.
+
+      With --version, it removes that version for good, whatever rule keeps it. This needs the permission purge.
       """,
     aliases: ["rm", "delete"])
 
@@ -51,6 +54,7 @@ struct Delete: ParsableCommand {
   @Option(help: ArgumentHelp("Delete only if the current value has this ETag.", valueName: "etag"))
   var ifMatch: EntityTag?
 
+  @OptionGroup var versionOption: VersionOption
   @OptionGroup var manyOptions: ManyOptions
   @OptionGroup var nodeOptions: NodeOptions
   @OptionGroup var progress: ProgressOption
@@ -65,6 +69,9 @@ struct Delete: ParsableCommand {
     guard !isRecursive || all || (from == nil && keys.count == 1) else { throw ValidationError("-r takes one prefix") }
     guard ifMatch == nil || (keys.count == 1 && !isRecursive) else {
       throw ValidationError("--if-match needs exactly one key")
+    }
+    guard versionOption.id == nil || (keys.count == 1 && !isRecursive && !dryRun && ifMatch == nil) else {
+      throw ValidationError("--version needs exactly one key, and cannot be combined with -r, --dry-run or --if-match")
     }
     guard !endsInNull || from != nil else { throw ValidationError("--null needs --from") }
   }
@@ -123,17 +130,24 @@ struct Delete: ParsableCommand {
   }
 
   private func deleteOne(_ nodes: Nodes) throws(CommandError) {
-    let deletion = Deletion(key: try KeyText.key(keys[0], isEncoded: isEncoded), entityTag: ifMatch)
+    let deletion = Deletion(
+      key: try KeyText.key(keys[0], isEncoded: isEncoded), entityTag: ifMatch, version: try versionOption.parse())
     let retries = manyOptions.forOne
     try Runtime.run { () async throws(CommandError) in
       let subject = "DEL \(deletion.key)"
+      // An earlier release might ignore the query, and delete the value.
+      if deletion.version != nil {
+        _ = try await VersionListing([VersionListRequest(of: deletion.key)], nodes, retries: retries).next()
+      }
       // After an attempt that went well unseen, the key would be gone.
       let isGone = try await retries.run(isRepeatable: false) { () async throws(CommandError) -> Bool in
         let connection = try await NodeConnection.open(
           nodes.candidates(for: deletion.key), nodes.configuration.limits, subject: subject)
         return try await deletion.run(over: connection)
       }
-      guard isGone else { throw .absent(subject) }
+      guard isGone else {
+        throw deletion.version == nil ? .absent(subject) : CommandError(.noSuchKey, "\(subject): no such version")
+      }
     }
   }
 }

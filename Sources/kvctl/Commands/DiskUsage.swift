@@ -10,7 +10,8 @@ struct DiskUsage: ParsableCommand {
     abstract: "Show the total size of the values under each prefix.",
     discussion: """
       Keys are grouped up to the next slash after the prefix. The last line is the total. If unfinished uploads or \
-      parts of old values use additional space, a line on standard error reports how much; kvctl purge frees it.
+      parts of old values use additional space, a line on standard error reports how much; kvctl purge frees it. \
+      Another line there reports the size of old versions.
       """,
     helpNames: .long)
 
@@ -46,15 +47,36 @@ struct DiskUsage: ParsableCommand {
         try show(usage.endGroup())
         if !isJSON { try output.write(usage.line(usage.total)) }
         let leftovers = await Self.leftovers(below: query.prefix, nodes)
+        let old = await Self.oldVersions(below: query.prefix, nodes)
         guard isJSON else {
+          if let old {
+            Process.writeError("besides: \(Counted(old.count, "old version")) (\(Quantity.bytes(old.bytes)))\n")
+          }
           if let leftovers { Process.writeError("besides: \(leftovers.text); kvctl purge frees the space\n") }
           return
         }
         var object = usage.total.json
         if showsGroups { object.add("groups", groups) }
         if let leftovers { object.add("leftovers", leftovers.json) }
+        if let old {
+          object.add("old_versions", old.count)
+          object.add("old_version_bytes", old.bytes)
+        }
         try output.write("\(object)\n")
       }
+    }
+  }
+
+  /// Nil if there are none, or they cannot be counted. An earlier release has neither rules nor versions.
+  private static func oldVersions(below prefix: [UInt8], _ nodes: Nodes) async -> (count: Int, bytes: Int)? {
+    guard let rules = try? await KeepRules.read(nodes) else { return nil }
+    do throws(CommandError) {
+      let sum = try await VersionListing(rules.parts(of: VersionListRequest(prefix: prefix)), nodes).total(
+        where: \.isOldValue)
+      return sum.count > 0 ? sum : nil
+    } catch {
+      Process.writeError("kvctl: old versions are not counted: \(error.message)\n")
+      return nil
     }
   }
 

@@ -34,19 +34,24 @@ struct Get: ParsableCommand {
     completion: .file())
   var output: String?
 
+  @OptionGroup var versionOption: VersionOption
   @OptionGroup var manyOptions: ManyOptions
   @OptionGroup var nodeOptions: NodeOptions
   @OptionGroup var progress: ProgressOption
+
+  func validate() throws {
+    guard !isRecursive || versionOption.id == nil else { throw ValidationError("--version cannot be combined with -r") }
+  }
 
   func run() throws {
     try ending { () throws(CommandError) in
       if isRecursive { return try getAll() }
       if let directory { throw CommandError(.usage, "unexpected argument '\(directory)': use -o to name a file") }
-      let key = try keyArgument.parse()
+      let (key, version) = (try keyArgument.parse(), try versionOption.parse())
       let nodes = try nodeOptions.load()
       let (path, showsProgress, retries) = (output, !progress.isOff, manyOptions.forOne)
       try Runtime.run { () async throws(CommandError) in
-        try await Get.get(key, path, nodes, retries, showsProgress: showsProgress)
+        try await Get.get(key, version, path, nodes, retries, showsProgress: showsProgress)
       }
     }
   }
@@ -66,7 +71,7 @@ struct Get: ParsableCommand {
 
   /// `path` is - for standard output, and nil if that may also be a terminal that takes text only.
   static func get(
-    _ key: Key, _ path: String?, _ nodes: Nodes, _ retries: Retries, showsProgress: Bool
+    _ key: Key, _ version: VersionName?, _ path: String?, _ nodes: Nodes, _ retries: Retries, showsProgress: Bool
   ) async throws(CommandError) {
     let destination = try Destination(path ?? "-")
     let write: (Download) async throws(CommandError) -> Download.Verdict
@@ -84,7 +89,7 @@ struct Get: ParsableCommand {
       let mingles = path ?? "-" == "-" && Terminal.isStandardOutput
       let progress = ProgressBar("GET \(key)", isWanted: showsProgress && !mingles)
       defer { progress.end() }
-      return try await write(Download(key: key, connection: connection, progress: progress))
+      return try await write(Download(key: key, connection: connection, progress: progress, version: version))
     }
     if verdict == .unverified {
       Process.writeError("kvctl: GET \(key): warning: the node has no checksum of the value, so it is not verified\n")

@@ -1,3 +1,4 @@
+import ArgumentParser
 import KVCore
 
 /// What a command line asks for, as far as the library that takes it apart gets it wrong.
@@ -33,6 +34,21 @@ enum Invocation {
       }
     }
     return nil
+  }
+
+  /// Gives `--version ID` its other name. Otherwise the library would answer any mistake in such a command line with the release's
+  /// number and the status 0.
+  static func renamingVersion(in arguments: [String]) -> [String] {
+    let commands: [any ParsableCommand.Type] = [Get.self, Cat.self, Stat.self, Delete.self]
+    guard let name = command(in: arguments), let start = arguments.firstIndex(of: name),
+      commands.contains(where: { $0._commandName == name || $0.configuration.aliases.contains(name) })
+    else { return arguments }
+    var renamed = arguments
+    for index in arguments[start...].prefix(while: { $0 != "--" }).indices
+    where arguments[index].prefix(while: { $0 != "=" }) == "--version" && arguments.count > 2 {
+      renamed[index] = "--\(VersionOption.otherName)\(arguments[index].dropFirst("--version".count))"
+    }
+    return renamed
   }
 
   /// The name that a misspelt one was meant to be, if one differs by no more than two letters.

@@ -20,8 +20,8 @@ struct NewToken: ParsableCommand {
   @Option(
     help: ArgumentHelp(
       """
-      Permissions, separated by commas: read, create, write, delete, list, status, manage or all (default with --bucket \
-      or --prefix: \(usualPermissions)).
+      Permissions, separated by commas: read, create, write, delete, list, status, manage, purge or all (default with \
+      --bucket or --prefix: \(usualPermissions)).
       """, valueName: "list"))
   var allow: String?
 

@@ -10,8 +10,8 @@ struct Purge: ParsableCommand {
     commandName: "purge", abstract: "Free the space used by unfinished uploads and by parts of old values.",
     discussion: """
       It aborts idle uploads and deletes the parts of values that were overwritten or deleted. Downloads of those old \
-      values that are still running will fail. Current values are not affected. It first shows how much it would free \
-      and asks for confirmation; if standard input is not a terminal, --yes is required.
+      values that are still running will fail. Current values and old versions are not affected. It first shows how \
+      much it would free and asks for confirmation; if standard input is not a terminal, --yes is required.
       """)
 
   @OptionGroup var prefix: PrefixArgument

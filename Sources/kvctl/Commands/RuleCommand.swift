@@ -7,7 +7,7 @@ import KVLinux
 /// `kvctl rule`.
 struct RuleCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "rule", abstract: "Make values expire, or public, by the prefix of their keys.",
+    commandName: "rule", abstract: "Keep old versions, or make values expire or public, by prefix.",
     subcommands: [SetRule.self, List.self, Remove.self])
 
   /// The argument that names a rule's prefix.
@@ -62,7 +62,11 @@ struct RuleCommand: ParsableCommand {
   /// `kvctl rule remove`.
   struct Remove: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Remove the rules of a prefix: all of them, or those of the kinds that are named.")
+      abstract: "Remove the rules of a prefix: all of them, or those of the kinds that are named.",
+      discussion: """
+        Removing a keep rule destroys the old versions that it keeps. So it first shows how much that is and asks for \
+        confirmation; if standard input is not a terminal, --yes is then required.
+        """)
 
     @OptionGroup var prefix: Prefix
 
@@ -75,15 +79,25 @@ struct RuleCommand: ParsableCommand {
     @Flag(help: "Remove its origins.")
     var origins = false
 
+    @Flag(help: "Remove its keep rule, and with it the old versions.")
+    var keep = false
+
+    @Flag(help: "Do not ask for confirmation.")
+    var yes = false
+
     @OptionGroup var nodeOptions: NodeOptions
     @OptionGroup(visibility: .private) var progress: ProgressOption
 
     func run() throws {
       try ending { () throws(CommandError) in
-        let named = [(expire, PrefixRule.Kind.expiry), (isPublic, .publicAccess), (origins, .origins)]
+        let named = [(expire, PrefixRule.Kind.expiry), (isPublic, .publicAccess), (origins, .origins), (keep, .keep)]
         let (prefix, kinds) = (try prefix.parse(), Set(named.filter(\.0).map(\.1)))
-        let question = SettingsQuestion(try nodeOptions.load())
+        let (nodes, asks) = (try nodeOptions.load(), !yes)
+        let question = SettingsQuestion(nodes)
         try Runtime.run { () async throws(CommandError) in
+          if kinds.isEmpty || kinds.contains(.keep) {
+            try await KeepQuestion(prefix: prefix, seconds: nil, asks: asks).ask(nodes)
+          }
           try await question.change(.removeRules(prefix: prefix, kinds))
           try await question.tellOfWiderRules(than: prefix, kinds.isEmpty ? PrefixRule.Kind.removable : kinds)
           try StandardOutput().write("\(PrintableText.escape(prefix)): removed\n")

@@ -8,8 +8,9 @@ struct SetRule: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "set", abstract: "Set rules for all keys with a prefix, on all hosts.",
     discussion: """
-      Each option replaces the prefix's rule of that kind; the others stay. Before it sets an expiry, it shows how much \
-      would be deleted at once and asks for confirmation; if standard input is not a terminal, --yes is required.
+      Each option replaces the prefix's rule of that kind; the others stay. Before it sets an expiry or shortens \
+      a keep rule, it shows how much would be deleted at once and asks for confirmation; if standard input is not a \
+      terminal, --yes is required.
       """)
 
   @OptionGroup var prefix: RuleCommand.Prefix
@@ -17,6 +18,11 @@ struct SetRule: ParsableCommand {
   @Option(
     help: ArgumentHelp("Delete values this long after they were stored, such as 7d or 90s.", valueName: "time"))
   var expire: String?
+
+  @Option(
+    help: ArgumentHelp(
+      "Keep replaced and deleted values for this long, such as 7d, for kvctl undo and undelete.", valueName: "time"))
+  var keep: String?
 
   @Flag(name: .customLong("public"), help: "Let every client read the values without a key. Listing still needs one.")
   var isPublic = false
@@ -37,8 +43,8 @@ struct SetRule: ParsableCommand {
   @OptionGroup var progress: ProgressOption
 
   func validate() throws {
-    if expire == nil, !isPublic, origins == nil {
-      throw ValidationError("name a rule: --expire, --public or --origins")
+    if expire == nil, keep == nil, !isPublic, origins == nil {
+      throw ValidationError("name a rule: --keep, --expire, --public or --origins")
     }
   }
 
@@ -54,9 +60,12 @@ struct SetRule: ParsableCommand {
         if case .after(let seconds) = rules.first?.expiry?.moment {
           try await Self.announce(prefix, olderThanSeconds: seconds, asks: asks, nodes, showsProgress: showsProgress)
         }
+        if let seconds = rules.compactMap(\.keepSeconds).first {
+          try await KeepQuestion(prefix: prefix, seconds: seconds, asks: asks).ask(nodes)
+        }
         let question = SettingsQuestion(nodes)
         if !dryRun { try await question.change(.setRules(prefix: prefix, effects)) }
-        try await question.tellOfWiderRules(than: prefix, Set(rules.map(\.kind)).intersection([.expiry]))
+        try await question.tellOfWiderRules(than: prefix, Set(rules.map(\.kind)).intersection([.expiry, .keep]))
         try StandardOutput().write(rules.map { "\(shown): \(dryRun ? "would be set: " : "")\($0.text)\n" }.joined())
       }
     }
@@ -66,6 +75,7 @@ struct SetRule: ParsableCommand {
   private func effects() throws(CommandError) -> [PrefixRule.Effect] {
     var effects: [PrefixRule.Effect] = []
     if let expire { effects.append(.expiry(try CommandError.reading("--expire", expire, Expiry.init(parsingSpan:)))) }
+    if let keep { effects.append(.keep(seconds: try CommandError.reading("--keep", keep, Expiry.seconds(in:)))) }
     if isPublic { effects.append(.publicAccess(PublicAccess([.read]))) }
     if let origins {
       effects.append(.origins(try CommandError.reading("--origins", origins, AllowedOrigins.init(parsing:))))

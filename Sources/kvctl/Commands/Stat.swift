@@ -9,19 +9,20 @@ struct Stat: ParsableCommand {
     abstract: "Show a value's size, ETag, time, type and owner without fetching it.")
 
   @OptionGroup var keyArgument: KeyArgument
+  @OptionGroup var versionOption: VersionOption
   @OptionGroup var nodeOptions: NodeOptions
   @OptionGroup(visibility: .private) var progress: ProgressOption
   @OptionGroup var json: JSONOption
 
   func run() throws {
     try ending { () throws(CommandError) in
-      let key = try keyArgument.parse()
+      let (key, version) = (try keyArgument.parse(), try versionOption.parse())
       let nodes = try nodeOptions.load()
       let isJSON = json.isOn
       try Runtime.run { () async throws(CommandError) in
         let connection = try await NodeConnection.open(
           nodes.candidates(for: key), nodes.configuration.limits, subject: "STAT \(key)")
-        let value = try await ValueQuery(key: key).run(over: connection)
+        let value = try await ValueQuery(key: key, version: version).run(over: connection)
         let owner = await KeyOwner.find(key, at: connection.endpoint, nodes)
         try StandardOutput().write(isJSON ? Stat.json(key, value, owner) : Stat.text(key, value, owner))
       }
@@ -57,16 +58,18 @@ struct Stat: ParsableCommand {
 /// Asks for what a node knows of a value, without its bytes.
 struct ValueQuery {
   let key: Key
+  var version: VersionName?
 
   private var subject: String { "STAT \(key)" }
 
   /// The description, or an error where there is no value. The connection can be used again.
   func run(over connection: NodeConnection) async throws(CommandError) -> ValueDescription {
     connection.subject = subject
-    let answer = try await connection.ask(HTTPRequestHead(method: "HEAD", target: HTTPTarget(key: key.bytes)))
+    let answer = try await connection.ask(.reading(.head, key, version), about: version)
     switch answer.status {
     case 200: return ValueDescription(answer)
-    case 404: throw .absent(subject)
+    case 404:
+      throw version == nil ? .absent(subject) : CommandError(.noSuchKey, "\(subject): no such version with a value")
     default: throw try await connection.failure(answer, method: "HEAD")
     }
   }

@@ -6,7 +6,7 @@ import Synchronization
 final class ManyReport: Sendable {
   /// What became of a value.
   enum Outcome: String, CaseIterable, Sendable {
-    case stored, fetched, deleted, removed, unchanged, kept, absent
+    case stored, fetched, restored, deleted, removed, unchanged, kept, absent
   }
 
   struct Counts: Equatable, Sendable {
@@ -102,7 +102,10 @@ final class ManyReport: Sendable {
 
   static func json(_ counts: Counts) -> String {
     var object = JSONObject()
-    for outcome in Outcome.allCases { object.add(outcome.rawValue, counts.outcomes[outcome] ?? 0) }
+    // No command with JSON restores anything.
+    for outcome in Outcome.allCases where outcome != .restored {
+      object.add(outcome.rawValue, counts.outcomes[outcome] ?? 0)
+    }
     object.add("left_out", counts.leftOut)
     object.add("failed", counts.failed)
     object.add("bytes", counts.bytes)

@@ -17,11 +17,15 @@ enum StatusText {
       }.joined()
   }
 
-  /// A line for each means by which the hosts save something.
+  /// A line for the room that old versions take, and one for each means by which the hosts save something.
   static func savings(_ report: ClusterReport) -> [String] {
     let hosts = report.entries.compactMap(\.status)
     let sum = { (measure: (NodeStatus) -> Int) in hosts.reduce(0.0) { $0 + Double(measure($1)) } }
     var lines: [String] = []
+    if sum(\.oldVersions) > 0 {
+      lines.append(
+        "old versions: \(Quantity.bytes(sum(\.oldVersionBytes))) of \(Quantity.bytes(sum(\.bytes))), with all copies")
+    }
     if sum(\.savedBytes) > 0 {
       lines.append("packing: saves \(Quantity.bytes(sum(\.savedBytes))) of \(Quantity.bytes(sum(\.bytes)))")
     }

@@ -7,6 +7,10 @@ import KVLinux
 struct FirstUse: Sendable {
   private static let keyName = "admin"
   private static let patience = Duration.seconds(90)
+  private static let undoAdvice = [
+    "", "What is deleted or overwritten is gone. To be able to undo that for a week below a prefix:", "",
+    "  kvctl rule set PREFIX/ --keep 7d",
+  ]
 
   let member: Membership
 
@@ -20,6 +24,7 @@ struct FirstUse: Sendable {
     try output.write("The cluster serves: a value was stored, fetched and deleted.\n")
     let hasKey = isClosed ? try makeKey(nodes) : true
     try output.write(lines: hasKey ? usage : ["The secret of the key admin is on the host where kvctl init first ran."])
+    try output.write(lines: Self.undoAdvice)
   }
 
   /// In at the first host, and out at the last.

@@ -7,8 +7,11 @@ struct Deletion {
   let key: Key
   /// The key must have the value with this tag.
   var entityTag: EntityTag?
+  /// The version to remove for good.
+  var version: VersionName?
 
   private var head: HTTPRequestHead {
+    if let version { return VersionRequest.remove(key, version).head }
     var head = HTTPRequestHead(method: "DELETE", target: HTTPTarget(key: key.bytes))
     if let entityTag { head.fields.append("If-Match", entityTag.matchField) }
     return head

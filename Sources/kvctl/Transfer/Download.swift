@@ -7,6 +7,8 @@ struct Download {
   let key: Key
   var connection: NodeConnection
   let progress: ProgressBar
+  /// Nil for the key's value.
+  var version: VersionName?
   /// Told of bytes as they come.
   var moved: (Int) -> Void = { _ in }
 
@@ -19,7 +21,7 @@ struct Download {
 
   /// Fetches the whole value and hands it over as it comes. A mismatch is found out at its end.
   func run(to write: (RawSpan) throws(CommandError) -> Void) async throws(CommandError) -> Verdict {
-    let answer = try await connection.ask(HTTPRequestHead(method: "GET", target: HTTPTarget(key: key.bytes)))
+    let answer = try await connection.ask(.reading(.get, key, version), about: version)
     guard answer.status == 200 else { throw try await connection.failure(answer, method: "GET") }
     let checksum = Checksum()
     try await receive(answer, checksum, to: write)
@@ -36,7 +38,10 @@ struct Download {
   /// The same from several hosts at once, if the value is in parts, or is large and has copies. What they leave undone comes over one
   /// connection, which gets a value whole however often it is replaced.
   func run(into partial: inout PartialFile, from nodes: Nodes) async throws(CommandError) -> Verdict {
-    guard nodes.all.count > 1, !nodes.configuration.hasCache else { return try await run(into: &partial) }
+    // Only current values can be read from each host that has a copy or a part.
+    guard version == nil, nodes.all.count > 1, !nodes.configuration.hasCache else {
+      return try await run(into: &partial)
+    }
     let answer = try await connection.ask(HTTPRequestHead(method: "HEAD", target: HTTPTarget(key: key.bytes)))
     let value = ValueDescription(answer)
     if let entityTag = value.entityTag, value.byteCount ?? 0 > PartSize.splitBytesMin,
@@ -90,12 +95,12 @@ struct Download {
     _ partial: inout PartialFile, of resumed: EntityTag?, _ checksum: consuming Checksum
   ) async throws(CommandError) -> Verdict {
     progress.begin("GET \(key)", doneBytes: partial.byteCount)
-    var head = HTTPRequestHead(method: "GET", target: HTTPTarget(key: key.bytes))
+    var head = HTTPRequestHead.reading(.get, key, version)
     if let resumed {
       head.fields.append("Range", "bytes=\(partial.byteCount)-")
       head.fields.append("If-Range", resumed.field)
     }
-    let answer = try await connection.ask(head)
+    let answer = try await connection.ask(head, about: version)
     let value = ValueDescription(answer)
     switch answer.status {
     case 206 where resumed != nil && value.entityTag == resumed:

@@ -56,7 +56,8 @@ struct SettingsQuestion: Sendable {
       throw CommandError(.failure, "\(request.name): \(connection.endpoint) runs an earlier release; upgrade it")
     }
     let text = try await connection.receiveText(answer, method: head.method, bytesMax: Self.answerBytesMax)
-    do throws(JSONError) { return try SettingsAnswer(parsing: text) } catch {
+    let date = answer.fields["Date"].flatMap { HTTPDate.parse($0, now: .now) }
+    do throws(JSONError) { return try SettingsAnswer(parsing: text, date: date) } catch {
       throw CommandError(.failure, "\(request.name): the answer of \(connection.endpoint) cannot be read: \(error)")
     }
   }
@@ -66,17 +67,20 @@ struct SettingsQuestion: Sendable {
 struct SettingsAnswer {
   /// The JSON as it came.
   let text: String
+  /// The time by the clock of the host that has answered.
+  let date: HTTPDate?
   /// The tokens or the rules, each with its members.
   private(set) var rows: [[String: String]] = []
   private(set) var unreached: [String] = []
 
-  init(parsing bytes: [UInt8]) throws(JSONError) {
+  init(parsing bytes: [UInt8], date: HTTPDate? = nil) throws(JSONError) {
+    self.date = date
     text = String(decoding: bytes, as: UTF8.self)
     var reader = JSONReader(bytes)
-    try Self.members(&reader) { name, reader throws(JSONError) in
+    try reader.takeMembers { name, reader throws(JSONError) in
       switch name {
-      case "tokens", "rules": rows = try Self.elements(&reader, Self.row)
-      case "unreached": unreached = try Self.elements(&reader, Self.word)
+      case "tokens", "rules": rows = try reader.takeElements(Self.row)
+      case "unreached": unreached = try reader.takeElements(Self.word)
       default: try reader.skipValue()
       }
     }
@@ -85,7 +89,7 @@ struct SettingsAnswer {
 
   private static func row(_ reader: inout JSONReader) throws(JSONError) -> [String: String] {
     var row: [String: String] = [:]
-    try members(&reader) { name, reader throws(JSONError) in row[name] = try word(&reader) }
+    try reader.takeMembers { name, reader throws(JSONError) in row[name] = try word(&reader) }
     return row
   }
 
@@ -94,28 +98,5 @@ struct SettingsAnswer {
     case .string(let text): PrintableText.escape(Array(text.utf8))
     case .integer(let number): "\(number)"
     }
-  }
-
-  private static func members(
-    _ reader: inout JSONReader, _ take: (String, inout JSONReader) throws(JSONError) -> Void
-  ) throws(JSONError) {
-    try reader.take(UInt8(ascii: "{"))
-    repeat {
-      let name = try reader.takeString()
-      try reader.take(UInt8(ascii: ":"))
-      try take(name, &reader)
-    } while reader.takeIfNext(UInt8(ascii: ","))
-    try reader.take(UInt8(ascii: "}"))
-  }
-
-  private static func elements<Element>(
-    _ reader: inout JSONReader, _ take: (inout JSONReader) throws(JSONError) -> Element
-  ) throws(JSONError) -> [Element] {
-    try reader.take(UInt8(ascii: "["))
-    if reader.takeIfNext(UInt8(ascii: "]")) { return [] }
-    var elements: [Element] = []
-    repeat { elements.append(try take(&reader)) } while reader.takeIfNext(UInt8(ascii: ","))
-    try reader.take(UInt8(ascii: "]"))
-    return elements
   }
 }

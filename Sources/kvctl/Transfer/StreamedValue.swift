@@ -43,7 +43,7 @@ final class StreamedValue {
 extension Download {
   /// Fetches what has not gone out yet. A mismatch is found out at the end.
   func run(into stream: StreamedValue) async throws(CommandError) -> Verdict {
-    let answer = try await connection.ask(try head(for: stream))
+    let answer = try await connection.ask(try head(for: stream), about: version)
     let value = ValueDescription(answer)
     let start = stream.byteCount
     switch answer.status {
@@ -72,7 +72,7 @@ extension Download {
   }
 
   private func head(for stream: StreamedValue) throws(CommandError) -> HTTPRequestHead {
-    var head = HTTPRequestHead(method: "GET", target: HTTPTarget(key: key.bytes))
+    var head = HTTPRequestHead.reading(.get, key, version)
     guard stream.byteCount > 0 else { return head }
     guard let entityTag = stream.entityTag else {
       throw CommandError(

@@ -1,0 +1,63 @@
+import ArgumentParser
+import KVCore
+import KVHTTP
+import KVLinux
+
+/// `kvctl undelete`.
+struct Undelete: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    abstract: "Bring back the last value of a deleted key.",
+    usage: """
+      kvctl undelete [<options>] <key>
+      kvctl undelete -r [<options>] <prefix>
+      """,
+    discussion: """
+      It needs old versions: see kvctl rule set --keep. It never replaces a value. With -r, it brings back all deleted \
+      keys that begin with the prefix and a slash, whenever they were deleted; kvctl undo goes back to a certain time.
+      """)
+
+  @OptionGroup var keyArgument: KeyArgument
+
+  @Flag(name: [.customShort("r"), .customLong("recursive")], help: "Bring back all deleted keys below a prefix.")
+  var isRecursive = false
+
+  @Flag(help: "Show what would be restored; change nothing.")
+  var dryRun = false
+
+  @OptionGroup var manyOptions: ManyOptions
+  @OptionGroup var nodeOptions: NodeOptions
+  @OptionGroup var progress: ProgressOption
+
+  func run() throws {
+    try ending { () throws(CommandError) in
+      let key = try keyArgument.parse()
+      let request = isRecursive ? VersionListRequest(prefix: TreePrefix.bytes(key.bytes)) : VersionListRequest(of: key)
+      // No value is replaced and no time is compared, so the rules and the clock do not matter.
+      let order = UndoWork.Order(
+        label: "UNDELETE", goal: .undeleted, rules: KeepRules(now: Moment(milliseconds: 0)), requests: [request],
+        nodes: try nodeOptions.load(), retries: isRecursive ? manyOptions.forMany : manyOptions.forOne,
+        taskCount: manyOptions.jobs, showsProgress: isRecursive && !progress.isOff)
+      let (work, interruption) = (UndoWork(order, isDryRun: dryRun), dryRun ? nil : Interruption("UNDELETE"))
+      try Runtime.run { () async throws(CommandError) in
+        _ = interruption?.watch(work.report, endsAtOnce: request.isOfOneKey)
+        await work.run()
+        if work.report.isStopped { interruption?.end(work.report) }
+        try Self.finish(work, request)
+      }
+    }
+  }
+
+  private static func finish(_ work: UndoWork, _ request: VersionListRequest) throws(CommandError) {
+    let subject = "UNDELETE \(PrintableText.escape(request.prefix))"
+    let unknown = CommandError(.noSuchKey, "\(subject): no version is kept there (kvctl rule list)")
+    guard request.isOfOneKey else {
+      return try work.report.finish(isJSON: false, emptiness: work.newest == nil ? unknown : nil, isHarmless: false)
+    }
+    let counts = work.report.counts
+    if let status = ManyReport.status(counts) { throw counts.obstacle ?? CommandError(status, "") }
+    if work.newest == nil { throw unknown }
+    guard counts.done > 0 else {
+      throw CommandError(.preconditionFailed, "\(subject): it has a value; kvctl undo brings back an earlier one")
+    }
+  }
+}

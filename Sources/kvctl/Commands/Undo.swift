@@ -1,0 +1,148 @@
+import ArgumentParser
+import KVCore
+import KVHTTP
+import KVLinux
+
+/// `kvctl undo`.
+struct Undo: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    abstract: "Put keys back to what they were at an earlier time.",
+    usage: """
+      kvctl undo [<options>] <prefix> --since <time>
+      kvctl undo [<options>] [<prefix>] --token <name> --since <time>
+      """,
+    discussion: """
+      It needs old versions: see kvctl rule set --keep. It first shows its plan and asks for confirmation; if standard \
+      input is not a terminal, --yes is required. It only adds versions, so it can be undone too. After a break, run it \
+      again with the time that it has printed. A key whose earlier state is no longer known stays as it is, and makes \
+      the command fail.
+      """)
+
+  /// How many lines of the plan are shown before the question.
+  private static let previewLines = 20
+
+  @Argument(help: "A key, or the prefix of all keys that begin with it and a slash.", completion: .keys)
+  var prefix = ""
+
+  @Flag(name: [.customShort("e"), .customLong("encoded")], help: "The prefix is percent-encoded, as in a URL.")
+  var isEncoded = false
+
+  @Option(
+    help: ArgumentHelp("Undo the changes after this time, such as 2h (ago) or 2026-01-31T12:00:00Z.", valueName: "time")
+  )
+  var since: String
+
+  @Option(
+    help: ArgumentHelp(
+      "Undo only the changes of the access key with this name. Keys that others have written since stay.",
+      valueName: "name"))
+  var token: String?
+
+  @Flag(help: "Do not ask for confirmation.")
+  var yes = false
+
+  @Flag(help: "Show the whole plan; change nothing.")
+  var dryRun = false
+
+  @OptionGroup var manyOptions: ManyOptions
+  @OptionGroup var nodeOptions: NodeOptions
+  @OptionGroup var progress: ProgressOption
+
+  func validate() throws {
+    guard token != nil || !prefix.isEmpty else { throw ValidationError("name a prefix, or an access key with --token") }
+  }
+
+  func run() throws {
+    try ending { () throws(CommandError) in
+      let prefix = try KeyText.bytes(prefix, isEncoded: isEncoded, what: "the prefix")
+      let since = try CommandError.reading("--since", since, PastTime.init(parsing:))
+      let token = try token.map { name throws(CommandError) in try CommandError.reading("--token", name, NodeName.parse)
+      }
+      guard yes || dryRun || Terminal.isStandardInput else {
+        throw CommandError(
+          .usage, "UNDO: standard input is not a terminal, so add --yes or --dry-run; nothing was changed")
+      }
+      let nodes = try nodeOptions.load()
+      // Before any thread starts.
+      let interruption = dryRun ? nil : Interruption("UNDO")
+      let (asks, dryRun, retries, jobs) = (!yes && !dryRun, dryRun, manyOptions.forMany, manyOptions.jobs)
+      let showsProgress = !progress.isOff
+      try Runtime.run { () async throws(CommandError) in
+        let watch = interruption?.watch(ManyReport(), endsAtOnce: true)
+        let rules = try await retries.run { () async throws(CommandError) in try await KeepRules.read(nodes) }
+        let (goal, requests) = try Self.scope(prefix, since.moment(now: rules.now), token, rules)
+        let order = UndoWork.Order(
+          label: "UNDO", goal: goal, rules: rules, requests: requests, nodes: nodes, retries: retries, taskCount: jobs,
+          showsProgress: showsProgress)
+        var work = UndoWork(order, isDryRun: dryRun || asks, linesMax: asks ? Self.previewLines : .max)
+        if asks {
+          await work.run()
+          guard try Self.confirm(work.report.counts) else { return try Self.finish(work, prefix, token) }
+          work = UndoWork(order, isDryRun: false, confirmedUntil: work.newest, linesMax: 0)
+        }
+        watch?.cancel()
+        _ = interruption?.watch(work.report, endsAtOnce: false)
+        await work.run()
+        if work.report.isStopped { interruption?.end(work.report) }
+        try Self.finish(work, prefix, token)
+      }
+    }
+  }
+
+  /// The goal and the keys. It says what the user has to know about them.
+  private static func scope(_ prefix: [UInt8], _ time: Moment, _ token: String?, _ rules: KeepRules)
+    throws(CommandError) -> (UndoGoal, [VersionListRequest])
+  {
+    guard time <= rules.now else {
+      throw CommandError(.usage, "--since: \(time) is in the future; the cluster's time is \(rules.now)")
+    }
+    let folder = TreePrefix.bytes(prefix)
+    // An access key for the folder may not list the key of the same name, which then has no rule either.
+    let named = folder == prefix ? [] : rules.parts(of: VersionListRequest(prefix: prefix, isOfOneKey: true))
+    let all = named + (folder.count <= Key.bytesMax ? [VersionListRequest(prefix: folder)] : [])
+    let kept = all.flatMap(rules.parts)
+    guard !kept.isEmpty else {
+      let place = prefix.isEmpty ? "" : " of \(PrintableText.escape(prefix))"
+      throw CommandError(
+        .failure, "UNDO: no rule keeps old versions\(place), so nothing can be undone (kvctl rule list)")
+    }
+    Process.writeError("kvctl: going back to \(time); to continue after a break, use --since \(time)\n")
+    if !rules.keeps(folder) {
+      Process.writeError(
+        "kvctl: note: only prefixes with --keep or S3's versioning can be put back (kvctl rule list)\n")
+    }
+    if let seconds = kept.compactMap({ rules.limitSeconds(of: $0.prefix) }).min(),
+      time < rules.now.earlier(bySeconds: seconds)
+    {
+      Process.writeError(
+        "kvctl: warning: old versions are kept for \(Quantity.span(seconds: seconds)) only; "
+          + "keys that were deleted before that cannot be found or named\n")
+    }
+    guard let token else { return (.state(at: time), all) }
+    return (.before(writer: VersionWriter(tokenName: token).description, since: time), kept)
+  }
+
+  /// False if there is nothing to change. Throws if the user says no.
+  private static func confirm(_ counts: ManyReport.Counts) throws(CommandError) -> Bool {
+    let (restored, deleted) = (counts.outcomes[.restored] ?? 0, counts.outcomes[.deleted] ?? 0)
+    guard restored + deleted > 0, counts.obstacle == nil else { return false }
+    let more = restored + deleted - previewLines
+    if more > 0 { Process.writeOutput("and \(more) more; --dry-run shows all\n") }
+    let staying = counts.failed + counts.leftOut
+    let rest = staying > 0 ? ", and leave \(Counted(staying, "key")) as named above" : ""
+    try Confirmation.ask(
+      "restore \(Quantity.values(restored)) and delete \(Quantity.values(deleted))\(rest)?",
+      orElse: "nothing was changed")
+    return true
+  }
+
+  private static func finish(_ work: UndoWork, _ prefix: [UInt8], _ token: String?) throws(CommandError) {
+    let counts = work.report.counts
+    if let token, counts.done + counts.leftOut == 0 {
+      Process.writeError("kvctl: note: no version since then was written by a key named \(token); check the name\n")
+    }
+    let emptiness =
+      work.newest == nil && !prefix.isEmpty ? CommandError.noKeys("UNDO", below: TreePrefix.bytes(prefix)) : nil
+    try work.report.finish(isJSON: false, emptiness: emptiness, isHarmless: false)
+  }
+}

@@ -1,0 +1,39 @@
+import KVCore
+
+/// The parts of which a node's answers in JSON are made.
+extension JSONReader {
+  /// Takes an object that has members. `take` gets each name, and must take its value.
+  mutating func takeMembers(_ take: (String, inout JSONReader) throws(JSONError) -> Void) throws(JSONError) {
+    try self.take(UInt8(ascii: "{"))
+    repeat {
+      let name = try takeString()
+      try self.take(UInt8(ascii: ":"))
+      try take(name, &self)
+    } while takeIfNext(UInt8(ascii: ","))
+    try self.take(UInt8(ascii: "}"))
+  }
+
+  mutating func takeElements<Element>(_ take: (inout JSONReader) throws(JSONError) -> Element) throws(JSONError)
+    -> [Element]
+  {
+    try self.take(UInt8(ascii: "["))
+    if takeIfNext(UInt8(ascii: "]")) { return [] }
+    var elements: [Element] = []
+    repeat { elements.append(try take(&self)) } while takeIfNext(UInt8(ascii: ","))
+    try self.take(UInt8(ascii: "]"))
+    return elements
+  }
+
+  /// Takes any value, and returns whether it is `true`.
+  mutating func takeFlag() throws(JSONError) -> Bool {
+    var ahead = self
+    try skipValue()
+    return ahead.takeIfNext(UInt8(ascii: "t"))
+  }
+
+  /// Takes a string that `parse` understands. `what` describes such a string.
+  mutating func takeString<Value>(_ what: String, _ parse: ([UInt8]) -> Value?) throws(JSONError) -> Value {
+    guard let value = parse(Array(try takeString().utf8)) else { throw expected(what) }
+    return value
+  }
+}

@@ -1,0 +1,61 @@
+import KVCore
+import KVHTTP
+import KVLinux
+
+/// The rules by which keys keep old versions, as far as this client may see them.
+struct KeepRules: Equatable, Sendable {
+  /// The time span of each prefix's keep rule.
+  var seconds: [[UInt8]: Int] = [:]
+  /// Whether S3's versioning is enabled, for the prefix of each bucket that has ever had it.
+  var versioning: [[UInt8]: Bool] = [:]
+  /// The cluster's time when they were read.
+  var now: Moment
+
+  /// For how long the keep rules keep what is replaced under a key; nil if none fits.
+  func keepSeconds(of key: [UInt8]) -> Int? { seconds.filter { key.starts(with: $0.key) }.values.max() }
+
+  /// Whether a write of the key keeps the version that it replaces. For a prefix: whether that holds for all keys below it.
+  func keeps(_ key: [UInt8]) -> Bool { keepSeconds(of: key) != nil || isVersioned(key) }
+
+  /// For how long old versions are known to stay; nil if no rule says so, as with S3's versioning.
+  func limitSeconds(of key: [UInt8]) -> Int? { isVersioned(key) ? nil : keepSeconds(of: key) }
+
+  private func isVersioned(_ key: [UInt8]) -> Bool { versioning.contains { $0.value && key.starts(with: $0.key) } }
+
+  /// The parts of a listing that can have old versions, in order and without overlap.
+  func parts(of request: VersionListRequest) -> [VersionListRequest] {
+    let prefixes = Array(seconds.keys) + versioning.keys
+    if prefixes.contains(where: { request.prefix.starts(with: $0) }) { return [request] }
+    guard !request.isOfOneKey else { return [] }
+    var outermost: [[UInt8]] = []
+    for prefix in prefixes.sorted(by: { $0.lexicographicallyPrecedes($1) }) where prefix.starts(with: request.prefix) {
+      if outermost.last.map({ prefix.starts(with: $0) }) != true { outermost.append(prefix) }
+    }
+    return outermost.map { VersionListRequest(prefix: $0) }
+  }
+
+  /// Whether these rules let an old version go now, unless S3's versioning keeps it.
+  func releases(_ version: KeyVersion) -> Bool {
+    guard !version.hasLegalHold, version.lockedUntil ?? now <= now else { return false }
+    return version.replacedAt ?? now <= now.earlier(bySeconds: keepSeconds(of: version.key.bytes) ?? 0)
+  }
+}
+
+extension KeepRules {
+  static func read(_ nodes: Nodes) async throws(CommandError) -> KeepRules {
+    let clock = { Moment(milliseconds: Instant.wallNanoseconds / 1_000_000) }
+    let askedAt = clock()
+    let answer = try await SettingsQuestion(nodes).ask(.listRules)
+    var rules = KeepRules(now: Moment(date: answer.date, askedAt: askedAt, answeredAt: clock()))
+    for row in answer.rows {
+      let encoded = Array((row["prefix"] ?? "").utf8)
+      guard let prefix = try? PercentCoding.decode(encoded.span) else { continue }
+      switch row["kind"].flatMap(PrefixRule.Kind.init) {
+      case .keep?: rules.seconds[prefix] = row["seconds"].flatMap { Int($0) }.map { min(max($0, 0), Expiry.secondsMax) }
+      case .versioning?: rules.versioning[prefix] = row["state"] != "suspended"
+      default: break
+      }
+    }
+    return rules
+  }
+}

@@ -1,0 +1,87 @@
+import KVCore
+import KVHTTP
+
+/// A version of a key, as a listing describes it.
+struct KeyVersion: Equatable, Sendable {
+  var key: Key
+  var name: VersionName
+  var time: Moment
+  /// Of an old version: the time of the version that replaced it.
+  var replacedAt: Moment?
+  var byteCount = 0
+  var entityTag: EntityTag?
+  var contentType: String?
+  /// The `VersionWriter` of its access key.
+  var writer: String?
+  var isCurrent = false
+  /// Whether it stands for a deletion.
+  var isMarker = false
+  /// Whether the key had no value before it.
+  var isCreation = false
+  var isDamaged = false
+  var isUndecided = false
+  var hasLegalHold = false
+  /// The mode and the end of its retention.
+  var lock: String?
+  var lockedUntil: Moment?
+
+  /// Whether it takes room beside the key's value.
+  var isOldValue: Bool { !isCurrent && !isMarker }
+
+  /// Whether a listing shows no difference between the two values.
+  func looksLike(_ other: KeyVersion) -> Bool {
+    entityTag != nil && (entityTag, byteCount, contentType) == (other.entityTag, other.byteCount, other.contentType)
+  }
+}
+
+extension KeyVersion {
+  fileprivate static func take(from reader: inout JSONReader) throws(JSONError) -> KeyVersion {
+    let flags: [String: WritableKeyPath<KeyVersion, Bool>] = [
+      "current": \.isCurrent, "deleted": \.isMarker, "created": \.isCreation, "damaged": \.isDamaged,
+      "undecided": \.isUndecided, "hold": \.hasLegalHold,
+    ]
+    var (key, name, time) = (Key?.none, VersionName?.none, Moment?.none)
+    var (replacedAt, until, size) = (Moment?.none, Moment?.none, 0)
+    var (texts, setFlags) = ([String: String](), [WritableKeyPath<KeyVersion, Bool>]())
+    try reader.takeMembers { member, reader throws(JSONError) in
+      switch member {
+      case "key": key = try reader.takeString("a key") { try? Key(PercentCoding.decode($0.span)) }
+      case "version": name = try reader.takeString("the id of a version") { VersionName($0) }
+      case "time": time = try reader.takeString("a time") { Moment($0) }
+      case "replaced": replacedAt = try reader.takeString("a time") { Moment($0) }
+      case "until": until = try reader.takeString("a time") { Moment($0) }
+      case "size":
+        guard case .integer(let count) = try reader.takeValue(), count >= 0 else { throw reader.expected("a size") }
+        size = count
+      case "etag", "type", "writer", "lock": texts[member] = try reader.takeString()
+      default: if try reader.takeFlag(), let flag = flags[member] { setFlags.append(flag) }
+      }
+    }
+    guard let key, let name, let time else { throw reader.expected("a version with its key, id and time") }
+    var version = KeyVersion(key: key, name: name, time: time, replacedAt: replacedAt, byteCount: size)
+    version.entityTag = texts["etag"].flatMap(EntityTag.init(argument:))
+    (version.contentType, version.writer) = (texts["type"], texts["writer"])
+    (version.lock, version.lockedUntil) = (texts["lock"], until)
+    for flag in setFlags { version[keyPath: flag] = true }
+    return version
+  }
+}
+
+/// A page of the answer to `?versions`.
+struct KeyVersionPage: Equatable, Sendable {
+  private(set) var versions: [KeyVersion] = []
+  private(set) var next: VersionPlace?
+
+  init(parsing bytes: [UInt8]) throws(JSONError) {
+    var (reader, hasVersions) = (JSONReader(bytes), false)
+    try reader.takeMembers { name, reader throws(JSONError) in
+      switch name {
+      case "versions": (versions, hasVersions) = (try reader.takeElements(KeyVersion.take), true)
+      case "next": next = try reader.takeString("the start of a page", VersionPlace.init(token:))
+      default: try reader.skipValue()
+      }
+    }
+    guard hasVersions else { throw reader.expected("a list of versions") }
+    try reader.finish()
+  }
+}

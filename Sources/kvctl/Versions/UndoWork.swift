@@ -1,0 +1,173 @@
+import KVCore
+import KVDialect
+import KVHTTP
+import KVLinux
+import Synchronization
+
+/// One pass of `kvctl undo` or `undelete` over the keys: it plans each, and changes it or only shows the change.
+///
+/// Nothing is remembered between passes or runs. A key that already has what the goal asks for is left alone, so a run that has broken
+/// off is continued by the same command.
+final class UndoWork: Sendable {
+  /// What all passes have in common.
+  struct Order: Sendable {
+    /// The first word of messages.
+    let label: String
+    let goal: UndoGoal
+    let rules: KeepRules
+    let requests: [VersionListRequest]
+    let nodes: Nodes
+    let retries: Retries
+    let taskCount: Int
+    let showsProgress: Bool
+  }
+
+  let report: ManyReport
+  private let order: Order
+  private let isDryRun: Bool
+  /// Versions after this time were not in the plan that the user has confirmed.
+  private let confirmedUntil: Moment?
+  private let linesLeft: Atomic<Int>
+  private let newestSeen = Mutex<Moment?>(nil)
+
+  init(_ order: Order, isDryRun: Bool, confirmedUntil: Moment? = nil, linesMax: Int = .max) {
+    (self.order, self.isDryRun, self.confirmedUntil) = (order, isDryRun, confirmedUntil)
+    report = ManyReport(isDryRun: isDryRun)
+    linesLeft = Atomic(linesMax)
+  }
+
+  /// The time of the newest version that was listed; nil if there was none.
+  var newest: Moment? { newestSeen.withLock { $0 } }
+
+  func run() async {
+    // One task keeps the lines of a plan in order.
+    let crew = Crew(
+      nodes: order.nodes, taskCount: isDryRun ? 1 : order.taskCount, report: report,
+      showsProgress: order.showsProgress && !Terminal.isStandardOutput)
+    await crew.run(
+      order.label, plan: { (queue) async throws(CommandError) in try await self.plan(queue) },
+      work: { (step, connections) async throws(CommandError) in try await self.take(step, connections) })
+  }
+
+  private var isOver: Bool { report.isStopped || report.hasEnded }
+
+  private func plan(_ queue: JobQueue<UndoStep>) async throws(CommandError) {
+    let listing = VersionListing(order.requests, order.nodes, retries: order.retries)
+    var plan = UndoPlan(order.goal, order.rules)
+    while !isOver {
+      let versions = try await listing.next()
+      if let time = versions?.map(\.time).max() { newestSeen.withLock { $0 = max($0 ?? time, time) } }
+      for step in plan.add(versions) where step.action != .none { await queue.add(step) }
+      if versions == nil { return }
+    }
+  }
+
+  private func take(_ step: UndoStep, _ connections: ConnectionCache) async throws(CommandError) {
+    guard !isOver else { return }
+    if try await isReached(step, connections) { return report.add(.unchanged) }
+    switch step.action {
+    case .none, .staysDeleted: break
+    case .overwritten: report.leaveOut("\(step.key)", "another client has written it since")
+    case .impossible(let obstacle): throw failure(obstacle, step)
+    case .restore(let version):
+      let head = VersionRequest.restore(ValueRequest(.put, step.key), version.name).head
+      try await change(step, head, .restored, "restore \(step.key) from \(version.time)", connections)
+    case .delete:
+      let head = HTTPRequestHead(method: "DELETE", target: HTTPTarget(key: step.key.bytes))
+      try await change(step, head, .deleted, "delete \(step.key)", connections)
+    }
+  }
+
+  private func change(
+    _ step: UndoStep, _ head: HTTPRequestHead, _ outcome: ManyReport.Outcome, _ line: String,
+    _ connections: ConnectionCache
+  ) async throws(CommandError) {
+    let raced = CommandError(.preconditionFailed, "\(order.label) \(step.key): it was written meanwhile, and stays")
+    if let confirmedUntil, let current = step.current, current.time > confirmedUntil { throw raced }
+    if !isDryRun, try await !send(head, onConditionOf: step, connections) {
+      // An attempt whose answer was lost may have made the change.
+      guard let again = try await replanned(step.key), try await isReached(again, connections) else { throw raced }
+    }
+    report.add(outcome)
+    if linesLeft.subtract(1, ordering: .relaxed).newValue >= 0 { Process.writeOutput("\(line)\n") }
+  }
+
+  /// False if the key's current version is no longer that of the step.
+  private func send(_ head: HTTPRequestHead, onConditionOf step: UndoStep, _ connections: ConnectionCache)
+    async throws(CommandError) -> Bool
+  {
+    var head = head
+    if head.method == "PUT" { head.fields.append("Content-Length", "0") }
+    switch (step.current?.name, step.current?.entityTag) {
+    case (nil, _): head.fields.append("If-None-Match", "*")
+    case (.number(let number)?, _): head.fields.append(VersionTerms.expectedField, number.description)
+    case (.null?, let entityTag?): head.fields.append("If-Match", entityTag.matchField)
+    case (.null?, nil):
+      throw CommandError(.failure, "\(order.label) \(step.key): its value has neither an id nor a checksum, and stays")
+    }
+    return try await ask(about: step.key, connections) { [head] (connection) async throws(CommandError) in
+      let answer = try await connection.ask(head)
+      guard (200...299).contains(answer.status) || answer.status == 412 else {
+        throw try await connection.failure(answer, method: head.method)
+      }
+      _ = try await connection.receiveText(answer, method: head.method, bytesMax: PeerProtocol.errorTextBytesMax)
+      return answer.status != 412
+    }
+  }
+
+  private func replanned(_ key: Key) async throws(CommandError) -> UndoStep? {
+    let listing = VersionListing([VersionListRequest(of: key)], order.nodes, retries: order.retries)
+    var planner = UndoPlanner(key, order.goal, order.rules)
+    while let versions = try await listing.next() { for version in versions { planner.add(version) } }
+    return planner.step.action == .none ? nil : planner.step
+  }
+
+  /// Whether the key has what the goal asks for. The same bytes may have been stored with other headers, which no listing shows.
+  private func isReached(_ step: UndoStep, _ connections: ConnectionCache) async throws(CommandError) -> Bool {
+    switch step.action {
+    case .staysDeleted: return true
+    case .restore(let version), .overwritten(let version?):
+      guard let current = step.current, !current.isDamaged, current.looksLike(version),
+        let fields = try await fields(of: version, connections)
+      else { return false }
+      return try await self.fields(of: current, connections) == fields
+    default: return false
+    }
+  }
+
+  /// Nil if the version is gone.
+  private func fields(of version: KeyVersion, _ connections: ConnectionCache) async throws(CommandError) -> ValueFields?
+  {
+    try await ask(about: version.key, connections) { (connection) async throws(CommandError) -> ValueFields? in
+      let answer = try await connection.ask(.reading(.head, version.key, version.name))
+      if answer.status == 404 { return nil }
+      guard answer.status == 200 else { throw try await connection.failure(answer, method: "HEAD") }
+      return try? ValueFields(answer.fields)
+    }
+  }
+
+  private func ask<Answer>(
+    about key: Key, _ connections: ConnectionCache, _ question: (NodeConnection) async throws(CommandError) -> Answer
+  ) async throws(CommandError) -> Answer {
+    try await order.retries.run { () async throws(CommandError) -> Answer in
+      try await connections.with(order.nodes.candidates(for: key), subject: "\(order.label) \(key)", question)
+    }
+  }
+
+  private func failure(_ obstacle: UndoStep.Obstacle, _ step: UndoStep) -> CommandError {
+    let needed =
+      switch order.goal {
+      case .state(let time): "what it had at \(time)"
+      case .before: "what it had before that access key wrote it"
+      case .undeleted: "its last value"
+      }
+    let reason =
+      switch obstacle {
+      case .missing: "\(needed) has expired, was removed or was never kept (kvctl versions)"
+      case .unkept: "no rule would keep its current value (kvctl rule set --keep)"
+      case .undecided: "too few of its hosts answer (kvctl status)"
+      }
+    return CommandError(
+      obstacle == .undecided ? .unreachable : .failure, "\(order.label) \(step.key): left as it is: \(reason)")
+  }
+}

@@ -1,0 +1,67 @@
+import KVCore
+import KVDialect
+import KVHTTP
+
+/// A walk through the versions of some keys, by key and then newest first. It belongs to one task.
+final class VersionListing {
+  /// A full page of the longest keys and types, each byte escaped.
+  private static let pageBytesMax = 16 << 20
+
+  private var requests: ArraySlice<VersionListRequest>
+  private let nodes: Nodes
+  private let connections: ConnectionCache
+  private let retries: Retries
+
+  init(_ requests: [VersionListRequest], _ nodes: Nodes, retries: Retries = .none) {
+    (self.requests, self.nodes, self.retries) = (requests[...], nodes, retries)
+    connections = ConnectionCache(nodes)
+  }
+
+  /// The versions of the next page, which may be none; nil after the last page.
+  func next() async throws(CommandError) -> [KeyVersion]? {
+    guard var request = requests.popFirst() else { return nil }
+    let page = try await retries.run { () async throws(CommandError) -> KeyVersionPage in
+      try await connections.with(nodes.candidates, subject: "VERSIONS") { (connection) async throws(CommandError) in
+        try await Self.page(request, over: connection)
+      }
+    }
+    if let next = page.next {
+      guard request.from < next else {
+        throw CommandError(.failure, "VERSIONS: the listing makes no progress: a page repeats the one before")
+      }
+      request.from = next
+      requests.insert(request, at: requests.startIndex)
+    }
+    return page.versions
+  }
+
+  /// How many of the versions from here on count, and their bytes.
+  func total(where counts: (KeyVersion) -> Bool) async throws(CommandError) -> (count: Int, bytes: Int) {
+    var sum = (count: 0, bytes: 0)
+    while let versions = try await next() {
+      for version in versions where counts(version) { sum = (sum.count + 1, sum.bytes &+ version.byteCount) }
+    }
+    return sum
+  }
+
+  private static func page(_ request: VersionListRequest, over connection: NodeConnection) async throws(CommandError)
+    -> KeyVersionPage
+  {
+    let answer = try await connection.ask(VersionRequest.list(request).head)
+    // An earlier release ignores the query, and answers with the key's value or its absence.
+    let earlier = CommandError(.failure, "VERSIONS: \(connection.endpoint) runs an earlier release; upgrade it")
+    guard answer.status != 404, !answer.fields.contains("Last-Modified") else { throw earlier }
+    guard answer.status == 200 else {
+      let error = try await connection.failure(answer, method: "GET")
+      throw answer.status == 400 && !error.message.hasPrefix("VERSIONS") ? earlier : error
+    }
+    let text = try await connection.receiveText(answer, bytesMax: pageBytesMax)
+    do throws(JSONError) { return try KeyVersionPage(parsing: text) } catch {
+      throw CommandError(.failure, "VERSIONS: the answer of \(connection.endpoint) cannot be read: \(error)")
+    }
+  }
+}
+
+extension VersionListRequest {
+  init(of key: Key) { self.init(prefix: key.bytes, isOfOneKey: true) }
+}
