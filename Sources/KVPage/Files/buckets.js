@@ -45,13 +45,13 @@ function fillRules(id, rows) {
 }
 
 function ruleRow(prefix, name, rules) {
-  const cell = (kind, label) => {
-    const items = rules.filter((rule) => rule.kind === kind).map((rule) => ruleItem(rule, prefix));
+  const cell = (label, ...kinds) => {
+    const items = rules.filter((rule) => kinds.includes(rule.kind)).map((rule) => ruleItem(rule, prefix));
     return items.length > 0 ? element("td", { "data-label": label }, element("ul", { class: "rules" }, items))
       : element("td", { class: "quiet unknown" }, "–");
   };
   return element("tr", {}, element("th", { scope: "row" }, placeLink({ prefix }, name)),
-    cell("public", "Public"), cell("expiry", "Expiry"), cell("origins", "Origins"));
+    cell("Public", "public"), cell("Expiry", "expiry"), cell("Origins", "origins"), cell("Versions", "keep", "versioning"));
 }
 
 function showOpenness(grants) {

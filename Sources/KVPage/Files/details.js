@@ -11,10 +11,11 @@ async function openDetails(key) {
   byID("details").hidden = false;
   document.body.classList.add("has-details");
   fill(byID("details-name"), element("bdi", {}, keyText(key)));
-  for (const id of ["details-actions", "details-facts", "preview", "commands"]) fill(byID(id));
+  for (const id of ["details-actions", "details-facts", "preview", "versions", "commands"]) fill(byID(id));
   showRows();
   showTitle();
   byID("details-name").focus({ preventScroll: true });
+  showVersions(key, signal).catch((error) => signal.aborted || fill(byID("versions"), remark(`No versions: ${error.message}`)));
   try {
     const entry = listing.rows.find((row) => row.key === key) ?? await findEntry(key, signal);
     if (signal.aborted) return;
@@ -86,13 +87,17 @@ function facts({ size, time, type, etag }, owners) {
   ];
 }
 
+function save(key, href) {
+  const link = element("a", { download: fileName(key), href });
+  document.body.append(link);
+  link.click();
+  link.remove();
+}
+
 /** Saves values as files. */
 async function download(entries) {
   for (const { key } of entries) {
-    const link = element("a", { download: fileName(key), href: await addressOf(requestPath(key)) });
-    document.body.append(link);
-    link.click();
-    link.remove();
+    save(key, await addressOf(requestPath(key)));
     // A browser takes several at once for one.
     if (entries.length > 1) await new Promise((resolve) => setTimeout(resolve, 300));
   }

@@ -10,6 +10,7 @@ function figures(nodes, layout, availability) {
   const { values, bytes, isEstimate } = storedOnce(nodes, layout);
   const about = isEstimate ? "about " : "";
   const saved = sum("saved") ? `; packing saves ${bytesText(sum("saved"))}` : "";
+  const old = sum("old_versions") ? `; old versions take ${bytesText(sum("old_version_bytes") / copies)} of it` : "";
   // With several disks a host, the number of copies no longer says it. It holds only while nothing has failed.
   const isWell = !layout?.next && cluster.alarms.every(({ severity }) => severity === "note");
   const survival = isWell && cluster.survives && nodes.flatMap(disksOf).length > 0 ? `. ${cluster.survives}` : "";
@@ -19,7 +20,7 @@ function figures(nodes, layout, availability) {
     figure("Room for values", first ? bytesText(first.room) : "–",
       `${first && told.length > 1 ? `until ${printable(first.node)} is full; ` : ""}${Math.round(100 * usedPart)} % of all disks used`, usedPart),
     figure("Values stored", told.some((node) => node.counting) ? "counting…" : about + countText(values),
-      `${about}${bytesText(bytes)}${copies > 1 ? `, on disk ${copies} times` : ""}${saved}`),
+      `${about}${bytesText(bytes)}${copies > 1 ? `, on disk ${copies} times` : ""}${old}${saved}`),
     availabilityFigure(nodes, copies, availability),
   ];
 }

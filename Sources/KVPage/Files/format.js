@@ -63,11 +63,11 @@ function durationText(microseconds) {
 
 const clockText = (date) => date.toLocaleTimeString([], { hour: "2-digit", minute: "2-digit", second: "2-digit", hourCycle: "h23" });
 
-function dateText(text) {
+function dateText(text, second) {
   const date = new Date(text);
   return Number.isNaN(date.getTime())
     ? "–"
-    : date.toLocaleString([], { year: "numeric", month: "short", day: "numeric", hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
+    : date.toLocaleString([], { year: "numeric", month: "short", day: "numeric", hour: "2-digit", minute: "2-digit", second, hourCycle: "h23" });
 }
 
 /** `a, b and c`. */

@@ -50,6 +50,7 @@ async function askForRights(shown, isNew) {
   Object.assign(rights, { grants: answer.allowed === undefined ? undefined : parseGrants(answer.allowed), rules: answer.rules ?? [] });
   byID("cluster-nav").hidden = shown !== "" && lacksStatus();
   showFolderRules();
+  offerDeleted();
   if (values.isListed) showRows();
   if (isNew && shown !== "" && shownView() === "buckets") refreshBuckets();
   if (isNew && shown !== "" && lacksStatus()) land();

@@ -40,6 +40,7 @@ function openPrefix({ prefix, search, delimiter, sort }, count) {
 async function loadValues(count = 1) {
   Object.assign(values, { entries: [], folders: [], next: undefined, error: undefined });
   forgetSearched();
+  offerDeleted();
   await loadMore(count, true);
   showLeftovers();
   if (values.search && !values.loading) searchBelow();

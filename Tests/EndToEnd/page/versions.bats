@@ -1,0 +1,28 @@
+# Old versions and deleted values on the page, in a real browser (helpers/clients/page_versions.py).
+
+# bats file_tags=slow,needs:chromium
+
+# shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
+
+load ../helpers/lib/support
+load ../helpers/lib/kvctl
+load ../helpers/lib/layout
+load ../helpers/lib/settings
+
+setup() {
+  prepare_closed_cluster 3
+  configure all page '[HTTP]' Page=yes
+  be_patient
+  start_closed_cluster
+  kvctl rule set docs/ --keep 7d
+}
+
+teardown() { kill_cluster; }
+
+look() { timeout 850 /usr/bin/python3 "$HELPERS/clients/page_versions.py" "$@" 3>&-; }
+
+@test "the page downloads and restores a version, and keeps a write that came between" { look versions; }
+
+@test "the page restores the deleted values of a folder" { look deleted; }
+
+@test "the page shows keep rules, and the room of old versions" { look figures; }
