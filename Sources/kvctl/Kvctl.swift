@@ -58,9 +58,8 @@ struct Kvctl: ParsableCommand {
     if status.isSuccess, Invocation.asksForText(arguments) {
       let asksForScript = arguments.contains { $0.hasPrefix("--generate-completion-script") }
       let text = message(for: error)
-      guard let changed = asksForScript ? CompletionScript.replacing(text) : HelpText.commandsFirst(text) else {
-        exit(withError: error)
-      }
+      let help = HelpText.commandsFirst(text) ?? HelpText.withOneVersionOption(text)
+      guard let changed = asksForScript ? CompletionScript.replacing(text) : help else { exit(withError: error) }
       Process.writeOutput("\(changed)\n")
       exit()
     }

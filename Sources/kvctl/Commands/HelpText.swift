@@ -1,5 +1,12 @@
 /// The help that the library writes, in the order in which a new user needs it.
 enum HelpText {
+  /// For a command that has `--version ID`: its help without the library's option of that name. Nil for any other text.
+  static func withOneVersionOption(_ text: String) -> String? {
+    guard text.contains("--\(VersionOption.otherName) <id>") else { return nil }
+    return text.split(separator: "\n", omittingEmptySubsequences: false).filter { !$0.hasPrefix("  --version  ") }
+      .joined(separator: "\n")
+  }
+
   /// For a command with subcommands: what it is, its usage, the subcommands, the options, and the discussion last. Nil for any
   /// other text.
   static func commandsFirst(_ text: String) -> String? {

@@ -1,6 +1,6 @@
 # Old versions with kvctl, on three copies: rule --keep, versions, get --version, undelete and undo.
 
-# shellcheck disable=SC2154 # support.bash and bats set variables.
+# shellcheck disable=SC2030,SC2031,SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
 load ../helpers/lib/kvctl
@@ -231,33 +231,50 @@ reply() {
   assert_matches 'check the name' "$stderr"
 }
 
-@test "an undo that is killed midway is finished by the same command" {
-  local before number
+# Overwrites the 12 files of the directory good in the cluster, and starts to undo that. The lines of their long keys fill a small pipe,
+# so kvctl cannot get to the last key before the descriptor printed is read. Sets folder and before.
+begin_long_undo() {
+  local number held
   mkdir good bad
-  # Long names fill the pipe, so that kvctl cannot finish before it is killed.
-  for number in {100..299}; do
-    echo "good $number" >"good/$number$(printf '%0230d' 0)"
-    echo bad >"bad/$number$(printf '%0230d' 0)"
+  for number in {188..199}; do
+    echo "good $number" >"good/$number"
+    echo bad >"bad/$number"
   done
-  local folder
-  folder=docs/$(printf '%0600d' 0)
+  folder=docs/$(printf '%0950d' 0)
   kvctl put -r good "$folder"
   before=$(latest)
   kvctl put -r bad "$folder"
-  mkfifo lines
-  "$KVCTL" undo docs --since "$before" --yes --config "$CLUSTER/node1.conf" >lines 3>&- &
+  mkfifo pipe
+  exec {held}<>pipe
+  /usr/bin/python3 -c 'import fcntl; fcntl.fcntl(0, fcntl.F_SETPIPE_SZ, 4096)' <&"$held"
+  "$KVCTL" undo docs --since "$before" --yes --jobs 2 --config "$CLUSTER/node1.conf" >pipe 2>errors 3>&- &
   undoer=$!
-  {
-    read -r
-    kill -KILL "$undoer"
-  } <lines
+  exec {printed}<pipe
+  read -r -t 600 -u "$printed"
+  exec {held}>&-
+}
+
+@test "an undo that is killed midway is finished by the same command" {
+  begin_long_undo
+  kill -KILL "$undoer"
   wait "$undoer" || true
   undoer=
   ends_with 0 kvctl undo docs --since "$before" --yes
   assert_matches '[0-9]+ values restored, [0-9]+ values? unchanged$' "$output"
   kvctl get -r "$folder" copy
   diff -r good copy
-  assert_equal 600 "$(version_count)"
+  assert_equal 36 "$(version_count)"
+}
+
+@test "a write between the listing and the restore stays" {
+  begin_long_undo
+  write "$folder/199" meanwhile
+  assert_equal '11 values restored, 1 failed' "$(tail -n 1 <&"$printed")"
+  status=0
+  wait "$undoer" || status=$?
+  undoer=
+  assert_equal '5 meanwhile' "$status $(kvctl get "$folder/199")"
+  grep -qF '/199: it was written meanwhile' errors
 }
 
 @test "a write between the plan and the restore stays" {
@@ -277,6 +294,30 @@ reply() {
   reply y
   assert_equal '5 a=meanwhile b=good c=meanwhile ' "$status $(contents)"
   grep -F 'docs/a: it was written meanwhile' shown
+}
+
+# set_versioning STATUS: of the bucket named bucket.
+set_versioning() {
+  answers 200 1 root 'bucket?versioning' -X PUT -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' \
+    --data-binary "<VersioningConfiguration><Status>$1</Status></VersioningConfiguration>"
+}
+
+@test "undo works with S3's versioning, and replaces no value while that is suspended" {
+  local before
+  answers 200 1 root bucket -X PUT -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD'
+  write bucket/a 'from before'
+  set_versioning Enabled
+  write bucket/b good
+  before=$(kvctl versions bucket/b | awk '{ print $2 }')
+  write bucket/a bad
+  kvctl del bucket/b
+  kvctl undo bucket --since "$before" --yes
+  assert_equal 'from beforegood' "$(kvctl cat bucket/a bucket/b)"
+  set_versioning Suspended
+  write bucket/b unkept
+  ends_with 1 kvctl undo bucket/b --since "$before" --yes
+  assert_matches 'no rule would keep its current value' "$stderr"
+  assert_equal unkept "$(kvctl get bucket/b)"
 }
 
 has_no_old_versions() { [[ $(version_count) == 1 ]]; }
