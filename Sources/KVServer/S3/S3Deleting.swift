@@ -35,9 +35,23 @@ extension S3Gateway {
         return try await versions.remove(name, of: key, bypassesGovernance: bypasses, if: fence)?.isMarker == true
           ? name : nil
       } catch {
-        guard error.kind == .preconditionFailed, attempt < Self.deletionAttemptsMax else { throw error }
+        guard attempt < Self.deletionAttemptsMax else { throw error }
+        if error.kind == .forbidden, await hasJustBeenUnlocked(name, of: key) {
+          _ = await IOExecutor.current.wait(until: .after(.milliseconds(300)))
+        } else if error.kind != .preconditionFailed {
+          throw error
+        }
       }
     }
+  }
+
+  /// Clients wait for a retention's date and then remove the version. Its owners go by a whole second that has certainly come, which is
+  /// a moment later.
+  private func hasJustBeenUnlocked(_ name: VersionName?, of key: Key) async -> Bool {
+    guard let lock = try? await versions.find(name, of: key)?.record?.lock, let retention = lock.retention else {
+      return false
+    }
+    return !lock.hasLegalHold && (0..<5000).contains(Instant.wallNanoseconds / 1_000_000 - retention.untilMilliseconds)
   }
 
   /// The condition that a version is still the one that meets the client's.

@@ -84,6 +84,8 @@ has_versions() { (($(history "$1" | wc -l) == $2)); }
 
 @test "a PUT, a copy, an upload in parts and a form lock what they store" { check locked_writes; }
 
+@test "a version can be removed as soon as its date has come" { check ended_retention; }
+
 @test "S3 shows nothing of what a rule keeps, and cannot remove that rule" {
   plain '?rules&prefix=kept-only/&keep=7d' --fail -X PUT
   check kept_only

@@ -2,6 +2,7 @@
 """Versions and locks through boto3: s3_versions.py CHECK, with the settings of `use_s3`."""
 import json
 import sys
+import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
 from typing import Any
@@ -273,6 +274,15 @@ def locked_writes() -> None:
     s3.create_bucket(Bucket="lockless")
     refused(s3.put_object, "InvalidRequest", {}, Bucket="lockless", Key="key", **COMPLIANCE)
     refused(s3.create_bucket, "InvalidBucketState", {}, Bucket="lockless", ObjectLockEnabledForBucket=True)
+
+
+def ended_retention() -> None:
+    create(locks=True)
+    until = datetime.now(timezone.utc).replace(microsecond=100_000) + timedelta(seconds=8)
+    version = put("key", **{**COMPLIANCE, "ObjectLockRetainUntilDate": until})
+    time.sleep(max(until.timestamp() - time.time(), 0))
+    s3.delete_object(Bucket=BUCKET, Key="key", VersionId=version)
+    assert listed() == []
 
 
 def kept_only() -> None:
