@@ -115,6 +115,13 @@ extension ReplicatedValues {
       outcome: WriteOutcome.none)
   }
 
+  func unknown(_ request: ValueRequest, about subject: String? = nil) -> Failure {
+    Failure(
+      .unavailable,
+      "\(subject ?? request.subject): a host with a copy does not answer\(silentOwners(of: request)), so it is not known whether it was done; a GET tells",
+      outcome: .unknown)
+  }
+
   /// The words and `node2, node3` in brackets, or nothing if all owners of the key seem to be up. A host that is off has failed a
   /// request; one that hangs has stopped reporting.
   func silentOwners(of request: ValueRequest, after words: String = "") -> String {

@@ -241,11 +241,4 @@ struct ReplicatedValues: Sendable {
     case .unknown: throw .refused(unknown(request))
     }
   }
-
-  func unknown(_ request: ValueRequest, about subject: String? = nil) -> Failure {
-    Failure(
-      .unavailable,
-      "\(subject ?? request.subject): a host with a copy does not answer\(silentOwners(of: request)), so it is not known whether it was done; a GET tells",
-      outcome: .unknown)
-  }
 }
