@@ -11,7 +11,10 @@ struct IndexCheck {
   func difference() async throws -> String? {
     for group in ValuePath.shards.indices {
       let digest = try await store.summary(of: group).digest
-      guard try digest == digestOfFiles(group) else { return "the digest of group \(group) is not that of the files" }
+      // The index knows of a label that has rotted only if the file has been read since.
+      guard try digest == digestOfFiles(group) || digest == digestOfFiles(group, readsLabels: true) else {
+        return "the digest of group \(group) is not that of the files"
+      }
     }
     return nil
   }
@@ -31,14 +34,17 @@ struct IndexCheck {
     return page.entries == expected.map { .value($0) } ? nil : "the listing is not that of the files"
   }
 
-  private func digestOfFiles(_ group: Int) throws -> GroupDigest {
+  private func digestOfFiles(_ group: Int, readsLabels: Bool = false) throws -> GroupDigest {
     var digest = GroupDigest()
     try forEachFile(group) { key, place, name in
       guard let file = try place.directory.openFile(name) else { return }
       let own = try ValueAttribute.read(file, of: key)
       let marked = try file.ownAttributes()["user.kvnode.marked"].map { try ValueAttribute(decoding: $0) }
       let ballot = try required(own ?? marked).ballot
-      digest.add(KeyState(key: key, ballot: ballot, hasBytes: own != nil), key.slot)
+      let status = try file.status()
+      let isWhole =
+        try !readsLabels || (PackedLabel.read(file, status, own)?.valueBytes ?? status.byteCount) == own?.valueBytes
+      digest.add(KeyState(key: key, ballot: ballot, hasBytes: own != nil && isWhole), key.slot)
     }
     return digest
   }
