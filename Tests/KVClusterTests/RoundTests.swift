@@ -384,3 +384,18 @@ private func askToAccept(_ counter: UInt64, _ descriptor: ValueVersion) -> [Roun
     #expect(play.round.holder == Member(3))
   }
 }
+
+@Suite struct RoundOverVersionsTests {
+  /// The host that runs it may lack the rule that keeps versions.
+  @Test(arguments: [ValueVersion.Kind.value, .deletion], [true, false])
+  func anOrdinaryWriteReplacesNoVersion(kind: ValueVersion.Kind, isChosen: Bool) {
+    let version = ValueVersion(
+      upload: value(1).upload, kind: kind, valueBytes: 0, committedAtNanoseconds: 1, checksum: value(1).checksum,
+      versionRecord: VersionRecord(number: VersionNumber(ballot(4)), storedAtMilliseconds: 1))
+    var play = Play(write(2))
+    play.begin(5)
+    play.promise(1, held(4, version))
+    play.promise(2, isChosen ? held(4, version) : nil)
+    #expect(play.last == [.finish(.refused(held(4, version)))])
+  }
+}

@@ -29,7 +29,9 @@ extension ValueService {
   /// Goes through this host's values and old versions that may be lists of parts, without a look at the others.
   func forEachPartList(_ visit: (ListedValue) async -> Void) async throws(ExchangeError) {
     for prefix in [[], Key.oldVersionsPrefix] {
-      try await forEachPage(below: prefix, isOwnOnly: true, isOfPartLists: true) { for value in $0 { await visit(value) } }
+      try await forEachPage(below: prefix, isOwnOnly: true, isOfPartLists: true) {
+        for value in $0 { await visit(value) }
+      }
     }
   }
 
