@@ -59,9 +59,16 @@ import Testing
     #expect(age(locked, Self.enabled, old, newerCount: 2) == 500)
   }
 
+  @Test func aLoneMarkerStaysAsLongAsItsValueWouldHave() {
+    let now = HTTPDate(secondsSince1970: 100 + ExpirySchedule.marginSeconds)
+    #expect(expiry([.keep(seconds: 100)]).removesLone(record(isNull: true), at: now))
+    #expect(!expiry([.keep(seconds: 101)]).removesLone(record(isNull: true), at: now))
+    let rule = Self.lifecycle { $0.removesLoneMarkers = true }
+    #expect(!expiry([Self.enabled, rule, .keep(seconds: 101)]).removesLone(record(), at: now))
+  }
+
   @Test func aLoneMarkerOfS3GoesOnlyByARule() {
     let now = HTTPDate(secondsSince1970: 100)
-    #expect(expiry([.keep(seconds: 1000)]).removesLone(record(isNull: true), at: now))
     #expect(!expiry([Self.enabled]).removesLone(record(), at: now))
     #expect(expiry([Self.enabled, Self.lifecycle { $0.removesLoneMarkers = true }]).removesLone(record(), at: now))
     #expect(!expiry([Self.enabled, .expiry(Expiry(.after(seconds: 100)))]).removesLone(record(), at: now))

@@ -49,7 +49,10 @@ package struct VersionExpiry: Sendable {
 
   /// Whether a current marker is due if its key has no old version.
   package func removesLone(_ marker: VersionRecord, at now: HTTPDate) -> Bool {
-    guard isShown(marker, current: marker) else { return true }
+    // Its value may have been removed early. An undo must still see that the key had one.
+    let age = Self.age(of: marker.storedAtMilliseconds, at: now)
+    guard isShown(marker, current: marker) else { return age >= policy.keepSeconds ?? Self.unruledSeconds }
+    guard age >= policy.keepSeconds ?? .min else { return false }
     let storedAt = HTTPDate(millisecondsSince1970: marker.storedAtMilliseconds)
     return expiries.contains { expiry in
       guard !expiry.isFiltered else { return false }
