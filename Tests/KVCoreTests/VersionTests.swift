@@ -64,6 +64,8 @@ extension SeededGenerator {
         oldOne.bytes.starts(with: Key.oldVersionsPrefix(below: other.key.bytes))
           == one.key.bytes.starts(with: other.key.bytes))
       #expect(VersionPlace(token: Array(place.token.utf8)) == place)
+      let cut = Array(oldOne.bytes.dropLast(random.size(through: VersionNumber.digitCount)))
+      #expect((otherPlace <= VersionPlace(oldVersionsName: cut)) == oldOther.bytes.lexicographicallyPrecedes(cut))
       // A page that ends before a version has all that comes before it.
       #expect((otherPlace <= VersionPlace(oldVersionsName: oldOne.bytes)) == (otherPlace < place))
     }

@@ -167,7 +167,10 @@ extension VersionPlace: Comparable {
 
   /// The place before the old version with that name, which need not be a whole key.
   package init(oldVersionsName name: [UInt8]) {
-    guard let (key, number) = (try? Key(name))?.versionOf, let ballot = number?.ballot, ballot.counter < .max else {
+    // The index may cut a long name inside its id.
+    let digitCount = name.dropFirst().firstIndex(of: 0).map { name.count - $0 - 1 } ?? VersionNumber.digitCount
+    let whole = name + repeatElement(UInt8(ascii: "0"), count: max(VersionNumber.digitCount - digitCount, 0))
+    guard let (key, number) = (try? Key(whole))?.versionOf, let ballot = number?.ballot, ballot.counter < .max else {
       self = .start(of: Key.unescaped(oldVersionsName: name))
       return
     }
