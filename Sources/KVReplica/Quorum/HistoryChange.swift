@@ -76,7 +76,7 @@ struct HistoryChange {
   /// Whether the owners have failed because of a value that was stored before its key had versions.
   nonisolated(nonsending) private func hasNoRoomForRecord() async -> Bool {
     guard let head = await coordinator.store.heads(of: [key])[0] else { return false }
-    return head.fields.encoded.count > VersionRecord.fieldsBytesMax
+    return head.fields.encoded.count > coordinator.store.versionFieldsBytesMax
   }
 
   /// Keeps a change that some owners have accepted at a lower ballot from taking effect after this one.

@@ -64,7 +64,7 @@ extension ValueService {
   /// Refuses a long upload before its first byte if its condition fails already.
   func checkEarly(_ request: ValueRequest) async throws(ExchangeError) {
     try mappingFailures { () throws(Failure) in try ValueSize(of: request, limits: current.value.limits).checkStated() }
-    if request.changesHistory(own.versionRules()) { try request.checkFitsVersions() }
+    if request.changesHistory(own.versionRules()) { try request.checkFitsVersions(in: own.store) }
     guard !request.preconditions.isEmpty else { return }
     let present = try await knownState(of: request.key).value
     // It may be the value of an earlier attempt, which only the owners can tell.

@@ -158,7 +158,7 @@ final class ValueService: Sendable {
   ) async throws(ExchangeError) -> FileOutcome {
     switch route {
     case .own where !request.operation.isRead && request.changesHistory(own.versionRules()):
-      try request.checkFitsVersions()
+      try request.checkFitsVersions(in: own.store)
       guard cluster.topology.layout != nil else { throw .staleLayout(.foundingLasts(request.subject)) }
       return try await shared.serve(request, cluster, &body)
     case .own(let ownership) where ownership.isShared:

@@ -62,14 +62,14 @@ extension ValueRequest {
   }
 
   /// Refuses, before its first byte, a value that could not be kept as a version.
-  func checkFitsVersions() throws(ExchangeError) {
+  func checkFitsVersions(in store: Store) throws(ExchangeError) {
     guard key.isOldVersion || key.oldVersion(.lowest) != nil else {
       throw .refused(Failure(.keyTooLong, about: subject))
     }
     let byteCount = options.fields.byteCount(with: options.wantedDigests)
-    guard byteCount > VersionRecord.fieldsBytesMax else { return }
+    guard byteCount > 0, case let bytesMax = store.versionFieldsBytesMax, byteCount > bytesMax else { return }
     let reason =
-      "the fields to be kept have \(byteCount) bytes; with versions the most is \(VersionRecord.fieldsBytesMax)"
+      "the fields to be kept have \(byteCount) bytes; with versions the most is \(bytesMax)"
     throw .refused(Failure(.badRequest, "\(subject): \(reason)"))
   }
 }
@@ -85,11 +85,7 @@ extension Failure {
       case .keyTooLong:
         (.badRequest, "a key with versions has at most \(Key.versionedBytesMax) bytes; use a shorter one")
       case .fieldsTooLarge:
-        (
-          .conflict,
-          "its value cannot be kept, as that has more than \(VersionRecord.fieldsBytesMax) bytes of metadata; remove the"
-            + " version null first"
-        )
+        (.conflict, "its value has too many bytes of headers to be kept; remove that version first, whose id is null")
       }
     self.init(kind, "\(subject): \(reason)")
   }

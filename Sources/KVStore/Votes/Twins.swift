@@ -20,6 +20,11 @@ extension Store {
   /// Whether keys may have versions, or ever had.
   package var mayHaveVersions: Bool { allowsVersions.load(ordering: .acquiring) }
 
+  /// The most bytes of fields that a version can have on this disk.
+  package var versionFieldsBytesMax: Int {
+    (fieldsBytesMax ?? ValueFields.attributeBytesMax) - (ValueFields.attributeBytesMax - VersionRecord.fieldsBytesMax)
+  }
+
   /// The attribute, once the store's format allows it.
   func allowed(_ attribute: ValueAttribute) throws(StoreError) -> ValueAttribute {
     if attribute.versionRecord != nil { try freeingSpace { () throws(SystemError) in try allowVersions() } }
