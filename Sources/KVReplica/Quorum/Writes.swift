@@ -121,7 +121,8 @@ package struct Writes: Sendable {
     _ order: Order, _ layout: Layout, _ bytes: Coordinator.Bytes, mayBeWritten: Bool
   ) async -> WriteReport {
     // A new or emptied host has no rules yet, and one that has just started knows only its own clock.
-    if layouts.settings.isStarting { await layouts.settings.confirm() }
+    let settings = layouts.settings
+    if settings.isStarting, order.change != nil || settings.hasNews { await settings.confirm() }
     guard !order.needsHistory, layouts.versionPolicy(of: order.key).isOff else {
       return await changeHistory(order, layout, bytes, mayBeWritten: mayBeWritten)
     }

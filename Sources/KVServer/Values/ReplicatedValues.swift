@@ -220,10 +220,12 @@ struct ReplicatedValues: Sendable {
     _ descriptor: ValueVersion, _ content: SmallContent?, _ request: ValueRequest,
     preparing prepare: (Cluster) async -> Void = { _ in }
   ) async throws(ExchangeError) -> Written {
+    // The terms also tell an owner that has no rules yet to ask for them.
     let terms = request.options.versionTerms
+    let isPlain = terms == VersionTerms() && !request.changesHistory(own.versionRules())
     let order = Writes.Order(
       key: request.key, descriptor: descriptor, content: content, preconditions: request.preconditions,
-      change: terms == VersionTerms() ? nil : .write(terms))
+      change: isPlain ? nil : .write(terms))
     switch await writes.decide(order, preparing: prepare) {
     case .done(let existed): return Written(existed: existed)
     case .versioned(let record, let isNew):
