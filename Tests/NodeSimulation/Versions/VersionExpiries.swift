@@ -110,7 +110,7 @@ extension NodeWorld {
       let left = try await client.versions(of: Self.briefPrefix, at: host.index)
       if left?.isEmpty == true { return driver.note("old versions expired", "all old versions have expired") }
       guard driver.seconds < deadline else { throw Violation("an old version does not expire") }
-      for version in left ?? [] where version.replacedTime ?? "" > soon {
+      for version in left ?? [] where (version.replacedTime ?? version.time) > soon {
         _ = await client.send("DELETE", "\(version.key)?version=\(version.id)", to: host.index)
       }
       await pause(2)
