@@ -7,16 +7,9 @@ load ../helpers/lib/parts
 load ../helpers/lib/uploads
 
 setup() {
-  cd "$BATS_TEST_TMPDIR" || return
-  CLUSTER=$PWD/cluster
-  require_free_ports
-  mkdir "$CLUSTER"
-  # A node alone, so that all steps are its own.
-  printf '%s\n' '[Node]' Name=node1 "Listen=$(node_address 1):$PORT" "AdminListen=$(node_address 1):7777" \
-    "DataDirectory=$CLUSTER/node1" MinFree=0 >"$CLUSTER/node1.conf"
+  start_lone_node
   echo 'made of parts' >parts
   echo newer >newer
-  start_node 1
   assert_equal 200 "$(s3 1 bucket -X PUT)"
 }
 

@@ -15,6 +15,17 @@ start_three_copies() {
   assert_equal 200 "$(s3 1 bucket -X PUT)"
 }
 
+# start_lone_node: a node without peers, so that all steps of a request are its own.
+start_lone_node() {
+  cd "$BATS_TEST_TMPDIR" || return
+  CLUSTER=$PWD/cluster
+  require_free_ports
+  mkdir "$CLUSTER"
+  printf '%s\n' '[Node]' Name=node1 "Listen=$(node_address 1):$PORT" "AdminListen=$(node_address 1):7777" \
+    "DataDirectory=$CLUSTER/node1" MinFree=0 >"$CLUSTER/node1.conf"
+  start_node 1
+}
+
 is_settled() { curl --silent "$(url "$1" '?status')" | jq -e '.layout and (.progress | not)' >/dev/null; }
 
 # s3 N PATH CURL-ARGUMENT...: prints the status; the answer is in `body`.
