@@ -6,52 +6,11 @@ load ../helpers/lib/support
 load ../helpers/lib/kvctl
 load ../helpers/lib/layout
 load ../helpers/lib/parts
+load ../helpers/lib/versions
 
-setup() {
-  prepare_test_cluster
-  rm -rf "$CLUSTER"/node?
-  be_patient
-  cd "$BATS_TEST_TMPDIR" || return
-}
+setup() { prepare_versions; }
 
 teardown() { kill_cluster; }
-
-# start_with COPIES
-start_with() {
-  local node
-  for node in "${NODES[@]}"; do list_copies "$node" "$1" "${NODES[@]}"; done
-  start_cluster
-  eventually 30 is_settled 0 "${NODES[@]}"
-}
-
-# keep PREFIX SPAN
-keep() { assert_equal 200 "$(http -X PUT "$(url 1 "?rules&prefix=$1&keep=$2")")"; }
-
-# write N KEY TEXT [CURL-ARGUMENT...]: leaves the id of the version in `version`.
-write() {
-  assert_matches '^20[14]$' "$(http -X PUT --data-binary "$3" "${@:4}" "$(url "$1" "$2")")" >&2
-  version=$(field Kvnode-Version)
-}
-
-# ids N KEY: newest first.
-ids() { curl --silent --fail "$(url "$1" "$2?versions=yes")" | jq -r '.versions[].version'; }
-
-# history N KEY: the text of each version, newest first, with - for a deletion.
-history() {
-  local id
-  for id in $(ids "$1" "$2"); do
-    curl --silent --fail "$(url "$1" "$2?version=$id")" || printf -- -
-    echo
-  done | paste -sd ' '
-}
-
-has_history() { [[ $(history "$1" "$2") == "$3" ]]; }
-
-old_files() { find "$CLUSTER"/node?/values -name '%00kvnode%2Fold%2F*' -size +0; }
-
-has_old_files() { (($(old_files | wc -l) == $1)); }
-
-has_no_files() { [[ -z $(find "$CLUSTER"/node?/values -type f ! -name '*settings') ]]; }
 
 # keeps_in_every_dialect COPIES
 keeps_in_every_dialect() {
@@ -190,22 +149,6 @@ pages() {
   for number in $(seq 8); do assert_equal '- two one' "$(history 3 "docs/$number")"; done
 }
 
-@test "old versions expire, also when their rule is removed, and leave no file" {
-  start_with 1
-  keep short/ 2s
-  keep long/ 7d
-  write 1 short/a one
-  write 1 short/a two
-  write 1 long/a one
-  assert_equal 204 "$(http -X DELETE "$(url 2 long/a)")"
-  eventually 30 has_history 1 short/a two
-  assert_equal 204 "$(http -X DELETE "$(url 2 short/a)")"
-  eventually 30 has_history 1 short/a ''
-  assert_equal '- one' "$(history 1 long/a)"
-  assert_equal 200 "$(http -X DELETE "$(url 1 '?rules&prefix=long/')")"
-  eventually 30 has_no_files
-}
-
 @test "a damaged value can be replaced, and a damaged or packed old version is handled like any value" {
   local file
   start_with 1
@@ -242,26 +185,4 @@ pages() {
   grep 'the most is 3700' body
   for long in one two; do write 1 docs/b "$long" -H "Kvnode-Meta-A: $(printf 'x%.0s' $(seq 3640))" -H "Idempotency-Key: $long"; done
   assert_equal 'two one' "$(history 3 docs/b)"
-}
-
-# bats test_tags=slow
-@test "the parts of an old version stay until it is removed" {
-  local first
-  configure all parts '[Cluster]' SplitAbove=64M PartRetention=1s
-  start_with 1
-  keep docs/ 7d
-  random_file large "$LARGE_BYTES"
-  assert_equal 201 "$(http -T large "$(url 1 docs/film)")"
-  first=$(field Kvnode-Version)
-  write 2 docs/film small
-  # Once these have gone, every host has looked at the others too.
-  assert_equal 201 "$(http -T large "$(url 1 film)")"
-  write 2 film small
-  eventually 60 has_part_files 3
-  gives 3 "docs/film?version=$first" large
-  assert_equal "$LARGE_BYTES" "$(curl --silent "$(url 2 'docs/film?versions')" | jq '.versions[1].size')"
-  assert_equal 204 "$(http -X PUT "$(url 4 "docs/film?restore=$first")")"
-  assert_equal 204 "$(http -X DELETE "$(url 4 "docs/film?version=$first")")"
-  eventually 60 has_part_files 3
-  gives 1 docs/film large
 }

@@ -1,0 +1,51 @@
+# What expiry, the collection of parts and snapshots do with old versions.
+
+# shellcheck disable=SC2154 # support.bash and bats set variables.
+
+load ../helpers/lib/support
+load ../helpers/lib/kvctl
+load ../helpers/lib/layout
+load ../helpers/lib/parts
+load ../helpers/lib/versions
+
+setup() { prepare_versions; }
+
+teardown() { kill_cluster; }
+
+@test "old versions expire, also when their rule is removed, and leave no file" {
+  start_with 1
+  keep short/ 2s
+  keep long/ 7d
+  write 1 short/a one
+  write 1 short/a two
+  write 1 long/a one
+  assert_equal 204 "$(http -X DELETE "$(url 2 long/a)")"
+  eventually 30 has_history 1 short/a two
+  assert_equal 204 "$(http -X DELETE "$(url 2 short/a)")"
+  eventually 30 has_history 1 short/a ''
+  assert_equal '- one' "$(history 1 long/a)"
+  assert_equal 200 "$(http -X DELETE "$(url 1 '?rules&prefix=long/')")"
+  eventually 30 has_no_files
+}
+
+# bats test_tags=slow
+@test "the parts of an old version stay until it is removed" {
+  local first
+  configure all parts '[Cluster]' SplitAbove=64M PartRetention=1s
+  start_with 1
+  keep docs/ 7d
+  random_file large "$LARGE_BYTES"
+  assert_equal 201 "$(http -T large "$(url 1 docs/film)")"
+  first=$(field Kvnode-Version)
+  write 2 docs/film small
+  # Once these have gone, every host has looked at the others too.
+  assert_equal 201 "$(http -T large "$(url 1 film)")"
+  write 2 film small
+  eventually 60 has_part_files 3
+  gives 3 "docs/film?version=$first" large
+  assert_equal "$LARGE_BYTES" "$(curl --silent "$(url 2 'docs/film?versions')" | jq '.versions[1].size')"
+  assert_equal 204 "$(http -X PUT "$(url 4 "docs/film?restore=$first")")"
+  assert_equal 204 "$(http -X DELETE "$(url 4 "docs/film?version=$first")")"
+  eventually 60 has_part_files 3
+  gives 1 docs/film large
+}
