@@ -12,6 +12,8 @@ load ../helpers/lib/digests
 load ../helpers/lib/audit
 
 LARGE_BYTES=$((64 << 20))
+# Of some thousand requests.
+OVERTAKEN_MAX=5
 
 setup_file() {
   export BATS_TEST_TIMEOUT=1800
@@ -155,16 +157,30 @@ nothing_was_wrong() {
   cat "$AUDIT/faults"
   "$HELPERS/lib/linearizable.py" "$AUDIT/history"
   [[ ! -s $AUDIT/log && ! -s $AUDIT/faults ]]
+  : >overtaken
   unexplained_errors "$1" | tee unexplained
   [[ ! -s unexplained ]]
+  (($(wc -l <overtaken) <= OVERTAKEN_MAX))
 }
 
-# unexplained_errors COPIES: the requests that no upgrade of a host has made fail.
+# unexplained_errors COPIES: the requests that neither the upgrade of a host nor another writer has made fail.
 unexplained_errors() {
   local call end host key reason
   while read -r call end host key reason; do
-    may_fail "$1" "$call" "$end" "${host##*.}" "$key" || echo "through $host, $key: $reason"
+    if may_fail "$1" "$call" "$end" "${host##*.}" "$key"; then continue; fi
+    if (($1 == 3)) && [[ $reason == *'not known whether it was done'* ]] && has_rival "$call" "$end" "$key"; then
+      echo "$key" >>overtaken
+    else
+      echo "through $host, $key: $reason"
+    fi
   done <"$AUDIT/errors"
+}
+
+# has_rival CALL END KEY: whether another write of the key was made meanwhile. A host that has just started may count as slow, and earlier
+# releases do not avoid it. Two hosts then decide about one key, and the write that loses has an unknown outcome (docs/failures.md).
+has_rival() {
+  awk -v call="$1" -v end="$2" -v key="$3" '$3 == key && $4 != "get" && $2 != "-" && $NF != "refused" && $1 < end && $2 > call { found = 1 }
+    END { exit !found }' "$AUDIT/history"
 }
 
 # may_fail COPIES CALL END N KEY: whether a request went through a host that was being upgraded, or needed its only copy.
