@@ -43,8 +43,8 @@ package struct PartInquiry: Sendable {
   /// What a read has found.
   package enum Reply: Sendable {
     case record(UploadRecord?)
-    /// Nil if the key has no value, or one that is no list.
-    case key(PartList?)
+    /// The parts that the key's versions name.
+    case key(Set<PartName>)
     case unknown
   }
 
@@ -72,10 +72,9 @@ package struct PartInquiry: Sendable {
     case .record(let record):
       needsAll = record?.isUnfinished == true && rules.contains(.keepsUnfinishedUploads)
       if record?.mayBeListed(rules: rules) == false { mayHaveReaders = false }
-    case .key(let list?) where list.upload == upload:
-      listed = Set(list.parts.map(\.name))
-      needsAll = !rules.contains(.comparesNames)
-    case .key: break
+    case .key(let names):
+      listed = names
+      needsAll = !rules.contains(.comparesNames) && names.contains { $0.upload == upload }
     case .unknown: needsAll = rules.contains(.keepsWhenUnsure)
     }
   }

@@ -177,10 +177,8 @@ package struct NodeStatus: Equatable, Sendable {
     object.add("health", health)
     if uncountedParts > 0 { object.add("counting", uncountedParts) }
     if savedBytes > 0 { object.add("saved", savedBytes) }
-    if oldVersions > 0 {
-      object.add("old_versions", oldVersions)
-      object.add("old_version_bytes", oldVersionBytes)
-    }
+    if oldVersions > 0 { object.add("old_versions", oldVersions) }
+    if oldVersionBytes > 0 { object.add("old_version_bytes", oldVersionBytes) }
     if cacheBytes > 0 { object.add("cache_bytes", cacheBytes) }
     if cacheHits > 0 { object.add("cache_hits", cacheHits) }
     if cacheSavedBytes > 0 { object.add("cache_saved", cacheSavedBytes) }

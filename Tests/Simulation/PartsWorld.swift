@@ -177,7 +177,8 @@ final class PartsWorld {
     guard let question = inquiry.question else { return then(inquiry) }
     soon { [self] in
       var inquiry = inquiry
-      let reply: PartInquiry.Reply = question == .record ? .record(records[upload]?.record) : .key(list)
+      let names = Set(list?.parts.map(\.name) ?? [])
+      let reply: PartInquiry.Reply = question == .record ? .record(records[upload]?.record) : .key(names)
       inquiry.take(fails(0.2) ? .unknown : reply)
       soon { [self] in inquire(inquiry, about: upload, then: then) }
     }

@@ -136,7 +136,8 @@ struct MetricsPage: Sendable {
         "kvnode_store_old_versions", .gauge, "Old versions among the values stored on this node.",
         Double(now.oldVersions))
       text.single(
-        "kvnode_store_old_version_bytes", .gauge, "Bytes of these old versions.", Double(now.oldVersionBytes))
+        "kvnode_store_old_version_bytes", .gauge, "Bytes of old versions and their parts on this node.",
+        Double(now.oldVersionBytes))
     }
     text.single(
       "kvnode_store_free_bytes", .gauge, "Bytes free on the file system with the values.", Double(now.freeBytes))

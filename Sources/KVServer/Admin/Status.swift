@@ -39,7 +39,8 @@ struct OwnStatus: Sendable {
       connections: admission.servedCount, health: verdict.reason ?? "ok")
     status.uncountedParts = store.usage.uncountedCount
     status.savedBytes = usage.savedBytes
-    (status.oldVersions, status.oldVersionBytes) = (usage.oldVersions, usage.oldVersionBytes)
+    status.oldVersions = usage.oldVersions
+    status.oldVersionBytes = min(usage.oldVersionBytes + store.usage.oldPartBytes.load(ordering: .relaxed), usage.bytes)
     let cache = store.cache.counts
     (status.cacheBytes, status.cacheHits, status.cacheSavedBytes) = (cache.bytes, cache.hits, cache.savedBytes)
     status.quarantined = store.quarantinedCount

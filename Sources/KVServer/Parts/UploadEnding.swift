@@ -48,7 +48,8 @@ extension LargeValues {
         let reason = "the upload stays until all hosts with copies of its key answer, and agree (kvctl status)"
         throw .refused(Failure(.unavailable, "\(upload.subject): \(reason)", outcome: WriteOutcome.none))
       }
-      if try await list(of: upload.record.handle, key) != nil {
+      let handle = upload.record.handle
+      if try await hasList(key, where: { list, _ in list.upload == handle }) {
         _ = try await upload.removeRecord()
         return false
       }
@@ -71,15 +72,16 @@ extension LargeValues {
       .flatMap(PartList.init(parsing:))
   }
 
-  /// The list of an upload's parts, if a version of the key is that list. Fails if that is not certain.
+  /// Whether a version of the key is a list of parts that `isEnough`, which also learns whether that version is an old one. Fails if that
+  /// is not certain. Any client's value can read like a list, so none proves that a part is not needed.
   ///
   /// The current version is read first, since a version is kept before it is replaced.
-  func list(of upload: UploadHandle, _ key: Key) async throws(ExchangeError) -> PartList? {
-    if let list = try await anyList(of: key), list.upload == upload { return list }
+  func hasList(_ key: Key, where isEnough: (PartList, _ isOld: Bool) -> Bool) async throws(ExchangeError) -> Bool {
+    if let list = try await anyList(of: key), isEnough(list, false) { return true }
     return try await singleFiles.firstOldVersion(of: key) { old, listed throws(ExchangeError) in
       guard listed.checksum == nil || PartListLabel(parsing: listed.contentType) != nil else { return nil }
-      return try await anyList(of: old).flatMap { $0.upload == upload ? $0 : nil }
-    }
+      return try await anyList(of: old).flatMap { isEnough($0, true) ? true : nil }
+    } ?? false
   }
 }
 

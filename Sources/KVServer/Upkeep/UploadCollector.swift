@@ -39,8 +39,13 @@ struct UploadCollector: Worker {
     if let partsSweptAt, Instant.now.since(partsSweptAt) < partPause { return }
     partsSweptAt = .now
     unneeded.beginSweep()
+    var keptBytes = 0
     let survey = survey
-    try? await survey.forEachGroup { await sweep($0) }
+    let isWhole: Void? = try? await survey.forEachGroup { group in
+      keptBytes += group.parts.reduce(0) { $0 + ($1.use == .kept ? $1.listed.byteCount : 0) }
+      await sweep(group)
+    }
+    if isWhole != nil { values.singleFiles.own.store.usage.oldPartBytes.store(keptBytes, ordering: .relaxed) }
   }
 
   private mutating func sweepRecords() async {
@@ -106,7 +111,7 @@ struct UploadCollector: Worker {
         case .retained: PartName(key: key.bytes).map { unneeded.isDue($0, at: .now, after: retention) } ?? false
         // An upload of S3 is older than its parts, so it has expired too.
         case .unfinished: group.key == nil && isExpired(listed.modifiedAt)
-        case .needed: false
+        case .needed, .kept: false
         }
       if isDue, (try? await values.singleFiles.delete(key)) == true { removedCount += 1 }
     }

@@ -5,14 +5,16 @@ import KVLinux
 import KVReplica
 
 /// Finds the parts of uploads of all kinds, and what each is still needed for. Each part names its upload and its key, so that takes
-/// two reads for each upload. `PartRules` says why the answer is safe to act on.
+/// a read of its record and of the key's versions. `PartRules` says why the answer is safe to act on.
 struct UploadSurvey: Sendable {
   /// What a part is there for.
   enum Use {
     /// Its upload can go on.
     case unfinished
-    /// A version of the key has it, or that cannot be found out.
+    /// The key's value has it, or that cannot be found out.
     case needed
+    /// An old version has it.
+    case kept
     /// A reader may still need it: its value was replaced or deleted.
     case retained
     /// No client can use it.
@@ -34,9 +36,9 @@ struct UploadSurvey: Sendable {
 
   /// Goes through the uploads whose keys begin with the prefix. Fails if the parts cannot be listed.
   func forEachGroup(below keyPrefix: [UInt8] = [], _ visit: (Group) async -> Void) async throws(ExchangeError) {
-    var parts: [(key: Key, listed: ListedValue)] = []
+    var (parts, listed) = ([(key: Key, listed: ListedValue)](), ListedParts())
     func flush() async {
-      if !parts.isEmpty, let group = await group(of: parts, below: keyPrefix) { await visit(group) }
+      if !parts.isEmpty, let group = await group(of: parts, below: keyPrefix, &listed) { await visit(group) }
       parts = []
     }
     for prefix in [PartName.prefix, S3UploadName.allParts] {
@@ -50,7 +52,9 @@ struct UploadSurvey: Sendable {
     await flush()
   }
 
-  private func group(of parts: [(key: Key, listed: ListedValue)], below keyPrefix: [UInt8]) async -> Group? {
+  private func group(
+    of parts: [(key: Key, listed: ListedValue)], below keyPrefix: [UInt8], _ listedParts: inout ListedParts
+  ) async -> Group? {
     let key = await valueKey(of: parts.map(\.key))
     guard (key?.bytes ?? []).starts(with: keyPrefix) else { return nil }
     let first = parts[0].key
@@ -59,18 +63,25 @@ struct UploadSurvey: Sendable {
         parts: parts.map { ($0.key, $0.listed, first.isPart ? .needed : .unfinished) }, key: nil, upload: nil)
     }
     var (inquiry, upload) = (PartInquiry(about: address.handle, mayBeListed: !address.isMultipart), PartUpload?.none)
+    var isOld: [PartName: Bool] = [:]
     while let question = inquiry.question {
       do throws(ExchangeError) {
-        if question == .record { upload = try await PartUpload(at: address, values) }
-        inquiry.take(
-          question == .record ? .record(upload?.record) : .key(try await values.list(of: address.handle, key)))
+        switch question {
+        case .record:
+          upload = try await PartUpload(at: address, values)
+          inquiry.take(.record(upload?.record))
+        case .key:
+          isOld = try await listedParts.find(parts.compactMap { PartName(key: $0.key.bytes) }, in: key, values)
+          inquiry.take(.key(Set(isOld.keys)))
+        }
       } catch {
         inquiry.take(.unknown)
       }
     }
     let judged = parts.map { part, listed -> (Key, ListedValue, Use) in
       if upload?.record.isUnfinished == true { return (part, listed, .unfinished) }
-      if inquiry.needs(PartName(key: part.bytes)) { return (part, listed, .needed) }
+      let name = PartName(key: part.bytes)
+      if inquiry.needs(name) { return (part, listed, name.flatMap { isOld[$0] } == true ? .kept : .needed) }
       return (part, listed, inquiry.mayHaveReaders ? .retained : .none)
     }
     return Group(parts: judged, key: key, upload: upload)

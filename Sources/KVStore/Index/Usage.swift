@@ -29,6 +29,8 @@ package final class StoreUsage: Sendable {
     fileprivate let changesEnded: Int
   }
 
+  /// The bytes of the parts that old versions have, as last surveyed. A part does not say whose it is.
+  package let oldPartBytes = Atomic(0)
   private let shards = Mutex([Int: Shard]())
   private let guessed = Mutex<Set<Int>>([])
 

@@ -42,10 +42,34 @@ teardown() { kill_cluster; }
   assert_equal 201 "$(http -T large "$(url 1 film)")"
   write 2 film small
   eventually 60 has_part_files 3
+  eventually 60 counts_as_old "$LARGE_BYTES"
   gives 3 "docs/film?version=$first" large
   assert_equal "$LARGE_BYTES" "$(curl --silent "$(url 2 'docs/film?versions')" | jq '.versions[1].size')"
   assert_equal 204 "$(http -X PUT "$(url 4 "docs/film?restore=$first")")"
   assert_equal 204 "$(http -X DELETE "$(url 4 "docs/film?version=$first")")"
   eventually 60 has_part_files 3
   gives 1 docs/film large
+  eventually 60 counts_as_old 0
+}
+
+# counts_as_old BYTES: the status says so, apart from small values and lists.
+counts_as_old() {
+  curl --silent "$(url 1 '?cluster')" | jq -e --argjson bytes "$1" '[.. | .old_version_bytes? // 0] | add - $bytes | . >= 0 and . < 1000'
+}
+
+@test "a client's value that reads like a shorter list of an old version's parts frees none of them" {
+  local first
+  configure all parts '[Cluster]' SplitAbove=64M
+  start_with 1
+  keep docs/ 7d
+  random_file large $((PART_BYTES + 1000001))
+  assert_equal 201 "$(http -T large "$(url 1 docs/film)")"
+  first=$(field Kvnode-Version)
+  curl --silent --fail --output list "$(url 1 'docs/film?parts')"
+  for lines in 1 2; do
+    head -n "$lines" list >shorter
+    assert_equal 204 "$(http -T shorter "$(url 2 docs/film)")"
+    assert_equal 200 "$(http -X DELETE "$(url 3 '?leftovers')")"
+    gives 4 "docs/film?version=$first" large
+  done
 }
