@@ -46,7 +46,15 @@ extension ReplicatedListing {
       return marker.map { ListedValue(marker: $0, named: key.bytes) }
     case .chosen(let held?, let holders) where held.descriptor.kind == .value:
       if let value = listed.first(where: { held.descriptor.isTold(by: $0) }) { return value }
-      return await told(key, held.descriptor, by: holders)
+      if let value = await told(key, held.descriptor, by: holders) { return value }
+      // It has been written again since.
+      guard key.isOldVersion else { return ListedValue(key: key.bytes, held.descriptor) }
+      // An old version keeps its bytes and its type, by which the collector of parts knows a list.
+      guard var value = listed.first(where: { $0.checksum == held.descriptor.checksum }) else {
+        return ListedValue(key: key.bytes, held.descriptor, hasChecksum: false)
+      }
+      value.versionRecord = held.descriptor.versionRecord
+      return value
     case .chosen: return nil
     case .unavailable, .unsettled:
       var value = MergedListing.newest(listed)
@@ -74,8 +82,8 @@ extension ReplicatedListing {
   }
 
   /// What is told of a value that came to be decided after its owners were asked. A descriptor alone does not say of what
-  /// type the value is.
-  private func told(_ key: Key, _ descriptor: KVCluster.ValueVersion, by holders: [Member]) async -> ListedValue {
+  /// type the value is. Nil if no holder lists it.
+  private func told(_ key: Key, _ descriptor: KVCluster.ValueVersion, by holders: [Member]) async -> ListedValue? {
     var request = ListRequest(prefix: key.bytes)
     request.limit = 1
     for holder in holders {
@@ -85,16 +93,15 @@ extension ReplicatedListing {
       else { continue }
       return value
     }
-    // It has been written again since.
-    return ListedValue(key: key.bytes, descriptor)
+    return nil
   }
 }
 
 extension ListedValue {
   /// What can be told of a value without its fields.
-  init(key: [UInt8], _ descriptor: KVCluster.ValueVersion) {
+  init(key: [UInt8], _ descriptor: KVCluster.ValueVersion, hasChecksum: Bool = true) {
     self.init(
-      key: key, byteCount: descriptor.valueBytes, checksum: descriptor.checksum,
+      key: key, byteCount: descriptor.valueBytes, checksum: hasChecksum ? descriptor.checksum : nil,
       modifiedAt: HTTPDate(nanosecondsSince1970: descriptor.committedAtNanoseconds),
       versionRecord: descriptor.versionRecord)
   }
