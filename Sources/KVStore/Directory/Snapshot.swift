@@ -50,7 +50,10 @@ package struct Snapshot: ~Copyable, Sendable {
         try copy(name, to: target)
       }
       var count = 0
-      for name in Self.linkedNames { count += try link(name, in: root, to: target, [name]) { _ in true } }
+      for name in Self.linkedNames {
+        count += try link(name, in: root, to: target, [name]) { _ throws(SystemError) in true }
+      }
+      count += try linkVersionsKeptMeanwhile(to: target)
       try root.syncFileSystem()
       // It comes last, as it may have changed to allow packed files, and shows that this step is complete.
       try copy(StoreName.format, to: target)
@@ -66,8 +69,8 @@ package struct Snapshot: ~Copyable, Sendable {
       throw Failure(description: "\(path) has no snapshot to finish: run kvctl snapshot begin on every host first")
     }
     let count = try naming { () throws(SystemError) in
-      try link(StoreName.values, in: root, to: target, [StoreName.values]) {
-        ValuePath.key(names: [$0])?.isPart == true
+      try link(StoreName.values, in: root, to: target, [StoreName.values]) { path throws(SystemError) in
+        Self.key(at: path)?.isPart == true
       }
     }
     guard .nanoseconds(Instant.wallNanoseconds - first.modifiedAtNanoseconds) < partRetention else {
@@ -83,6 +86,34 @@ package struct Snapshot: ~Copyable, Sendable {
       try root.sync()
     }
     return count
+  }
+
+  /// A key that is replaced after its directory was read gets a link to the new version, so the earlier ones are looked for again.
+  private borrowing func linkVersionsKeptMeanwhile(to target: borrowing Directory) throws(SystemError) -> Int {
+    let format = Array(DataDirectory.versionsFormat.utf8)
+    guard try root.contents(of: StoreName.format, bytesMax: Self.copiedBytesMax) == format else { return 0 }
+    let linked = try make(StoreName.values, in: target)
+    return try link(StoreName.values, in: root, to: target, [StoreName.values]) { path throws(SystemError) in
+      guard case (let key, let number?)? = Self.key(at: path)?.versionOf else { return false }
+      let place = ValuePath(key: key, slot: key.slot)
+      let current = try Self.attribute(at: (place.directories + [place.fileName])[...], in: linked)?.versionRecord
+      return current.map { number < $0.number } ?? true
+    }
+  }
+
+  /// The key of a file below `values/`.
+  private static func key(at path: [String]) -> Key? { ValuePath.key(names: Array(path.dropFirst(2))) }
+
+  private static func attribute(at path: ArraySlice<String>, in parent: borrowing Directory) throws(SystemError)
+    -> ValueAttribute?
+  {
+    guard let name = path.first else { return nil }
+    if path.count > 1 {
+      guard let directory = try parent.directory(name) else { return nil }
+      return try attribute(at: path.dropFirst(), in: directory)
+    }
+    guard let file = try parent.openFile(name) else { return nil }
+    return try ValueAttribute.read(file)
   }
 
   /// A value could leave one host before its snapshot, and reach the other after that one's.
@@ -122,7 +153,7 @@ package struct Snapshot: ~Copyable, Sendable {
   /// Links the files below a directory that are wanted and have no link yet. Returns how many they are.
   private borrowing func link(
     _ name: String, in parent: borrowing Directory, to targetParent: borrowing Directory, _ path: [String],
-    where isWanted: (String) -> Bool
+    where isWanted: ([String]) throws(SystemError) -> Bool
   ) throws(SystemError) -> Int {
     guard let source = try parent.directory(name) else { return 0 }
     let target = try make(name, in: targetParent)
@@ -132,7 +163,7 @@ package struct Snapshot: ~Copyable, Sendable {
     for name in names {
       if try source.status(of: name)?.isDirectory == true {
         count += try link(name, in: source, to: target, path + [name], where: isWanted)
-      } else if isWanted(name), try target.status(of: name) == nil {
+      } else if try isWanted(path + [name]), try target.status(of: name) == nil {
         do throws(SystemError) { count += try Self.link(name, in: source, to: target) ? 1 : 0 } catch {
           throw error.naming(path + [name])
         }

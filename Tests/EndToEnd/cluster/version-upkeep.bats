@@ -73,3 +73,29 @@ counts_as_old() {
     gives 4 "docs/film?version=$first" large
   done
 }
+
+# snapshot_stopping_at CALL: docs/a is replaced twice when the snapshot has made that call about its file. Prints what the snapshot has.
+snapshot_stopping_at() {
+  local owner tracer
+  owner=$CLUSTER/node$(owner_of docs/a)
+  : >traced
+  setpriv --pdeathsig KILL strace -f -qq -o traced -P docs%2Fa -e "trace=$1" -e "inject=$1:signal=STOP:when=1" \
+    "$KVCTL" snapshot begin --config "$owner.conf" >&2 3>&- &
+  tracer=$!
+  eventually 30 grep -q 'stopped by SIGSTOP' traced
+  write 1 docs/a "${2}1"
+  write 1 docs/a "${2}2"
+  kill -CONT "$(awk 'NR == 1 { print $1 }' traced)"
+  wait "$tracer"
+  "$KVCTL" snapshot finish --config "$owner.conf" >&2
+  awk 1 "$owner"/snapshot/values/*/{docs%2Fa,%00kvnode%2Fold%2F*} | uniq | paste -sd ' '
+}
+
+@test "a snapshot has every version up to the one that it takes for current, and no later one" {
+  start_with 1
+  keep docs/ 7d
+  write 1 docs/a first
+  write 1 docs/a second
+  assert_equal 'a2 a1 second first' "$(snapshot_stopping_at %%stat a)"
+  assert_equal 'a2 a1 second first' "$(snapshot_stopping_at linkat b)"
+}
