@@ -32,6 +32,8 @@ struct ExpiryWorker: Worker {
     var begunAt = Instant.now
     var deletedCount = 0
     var isIncomplete = false
+    /// The values that cannot be kept as versions, and why one of them cannot.
+    var refused = (count: 0, reason: "")
   }
 
   private let versions: VersionedValues
@@ -96,20 +98,32 @@ struct ExpiryWorker: Worker {
     let results = await expire(page, sweep, at: now)
     let deletedCount = results.reduce(0) { $0 + ((try? $1.get()) ?? 0) }
     sweep.deletedCount += deletedCount
-    sweep.isIncomplete = sweep.isIncomplete || !page.missing.isEmpty || results.contains { (try? $0.get()) == nil }
+    sweep.isIncomplete = sweep.isIncomplete || !page.missing.isEmpty
+    for case .failure(let error) in results {
+      guard case .refused(let failure) = error, [.badRequest, .conflict].contains(failure.kind) else {
+        sweep.isIncomplete = true
+        continue
+      }
+      sweep.refused = (sweep.refused.count + 1, failure.message)
+    }
     _ = await IOExecutor.current.wait(
       until: .after(Self.deletionPause * max(results.count, deletedCount) + Self.listingPause * page.entries.count))
     sweep.from = page.next ?? []
     guard page.next == nil else { return sweep }
     // What has failed is not left for hours.
     sweep.dueAt = sweep.begunAt.advanced(by: sweep.isIncomplete ? min(period, Self.retryPause * 12) : period)
-    if sweep.deletedCount > 0 {
-      logger.info(
-        "deleted \(Counted(sweep.deletedCount, sweep.subject == .versions ? "old version" : "expired value"))",
-        metadata: ["prefix": "\(PrintableText.escape(sweep.prefix))"])
-      sweep.deletedCount = 0
-    }
+    log(sweep)
+    (sweep.deletedCount, sweep.refused.count) = (0, 0)
     return sweep
+  }
+
+  private func log(_ sweep: Sweep) {
+    let noun = sweep.subject == .versions ? "old version" : "expired value"
+    let metadata: Logger.Metadata = ["prefix": "\(PrintableText.escape(sweep.prefix))"]
+    if sweep.deletedCount > 0 { logger.info("deleted \(Counted(sweep.deletedCount, noun))", metadata: metadata) }
+    guard sweep.refused.count > 0 else { return }
+    logger.warning(
+      "\(Counted(sweep.refused.count, noun)) cannot be deleted: \(sweep.refused.reason)", metadata: metadata)
   }
 
   /// How much was deleted of each key that seemed due.

@@ -42,9 +42,21 @@ struct OldVersionExpiry: Sendable {
     if current == nil, olds.contains(where: { $0.versionRecord.map(expiry.needsCurrent) == true }) {
       current = try? await versions.find(nil, of: key)?.record
     }
-    return olds.enumerated().contains { index, old in
+    let due = olds.enumerated().filter { index, old in
       !expiry.tagLists(removing: old, current: current, newerCount: isWhole ? index : .max, at: time).isEmpty
     }
+    guard due.count == 1, marker == nil else { return !due.isEmpty }
+    // A version that has come back stays kept, and would cost a listing of the cluster in every sweep.
+    return await ownNumber(of: key) != due[0].element.versionRecord?.number
+  }
+
+  /// That of the key's current version, by this host's index.
+  private func ownNumber(of key: Key) async -> VersionNumber? {
+    var request = ListRequest(prefix: key.bytes)
+    (request.limit, request.isOwnOnly, request.isPartial) = (1, true, true)
+    let page = try? await versions.singleFiles.list(request, versions.values.current.value)
+    guard case .value(let value)? = page?.entries.first, value.key == key.bytes else { return nil }
+    return value.versionRecord?.number
   }
 
   /// Returns how many versions it has removed.

@@ -83,7 +83,10 @@ extension Failure {
       case .locked: (.forbidden, "the version is locked")
       case .outdated: (.preconditionFailed, "another version is the current one")
       case .keyTooLong:
-        (.badRequest, "a key with versions has at most \(Key.versionedBytesMax) bytes; use a shorter one")
+        (
+          .badRequest,
+          "a key with versions has at most \(Key.versionedBytesMax) bytes; use a shorter one, and remove an older value by its id null"
+        )
       case .fieldsTooLarge:
         (.conflict, "its value has too many bytes of headers to be kept; remove that version first, whose id is null")
       }

@@ -99,3 +99,13 @@ snapshot_stopping_at() {
   assert_equal 'a2 a1 second first' "$(snapshot_stopping_at %%stat a)"
   assert_equal 'a2 a1 second first' "$(snapshot_stopping_at linkat b)"
 }
+
+@test "expiry names a value that it cannot keep as a version" {
+  local long
+  start_with 1
+  long=docs/$(printf 'x%.0s' $(seq 990))
+  write 1 "$long" before
+  keep docs/ 7d
+  assert_equal 200 "$(http -X PUT "$(url 1 '?rules&prefix=docs/&expire=1s')")"
+  eventually 30 grep '1 expired value cannot be deleted: .*at most 991 bytes' "$CLUSTER/node$(owner_of "$long").log"
+}
