@@ -174,3 +174,10 @@ package struct ValueFields: Equatable, Sendable {
     HTTPByte.isEqualIgnoringCase(text.utf8.span, other)
   }
 }
+
+extension StatedDigest {
+  /// The digests in a field that a node has written; none if there is no such field, or it cannot be read.
+  package static func kept(in field: String?) -> [StatedDigest] {
+    (try? parse([ValueFields.digestName: field ?? ""])) ?? []
+  }
+}

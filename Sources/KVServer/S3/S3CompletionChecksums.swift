@@ -14,7 +14,7 @@ extension S3Gateway {
     let begun = properties.checksum
     let (stated, kind) = try mappingFailures { () throws(S3Error) in try Self.statement(exchange.head, about: begun) }
     try await checkParts(parts, wanted, begun?.algorithm, exchange)
-    var required = (try? StatedDigest.parse([ValueFields.digestName: properties.statedDigests ?? ""])) ?? []
+    var required = StatedDigest.kept(in: properties.statedDigests)
     var kept: [StatedDigest.Algorithm] = []
     (properties.checksum, properties.statedDigests) = (nil, nil)
     if let algorithm = begun?.algorithm ?? stated?.algorithm {

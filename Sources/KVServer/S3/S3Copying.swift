@@ -170,7 +170,7 @@ extension S3Gateway {
     }
     try request.checkLock(of: response)
     let present = try? await values.head(request.key)
-    let fields = request.options.fields.with((try? StatedDigest.parse([ValueFields.digestName: digests ?? ""])) ?? [])
+    let fields = request.options.fields.with(StatedDigest.kept(in: digests))
     let storedAt = present.flatMap { $0.checksum == checksum ? $0.modifiedAt : nil } ?? .now
     var head = ValueHead(byteCount: request.valueBytes ?? 0, checksum: checksum, modifiedAt: storedAt, fields: fields)
     head.versionRecord = response.writtenVersion

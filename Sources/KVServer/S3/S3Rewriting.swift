@@ -77,7 +77,7 @@ extension S3Gateway {
       new.checksum = change.properties.checksum == nil ? S3Object(object).checksum?.algorithm : nil
       return try await transfer(key, object, new, exchange)
     }
-    let digests = (try? StatedDigest.parse([ValueFields.digestName: object.fields.digests ?? ""])) ?? []
+    let digests = StatedDigest.kept(in: object.fields.digests)
     var request = try ValueRequest(
       storing: key, change.kept, change.properties, if: conditions, wanted: digests.map(\.algorithm), change.write)
     request.options.isComposed = true

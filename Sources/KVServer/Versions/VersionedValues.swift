@@ -212,8 +212,7 @@ extension ValueRequest {
   mutating func takeFields(of head: ValueHead, about subject: String) throws(ExchangeError) {
     var kept: HTTPFields = [:]
     head.fields.append(to: &kept)
-    let digests = (try? StatedDigest.parse([ValueFields.digestName: head.fields.digests ?? ""])) ?? []
-    options.wantedDigests = digests.map(\.algorithm)
+    options.wantedDigests = StatedDigest.kept(in: head.fields.digests).map(\.algorithm)
     do throws(HTTPSyntaxError) { options.fields = try ValueFields(kept, digests: options.wantedDigests) } catch {
       throw .refused(Failure(.badRequest, "\(subject): \(error.reason)"))
     }

@@ -26,7 +26,7 @@ package struct FieldsChange: Sendable {
 
   /// The fields with those digests that the value has; nil if it lacks one.
   func fields(replacing present: ValueFields) -> ValueFields? {
-    let known = (try? StatedDigest.parse([ValueFields.digestName: present.digests ?? ""])) ?? []
+    let known = StatedDigest.kept(in: present.digests)
     let kept = digests.compactMap { algorithm in known.first { $0.algorithm == algorithm } }
     return kept.count == digests.count ? fields.with(kept) : nil
   }
