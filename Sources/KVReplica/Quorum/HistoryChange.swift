@@ -192,6 +192,11 @@ extension Coordinator.Bytes {
 extension ValueVersion {
   var committedAtMilliseconds: Int64 { max(committedAtNanoseconds, 0) / 1_000_000 }
 
+  /// An old version has no record if its file was copied without attributes.
+  package func record(asOldVersion number: VersionNumber) -> VersionRecord {
+    versionRecord ?? VersionRecord(number: number, storedAtMilliseconds: committedAtMilliseconds)
+  }
+
   /// The same bytes as another version.
   func with(_ record: VersionRecord?, committedAtNanoseconds time: Int64? = nil) -> ValueVersion {
     ValueVersion(

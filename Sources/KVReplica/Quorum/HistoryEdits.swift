@@ -19,10 +19,7 @@ extension HistoryChange {
     }
     guard let number, let old = key.oldVersion(number), let found = try await registers.chosen(old), found.value != nil
     else { return nil }
-    // Its file may have been copied without attributes.
-    let record =
-      found.record ?? VersionRecord(number: number, storedAtMilliseconds: found.descriptor.committedAtMilliseconds)
-    return Target(key: old, found: found, record: record)
+    return Target(key: old, found: found, record: found.descriptor.record(asOldVersion: number))
   }
 
   nonisolated(nonsending) mutating func remove(_ removal: VersionRemoval, _ current: Found?, _ registers: HistoryBallot)

@@ -42,9 +42,7 @@ struct VersionedValues: Sendable {
       if current != nil, number == record?.number { return FoundVersion(storedKey: key, record: record) }
       guard let number, let old = key.oldVersion(number) else { return nil }
       if let kept = try await singleFiles.chosen(old, about: subject) {
-        let time = max(kept.committedAtNanoseconds, 0) / 1_000_000
-        return FoundVersion(
-          storedKey: old, record: kept.versionRecord ?? VersionRecord(number: number, storedAtMilliseconds: time))
+        return FoundVersion(storedKey: old, record: kept.record(asOldVersion: number))
       }
       // It may have become the current one in between.
       let before = exchange(&current, with: try await singleFiles.chosen(key, about: subject))
