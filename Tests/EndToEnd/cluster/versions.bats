@@ -76,7 +76,10 @@ keeps_in_every_dialect() {
   local inodes
   start_with 3
   keep docs/ 7d
+  # zstdcat would unpack it.
   random_file first 3000000
+  gzip first
+  mv first.gz first
   assert_equal 201 "$(http -T first "$(url 1 docs/report.pdf)")"
   eventually 30 has_three_copies
   inodes=$(stat -c %i "$CLUSTER"/node?/values/*/docs%2Freport.pdf | sort)
