@@ -90,7 +90,7 @@ extension ValueRequest {
 
 /// Finds and lists the versions of objects.
 extension S3Gateway {
-  var versions: VersionedValues { VersionedValues(values: values) }
+  var versions: VersionedValues { VersionedValues(values: values, isForS3: true) }
 
   /// The version that a request is about, or why there is none.
   func object(_ exchange: S3Exchange) async throws(ExchangeError) -> S3Version {

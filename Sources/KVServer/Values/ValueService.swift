@@ -159,7 +159,11 @@ final class ValueService: Sendable {
     switch route {
     case .own where !request.operation.isRead && request.changesHistory(own.versionRules()):
       try request.checkFitsVersions(in: own.store)
-      guard cluster.topology.layout != nil else { throw .staleLayout(.foundingLasts(request.subject)) }
+      guard cluster.topology.layout != nil else {
+        // Before the first layout no version has an id.
+        if request.options.versionTerms.expected != nil { throw .refused(Failure(.outdated, about: request.subject)) }
+        throw .staleLayout(.foundingLasts(request.subject))
+      }
       return try await shared.serve(request, cluster, &body)
     case .own(let ownership) where ownership.isShared:
       return try await shared.serve(request, cluster, &body)

@@ -23,6 +23,8 @@ struct VersionedValues: Sendable {
   private static let attemptsMax = 64
 
   let values: LargeValues
+  /// For S3, `null` names the current version of a key that only a keep rule keeps. For others it names no version that has an id.
+  var isForS3 = false
 
   var singleFiles: ValueService { values.singleFiles }
 
@@ -38,7 +40,12 @@ struct VersionedValues: Sendable {
       let record = current?.versionRecord
       var number = record?.number
       if case .number(let named)? = name { number = named }
-      if name == .null, record != nil { number = record?.nullNumber }
+      if name == .null, let record {
+        guard isForS3 || VersionPolicy(of: key.bytes, values.current.value.versionRules).versioning != nil else {
+          return nil
+        }
+        number = record.nullNumber
+      }
       if current != nil, number == record?.number { return FoundVersion(storedKey: key, record: record) }
       guard let number, let old = key.oldVersion(number) else { return nil }
       if let kept = try await singleFiles.chosen(old, about: subject) {
@@ -190,6 +197,10 @@ extension VersionedValues {
       guard let (_, answer) = try await read(asked, name) else { throw absent }
       guard let answer else { throw .refused(Failure(.notFound, "\(request.subject): that version is a deletion")) }
       return answer
+    case .remove(let key, .null)
+    where values.current.value.topology.isAlone && values.current.value.topology.layout == nil:
+      guard try await singleFiles.delete(key) else { throw absent }
+      return Answer(.deleted(key, existed: true))
     case .remove(let key, let name):
       guard try await remove(name, of: key) != nil else { throw absent }
       return Answer(.deleted(key, existed: true))

@@ -189,3 +189,25 @@ pages() {
   for long in one two; do write 1 docs/b "$long" -H "Kvnode-Meta-A: $(printf 'x%.0s' $(seq 3640))" -H "Idempotency-Key: $long"; done
   assert_equal 'two one' "$(history 3 docs/b)"
 }
+
+@test "the id null does not name the value that has replaced it" {
+  start_with 1
+  write 1 docs/a before
+  keep docs/ 7d
+  assert_equal null "$(ids 1 docs/a)"
+  write 2 docs/a after
+  assert_equal 404 "$(http "$(url 1 'docs/a?version=null')")"
+  assert_equal 404 "$(http -X PUT "$(url 1 'docs/a?restore=null')")"
+  assert_equal 404 "$(http -X DELETE "$(url 1 'docs/a?version=null')")"
+  assert_equal 'after before' "$(history 3 docs/a)"
+}
+
+@test "a host without [Peers] and without a rule answers requests about versions" {
+  sed -i '/^\[Peers\]/,$d' "$CLUSTER/node1.conf"
+  start_node 1
+  write 1 docs/a one
+  assert_equal 412 "$(http -X PUT -d two -H 'Kvnode-If-Current: ffffffffffffffff0000' "$(url 1 docs/a)")"
+  assert_equal one "$(history 1 docs/a)"
+  assert_equal 204 "$(http -X DELETE "$(url 1 'docs/a?version=null')")"
+  assert_equal 404 "$(http -X DELETE "$(url 1 'docs/a?version=null')")"
+}
