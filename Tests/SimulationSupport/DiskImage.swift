@@ -40,7 +40,7 @@ package struct DiskImage: Sendable {
     return inodes.count - 1
   }
 
-  mutating func apply(_ change: Change) {
+  package mutating func apply(_ change: Change) {
     switch change {
     case .write(let file, let offset, let bytes):
       extend(file, to: offset + bytes.count)

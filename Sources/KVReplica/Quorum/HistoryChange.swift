@@ -23,6 +23,8 @@ struct HistoryChange {
   /// The client's key.
   let key: Key
   let policy: VersionPolicy
+  /// Whether the policy may be off only because this host has lost the rules.
+  let mayLackRules: Bool
   /// A time that has certainly come, by the clocks of most hosts.
   let passedTime: () -> HTTPDate?
   var mayBeWritten: Bool
@@ -106,6 +108,7 @@ extension HistoryChange {
     let (number, previous, isDeletion) = (VersionNumber(registers.ballot), current?.record, order.isDeletion)
     var record = policy.record(
       number, after: previous, isMarker: isDeletion, atMilliseconds: registers.nowNanoseconds / 1_000_000, terms)
+    if record == nil, previous != nil, mayLackRules { return .notWritten }
     record?.isCreation = !isDeletion && current?.value == nil
     guard record == nil || key.oldVersion(number) != nil else { return .declined(.keyTooLong) }
     if let current, let record, !current.descriptor.isTombstone, policy.keeps(previous) {

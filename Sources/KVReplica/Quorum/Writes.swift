@@ -151,12 +151,22 @@ package struct Writes: Sendable {
     _ order: Order, _ layout: Layout, _ bytes: Coordinator.Bytes, mayBeWritten: Bool
   ) async -> WriteReport {
     let key = order.key.versionOf?.key ?? order.key
+    let mayLackRules = await mayLackRules(for: key)
     return await coordinator.turns.withTurn(of: key) { [layouts, coordinator] in
       var change = HistoryChange(
         coordinator: coordinator, layout: layout, order: order, bytes: bytes, key: key,
-        policy: layouts.versionPolicy(of: key), passedTime: { layouts.settings.passedTime }, mayBeWritten: mayBeWritten)
+        policy: layouts.versionPolicy(of: key), mayLackRules: mayLackRules, passedTime: { layouts.settings.passedTime },
+        mayBeWritten: mayBeWritten)
       return await change.run()
     } ?? (mayBeWritten ? .unknown : .notWritten)
+  }
+
+  /// Whether this host knows of no rule for a key, and too few others confirm that.
+  nonisolated(nonsending) private func mayLackRules(for key: Key) async -> Bool {
+    let settings = layouts.settings
+    guard layouts.versionPolicy(of: key).isOff, !settings.isConfirmed else { return false }
+    await settings.confirm()
+    return !settings.isConfirmed && !settings.isVouched(for: key.slot, byOne: false, layouts.current.value.topology)
   }
 }
 

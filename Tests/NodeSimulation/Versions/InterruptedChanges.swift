@@ -6,7 +6,7 @@ import SimulationSupport
 /// returns. Random faults hardly ever hit such a moment. The stories assert nothing: their keys are judged like all others.
 struct InterruptedChanges {
   enum Story: CaseIterable {
-    case numbering, keeping, keptCopy, fencedLock, fencedRemoval, follower, doubt, listing
+    case numbering, keeping, keptCopy, fencedLock, fencedRemoval, follower, doubt, listing, lostRules
   }
 
   let world: NodeWorld
@@ -34,6 +34,7 @@ struct InterruptedChanges {
     case .follower: try await promoteWhatIsBeingRemoved()
     case .doubt: try await overtakeWriteInDoubt()
     case .listing: try await writeAmidListing()
+    case .lostRules: try await writeWithoutRules()
     }
     try await world.startAll()
     try await world.eventually(pauseSeconds: 1) { try await world.settledStatuses() }
@@ -114,6 +115,25 @@ struct InterruptedChanges {
         try await write()
       }
       try await listing
+    }
+  }
+
+  /// Each host in turn loses its copy of the rules, and cannot get them back before a write.
+  private func writeWithoutRules() async throws {
+    try await write()
+    for host in world.administrator.members {
+      host.kill()
+      var image = host.dataDisk.image
+      let directory = try required(image[DiskImage.Entry("data", in: DiskImage.root)])
+      image.apply(.names([(DiskImage.Entry("settings", in: directory), nil)]))
+      host.dataDisk.replace(by: image)
+      let trap = world.network.hold { if case .settings? = try? NodeAnswer($0) { true } else { false } }
+      try await host.start()
+      await pause(1)
+      try await versions.put(key, at: anyHost)
+      world.network.disarm()
+      trap.release()
+      try await world.eventually(pauseSeconds: 1) { try await world.settledStatuses() }
     }
   }
 

@@ -29,7 +29,9 @@ struct VersionWorkload: Sendable {
       ] : []
     storyKeys =
       plain.setting.has(.interruptions)
-      ? InterruptedChanges.Story.allCases.map { key("\(bucket)/\($0)", hasValue: $0 == .numbering) } : []
+      ? InterruptedChanges.Story.allCases.map { story in
+        key("\(story == .lostRules ? VersionedKey.keptPrefix : "\(bucket)/")\(story)", hasValue: story == .numbering)
+      } : []
   }
 
   /// Acts as one client until that second.
