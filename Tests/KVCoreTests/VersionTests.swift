@@ -207,6 +207,8 @@ extension SeededGenerator {
       .versioning(.init(isEnabled: true, hasLocks: true, defaultRetention: .init(.compliance, days: 2))))
     #expect(try write(1, after: nil, locked).lock.retention == .init(.compliance, untilMilliseconds: 172_800_100))
     #expect(try write(1, after: nil, locked, isMarker: true).lock.isEmpty)
+    let ahead = VersionRecord(number: number(1), storedAtMilliseconds: 1_000_000_000)
+    #expect(try write(2, after: ahead, locked).lock.retention == .init(.compliance, untilMilliseconds: 172_800_100))
   }
 
   @Test func rulesAboutVersionsReadBack() throws {

@@ -34,7 +34,7 @@ package struct VersionPolicy: Equatable, Sendable {
   package private(set) var keepSeconds: Int?
   package private(set) var versioning: BucketVersioning?
 
-  /// The nodes' own keys have none, since no rule's prefix is reserved.
+  /// The nodes' own keys have none, whatever the rules' prefixes.
   package init(of key: [UInt8], _ rules: [PrefixRule]) {
     for rule in rules where key.starts(with: rule.prefix) && !Key.isReserved(key) {
       if let seconds = rule.keepSeconds { keepSeconds = max(keepSeconds ?? 0, seconds) }
@@ -63,7 +63,9 @@ package struct VersionPolicy: Equatable, Sendable {
     guard !isMarker else { return record }
     record.lock = terms.lock
     if record.lock.retention == nil, let standard = versioning?.defaultRetention {
-      record.lock.retention = .init(standard.mode, untilMilliseconds: storedAt + Int64(standard.days) * 86_400_000)
+      // Not from `storedAt`, which one clock that was ahead has moved for all later versions.
+      let start = min(now, HTTPDate.millisecondsMax)
+      record.lock.retention = .init(standard.mode, untilMilliseconds: start + Int64(standard.days) * 86_400_000)
     }
     return record
   }
