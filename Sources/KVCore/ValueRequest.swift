@@ -72,6 +72,8 @@ package struct RequestOptions: Equatable, Sendable {
   package var isSuspect = false
   /// What a write says about versions.
   package var versionTerms = VersionTerms()
+  /// Whether the client counts on a lock for the new version. It stays at the node that was asked.
+  package var expectsLock = false
 
   /// None of them.
   package init() {}

@@ -46,7 +46,7 @@ extension ValueRequest {
     } catch {
       throw ExchangeError(S3Error(.metadataTooLarge, error.reason))
     }
-    options.versionTerms = write.terms
+    (options.versionTerms, options.expectsLock) = (write.terms, write.isLocked)
     guard write.keepsVersions,
       options.fields.byteCount(with: wanted) > write.fieldsBytesMax
     else { return }

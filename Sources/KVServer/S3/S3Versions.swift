@@ -29,6 +29,8 @@ struct S3Version {
 struct S3WriteTerms {
   var terms = VersionTerms()
   var keepsVersions = false
+  /// Whether the request or its bucket has a lock for the new version.
+  var isLocked = false
 
   /// A version's record takes some of the room beside a value.
   var fieldsBytesMax: Int { keepsVersions ? VersionRecord.fieldsBytesMax : ValueFields.attributeBytesMax }
@@ -64,6 +66,7 @@ extension S3Exchange {
     var write = writeTerms
     write.terms.lock = if let lock { lock } else { try statedLock }
     if !write.terms.lock.isEmpty { try checkHasLocks() }
+    write.isLocked = !write.terms.lock.isEmpty || versioning?.defaultRetention != nil
     return write
   }
 
@@ -81,9 +84,9 @@ extension S3Exchange {
 }
 
 extension ValueRequest {
-  /// Fails if the value was stored without the lock that was asked for: its bucket was deleted while the bytes came.
+  /// Fails if the value was stored without the lock that it was to get: its bucket was deleted while the bytes came.
   func checkLock(of response: Response) throws(ExchangeError) {
-    guard !options.versionTerms.lock.isEmpty, case .stored = response, response.writtenVersion == nil else { return }
+    guard options.expectsLock, case .stored = response, response.writtenVersion == nil else { return }
     throw ExchangeError(S3Error(.operationAborted, "the bucket was deleted meanwhile, and the object has no lock"))
   }
 }

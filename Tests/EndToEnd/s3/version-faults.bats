@@ -52,3 +52,17 @@ dying_at() {
   assert_equal 'done' "$(complete 1 key)"
   assert_equal "$(curl --silent "$(url 1 'bucket/key?versions')" | jq -r '.versions[].version')" "$(field x-amz-version-id)"
 }
+
+@test "a PUT fails if its bucket, and with it the default retention, is deleted while the bytes come" {
+  local bytes client rule='<Rule><DefaultRetention><Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention></Rule>'
+  assert_equal 200 "$(s3 1 'bucket?object-lock' -X PUT \
+    --data "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>$rule</ObjectLockConfiguration>")"
+  exec {client}<>"/dev/tcp/$(node_address 1)/$PORT"
+  printf '%s\r\n' 'PUT /bucket/key HTTP/1.1' 'Host: node1' 'x-amz-content-sha256: UNSIGNED-PAYLOAD' 'Content-Length: 5' \
+    'Expect: 100-continue' 'Connection: close' '' >&"$client"
+  read -r -t 200 -u "$client" bytes
+  assert_matches '^HTTP/1.1 100' "$bytes"
+  assert_equal 204 "$(s3 1 bucket -X DELETE)"
+  printf value >&"$client"
+  assert_matches 'OperationAborted.*has no lock' "$(timeout 200 cat <&"$client")"
+}
