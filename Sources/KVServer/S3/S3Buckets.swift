@@ -108,7 +108,7 @@ extension S3Gateway {
     let need = Need(.create, keys: exchange.rules.prefix)
     try await access.check([need], exchange.subject, from: exchange.caller, at: client, exchange.cluster)
     try checkWithoutRules([need], exchange, at: client)
-    if hasLocks { try await checkAllHostsAreUp(exchange) }
+    if hasLocks { try await checkMayGetLocks(exchange, at: client) }
     // The deletion of an earlier bucket may have broken off.
     try await removeVersioning(exchange)
     var properties = S3Properties()

@@ -31,6 +31,8 @@ extension S3Gateway {
       if isOntoItself, digests.isEmpty, wanted == nil || wanted == known.checksum?.algorithm {
         var change = S3FieldsChange(kept: kept, properties: known.properties, conditions: conditions, write: write)
         change.properties.tags = tags
+        // The upload has made the earlier version, not this one.
+        if exchange.versioning != nil { change.properties.uploadID = nil }
         return try await rewrite(version, change, exchange)
       }
       var new = S3Transfer(to: exchange.key, write)

@@ -30,13 +30,21 @@ extension S3Gateway {
     }
   }
 
-  /// Fails before a bucket is created that could not get its locks.
-  func checkAllHostsAreUp(_ exchange: S3Exchange) async throws(ExchangeError) {
+  /// Fails before a bucket is created that could not get its locks. Other dialects need no bucket, so its prefix may be in use, and
+  /// locks would change for good what becomes of those values.
+  func checkMayGetLocks(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError) {
     let absent = await settings.exchange.absentHosts()
-    guard !absent.isEmpty else { return }
-    let reason =
-      "Object Lock needs all hosts, and \(absent.listed) must be started or upgraded; then repeat the request"
-    throw .refused(Failure(.unavailable, "\(exchange.subject): \(reason)", outcome: WriteOutcome.none))
+    guard absent.isEmpty else {
+      let reason =
+        "Object Lock needs all hosts, and \(absent.listed) must be started or upgraded; then repeat the request"
+      throw .refused(Failure(.unavailable, "\(exchange.subject): \(reason)", outcome: WriteOutcome.none))
+    }
+    let prefix = exchange.rules.prefix
+    let isKept = exchange.cluster.versionRules.contains {
+      $0.keepSeconds != nil && ($0.prefix.starts(with: prefix) || prefix.starts(with: $0.prefix))
+    }
+    if !isKept, try await isEmpty(exchange) { return }
+    try await checkMayManage(exchange, at: client)
   }
 
   /// Returns once all hosts know that a bucket has the locks that it was created for. Its record says so until then, which lets a

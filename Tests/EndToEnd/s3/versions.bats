@@ -84,6 +84,14 @@ has_versions() { (($(history "$1" | wc -l) == $2)); }
 
 @test "a PUT, a copy, an upload in parts and a form lock what they store" { check locked_writes; }
 
+@test "only manage creates a bucket with locks where other dialects have values or a keep rule" {
+  plain filled/a --fail -X PUT -d x
+  plain '?rules&prefix=kept/a&keep=1d' --fail -X PUT
+  check locks_over_values
+}
+
+@test "a repeated completion does not name a later copy of its object" { check completion_after_copy; }
+
 @test "a version can be removed as soon as its date has come" { check ended_retention; }
 
 @test "S3 shows nothing of what a rule keeps, and cannot remove that rule" {

@@ -276,6 +276,20 @@ def locked_writes() -> None:
     refused(s3.create_bucket, "InvalidBucketState", {}, Bucket="lockless", ObjectLockEnabledForBucket=True)
 
 
+def locks_over_values() -> None:
+    for bucket in ("filled", "kept"):
+        refused(writer.create_bucket, "AccessDenied", {}, Bucket=bucket, ObjectLockEnabledForBucket=True)
+        s3.create_bucket(Bucket=bucket, ObjectLockEnabledForBucket=True)
+
+
+def completion_after_copy() -> None:
+    create()
+    completion = upload("key", [b"value"])
+    s3.complete_multipart_upload(**completion)
+    s3.copy_object(Bucket=BUCKET, Key="key", CopySource=f"{BUCKET}/key", MetadataDirective="REPLACE")
+    refused(s3.complete_multipart_upload, "NoSuchUpload", {}, **completion)
+
+
 def ended_retention() -> None:
     create(locks=True)
     until = datetime.now(timezone.utc).replace(microsecond=100_000) + timedelta(seconds=8)
