@@ -47,6 +47,9 @@ extension PrefixRule {
     object.add("text", text)
     if let name { object.add("name", name) }
     if case .after(let seconds) = expiry?.moment { object.add("seconds", seconds) }
+    if let expiry, expiry.isEnabled, let seconds = expiry.oldVersionSeconds {
+      object.add("old_version_seconds", seconds)
+    }
     if let keepSeconds { object.add("seconds", keepSeconds) }
     if let versioning { object.add("state", versioning.isEnabled ? "enabled" : "suspended") }
     if let publicAccess { object.add("permissions", publicAccess.names.joined(separator: ",")) }

@@ -75,7 +75,7 @@ struct SetRule: ParsableCommand {
   private func effects() throws(CommandError) -> [PrefixRule.Effect] {
     var effects: [PrefixRule.Effect] = []
     if let expire { effects.append(.expiry(try CommandError.reading("--expire", expire, Expiry.init(parsingSpan:)))) }
-    if let keep { effects.append(.keep(seconds: try CommandError.reading("--keep", keep, Expiry.seconds(in:)))) }
+    if let keep { effects.append(.keep(seconds: try CommandError.reading("--keep", keep, Expiry.seconds(withUnit:)))) }
     if isPublic { effects.append(.publicAccess(PublicAccess([.read]))) }
     if let origins {
       effects.append(.origins(try CommandError.reading("--origins", origins, AllowedOrigins.init(parsing:))))

@@ -51,11 +51,11 @@ struct Undelete: ParsableCommand {
     let subject = "UNDELETE \(PrintableText.escape(request.prefix))"
     let unknown = CommandError(.noSuchKey, "\(subject): no version is kept there (kvctl rule list)")
     guard request.isOfOneKey else {
-      return try work.report.finish(isJSON: false, emptiness: work.newest == nil ? unknown : nil, isHarmless: false)
+      return try work.report.finish(isJSON: false, emptiness: work.isEmpty ? unknown : nil, isHarmless: false)
     }
     let counts = work.report.counts
     if let status = ManyReport.status(counts) { throw counts.obstacle ?? CommandError(status, "") }
-    if work.newest == nil { throw unknown }
+    if work.isEmpty { throw unknown }
     guard counts.done > 0 else {
       throw CommandError(.preconditionFailed, "\(subject): it has a value; kvctl undo brings back an earlier one")
     }

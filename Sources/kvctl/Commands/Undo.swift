@@ -78,7 +78,7 @@ struct Undo: ParsableCommand {
         if asks {
           await work.run()
           guard try Self.confirm(work.report.counts) else { return try Self.finish(work, prefix, token) }
-          work = UndoWork(order, isDryRun: false, confirmedUntil: work.newest, linesMax: 0)
+          work = UndoWork(order, isDryRun: false, confirming: work, linesMax: 0)
         }
         watch?.cancel()
         _ = interruption?.watch(work.report, endsAtOnce: false)
@@ -142,7 +142,7 @@ struct Undo: ParsableCommand {
       Process.writeError("kvctl: note: no version since then was written by a key named \(token); check the name\n")
     }
     let emptiness =
-      work.newest == nil && !prefix.isEmpty ? CommandError.noKeys("UNDO", below: TreePrefix.bytes(prefix)) : nil
+      work.isEmpty && !prefix.isEmpty ? CommandError.noKeys("UNDO", below: TreePrefix.bytes(prefix)) : nil
     try work.report.finish(isJSON: false, emptiness: emptiness, isHarmless: false)
   }
 }

@@ -8,6 +8,8 @@ struct KeepRules: Equatable, Sendable {
   var seconds: [[UInt8]: Int] = [:]
   /// Whether S3's versioning is enabled, for the prefix of each bucket that has ever had it.
   var versioning: [[UInt8]: Bool] = [:]
+  /// After how long S3's lifecycle may remove old versions, for each prefix that has such a rule.
+  var lifecycleSeconds: [[UInt8]: Int] = [:]
   /// The cluster's time when they were read.
   var now: Moment
 
@@ -17,8 +19,11 @@ struct KeepRules: Equatable, Sendable {
   /// Whether a write of the key keeps the version that it replaces. For a prefix: whether that holds for all keys below it.
   func keeps(_ key: [UInt8]) -> Bool { keepSeconds(of: key) != nil || isVersioned(key) }
 
-  /// For how long old versions are known to stay; nil if no rule says so, as with S3's versioning.
-  func limitSeconds(of key: [UInt8]) -> Int? { isVersioned(key) ? nil : keepSeconds(of: key) }
+  /// For how long old versions are known to stay; nil if no rule says so, as with S3's versioning without a lifecycle.
+  func limitSeconds(of key: [UInt8]) -> Int? {
+    guard isVersioned(key) else { return keepSeconds(of: key) }
+    return lifecycleSeconds.filter { key.starts(with: $0.key) }.values.min().map { max($0, keepSeconds(of: key) ?? 0) }
+  }
 
   private func isVersioned(_ key: [UInt8]) -> Bool { versioning.contains { $0.value && key.starts(with: $0.key) } }
 
@@ -50,8 +55,13 @@ extension KeepRules {
     for row in answer.rows {
       let encoded = Array((row["prefix"] ?? "").utf8)
       guard let prefix = try? PercentCoding.decode(encoded.span) else { continue }
+      let seconds = { (name: String) in row[name].flatMap { Int($0) }.map { min(max($0, 0), Expiry.secondsMax) } }
       switch row["kind"].flatMap(PrefixRule.Kind.init) {
-      case .keep?: rules.seconds[prefix] = row["seconds"].flatMap { Int($0) }.map { min(max($0, 0), Expiry.secondsMax) }
+      case .keep?: rules.seconds[prefix] = seconds("seconds")
+      case .expiry?:
+        rules.lifecycleSeconds[prefix] = [rules.lifecycleSeconds[prefix], seconds("old_version_seconds")].compactMap(
+          \.self
+        ).min()
       case .versioning?: rules.versioning[prefix] = row["state"] != "suspended"
       default: break
       }

@@ -63,7 +63,7 @@ enum PastTime: Equatable, Sendable {
   init(parsing text: String) throws(SettingError) {
     if let moment = Moment(Array(text.utf8)) {
       self = .at(moment)
-    } else if text.last?.isLetter == true, let seconds = try? Expiry.seconds(in: text) {
+    } else if let seconds = try? Expiry.seconds(withUnit: text) {
       self = .ago(seconds: seconds)
     } else {
       throw SettingError(
@@ -76,5 +76,15 @@ enum PastTime: Equatable, Sendable {
     case .ago(let seconds): now.earlier(bySeconds: seconds)
     case .at(let moment): moment
     }
+  }
+}
+
+extension Expiry {
+  /// Whoever writes 7 may mean days.
+  static func seconds(withUnit text: String) throws(SettingError) -> Int {
+    guard text.last?.isLetter == true else {
+      throw SettingError(expected: "a time span with its unit, such as 12h or 7d")
+    }
+    return try seconds(in: text)
   }
 }

@@ -6,7 +6,7 @@ import Synchronization
 
 /// One pass of `kvctl undo` or `undelete` over the keys: it plans each, and changes it or only shows the change.
 ///
-/// Nothing is remembered between passes or runs. A key that already has what the goal asks for is left alone, so a run that has broken
+/// Nothing is remembered between runs, and between passes only what was planned. A key that already has what the goal asks for is left alone, so a run that has broken
 /// off is continued by the same command.
 final class UndoWork: Sendable {
   /// What all passes have in common.
@@ -25,19 +25,20 @@ final class UndoWork: Sendable {
   let report: ManyReport
   private let order: Order
   private let isDryRun: Bool
-  /// Versions after this time were not in the plan that the user has confirmed.
-  private let confirmedUntil: Moment?
+  /// The plan that the user has confirmed, if there is one.
+  private let confirmed: Set<Int>?
   private let linesLeft: Atomic<Int>
-  private let newestSeen = Mutex<Moment?>(nil)
+  private let planned = Mutex<Set<Int>>([])
+  private let hasListed = Atomic(false)
 
-  init(_ order: Order, isDryRun: Bool, confirmedUntil: Moment? = nil, linesMax: Int = .max) {
-    (self.order, self.isDryRun, self.confirmedUntil) = (order, isDryRun, confirmedUntil)
+  init(_ order: Order, isDryRun: Bool, confirming plan: UndoWork? = nil, linesMax: Int = .max) {
+    (self.order, self.isDryRun, confirmed) = (order, isDryRun, plan?.planned.withLock { $0 })
     report = ManyReport(isDryRun: isDryRun)
     linesLeft = Atomic(linesMax)
   }
 
-  /// The time of the newest version that was listed; nil if there was none.
-  var newest: Moment? { newestSeen.withLock { $0 } }
+  /// Whether no version was listed.
+  var isEmpty: Bool { !hasListed.load(ordering: .relaxed) }
 
   func run() async {
     // One task keeps the lines of a plan in order.
@@ -56,7 +57,7 @@ final class UndoWork: Sendable {
     var plan = UndoPlan(order.goal, order.rules)
     while !isOver {
       let versions = try await listing.next()
-      if let time = versions?.map(\.time).max() { newestSeen.withLock { $0 = max($0 ?? time, time) } }
+      if versions?.isEmpty == false { hasListed.store(true, ordering: .relaxed) }
       for step in plan.add(versions) where step.action != .none { await queue.add(step) }
       if versions == nil { return }
     }
@@ -83,7 +84,8 @@ final class UndoWork: Sendable {
     _ connections: ConnectionCache
   ) async throws(CommandError) {
     let raced = CommandError(.preconditionFailed, "\(order.label) \(step.key): it was written meanwhile, and stays")
-    if let confirmedUntil, let current = step.current, current.time > confirmedUntil { throw raced }
+    if confirmed?.contains(step.fingerprint) == false { throw raced }
+    if isDryRun { planned.withLock { _ = $0.insert(step.fingerprint) } }
     if !isDryRun, try await !send(head, onConditionOf: step, connections) {
       // An attempt whose answer was lost may have made the change.
       guard let again = try await replanned(step.key), try await isReached(again, connections) else { throw raced }
@@ -169,5 +171,16 @@ final class UndoWork: Sendable {
       }
     return CommandError(
       obstacle == .undecided ? .unreachable : .failure, "\(order.label) \(step.key): left as it is: \(reason)")
+  }
+}
+
+extension UndoStep {
+  /// Stands for the key and its current version, in eight bytes.
+  fileprivate var fingerprint: Int {
+    var hasher = Hasher()
+    hasher.combine(key)
+    hasher.combine(current?.name)
+    hasher.combine(current?.time.milliseconds)
+    return hasher.finalize()
   }
 }

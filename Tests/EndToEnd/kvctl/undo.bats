@@ -19,7 +19,6 @@ teardown() {
   kill_cluster
 }
 
-
 # write KEY TEXT [OPTION...]
 write() { printf %s "$2" | kvctl put "$1" - "${@:3}" >/dev/null; }
 
@@ -175,6 +174,8 @@ reply() {
   write other/a one
   ends_with 64 kvctl undo docs --since 2026-01-31T12:00:00 --yes
   ends_with 64 kvctl undo docs --since 2999-01-31T12:00:00Z --yes
+  ends_with 64 kvctl rule set other/ --keep 7
+  assert_matches 'with its unit' "$stderr"
   ends_with 64 kvctl undo '' --since 1h --yes
   ends_with 64 kvctl undo docs --token '' --since 1h --yes
   ends_with 2 kvctl undo docs/misspelt --since 1h --yes
@@ -296,6 +297,25 @@ begin_long_undo() {
   grep -F 'docs/a: it was written meanwhile' shown
 }
 
+@test "a write after the plan stays also if another key's version is dated later" {
+  local before node
+  write docs/a good
+  before=$(latest)
+  write docs/a bad
+  kill_cluster
+  cc -O2 -shared -fPIC -o clock.so "$HELPERS/fakes/clock.c"
+  echo 3600 >clock
+  for node in "${NODES[@]}"; do launch_node "$node" env "LD_PRELOAD=$PWD/clock.so" "CLOCK_FILE=$PWD/clock"; done
+  eventually 30 is_settled 0 "${NODES[@]}"
+  write docs/b ahead
+  kill_cluster
+  start_closed_cluster
+  ask_on_terminal undo docs --since "$before"
+  write docs/a meanwhile
+  reply y
+  assert_equal '5 a=meanwhile ' "$status $(contents)"
+}
+
 # set_versioning STATUS: of the bucket named bucket.
 set_versioning() {
   answers 200 1 root 'bucket?versioning' -X PUT -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' \
@@ -318,6 +338,18 @@ set_versioning() {
   ends_with 1 kvctl undo bucket/b --since "$before" --yes
   assert_matches 'no rule would keep its current value' "$stderr"
   assert_equal unkept "$(kvctl get bucket/b)"
+}
+
+@test "undo does not take a key for new if a lifecycle may have removed its earlier versions" {
+  local rule='<Status>Enabled</Status><Filter/><NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>'
+  answers 200 1 root bucket -X PUT -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD'
+  set_versioning Enabled
+  answers 200 1 root 'bucket?lifecycle' -X PUT -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' \
+    --data-binary "<LifecycleConfiguration><Rule>$rule</Rule></LifecycleConfiguration>"
+  write bucket/a one
+  ends_with 1 kvctl undo bucket --since 2d --yes
+  assert_matches 'old versions are kept for 1d only' "$stderr"
+  assert_equal one "$(kvctl get bucket/a)"
 }
 
 has_no_old_versions() { [[ $(version_count) == 1 ]]; }
