@@ -52,7 +52,7 @@ package enum VersionRequest: Equatable, Sendable {
   }
 }
 
-/// A place in a listing of versions, which goes by key and then newest first.
+/// A place in a listing of versions, which is sorted by key and then newest first.
 package struct VersionPlace: Equatable, Sendable {
   /// Any bytes, as in a prefix.
   package let key: [UInt8]

@@ -51,7 +51,7 @@ package final class Coordinator: Sendable {
     package let source: Member?
     /// They themselves, where they are few.
     package var content: SmallContent?
-    /// Whether an owner that has no room for them may do without.
+    /// Whether an owner may do without them: if it has no room, or they are lost and the key has versions.
     var mayLackBytes = false
 
     /// There are none, or the owner that holds what is found has them.

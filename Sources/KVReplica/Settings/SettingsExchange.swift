@@ -213,7 +213,7 @@ package final class SettingsExchange: Sendable {
     return absent
   }
 
-  /// The hosts that do not answer, or are of a release without settings.
+  /// The hosts that do not answer, or are of a release without settings. Every release with settings knows versions.
   package func absentHosts() async -> [String] {
     let (cluster, note) = (copy.current.value, note)
     return await askAll(cluster) { [self] in await ask(note, of: $0, cluster) ? true : nil }.absent

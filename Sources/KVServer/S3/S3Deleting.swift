@@ -45,8 +45,8 @@ extension S3Gateway {
     }
   }
 
-  /// Clients wait for a retention's date and then remove the version. Its owners go by a whole second that has certainly come, which is
-  /// a moment later.
+  /// Clients wait for a retention's date and then remove the version. Its owners compare it with a whole second that has certainly
+  /// come, so they agree a moment later.
   private func hasJustBeenUnlocked(_ name: VersionName?, of key: Key) async -> Bool {
     guard let lock = try? await versions.find(name, of: key)?.record?.lock, let retention = lock.retention else {
       return false

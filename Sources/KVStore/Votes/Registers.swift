@@ -17,7 +17,7 @@ package final class Registers: Sendable {
   /// Answers a request about a key, one at a time. `fetch` brings the bytes of an upload from `source` into the staging area;
   /// other requests about the key are answered meanwhile. Nil if the request was made by another layout than the one that
   /// this node uses: `isCurrent` tells, also at the moment at which something is stored. `content` has the bytes that the
-  /// request is about, if they came along. With `mayLackBytes`, a disk that has no room for them records the version alone.
+  /// request is about, if they came along. With `mayLackBytes`, a disk records the version alone if it has no room for them, or the key has versions.
   package func answer(
     _ request: RegisterRequest, _ key: Key, _ content: SmallContent? = nil, mayLackBytes: Bool = false,
     isCurrent: @escaping @Sendable () -> Bool, from source: Member?, fetch: (ValueVersion) async -> Bool
