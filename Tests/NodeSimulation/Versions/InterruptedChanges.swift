@@ -124,8 +124,9 @@ struct InterruptedChanges {
     for host in world.administrator.members {
       host.kill()
       var image = host.dataDisk.image
-      let directory = try required(image[DiskImage.Entry("data", in: DiskImage.root)])
-      image.apply(.names([(DiskImage.Entry("settings", in: directory), nil)]))
+      let file = DiskImage.Entry("settings", in: DiskImage.root)
+      _ = try required(image[file])
+      image.apply(.names([(file, nil)]))
       host.dataDisk.replace(by: image)
       let trap = world.network.hold { if case .settings? = try? NodeAnswer($0) { true } else { false } }
       try await host.start()
