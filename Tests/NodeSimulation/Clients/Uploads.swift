@@ -31,7 +31,7 @@ extension Workload {
   }
 
   /// Returns the list of the parts; nil if one cannot be stored.
-  private func sendParts(of value: Int, to target: String) async -> [UInt8]? {
+  func sendParts(of value: Int, to target: String) async -> [UInt8]? {
     let bytes = Values.bytes(of: value)
     let partBytes = setting.has(.fullSize) ? bytes.count : driver.draw { $0.pick([25_000, 60_000]) }
     var list = ""

@@ -10,6 +10,7 @@ extension NodeWorld {
       let statuses = try await settledStatuses()
       let files = try administrator.members.map { try $0.storedFiles() }
       var contents = try agreedContents(files.flatMap(\.self))
+      let oldParts = Self.partsOfOldVersions(in: contents)
       let (versions, values) = (try takeVersions(from: &contents), try values(in: contents))
       for key in Set(files.joined().map(\.key))
       where files.count(where: { $0.contains { $0.key == key } }) < min(administrator.copies, files.count) {
@@ -20,6 +21,7 @@ extension NodeWorld {
       }
       for (place, host) in administrator.members.enumerated() {
         try await compareReports(of: host, statuses[place], with: files[place], values, versions)
+        try compareOldVersions(of: host, statuses[place], with: files[place], oldParts)
         try await compareVersions(at: host, with: versions)
       }
       return values
@@ -95,10 +97,6 @@ extension NodeWorld {
     async throws
   {
     let files = files.filter { !$0.isCurrentMarker }
-    let oldSizes = files.filter(\.key.isOldVersion).map { $0.content?.bytes.count ?? 0 }
-    guard status.oldVersions == oldSizes.count, status.oldVersionBytes == oldSizes.reduce(0, +) else {
-      throw Unsettled("\(host.name) counts \(status.oldVersions) old versions, and has \(oldSizes.count)")
-    }
     let byteCount = files.reduce(0) { $0 + ($1.content?.bytes.count ?? 0) }
     guard status.values == files.count, status.bytes == byteCount else {
       throw Unsettled(

@@ -77,6 +77,7 @@ struct VersionWorkload: Sendable {
     case (19...20, let id?) where isValue: await hold(id, of: key, driver.draw { $0.chance(0.5) }, at: host)
     case (21, let id?) where isValue: await retain(id, of: key, day: driver.draw { 1 + $0.below(3) }, at: host)
     case (22...23, let id?) where isValue: await tag(id, of: key, count: driver.draw { 1 + $0.below(9) }, at: host)
+    case (17...18, _) where key.isInBucket && plain.setting.has(.multipart): try await uploadInParts(key, at: host)
     default: try await put(key, at: host)
     }
   }
@@ -89,6 +90,24 @@ struct VersionWorkload: Sendable {
     return try await key.record(.put(expected: id), value: value) { operation in
       let reply = await client.send("PUT", key.name, headers, Values.bytes(of: value), to: host)
       try take(reply, refusal: 412, ofWriting: value, key, &operation)
+    }
+  }
+
+  /// S3's multipart upload. Its completion is sent once: after a marker or a removal, a repeated one may store the value again.
+  private func uploadInParts(_ key: VersionedKey, at host: Int) async throws {
+    let (value, s3) = (plain.history.newValue(isLarge: true), [SimulatedClient.s3])
+    guard let id = await client.send("POST", "\(key.name)?uploads", s3, to: plain.anyHost).element("UploadId"),
+      case let target = "\(key.name)?uploadId=\(id)", let document = await plain.sendParts(of: value, to: target)
+    else { return }
+    try await key.record(.put(expected: nil), value: value) { operation in
+      let reply = await client.send("POST", target, s3, document, to: host)
+      // An answer that has begun early has no id.
+      guard reply.outcome == .done, let id = reply.fields["x-amz-version-id"] else {
+        return operation.result = reply.outcome == .nothing ? .nothing : .unknown
+      }
+      try key.learn(id, value: value)
+      (operation.result, operation.ids) = (.done, [id])
+      driver.note("versions made by multipart uploads", "\(id) is made of parts")
     }
   }
 

@@ -66,6 +66,26 @@ extension NodeWorld {
     return found.sorted { ($0.key, $0.id) < ($1.key, $1.id) }
   }
 
+  static func partsOfOldVersions(in contents: [Key: StoredFile.Content]) -> Set<Key> {
+    let parts = { (areOld: Bool) in
+      Set(contents.filter { $0.key.isOldVersion == areOld }.flatMap { $0.value.parts?.map(\.name.key) ?? [] })
+    }
+    return parts(true).subtracting(parts(false))
+  }
+
+  func compareOldVersions(of host: SimulatedHost, _ status: NodeStatus, with files: [StoredFile], _ oldParts: Set<Key>)
+    throws
+  {
+    let files = files.filter { !$0.isCurrentMarker && ($0.key.isOldVersion || oldParts.contains($0.key)) }
+    let (count, byteCount) = (
+      files.count(where: \.key.isOldVersion), files.reduce(0) { $0 + ($1.content?.bytes.count ?? 0) }
+    )
+    guard status.oldVersions == count, status.oldVersionBytes == byteCount else {
+      let counted = "\(status.oldVersions) old versions of \(status.oldVersionBytes) bytes"
+      throw Unsettled("\(host.name) counts \(counted), and has \(count) of \(byteCount)")
+    }
+  }
+
   func compareVersions(at host: SimulatedHost, with stored: [StoredVersion]) async throws {
     guard setting.has(.versions) else { return }
     let listed = try await client.versions(of: "", at: host.index)?.filter { !$0.key.hasPrefix("\(Keys.bucket)/") }
