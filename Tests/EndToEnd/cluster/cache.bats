@@ -190,7 +190,8 @@ flip() { printf 'not so' | dd of="$1" bs=1 seek="$2" conv=notrunc status=none; }
   assert_equal 507 "$(code 2 "$(key_owned_by 2 second)" --upload-file own)"
   # It would not have fitted without the cache either.
   has_cached 1
-  random_file own 4000000
+  # The index takes up to a megabyte of the room.
+  random_file own 2500000
   assert_equal 201 "$(code 2 "$(key_owned_by 2 second)" --upload-file own)"
   has_cached 0
   ask 2 "$key" | cmp value
