@@ -44,6 +44,7 @@ private func checkMeaning(_ head: HTTPRequestHead) {
     case .list(let list): return check(list)
     case .upload(let upload): return check(upload)
     case .settings(let settings): return check(settings)
+    case .versions(let versions): return check(versions)
     case .node, .message: return
     case .value(let value): request = value
     }
@@ -60,6 +61,18 @@ private func check(_ settings: SettingsRequest) {
   head.fields = ["Host": "a", "Content-Length": "0"]
   let again = try? HTTPDialect.request(head, now: Fixture.now)
   require(again == .settings(settings), "written again, it is the same request about keys or rules")
+}
+
+private func check(_ versions: VersionRequest) {
+  var head = versions.head
+  head.fields = ["Host": "a", "Content-Length": "0"]
+  guard case .versions(let again)? = try? HTTPDialect.request(head, now: Fixture.now) else {
+    return require(false, "written again, it is a request about versions")
+  }
+  require(again.head == versions.head && again.needs == versions.needs, "written again, it asks and needs the same")
+  guard case .list(let list) = versions else { return }
+  require((1...VersionListRequest.entriesMax).contains(list.limit), "a page of versions has a limit")
+  require(again == versions, "written again, it is the same listing of versions")
 }
 
 private func check(_ upload: ResumableRequest) {
