@@ -7,9 +7,10 @@ import KVLinux
 struct FirstUse: Sendable {
   private static let keyName = "admin"
   private static let patience = Duration.seconds(90)
+  /// Not indented: those lines are pasted on a client as they stand.
   private static let undoAdvice = [
-    "", "What is deleted or overwritten is gone. To be able to undo that for a week below a prefix:", "",
-    "  kvctl rule set PREFIX/ --keep 7d",
+    "",
+    "What is deleted or overwritten is gone. To be able to undo that for a week, run kvctl rule set PREFIX/ --keep 7d.",
   ]
 
   let member: Membership
