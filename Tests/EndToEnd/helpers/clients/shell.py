@@ -7,6 +7,7 @@ import os
 import pathlib
 import pty
 import select
+import shlex
 import signal
 import sys
 
@@ -21,7 +22,7 @@ COMMANDS = {
 }
 SETUPS = {
     "bash": "source {}",
-    "zsh": "bindkey -e; fpath=($(dirname {}) $fpath); autoload compinit; compinit -u -D",
+    "zsh": "bindkey -e; setopt interactive_comments; fpath=($(dirname {}) $fpath); autoload compinit; compinit -u -D",
     "fish": "set fish_autosuggestion_enabled 0; source {}",
 }
 
@@ -37,6 +38,17 @@ def enter(line: str) -> str:
     return pathlib.Path("argument").read_text()
 
 
+def closing(typed: str) -> str:
+    """What closes a quote that stays open if nothing is offered, and is a comment otherwise. The shell would wait for more."""
+    for quote in ("", "'", '"'):
+        try:
+            shlex.split(typed + quote)
+        except ValueError:
+            continue
+        return f" #{quote}" if quote else ""
+    raise ValueError(typed)
+
+
 shell, script, cases = sys.argv[1:]
 record = pathlib.Path("record").absolute()
 record.write_text('#!/bin/bash\nprintf %s "${@: -1}" >argument\necho recorded\n')
@@ -50,7 +62,7 @@ try:
     for case in pathlib.Path(cases).read_text().splitlines():
         typed, expected = case.split("\t")
         for _ in range(ATTEMPTS):
-            argument = enter(typed.replace("<TAB>", "\t") + f"{END_OF_LINE}{START_OF_LINE}./record ")
+            argument = enter(typed.replace("<TAB>", "\t") + f"{END_OF_LINE}{closing(typed)}{START_OF_LINE}./record ")
             if argument == expected:
                 break
         else:
