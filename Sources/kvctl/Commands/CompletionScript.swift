@@ -11,7 +11,16 @@ enum CompletionScript {
       return replacing("__kvctl_custom_complete() {", through: "}", in: text, by: zshKeys)
     }
     guard text.hasPrefix("function __kvctl_") else { return nil }
-    return replacing("function __kvctl_custom_completion", through: "end", in: text, by: fishKeys)
+    return fish(text)
+  }
+
+  /// Some commands have `--version ID` beside the library's `--version`. Fish refuses a name twice, and the script would loop for ever.
+  private static func fish(_ script: String) -> String {
+    let lines = script.split(separator: "\n", omittingEmptySubsequences: false).map { line in
+      line.contains(" 'version=' ") ? line.replacing(" 'version' ", with: " ") : line
+    }
+    return replacing(
+      "function __kvctl_custom_completion", through: "end", in: lines.joined(separator: "\n"), by: fishKeys)
   }
 
   private static func bash(_ script: String) -> String {
