@@ -108,8 +108,9 @@ struct MannerOptions: ParsableArguments {
     let file = authorities ?? Process.environment(Self.authoritiesVariable)
     let rootToken = try rootToken(configuration, nodes)
     var manner = Endpoint.Manner(token: rootToken == nil ? try tokenOption.load() : rootToken)
+    manner.isTokenFound = rootToken != nil
     // A user who names one so does not want the others to be asked, and shown a token, in clear text.
-    let isAsked = nodes.contains { $0.isEncrypted == true } || rootToken != nil && configuration.tls.betweenNodes != .no
+    let isAsked = nodes.contains { $0.isEncrypted == true } || manner.isTokenFound && RootToken.needsTLS(configuration)
     let shown = try shownCertificate()
     guard file != nil || shown != nil || configuration.tls.required != .no || isAsked else { return manner }
     // A certificate that has signed itself is its own authority.

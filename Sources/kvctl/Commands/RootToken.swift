@@ -2,7 +2,7 @@ import KVCore
 import KVLinux
 
 /// The token that root's kvctl uses if none is named: `root.token`, beside the file of `Tokens=`. It goes only to the hosts of that
-/// configuration, and encrypted if these encrypt among themselves.
+/// configuration, and after they have shown their certificates if they have any for each other.
 enum RootToken {
   /// Nil if there is none that this user may read.
   static func load(_ configuration: Configuration) throws(CommandError) -> String? {
@@ -12,10 +12,16 @@ enum RootToken {
     return try TokenOption.token(in: String(path))
   }
 
+  /// Whether the hosts can prove who they are. `kvctl init` writes the token only if they can.
+  static func needsTLS(_ configuration: Configuration) -> Bool {
+    let tls = configuration.tls
+    return tls.betweenNodes != .no || tls.certificateFile != nil && tls.peerAuthoritiesFile != nil
+  }
+
   /// How root speaks to the hosts of its configuration.
   static func manner(_ configuration: Configuration) throws(CommandError) -> Endpoint.Manner {
-    var manner = Endpoint.Manner(token: try load(configuration))
-    guard configuration.tls.betweenNodes != .no else { return manner }
+    var manner = Endpoint.Manner(token: try load(configuration), isTokenFound: true)
+    guard needsTLS(configuration) else { return manner }
     do throws(TLSError) { manner.tls = try TLSContext(connectingTo: configuration.tls.peerAuthoritiesFile) } catch {
       throw CommandError(.configuration, "\(error)")
     }

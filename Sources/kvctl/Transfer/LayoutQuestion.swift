@@ -43,9 +43,7 @@ enum LayoutQuestion {
     _ configuration: Configuration
   ) async throws(CommandError) -> String {
     let query = parameters.map { "\($0)=" + String(decoding: PercentCoding.encode(Array($1.utf8)), as: UTF8.self) }
-    // What stays on the host is not encrypted, and a token is shown to a port that asks for one.
-    let token = configuration.access.adminTakesTokens ? manner.token : nil
-    let endpoint = Endpoint(adminAddress(configuration), Endpoint.Manner(token: token))
+    let endpoint = adminPort(configuration, manner)
     let connection = try await NodeConnection.open([endpoint], configuration.limits, subject: topic.uppercased())
     let head = HTTPRequestHead(
       method: "POST",
@@ -56,6 +54,19 @@ enum LayoutQuestion {
     guard answer.status == 200 else { throw try await connection.failure(answer, method: "POST") }
     let text = try await connection.receiveText(answer, method: "POST", bytesMax: orderTextBytesMax)
     return PrintableText.escape(text.prefix { $0 != UInt8(ascii: "\n") })
+  }
+
+  /// Any local user can listen there while the node is stopped.
+  private static func adminPort(_ configuration: Configuration, _ manner: Endpoint.Manner) -> Endpoint {
+    let address = adminAddress(configuration)
+    guard configuration.access.adminTakesTokens else { return Endpoint(address) }
+    guard manner.isTokenFound else { return Endpoint(address, Endpoint.Manner(token: manner.token)) }
+    var endpoint = Endpoint(address, manner)
+    if !configuration.peers.isEmpty {
+      let listed = configuration.peers.first { $0.name == configuration.nodeName }
+      endpoint.certifiedHost = listed?.address.host ?? .name(configuration.nodeName.lowercased())
+    }
+    return endpoint
   }
 
   private static func adminAddress(_ configuration: Configuration) -> PeerAddress {

@@ -58,7 +58,8 @@ final class NodeConnection {
       var stream = try await Stream.connect(
         to: try addresses(of: endpoint), within: limits.connectTimeout, idleTimeout: limits.idleTimeout)
       if let tls = endpoint.tls {
-        try await stream.connectTLS(tls, to: endpoint.address.host, until: .after(limits.connectTimeout))
+        let host = endpoint.certifiedHost ?? endpoint.address.host
+        try await stream.connectTLS(tls, to: host, until: .after(limits.connectTimeout))
       }
       return NodeConnection(endpoint, stream, subject: subject)
     } catch let error as StreamError where error == .timedOut {

@@ -128,6 +128,8 @@ struct Endpoint: Equatable, Sendable, CustomStringConvertible {
   struct Manner: Sendable {
     /// What it is shown, so that it knows who asks.
     var token: String?
+    /// Whether kvctl has found the token by itself. Only a node that has shown its certificate gets such a token.
+    var isTokenFound = false
     /// What connections are encrypted with; nil if they are not.
     var tls: TLSContext?
     /// What to do if a node's certificate is from an unknown authority.
@@ -146,6 +148,8 @@ struct Endpoint: Equatable, Sendable, CustomStringConvertible {
   private let manner: Manner
   /// What to check if it cannot be reached.
   var advice: String?
+  /// What its certificate must be for, if that is not its address.
+  var certifiedHost: PeerAddress.Host?
 
   init(_ peer: Peer, _ manner: Manner = .init()) { (name, address, self.manner) = (peer.name, peer.address, manner) }
 
