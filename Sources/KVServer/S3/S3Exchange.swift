@@ -75,6 +75,14 @@ final class S3Exchange: Sendable {
     }
   }
 
+  /// Whether it chooses headers of its response.
+  var overridesResponse: Bool {
+    switch request.action {
+    case .getObject(let reading), .headObject(let reading): !reading.overrides.isEmpty
+    default: false
+    }
+  }
+
   /// Whether it reads or sets the bucket's rules. Then `manage` does in the place of what it `needs`.
   var isAboutRules: Bool {
     switch request.action {

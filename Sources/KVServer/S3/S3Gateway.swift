@@ -61,6 +61,7 @@ final class S3Gateway: Sendable {
     try checkHost(exchange)
     let needs = exchange.isAboutRules && mayManage(exchange, at: client) ? [exchange.needToManage] : exchange.needs
     try await access.check(needs, exchange.subject, from: exchange.caller, at: client, exchange.cluster)
+    try checkOverrides(exchange, at: client)
     if !exchange.mayBePublic { try checkWithoutRules(needs, exchange, at: client) }
     if let need = exchange.needForAnyKey, !mayPurgeAny(exchange, at: client) {
       try access.checkAny(
@@ -72,6 +73,20 @@ final class S3Gateway: Sendable {
       try await checkUploadIsOwn(exchange)
     }
     return exchange
+  }
+
+  /// Refuses `response-*` in a link that a stranger could have made: it would have a picture run as a page of this site.
+  private func checkOverrides(_ exchange: S3Exchange, at client: borrowing Client) throws(ExchangeError) {
+    guard !exchange.isSigned, exchange.overridesResponse else { return }
+    let (head, granted) = (exchange.head, exchange.cluster.access)
+    // A browser adds a password or a certificate to any link, but no other kind of Authorization.
+    if head.fields["Authorization"]?.lowercased().hasPrefix("basic") == false { return }
+    // Without keys no signature can be verified. A client that may write could store such a page anyway.
+    let need = Need(.write, keys: exchange.key.bytes)
+    if exchange.arrival.signedHead.target.isSigned, access.permits(need, to: exchange.caller, at: client, granted) {
+      return
+    }
+    throw ExchangeError(S3Error(.invalidRequest, "response-* parameters need a signed request; use a presigned URL"))
   }
 
   /// A DeleteObjects that names versions needs no `delete`.
