@@ -137,10 +137,14 @@ extension S3Gateway {
 
   private func removeBucket(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError) -> Response
   {
-    try await bucket(exchange)
+    let bucket = try await bucketHead(exchange)
     guard try await isEmpty(exchange) else {
       let reason = exchange.versioning == nil ? nil : "The bucket is not empty: remove all versions and delete markers."
       throw ExchangeError(S3Error(.bucketNotEmpty, reason))
+    }
+    // The bucket could be created again without its block.
+    if S3Properties(bucket.fields).publicAccessBlock?.blocked.isEmpty == false {
+      try await checkMayManage(exchange, at: client)
     }
     // The rules go first: if the node is killed in between, a new bucket of that name inherits nothing.
     if exchange.versioning != nil || exchange.cluster.settings.rules.contains(where: exchange.rules.goesWithBucket) {
@@ -171,11 +175,13 @@ extension S3Gateway {
   }
 
   /// Changes what is kept of a bucket, without undoing a concurrent change. It is the same bucket, though its time changes.
-  func changeBucket(_ exchange: S3Exchange, _ edit: (inout S3Properties) -> Void) async throws(ExchangeError) {
+  func changeBucket(_ exchange: S3Exchange, _ edit: (inout S3Properties) throws(ExchangeError) -> Void)
+    async throws(ExchangeError)
+  {
     for _ in 0..<Self.changeAttemptsMax {
       let present = try await bucketHead(exchange)
       var (properties, conditions) = (S3Properties(present.fields), ["If-Match": "*"] as HTTPFields)
-      edit(&properties)
+      try edit(&properties)
       conditions.demand(present)
       if try await put(S3Name.bucket(exchange.bucket), properties, if: conditions) { return }
     }

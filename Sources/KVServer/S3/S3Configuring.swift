@@ -38,7 +38,7 @@ extension S3Gateway {
     case .cors: return try await putCORS(exchange, document, at: client)
     case .policy: return try await putPolicy(exchange, document, bucket, at: client)
     case .versioning, .objectLock: try await changeVersioning(setting, exchange, document, at: client)
-    case .publicAccessBlock: try await blockPublicAccess(exchange, document)
+    case .publicAccessBlock: try await blockPublicAccess(exchange, document, at: client)
     default:
       guard let wanted = try? XMLDocument.s3(document), setting.isInForce(wanted) else {
         throw Self.notImplemented("changing ?\(setting.rawValue) of a bucket")
@@ -48,7 +48,9 @@ extension S3Gateway {
   }
 
   /// A block keeps S3's calls from opening the bucket. It does not close what is open, so it is refused then.
-  private func blockPublicAccess(_ exchange: S3Exchange, _ document: [UInt8]) async throws(ExchangeError) {
+  private func blockPublicAccess(_ exchange: S3Exchange, _ document: [UInt8], at client: borrowing Client)
+    async throws(ExchangeError)
+  {
     let block = try mappingFailures { () throws(S3Error) in try S3PublicAccessBlock(try XMLDocument.s3(document)) }
     guard block.blocked.isDisjoint(with: exchange.openness) else {
       throw ExchangeError(
@@ -57,7 +59,20 @@ extension S3Gateway {
           "a PublicAccessBlock cannot close a public bucket; first remove the policy, ACL, rule or Anonymous= that opens it"
         ))
     }
-    try await changeBucket(exchange) { $0.publicAccessBlock = block }
+    try await setBlock(block, exchange, at: client)
+  }
+
+  /// Any writer may add to a block. Lifting a part of it takes `manage`.
+  private func setBlock(_ block: S3PublicAccessBlock?, _ exchange: S3Exchange, at client: borrowing Client)
+    async throws(ExchangeError)
+  {
+    let mayLift = mayManage(exchange, at: client)
+    try await changeBucket(exchange) { bucket throws(ExchangeError) in
+      guard mayLift || (block?.blocked ?? []).isSuperset(of: bucket.publicAccessBlock?.blocked ?? []) else {
+        throw ExchangeError(S3Error(.accessDenied, "lifting a PublicAccessBlock needs manage permission"))
+      }
+      bucket.publicAccessBlock = block
+    }
   }
 
   func deleteSetting(
@@ -73,7 +88,7 @@ extension S3Gateway {
       try await changeRules(exchange, at: client) { settings throws(S3Error) in try rules.setCORS(nil, in: &settings) }
     case .policy: try await changeRules(exchange, at: client) { rules.setPolicy(nil, in: &$0) }
     case .publicAccessBlock where bucket.publicAccessBlock != nil:
-      try await changeBucket(exchange) { $0.publicAccessBlock = nil }
+      try await setBlock(nil, exchange, at: client)
     default: break
     }
     return .written(HTTPResponseHead(status: 204), [])
