@@ -29,6 +29,9 @@ package struct PrefixRule: Equatable, Sendable {
     (self.prefix, self.name, self.effect) = (prefix, name, effect)
   }
 
+  /// Whether it holds for some keys that begin so.
+  package func overlaps(_ other: [UInt8]) -> Bool { prefix.starts(with: other) || other.starts(with: prefix) }
+
   package var expiry: Expiry? { if case .expiry(let expiry) = effect { expiry } else { nil } }
   package var publicAccess: PublicAccess? { if case .publicAccess(let access) = effect { access } else { nil } }
   package var origins: AllowedOrigins? { if case .origins(let origins) = effect { origins } else { nil } }

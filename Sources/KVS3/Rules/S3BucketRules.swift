@@ -27,7 +27,7 @@ package struct S3BucketRules: Sendable {
 
   /// The rules that open keys of the bucket to all clients. That includes rules whose prefix is shorter than the bucket's.
   package func openings(in settings: SharedSettings) -> [PublicAccess] {
-    settings.rules.filter { contains($0) || prefix.starts(with: $0.prefix) }.compactMap(\.publicAccess)
+    settings.rules.filter { $0.overlaps(prefix) }.compactMap(\.publicAccess)
   }
 
   /// The prefix of a rule as S3 names it: without the bucket, and as far as XML can hold it.

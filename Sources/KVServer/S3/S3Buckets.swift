@@ -151,6 +151,7 @@ extension S3Gateway {
       try await checkMayManage(exchange, at: client)
       try await removeRules(exchange)
     }
+    try await DeletedBuckets(values: values.singleFiles).keep(bucket, of: Array(exchange.bucket.utf8))
     guard try await values.delete(try Self.key(S3Name.bucket(exchange.bucket))) else {
       throw ExchangeError(S3Error(.noSuchBucket))
     }

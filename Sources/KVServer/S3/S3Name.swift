@@ -7,7 +7,7 @@ enum S3Name {
   fileprivate static func reserved(_ text: String) -> [UInt8] { Key.reservedPrefix + text.utf8 }
 
   /// Those of all buckets begin so; what follows is the name. Its value is empty, and was made when the bucket was.
-  static let buckets = reserved("bucket/")
+  static let buckets = DeletedBuckets.presentPrefix
 
   static func bucket(_ name: String) -> [UInt8] { buckets + name.utf8 }
 

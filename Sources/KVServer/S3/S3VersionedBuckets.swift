@@ -40,9 +40,7 @@ extension S3Gateway {
       throw .refused(Failure(.unavailable, "\(exchange.subject): \(reason)", outcome: WriteOutcome.none))
     }
     let prefix = exchange.rules.prefix
-    let isKept = exchange.cluster.versionRules.contains {
-      $0.keepSeconds != nil && ($0.prefix.starts(with: prefix) || prefix.starts(with: $0.prefix))
-    }
+    let isKept = exchange.cluster.versionRules.contains { $0.keepSeconds != nil && $0.overlaps(prefix) }
     if !isKept, try await isEmpty(exchange) { return }
     try await checkMayManage(exchange, at: client)
   }

@@ -38,6 +38,7 @@ struct UploadCollector: Worker {
     await sweepRecords()
     if let partsSweptAt, Instant.now.since(partsSweptAt) < partPause { return }
     partsSweptAt = .now
+    await DeletedBuckets(values: values.singleFiles).sweep()
     unneeded.beginSweep()
     var keptBytes = 0
     let survey = survey

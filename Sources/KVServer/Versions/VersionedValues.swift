@@ -121,6 +121,8 @@ struct VersionedValues: Sendable {
       guard case .value(let head)? = answer?.response else {
         throw .refused(Failure(.badRequest, "\(subject): that version is a deletion; name one with a value"))
       }
+      // First, since an undo that is repeated skips the keys that have their values.
+      try await DeletedBuckets(values: singleFiles).restoreBucket(of: key)
       var request = put
       try request.takeFields(of: head, about: subject)
       do throws(ExchangeError) {

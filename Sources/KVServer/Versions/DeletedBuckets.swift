@@ -1,0 +1,64 @@
+import KVCore
+import KVHTTP
+import KVReplica
+
+/// The records of buckets that were deleted while old versions were kept of their objects. Such a bucket comes back with the first
+/// version that is restored, or S3 could not list that.
+struct DeletedBuckets: Sendable {
+  /// What the keys of the records begin with, of buckets that exist and of deleted ones. The bucket's name follows.
+  static let presentPrefix = Key.reservedPrefix + "bucket/".utf8
+  private static let deletedPrefix = Key.reservedPrefix + "deleted-bucket/".utf8
+
+  let values: ValueService
+
+  /// Keeps the record of a bucket that is about to be deleted, if it may be needed.
+  func keep(_ record: ValueHead, of name: [UInt8]) async throws(ExchangeError) {
+    let folder = name + [HTTPByte.slash]
+    guard values.current.value.versionRules.contains(where: { $0.keepSeconds != nil && $0.overlaps(folder) }),
+      let key = try? Key(Self.deletedPrefix + name), try await hasOldVersions(name)
+    else { return }
+    try await store(record, under: key, if: Preconditions())
+  }
+
+  /// Brings the bucket of a key back if it was deleted. One that was created since stays as it is.
+  func restoreBucket(of key: Key) async throws(ExchangeError) {
+    guard let end = key.bytes.firstIndex(of: HTTPByte.slash),
+      let deleted = try? Key(Self.deletedPrefix + key.bytes[..<end]),
+      let present = try? Key(Self.presentPrefix + key.bytes[..<end]),
+      let record = try await values.head(deleted, consistency: .majority)
+    else { return }
+    do throws(ExchangeError) { try await store(record, under: present, if: Preconditions(holding: nil)) } catch {
+      guard error.kind == .preconditionFailed else { throw error }
+    }
+    await forget(record, under: deleted)
+  }
+
+  /// Removes this disk's records of buckets that have no old version left.
+  func sweep() async {
+    try? await values.forEach(below: Self.deletedPrefix, isOwnOnly: true) { listed in
+      guard let key = try? Key(listed.key), let record = try? await values.head(key, consistency: .majority),
+        (try? await hasOldVersions(Array(listed.key.dropFirst(Self.deletedPrefix.count)))) == false
+      else { return }
+      await forget(record, under: key)
+    }
+  }
+
+  /// A record that stays does no harm.
+  private func forget(_ record: ValueHead, under key: Key) async {
+    _ = try? await values.delete(key, if: Preconditions(holding: record.checksum, version: record.upload))
+  }
+
+  private func hasOldVersions(_ name: [UInt8]) async throws(ExchangeError) -> Bool {
+    var request = ListRequest(prefix: Key.oldVersionsPrefix(below: name + [HTTPByte.slash]))
+    request.limit = 1
+    let page = try await values.oldVersions(request, of: nil)
+    return !page.entries.isEmpty || page.next != nil
+  }
+
+  private func store(_ record: ValueHead, under key: Key, if condition: Preconditions) async throws(ExchangeError) {
+    var request = ValueRequest(.put, key)
+    request.preconditions = condition
+    try request.takeFields(of: record, about: request.subject)
+    _ = try await values.answer(request)
+  }
+}
