@@ -17,7 +17,7 @@ import Testing
     mutating func write(_ size: Int?, at seconds: Int, by writer: String = "other") {
       let number = VersionNumber(Ballot(counter: UInt64(versions.count + 1), member: Member(1)))
       var version = KeyVersion(key: key, name: .number(number), time: at(seconds), byteCount: size ?? 0, writer: writer)
-      (version.isCurrent, version.isMarker, version.isCreation) = (true, size == nil, size != nil && !hasValue)
+      (version.isCurrent, version.isMarker, version.isCreation) = (true, size == nil, !hasValue)
       if let last = versions.indices.last {
         (versions[last].isCurrent, versions[last].replacedAt) = (false, version.time)
       }
@@ -46,6 +46,14 @@ import Testing
     let history = try history((1, "a"), (nil, "a"), (2, "a"), (3, "a"))
     let actions = [5, 10, 25, 39, 40].map { history.action(.state(at: Self.at($0))) }
     #expect(actions == [.delete, .restore(history.versions[0]), .delete, .restore(history.versions[2]), .none])
+  }
+
+  @Test func aHistoryMayBeginWithAMarker() throws {
+    var history = try history((nil, "thief"))
+    #expect(history.action(.undeleted) == .staysDeleted)
+    #expect(history.action(.state(at: Self.at(5))) == .staysDeleted)
+    history.write(1, at: 20, by: "thief")
+    #expect(history.action(.before(writer: "thief", since: Self.at(5))) == .delete)
   }
 
   @Test func noOlderVersionStandsInForAMissingOne() throws {

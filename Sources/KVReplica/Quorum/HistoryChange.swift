@@ -109,7 +109,7 @@ extension HistoryChange {
     var record = policy.record(
       number, after: previous, isMarker: isDeletion, atMilliseconds: registers.nowNanoseconds / 1_000_000, terms)
     if record == nil, previous != nil, mayLackRules { return .notWritten }
-    record?.isCreation = !isDeletion && current?.value == nil
+    record?.isCreation = current?.value == nil
     guard record == nil || key.oldVersion(number) != nil else { return .declined(.keyTooLong) }
     if let current, let record, !current.descriptor.isTombstone, policy.keeps(previous) {
       try await keep(current, until: record.storedAtMilliseconds, registers)

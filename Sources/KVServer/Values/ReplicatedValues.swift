@@ -229,7 +229,8 @@ struct ReplicatedValues: Sendable {
     switch await writes.decide(order, preparing: prepare) {
     case .done(let existed): return Written(existed: existed)
     case .versioned(let record, let isNew):
-      return Written(existed: isNew ? terms.amends || !record.isCreation : nil, isNew: isNew, record: record)
+      return Written(
+        existed: isNew ? terms.amends || record.isMarker || !record.isCreation : nil, isNew: isNew, record: record)
     case .declined(.absent): throw .refused(Failure(.badRequest, "\(request.subject): old versions cannot be written"))
     case .declined(let refusal): throw .refused(Failure(refusal, about: request.subject))
     case .doneBefore: return Written(existed: nil, isNew: false)

@@ -56,6 +56,9 @@ struct Undelete: ParsableCommand {
     let counts = work.report.counts
     if let status = ManyReport.status(counts) { throw counts.obstacle ?? CommandError(status, "") }
     if work.isEmpty { throw unknown }
+    if counts.outcomes[.unchanged] != nil {
+      throw CommandError(.failure, "\(subject): only deletions are kept of it (kvctl versions)")
+    }
     guard counts.done > 0 else {
       throw CommandError(.preconditionFailed, "\(subject): it has a value; kvctl undo brings back an earlier one")
     }

@@ -109,7 +109,8 @@ struct UndoPlanner: Sendable {
       case .restore(let version): return .overwritten(before: version)
       default: return .overwritten(before: nil)
       }
-    case .undeleted: return hasValue ? .none : change(to: target ?? .unknown)
+    case .undeleted:
+      return hasValue ? .none : change(to: target ?? (oldestUndone?.isCreation == true ? .noValue : .unknown))
     }
   }
 
