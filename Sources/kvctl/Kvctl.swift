@@ -40,11 +40,15 @@ struct Kvctl: ParsableCommand {
     }
     do {
       var command = try parseAsRoot(arguments)
+      Slips.warn(Slips.ofRepeats(in: arguments, meaning: meaning))
       try command.run()
     } catch {
       end(with: error, arguments, command)
     }
   }
+
+  /// The command that a command line stands for, with the values of all its options.
+  static func meaning(of arguments: [String]) -> String? { (try? parseAsRoot(arguments)).map { "\($0)" } }
 
   private static var commandNames: [String] {
     ["help"] + configuration.subcommands.flatMap { [$0._commandName] + $0.configuration.aliases }

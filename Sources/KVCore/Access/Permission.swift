@@ -133,6 +133,9 @@ package struct Grants: Sendable, Equatable, CustomStringConvertible {
 
   private let grants: [Grant]
 
+  /// The prefixes to which some are confined.
+  package var prefixes: [[UInt8]] { grants.map(\.prefix).filter { !$0.isEmpty } }
+
   /// Each of them is enough for what it allows.
   package init(_ grants: [Grant]) { self.grants = grants }
 

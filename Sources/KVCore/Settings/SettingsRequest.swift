@@ -84,6 +84,12 @@ extension Expiry {
 
   /// The seconds of a rule's time span.
   package static func seconds(in text: String) throws(SettingError) -> Int {
+    // `1 000d` would be the sum of a second and no days.
+    let words = text.split(whereSeparator: \.isWhitespace)
+    guard !zip(words, words.dropFirst()).contains(where: { $0.last?.isNumber == true && $1.first?.isNumber == true })
+    else {
+      throw SettingError(expected: "a time span without a blank between digits, such as 1000d")
+    }
     let (seconds, rest) = try TimeSpan(parsing: text).duration.components
     guard rest == 0, (1...Self.secondsMax).contains(Int(seconds)) else {
       throw SettingError(

@@ -21,11 +21,9 @@ struct KeepQuestion: Sendable {
       if asks { throw CommandError(error.status, "\(error.message); add --yes to change the rule without a count") }
       text = "the old versions that would be destroyed cannot be counted: \(error.message)"
     }
-    guard asks else { return Process.writeError("kvctl: \(text)\n") }
-    guard Terminal.isStandardInput else {
-      throw CommandError(.usage, "RULES: \(text); standard input is not a terminal, so add --yes; nothing was changed")
-    }
-    try Confirmation.ask("\(text). \(seconds == nil ? "Remove" : "Shorten") the rule?", orElse: "nothing was changed")
+    try Confirmation.announce(
+      "until now old versions stay for \(Quantity.spanInWords(seconds: before)); \(text)", asks: asks,
+      "\(seconds == nil ? "Remove" : "Shorten") the rule?", orElse: "nothing was changed")
   }
 
   private func loss(by rules: KeepRules, _ nodes: Nodes) async throws(CommandError) -> String {

@@ -72,21 +72,22 @@ struct NewToken: ParsableCommand {
       let path = try self.path()
       let text = try secretFile.map(Self.secret) ?? Token.text(.random(count: Token.randomByteCount))
       let token = try token(text)
+      let decoded = token.grants.prefixes
+      Slips.warn(decoded.map { Slips.of(prefix: $0) })
       if let path {
         try TokensFile(path: path).add(token)
       } else {
-        let question = SettingsQuestion(try nodeOptions.load())
-        try Runtime.run { () async throws(CommandError) in try await question.add(token) }
+        let nodes = try nodeOptions.load()
+        try Runtime.run { () async throws(CommandError) in
+          for prefix in decoded where !prefix.contains(HTTPByte.slash) { await PrefixReach(prefix, nodes).report() }
+          try await SettingsQuestion(nodes).add(token)
+        }
       }
       if secretFile == nil { try StandardOutput().write("\(text)\n") }
       let told =
         path.map { "\($0) has \(name) now; let every host have this line, then run there: systemctl reload kvnode" }
         ?? "the key \(name) allows \(token.grants)\(secretFile == nil ? "; its secret is not shown again" : "")"
       Process.writeError("kvctl: \(told)\n")
-      for prefix in prefixes where !prefix.hasSuffix("/") && !prefix.lowercased().hasSuffix("%2f") {
-        let shown = PrintableText.escape(Array(prefix.utf8))
-        Process.writeError("kvctl: note: the prefix \(shown) also opens \(shown)s/ and all other keys that begin so\n")
-      }
     }
   }
 

@@ -95,6 +95,7 @@ struct RuleCommand: ParsableCommand {
         let (nodes, asks) = (try nodeOptions.load(), !yes)
         let question = SettingsQuestion(nodes)
         try Runtime.run { () async throws(CommandError) in
+          await PrefixReach(prefix, nodes).report()
           if kinds.isEmpty || kinds.contains(.keep) {
             try await KeepQuestion(prefix: prefix, seconds: nil, asks: asks).ask(nodes)
           }

@@ -53,14 +53,17 @@ struct SetRule: ParsableCommand {
       let (prefix, effects, nodes) = (try prefix.parse(), try effects(), try nodeOptions.load())
       let (asks, dryRun, showsProgress) = (!yes && !dryRun, dryRun, !progress.isOff)
       let (rules, shown) = (effects.map { PrefixRule(prefix: prefix, $0) }, PrintableText.escape(prefix))
-      if prefix.last != HTTPByte.slash {
-        Process.writeError("kvctl: note: the prefix \(shown) also covers \(shown)s/ and all other keys that begin so\n")
-      }
+      Slips.warn([
+        Slips.of(prefix: prefix), Slips.of(span: expire, option: "--expire"), Slips.of(span: keep, option: "--keep"),
+      ])
       try Runtime.run { () async throws(CommandError) in
+        await PrefixReach(prefix, nodes).report()
         if case .after(let seconds) = rules.first?.expiry?.moment {
           try await Self.announce(prefix, olderThanSeconds: seconds, asks: asks, nodes, showsProgress: showsProgress)
         }
         if let seconds = rules.compactMap(\.keepSeconds).first {
+          Process.writeError(
+            "kvctl: replaced and deleted values are to stay for \(Quantity.spanInWords(seconds: seconds))\n")
           try await KeepQuestion(prefix: prefix, seconds: seconds, asks: asks).ask(nodes)
         }
         let question = SettingsQuestion(nodes)
@@ -104,10 +107,8 @@ struct SetRule: ParsableCommand {
       if asks { throw CommandError(error.status, "\(error.message); add --yes to set the expiry without a count") }
       text = "what would be deleted at once cannot be counted: \(error.message)"
     }
-    guard asks else { return Process.writeError("kvctl: \(text)\n") }
-    guard Terminal.isStandardInput else {
-      throw CommandError(.usage, "RULES: \(text); standard input is not a terminal, so add --yes; nothing was set")
-    }
-    try Confirmation.ask("\(text). Set the expiry?", orElse: "nothing was set")
+    try Confirmation.announce(
+      "values are to be deleted \(Quantity.spanInWords(seconds: seconds)) after they were stored; \(text)", asks: asks,
+      "Set the expiry?", orElse: "nothing was set")
   }
 }

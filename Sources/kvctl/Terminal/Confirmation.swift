@@ -2,6 +2,15 @@ import KVLinux
 
 /// A question that a person answers at the terminal.
 enum Confirmation {
+  /// Says what a change of the rules would destroy. If it `asks`, it throws unless the answer is yes.
+  static func announce(_ loss: String, asks: Bool, _ question: String, orElse refusal: String) throws(CommandError) {
+    guard asks else { return Process.writeError("kvctl: \(loss)\n") }
+    guard Terminal.isStandardInput else {
+      throw CommandError(.usage, "RULES: \(loss); standard input is not a terminal, so add --yes; \(refusal)")
+    }
+    try ask("\(loss). \(question)", orElse: refusal)
+  }
+
   /// Throws unless the answer is yes. `refusal` says what was not done.
   static func ask(_ question: String, orElse refusal: String) throws(CommandError) {
     Process.writeError("\(question) [y/N] ")

@@ -6,7 +6,7 @@ import KVWire
 /// Whom kvctl asks: the peers of the configuration, the nodes named on the command line, or this host's node.
 struct Nodes: Sendable {
   /// The configuration, or its defaults where none was read.
-  let configuration: Configuration
+  private(set) var configuration: Configuration
   /// The nodes of `--node`.
   private let named: [Endpoint]
   /// How all others are spoken to.
@@ -24,6 +24,13 @@ struct Nodes: Sendable {
     var configuration = configuration
     configuration.peers = []
     self.init(configuration, named: listed.map { NodeAddress($0.address) }, manner: manner)
+  }
+
+  /// The same nodes, for questions that a command can do without.
+  var impatient: Nodes {
+    var nodes = self
+    nodes.configuration.limits = configuration.limits.forState
+    return nodes
   }
 
   /// Whether the user named nodes, of which nothing else is known.

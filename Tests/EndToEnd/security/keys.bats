@@ -145,7 +145,7 @@ signed() {
   ends_with 1 kvctl token new more --allow all --token-file owner.token
   assert_matches 'lacks manage permission' "$stderr"
   ends_with 0 kvctl token new more --prefix photo --token-file keeper.token
-  assert_matches 'the prefix photo also opens photos/' "$stderr"
+  assert_matches 'the prefix photo also covers photos/' "$stderr"
   ends_with 1 kvctl token new more --allow read
   assert_matches 'there is a key named more already' "$stderr"
   assert_equal '' "$output"

@@ -1,0 +1,58 @@
+import KVCore
+import KVHTTP
+import KVLinux
+
+/// What a prefix covers now, in words. A key that may set rules need not be allowed to list, so nothing here fails.
+struct PrefixReach: Sendable {
+  /// A change that closes access must not wait for a long listing.
+  private static let countedMax = 100_000
+  private static let namedMax = 10
+
+  private let prefix: [UInt8]
+  private let nodes: Nodes
+
+  init(_ prefix: [UInt8], _ nodes: Nodes) { (self.prefix, self.nodes) = (prefix, nodes.impatient) }
+
+  /// Writes a line such as `photos covers 12 values (3 MiB), and also reaches photos-private/`.
+  func report() async {
+    let shown = PrintableText.escape(prefix)
+    do throws(CommandError) {
+      let listing = KeyListing(ListRequest(prefix: prefix), nodes, valuesMax: Self.countedMax)
+      let sum = try await listing.total(ProgressBar("LIST", isWanted: false))
+      let amount =
+        "\(sum.values < Self.countedMax ? "" : "at least ")\(Quantity.values(sum.values)) (\(Quantity.bytes(sum.bytes)))"
+      let others = try await otherBuckets()
+      let named = others.prefix(Self.namedMax) + (others.count > Self.namedMax ? ["more"] : [])
+      Process.writeError(
+        "kvctl: \(shown) covers \(amount)\(others.isEmpty ? "" : ", and also reaches \(Array(named).listed)")\n")
+    } catch {
+      // The change itself reports a cluster that cannot be reached.
+      if !error.isUnsent { Process.writeError("kvctl: what \(shown) covers cannot be counted: \(error.message)\n") }
+    }
+  }
+
+  /// The buckets and top folders whose names begin with the prefix, and are longer.
+  private func otherBuckets() async throws(CommandError) -> [String] {
+    guard !prefix.contains(HTTPByte.slash) else { return [] }
+    var request = ListRequest(prefix: prefix)
+    request.delimiter = [HTTPByte.slash]
+    let listing = KeyListing(request, nodes, valuesMax: Self.countedMax)
+    var folders = Set(await buckets().filter { $0.starts(with: prefix) })
+    while folders.count <= Self.namedMax + 1, let part = try await listing.next() { folders.formUnion(part.prefixes) }
+    return folders.subtracting([prefix + [HTTPByte.slash]]).map { PrintableText.escape($0) }.sorted()
+  }
+
+  /// Only S3 shows a bucket that is empty.
+  private func buckets() async -> [[UInt8]] {
+    let head = HTTPRequestHead(
+      method: "GET",
+      target: HTTPTarget(key: [], query: Array("prefix=".utf8) + PercentCoding.encode(component: prefix)),
+      fields: ["x-amz-content-sha256": "UNSIGNED-PAYLOAD"])
+    guard
+      let connection = try? await NodeConnection.open(nodes.candidates, nodes.configuration.limits, subject: "LIST"),
+      let text = try? await connection.text(head, bytesMax: XMLDocument.bytesMax),
+      let buckets = try? XMLDocument.parse(text)["Buckets"]
+    else { return [] }
+    return buckets.children.compactMap { $0["Name"] }.map { Array("\($0.text)/".utf8) }
+  }
+}
