@@ -8,6 +8,7 @@ package struct NodeStatus: Equatable, Sendable {
 
   package var node: String
   package var version: String
+  package var level = ProtocolLevel.current
   /// Stands for the peer list that the node uses.
   package var fingerprint: String
   package var peers: Int
@@ -97,6 +98,7 @@ package struct NodeStatus: Equatable, Sendable {
     uptimeSeconds = try Self.integer("uptime", of: object)
     connections = try Self.integer("connections", of: object)
     health = try Self.string("health", of: object)
+    level = object.integer("level").map(ProtocolLevel.init) ?? ProtocolLevel(guessedFrom: object)
     // Absent where there is nothing to tell.
     uncountedParts = object.integer("counting") ?? 0
     savedBytes = object.integer("saved") ?? 0
@@ -196,6 +198,7 @@ package struct NodeStatus: Equatable, Sendable {
     if let roomBytes { object.add("room", roomBytes) }
     if let access { object.add("access", access.rawValue) }
     if let settings { object.add("settings", settings.description) }
+    object.add("level", level.number)
     reported.add(to: &object)
   }
 
@@ -224,10 +227,4 @@ package struct NodeStatus: Equatable, Sendable {
 package struct NodeStatusError: Error, Equatable {
   /// What is missing or wrong.
   package let reason: String
-}
-
-/// What the programs of this source tree call themselves; packaging/debian/changelog has the package's version.
-package enum Version {
-  /// The version.
-  package static let current = "0.2.0"
 }

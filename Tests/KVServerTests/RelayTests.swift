@@ -228,7 +228,7 @@ import TestSupport
     try await TestNodes.run(2) { nodes async throws in
       let (key, node) = (try ScriptedOwner.key(), nodes.nodes[0])
       let owner = node.current.value.configuration.peers[1]
-      node.parts.peers.watch.note(owner, isOutdated: true)
+      node.parts.peers.watch.note(.withoutMessages, of: owner)
       // A reload does not make it forget that.
       node.parts.peers.clear()
       #expect(

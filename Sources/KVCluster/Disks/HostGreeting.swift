@@ -16,14 +16,17 @@ package struct DiskSpace: Hashable, Sendable {
 
 /// What a host tells of itself and of those of its disks that work, in one message.
 package struct HostGreeting: Hashable, Sendable {
+  private static let levelMark = "level-"
+
+  package let level: ProtocolLevel
   /// That of the data directory.
   package let host: Hello
   package let disks: [Hello]
   /// Nil from a release that keeps no settings in the cluster.
   package let settings: SettingsNote?
 
-  package init(_ host: Hello, disks: [Hello] = [], settings: SettingsNote? = nil) {
-    (self.host, self.disks, self.settings) = (host, disks, settings)
+  package init(_ host: Hello, disks: [Hello] = [], settings: SettingsNote? = nil, level: ProtocolLevel = .current) {
+    (self.host, self.disks, self.settings, self.level) = (host, disks, settings, level)
   }
 
   package var all: [Hello] { [host] + disks }
@@ -33,7 +36,7 @@ package struct HostGreeting: Hashable, Sendable {
   }
 
   func write(to writer: inout ByteWriter) {
-    Self.write(host, to: &writer)
+    Self.write(host, to: &writer, words: ["\(Self.levelMark)\(level.number)"])
     for numbers in [host.leaving, host.overdue] { writer.write(numbers.sorted()) { $0.write(UInt8($1)) } }
     writer.write(disks) { writer, disk in
       // The host has said these for all.
@@ -45,21 +48,24 @@ package struct HostGreeting: Hashable, Sendable {
   }
 
   init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
-    var host = try Self.hello(reading: &reader)
+    var (host, words) = try Self.hello(reading: &reader)
+    let number = words.first { $0.hasPrefix(Self.levelMark) }.flatMap { Int($0.dropFirst(Self.levelMark.count)) }
     (host.leaving, host.overdue) = (try Self.numbers(reading: &reader), try Self.numbers(reading: &reader))
     let disks = try reader.list(max: MemberName.diskNumbers.count) { reader throws(ByteReader.Malformed) in
-      var disk = try Self.hello(reading: &reader)
+      var disk = try Self.hello(reading: &reader).hello
       disk.wish = host.wish
       return disk
     }
     guard host.diskNumber == 0, disks.allSatisfy({ $0.diskNumber > 0 && $0.host == host.name }) else {
       throw ByteReader.Malformed("the disks of another host")
     }
-    self.init(host, disks: disks, settings: try reader.optional(SettingsNote.init(reading:)))
+    self.init(
+      host, disks: disks, settings: try reader.optional(SettingsNote.init(reading:)),
+      level: number.map(ProtocolLevel.init) ?? .withUnnumberedGreeting)
   }
 
-  private static func write(_ hello: Hello, to writer: inout ByteWriter) {
-    hello.write(to: &writer)
+  private static func write(_ hello: Hello, to writer: inout ByteWriter, words: [String] = []) {
+    hello.write(to: &writer, words: words)
     writer.write(hello.space) { writer, space in
       writer.write(UInt32(space.mebibytes))
       writer.write(UInt64(space.usedBytes))
@@ -67,13 +73,16 @@ package struct HostGreeting: Hashable, Sendable {
     }
   }
 
-  private static func hello(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> Hello {
-    var hello = try Hello(reading: &reader)
+  private static func hello(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> (
+    hello: Hello, words: [String]
+  ) {
+    var words: [String] = []
+    var hello = try Hello(reading: &reader, words: &words)
     hello.space = try reader.optional { reader throws(ByteReader.Malformed) in
       DiskSpace(
         mebibytes: Int(try reader.integer32()), usedBytes: Int(try reader.count()), roomBytes: Int(try reader.count()))
     }
-    return hello
+    return (hello, words)
   }
 
   private static func numbers(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> Set<Int> {

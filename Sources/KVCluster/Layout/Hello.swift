@@ -96,7 +96,8 @@ package struct Hello: Hashable, Sendable {
   /// Marks a group without room in the list of those that are synced. Earlier releases ignore it, since no group has such an epoch.
   private static let withoutRoomBit: UInt64 = 1 << 63
 
-  package func write(to writer: inout ByteWriter) {
+  /// In the place of `words`, level 2 reads host names. Later levels skip those that they do not know.
+  package func write(to writer: inout ByteWriter, words: [String] = []) {
     writer.write(name)
     writer.write(disk)
     writer.write(process)
@@ -113,11 +114,15 @@ package struct Hello: Hashable, Sendable {
     }
     writer.write(isSwept)
     HostAddress.write(addresses, to: &writer)
-    // Earlier releases expect a list of host names here.
-    writer.write([String]()) { $0.write($1) }
+    writer.write(words) { $0.write($1) }
   }
 
   package init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
+    var words: [String] = []
+    try self.init(reading: &reader, words: &words)
+  }
+
+  init(reading reader: inout ByteReader, words: inout [String]) throws(ByteReader.Malformed) {
     name = try reader.memberName()
     disk = try reader.disk()
     process = try reader.integer64()
@@ -136,6 +141,6 @@ package struct Hello: Hashable, Sendable {
       .map { SyncedGroup(group: $0.group, epoch: $0.epoch - Self.withoutRoomBit) }
     isSwept = try reader.bool()
     addresses = try HostAddress.read(&reader)
-    _ = try reader.list(max: Layout.membersMax) { reader throws(ByteReader.Malformed) in try reader.hostName() }
+    words = try reader.list(max: Layout.membersMax) { reader throws(ByteReader.Malformed) in try reader.hostName() }
   }
 }

@@ -17,6 +17,8 @@ extension PeerRequestHandler {
     let cluster = layouts.current.value
     if let peer = cluster.topology.peer(named: greeting.host.name) {
       for hello in greeting.all { acceptors.peers.watch.spoke(peer.disk(hello.diskNumber)) }
+      // Any release sends a plain hello to a host that it takes for an old one.
+      if greeting.level != .withPlainHello { acceptors.peers.watch.note(greeting.level, of: peer) }
       hearSettings(in: greeting, of: peer, askedAt: nil)
       // It has no vote before it has been found, and counts for nothing here until it is.
       if greeting.all.count(where: layouts.heard.noteCall) > 0, greeting.host.disk != layouts.ownDisk {
@@ -51,14 +53,14 @@ extension PeerRequestHandler {
     let (own, askedAt) = (host.greeting, Instant.now)
     switch await reply(to: own, of: peer, cluster) {
     case .answer(.greeting(let greeting, let layout, let remembered)):
-      acceptors.peers.watch.note(peer, isOutdated: false)
+      acceptors.peers.watch.note(greeting.level, of: peer)
       _ = host.take(greeting, by: .answer)
       host.notePutBack(own, remembered)
       if let layout { await host.learn(layout, at: layouts) }
       hearSettings(in: greeting, of: peer, askedAt: askedAt)
       return .heard
     case .notUnderstood:
-      acceptors.peers.watch.note(peer, isOutdated: true)
+      acceptors.peers.watch.note(.withoutMessages, of: peer)
       return .outdated
     case .answer, .silence: return .silence
     }
@@ -80,7 +82,7 @@ extension PeerRequestHandler {
     let reply = await acceptors.peers.reply(to: .hello(own.host), of: peer, cluster)
     guard case .answer(.hello(let hello, let layout, let remembered)) = reply else { return reply }
     host[earlierProcessOf: peer.name] = earlier ?? hello.process == hello.process ? hello.process : nil
-    return .answer(.greeting(HostGreeting(hello), layout, [remembered]))
+    return .answer(.greeting(HostGreeting(hello, level: .withPlainHello), layout, [remembered]))
   }
 
   /// The same with the host that decides how a change goes on.

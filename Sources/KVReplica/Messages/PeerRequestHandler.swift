@@ -66,7 +66,8 @@ package struct PeerRequestHandler: Sendable {
   nonisolated(nonsending) package func take(_ question: NodeQuestion) async -> NodeAnswer? {
     switch question {
     case .greeting(let greeting): return answer(to: question, from: greeting.host, remembered: takeCall(greeting))
-    case .hello(let hello): return answer(to: question, from: hello, remembered: takeCall(HostGreeting(hello)))
+    case .hello(let hello):
+      return answer(to: question, from: hello, remembered: takeCall(HostGreeting(hello, level: .withPlainHello)))
     case .prepareLayout(let ballot):
       return await layouts.prepare(ballot).map { .layout($0, layouts.hello.disk) }
     case .renewLayout(let question):

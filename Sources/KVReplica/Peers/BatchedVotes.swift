@@ -11,22 +11,18 @@ final class VoteBatches: Sendable {
   private static let contentBytesMax = 16 << 10
   /// How many votes of one member may be outstanding. The others make a majority without a slow one, so nothing else limits them.
   private static let outstandingMax = 1024
-  /// How long a node of an earlier release is sent no batch.
-  private static let refusalAge = Duration.seconds(60)
 
   /// Promises mostly take no disk, and must not wait for the syncs of acceptances.
   private let promises: Votes
   private let acceptances: Votes
   private let outstanding = Mutex<[Member: Int]>([:])
-  private let refusedAt = Mutex<[Member: Instant]>([:])
 
   init(_ backgroundTasks: BackgroundTasks) {
     (promises, acceptances) = (Votes(backgroundTasks: backgroundTasks), Votes(backgroundTasks: backgroundTasks))
   }
 
   /// Nil if the question goes alone. A batch waits for its slowest vote, so none in it may have to fetch a value.
-  fileprivate func batcher(for question: RegisterQuestion, to member: Member) -> Votes? {
-    if let time = refusedAt.withLock({ $0[member] }), Instant.now.since(time) < Self.refusalAge { return nil }
+  fileprivate func batcher(for question: RegisterQuestion) -> Votes? {
     switch question.request {
     case .prepare: return promises
     case .accept(_, let descriptor):
@@ -47,7 +43,6 @@ final class VoteBatches: Sendable {
 
   fileprivate func end(at member: Member) { outstanding.withLock { $0[member]? -= 1 } }
 
-  fileprivate func noteRefusal(by member: Member) { refusedAt.withLock { $0[member] = .now } }
 }
 
 extension PeerClient {
@@ -56,7 +51,9 @@ extension PeerClient {
     _ question: RegisterQuestion, of member: Member, _ cluster: Cluster,
     _ listener: @escaping VoteBatches.Votes.Listener
   ) {
-    guard let batcher = votes.batcher(for: question, to: member) else {
+    guard let batcher = votes.batcher(for: question), let peer = cluster.topology.peer(of: member),
+      !watch.lacks(.voteBatches, peer)
+    else {
       return voteAlone(question, of: member, cluster, listener)
     }
     guard votes.begin(at: member) else { return listener(nil) }
@@ -85,9 +82,7 @@ extension PeerClient {
     switch await reply(to: .registers(questions), of: peer, cluster) {
     case .answer(.reads(let answers)): return answers
     case .answer, .silence: return nil
-    case .notUnderstood:
-      votes.noteRefusal(by: member)
-      return questions.map { _ in .busy }
+    case .notUnderstood: return questions.map { _ in .busy }
     }
   }
 }

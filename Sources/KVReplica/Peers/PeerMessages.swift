@@ -56,9 +56,7 @@ extension PeerClient {
     } catch {
       guard case .refused(let failure) = error else { return .silence }
       if failure.peerCause == .accessDenied { watch.answered(peer, refusal: failure.reason(about: link.subject)) }
-      // A release that knows messages, but not this one, cannot read it.
-      if question.hasFallback, failure.kind == .badRequest { return .notUnderstood }
-      return failure.kind == .methodNotAllowed ? .notUnderstood : .silence
+      return failure.showsLack(of: question.feature) ? .notUnderstood : .silence
     }
     do throws(ByteReader.Malformed) {
       let answer = try NodeAnswer(answer)
@@ -117,11 +115,15 @@ extension PeerClient {
 }
 
 extension NodeQuestion {
-  /// Whether the caller can do without it at a node of an earlier release.
-  fileprivate var hasFallback: Bool {
+  /// What a host needs to understand it, if the caller can do without that.
+  fileprivate var feature: ProtocolLevel.Feature {
     switch self {
-    case .uploads, .registers, .slow, .greeting, .settings, .tokenUses: true
-    default: false
+    case .uploads: .stagingQuestions
+    case .registers: .voteBatches
+    case .slow: .slownessNotes
+    case .greeting: .disks
+    case .settings, .tokenUses: .settings
+    default: .layouts
     }
   }
 

@@ -20,8 +20,8 @@ package final class PeerWatch: Sendable {
     var heardAt: [PeerAddress: Instant] = [:]
     /// Why nodes do not take this one for a node of their cluster.
     var refusals: [PeerAddress: String] = [:]
-    /// Nodes that run 0.1.0.
-    var outdated: Set<PeerAddress> = []
+    /// By each host's last greeting.
+    var levels: [PeerAddress: ProtocolLevel] = [:]
   }
 
   private let state = Mutex(State())
@@ -34,7 +34,7 @@ package final class PeerWatch: Sendable {
   /// A node of 0.1.0 gets no client's request: it would decide alone, by its own list. Looks find out when it has been upgraded.
   func obstacle(to peer: Peer, isLook: Bool) -> String? {
     state.withLock { state in
-      if !isLook, state.outdated.contains(peer.address) { return Self.outdated([peer.name]) }
+      if !isLook, state.levels[peer.address]?.has(.layouts) == false { return Self.outdated([peer.name]) }
       // Greetings find out when a host is back. Its disks need not each keep requests waiting meanwhile.
       let ofHost = peer.diskNumber > 0 ? state.suspicions[Disk(hostOf: peer)]?.standing : nil
       let verdict = ofHost ?? state.suspicions[Disk(peer), default: PeerSuspicion()].request(at: .now)
@@ -49,13 +49,17 @@ package final class PeerWatch: Sendable {
       + "this version does not serve beside 0.1.0"
   }
 
-  /// The node has answered a greeting, or has refused it as 0.1.0 does.
-  func note(_ peer: Peer, isOutdated: Bool) {
-    let isNews = state.withLock { state in
-      if !isOutdated { state.outdated.remove(peer.address) }
-      return isOutdated && state.outdated.insert(peer.address).inserted
+  /// Whether a host's last greeting has shown that it lacks a feature.
+  package func lacks(_ feature: ProtocolLevel.Feature, _ peer: Peer) -> Bool {
+    state.withLock { $0.levels[peer.address]?.has(feature) == false }
+  }
+
+  /// The node has sent, answered or refused a greeting.
+  func note(_ level: ProtocolLevel, of peer: Peer) {
+    let isNews = state.withLock { $0.levels.updateValue(level, forKey: peer.address) != level }
+    if isNews, !level.has(.layouts) {
+      logger.error("\(Self.outdated([peer.name]))", metadata: ["peer": "\(peer.name)"])
     }
-    if isNews { logger.error("\(Self.outdated([peer.name]))", metadata: ["peer": "\(peer.name)"]) }
   }
 
   /// Whether the node has kept several requests waiting, and has not reacted since.
@@ -96,5 +100,5 @@ package final class PeerWatch: Sendable {
   }
 
   /// Forgets how the nodes have fared, because the peer list has changed.
-  package func clear() { state.withLock { $0 = State(outdated: $0.outdated) } }
+  package func clear() { state.withLock { $0 = State(levels: $0.levels) } }
 }

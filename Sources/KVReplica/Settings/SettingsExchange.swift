@@ -213,10 +213,12 @@ package final class SettingsExchange: Sendable {
     return absent
   }
 
-  /// The hosts that do not answer, or are of a release without settings. Every release with settings knows versions.
-  package func absentHosts() async -> [String] {
+  /// Asks all hosts for later settings. Returns those that do not answer, or lack the feature.
+  package func absentHosts(for feature: ProtocolLevel.Feature) async -> [String] {
     let (cluster, note) = (copy.current.value, note)
-    return await askAll(cluster) { [self] in await ask(note, of: $0, cluster) ? true : nil }.absent
+    return await askAll(cluster) { [self] in
+      await ask(note, of: $0, cluster) && !peers.watch.lacks(feature, $0) ? true : nil
+    }.absent
   }
 
   /// When tokens were last used at any host, and the hosts that have not said so.

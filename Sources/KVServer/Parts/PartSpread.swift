@@ -23,7 +23,7 @@ struct PartSpread: Sendable {
   /// Asks all hosts. Fails if one would serve a list as if it were the value, or if they lack the room together.
   init(for request: ValueRequest, _ hosts: ClusterStatus, _ cluster: Cluster) async throws(ExchangeError) {
     let statuses = await hosts.statuses(cluster)
-    if let old = statuses.first(where: { $0.version.hasPrefix("0.1.") }) {
+    if let old = statuses.first(where: { !$0.level.has(.parts) }) {
       throw .refused(
         Failure(.notImplemented, "\(request.subject): it needs parts, which \(old.node) does not know: upgrade it"))
     }

@@ -61,8 +61,7 @@ struct S3StatedBody {
     if case .signed = payload, failure.wrongDigest == .sha256 {
       return S3Error(.contentSHA256Mismatch, failure.message)
     }
-    // The words of earlier releases, which have no other sign for it.
-    if failure.wrongDigest == nil, failure.message.contains("no digest of a supported algorithm") {
+    if failure.showsLackOfXXHash {
       return S3Error(.notImplemented, "a host of an earlier release cannot check XXHASH: upgrade all hosts")
     }
     return S3Error(.badDigest, failure.message)

@@ -33,7 +33,7 @@ extension S3Gateway {
   /// Fails before a bucket is created that could not get its locks. Other dialects need no bucket, so its prefix may be in use, and
   /// locks would change for good what becomes of those values.
   func checkMayGetLocks(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError) {
-    let absent = await settings.exchange.absentHosts()
+    let absent = await settings.exchange.absentHosts(for: .versions)
     guard absent.isEmpty else {
       let reason =
         "Object Lock needs all hosts, and \(absent.listed) must be started or upgraded; then repeat the request"

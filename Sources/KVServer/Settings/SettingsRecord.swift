@@ -53,7 +53,7 @@ struct SettingsRecord: Sendable {
       let reason = "versions need all hosts, and \(absent.listed) must be started or upgraded; then repeat the request"
       throw .refused(Failure(.unavailable, "\(subject): \(reason)", outcome: outcome))
     }
-    try check(await exchange.absentHosts(), .none)
+    try check(await exchange.absentHosts(for: .versions), .none)
     guard await values.peerRequests.layouts.prepareForVersions() else {
       let reason = "versions need the hosts to have agreed on a list (kvctl status); then repeat the request"
       throw .refused(Failure(.unavailable, "\(subject): \(reason)", outcome: WriteOutcome.none))

@@ -1,0 +1,28 @@
+/// What a host can do for other hosts, as a number in its greetings and its status. It rises if a release adds a `Feature`.
+package struct ProtocolLevel: Hashable, Sendable {
+  package static let current = ProtocolLevel(5)
+
+  /// Something that not all releases can do. docs/protocol.md has the same table.
+  package enum Feature: Sendable {
+    case layouts
+    case parts
+    case disks, settings, versions, voteBatches, stagingQuestions, slownessNotes
+    case expiryPause
+
+    /// The first level that has it.
+    package var level: ProtocolLevel {
+      switch self {
+      case .layouts: ProtocolLevel(2)
+      case .parts: ProtocolLevel(3)
+      case .disks, .settings, .versions, .voteBatches, .stagingQuestions, .slownessNotes: ProtocolLevel(4)
+      case .expiryPause: ProtocolLevel(5)
+      }
+    }
+  }
+
+  package let number: Int
+
+  package init(_ number: Int) { self.number = number }
+
+  package func has(_ feature: Feature) -> Bool { number >= feature.level.number }
+}
