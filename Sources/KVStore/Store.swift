@@ -127,7 +127,7 @@ package final class Store: Sendable {
   /// be committed as long as this node decides about its group alone, as it has since the epoch.
   package func stage(_ key: Key, byteCount: Int?, epoch: UInt64 = 0) throws(StoreError) -> StagedValue {
     try checkWritable()
-    try awaitSpace(for: byteCount ?? 0)
+    if !key.mayUseReserve { try awaitSpace(for: byteCount ?? 0) }
     let number = state.withLock { state in
       state.stagedCount += 1
       return state.stagedCount

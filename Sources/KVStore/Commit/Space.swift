@@ -1,3 +1,4 @@
+import KVCluster
 import KVCore
 import KVLinux
 import Synchronization
@@ -5,9 +6,9 @@ import Synchronization
 /// Whether a value fits on the disk, and what gives way to it.
 extension Store {
   /// Fails if the disk takes no value of so many bytes, nor will once what was replaced before is gone from it.
-  package func checkRoom(for byteCount: Int) async throws(StoreError) {
+  package func checkRoom(for byteCount: Int, of key: Key? = nil) async throws(StoreError) {
     try checkWritable()
-    if (try? checkSpace(for: byteCount)) != nil { return }
+    if key?.mayUseReserve == true || (try? checkSpace(for: byteCount)) != nil { return }
     try await perform { () throws(StoreError) in try awaitSpace(for: byteCount) }
   }
 
@@ -72,4 +73,9 @@ extension Store {
       }
     }
   }
+}
+
+extension Key {
+  /// A full cluster must be able to revoke a key, and to free room by a rule. Their record is one value of 1 MiB at most.
+  var mayUseReserve: Bool { self == SettingsVersion.key }
 }
