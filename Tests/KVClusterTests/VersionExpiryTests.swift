@@ -14,7 +14,9 @@ import Testing
   }
 
   private func expiry(_ effects: [PrefixRule.Effect]) -> VersionExpiry {
-    VersionExpiry(of: Array("b/k".utf8), effects.map { PrefixRule(prefix: Array("b/".utf8), $0) })
+    var settings = SharedSettings()
+    settings.replaceRules(where: { _ in false }, by: effects.map { PrefixRule(prefix: Array("b/".utf8), $0) })
+    return VersionExpiry(of: Array("b/k".utf8), settings)
   }
 
   private func record(isNull: Bool = false) -> VersionRecord {
@@ -37,7 +39,21 @@ import Testing
 
   @Test func aHiddenVersionStaysForTheLongestKeepRule() {
     #expect(age(record(isNull: true), .keep(seconds: 30), .keep(seconds: 70)) == 70)
-    #expect(age(record(isNull: true)) == VersionExpiry.unruledSeconds)
+    #expect(age(record(isNull: true), .versioning(BucketVersioning(isEnabled: false))) == VersionExpiry.unruledSeconds)
+  }
+
+  @Test(arguments: [("b/", true), ("b", true), ("other/", false)])
+  func onlyTheRemovalOfItsRuleLetsAHiddenVersionGo(prefix: String, isReleased: Bool) throws {
+    var settings = SharedSettings()
+    settings.set(.keep(seconds: 5000), for: Array(prefix.utf8))
+    _ = settings.remove([.keep], of: Array(prefix.utf8))
+    let expiry = VersionExpiry(
+      of: Array("b/k".utf8), try SettingsVersion(SettingsVersion(settings, .none).bytes).settings)
+    let (hidden, now) = (record(isNull: true), HTTPDate(secondsSince1970: 2000))
+    let old = ListedValue(key: [1], byteCount: 1, checksum: nil, modifiedAt: now, versionRecord: hidden)
+    #expect(expiry.tagLists(removing: old, current: nil, newerCount: 0, at: now).isEmpty != isReleased)
+    #expect(expiry.removesLone(hidden, at: now) == isReleased)
+    #expect(expiry.lacksRule(hidden, current: nil) != isReleased)
   }
 
   @Test func whatS3ShowsGoesOnlyByALifecycleAndNotBeforeTheKeepRuleAllows() {

@@ -3,15 +3,19 @@ import KVHTTP
 
 /// Which of a key's old versions and markers the rules have removed. Each `now` is a time that has certainly come.
 package struct VersionExpiry: Sendable {
-  /// How long a hidden version stays without a rule. This host may not know yet of the rule that it was kept for.
+  /// How long a hidden version stays after its rule was removed. This host may not know yet of a new rule that it was kept for.
   package static let unruledSeconds = 10
 
   private let policy: VersionPolicy
   private let expiries: [Expiry]
 
-  package init(of key: [UInt8], _ rules: [PrefixRule]) {
-    policy = VersionPolicy(of: key, rules)
-    expiries = rules.compactMap { key.starts(with: $0.prefix) ? $0.expiry : nil }.filter(\.isEnabled)
+  /// Whether it was decided that hidden versions go: by the removal of their rule, or by suspending versioning.
+  private let isReleased: Bool
+
+  package init(of key: [UInt8], _ settings: SharedSettings) {
+    policy = VersionPolicy(of: key, settings.rules)
+    isReleased = settings.releasedPrefixes.contains { key.starts(with: $0) } || policy.versioning?.isEnabled == false
+    expiries = settings.rules.compactMap { key.starts(with: $0.prefix) ? $0.expiry : nil }.filter(\.isEnabled)
   }
 
   /// How often the versions below a rule's prefix are looked at; nil if the rule removes none.
@@ -39,7 +43,7 @@ package struct VersionExpiry: Sendable {
       !record.lock.forbidsRemoval(at: now, bypassesGovernance: false)
     else { return [] }
     let age = Self.age(of: replacedAt, at: now)
-    guard isShown(record, current: current) else { return age >= policy.keepSeconds ?? Self.unruledSeconds ? [[]] : [] }
+    guard isShown(record, current: current) else { return releasesHidden(ofAge: age) ? [[]] : [] }
     guard age >= policy.keepSeconds ?? 0 else { return [] }
     return expiries.filter {
       age >= $0.oldVersionSeconds ?? .max && newerCount >= $0.newerVersionCount ?? 0
@@ -51,13 +55,23 @@ package struct VersionExpiry: Sendable {
   package func removesLone(_ marker: VersionRecord, at now: HTTPDate) -> Bool {
     // Its value may have been removed early. An undo must still see that the key had one.
     let age = Self.age(of: marker.storedAtMilliseconds, at: now)
-    guard isShown(marker, current: marker) else { return age >= policy.keepSeconds ?? Self.unruledSeconds }
+    guard isShown(marker, current: marker) else { return releasesHidden(ofAge: age) }
     guard age >= policy.keepSeconds ?? .min else { return false }
     let storedAt = HTTPDate(millisecondsSince1970: marker.storedAtMilliseconds)
     return expiries.contains { expiry in
       guard !expiry.isFiltered else { return false }
       return expiry.removesLoneMarkers == true || expiry.end(ofBytes: 0, storedAt: storedAt).map { $0 < now } == true
     }
+  }
+
+  /// Whether an old version stays although no rule keeps it, so that its rule may have been lost.
+  package func lacksRule(_ record: VersionRecord, current: VersionRecord?) -> Bool {
+    policy.keepSeconds == nil && (isShown(record, current: current) ? policy.versioning == nil : !isReleased)
+  }
+
+  private func releasesHidden(ofAge seconds: Int) -> Bool {
+    if let keepSeconds = policy.keepSeconds { return seconds >= keepSeconds }
+    return isReleased && seconds >= Self.unruledSeconds
   }
 
   private static func age(of milliseconds: Int64, at now: HTTPDate) -> Int {

@@ -110,6 +110,10 @@ package struct Wording: Equatable, Sendable {
     .moveBlocked: Wording(
       .warning, .list, "cannot move some values",
       remedy: "If a disk is full, delete values or grow its file system. If a host is down, start it."),
+    .versionsWithoutRule: Wording(
+      .warning, .space, "has old versions without a rule", "have old versions without a rule",
+      remedy: "Set the rule again (kvctl rule set PREFIX --keep TIME, or S3's versioning). Removing it then frees them."
+    ),
     .hostDown: Wording(
       .critical, .down, "is down", "are down",
       remedy: "Check that the machine runs, then its service: systemctl status kvnode", state: "down"),
@@ -166,6 +170,9 @@ extension Problem {
       let trouble = reason.isEmpty ? "" : ", but not all can be stored now: \(reason)"
       return "\(values) from before this host joined \(are) still being taken into the cluster\(trouble)"
     case .notAdopted: return "\(values) on this host \(are) not in the cluster (\(reason)): kvctl adopt lists them"
+    case .versionsWithoutRule:
+      return
+        "\(Counted(count, "old version has", "old versions have")) no rule, such as of '\(reason)': kvctl rule set --keep"
     case .other where name != code.rawValue:
       let facts = [name] + figures.sorted(by: <).map { "\($0.key)=\($0.value)" }
       return facts.joined(separator: " ") + (reason.isEmpty ? "" : ": \(reason)")

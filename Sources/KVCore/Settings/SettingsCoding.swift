@@ -3,11 +3,20 @@ import KVHTTP
 /// How shared settings are written. docs/value-format.md specifies it.
 extension SharedSettings {
   private static let textBytesMax = 1 << 20
+  /// What 0.2.0 does not know stands among the policies, under names that no bucket can have. That release passes it on unchanged.
+  private static let releasedName = "/released"
+
+  private var namedTexts: [String: [UInt8]] {
+    var (texts, released) = (policyTexts, ByteWriter())
+    released.write(releasedPrefixes) { $0.write($1) }
+    if !releasedPrefixes.isEmpty { texts[Self.releasedName] = released.bytes }
+    return texts
+  }
 
   package func write(to writer: inout ByteWriter) {
     writer.write(tokens.tokens.map { "\($0.line)\n" }.joined())
     writer.write(rules) { $1.write(to: &$0) }
-    writer.write(policyTexts.sorted { $0.key < $1.key }) { writer, policy in
+    writer.write(namedTexts.sorted { $0.key < $1.key }) { writer, policy in
       writer.write(policy.key)
       writer.write(policy.value)
     }
@@ -22,7 +31,14 @@ extension SharedSettings {
     let policies = try reader.list(max: Self.rulesMax) { reader throws(ByteReader.Malformed) in
       (try reader.text(max: Key.bytesMax), try reader.bytes(max: Self.textBytesMax))
     }
-    self.init(tokens: tokens, rules: rules, policyTexts: Dictionary(policies) { first, _ in first })
+    var texts = Dictionary(policies) { first, _ in first }
+    let released = texts.removeValue(forKey: Self.releasedName).map(ByteReader.init)
+    self.init(tokens: tokens, rules: rules, policyTexts: texts)
+    guard var released else { return }
+    releasedPrefixes = try released.list(max: Self.releasedMax.count) { reader throws(ByteReader.Malformed) in
+      try reader.bytes(max: Key.bytesMax)
+    }
+    try released.end()
   }
 }
 

@@ -5,6 +5,8 @@ import KVHTTP
 package struct SharedSettings: Equatable, Sendable {
   /// The most rules. Each request without a token is compared with those for public access.
   package static let rulesMax = 4096
+  /// The most removals that are remembered, and the bytes of their prefixes. The oldest are forgotten first.
+  static let releasedMax = (count: 1024, bytes: 64 << 10)
 
   /// In the order in which they were made.
   package var tokens = TokenList([])
@@ -13,21 +15,39 @@ package struct SharedSettings: Equatable, Sendable {
   /// The policies of buckets as their clients wrote them, by the bucket's name. Only `rules` have an effect.
   package private(set) var policyTexts: [String: [UInt8]] = [:]
 
+  /// The prefixes whose rules for versions were removed. Only such a decision lets versions go: a rule that is merely absent may have
+  /// been lost.
+  package internal(set) var releasedPrefixes: [[UInt8]] = []
+
   package init() {}
 
   init(tokens: TokenList, rules: [PrefixRule], policyTexts: [String: [UInt8]]) {
     (self.tokens, self.rules, self.policyTexts) = (tokens, rules, policyTexts)
   }
 
-  package var isEmpty: Bool { tokens.count == 0 && rules.isEmpty }
+  package var isEmpty: Bool { tokens.count == 0 && rules.isEmpty && releasedPrefixes.isEmpty }
 
   /// Removes some rules and adds others at the end. A policy's text goes once the rules of its bucket no longer are what it says.
   package mutating func replaceRules(where isReplaced: (PrefixRule) -> Bool, by added: [PrefixRule]) {
     let removed = rules.filter(isReplaced)
     guard removed != added else { return }
     rules = rules.filter { !isReplaced($0) } + added
+    recordRemovals(of: removed, replacedBy: added)
     for rule in removed + added where rule.publicAccess?.isAccessList == false {
       policyTexts[String(decoding: rule.prefix.prefix { $0 != HTTPByte.slash }, as: UTF8.self)] = nil
+    }
+  }
+
+  private mutating func recordRemovals(of removed: [PrefixRule], replacedBy added: [PrefixRule]) {
+    for rule in added where rule.keepSeconds != nil { releasedPrefixes.removeAll { $0.starts(with: rule.prefix) } }
+    for rule in removed where [.keep, .versioning].contains(rule.kind) {
+      let isReplaced = added.contains { $0.kind == rule.kind && $0.prefix == rule.prefix }
+      // What was superseded while versioning was suspended may still be there.
+      guard !isReplaced || rule.versioning?.isEnabled == false else { continue }
+      releasedPrefixes = releasedPrefixes.filter { !$0.starts(with: rule.prefix) } + [rule.prefix]
+    }
+    while releasedPrefixes.count > Self.releasedMax.count || releasedPrefixes.joined().count > Self.releasedMax.bytes {
+      releasedPrefixes.removeFirst()
     }
   }
 

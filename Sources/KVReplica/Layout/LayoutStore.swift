@@ -94,6 +94,7 @@ package final class LayoutStore: Sendable {
     self.current = current
     (self.stranded, self.joining, self.settings) = (stranded, joining, settings)
     self.logger = logger
+    if store.mayHaveVersions { settings.copy.noteVersions() }
     // A first layout that did not come into force before the process ended.
     if file.record.known == nil { try store.returnFromJoining() }
     // How many there are is found out later.

@@ -12,6 +12,7 @@ package final class SettingsCopy: Sendable {
     var wanted: SettingsCopyFile
     var saved: SettingsCopyFile
     var generation = 0
+    var hasSeenVersions = false
     var trouble = RepeatedError()
   }
 
@@ -35,6 +36,14 @@ package final class SettingsCopy: Sendable {
   }
 
   package var version: SettingsVersion { state.withLock { $0.wanted.version } }
+
+  /// Whether one of this host's stores could have versions when it was opened.
+  package var hasSeenVersions: Bool { state.withLock { $0.hasSeenVersions } }
+
+  func noteVersions() {
+    state.withLock { $0.hasSeenVersions = true }
+    changes.signal()
+  }
 
   /// When tokens were last used at this host.
   package var uses: TokenUses {

@@ -34,6 +34,7 @@ struct NodeParts: Sendable {
   let growth = GrowthRecord()
   let lastCheck: LastCheck
   let history: History
+  let ruleNotices: RuleNotices
 
   /// Opens the store and reads the layout. `Node.init` explains the parameters.
   init(
@@ -59,6 +60,7 @@ struct NodeParts: Sendable {
     access = AccessControl(settings: replica.layouts.settings)
     lastCheck = LastCheck(stateDirectory: stateDirectory, storeCreatedAtSeconds: store.dataDirectory.createdAtSeconds)
     history = History(metrics)
+    ruleNotices = RuleNotices(replica.layouts)
     incomplete = IncompleteValues(logger: logger)
   }
 
@@ -80,7 +82,7 @@ struct NodeParts: Sendable {
       backgroundTasks: BackgroundTasks(on: [executors.network] + executors.connections.executors))
     replica = try Replica(
       store, current, stranded, joining, peers, metrics, executors, logger, beside: host.replica.peerRequests.host)
-    access = host.access
+    (access, ruleNotices) = (host.access, host.ruleNotices)
     incomplete = IncompleteValues(logger: logger)
   }
 
@@ -137,7 +139,7 @@ struct NodeParts: Sendable {
       },
       progress: { [layouts = replica.layouts] in layouts.progress },
       slowness: { [peers, store] in peers.slow.problems(syncMicroseconds: store.syncs.usualMicroseconds) },
-      ignoredLines: { [current] in current.value.configuration.ignoredLines })
+      rules: ruleNotices, ignoredLines: { [current] in current.value.configuration.ignoredLines })
   }
 
   /// Those about one of the disks of `Disks=` alone.

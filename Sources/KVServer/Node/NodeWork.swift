@@ -73,7 +73,7 @@ extension NodeParts {
       (network, PeerProbe(peers: peers, current: current, network: network)),
       (network, HistoryKeeper(history: history, metrics: metrics)),
       (network, SettingsKeeper(record: SettingsRecord(values: values.singleFiles))),
-      (network, ExpiryWorker(values: values, metrics: metrics, logger: logger)),
+      (network, ExpiryWorker(values: values, notices: ruleNotices, metrics: metrics, logger: logger)),
     ]
   }
 

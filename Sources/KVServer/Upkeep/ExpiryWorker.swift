@@ -34,15 +34,20 @@ struct ExpiryWorker: Worker {
     var isIncomplete = false
     /// The values that cannot be kept as versions, and why one of them cannot.
     var refused = (count: 0, reason: "")
+    /// Only the sweep of all old versions counts these.
+    var unruled = RuleNotices.Unruled()
   }
 
   private let versions: VersionedValues
+  private let notices: RuleNotices
   private let metrics: Metrics
   private let logger: Logger
   private var sweeps: [Sweep] = []
-  private var rules: [PrefixRule]?
+  /// What the sweeps were planned for.
+  private var planned: (rules: [PrefixRule], released: [[UInt8]], hasVersions: Bool)?
 
-  init(values: LargeValues, metrics: Metrics, logger: Logger) {
+  init(values: LargeValues, notices: RuleNotices, metrics: Metrics, logger: Logger) {
+    self.notices = notices
     (versions, self.metrics, self.logger) = (VersionedValues(values: values), metrics, logger)
   }
 
@@ -63,14 +68,11 @@ struct ExpiryWorker: Worker {
 
   private mutating func followRules() {
     let cluster = values.current.value
-    // A host that has lost its copy of the rules must not take that for their removal.
-    guard cluster.settings.rules != rules, exchange.copy.version.stamp != .none else {
-      if exchange.copy.version.stamp == .none { (sweeps, rules) = ([], nil) }
-      return
-    }
+    let hasVersions = exchange.copy.hasSeenVersions || values.own.store.mayHaveVersions || !cluster.versionRules.isEmpty
+    let basis = (cluster.settings.rules, cluster.settings.releasedPrefixes, hasVersions)
+    if let planned, planned == basis { return }
+    planned = basis
     let earlier = Dictionary(grouping: sweeps, by: \.prefix)
-    rules = cluster.settings.rules
-    let hasVersions = values.own.store.mayHaveVersions || !cluster.versionRules.isEmpty
     sweeps = cluster.settings.rules.flatMap { rule -> [Sweep] in
       let periods: [(Subject, Int?)] = [
         (.values(rule), rule.expiry.flatMap(ExpirySchedule.init)?.periodSeconds),
@@ -89,13 +91,14 @@ struct ExpiryWorker: Worker {
   /// Deletes what is due of the next page.
   private func advanced(_ sweep: Sweep) async -> Sweep {
     var sweep = sweep
-    if sweep.from.isEmpty { (sweep.begunAt, sweep.isIncomplete) = (.now, false) }
+    if sweep.from.isEmpty { (sweep.begunAt, sweep.isIncomplete, sweep.unruled) = (.now, false, .init()) }
     let period = Duration.seconds(sweep.periodSeconds)
     guard let now = await safeTime(), let page = await page(of: sweep, at: now) else {
       sweep.dueAt = .after(min(period, Self.retryPause))
       return sweep
     }
     let results = await expire(page, sweep, at: now)
+    if sweep.prefix.isEmpty { sweep.unruled.add(await oldVersions(at: now).unruled(in: page)) }
     let deletedCount = results.reduce(0) { $0 + ((try? $1.get()) ?? 0) }
     sweep.deletedCount += deletedCount
     sweep.isIncomplete = sweep.isIncomplete || !page.missing.isEmpty
@@ -113,6 +116,7 @@ struct ExpiryWorker: Worker {
     // What has failed is not left for hours.
     sweep.dueAt = sweep.begunAt.advanced(by: sweep.isIncomplete ? min(period, Self.retryPause * 12) : period)
     log(sweep)
+    if sweep.prefix.isEmpty { notices.report(sweep.unruled) }
     (sweep.deletedCount, sweep.refused.count) = (0, 0)
     return sweep
   }
@@ -133,13 +137,17 @@ struct ExpiryWorker: Worker {
         try await expire(found.key, listedAs: found.listed, by: rule, schedule, at: now) ? 1 : 0
       }
     }
+    let expiry = oldVersions(at: now)
+    return await expiry.candidates(in: page, periodSeconds: sweep.periodSeconds).requestEach(expiry.expire)
+  }
+
+  private func oldVersions(at now: HTTPDate) -> OldVersionExpiry {
     let settings = values.current.value.settings
-    let expiry = OldVersionExpiry(versions: versions, rules: settings.rules, now: now) { () throws(ExchangeError) in
+    return OldVersionExpiry(versions: versions, settings: settings, now: now) { () throws(ExchangeError) in
       guard exchange.isConfirmed, values.current.value.settings.rules == settings.rules else {
         throw .broken(reason: "the rules may have changed")
       }
     }
-    return await expiry.candidates(in: page, periodSeconds: sweep.periodSeconds).requestEach(expiry.expire)
   }
 
   /// A time that has certainly come; nil while this host may have outdated rules or values, or knows only its own clock.

@@ -8,7 +8,7 @@ import KVS3
 /// decided by a listing of the cluster, since the copies here may be out of date.
 struct OldVersionExpiry: Sendable {
   let versions: VersionedValues
-  let rules: [PrefixRule]
+  let settings: SharedSettings
   /// A time that has certainly come.
   let now: HTTPDate
   /// Fails unless the rules are still in force.
@@ -31,11 +31,27 @@ struct OldVersionExpiry: Sendable {
     return keys
   }
 
+  /// The key of each old version on a page that stays without a rule.
+  func unruled(in page: ListPage) async -> [Key] {
+    var keys: [Key] = []
+    for case .value(let value) in page.entries {
+      guard case (let key, _?)? = (try? Key(value.key))?.versionOf, let record = value.versionRecord else { continue }
+      let expiry = VersionExpiry(of: key.bytes, settings)
+      guard expiry.lacksRule(record, current: nil) else { continue }
+      if expiry.needsCurrent(for: record) {
+        guard let current = try? await versions.find(nil, of: key), expiry.lacksRule(record, current: current.record)
+        else { continue }
+      }
+      keys.append(key)
+    }
+    return keys
+  }
+
   /// Unless the history `isWhole`, newer versions may be on an earlier page.
   private func mayBeDue(_ key: Key, _ marker: VersionRecord?, _ olds: [ListedValue], isWhole: Bool, at time: HTTPDate)
     async -> Bool
   {
-    let expiry = VersionExpiry(of: key.bytes, rules)
+    let expiry = VersionExpiry(of: key.bytes, settings)
     let olds = olds.filter { $0.versionRecord?.number != marker?.number }
     if let marker, olds.isEmpty { return expiry.removesLone(marker, at: time) }
     var current = marker
@@ -61,7 +77,7 @@ struct OldVersionExpiry: Sendable {
 
   /// Returns how many versions it has removed.
   func expire(_ key: Key) async throws(ExchangeError) -> Int {
-    let expiry = VersionExpiry(of: key.bytes, rules)
+    let expiry = VersionExpiry(of: key.bytes, settings)
     var request = VersionListRequest(prefix: key.bytes, isOfOneKey: true)
     var (current, newerCount, keptCount, removedCount) = (VersionRecord?.none, 0, 0, 0)
     while !Task.isCancelled {
