@@ -13,7 +13,9 @@ extension LayoutStore {
     let own = first?.member(of: ownDisk)
     // Rules that were made for this host's values must not delete, or publish, those that another host brings.
     let isOnlyFounder = own != nil && first?.members.allSatisfy { $0.host == current.value.topology.hostName } == true
-    let dropsSettings = !isFurtherDisk && !isOnlyFounder
+    // Settings that were not made alone come from the cluster that this data directory was copied from.
+    let isCopy = !current.value.topology.isAlone && own != nil
+    let dropsSettings = !isFurtherDisk && !isOnlyFounder && !isCopy
     let droppedSlot = dropsSettings && settings.copy.version != .none ? SettingsVersion.key.slot : nil
     let isKept = { (slot: Slot) -> Bool in
       guard let first, let own, slot != droppedSlot else { return false }
