@@ -110,6 +110,10 @@ package struct Wording: Equatable, Sendable {
     .moveBlocked: Wording(
       .warning, .list, "cannot move some values",
       remedy: "If a disk is full, delete values or grow its file system. If a host is down, start it."),
+    .rulesUnknown: Wording(
+      .critical, .down, "cannot read the keys and rules, and changes no value",
+      "cannot read the keys and rules, and change no value",
+      remedy: "Start the missing hosts and disks, or give them up. If kvctl check finds damage, set the rules again."),
     .versionsWithoutRule: Wording(
       .warning, .space, "has old versions without a rule", "have old versions without a rule",
       remedy: "Set the rule again (kvctl rule set PREFIX --keep TIME, or S3's versioning). Removing it then frees them."

@@ -29,6 +29,8 @@ extension LayoutStore {
         joining.begin(count: max(countBefore - store.usage.total.count.values, 1))
         logger.notice("values that this host stored before it belonged to a cluster are being taken into the cluster")
       }
+      // A new cluster has no record, unless it is made of copies.
+      if own != nil, !isFurtherDisk, !settings.copy.hasSeenVersions { settings.copy.noteKnown() }
       if !dropsSettings || settings.copy.forget() { return true }
       note("cannot switch to layout \(layout.version): the file 'settings' cannot be written", as: \.obstacle)
       stayAlone()

@@ -95,6 +95,10 @@ package final class LayoutStore: Sendable {
     (self.stranded, self.joining, self.settings) = (stranded, joining, settings)
     self.logger = logger
     if store.mayHaveVersions { settings.copy.noteVersions() }
+    // The disks may be older than the data directory, as after a new system.
+    if host == nil, file.record.known == nil, !current.value.configuration.diskPatterns.isEmpty {
+      settings.copy.doubtIfEmpty()
+    }
     // A first layout that did not come into force before the process ended.
     if file.record.known == nil { try store.returnFromJoining() }
     // How many there are is found out later.

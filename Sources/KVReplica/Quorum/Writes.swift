@@ -120,6 +120,7 @@ package struct Writes: Sendable {
   nonisolated(nonsending) private func run(
     _ order: Order, _ layout: Layout, _ bytes: Coordinator.Bytes, mayBeWritten: Bool
   ) async -> WriteReport {
+    guard await layouts.mayChange(order.key) else { return mayBeWritten ? .unknown : .notWritten }
     // A new or emptied host has no rules yet, and one that has just started knows only its own clock.
     let settings = layouts.settings
     if settings.isStarting, order.change != nil || settings.hasNews { await settings.confirm() }

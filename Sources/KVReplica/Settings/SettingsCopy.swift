@@ -18,17 +18,18 @@ package final class SettingsCopy: Sendable {
 
   /// The host's view, also if one of its disks asks.
   package let current: CurrentCluster
-  /// Other settings are in force.
+  /// Other settings are in force, or more is known about them.
   package let changes = Event()
   private let store: Store
   private let logger: Logger
   private let state: Mutex<State>
 
-  /// A file that cannot be used counts as empty, which allows nothing. The other hosts have what it said.
+  /// A file that cannot be used allows nothing. The record and the other hosts have what it said.
   init(_ store: Store, _ current: CurrentCluster, _ logger: Logger) {
     var file = SettingsCopyFile()
     do throws(ByteReader.Malformed) { file = try SettingsCopyFile(in: store.dataDirectory.root) } catch {
       logger.error("the data directory's file 'settings' cannot be used; keys and rules are fetched again: \(error)")
+      file.isUnknown = true
     }
     (self.store, self.current, self.logger) = (store, current, logger)
     state = Mutex(State(wanted: file, saved: file))
@@ -42,7 +43,21 @@ package final class SettingsCopy: Sendable {
 
   func noteVersions() {
     state.withLock { $0.hasSeenVersions = true }
+    doubtIfEmpty()
+  }
+
+  /// Whether the cluster may have rules that this host has lost. Reading the record, or another host's copy, ends that.
+  package var isUnknown: Bool { state.withLock { $0.wanted.isUnknown } }
+
+  /// Takes note of a sign that the host has lost its copy.
+  func doubtIfEmpty() {
+    state.withLock { if $0.wanted.version == .none { $0.wanted.isUnknown = true } }
     changes.signal()
+  }
+
+  /// Takes note that the record has nothing later than this copy.
+  package func noteKnown() {
+    if state.withLock({ exchange(&$0.wanted.isUnknown, with: false) }) { changes.signal() }
   }
 
   /// When tokens were last used at this host.
@@ -58,7 +73,9 @@ package final class SettingsCopy: Sendable {
   }
 
   /// Whether the version in force is on the disk.
-  package var isDurable: Bool { state.withLock { $0.saved.version.stamp == $0.wanted.version.stamp } }
+  package var isDurable: Bool {
+    state.withLock { ($0.saved.version.stamp, $0.saved.isUnknown) == ($0.wanted.version.stamp, $0.wanted.isUnknown) }
+  }
 
   /// It changes when this host joins a cluster. What was read before must not get into that one.
   package var generation: Int { state.withLock { $0.generation } }
@@ -70,7 +87,7 @@ package final class SettingsCopy: Sendable {
       guard state.wanted.version.stamp < version.stamp, generation ?? state.generation == state.generation else {
         return false
       }
-      state.wanted.version = version
+      (state.wanted.version, state.wanted.isUnknown) = (version, false)
       current.take(version.settings)
       return true
     }
@@ -99,7 +116,7 @@ package final class SettingsCopy: Sendable {
     if hadSettings {
       logger.warning("this host's access keys and rules give way to those of the cluster that it joins")
     }
-    return state.withLock { $0.saved.version == .none } || write()
+    return isDurable || write()
   }
 
   private func write() -> Bool {

@@ -24,6 +24,7 @@ final class RuleNotices: Sendable {
 
   var problems: [Problem] {
     var problems: [Problem] = []
+    if layouts.lacksSettings { problems.append(Problem(.rulesUnknown)) }
     let unruled = unruled.withLock { $0 }
     if let key = unruled.firstKey {
       let shown = String(key.description.prefix(Self.shownCharactersMax))

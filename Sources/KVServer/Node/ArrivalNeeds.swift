@@ -12,6 +12,14 @@ extension Client.Arrival {
     }
   }
 
+  /// Whether the host that was asked answers by its own copy of the rules.
+  var showsRules: Bool {
+    switch self {
+    case .s3, .request(.settings), .request(.versions): true
+    case .request, .refused, .gone, .paused: false
+    }
+  }
+
   /// Whether it must not be served by outdated keys and rules. A cluster that uses none asks once after a start at most.
   func dependsOnSettings(_ exchange: SettingsExchange, _ cluster: Cluster) -> Bool {
     // A new or emptied host has no rules yet, and must not write without those that keep versions.

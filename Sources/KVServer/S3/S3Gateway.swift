@@ -117,6 +117,9 @@ final class S3Gateway: Sendable {
     if exchange.request.action == .postObject { return try await postObject(exchange, from: &client) }
     let exchange = try await allowed(exchange, at: client)
     try checkAccessList(exchange)
+    if exchange.isAboutRules || exchange.request.version != nil, values.singleFiles.peerRequests.layouts.lacksSettings {
+      throw .refused(.settingsUnknown(exchange.subject))
+    }
     if case .number? = exchange.request.version, exchange.versioning == nil {
       throw ExchangeError(S3Error(.noSuchVersion))
     }

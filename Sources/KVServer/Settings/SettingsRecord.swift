@@ -72,18 +72,20 @@ struct SettingsRecord: Sendable {
   private func read(_ subject: String) async throws(ExchangeError) -> (stamp: SettingsStamp, condition: Preconditions) {
     var request = ValueRequest(.get, SettingsVersion.key)
     (request.consistency, request.options.isInternal) = (.majority, true)
-    let generation = exchange.copy.generation
+    let (generation, isOfCluster) = (exchange.copy.generation, values.current.value.topology.layout != nil)
     do throws(ExchangeError) {
       guard let answer = try await values.answerIfPresent(request), case .value(let head) = answer.response else {
+        if isOfCluster { exchange.copy.noteKnown() }
         return (.none, Preconditions(holding: nil))
       }
       let bytes = try await values.bytes(of: answer, to: request, max: SettingsVersion.writtenBytesMax)
       let version = try Self.version(bytes ?? [], subject)
       await exchange.copy.adopt(version, since: generation)
+      if isOfCluster { exchange.copy.noteKnown() }
       return (version.stamp, Preconditions(holding: head.checksum))
     } catch {
       // The write succeeds only if the file is marked as damaged.
-      if error.kind == .storeFailed, exchange.copy.version.stamp != .none,
+      if error.kind == .storeFailed, exchange.copy.version.stamp != .none || exchange.copy.isUnknown,
         let isDamaged = try? Preconditions(.ifDamaged, now: .now)
       {
         return (.none, isDamaged)

@@ -13,6 +13,9 @@ struct SettingsService: Sendable {
     async throws(ExchangeError) -> Response
   {
     let subject = request.name
+    if [.listTokens, .listRules].contains(request), record.values.peerRequests.layouts.lacksSettings {
+      throw .refused(.settingsUnknown(subject))
+    }
     switch request {
     case .listTokens: return await tokens()
     case .addToken:

@@ -4,18 +4,30 @@ import KVReplica
 
 /// Compares this host's copy of the settings with their record, and writes down when tokens were last used.
 struct SettingsKeeper: Worker {
+  private static let period = Geometry.period(seconds: 60)
+  private static let retryPause = Duration.milliseconds(500)
   private static let savingInterval = Duration.seconds(600)
 
   let record: SettingsRecord
-  let pace = Geometry.period(seconds: 60)
+  private var nextComparison = Instant.after(Self.period)
   private var nextSaving = Instant.after(Self.savingInterval)
 
   init(record: SettingsRecord) { self.record = record }
 
+  private var layouts: LayoutStore { record.values.peerRequests.layouts }
+  private var copy: SettingsCopy { record.exchange.copy }
+
+  var events: [Event] { [copy.changes, layouts.changes] }
+
+  var pace: Duration { layouts.lacksSettings ? Self.retryPause : max(nextComparison.since(.now), .zero) }
+
+  mutating func begin() async { await step() }
+
   mutating func step() async {
-    let copy = record.exchange.copy
+    let isDue = Instant.now >= nextComparison
+    if isDue { nextComparison = .after(Self.period) }
     // Clients that need the record are told why it cannot be read.
-    if copy.current.value.usesSettings { try? await record.reconcile() }
+    if layouts.lacksSettings || isDue && copy.current.value.usesSettings { try? await record.reconcile() }
     // This also repeats a write that has failed.
     guard Instant.now >= nextSaving || !copy.isDurable else { return }
     await copy.save()

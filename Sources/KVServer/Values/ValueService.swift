@@ -156,6 +156,9 @@ final class ValueService: Sendable {
   nonisolated(nonsending) private func answerOnce(
     _ request: ValueRequest, _ route: Topology.Route, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> FileOutcome {
+    if case .own = route, !request.operation.isRead, await !peerRequests.layouts.mayChange(request.key) {
+      throw .refused(.settingsUnknown(request.subject))
+    }
     switch route {
     case .own where !request.operation.isRead && request.changesHistory(own.versionRules()):
       try request.checkFitsVersions(in: own.store)

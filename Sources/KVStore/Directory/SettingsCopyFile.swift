@@ -12,6 +12,9 @@ package struct SettingsCopyFile: Equatable, Sendable {
   package var version = SettingsVersion.none
   package var uses = TokenUses()
 
+  /// Whether the cluster may have settings of which this host knows nothing. Without any, the file is then empty.
+  package var isUnknown = false
+
   package init() {}
 
   /// Empty if there is no file. Fails with the reason if it cannot be used.
@@ -20,6 +23,8 @@ package struct SettingsCopyFile: Equatable, Sendable {
       try root.contents(of: StoreName.settings, bytesMax: 2 * SettingsVersion.writtenBytesMax)
     }
     guard let bytes else { return }
+    isUnknown = bytes.isEmpty
+    if isUnknown { return }
     guard var reader = LayoutFile.body(of: bytes, after: Self.heading) else {
       throw ByteReader.Malformed("it is damaged")
     }
@@ -40,7 +45,7 @@ package struct SettingsCopyFile: Equatable, Sendable {
     var writer = ByteWriter()
     writer.write(version.bytes)
     uses.write(to: &writer)
-    let bytes = LayoutFile.framed(writer.bytes, after: Self.heading)
+    let bytes = isUnknown && version == .none ? [] : LayoutFile.framed(writer.bytes, after: Self.heading)
     try root.replaceFile(
       StoreName.settings, by: StoreName.newSettings, bytes, spareBytes: bytes.count + Self.spareBytes)
   }
