@@ -19,6 +19,7 @@ extension SettingsRequest {
       case ("tokens", "DELETE", "name") where parameters.count == 1:
         self = .revokeToken(name: try NodeName.parse(parameters[0].text))
       case ("rules", "GET", nil): self = .listRules
+      case ("rules", "PUT", "resume") where parameters.count == 1 && parameters[0].value.isEmpty: self = .resumeExpiry
       case ("rules", "PUT", "prefix") where parameters.count > 1:
         self = .setRules(prefix: try Self.prefix(parameters[0].value), try parameters.dropFirst().map(Self.effect))
       case ("rules", "DELETE", "prefix"):
@@ -72,6 +73,7 @@ extension SettingsRequest {
       case .addToken: ("PUT", ["tokens"])
       case .revokeToken(let name): ("DELETE", ["tokens", "name=\(name)"])
       case .listRules: ("GET", ["rules"])
+      case .resumeExpiry: ("PUT", ["rules", "resume"])
       case .setRules(let prefix, let effects):
         ("PUT", ["rules", "prefix=\(Self.encoded(prefix))"] + effects.map(Self.parameter))
       case .removeRules(let prefix, let kinds):

@@ -34,7 +34,8 @@ package struct Replica: Sendable {
     _ peers: PeerClient,
     _ metrics: Metrics, _ executors: Executors, _ logger: Logger, beside host: HostMembers? = nil
   ) throws {
-    let settings = host?.layouts.settings ?? SettingsExchange(SettingsCopy(store, current, logger), peers, store.clock)
+    let settings =
+      try host?.layouts.settings ?? SettingsExchange(SettingsCopy(store, current, logger), peers, store.clock)
     let layouts = try LayoutStore(store, current, stranded, joining, settings, logger: logger, beside: host?.layouts)
     let acceptors = Acceptors(
       layouts: layouts, registers: Registers(store), store: store, peers: peers,

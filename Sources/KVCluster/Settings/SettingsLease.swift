@@ -63,6 +63,8 @@ package struct StoringHosts: Sendable {
     self.init(others: topology.otherStoringPeers.map(\.name), includesOwn: isListed || isMember)
   }
 
+  package var includesOwn: Bool { ownCount > 0 }
+
   package var count: Int { others.count + ownCount }
 
   /// How many of the others make a majority with this host.

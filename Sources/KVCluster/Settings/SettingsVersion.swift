@@ -13,6 +13,11 @@ package struct SettingsStamp: Hashable, Comparable, Sendable {
 
   package func next(nonce: UInt64) -> SettingsStamp { SettingsStamp(revision: revision + 1, nonce: nonce) }
 
+  /// Counts the restores. It is the upper half of the revision, so it outranks all changes that a restore has abandoned.
+  package var era: UInt64 { revision >> 32 }
+
+  package func nextEra(nonce: UInt64) -> SettingsStamp { SettingsStamp(revision: (era + 1) << 32, nonce: nonce) }
+
   package static func < (left: SettingsStamp, right: SettingsStamp) -> Bool {
     (left.revision, left.nonce) < (right.revision, right.nonce)
   }

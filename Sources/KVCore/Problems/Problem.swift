@@ -28,6 +28,7 @@ package struct Problem: Equatable, Sendable {
     case waitingForLists = "waiting_for_lists"
     case changeBlocked = "change_blocked"
     case moveBlocked = "move_blocked"
+    case expiryPaused = "expiry_paused"
     case rulesUnknown = "rules_unknown"
     case versionsWithoutRule = "versions_without_rule"
     // These are found by asking all hosts.

@@ -110,6 +110,9 @@ package struct Wording: Equatable, Sendable {
     .moveBlocked: Wording(
       .warning, .list, "cannot move some values",
       remedy: "If a disk is full, delete values or grow its file system. If a host is down, start it."),
+    .expiryPaused: Wording(
+      .warning, .space, "lets nothing expire", "let nothing expire",
+      remedy: "Check that the rules are still wanted (kvctl rule list), then run kvctl rule resume."),
     .rulesUnknown: Wording(
       .critical, .down, "cannot read the keys and rules, and changes no value",
       "cannot read the keys and rules, and change no value",
@@ -174,6 +177,9 @@ extension Problem {
       let trouble = reason.isEmpty ? "" : ", but not all can be stored now: \(reason)"
       return "\(values) from before this host joined \(are) still being taken into the cluster\(trouble)"
     case .notAdopted: return "\(values) on this host \(are) not in the cluster (\(reason)): kvctl adopt lists them"
+    case .expiryPaused:
+      return "after a restore, nothing expires until kvctl rule resume"
+        + (reason.isEmpty ? "" : ", except on \(reason): upgrade there")
     case .versionsWithoutRule:
       return
         "\(Counted(count, "old version has", "old versions have")) no rule, such as of '\(reason)': kvctl rule set --keep"

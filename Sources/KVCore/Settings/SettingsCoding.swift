@@ -5,11 +5,13 @@ extension SharedSettings {
   private static let textBytesMax = 1 << 20
   /// What 0.2.0 does not know stands among the policies, under names that no bucket can have. That release passes it on unchanged.
   private static let releasedName = "/released"
+  private static let pausedName = "/paused"
 
   private var namedTexts: [String: [UInt8]] {
     var (texts, released) = (policyTexts, ByteWriter())
     released.write(releasedPrefixes) { $0.write($1) }
     if !releasedPrefixes.isEmpty { texts[Self.releasedName] = released.bytes }
+    if isExpiryPaused { texts[Self.pausedName] = [] }
     return texts
   }
 
@@ -33,7 +35,9 @@ extension SharedSettings {
     }
     var texts = Dictionary(policies) { first, _ in first }
     let released = texts.removeValue(forKey: Self.releasedName).map(ByteReader.init)
+    let isPaused = texts.removeValue(forKey: Self.pausedName) != nil
     self.init(tokens: tokens, rules: rules, policyTexts: texts)
+    isExpiryPaused = isPaused
     guard var released else { return }
     releasedPrefixes = try released.list(max: Self.releasedMax.count) { reader throws(ByteReader.Malformed) in
       try reader.bytes(max: Key.bytesMax)

@@ -11,18 +11,21 @@ package enum SettingsRequest: Equatable, Sendable {
   case setRules(prefix: [UInt8], [PrefixRule.Effect])
   case removeRules(prefix: [UInt8], Set<PrefixRule.Kind>)
 
+  /// Ends the pause of expiry that follows a restore.
+  case resumeExpiry
+
   /// The request in one word.
   package var name: String {
     switch self {
     case .listTokens, .addToken, .revokeToken: "TOKENS"
-    case .listRules, .setRules, .removeRules: "RULES"
+    case .listRules, .setRules, .removeRules, .resumeExpiry: "RULES"
     }
   }
 
   /// Nil for the list of rules, of which each client sees its part.
   var need: Need? {
     switch self {
-    case .listTokens, .addToken, .revokeToken: Need(.manage)
+    case .listTokens, .addToken, .revokeToken, .resumeExpiry: Need(.manage)
     case .listRules: nil
     case .setRules(let prefix, _), .removeRules(let prefix, _): Need(.manage, keys: prefix)
     }

@@ -19,6 +19,9 @@ package struct SharedSettings: Equatable, Sendable {
   /// been lost.
   package internal(set) var releasedPrefixes: [[UInt8]] = []
 
+  /// Set after a restore, so that the administrator can look at the rules before they delete anything.
+  package var isExpiryPaused = false
+
   package init() {}
 
   init(tokens: TokenList, rules: [PrefixRule], policyTexts: [String: [UInt8]]) {
@@ -26,6 +29,11 @@ package struct SharedSettings: Equatable, Sendable {
   }
 
   package var isEmpty: Bool { tokens.count == 0 && rules.isEmpty && releasedPrefixes.isEmpty }
+
+  /// Whether values or versions go when their time has come.
+  package var removesByTime: Bool {
+    !releasedPrefixes.isEmpty || rules.contains { [.expiry, .keep].contains($0.kind) }
+  }
 
   /// Removes some rules and adds others at the end. A policy's text goes once the rules of its bucket no longer are what it says.
   package mutating func replaceRules(where isReplaced: (PrefixRule) -> Bool, by added: [PrefixRule]) {

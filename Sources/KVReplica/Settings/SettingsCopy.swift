@@ -11,6 +11,8 @@ package final class SettingsCopy: Sendable {
   private struct State {
     var wanted: SettingsCopyFile
     var saved: SettingsCopyFile
+    /// The era of the settings that came from a backup, while the data directory has its mark.
+    var restoredEra: UInt64?
     var generation = 0
     var hasSeenVersions = false
     var trouble = RepeatedError()
@@ -25,14 +27,17 @@ package final class SettingsCopy: Sendable {
   private let state: Mutex<State>
 
   /// A file that cannot be used allows nothing. The record and the other hosts have what it said.
-  init(_ store: Store, _ current: CurrentCluster, _ logger: Logger) {
+  init(_ store: Store, _ current: CurrentCluster, _ logger: Logger) throws(SystemError) {
     var file = SettingsCopyFile()
     do throws(ByteReader.Malformed) { file = try SettingsCopyFile(in: store.dataDirectory.root) } catch {
       logger.error("the data directory's file 'settings' cannot be used; keys and rules are fetched again: \(error)")
       file.isUnknown = true
     }
     (self.store, self.current, self.logger) = (store, current, logger)
-    state = Mutex(State(wanted: file, saved: file))
+    let isRestored = try RestoreMark.isSet(in: store.dataDirectory.root)
+    // The disks may have a later record.
+    if isRestored, !current.value.configuration.diskPatterns.isEmpty { file.isUnknown = true }
+    state = Mutex(State(wanted: file, saved: file, restoredEra: isRestored ? file.version.stamp.era : nil))
     if file.version != .none { current.take(file.version.settings) }
   }
 
@@ -48,6 +53,24 @@ package final class SettingsCopy: Sendable {
 
   /// Whether the cluster may have rules that this host has lost. Reading the record, or another host's copy, ends that.
   package var isUnknown: Bool { state.withLock { $0.wanted.isUnknown } }
+
+  /// Whether the host was restored from a backup, and the settings have begun no era since.
+  package var isRestored: Bool { state.withLock { $0.restoredEra == $0.wanted.version.stamp.era } }
+
+  /// Whether nothing may expire until the administrator says so.
+  package var isExpiryPaused: Bool {
+    let (isRestored, settings) = (isRestored, version.settings)
+    return settings.isExpiryPaused || isRestored && settings.removesByTime
+  }
+
+  /// Forgets a restore of which the cluster need not know.
+  package func forgetRestore() async { await store.changingLayout { removeRestoreMark() } }
+
+  /// If the mark stays, the next start pauses expiry again.
+  private func removeRestoreMark() {
+    guard state.withLock({ $0.restoredEra.take() }) != nil else { return }
+    try? RestoreMark.remove(in: store.dataDirectory.root)
+  }
 
   /// Takes note of a sign that the host has lost its copy.
   func doubtIfEmpty() {
@@ -116,6 +139,7 @@ package final class SettingsCopy: Sendable {
     if hadSettings {
       logger.warning("this host's access keys and rules give way to those of the cluster that it joins")
     }
+    removeRestoreMark()
     return isDurable || write()
   }
 
@@ -134,6 +158,7 @@ package final class SettingsCopy: Sendable {
       return false
     }
     state.withLock { ($0.saved, $0.trouble) = (file, RepeatedError()) }
+    if state.withLock({ $0.restoredEra != file.version.stamp.era }) { removeRestoreMark() }
     return true
   }
 }

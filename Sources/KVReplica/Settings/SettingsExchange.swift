@@ -30,6 +30,8 @@ package final class SettingsExchange: Sendable {
     var clocks = ClockReadings()
     /// The hosts that have told of later settings.
     var ahead: Set<String> = []
+    /// The latest settings that a host has told of which stores nothing.
+    var unproven = SettingsStamp.none
     /// The hosts that are being asked, and until when requests wait for each.
     var asking: [String: Instant] = [:]
     /// The settings for which the leases of absent hosts have been waited out.
@@ -49,7 +51,7 @@ package final class SettingsExchange: Sendable {
 
   package let copy: SettingsCopy
   /// A host has told of later settings.
-  let news = Event()
+  package let news = Event()
   private let answered = Event()
   private let peers: PeerClient
   private let clock: StampClock
@@ -92,9 +94,12 @@ package final class SettingsExchange: Sendable {
     return count > (byOne ? 0 : owners.count / 2)
   }
 
+  /// Whether the rules of this copy may delete anything now.
+  package var allowsExpiry: Bool { isConfirmed && !copy.isUnknown && !copy.isExpiryPaused }
+
   /// A time of day that has certainly come; nil if no other host's clock is known.
   package var passedTime: HTTPDate? {
-    let isOnlyHost = StoringHosts(copy.current.value.topology).others.isEmpty
+    let isOnlyHost = storing.others.isEmpty
     return state.withLock {
       $0.clocks.passedNanoseconds(own: Instant.wallNanoseconds, at: .now, isOnlyHost: isOnlyHost)
     }
@@ -108,17 +113,20 @@ package final class SettingsExchange: Sendable {
 
   /// Takes note of what a host of this cluster has told, in an answer if `askedAt` is given. An earlier release tells nothing.
   func hear(_ note: SettingsNote?, of host: String, askedAt: Instant?) {
-    let isAhead = note.map { copy.version.stamp < $0.stamp } ?? false
+    let own = copy.version.stamp
+    let told = note?.stamp ?? own
     update { state in
-      guard state.view?.otherNames.contains(host) == true else { return }
+      guard let view = state.view, view.otherNames.contains(host) else { return }
       if let note { state.clocks.note(note.clockNanoseconds, of: host, at: .now) }
-      if isAhead {
+      if !view.storing.others.contains(host) {
+        state.unproven = max(state.unproven, told)
+      } else if own < told {
         state.ahead.insert(host)
-      } else if let askedAt {
+      } else if let askedAt, view.storing.includesOwn || own == told {
         state.lease.vouch(host, askedAt: askedAt)
       }
     }
-    if isAhead { news.signal() }
+    if own < told { news.signal() }
   }
 
   /// The answer to a host of this cluster; nil if the settings that it has sent cannot be stored.
@@ -159,12 +167,25 @@ package final class SettingsExchange: Sendable {
   /// Whether a host has told of later settings that are not here yet.
   package var hasNews: Bool { state.withLock { !$0.ahead.isEmpty } }
 
+  /// The hosts that store values.
+  package var storing: StoringHosts {
+    let cluster = copy.current.value
+    return state.withLock { $0.follow(cluster).storing }
+  }
+
+  /// Later settings than this copy, of a host that stores nothing. Backups leave such hosts out, so only the record can show whether
+  /// these are new, or were abandoned by a restore.
+  package var unprovenStamp: SettingsStamp? {
+    let stamp = state.withLock { $0.unproven }
+    return copy.version.stamp < stamp && storing.includesOwn ? stamp : nil
+  }
+
   /// False unless the host has answered, and knows settings.
   private func ask(_ question: SettingsNote, of peer: Peer, _ cluster: Cluster) async -> Bool {
     let askedAt = Instant.now
     switch await peers.reply(to: .settings(question), of: peer, cluster) {
     case .answer(.settings(let note)):
-      if let version = note.version { await copy.adopt(version) }
+      if let version = note.version, storing.others.contains(peer.name) { await copy.adopt(version) }
       hear(note, of: peer.name, askedAt: askedAt)
       return true
     case .notUnderstood: hear(nil, of: peer.name, askedAt: askedAt)

@@ -16,15 +16,20 @@ final class RuleNotices: Sendable {
   private static let shownCharactersMax = 200
 
   private let layouts: LayoutStore
+  private let watch: PeerWatch
   private let unruled = Mutex(Unruled())
 
-  init(_ layouts: LayoutStore) { self.layouts = layouts }
+  init(_ layouts: LayoutStore, _ watch: PeerWatch) { (self.layouts, self.watch) = (layouts, watch) }
 
   func report(_ found: Unruled) { unruled.withLock { $0 = found } }
 
   var problems: [Problem] {
     var problems: [Problem] = []
     if layouts.lacksSettings { problems.append(Problem(.rulesUnknown)) }
+    if layouts.settings.copy.isExpiryPaused {
+      let heedless = layouts.current.value.topology.otherStoringPeers.filter { watch.lacks(.expiryPause, $0) }
+      problems.append(Problem(.expiryPaused, heedless.map(\.name).listed))
+    }
     let unruled = unruled.withLock { $0 }
     if let key = unruled.firstKey {
       let shown = String(key.description.prefix(Self.shownCharactersMax))

@@ -60,7 +60,7 @@ struct NodeParts: Sendable {
     access = AccessControl(settings: replica.layouts.settings)
     lastCheck = LastCheck(stateDirectory: stateDirectory, storeCreatedAtSeconds: store.dataDirectory.createdAtSeconds)
     history = History(metrics)
-    ruleNotices = RuleNotices(replica.layouts)
+    ruleNotices = RuleNotices(replica.layouts, peers.watch)
     incomplete = IncompleteValues(logger: logger)
   }
 

@@ -7,6 +7,16 @@ import KVReplica
 /// The access keys and rules as the cluster keeps them: one value under a reserved key, changed by compare-and-swap. Requests never
 /// read it; they use their host's copy.
 struct SettingsRecord: Sendable {
+  /// The stamp of the record as it was read, and the condition that it has not changed since.
+  private typealias Stored = (stamp: SettingsStamp, condition: Preconditions)
+
+  /// Whether a change outranks all that a restore may have abandoned (`SettingsStamp.era`).
+  private enum Era {
+    case same, newIfRestored
+    case new(above: SettingsStamp)
+  }
+
+  private static let ownSubject = "SETTINGS"
   private static let attemptsMax = 30
   private static let resendsMax = 3
 
@@ -20,19 +30,63 @@ struct SettingsRecord: Sendable {
   func change(_ subject: String, _ edit: (inout SharedSettings) throws(Failure) -> Void) async throws(ExchangeError)
     -> [String]
   {
+    try await change(subject, era: .newIfRestored, edit)
+  }
+
+  /// Lets values expire again. The new era tells restored hosts that they need not pause it once more.
+  func resumeExpiry(_ subject: String) async throws(ExchangeError) -> [String] {
+    try await change(subject, era: exchange.copy.isExpiryPaused ? .new(above: .none) : .newIfRestored) {
+      $0.isExpiryPaused = false
+    }
+  }
+
+  /// Records that this host was restored, or outbids settings that a restore has abandoned.
+  func settleRestore() async throws(ExchangeError) {
+    let (copy, unproven) = (exchange.copy, exchange.unprovenStamp ?? .none)
+    guard exchange.storing.includesOwn else { return await copy.forgetRestore() }
+    _ = try await read(Self.ownSubject)
+    guard copy.isRestored || copy.version.stamp < unproven else { return }
+    // A host that is down may have survived, with later settings than any backup.
+    let isHeardByAll = Set(await exchange.absentHosts(for: .settings)).isDisjoint(with: exchange.storing.others)
+    let version = copy.version
+    if version.stamp < unproven, isHeardByAll || version != .none && exchange.isConfirmed {
+      _ = try await change(Self.ownSubject, era: .new(above: unproven)) { _ in }
+    } else if version == .none {
+      await copy.forgetRestore()
+    } else if isHeardByAll || copy.isExpiryPaused && !version.settings.isExpiryPaused {
+      _ = try await change(Self.ownSubject, era: isHeardByAll ? .newIfRestored : .same) { _ in }
+    }
+  }
+
+  private func edited(era: Era, _ edit: (inout SharedSettings) throws(Failure) -> Void) throws(Failure)
+    -> SettingsVersion
+  {
+    let (copy, nonce) = (exchange.copy, UInt64.random(in: .min ... .max))
+    let version = copy.version
+    var settings = version.settings
+    settings.isExpiryPaused = copy.isExpiryPaused
+    try edit(&settings)
+    switch era {
+    case .new(let stamp): return SettingsVersion(settings, max(version.stamp, stamp).nextEra(nonce: nonce))
+    case .newIfRestored where copy.isRestored: return SettingsVersion(settings, version.stamp.nextEra(nonce: nonce))
+    case .same, .newIfRestored:
+      return settings == version.settings ? version : SettingsVersion(settings, version.stamp.next(nonce: nonce))
+    }
+  }
+
+  private func change(_ subject: String, era: Era, _ edit: (inout SharedSettings) throws(Failure) -> Void)
+    async throws(ExchangeError) -> [String]
+  {
     let generation = exchange.copy.generation
     for attempt in 1...Self.attemptsMax {
       let stored = try await read(subject)
       // The record may have been lost with a disk, and is then made again from the latest copy.
-      if stored.stamp < exchange.copy.version.stamp || stored.stamp == .none { await exchange.confirm() }
-      var version = exchange.copy.version
-      var settings = version.settings
-      try mappingFailures { () throws(Failure) in try edit(&settings) }
-      if settings != version.settings {
-        version = SettingsVersion(settings, version.stamp.next(nonce: .random(in: .min ... .max)))
+      if stored.stamp < exchange.copy.version.stamp || stored.stamp == .none || exchange.copy.isRestored {
+        await exchange.confirm()
       }
+      let version = try mappingFailures { () throws(Failure) in try edited(era: era, edit) }
       if version.stamp == .none { return [] }
-      if version.stamp != stored.stamp, try await !write(version, if: stored.condition, subject) {
+      if version.stamp != stored.stamp, try await !write(version, over: stored, subject) {
         _ = await IOExecutor.current.wait(until: .after(.milliseconds(Int.random(in: 0...20 * attempt))))
         continue
       }
@@ -63,13 +117,13 @@ struct SettingsRecord: Sendable {
 
   /// Adopts a change whose host died before it had told the others, and stores the record again if it was lost.
   func reconcile() async throws(ExchangeError) {
-    let (subject, version) = ("SETTINGS", exchange.copy.version)
+    let (subject, version) = (Self.ownSubject, exchange.copy.version)
     let stored = try await read(subject)
-    if stored.stamp < version.stamp { _ = try await write(version, if: stored.condition, subject) }
+    if stored.stamp < version.stamp { _ = try await write(version, over: stored, subject) }
   }
 
-  /// Reads the record into this host's copy. Returns its stamp, and the condition that it has not changed.
-  private func read(_ subject: String) async throws(ExchangeError) -> (stamp: SettingsStamp, condition: Preconditions) {
+  /// Reads the record into this host's copy.
+  private func read(_ subject: String) async throws(ExchangeError) -> Stored {
     var request = ValueRequest(.get, SettingsVersion.key)
     (request.consistency, request.options.isInternal) = (.majority, true)
     let (generation, isOfCluster) = (exchange.copy.generation, values.current.value.topology.layout != nil)
@@ -100,14 +154,15 @@ struct SettingsRecord: Sendable {
     }
   }
 
-  /// False if the record has changed.
-  private func write(_ version: SettingsVersion, if condition: Preconditions, _ subject: String)
+  /// False if the record has changed, or this host's copy may be one that a restore has abandoned.
+  private func write(_ version: SettingsVersion, over stored: Stored, _ subject: String)
     async throws(ExchangeError) -> Bool
   {
+    guard exchange.storing.includesOwn || stored.stamp == exchange.copy.version.stamp else { return false }
     let bytes = version.bytes
     try mappingFailures { () throws(Failure) in try Self.check(version, bytes, subject) }
     var request = ValueRequest(.put, SettingsVersion.key)
-    (request.preconditions, request.options.idempotencyKey) = (condition, .random())
+    (request.preconditions, request.options.idempotencyKey) = (stored.condition, .random())
     for resends in 0... {
       do throws(ExchangeError) {
         _ = try await values.answer(request, bytes: bytes)

@@ -23,6 +23,7 @@ struct SettingsService: Sendable {
       return Self.done(try await record.change(subject) { settings throws(Failure) in try settings.add(token) })
     case .revokeToken(let name): return try await revoke(name, cluster)
     case .listRules: return Self.rules(allowed, cluster)
+    case .resumeExpiry: return Self.done(try await record.resumeExpiry(subject))
     case .setRules(let prefix, let effects):
       let edit = { (settings: inout SharedSettings) in for effect in effects { settings.set(effect, for: prefix) } }
       guard effects.contains(where: { PrefixRule(prefix: prefix, $0).kind == .keep }) else {

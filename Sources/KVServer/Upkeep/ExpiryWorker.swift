@@ -144,7 +144,7 @@ struct ExpiryWorker: Worker {
   private func oldVersions(at now: HTTPDate) -> OldVersionExpiry {
     let settings = values.current.value.settings
     return OldVersionExpiry(versions: versions, settings: settings, now: now) { () throws(ExchangeError) in
-      guard exchange.isConfirmed, values.current.value.settings.rules == settings.rules else {
+      guard exchange.allowsExpiry, values.current.value.settings.rules == settings.rules else {
         throw .broken(reason: "the rules may have changed")
       }
     }
@@ -154,7 +154,7 @@ struct ExpiryWorker: Worker {
   private func safeTime() async -> HTTPDate? {
     if !exchange.isConfirmed { await exchange.confirm() }
     // After a restore, a majority may have an older state than the latest backup.
-    guard exchange.isConfirmed, !values.peerRequests.layouts.needsComparison else { return nil }
+    guard exchange.allowsExpiry, !values.peerRequests.layouts.needsComparison else { return nil }
     return exchange.passedTime
   }
 
@@ -192,7 +192,7 @@ struct ExpiryWorker: Worker {
       schedule.isDue(byteCount: value.byteCount, storedAt: value.modifiedAt, isFirstOwner: true, at: now)
     else { return false }
     guard let tags = rule.expiry?.tags, value.hasTags(tags) else { return false }
-    guard exchange.isConfirmed else { throw .broken(reason: "the rule may have been removed") }
+    guard exchange.allowsExpiry else { throw .broken(reason: "the rule may have been removed") }
     guard values.current.value.settings.rules.contains(rule) else { return false }
     do throws(ExchangeError) {
       guard try await values.delete(key, if: Preconditions(holding: checksum, version: file.upload)) else {

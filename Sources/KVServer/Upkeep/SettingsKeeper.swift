@@ -17,9 +17,17 @@ struct SettingsKeeper: Worker {
   private var layouts: LayoutStore { record.values.peerRequests.layouts }
   private var copy: SettingsCopy { record.exchange.copy }
 
-  var events: [Event] { [copy.changes, layouts.changes] }
+  var events: [Event] { [copy.changes, layouts.changes, record.exchange.news] }
 
-  var pace: Duration { layouts.lacksSettings ? Self.retryPause : max(nextComparison.since(.now), .zero) }
+  private var hasRestoreToSettle: Bool { copy.isRestored || record.exchange.unprovenStamp != nil }
+
+  var pace: Duration {
+    if layouts.lacksSettings { return Self.retryPause }
+    return hasRestoreToSettle ? Self.retryPause * 4 : max(nextComparison.since(.now), .zero)
+  }
+
+  /// A step can cause news itself.
+  let delay = Duration.milliseconds(100)
 
   mutating func begin() async { await step() }
 
@@ -28,6 +36,7 @@ struct SettingsKeeper: Worker {
     if isDue { nextComparison = .after(Self.period) }
     // Clients that need the record are told why it cannot be read.
     if layouts.lacksSettings || isDue && copy.current.value.usesSettings { try? await record.reconcile() }
+    if hasRestoreToSettle { try? await record.settleRestore() }
     // This also repeats a write that has failed.
     guard Instant.now >= nextSaving || !copy.isDurable else { return }
     await copy.save()

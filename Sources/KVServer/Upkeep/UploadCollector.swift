@@ -29,6 +29,7 @@ struct UploadCollector: Worker {
   var pace: Duration { min(partPause, Self.recordPause) }
 
   private var values: LargeValues { survey.values }
+  private var exchange: SettingsExchange { values.singleFiles.peerRequests.layouts.settings }
   private var configuration: Configuration { values.current.value.configuration }
   private var partPause: Duration { min(max(configuration.cluster.partRetention / 24, .seconds(1)), Self.partPauseMax) }
 
@@ -86,8 +87,7 @@ struct UploadCollector: Worker {
   }
 
   private func isAbortedByRule(_ name: S3UploadName) -> Bool {
-    let exchange = values.singleFiles.peerRequests.layouts.settings
-    guard exchange.isConfirmed, let begunAt = name.begunAt, let now = exchange.passedTime else { return false }
+    guard exchange.allowsExpiry, let begunAt = name.begunAt, let now = exchange.passedTime else { return false }
     return exchange.copy.current.value.settings.abortsUpload(of: name.object, begunAt: begunAt, at: now)
   }
 
@@ -120,5 +120,7 @@ struct UploadCollector: Worker {
     logger.info("removed \(Counted(removedCount, "part")) that no value needs", metadata: ["key": "\(key)"])
   }
 
-  private func isExpired(_ date: HTTPDate) -> Bool { date.age > configuration.s3.uploadExpiry }
+  private func isExpired(_ date: HTTPDate) -> Bool {
+    date.age > configuration.s3.uploadExpiry && !exchange.copy.isExpiryPaused
+  }
 }

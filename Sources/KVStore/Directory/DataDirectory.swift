@@ -30,6 +30,11 @@ package struct DataDirectory: ~Copyable, Sendable {
     let found = try StoreIdentifier.read(in: root, path)
     if let memory { try memory.check(root, hasFormat: try hasFormat(root, path), found) }
     try settleFormat(path, root)
+    let hasGoneBack = memory?.isAhead(of: root) == true
+    try StoreOpenError.naming(path) { () throws(SystemError) in
+      // The snapshots of file systems and of 0.2.0 have no mark. The latter also lack `staging/`.
+      if try root.status(of: StoreName.staging) == nil || hasGoneBack { try RestoreMark.set(in: root) }
+    }
     let identifier = if let found { found } else { try newIdentifier(in: root, path) }
     if let memory { try memory.remember(identifier) }
     let values = try subdirectory(StoreName.values, of: root, path)

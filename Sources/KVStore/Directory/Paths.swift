@@ -48,6 +48,9 @@ package enum StoreName {
   /// This host's copy of the access keys and rules, and the same on its way.
   static let settings = "settings"
   static let newSettings = "settings.new"
+  /// The file that says that these come from a backup, and the same on its way.
+  static let restored = "restored"
+  static let newRestored = "restored.new"
   /// What is written to `staging/` to see whether the disk works.
   static let probe = "probe"
   /// The extended attribute that holds the key of a file in quarantine, for its name may be cut short.

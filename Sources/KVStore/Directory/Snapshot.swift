@@ -49,6 +49,8 @@ package struct Snapshot: ~Copyable, Sendable {
       ] {
         try copy(name, to: target)
       }
+      try RestoreMark.set(in: target)
+      try target.openFile(StoreName.restored)?.give(toOwnerOf: root)
       var count = 0
       for name in Self.linkedNames {
         count += try link(name, in: root, to: target, [name]) { _ throws(SystemError) in true }

@@ -84,6 +84,11 @@ final class StoreMemory: Sendable {
     }
   }
 
+  /// Whether the host has served a later state than the directory has, even if the administrator has confirmed that.
+  func isAhead(of root: borrowing Directory) -> Bool {
+    (try? progress()?.isAhead(of: NodeRecord.read(in: root, dataPath))) == true
+  }
+
   /// Remembers the store, durably.
   func remember(_ identifier: StoreIdentifier) throws(StoreOpenError) {
     if case (identifier, true)? = try marker() { return }

@@ -8,7 +8,7 @@ import KVLinux
 struct RuleCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "rule", abstract: "Keep old versions, or make values expire or public, by prefix.",
-    subcommands: [SetRule.self, List.self, Remove.self])
+    subcommands: [SetRule.self, List.self, Remove.self, Resume.self])
 
   /// The argument that names a rule's prefix.
   struct Prefix: ParsableArguments {
@@ -46,7 +46,7 @@ struct RuleCommand: ParsableCommand {
       }
     }
 
-    private static func table(_ answer: SettingsAnswer) -> String {
+    fileprivate static func table(_ answer: SettingsAnswer) -> String {
       guard !answer.rows.isEmpty else { return "no rules\n" }
       let rows = answer.rows.map { row in
         let prefix = Array((row["prefix"] ?? "").utf8)
@@ -56,6 +56,35 @@ struct RuleCommand: ParsableCommand {
         ]
       }
       return TableText.text([["PREFIX", "RULE", "S3 ID"]] + rows.sorted { $0[0] < $1[0] })
+    }
+  }
+
+  /// `kvctl rule resume`.
+  struct Resume: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Let values and old versions expire again after a restore.",
+      discussion: """
+        It first shows the rules and asks for confirmation; if standard input is not a terminal, --yes is required.
+        """)
+
+    @Flag(help: "Do not ask for confirmation.")
+    var yes = false
+
+    @OptionGroup var nodeOptions: NodeOptions
+    @OptionGroup(visibility: .private) var progress: ProgressOption
+
+    func run() throws {
+      try ending { () throws(CommandError) in
+        let (question, asks) = (SettingsQuestion(try nodeOptions.load()), !yes)
+        try Runtime.run { () async throws(CommandError) in
+          Process.writeError(List.table(try await question.ask(.listRules)))
+          try Confirmation.announce(
+            "all that is overdue by these rules is deleted at once", asks: asks, "Resume expiry?",
+            orElse: "nothing was changed")
+          try await question.change(.resumeExpiry)
+          try StandardOutput().write("values and old versions expire by their rules\n")
+        }
+      }
     }
   }
 
