@@ -8,10 +8,11 @@ extension Intake {
   /// Stores such a value if its key has none. False if that is not possible: then the value goes the way of all others, where
   /// it turns out why.
   func takeHere(_ key: Key, _ value: borrowing StoredValue, in store: Store) async -> Bool {
-    let cluster = current.value
+    let (cluster, singleFiles, request) = (current.value, values.singleFiles, ValueRequest(.put, key))
     let byteCount = value.head.byteCount
     guard case .own(let ownership) = cluster.topology.route(key.slot, relayedBy: nil, about: "PUT \(key)"),
       !ownership.isShared,
+      await singleFiles.peerRequests.layouts.mayChange(key), !request.changesHistory(singleFiles.own.versionRules()),
       byteCount <= cluster.limits.valueBytesMax ?? .max,
       let isFree = try? Preconditions(["If-None-Match": "*"], now: .now),
       ((try? value.file.attribute(StoreName.replacedAttribute, bytesMax: Self.tagBytesMax)) ?? nil) == nil
@@ -22,8 +23,7 @@ extension Intake {
       var staged = try store.stage(key, byteCount: nil, epoch: ownership.epoch)
       staged.storedAtNanoseconds = value.storedAtNanoseconds
       guard try await copy(value, of: key, to: &staged) else { return false }
-      _ = try await staged.commit(fields: value.head.fields, if: condition)
-      return true
+      return (try? await singleFiles.own.commit(&staged, value.head.fields, condition, request, ownership.epoch)) != nil
     } catch {
       return false
     }

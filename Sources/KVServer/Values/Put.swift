@@ -54,8 +54,8 @@ extension LocalValues {
     return .done(Answer(response, receivedBytes: value.byteCount))
   }
 
-  /// Commits a value; nil if the key has versions, or other nodes own it too by now.
-  private func commit(
+  /// The one way in which this node commits a value alone. Nil if the key has versions, or other nodes own it too by now.
+  func commit(
     _ value: inout StagedValue, _ fields: ValueFields, _ condition: WriteCondition, _ request: ValueRequest,
     _ epoch: UInt64
   ) async throws(ExchangeError) -> StagedValue.Commit? {

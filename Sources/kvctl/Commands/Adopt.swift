@@ -81,6 +81,7 @@ struct Adopt: ParsableCommand {
         let adoption = try translatingError({ (error: StoreOpenError) in CommandError(.failure, "\(error)") }) {
           () throws(StoreOpenError) in try Adoption(dataDirectory: path)
         }
+        Slips.warn([work.expiryWarning(adoption, dataDirectory: path)])
         try await work.run(adoption, isJSON: isJSON)
       }
     }

@@ -41,6 +41,34 @@ enum AdoptionWork: Sendable {
     try report.finish(isJSON: isJSON)
   }
 
+  /// Nil if no expiry would take what is to be stored. What cannot be read is reported by `run`.
+  func expiryWarning(_ adoption: borrowing Adoption, dataDirectory: String) -> String? {
+    switch self {
+    case .list, .remove: return nil
+    case .retry(let keys, let prefix, _):
+      guard var forecast = ExpiryForecast(dataDirectory: dataDirectory, prefix: prefix) else { return nil }
+      let named = keys.map(Set.init)
+      for group in (try? adoption.refusedGroups()) ?? [] {
+        for value in (try? adoption.refused(of: group)) ?? [] where named?.contains(value.key) != false {
+          forecast.add(
+            prefix + value.key.bytes, byteCount: value.byteCount, storedAtNanoseconds: value.storedAtNanoseconds)
+        }
+      }
+      return forecast.warning
+    case .take(let directory, let prefix, _):
+      guard var forecast = ExpiryForecast(dataDirectory: dataDirectory, prefix: prefix),
+        let root = try? TreeRoot(directory, making: false), var walk = try? TreeWalk(root)
+      else { return nil }
+      while let item = walk.next() {
+        guard case .file(let path) = item, let name = path.names.last,
+          let status = try? root.directory.descend(path.names.dropLast()).file(name).status()
+        else { continue }
+        forecast.add(prefix + path.key, byteCount: status.byteCount, storedAtNanoseconds: status.modifiedAtNanoseconds)
+      }
+      return forecast.warning
+    }
+  }
+
   /// Does something with each key. What fails is told, and the rest goes on.
   private static func forEach(
     _ keys: [Key]?, of adoption: borrowing Adoption, _ report: ManyReport, _ act: (Key) throws(SystemError) -> Bool
