@@ -1,15 +1,18 @@
+import KVCluster
 import KVCore
 import KVLinux
 import Synchronization
 
-/// The time at which values count as stored. It is this host's time of day, unless the other hosts' clocks show that to be behind: a
-/// value would then look old, and expire early.
+/// The time at which values count as stored. It is this host's time of day, unless the other hosts' clocks show that to be wrong: a
+/// value would then expire early, or have a date in the future.
 package final class StampClock: Sendable {
-  /// How far this host's clock may be behind before it is overruled.
+  /// How far this host's clock may be off before it is overruled.
   package static let toleranceSeconds = 1
   private static let noFloor = Int64.min
 
   private let floorOffsetNanoseconds = Atomic(StampClock.noFloor)
+
+  private let ceiling = Mutex<ClockCeiling?>(nil)
 
   package init() {}
 
@@ -17,8 +20,12 @@ package final class StampClock: Sendable {
   package var nanoseconds: Int64 {
     let (own, offset) = (Instant.wallNanoseconds, floorOffsetNanoseconds.load(ordering: .relaxed))
     guard offset != Self.noFloor else { return own }
-    return max(own, Instant.now.nanoseconds + offset - Int64(Self.toleranceSeconds) * 1_000_000_000)
+    let (now, tolerance) = (Instant.now, Int64(Self.toleranceSeconds) * 1_000_000_000)
+    let latest = ceiling.withLock { $0?.nanoseconds(own: own, at: now) } ?? own
+    return max(min(own, latest + tolerance), now.nanoseconds + offset - tolerance)
   }
+
+  package func setCeiling(_ latest: ClockCeiling?) { ceiling.withLock { $0 = latest } }
 
   /// Sets the earliest time that it can be, as its distance from the monotonic clock.
   package func setFloor(offsetNanoseconds: Int64?) {

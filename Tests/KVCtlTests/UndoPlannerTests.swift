@@ -56,6 +56,18 @@ import Testing
     #expect(history.action(.before(writer: "thief", since: Self.at(5))) == .delete)
   }
 
+  @Test(arguments: [1000, 9000]) func noDateOfAWrongClockIsBelievedAlsoOnceItHasPassed(now: Int) throws {
+    var (history, rules) = (try history((1, "a")), Self.weekRule)
+    history.write(2, at: 5000, by: "a")
+    #expect(history.action(.state(at: Self.at(25))) == .impossible(.misdated))
+    history.write(3, at: 30, by: "a")
+    rules.now = Self.at(now)
+    for goal in [{ UndoGoal.state(at: $0) }, { .before(writer: "a", since: $0) }] {
+      #expect(history.action(goal(Self.at(35)), rules) == .none)
+      #expect(history.action(goal(Self.at(25)), rules) == .impossible(.misdated))
+    }
+  }
+
   @Test func noOlderVersionStandsInForAMissingOne() throws {
     let history = try history((1, "a"), (2, "a"), (3, "thief"), (nil, "thief"))
     #expect(history.action(.state(at: Self.at(25)), lacking: [1]) == .impossible(.missing))

@@ -9,14 +9,37 @@ package struct ClockReadings: Sendable {
 
   private var readings: [String: (offsetNanoseconds: Int64, at: Instant)] = [:]
 
+  /// The most that each clock can be ahead of the monotonic one, by its last answer, and how far this host's was then.
+  private var bounds: [String: (ceiling: ClockCeiling, at: Instant)] = [:]
+
   package init() {}
 
   package mutating func note(_ clockNanoseconds: Int64, of host: String, at now: Instant) {
     readings[host] = (clockNanoseconds - now.nanoseconds, now)
   }
 
+  /// Takes note of a reading in an answer. It was made after the question, however long the messages took.
+  package mutating func noteAnswer(
+    _ clockNanoseconds: Int64, of host: String, askedAt: Instant, own: Int64, at now: Instant
+  ) {
+    let ceiling = ClockCeiling(
+      offsetNanoseconds: clockNanoseconds - askedAt.nanoseconds, setting: ClockSetting(own, at: now))
+    bounds[host] = (ceiling, now)
+  }
+
   /// Forgets hosts that have left.
-  package mutating func keep(_ hosts: Set<String>) { readings = readings.filter { hosts.contains($0.key) } }
+  package mutating func keep(_ hosts: Set<String>) {
+    readings = readings.filter { hosts.contains($0.key) }
+    bounds = bounds.filter { hosts.contains($0.key) }
+  }
+
+  /// The latest time of day that it can be; nil unless two other hosts have answered since this one's clock was set. One alone may be
+  /// behind.
+  package func ceiling(own: Int64, at now: Instant) -> ClockCeiling? {
+    let recent = bounds.values.filter { now.since($0.at) < Self.ageMax && $0.ceiling.setting.holds(own, at: now) }
+    let ceilings = recent.map(\.ceiling).sorted { $0.offsetNanoseconds < $1.offsetNanoseconds }
+    return ceilings.count >= 2 ? ceilings[ceilings.count / 2] : nil
+  }
 
   /// A time that has certainly come: most clocks show it or a later one. Nil if there are other hosts, and none was heard lately.
   package func passedNanoseconds(own: Int64, at now: Instant, isOnlyHost: Bool) -> Int64? {
@@ -32,5 +55,26 @@ package struct ClockReadings: Sendable {
   package func floorOffsetNanoseconds(own: Int64, at now: Instant, valuesExpire: Bool) -> Int64? {
     let offsets = ([own - now.nanoseconds] + readings.values.map(\.offsetNanoseconds)).sorted()
     return offsets.count >= (valuesExpire ? 2 : 3) ? offsets[offsets.count / 2] : nil
+  }
+}
+
+/// How this host's time of day stands to its monotonic clock. That changes if the clock is set, or the machine was suspended.
+package struct ClockSetting: Sendable {
+  private let offsetNanoseconds: Int64
+
+  package init(_ own: Int64, at now: Instant) { offsetNanoseconds = own - now.nanoseconds }
+
+  package func holds(_ own: Int64, at now: Instant) -> Bool {
+    abs(own - now.nanoseconds - offsetNanoseconds) < 1_000_000_000
+  }
+}
+
+/// The latest time of day that it can be. It is void once this host's clock jumps: all clocks may have jumped with it.
+package struct ClockCeiling: Sendable {
+  fileprivate let offsetNanoseconds: Int64
+  package let setting: ClockSetting
+
+  package func nanoseconds(own: Int64, at now: Instant) -> Int64? {
+    setting.holds(own, at: now) ? now.nanoseconds + offsetNanoseconds : nil
   }
 }

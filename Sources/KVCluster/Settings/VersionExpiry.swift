@@ -5,6 +5,8 @@ import KVHTTP
 package struct VersionExpiry: Sendable {
   /// How long a hidden version stays after its rule was removed. This host may not know yet of a new rule that it was kept for.
   package static let unruledSeconds = 10
+  /// A date that is so far ahead comes from a wrong clock, and is not waited for then.
+  private static let misdatedSeconds = 3600
 
   private let policy: VersionPolicy
   private let expiries: [Expiry]
@@ -71,7 +73,7 @@ package struct VersionExpiry: Sendable {
 
   private func releasesHidden(ofAge seconds: Int) -> Bool {
     if let keepSeconds = policy.keepSeconds { return seconds >= keepSeconds }
-    return isReleased && seconds >= Self.unruledSeconds
+    return isReleased && (seconds >= Self.unruledSeconds || seconds < -Self.misdatedSeconds)
   }
 
   private static func age(of milliseconds: Int64, at now: HTTPDate) -> Int {

@@ -55,7 +55,9 @@ package struct VersionPolicy: Equatable, Sendable {
     _ terms: VersionTerms
   ) -> VersionRecord? {
     guard !isOff || keeps(previous) else { return nil }
-    let storedAt = min(max(now, (previous?.storedAtMilliseconds ?? -1) + 1), HTTPDate.millisecondsMax)
+    let following = (previous?.storedAtMilliseconds ?? -1) + 1
+    let storedAt = min(
+      following - VersionRecord.leadMillisecondsMax > now ? now : max(now, following), HTTPDate.millisecondsMax)
     var record = VersionRecord(number: number, storedAtMilliseconds: storedAt)
     (record.isMarker, record.isNull, record.writer) = (isMarker, versioning?.isEnabled != true, terms.writer)
     // A bucket without versioning has no markers for S3.
@@ -63,7 +65,6 @@ package struct VersionPolicy: Equatable, Sendable {
     guard !isMarker else { return record }
     record.lock = terms.lock
     if record.lock.retention == nil, let standard = versioning?.defaultRetention {
-      // Not from `storedAt`, which one clock that was ahead has moved for all later versions.
       let start = min(now, HTTPDate.millisecondsMax)
       record.lock.retention = .init(standard.mode, untilMilliseconds: start + Int64(standard.days) * 86_400_000)
     }

@@ -6,12 +6,14 @@ package struct VersionRecord: Hashable, Sendable {
   package static let bytesMax = 54
   /// The most bytes of fields beside such a value: ext4's block for attributes must hold two records besides.
   package static let fieldsBytesMax = 3700
+  /// A date that is further ahead comes from a wrong clock.
+  package static let leadMillisecondsMax: Int64 = 10_000
   /// The id for clients, and the whole record for nodes.
   package static let numberField = "Kvnode-Version"
   package static let recordField = "Kvnode-Version-Record"
 
   package let number: VersionNumber
-  /// Since 1970. It rises along a key's history, and a change of tags or locks keeps it.
+  /// Since 1970. It rises along a key's history, unless a clock was wrong. A change of tags or locks keeps it.
   package let storedAtMilliseconds: Int64
   /// Whether it was stored while S3's versioning was not enabled.
   package var isNull = false

@@ -152,6 +152,7 @@ package struct Writes: Sendable {
     _ order: Order, _ layout: Layout, _ bytes: Coordinator.Bytes, mayBeWritten: Bool
   ) async -> WriteReport {
     let key = order.key.versionOf?.key ?? order.key
+    await layouts.settings.compareClocks()
     let mayLackRules = await mayLackRules(for: key)
     return await coordinator.turns.withTurn(of: key) { [layouts, coordinator] in
       var change = HistoryChange(

@@ -10,6 +10,9 @@ import Synchronization
 package final class SettingsExchange: Sendable {
   /// How long a request waits for a host that may have later settings, and a change for a host to store it.
   private static let patience = Duration.seconds(3)
+  /// How long a write waits for the clocks of how many hosts.
+  private static let clockPatience = Duration.seconds(1)
+  private static let comparedHostsMax = 4
 
   /// What each greeting needs of the cluster.
   private struct View {
@@ -28,6 +31,8 @@ package final class SettingsExchange: Sendable {
     var view: View?
     var lease = SettingsLease()
     var clocks = ClockReadings()
+    /// How this host's clock was set when it was last compared with the others.
+    var comparedClock: ClockSetting?
     /// The hosts that have told of later settings.
     var ahead: Set<String> = []
     /// The latest settings that a host has told of which stores nothing.
@@ -106,6 +111,21 @@ package final class SettingsExchange: Sendable {
     .map(HTTPDate.init(nanosecondsSince1970:))
   }
 
+  /// Asks the other hosts for their time, once after this one's clock has jumped.
+  nonisolated(nonsending) func compareClocks() async {
+    let (own, now) = (Instant.wallNanoseconds, Instant.now)
+    if state.withLock({ $0.comparedClock?.holds(own, at: now) == true }) { return }
+    let (cluster, note) = (copy.current.value, note)
+    let hosts = Array(
+      cluster.topology.otherStoringPeers.filter { !peers.watch.isSuspect($0) }.prefix(Self.comparedHostsMax))
+    _ = await peers.backgroundTasks.complete(
+      [Bool?](repeating: nil, count: hosts.count), about: nil, within: Self.clockPatience
+    ) { [self] in
+      await ask(note, of: hosts[$0], cluster)
+    }
+    state.withLock { $0.comparedClock = ClockSetting(own, at: now) }
+  }
+
   // MARK: Between hosts
 
   /// What this host tells.
@@ -118,6 +138,10 @@ package final class SettingsExchange: Sendable {
     update { state in
       guard let view = state.view, view.otherNames.contains(host) else { return }
       if let note { state.clocks.note(note.clockNanoseconds, of: host, at: .now) }
+      if let note, let askedAt {
+        state.clocks.noteAnswer(
+          note.clockNanoseconds, of: host, askedAt: askedAt, own: Instant.wallNanoseconds, at: .now)
+      }
       if !view.storing.others.contains(host) {
         state.unproven = max(state.unproven, told)
       } else if own < told {
@@ -207,6 +231,9 @@ package final class SettingsExchange: Sendable {
       clock.setFloor(
         offsetNanoseconds: state.clocks.floorOffsetNanoseconds(
           own: Instant.wallNanoseconds, at: .now, valuesExpire: view.hasExpiry))
+      let ceiling = state.clocks.ceiling(own: Instant.wallNanoseconds, at: .now)
+      clock.setCeiling(ceiling)
+      if let ceiling { state.comparedClock = ceiling.setting }
       return result
     }
   }

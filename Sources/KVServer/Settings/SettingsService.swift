@@ -3,6 +3,7 @@ import KVCore
 import KVDialect
 import KVHTTP
 import KVReplica
+import KVStore
 
 /// Answers `/?tokens` and `/?rules`. No answer has a secret or a hash.
 struct SettingsService: Sendable {
@@ -22,7 +23,7 @@ struct SettingsService: Sendable {
       let token = try await receiveToken(cluster, &body)
       return Self.done(try await record.change(subject) { settings throws(Failure) in try settings.add(token) })
     case .revokeToken(let name): return try await revoke(name, cluster)
-    case .listRules: return Self.rules(allowed, cluster)
+    case .listRules: return rules(allowed, cluster)
     case .resumeExpiry: return Self.done(try await record.resumeExpiry(subject))
     case .setRules(let prefix, let effects):
       let edit = { (settings: inout SharedSettings) in for effect in effects { settings.set(effect, for: prefix) } }
@@ -104,13 +105,18 @@ struct SettingsService: Sendable {
     return object
   }
 
-  private static func rules(_ allowed: Grants, _ cluster: Cluster) -> Response {
+  private func rules(_ allowed: Grants, _ cluster: Cluster) -> Response {
     let shown = cluster.settings.rules.filter { rule in
       [Permission.list, .manage].contains { allowed.permitAny($0, below: rule.prefix) }
     }
     var object = JSONObject()
     object.add("allowed", allowed.description)
     object.add("rules", shown.map(\.json))
+    // An undo counts back from the cluster's time, and the answer's Date is this host's.
+    let time = HTTPDate(nanosecondsSince1970: record.values.own.store.clock.nanoseconds)
+    if abs(time.secondsSince1970 - HTTPDate.now.secondsSince1970) > StampClock.toleranceSeconds {
+      object.add("time", time.timestamp)
+    }
     return .json(object.bytes)
   }
 }

@@ -67,8 +67,8 @@ struct SettingsQuestion: Sendable {
 struct SettingsAnswer {
   /// The JSON as it came.
   let text: String
-  /// The time by the clock of the host that has answered.
-  let date: HTTPDate?
+  /// The cluster's time.
+  private(set) var date: HTTPDate?
   /// The tokens or the rules, each with its members.
   private(set) var rows: [[String: String]] = []
   private(set) var unreached: [String] = []
@@ -81,6 +81,7 @@ struct SettingsAnswer {
       switch name {
       case "tokens", "rules": rows = try reader.takeElements(Self.row)
       case "unreached": unreached = try reader.takeElements(Self.word)
+      case "time": self.date = try reader.takeString("a time") { HTTPDate(timestamp: $0) }
       default: try reader.skipValue()
       }
     }

@@ -31,6 +31,8 @@ struct UndoStep: Equatable, Sendable {
     case unkept
     /// Too few hosts answer to know the history.
     case undecided
+    /// A clock that was ahead has dated a version, which may be from before the time or after it.
+    case misdated
   }
 
   let key: Key
@@ -49,6 +51,7 @@ struct UndoPlanner: Sendable {
     case version(KeyVersion)
     case noValue
     case unknown
+    case misdated
   }
 
   let key: Key
@@ -64,19 +67,24 @@ struct UndoPlanner: Sendable {
 
   init(_ key: Key, _ goal: UndoGoal, _ rules: KeepRules) { (self.key, self.goal, self.rules) = (key, goal, rules) }
 
-  /// Takes the next older version.
-  mutating func add(_ version: KeyVersion) {
+  /// Takes the next older version. `now` is the cluster's time, if it is later than that of the rules.
+  mutating func add(_ version: KeyVersion, now: Moment? = nil) {
     if version.isCurrent { current = version }
     guard target == nil else { return }
     isUndecided = isUndecided || version.isUndecided
     let follows = oldestUndone.map { $0.time == version.replacedAt } ?? true
+    let isMisdated =
+      version.time.milliseconds > (now ?? rules.now).milliseconds + VersionRecord.leadMillisecondsMax
+      || version.time > version.replacedAt ?? version.time
     switch goal {
     case .state(let time):
-      guard version.time <= time else { return undo(version) }
+      guard version.time <= time else { return undo(version, isMisdated: isMisdated) }
       target = version.isCurrent || version.replacedAt ?? time > time ? .version(version) : .unknown
     case .before(let writer, let since):
       guard follows else { return target = .unknown }
-      if version.writer == writer, version.time > since { return undo(version) }
+      if version.writer == writer, min(version.time, version.replacedAt ?? version.time) > since {
+        return undo(version, isMisdated: isMisdated)
+      }
       if oldestUndone != nil { target = .version(version) }
     case .undeleted:
       guard follows else { return target = .unknown }
@@ -84,7 +92,8 @@ struct UndoPlanner: Sendable {
     }
   }
 
-  private mutating func undo(_ version: KeyVersion) {
+  private mutating func undo(_ version: KeyVersion, isMisdated: Bool = false) {
+    if isMisdated { target = .misdated }
     if oldestUndone == nil { undoesCurrent = version.isCurrent }
     oldestUndone = version
   }
@@ -127,6 +136,7 @@ struct UndoPlanner: Sendable {
     let isSafe = !hasValue || rules.keeps(key.bytes)
     switch target {
     case .unknown: return .impossible(.missing)
+    case .misdated: return .impossible(.misdated)
     case .version(let version) where !version.isMarker: return isSafe ? .restore(version) : .impossible(.unkept)
     case .version, .noValue: return !hasValue ? .staysDeleted : isSafe ? .delete : .impossible(.unkept)
     }
@@ -142,7 +152,7 @@ struct UndoPlan: Sendable {
   init(_ goal: UndoGoal, _ rules: KeepRules) { (self.goal, self.rules) = (goal, rules) }
 
   /// Takes a page, or nil after the last one. Returns the steps of the keys whose histories have ended.
-  mutating func add(_ versions: [KeyVersion]?) -> [UndoStep] {
+  mutating func add(_ versions: [KeyVersion]?, now: Moment? = nil) -> [UndoStep] {
     guard let versions else { return planner.take().map { [$0.step] } ?? [] }
     var steps: [UndoStep] = []
     for version in versions {
@@ -150,7 +160,7 @@ struct UndoPlan: Sendable {
         if let planner { steps.append(planner.step) }
         planner = UndoPlanner(version.key, goal, rules)
       }
-      planner?.add(version)
+      planner?.add(version, now: now)
     }
     return steps
   }

@@ -20,6 +20,10 @@ final class UndoWork: Sendable {
     let retries: Retries
     let taskCount: Int
     let showsProgress: Bool
+    private let begunAt = Instant.now
+
+    /// The cluster's time.
+    var now: Moment { rules.now.earlier(bySeconds: -Int(Instant.now.since(begunAt).components.seconds)) }
   }
 
   let report: ManyReport
@@ -58,7 +62,7 @@ final class UndoWork: Sendable {
     while !isOver {
       let versions = try await listing.next()
       if versions?.isEmpty == false { hasListed.store(true, ordering: .relaxed) }
-      for step in plan.add(versions) where step.action != .none { await queue.add(step) }
+      for step in plan.add(versions, now: order.now) where step.action != .none { await queue.add(step) }
       if versions == nil { return }
     }
   }
@@ -120,7 +124,7 @@ final class UndoWork: Sendable {
   private func replanned(_ key: Key) async throws(CommandError) -> UndoStep? {
     let listing = VersionListing([VersionListRequest(of: key)], order.nodes, retries: order.retries)
     var planner = UndoPlanner(key, order.goal, order.rules)
-    while let versions = try await listing.next() { for version in versions { planner.add(version) } }
+    while let versions = try await listing.next() { for version in versions { planner.add(version, now: order.now) } }
     return planner.step.action == .none ? nil : planner.step
   }
 
@@ -167,6 +171,7 @@ final class UndoWork: Sendable {
       switch obstacle {
       case .missing: "\(needed) has expired, was removed or was never kept (kvctl versions)"
       case .unkept: "no rule would keep its current value (kvctl rule set --keep)"
+      case .misdated: "a wrong clock has dated one of its versions, so choose the version yourself (kvctl versions)"
       case .undecided: "too few of its hosts answer (kvctl status)"
       }
     return CommandError(
