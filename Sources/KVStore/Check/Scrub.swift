@@ -123,6 +123,7 @@ package struct Scrub: ~Copyable, Sendable {
         if ValueFields.isPartList(file, status) { progress.summary.lists += 1 }
         return nil
       }
+      if repairs { try? settleTwin(fault, key, file, inode: status.inode) }
       return settle(fault, key, path, in: directory, file, inode: status.inode).map { .damaged($0) }
     } catch  where error.isDiskFault {
       guard !isReplaced(name, in: directory, inode: inode) else { return nil }
@@ -176,6 +177,18 @@ package struct Scrub: ~Copyable, Sendable {
       offset += count
       guard await pace.moved(count) else { return nil }
     }
+  }
+
+  /// Takes a damaged file out of service under its other name too. If that fails, the check finds it again under that name.
+  private borrowing func settleTwin(_ fault: ScrubFinding.Fault, _ key: Key, _ file: borrowing File, inode: UInt)
+    throws(SystemError)
+  {
+    guard let twin = try ValueAttribute.read(file, of: key)?.versionRecord.flatMap(key.twin) else { return }
+    let path = ValuePath(key: twin, slot: twin.slot)
+    var directory = try values.existing(path.directories[0])
+    for name in path.directories.dropFirst() { directory = try directory.existing(name) }
+    guard try directory.status(of: path.fileName)?.inode == inode else { return }
+    _ = settle(fault, twin, [path.fileName], in: directory, file, inode: inode)
   }
 
   /// What is to be said of a damaged file, or nil if its name leads to another file by now.

@@ -9,14 +9,18 @@ extension Store {
       guard let place = try openPlace(of: key), let value = try value(in: place),
         let attribute = value.attribute, attribute.upload == version, try await !value.isIntact(attribute)
       else { return }
+      var isMoved = false
       try StoreError.writing { () throws(SystemError) in
         // A check that is at work has claimed the directory. The lock of the value's directory keeps both from moving one file.
         let quarantine = Quarantine(directory: try dataDirectory.root.existing(StoreName.quarantine))
         guard try quarantine.take(place.path.fileName, of: key, in: place.directory, value.file) != nil else { return }
+        isMoved = true
         noteMark(of: key)
         try quarantine.directory.sync()
         try place.directory.sync()
       }
+      // The file may have a second name. This one leads to a mark by now, which ends the recursion.
+      if isMoved, let twin = attribute.versionRecord.flatMap(key.twin) { try? await verify(version, of: twin) }
     }
   }
 }

@@ -165,7 +165,7 @@ package final class Registers: Sendable {
         try await store.pendingSyncs.wait(for: key)
         noticeFailedSync()
         // They may be here already, where a client has sent them.
-        let isStaged = try store.isStaged(request.descriptor, key)
+        let isStaged = try store.isStaged(request.descriptor, key, trustingTwin: !request.isRepair(of: held))
         let content = isStaged ? nil : content
         let effects = store.votes.step(
           request, key, group: group, held, isStaged: isStaged || content != nil, mayLackBytes: mayLackBytes)
@@ -213,5 +213,13 @@ extension SmallContent {
     let checksum = Checksum()
     bytes.withBytes { checksum.update($0) }
     return checksum.value == descriptor.checksum
+  }
+}
+
+extension RegisterRequest {
+  /// Whether it makes up for a copy that is missing or damaged. Only verified bytes may do that; a write keeps a version unread.
+  fileprivate func isRepair(of held: AcceptedVersion?) -> Bool {
+    if case .learn = self { return true }
+    return held?.hasBytes == false && held?.descriptor.upload == descriptor?.upload
   }
 }

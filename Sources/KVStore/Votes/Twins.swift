@@ -44,6 +44,13 @@ extension Store {
     return held.hasBytes && held.descriptor.hasBytes(of: descriptor)
   }
 
+  /// Stages those bytes for a repair. False if they are gone or damaged: they may be the very file that is to be replaced.
+  func stageVerifiedTwin(_ descriptor: ValueVersion, of key: Key) async throws(StoreError) -> Bool {
+    guard hasTwin(descriptor, of: key), let twin = descriptor.twin(of: key) else { return false }
+    try await verify(descriptor.upload, of: twin)
+    return try linkTwin(descriptor, of: key, as: StoreName.upload(descriptor.upload, of: key))
+  }
+
   /// Gives those bytes a name in `staging/`. False if they are gone.
   func linkTwin(_ descriptor: ValueVersion, of key: Key, as name: String) throws(StoreError) -> Bool {
     guard let twin = descriptor.twin(of: key), let place = try openPlace(of: twin) else { return false }

@@ -22,23 +22,24 @@ extension StoreName {
 
 /// Bytes that wait in the staging area until the owners of their key have decided about them.
 extension Store {
-  /// Whether the bytes of a descriptor wait to be accepted, if need be once they have been taken back from `aside/`.
+  /// Whether the bytes of a descriptor wait to be accepted, if need be after verified ones were taken from its other key or `aside/`.
   package func findBytes(of descriptor: ValueVersion, _ key: Key) async throws(StoreError) -> Bool {
     try await perform { () async throws(StoreError) in
-      if try isStaged(descriptor, key) { return true }
+      if try isStaged(descriptor, key, trustingTwin: false) { return true }
+      if (try? await stageVerifiedTwin(descriptor, of: key)) == true { return true }
       return (try? await recall(descriptor, of: key)) == true
     }
   }
 
   /// Whether the bytes of a descriptor wait to be accepted.
-  func isStaged(_ descriptor: ValueVersion?, _ key: Key) throws(StoreError) -> Bool {
+  func isStaged(_ descriptor: ValueVersion?, _ key: Key, trustingTwin: Bool) throws(StoreError) -> Bool {
     guard let descriptor else { return false }
     if descriptor.valueBytes > SmallContent.bytesMax, let value = try openFieldsUpload(descriptor.upload, of: key),
       value.status.linkCount == 1, value.head.checksum == descriptor.checksum
     {
       return true
     }
-    if hasTwin(descriptor, of: key) { return true }
+    if trustingTwin, hasTwin(descriptor, of: key) { return true }
     do throws(SystemError) {
       guard let file = try dataDirectory.staging.openFile(StoreName.upload(descriptor.upload, of: key)),
         let attribute = try ValueAttribute.read(file)
