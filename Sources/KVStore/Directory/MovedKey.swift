@@ -3,8 +3,8 @@ import KVLinux
 
 /// The key of a file that was moved out of `values/`, where its name may be cut.
 ///
-/// It is an attribute of the file. ext4 has one block for all attributes of a file, and a damaged file may take none: then
-/// the key is the content of a second file beside it.
+/// It is an attribute of the file. ext4 has one block for all attributes of a file, a damaged file may take none, and a version
+/// may be one file under two keys: then the key is the content of a second file beside it.
 package enum MovedKey {
   private static let suffix = ".key"
 
@@ -17,6 +17,8 @@ package enum MovedKey {
   ) throws(SystemError) {
     do throws(SystemError) {
       guard let file = try source.openFile(name) else { throw .absent(call: "openat") }
+      let other = try file.attribute(StoreName.quarantinedKeyAttribute, bytesMax: Key.bytesMax)
+      guard other ?? key.bytes == key.bytes else { throw .nameTaken(call: "fsetxattr") }
       try file.setAttribute(StoreName.quarantinedKeyAttribute, key.bytes)
     } catch {
       try writeFile(key, "\(newName)\(suffix)", in: directory)
@@ -34,9 +36,10 @@ package enum MovedKey {
 
   /// The key of a moved file; nil if it has none.
   package static func read(of name: String, in directory: borrowing Directory) throws(SystemError) -> Key? {
-    let attribute = StoreName.quarantinedKeyAttribute
-    var bytes = (try? directory.openFile(name)?.attribute(attribute, bytesMax: Key.bytesMax)) ?? nil
-    if bytes == nil { bytes = try directory.contents(of: "\(name)\(suffix)", bytesMax: Key.bytesMax + 1) }
+    var bytes = try directory.contents(of: "\(name)\(suffix)", bytesMax: Key.bytesMax + 1)
+    if bytes == nil {
+      bytes = try? directory.openFile(name)?.attribute(StoreName.quarantinedKeyAttribute, bytesMax: Key.bytesMax)
+    }
     return bytes.flatMap { try? Key($0) }
   }
 
