@@ -25,12 +25,20 @@ struct DeletedBuckets: Sendable {
     guard let end = key.bytes.firstIndex(of: HTTPByte.slash),
       let deleted = try? Key(Self.deletedPrefix + key.bytes[..<end]),
       let present = try? Key(Self.presentPrefix + key.bytes[..<end]),
-      let record = try await values.head(deleted, consistency: .majority)
+      let record = try await record(under: deleted)
     else { return }
     do throws(ExchangeError) { try await store(record, under: present, if: Preconditions(holding: nil)) } catch {
       guard error.kind == .preconditionFailed else { throw error }
     }
     await forget(record, under: deleted)
+  }
+
+  /// With one copy, a version must stay restorable while a host is down that does not store it. The bucket then comes back later.
+  private func record(under key: Key) async throws(ExchangeError) -> ValueHead? {
+    do throws(ExchangeError) { return try await values.head(key, consistency: .majority) } catch {
+      guard values.current.value.topology.layout?.hasCopies == true else { return nil }
+      throw error
+    }
   }
 
   /// Removes this disk's records of buckets that have no old version left.
