@@ -245,7 +245,7 @@ import Testing
       if seconds == 59 { #expect(waiting.uploads(seenBefore: now) == [needed.upload, dropped.upload]) }
       waiting.renew([needed.upload], at: now)
       #expect(store.removeExpired(waiting, at: now) == removedCount, "\(seconds)")
-      if seconds == 7200 { #expect(try store.isStaged(needed, key)) }
+      if seconds == 7200 { #expect(try store.isStaged(needed, key, trustingTwin: false)) }
     }
     #expect(try fixture.get(key) == [3])
   }
