@@ -82,6 +82,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Disk {{ $labels.disk }} of {{ $labels.instance }} has less than 10 % free."
+      - alert: KvnodeRulesNeedAttention
+        expr: kvnode_problem{code=~"rules_unknown|expiry_paused|versions_without_rule"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not apply its rules: {{ $labels.code }}."
       - alert: KvnodeWritesSlowed
         expr: kvnode_problem{code="writes_slowed"} == 1
         labels: {severity: warning}
