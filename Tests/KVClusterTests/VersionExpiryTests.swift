@@ -67,6 +67,13 @@ import Testing
     #expect(age(record(isNull: true), Self.enabled, current: current) == nil)
   }
 
+  @Test(arguments: [(1200, 230), (99_000, 30)])
+  func aVersionThatWasReplacedBeforeItsDateWaitsOnlyForANearOne(storedAtSeconds: Int64, dueSeconds: Int) {
+    var old = VersionRecord(number: record().number, storedAtMilliseconds: storedAtSeconds * 1000)
+    (old.isNull, old.replacedAtMilliseconds) = (true, 1_000_000)
+    #expect(age(old, .keep(seconds: 30)) == dueSeconds)
+  }
+
   @Test func theNewestAndTheLockedStay() {
     let old = Self.lifecycle { ($0.oldVersionSeconds, $0.newerVersionCount) = (50, 2) }
     #expect(age(record(), Self.enabled, old, newerCount: 1) == nil)

@@ -5,7 +5,7 @@ import KVHTTP
 package struct VersionExpiry: Sendable {
   /// How long a hidden version stays after its rule was removed. This host may not know yet of a new rule that it was kept for.
   package static let unruledSeconds = 10
-  /// A date that is so far ahead comes from a wrong clock, and is not waited for then.
+  /// A date that is so far ahead comes from a wrong clock, and is not waited for.
   private static let misdatedSeconds = 3600
 
   private let policy: VersionPolicy
@@ -44,7 +44,10 @@ package struct VersionExpiry: Sendable {
     guard let record = old.versionRecord, let replacedAt = record.replacedAtMilliseconds,
       !record.lock.forbidsRemoval(at: now, bypassesGovernance: false)
     else { return [] }
-    let age = Self.age(of: replacedAt, at: now)
+    // If it was replaced before it was stored, either clock was wrong. The later date counts, unless it is far ahead.
+    let storedAt = record.storedAtMilliseconds
+    let age = Self.age(
+      of: Self.age(of: storedAt, at: now) >= -Self.misdatedSeconds ? max(replacedAt, storedAt) : replacedAt, at: now)
     guard isShown(record, current: current) else { return releasesHidden(ofAge: age) ? [[]] : [] }
     guard age >= policy.keepSeconds ?? 0 else { return [] }
     return expiries.filter {
