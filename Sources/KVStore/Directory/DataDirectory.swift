@@ -30,10 +30,10 @@ package struct DataDirectory: ~Copyable, Sendable {
     let found = try StoreIdentifier.read(in: root, path)
     if let memory { try memory.check(root, hasFormat: try hasFormat(root, path), found) }
     try settleFormat(path, root)
-    let hasGoneBack = memory?.isAhead(of: root) == true
+    let mayHaveGoneBack = memory?.vouches(for: root) == false
     try StoreOpenError.naming(path) { () throws(SystemError) in
       // The snapshots of file systems and of 0.2.0 have no mark. The latter also lack `staging/`.
-      if try root.status(of: StoreName.staging) == nil || hasGoneBack { try RestoreMark.set(in: root) }
+      if try root.status(of: StoreName.staging) == nil || mayHaveGoneBack { try RestoreMark.set(in: root) }
     }
     let identifier = if let found { found } else { try newIdentifier(in: root, path) }
     if let memory { try memory.remember(identifier) }

@@ -84,9 +84,9 @@ final class StoreMemory: Sendable {
     }
   }
 
-  /// Whether the host has served a later state than the directory has, even if the administrator has confirmed that.
-  func isAhead(of root: borrowing Directory) -> Bool {
-    (try? progress()?.isAhead(of: NodeRecord.read(in: root, dataPath))) == true
+  /// Whether the directory is known to be as recent as this host left it, whatever the administrator has confirmed.
+  func vouches(for root: borrowing Directory) -> Bool {
+    (try? progress()?.isAhead(of: NodeRecord.read(in: root, dataPath))) == false
   }
 
   /// Remembers the store, durably.
