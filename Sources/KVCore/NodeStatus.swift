@@ -198,7 +198,7 @@ package struct NodeStatus: Equatable, Sendable {
     if let roomBytes { object.add("room", roomBytes) }
     if let access { object.add("access", access.rawValue) }
     if let settings { object.add("settings", settings.description) }
-    object.add("level", level.number)
+    if !level.isGuessed { object.add("level", level.number) }
     reported.add(to: &object)
   }
 

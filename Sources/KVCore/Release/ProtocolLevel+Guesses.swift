@@ -7,6 +7,8 @@ extension ProtocolLevel {
   /// That of a host which greets for its disks too.
   package static let withUnnumberedGreeting = Feature.disks.level
 
+  var isGuessed: Bool { number <= Self.withUnnumberedGreeting.number }
+
   /// By a host's status. Two releases call themselves 0.1.0, and two 0.2.0.
   init(guessedFrom status: FlatJSONObject) {
     if status.string("version")?.hasPrefix("0.1.") == true {
