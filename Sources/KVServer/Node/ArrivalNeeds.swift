@@ -12,11 +12,12 @@ extension Client.Arrival {
     }
   }
 
-  /// Whether the host that was asked answers by its own copy of the rules.
-  var showsRules: Bool {
+  /// Whether the host that was asked answers by its own copy of the keys or rules.
+  func isAnsweredBySettings(_ cluster: Cluster) -> Bool {
     switch self {
     case .s3, .request(.settings), .request(.versions): true
-    case .request, .refused, .gone, .paused: false
+    case .request(let request): cluster.access.usesClusterTokens && request.relayed == nil && isAboutValues
+    case .refused, .gone, .paused: false
     }
   }
 

@@ -103,7 +103,7 @@ final class ConnectionServer: Sendable {
     let first = requests.current.value
     let mustFound = first.topology.layoutVersion == nil && first.configuration.isListImplied && arrival.isAboutValues
     var cluster = mustFound ? await requests.peerRequests.layouts.foundAlone() : first
-    if arrival.showsRules, requests.peerRequests.layouts.lacksSettings {
+    if arrival.isAnsweredBySettings(cluster), requests.peerRequests.layouts.lacksSettings {
       _ = await requests.peerRequests.layouts.awaitSettings()
       cluster = requests.current.value
     }
