@@ -74,7 +74,8 @@ struct Undo: ParsableCommand {
         let order = UndoWork.Order(
           label: "UNDO", goal: goal, rules: rules, requests: requests, nodes: nodes, retries: retries, taskCount: jobs,
           showsProgress: showsProgress)
-        var work = UndoWork(order, isDryRun: dryRun || asks, linesMax: asks ? Self.previewLines : .max)
+        var work = UndoWork(
+          order, isDryRun: dryRun || asks, remembersPlan: asks, linesMax: asks ? Self.previewLines : .max)
         if asks {
           await work.run()
           guard try Self.confirm(work.report.counts) else { return try Self.finish(work, prefix, token) }

@@ -80,7 +80,7 @@ enum PastTime: Equatable, Sendable {
 }
 
 extension Expiry {
-  /// Whoever writes 7 may mean days.
+  /// A user who writes 7 may mean days.
   static func seconds(withUnit text: String) throws(SettingError) -> Int {
     guard text.last?.isLetter == true else {
       throw SettingError(expected: "a time span with its unit, such as 12h or 7d")

@@ -29,14 +29,19 @@ final class UndoWork: Sendable {
   let report: ManyReport
   private let order: Order
   private let isDryRun: Bool
+  /// Whether the user is to confirm what this pass shows.
+  private let remembersPlan: Bool
   /// The plan that the user has confirmed, if there is one.
   private let confirmed: Set<Int>?
   private let linesLeft: Atomic<Int>
   private let planned = Mutex<Set<Int>>([])
   private let hasListed = Atomic(false)
 
-  init(_ order: Order, isDryRun: Bool, confirming plan: UndoWork? = nil, linesMax: Int = .max) {
+  init(
+    _ order: Order, isDryRun: Bool, remembersPlan: Bool = false, confirming plan: UndoWork? = nil, linesMax: Int = .max
+  ) {
     (self.order, self.isDryRun, confirmed) = (order, isDryRun, plan?.planned.withLock { $0 })
+    self.remembersPlan = remembersPlan
     report = ManyReport(isDryRun: isDryRun)
     linesLeft = Atomic(linesMax)
   }
@@ -89,7 +94,7 @@ final class UndoWork: Sendable {
   ) async throws(CommandError) {
     let raced = CommandError(.preconditionFailed, "\(order.label) \(step.key): it was written meanwhile, and stays")
     if confirmed?.contains(step.fingerprint) == false { throw raced }
-    if isDryRun { planned.withLock { _ = $0.insert(step.fingerprint) } }
+    if remembersPlan { planned.withLock { _ = $0.insert(step.fingerprint) } }
     if !isDryRun, try await !send(head, onConditionOf: step, connections) {
       // An attempt whose answer was lost may have made the change.
       guard let again = try await replanned(step.key), try await isReached(again, connections) else { throw raced }
