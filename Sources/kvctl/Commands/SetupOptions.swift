@@ -113,10 +113,6 @@ struct ChangeOptions: ParsableArguments {
 
   /// Fails unless the user agrees to the plan.
   func confirm() throws(CommandError) {
-    guard !yes else { return }
-    guard Terminal.isStandardInput else {
-      throw CommandError(.usage, "standard input is not a terminal: --yes is needed; nothing was changed")
-    }
-    try Confirmation.ask("Go on?", orElse: "nothing was changed")
+    if !yes { try Confirmation.askAboutPlan() }
   }
 }

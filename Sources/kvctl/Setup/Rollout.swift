@@ -9,8 +9,6 @@ struct Rollout {
 
   /// Long enough to type a password and to restart a busy node.
   private static let sshTimeout = Duration.seconds(600)
-  /// The exit status of ssh itself, and of a shell that does not find the command.
-  private static let (sshFailure, notFound) = (255, 127)
 
   let directory: HostDirectory
   let ownName: String
@@ -59,20 +57,11 @@ struct Rollout {
   private static func join(
     _ bundle: Bundle, at peer: Peer, as user: String, _ isDryRun: Bool
   ) throws(CommandError) -> [String] {
-    let command = (user == "root" ? "" : "sudo -n ") + "kvctl join" + (isDryRun ? " --dry-run" : "") + " -"
-    let login = "\(user)@\(peer.address.host)"
-    let child = try CommandError.naming("ssh \(login)") { () throws(SystemError) in
-      try ChildProcess(
-        running: ["ssh", "-T", "-o", "ConnectTimeout=10", "-o", "ServerAliveInterval=15", "--", login, command],
-        input: bundle.bytes, within: sshTimeout)
+    let child = try RemoteKvctl(peer, user: user).run("join\(isDryRun ? " --dry-run" : "") -") {
+      command throws(SystemError) in
+      try ChildProcess(running: command, input: bundle.bytes, within: sshTimeout)
     }
-    switch child.status {
-    case 0: return TextFile.lines(of: child.output).filter { !$0.isEmpty }.map { PrintableText.escape(Array($0)) }
-    case sshFailure: throw CommandError(.unreachable, "ssh \(login) failed: \(child.complaint)")
-    case notFound: throw CommandError(.failure, "kvctl is not there; install the packages kvnode and kvctl")
-    case Int(ExitStatus.usage.rawValue): throw CommandError(.failure, "upgrade its kvctl: \(child.complaint)")
-    default: throw CommandError(.failure, child.complaint)
-    }
+    return TextFile.lines(of: child.output).filter { !$0.isEmpty }.map { PrintableText.escape(Array($0)) }
   }
 }
 

@@ -18,4 +18,12 @@ enum Confirmation {
       throw CommandError(.failure, refusal)
     }
   }
+
+  /// Throws unless the user agrees to the plan that was shown.
+  static func askAboutPlan() throws(CommandError) {
+    guard Terminal.isStandardInput else {
+      throw CommandError(.usage, "standard input is not a terminal: --yes is needed; nothing was changed")
+    }
+    try ask("Go on?", orElse: "nothing was changed")
+  }
 }
