@@ -37,11 +37,82 @@ package struct ChildProcess: Sendable {
       }
       usleep(Self.pauseMicroseconds)
     }
-    // WIFEXITED and the like are macros, which Swift does not see.
-    let signal = Int(state & 0x7F)
-    status = signal == 0 ? Int(state >> 8) & 0xFF : 128 + signal
+    status = Self.status(of: state)
     self.output = try output.contents(bytesMax: Self.outputBytesMax)
     self.errors = try errors.contents(bytesMax: Self.outputBytesMax)
+  }
+
+  /// Runs a program that may work for days, and passes each line of its output on as it comes; `output` stays empty. A carriage
+  /// return ends a line too. A program that is silent for too long is killed. If this process dies, the program's next write fails.
+  package init(
+    running arguments: [String], input: [UInt8] = [], silenceMax: Duration, onLine: (String) -> Void
+  ) throws(SystemError) {
+    precondition(!arguments.isEmpty && !arguments.contains { $0.utf8.contains(0) }, "arguments are C strings")
+    let source = try Self.memoryFile()
+    let errors = try Self.memoryFile()
+    try input.withBytes { bytes throws(SystemError) in try source.write(bytes, at: 0) }
+    var ends: [CInt] = [-1, -1]
+    _ = try systemCall("socketpair") {
+      socketpair(AF_UNIX, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends)
+    }
+    let reading = FileDescriptor(owning: ends[0])
+    let writing = FileDescriptor(owning: ends[1])
+    let joined = arguments.flatMap(\.utf8CString)
+    let child = try systemCall("posix_spawn") {
+      clinux_spawn(joined, CInt(arguments.count), source.descriptor.number, ends[1], errors.descriptor.number)
+    }
+    do throws(SystemError) { status = try Self.follow(child, reading, errors, silenceMax, onLine) } catch {
+      if error.call != "waitpid", waitpid(child, nil, WNOHANG) == 0 {
+        kill(child, SIGKILL)
+        _ = try systemCall("waitpid") { waitpid(child, nil, 0) }
+      }
+      throw error
+    }
+    // Open until here, so that only the program's exit ends the wait.
+    _ = consume writing
+    output = []
+    self.errors = try errors.contents(bytesMax: Self.outputBytesMax)
+  }
+
+  /// Reads lines until the program has ended, and returns its status.
+  private static func follow(
+    _ child: pid_t, _ output: borrowing FileDescriptor, _ errors: borrowing File, _ silenceMax: Duration,
+    _ onLine: (String) -> Void
+  ) throws(SystemError) -> Int {
+    var (buffer, line) = ([UInt8](repeating: 0, count: 64 << 10), [UInt8]())
+    var (deadline, state, hasEnded) = (Instant.after(silenceMax), CInt(0), false)
+    var request = pollfd(fd: output.number, events: Int16(POLLIN), revents: 0)
+    while true {
+      if !hasEnded { hasEnded = try systemCall("waitpid") { waitpid(child, &state, WNOHANG) } != 0 }
+      guard line.count <= outputBytesMax else { throw SystemError(call: "read", code: EFBIG) }
+      // The first errors say why, so they are returned.
+      if !hasEnded, try errors.status().byteCount > outputBytesMax { kill(child, SIGKILL) }
+      guard try systemCall("poll", { poll(&request, 1, hasEnded ? 0 : CInt(pauseMicroseconds / 1000)) }) > 0 else {
+        if hasEnded { return status(of: state) }
+        guard Instant.now < deadline else { throw SystemError(call: "poll", code: ETIMEDOUT) }
+        continue
+      }
+      let count = try systemCall("read") {
+        buffer.withUnsafeMutableBytes { read(request.fd, $0.baseAddress, $0.count) }
+      }
+      // The program has shut its end down. poll(2) skips a negative descriptor.
+      if count == 0 { request.fd = -1 }
+      deadline = .after(silenceMax)
+      for byte in buffer[..<count] {
+        if byte != UInt8(ascii: "\n"), byte != UInt8(ascii: "\r") {
+          line.append(byte)
+        } else if !line.isEmpty {
+          onLine(String(decoding: line, as: UTF8.self))
+          line.removeAll(keepingCapacity: true)
+        }
+      }
+    }
+  }
+
+  /// WIFEXITED and the like are macros, which Swift does not see.
+  private static func status(of state: CInt) -> Int {
+    let signal = Int(state & 0x7F)
+    return signal == 0 ? Int(state >> 8) & 0xFF : 128 + signal
   }
 
   private static func memoryFile() throws(SystemError) -> File {
