@@ -50,6 +50,8 @@ package struct NodeStatus: Equatable, Sendable {
   package var fullInDays: Int?
   /// How many more bytes of values the whole cluster can take until this disk is full; nil if it gets none, or does not say.
   package var roomBytes: Int?
+  /// How long ago the last complete `kvctl backup` of this host began; nil if there was none.
+  package var backupAgeSeconds: Int?
   /// What an administrator has to know of although the node does its work.
   package var attention: String?
   /// Whether nothing of that waits for the operator.
@@ -118,6 +120,7 @@ package struct NodeStatus: Equatable, Sendable {
     isOnlyNoted = object.integer("noted") == 1
     fullInDays = object.integer("full_in_days")
     roomBytes = object.integer("room")
+    backupAgeSeconds = object.integer("backup_age")
     access = object.string("access").flatMap(AccessRule.init)
     settings = object.string("settings").map(AgreedSettings.init(parsing:))
     disks = (0...MemberName.diskNumbers.upperBound).compactMap {
@@ -196,6 +199,7 @@ package struct NodeStatus: Equatable, Sendable {
     if isOnlyNoted { object.add("noted", 1) }
     if let fullInDays { object.add("full_in_days", fullInDays) }
     if let roomBytes { object.add("room", roomBytes) }
+    if let backupAgeSeconds { object.add("backup_age", backupAgeSeconds) }
     if let access { object.add("access", access.rawValue) }
     if let settings { object.add("settings", settings.description) }
     if !level.isGuessed { object.add("level", level.number) }

@@ -12,6 +12,7 @@ package struct Problem: Equatable, Sendable {
     case diskDown = "disk_down"
     case diskGivenUp = "disk_given_up"
     case diskUnused = "disk_unused"
+    case snapshotLeft = "snapshot_left"
     case slowMount = "slow_mount"
     case slowDisk = "slow_disk"
     case slowLink = "slow_link"

@@ -51,6 +51,9 @@ package struct Wording: Equatable, Sendable {
     .diskUnused: Wording(
       .note, .disk, "does not use all that Disks= names", "do not use all that Disks= names",
       remedy: "Mount an empty file system there and run kvctl disk add, or correct Disks=."),
+    .snapshotLeft: Wording(
+      .warning, .space, "has snapshots that were left behind", "have snapshots that were left behind",
+      remedy: "Remove them unless they are being copied. Back up with kvctl backup, which copies all disks."),
     .slowMount: Wording(
       .warning, .disk, "has a mount option that slows writes", "have mount options that slow writes",
       remedy: "Mount the file system without it, then restart the service."),

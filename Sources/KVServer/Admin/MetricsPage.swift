@@ -40,6 +40,10 @@ struct MetricsPage: Sendable {
     now.disks.write(to: &text)
     writeCache(to: &text)
     writeLastCheck(to: &text)
+    if let seconds = now.backupAgeSeconds {
+      text.single(
+        "kvnode_last_backup_age_seconds", .gauge, "Age of this host's last complete kvctl backup.", Double(seconds))
+    }
     stores.map(\.repair).write(to: &text)
     writeProcess(to: &text)
     return text.text

@@ -18,6 +18,7 @@ struct OwnStatus: Sendable {
   var layout: @Sendable () -> LayoutReport? = { nil }
   var repair = RepairStatus(RepairQueue { false })
   var growth = GrowthRecord()
+  var backups = BackupRecord()
   var disks: @Sendable () -> DiskReports = { DiskReports() }
   let share = OwnShare()
 
@@ -53,11 +54,13 @@ struct OwnStatus: Sendable {
     status.repair = repair.text
     status.fullInDays = growth.value.days(untilUsed: store.room(in: space))
     if space.totalBytes > 0 { status.roomBytes = share.valueBytes(filling: store.room(in: space), cluster.topology) }
+    status.backupAgeSeconds = backups.ageSeconds
     status.access = cluster.configuration.access.rule
     status.settings = AgreedSettings(cluster.configuration, digest: SHA256.digest)
     let own = problems(of: verdict, space) + notices.problems
     let ofDisks = disks().add(to: &status, self, own)
-    status.report(own + ofDisks)
+    let isHost = MemberName.disk(of: status.node) == 0
+    status.report(own + ofDisks + (isHost ? backups.problems(disks: disks().open.map(\.backups)) : []))
     return status
   }
 

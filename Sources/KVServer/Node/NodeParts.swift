@@ -32,6 +32,7 @@ struct NodeParts: Sendable {
   let stranded = StrandedValues()
   let incomplete: IncompleteValues
   let growth = GrowthRecord()
+  let backups = BackupRecord()
   let lastCheck: LastCheck
   let history: History
   let ruleNotices: RuleNotices
@@ -157,7 +158,8 @@ struct NodeParts: Sendable {
   func makeStatus(_ notices: Notices) -> OwnStatus {
     OwnStatus(
       version: version, startedAt: startedAt, store: store, health: health, admission: admission, notices: notices,
-      layout: { [layouts = replica.layouts] in layouts.report }, repair: replica.repair.record, growth: growth)
+      layout: { [layouts = replica.layouts] in layouts.report }, repair: replica.repair.record, growth: growth,
+      backups: backups)
   }
 
   func makeInfo(_ notices: Notices, _ disks: DiskSet) -> NodeInfo {

@@ -95,6 +95,7 @@ extension NodeParts {
       (disk, joiningWorker),
       (disk, HorizonKeeper(votes: store.votes, logger: logger)),
       (disk, GrowthKeeper(store: store, record: growth)),
+      (disk, BackupWatch(store: store, path: dataPath, record: backups, pace: pace)),
       // Listings wait for it.
       (disk, IndexKeeper(store: store, logger: logger, pace: pollingPace)),
       (

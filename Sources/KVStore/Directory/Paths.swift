@@ -42,6 +42,8 @@ package enum StoreName {
   /// The file that says that the node has stored values on its own, and the same on its way.
   static let alone = "alone"
   static let newAlone = "alone.new"
+  /// The file with the time of the last backup.
+  static let lastBackup = "last-backup"
   /// The file with the use of the disk over a month, and the same on its way.
   static let growth = "growth"
   static let newGrowth = "growth.new"

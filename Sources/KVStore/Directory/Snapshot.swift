@@ -16,7 +16,8 @@ package struct Snapshot: ~Copyable, Sendable {
 
   /// The directory of a finished one, in the data directory.
   package static let name = "snapshot"
-  private static let begunName = "snapshot.new"
+  /// How the names of those of `kvctl backup` begin. Each run has its own, so no run copies or finishes another's.
+  private static let backupPrefix = "snapshot-"
   /// How often a file is opened again because it was replaced before it got its link.
   private static let attemptsMax = 100
   private static let copiedBytesMax = 16 << 20
@@ -27,21 +28,50 @@ package struct Snapshot: ~Copyable, Sendable {
 
   private let root: Directory
   private let path: String
+  private let finishedName: String
+  private var begunName: String { "\(finishedName).new" }
 
-  /// Opens a data directory, as `DataDirectory=` names it.
-  package init(dataDirectory path: String) throws(StoreOpenError) {
+  /// Opens a data directory, as `DataDirectory=` names it. `backup` names a run of `kvctl backup`.
+  package init(dataDirectory path: String, backup: BackupName? = nil) throws(StoreOpenError) {
     let root = try StoreOpenError.naming(path) { () throws(SystemError) in try Directory(path: path) }
     try DataDirectory.checkFormat(of: root, path)
     self.root = root
     self.path = path
+    finishedName = backup.map { "\(Self.backupPrefix)\($0)" } ?? Self.name
+  }
+
+  /// Where it is once it is finished.
+  package var finishedPath: String { "\(path)/\(finishedName)" }
+
+  /// Whether a name in a data directory is that of a snapshot, finished or not.
+  static func isSnapshot(_ name: String) -> Bool {
+    name == Self.name || name == "\(Self.name).new" || isOfBackup(name)
+  }
+
+  /// An administrator's own `snapshot-monday` is none.
+  private static func isOfBackup(_ name: String) -> Bool {
+    let rest = name.dropFirst(backupPrefix.count).dropLast(name.hasSuffix(".new") ? ".new".count : 0)
+    return name.hasPrefix(backupPrefix) && BackupName(String(rest)) != nil
+  }
+
+  /// Removes it, finished or not.
+  package borrowing func discard() throws(Failure) {
+    try naming { () throws(SystemError) in for name in [finishedName, begunName] { try discard(name) } }
+  }
+
+  /// Removes those of all runs of `kvctl backup`.
+  package borrowing func discardBackups() throws(Failure) {
+    try naming { () throws(SystemError) in
+      for name in try root.names() where Self.isOfBackup(name) { try discard(name) }
+    }
   }
 
   /// Links all values, in place of any earlier snapshot. Returns how many files they are.
   package borrowing func begin() throws(Failure) -> Int {
     guard try layout(in: root)?.next == nil else { throw Self.moved }
+    try discard()
     return try naming { () throws(SystemError) in
-      for name in [Self.name, Self.begunName] { try discard(name) }
-      let target = try make(Self.begunName, in: root)
+      let target = try make(begunName, in: root)
       // These come first: the disk must not seem to have come further than its values.
       for name in [
         StoreName.identifier, StoreName.node, StoreName.layout, StoreName.alone, StoreName.growth, StoreName.label,
@@ -65,7 +95,7 @@ package struct Snapshot: ~Copyable, Sendable {
 
   /// Adds the parts that have come since `begin`, and gives the snapshot its name. Returns how many they are.
   package borrowing func finish(partRetention: Duration) throws(Failure) -> Int {
-    guard let target = try naming({ () throws(SystemError) in try root.directory(Self.begunName) }),
+    guard let target = try naming({ () throws(SystemError) in try root.directory(begunName) }),
       (try? target.status(of: StoreName.format)) != nil, let first = try? target.status(of: StoreName.identifier)
     else {
       throw Failure(description: "\(path) has no snapshot to finish: run kvctl snapshot begin on every host first")
@@ -84,7 +114,7 @@ package struct Snapshot: ~Copyable, Sendable {
     try naming { () throws(SystemError) in
       try copy(StoreName.format, to: target)
       try root.syncFileSystem()
-      try root.rename(Self.begunName, to: Self.name, in: root)
+      try root.rename(begunName, to: finishedName, in: root)
       try root.sync()
     }
     return count
@@ -199,7 +229,7 @@ package struct Snapshot: ~Copyable, Sendable {
     try Self.remove(name, in: root)
   }
 
-  private static func remove(_ name: String, in parent: borrowing Directory) throws(SystemError) {
+  static func remove(_ name: String, in parent: borrowing Directory) throws(SystemError) {
     guard try parent.status(of: name)?.isDirectory == true, let directory = try parent.directory(name) else {
       return _ = try parent.removeFile(name)
     }

@@ -39,7 +39,8 @@ struct StatusScreen {
     }
     let isWell = alarms.allSatisfy { $0.problem.severity == .note }
     let survival = isWell && report.unsettled == nil ? report.layout?.layout?.current.survival : nil
-    let moves = ([survival ?? ""] + report.progress + StatusText.savings(report) + [report.room ?? ""]).flatMap {
+    let figures = StatusText.savings(report) + StatusText.backup(report)
+    let moves = ([survival ?? ""] + report.progress + figures + [report.room ?? ""]).flatMap {
       Self.wrapped($0, width)
     }
     return (isWell ? Self.wrapped(praise, width) : []) + Self.wrapped(jointEffect ?? "", width) + trouble + moves + [""]

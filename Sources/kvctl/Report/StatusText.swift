@@ -10,7 +10,9 @@ enum StatusText {
   static func table(_ report: ClusterReport) -> String {
     let rows = [header] + report.entries.map(row)
     let problems = report.problems.map { "problem: \($0)" } + report.notes.map { "note: \($0)" }
-    let progress = report.progress.map { "layout: \($0)" } + report.repairs.map { "copies: \($0)" } + savings(report)
+    let progress =
+      report.progress.map { "layout: \($0)" } + report.repairs.map { "copies: \($0)" } + savings(report)
+      + backup(report)
     return TableText.text(rows)
       + ((progress.isEmpty ? [] : [""] + progress) + (problems.isEmpty ? [] : [""] + problems)).map {
         "\($0)\n"
@@ -36,6 +38,16 @@ enum StatusText {
       )
     }
     return lines
+  }
+
+  /// A line with the age of the last backup, if a host has had one. The oldest of the hosts' counts.
+  static func backup(_ report: ClusterReport) -> [String] {
+    let hosts = report.entries.compactMap(\.status)
+    guard let seconds = hosts.compactMap(\.backupAgeSeconds).max() else { return [] }
+    let lacking = hosts.filter { $0.backupAgeSeconds == nil }.map(\.node)
+    return [
+      "last backup: \(Quantity.age(seconds: seconds)) ago" + (lacking.isEmpty ? "" : "; none of \(lacking.listed)")
+    ]
   }
 
   private static func row(_ entry: ClusterReport.Entry) -> [String] {

@@ -1,0 +1,62 @@
+import KVCore
+import KVLinux
+import KVStore
+import Synchronization
+
+/// The last backup of a store, and the snapshots in it, as they were last seen.
+final class BackupRecord: Sendable {
+  private static let snapshotAgeMaxSeconds = 86_400
+
+  private struct State {
+    var path = ""
+    var traces = BackupTraces()
+    /// When the last look began.
+    var seenAt: Instant?
+    /// Since when no look has found a finished snapshot of `kvctl snapshot`, and since when all have.
+    var absentSince: Instant?
+    var finishedSince: Instant?
+  }
+
+  private let state = Mutex(State())
+
+  private static var nowSeconds: Int { Int(Instant.wallNanoseconds / 1_000_000_000) }
+
+  var ageSeconds: Int? { state.withLock { $0.traces.lastBackupSeconds }.map { max(Self.nowSeconds - $0, 0) } }
+
+  func record(_ traces: BackupTraces, in path: String, lookedAt start: Instant) {
+    let isFinished = traces.snapshotSeconds[Snapshot.name] != nil
+    state.withLock {
+      $0 = State(
+        path: path, traces: traces, seenAt: start, absentSince: isFinished ? nil : $0.absentSince ?? .now,
+        finishedSince: isFinished ? $0.finishedSince ?? .now : nil)
+    }
+  }
+
+  /// The snapshots that were left behind on the host whose data directory this is about.
+  func problems(disks: [BackupRecord]) -> [Problem] {
+    let (own, disks) = (state.withLock { $0 }, disks.map { $0.state.withLock { $0 } })
+    // A job that knows only the data directory renews those of the disks at each run, so they never grow old.
+    let forgotten = disks.filter { disk in
+      guard let absent = own.absentSince, let finished = disk.finishedSince, let ownLook = own.seenAt,
+        let diskLook = disk.seenAt
+      else { return false }
+      // Each store is looked at by itself. Both must have been true at one moment.
+      return max(absent, finished) <= min(ownLook, diskLook)
+    }
+    guard forgotten.isEmpty else {
+      let reason = "a backup of \(own.path)/\(Snapshot.name) alone lacks the values of the disks"
+      return [Self.problem(forgotten.map { "\($0.path)/\(Snapshot.name)" }, reason, .warning)]
+    }
+    let old = ([own] + disks).flatMap { store in
+      store.traces.snapshotSeconds.filter { Self.nowSeconds - $1 > Self.snapshotAgeMaxSeconds }.keys.sorted()
+        .map { "\(store.path)/\($0)" }
+    }
+    return old.isEmpty ? [] : [Self.problem(old, "deleted values have kept their space for over a day", .note)]
+  }
+
+  private static func problem(_ paths: [String], _ reason: String, _ severity: Problem.Severity) -> Problem {
+    let subject = paths.count > 1 ? "\(paths[0]) and \(paths.count - 1) more were" : "\(paths[0]) was"
+    return Problem(
+      .snapshotLeft, "\(subject) left behind: \(reason)", figures: ["count": paths.count], severity: severity)
+  }
+}

@@ -1,0 +1,21 @@
+import KVCore
+import KVLinux
+import KVReplica
+import KVStore
+
+/// A worker that looks for what kvctl's backups and snapshots leave in a store, so that the status need not ask the disk.
+struct BackupWatch: Worker {
+  let store: Store
+  let path: String
+  let record: BackupRecord
+  let pace: Duration
+
+  func begin() async { await step() }
+
+  func step() async {
+    let start = Instant.now
+    // The self-check reports a disk that cannot be read.
+    guard let traces = try? BackupTraces(in: store.dataDirectory.root) else { return }
+    record.record(traces, in: path, lookedAt: start)
+  }
+}
