@@ -21,7 +21,8 @@ struct Kvctl: ParsableCommand {
       Versions.self, Undelete.self, Undo.self, Purge.self, Where.self, Status.self, InitCommand.self, JoinCommand.self,
       HostCommand.self, LayoutCommand.self,
       DiskCommand.self, TokenCommand.self, RuleCommand.self, CertificateCommand.self, Check.self, Adopt.self,
-      Compress.self, SnapshotCommand.self, Bench.self, CompleteKeys.self,
+      Compress.self, BackupCommand.self, RestoreCommand.self, SnapshotCommand.self, Bench.self, CompleteKeys.self,
+      BackupStepCommand.self,
     ])
 
   @OptionGroup var nodeOptions: NodeOptions

@@ -49,7 +49,7 @@ package struct StoreIdentifier: Equatable, Sendable, CustomStringConvertible {
 ///
 /// The administrator confirms any change by removing one file, the marker. The progress counts only beside it.
 final class StoreMemory: Sendable {
-  private static let markerName = "store"
+  static let markerName = "store"
   private static let progressName = "progress"
   private static let markerBytesMax = 2048
 

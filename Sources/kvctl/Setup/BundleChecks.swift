@@ -101,7 +101,7 @@ enum OwnHost {
   }
 
   /// A socket can be bound only to an address of this machine.
-  private static func isOwn(_ host: PeerAddress.Host) -> Bool {
+  static func isOwn(_ host: PeerAddress.Host) -> Bool {
     let addresses = (try? SocketAddress.resolve(host: "\(host)", port: 0)) ?? []
     return addresses.contains { address in
       do throws(SystemError) { _ = try Socket.listening(on: address, backlog: 1) } catch { return false }

@@ -115,7 +115,7 @@ struct HostDirectory: Sendable {
 
   /// Replaces a file at once and durably. It has its owner and mode before it has its contents.
   static func write(
-    _ contents: [UInt8], as name: String, in path: String, for readers: HostFile.Readers
+    _ contents: [UInt8], as name: String, in path: String, for readers: HostFile.Readers, ownedLike owner: String? = nil
   ) throws(CommandError) {
     try CommandError.naming("\(path)/\(name)") { () throws(SystemError) in
       let directory = try Directory(path: path)
@@ -125,7 +125,7 @@ struct HostDirectory: Sendable {
         readers == .all
         ? try directory.createFile(hidden, isReadableByAll: true) : try File(newPrivatePath: "\(path)/\(hidden)")
       if readers == .node {
-        try file.give(toOwnerOf: directory)
+        try file.give(toOwnerOf: try Directory(path: owner ?? path))
         try file.shareWithGroup()
       }
       try contents.withBytes { bytes throws(SystemError) in try file.write(bytes, at: 0) }

@@ -138,7 +138,7 @@ struct Installation {
 }
 
 /// What systemd is asked to do with the node.
-private enum Service {
+enum Service {
   case start, reload, stop
 
   private static let units = ["kvnode.service", "kvnode.socket", "kvnode-admin.socket"]

@@ -1,4 +1,4 @@
-# The backup and the restore of docs/disks.md, while clients write.
+# The backup and the restore by hand of docs/backup.md, while clients write.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
@@ -22,21 +22,21 @@ teardown() {
 as_on() {
   {
     echo 'systemctl() { :; }; chown() { :; }'
-    sed "s,/var/lib/kvnode,$CLUSTER/node$1,g; s,backup:/kvnode/node1,$PWD/backup/node$1,g"
+    sed "s,/mnt/,$PWD/,g; s,/var/lib/kvnode,$CLUSTER/node$1,g; s,backup:/by-hand/node1,$PWD/backup/node$1,g"
   } >typed
   KVNODE_CONFIG=$CLUSTER/node$1.conf bash -euo pipefail typed
 }
 
-begins() { snippet docs/disks.md '## Backup' | as_on "$1"; }
+begins() { snippet docs/backup.md '## By hand' | as_on "$1"; }
 
-finishes() { snippet docs/disks.md 'Once that has ended' | as_on "$1"; }
+finishes() { snippet docs/backup.md 'Once that has ended' | as_on "$1"; }
 
 restore_all() {
   local node
   kill_cluster
   for node in "$@"; do
     rm -r "$CLUSTER/node$node"
-    snippet docs/disks.md '### One copy' | as_on "$node"
+    snippet docs/backup.md 'Stop kvnode on all' | as_on "$node"
   done
   for node in "$@"; do launch_node "$node"; done
   eventually 120 is_settled 0 "$@"

@@ -44,7 +44,7 @@ as_guide() {
     # shellcheck disable=SC2016 # Expanded when it is run.
     echo 'systemctl() { :; }; chown() { :; }; kvctl() { :; }; mount() { command mount --fstab "$PWD/fstab" "$@"; }'
     sed "s,/mnt,$PWD/mnt,g; s,/var/lib/kvnode,$DATA,g; s,/var/lib ,$CLUSTER ,; s,mnt/kvnode,mnt/node1,
-      s,/dev/sdb1,$PWD/disk,g; s,/etc/fstab,$PWD/fstab,; s,backup:/kvnode/node1,$PWD/backup,"
+      s,/dev/sdb1,$PWD/disk,g; s,/etc/fstab,$PWD/fstab,; s,backup:/by-hand/node1.store,$PWD/backup,"
   } >typed
   bash -euo pipefail typed
 }
@@ -106,7 +106,7 @@ is_empty() { [[ -z $(ls -A "$DATA") ]]; }
   stop
   rsync -aX --ignore-times --inplace backup/ "$DATA/"
   is_refused 'holds an older state of its store'
-  snippet docs/disks.md '### One copy' | as_guide
+  snippet docs/backup.md 'Stop kvnode on all' | as_guide
   start
   assert_equal old "$(get 1 key)"
 }

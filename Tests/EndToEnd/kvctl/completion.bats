@@ -33,6 +33,7 @@ completes() {
   local key quote
   kvctl_script "$1" >scripts/_kvctl
   : >'local file'
+  mkdir -p vault
   {
     for key in "${KEYS[@]}"; do
       for quote in '' \' \"; do printf 'kvctl get %sdocs/%s<TAB>\tdocs/%s\n' "$quote" "${key:0:1}" "$key"; done
@@ -41,6 +42,7 @@ completes() {
       "kvctl get --node 127.0.0.2:$PORT docs/h<TAB>" "docs/h'" 'kvctl get two<TAB><TAB><TAB>' 'two words/x$(touch marker)/deep' \
       'kvctl get \~r<TAB>' '~root' "kvctl get \\'<TAB>" "'first" 'kvctl get pair/a\(<TAB>' 'pair/a(c' \
       'kvctl get -e per<TAB>' 'per%2541' 'kvctl get -e docs/c%20<TAB>' 'docs/c%20it%27s' \
+      'kvctl backu<TAB>' backup 'kvctl restore --fr<TAB>' --from 'kvctl backup vau<TAB>x' vault/x \
       'kvctl put key loc<TAB>' 'local file' 'kvctl wher<TAB>' where 'kvctl get --outp<TAB>' --output
   } >cases
   /usr/bin/python3 "$HELPERS/clients/shell.py" "$1" "$PWD/scripts/_kvctl" cases

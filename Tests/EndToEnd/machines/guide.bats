@@ -104,11 +104,11 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
   [ "$(on node4 kvctl cat backup/monday.tar)" = cat ]
 }
 
-@test "disks.md: backup and restore" {
-  typed node4 docs/disks.md '## Backup'
-  typed node4 docs/disks.md 'Once that has ended'
+@test "backup.md: backup and restore by hand" {
+  typed node4 docs/backup.md '## By hand'
+  typed node4 docs/backup.md 'Once that has ended'
   on node4 sh -c 'systemctl stop kvnode; rm -rf /var/lib/kvnode/*'
-  typed node4 docs/disks.md '### One copy'
+  typed node4 docs/backup.md 'Stop kvnode on all'
   [ "$(on node4 kvctl cat backup/monday.tar)" = cat ]
 }
 

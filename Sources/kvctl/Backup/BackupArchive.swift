@@ -1,0 +1,108 @@
+import KVCore
+import KVLinux
+import KVStore
+
+/// One host's directory in the target, with a directory for each backup. No backup is changed once it is complete.
+struct BackupArchive {
+  let place: BackupPlace
+  /// The oldest come first.
+  private(set) var complete: [BackupName] = []
+  private(set) var unfinished: [BackupName] = []
+  private var isPrivate = false
+  /// Whether the directory itself is a copy of a store.
+  private var isStore = false
+
+  /// Those of all hosts in the target, or only that of one.
+  static func all(in target: BackupPlace, host: String = "*") throws(CommandError) -> [String: BackupArchive] {
+    var archives: [String: BackupArchive] = [:]
+    let wanted = ["", StoreReplacement.lastName, "*Z/", "*Z/\(BackupManifest.name)"].map { "--include=/\(host)/\($0)" }
+    try Rsync.list(target, ["--exclude=/lost+found"] + wanted + ["--exclude=*"]) { entry in
+      let names = entry.path.split(separator: "/").map(String.init)
+      guard let host = names.first, host != ".", (try? NodeName.parse(host)) != nil else { return }
+      archives[host, default: BackupArchive(place: target[host])].add(entry, names)
+    }
+    return archives
+  }
+
+  init(of host: String, in target: BackupPlace) throws(CommandError) {
+    self = try Self.all(in: target, host: host)[host] ?? BackupArchive(place: target[host])
+  }
+
+  private init(place: BackupPlace) { self.place = place }
+
+  private mutating func add(_ entry: Rsync.Entry, _ names: [String]) {
+    guard names.count > 1 else { return isPrivate = !entry.mode.dropFirst(4).contains(where: "rwxst".contains) }
+    guard let name = BackupName(names[1]) else { return isStore = isStore || entry.isFile }
+    if names.count == 3 { complete = (complete + [name]).sorted() }
+    unfinished = Set(unfinished + [name]).subtracting(complete).sorted()
+  }
+
+  /// Makes the directory if it is missing. Fails unless secrets are safe in it.
+  static func prepare(for host: String, in target: BackupPlace) throws(CommandError) -> BackupArchive {
+    guard !host.allSatisfy({ $0 == "." }) else { throw CommandError(.failure, "Name=\(host) cannot name a directory") }
+    try Program.withTemporaryDirectory { path throws(CommandError) in
+      try Program.run(["mkdir", "\(path)/\(host)"])
+      // What is there stays as it is, also a symbolic link.
+      try Rsync.run(["--recursive", "--chmod=D700", "--ignore-existing", "\(path)/\(host)", "\(target)"])
+    }
+    let archive = try BackupArchive(of: host, in: target)
+    guard !archive.isStore else {
+      throw CommandError(.failure, "\(archive.place) holds a copy that was made by hand; name another directory")
+    }
+    guard archive.isPrivate, archive.place.localPath.map({ (try? File.status(ofPath: $0))?.isOwn == true }) ?? true
+    else {
+      throw CommandError(
+        .failure, "\(archive.place) would hold the cluster's keys: it must be a directory of your own, with mode 700")
+    }
+    return archive
+  }
+
+  /// The bytes of a small file of a backup.
+  func contents(of file: String, in name: BackupName) throws(CommandError) -> [UInt8] {
+    try Program.withTemporaryDirectory { path throws(CommandError) in
+      try Rsync.run(["--max-size=\(BackupManifest.bytesMax)", "\(place[name])\(file)", "\(path)/file"])
+      return try CommandError.naming("\(place[name])\(file)") { () throws(SystemError) in
+        try File(path: "\(path)/file").contents(bytesMax: BackupManifest.bytesMax)
+      }
+    }
+  }
+
+  func manifest(of name: BackupName, file: String = BackupManifest.name) throws(CommandError) -> BackupManifest {
+    guard let manifest = BackupManifest(parsing: try contents(of: file, in: name)) else {
+      throw CommandError(
+        .failure, "\(place[name])\(file) is damaged or of a later release; move that backup away, or upgrade kvctl")
+    }
+    return manifest
+  }
+
+  /// Writes the manifest, after all that was written before it.
+  func write(_ manifest: BackupManifest, as file: String, in name: BackupName) throws(CommandError) {
+    try sync()
+    try Program.withTemporaryDirectory { path throws(CommandError) in
+      try HostDirectory.write(manifest.bytes, as: file, in: path, for: .root)
+      let others = ["--delete", "--include=/\(BackupManifest.name)*", "--exclude=*"]
+      try Rsync.run(Rsync.privately + others + ["--fsync", "\(path)/", "\(place[name])"])
+    }
+    try sync()
+  }
+
+  /// The manifests go first, so that a backup that is half removed does not count.
+  func remove(_ names: [BackupName]) throws(CommandError) {
+    guard !names.isEmpty else { return }
+    try Program.withTemporaryDirectory { empty throws(CommandError) in
+      let deleting = { (pattern: String) in
+        ["--recursive", "--delete", "--include=/\(pattern)", "--exclude=*", "\(empty)/"]
+      }
+      for name in names {
+        try Rsync.run(deleting(BackupManifest.name) + ["\(place[name])"])
+        try Rsync.run(deleting("\(name)/***") + ["\(place)"])
+      }
+    }
+  }
+
+  /// rsync syncs files, but no directories.
+  private func sync() throws(CommandError) {
+    guard let path = place.localPath else { return }
+    try CommandError.naming(path) { () throws(SystemError) in try Directory(path: path).syncFileSystem() }
+  }
+}

@@ -1,0 +1,99 @@
+import KVCore
+import KVHTTP
+import KVLinux
+import KVStore
+import Synchronization
+
+/// The hosts of a backup or a restore. They take each step side by side: this one directly, and the others through ssh.
+final class BackupHosts: Sendable {
+  private static let concurrentMax = 16
+
+  private struct State {
+    let bar: ProgressBar
+    var progress: [String: (doneBytes: Int, totalBytes: Int)] = [:]
+    var chosen: [String: BackupName] = [:]
+  }
+
+  private let directory: HostDirectory
+  /// This host's; the others differ in the host's name.
+  private let template: BackupStep
+  private let others: [Peer]
+  private let user: String
+  private let state: Mutex<State>
+
+  /// Without a user for ssh, only this host takes part.
+  init(_ directory: HostDirectory, _ template: BackupStep, peers: [Peer], user: String?, showsProgress: Bool) {
+    (self.directory, self.template, self.user) = (directory, template, user ?? "")
+    others = user == nil ? [] : peers.filter { $0.name != template.host }
+    state = Mutex(State(bar: ProgressBar("copying", isWanted: showsProgress)))
+  }
+
+  var count: Int { others.count + 1 }
+
+  /// The backups that the hosts would restore.
+  var chosen: Set<BackupName> { state.withLock { Set($0.chosen.values) } }
+
+  /// Returns or fails once all hosts have ended the step.
+  func run(_ kind: BackupStep.Kind) throws(CommandError) {
+    defer { state.withLock { $0.bar.end() } }
+    let (hosts, concurrent) = ([nil] + others as [Peer?], min(count, Self.concurrentMax))
+    try Runtime.run(threadCount: concurrent + 1) { () async throws(CommandError) in
+      let errors = await hosts.concurrentMap(atOnce: concurrent, on: IOExecutor.current) { peer -> CommandError? in
+        do throws(CommandError) { try self.run(kind, on: peer) } catch { return error }
+        return nil
+      }
+      try HostStores.fail(with: errors.compactMap(\.self))
+    }
+  }
+
+  /// The same for one host; nil is this one.
+  func run(_ kind: BackupStep.Kind, on peer: Peer?) throws(CommandError) {
+    let host = peer?.name ?? template.host
+    var step = template
+    (step.kind, step.host, step.name) = (kind, host, state.withLock { $0.chosen[host] } ?? template.name)
+    do throws(CommandError) {
+      guard let peer else { return try step.run(in: directory) { self.show($0, of: host) } }
+      var isDone = false
+      _ = try RemoteKvctl(peer, user: user).run(BackupStepCommand._commandName) { command throws(SystemError) in
+        try ChildProcess(running: command, input: step.bytes, silenceMax: Program.silenceMax) { line in
+          guard let report = BackupStep.Report(line: line) else { return }
+          if case .done = report { isDone = true }
+          show(report, of: host)
+        }
+      }
+      guard isDone else { throw CommandError(.failure, "ssh ended without an answer from kvctl") }
+    } catch {
+      throw CommandError(error.status, "\(host): \(error.message)")
+    }
+  }
+
+  private func show(_ report: BackupStep.Report, of host: String) {
+    state.withLock { state in
+      switch report {
+      case .text(let text):
+        state.bar.end()
+        Process.writeOutput("\(host): \(PrintableText.escape(Array(text.utf8)))\n")
+      case .progress(let doneBytes, let totalBytes):
+        state.progress[host] = (doneBytes, totalBytes)
+        state.bar.totalBytes = state.progress.values.reduce(0) { $0 + $1.totalBytes }
+        state.bar.moved(state.progress.values.reduce(0) { $0 + $1.doneBytes } - state.bar.doneBytes)
+      case .chosen(let name): state.chosen[host] = name
+      case .done: break
+      }
+    }
+  }
+}
+
+extension BackupManifest {
+  /// How far the host is, if so many bytes of this store and all stores before it are done.
+  func progress(_ byteCount: Int, of store: Store) -> BackupStep.Report {
+    let before = stores.prefix { $0.number != store.number }.reduce(0) { $0 + $1.tally.byteCount }
+    return .progress(
+      doneBytes: before + min(byteCount, store.tally.byteCount),
+      totalBytes: stores.reduce(0) { $0 + $1.tally.byteCount })
+  }
+}
+
+extension BackupManifest.Store {
+  var summary: String { "\(Quantity.values(tally.valueCount)), \(Quantity.bytes(distinctBytes))" }
+}

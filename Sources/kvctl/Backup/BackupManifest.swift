@@ -1,0 +1,103 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVLinux
+import KVStore
+
+/// The list of what one host's backup holds. A backup without it is unfinished. docs/backup.md specifies it.
+struct BackupManifest: Sendable {
+  /// The data directory, or one of the disks.
+  struct Store: Sendable {
+    let number: Int
+    /// The digits of a disk's label; `-` for the data directory.
+    let label: String
+    /// A disk's mount point, or the data directory.
+    let path: String
+    var tally = StoreTally()
+    var distinctBytes = 0
+
+    var name: String { number == 0 ? "data" : "disk\(number)" }
+    var directory: String { number == 0 ? path : DiskFiles.storePath(on: path) }
+  }
+
+  /// A file of the configuration.
+  struct Setting: Sendable {
+    /// Relative to `/etc`.
+    let path: String
+    let readers: HostFile.Readers
+    let digest: String
+  }
+
+  static let name = "manifest"
+  static let bytesMax = 4 << 20
+  private static let opening = "kvnode backup 1"
+
+  /// The ids of the cluster and of the host's store.
+  var origins: Set<String> = []
+  var peers: [Peer] = []
+  var stores: [Store] = []
+  var settings: [Setting] = []
+
+  /// Those of the store in a directory; none if there is no store.
+  static func origins(ofStore path: String) throws(CommandError) -> Set<String> {
+    do throws(LayoutFile.Unusable) {
+      guard let (contents, disk) = try LayoutFile.found(inDataDirectory: path) else { return [] }
+      return Set(["\(disk)", contents.record.known.map { "\($0.cluster)" }].compactMap(\.self))
+    } catch {
+      throw CommandError(.failure, "\(error)")
+    }
+  }
+
+  static func digest(_ bytes: [UInt8]) -> String { Hexadecimal.digits(SHA256.digest(bytes)) }
+
+  var bytes: [UInt8] {
+    var lines = [Self.opening] + origins.sorted().map { "origin \($0)" }
+    lines += peers.map { "peer \(ClusterList.line($0))" }
+    for store in stores {
+      let figures = [
+        store.number, store.tally.valueCount, store.tally.fileCount, store.tally.byteCount, store.distinctBytes,
+      ]
+      lines.append("store \(figures.map(String.init).joined(separator: " ")) \(store.label) \(store.path)")
+    }
+    lines += settings.map { "file \($0.readers) \($0.digest) \($0.path)" }
+    return [UInt8](lines: lines + ["sha256 \(Self.digest([UInt8](lines: lines)))"])
+  }
+}
+
+extension BackupManifest {
+  /// Nil if it is damaged, or of a later release.
+  init?(parsing bytes: [UInt8]) {
+    let lines = String(decoding: bytes, as: UTF8.self).split(separator: "\n").map(String.init)
+    guard lines.first == Self.opening, lines.last == "sha256 \(Self.digest([UInt8](lines: lines.dropLast())))" else {
+      return nil
+    }
+    for line in lines.dropFirst().dropLast() {
+      let kind = line.prefix { $0 != " " }
+      guard read(String(line.dropFirst(kind.count + 1)), as: kind) else { return nil }
+    }
+    guard stores.first?.number == 0, Set(stores.map(\.number)).count == stores.count else { return nil }
+  }
+
+  private mutating func read(_ text: String, as kind: Substring) -> Bool {
+    switch kind {
+    case "origin": origins.insert(text)
+    case "peer":
+      guard let peer = try? ClusterList.peer(parsing: text) else { return false }
+      peers.append(peer)
+    case "store":
+      let words = text.split(separator: " ", maxSplits: 6).map(String.init)
+      let figures = words.prefix(5).compactMap { Int($0) }.filter { (0..<1 << 56).contains($0) }
+      guard words.count == 7, figures.count == 5, figures[0] <= MemberName.diskNumbers.upperBound else { return false }
+      let tally = StoreTally(valueCount: figures[1], fileCount: figures[2], byteCount: figures[3])
+      stores.append(Store(number: figures[0], label: words[5], path: words[6], tally: tally, distinctBytes: figures[4]))
+    case "file":
+      let words = text.split(separator: " ", maxSplits: 2).map(String.init)
+      guard words.count == 3, let readers = [HostFile.Readers.all, .node, .root].first(where: { "\($0)" == words[0] }),
+        !words[2].split(separator: "/").contains(".."), !words[2].utf8.contains(0)
+      else { return false }
+      settings.append(Setting(path: words[2], readers: readers, digest: words[1]))
+    default: return false
+    }
+    return true
+  }
+}

@@ -1,0 +1,86 @@
+import KVCore
+import KVHTTP
+import KVLinux
+
+/// The calls of rsync(1). Nothing else touches a backup, so a directory and `HOST:PATH` behave the same.
+enum Rsync {
+  /// A line of a listing.
+  struct Entry {
+    let mode: Substring
+    let byteCount: Int
+    let path: Substring
+
+    var isFile: Bool { mode.hasPrefix("-") }
+  }
+
+  /// Owners are left out: the node's user has another number on each machine.
+  static let privately = ["--recursive", "--perms", "--chmod=D700,F600"]
+  /// Stores need their attributes, and a version may be a second name of its value's file.
+  static let ofStores =
+    privately + ["--times", "--xattrs", "--hard-links", "--filter=-x! user.*", "--modify-window=-1"]
+
+  static func run(_ arguments: [String], input: [UInt8] = [], onLine: (String) -> Void = { _ in }) throws(CommandError)
+  {
+    try Program.run(["rsync", "--no-human-readable", "--no-motd"] + arguments, input: input, onLine: onLine)
+  }
+
+  static func list(_ place: BackupPlace, _ options: [String], onEntry: (Entry) -> Void) throws(CommandError) {
+    try run(["--list-only", "--recursive"] + options + ["\(place)"]) { line in
+      let words = line.split(separator: " ", maxSplits: 4)
+      guard words.count == 5, let byteCount = Int(words[1]) else { return }
+      onEntry(Entry(mode: words[0], byteCount: byteCount, path: words[4]))
+    }
+  }
+
+  /// Copies a store, and reports how many bytes are done. Returns the files whose bytes were taken from `--link-dest` although
+  /// their attributes differ.
+  static func copyStore(_ arguments: [String], onProgress: (Int) -> Void) throws(CommandError) -> Set<String> {
+    var (sentBytes, keptBytes, guessed) = (0, 0, Set<String>())
+    let reports = ["--itemize-changes", "--itemize-changes", "--out-format=%i|%l|%n|%L", "--info=progress2"]
+    try run(ofStores + reports + arguments) { line in
+      let fields = line.split(separator: "|", omittingEmptySubsequences: false)
+      if fields.count == 4, line.hasPrefix("hf") || line.hasPrefix("cf") {
+        keptBytes += Int(fields[1]) ?? 0
+        let firstName = String(fields[3].dropFirst(" => ".count))
+        if line.hasPrefix("cf") || guessed.contains(firstName) { guessed.insert(String(fields[2])) }
+      } else if let count = line.split(separator: " ").first.flatMap({ Int($0) }) {
+        sentBytes = count
+      }
+      onProgress(sentBytes + keptBytes)
+    }
+    return guessed
+  }
+}
+
+/// Another program that must succeed.
+enum Program {
+  /// Linking, listing or removing millions of files on a rotating disk takes hours.
+  static let silenceMax = Duration.seconds(12 * 3600)
+
+  static func run(_ arguments: [String], input: [UInt8] = [], onLine: (String) -> Void = { _ in }) throws(CommandError)
+  {
+    let child: ChildProcess
+    do throws(SystemError) {
+      child = try ChildProcess(running: arguments, input: input, silenceMax: silenceMax, onLine: onLine)
+    } catch {
+      throw CommandError(.failure, "\(arguments[0]): \(error.isAbsent ? "it is not installed" : error.reason)")
+    }
+    guard child.status != 0 else { return }
+    // The cause comes first, and its consequences follow.
+    let lines = child.errors.settingLines.filter { !$0.hasPrefix("--link-dest arg") }.prefix(2)
+    let reason = PrintableText.escape(Array(lines.joined(separator: "; ").utf8))
+    throw CommandError(
+      .failure, "\(arguments[0]) failed with status \(child.status)\(lines.isEmpty ? "" : ": ")\(reason)")
+  }
+
+  /// Does work in a new directory that only this user can enter, and removes it.
+  static func withTemporaryDirectory<Outcome>(_ work: (String) throws(CommandError) -> Outcome) throws(CommandError)
+    -> Outcome
+  {
+    var made = ""
+    try run(["mktemp", "--directory", "--tmpdir", "kvctl.XXXXXXXXXX"]) { made = $0 }
+    guard let path = Process.resolvedPath(made) else { throw CommandError(.failure, "mktemp made no directory") }
+    defer { try? run(["rm", "--recursive", "--force", "--", path]) }
+    return try work(path)
+  }
+}

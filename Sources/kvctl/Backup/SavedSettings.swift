@@ -1,0 +1,161 @@
+import KVCore
+import KVLinux
+
+/// The files of `/etc/kvnode*`, on their way into a backup or out of it.
+struct SavedSettings {
+  private typealias Saved = (readers: HostFile.Readers, contents: [UInt8])
+
+  private static let name = "etc"
+  private static let countMax = 4096
+  private static let bytesMax = 64 << 20
+
+  private let directory: HostDirectory
+  /// By their paths below `parent`.
+  private var files: [String: Saved] = [:]
+
+  private var parent: String { Self.split(directory.main).directory }
+
+  var listed: [BackupManifest.Setting] {
+    files.sorted { $0.key < $1.key }.map {
+      .init(path: $0, readers: $1.readers, digest: BackupManifest.digest($1.contents))
+    }
+  }
+
+  /// Reads those of this host. Symbolic links are followed: a new machine lacks what they lead to.
+  init(_ directory: HostDirectory, dataPath: String) throws(CommandError) {
+    self.directory = directory
+    let names = { (path: String) throws(CommandError) in
+      try CommandError.naming(path) { () throws(SystemError) in try Directory(path: path).names() }
+    }
+    let node = try Self.status(of: dataPath)
+    var (pending, count, byteCount) = (try names("\(parent)/").filter(covers).map { ($0, HostFile.Readers.all) }, 0, 0)
+    while let (name, limit) = pending.popLast() {
+      let path = "\(parent)/\(name)"
+      guard let status = try Self.status(of: path) else { continue }
+      (count, byteCount) = (count + 1, byteCount + status.byteCount)
+      guard count <= Self.countMax, byteCount <= Self.bytesMax, !name.utf8.contains(where: { $0 < 0x20 }) else {
+        throw CommandError(
+          .failure,
+          "\(directory.keys)* has over \(Self.countMax) files or \(Quantity.bytes(Self.bytesMax)), or a name with a control character"
+        )
+      }
+      let isNodes = (status.isOpenToOthers || !status.isOwn) && node.map(status.isReadable(byOwnerOf:)) == true
+      let readers = status.isReadableByAll ? limit : isNodes && limit != .root ? .node : .root
+      // The package makes `/etc/kvnode`. A restore makes the other directories, so their files keep their protection.
+      if status.isDirectory {
+        pending += try names(path).map { ("\(name)/\($0)", path == directory.keys ? .all : readers) }
+      }
+      if status.isRegular { files[name] = (readers, try Self.contents(of: path)) }
+    }
+  }
+
+  /// Fetches those of a backup, and verifies them.
+  init(_ directory: HostDirectory, from backup: BackupPlace, _ listed: [BackupManifest.Setting]) throws(CommandError) {
+    self.directory = directory
+    try Program.withTemporaryDirectory { path throws(CommandError) in
+      try Rsync.run(Rsync.privately + ["--max-size=\(Self.bytesMax)", "\(backup[Self.name])", "\(path)/"])
+      for setting in listed {
+        guard covers(setting.path) else {
+          throw CommandError(.failure, "the backup has \(setting.path), which does not belong to \(directory.main)")
+        }
+        guard let contents = try? Self.contents(of: "\(path)/\(setting.path)"),
+          BackupManifest.digest(contents) == setting.digest
+        else { throw CommandError(.failure, "\(backup[Self.name])\(setting.path) is missing or changed") }
+        files[setting.path] = (setting.readers, contents)
+      }
+    }
+  }
+
+  /// Beside another configuration than the standard one, similar names may be anything.
+  private func covers(_ name: String) -> Bool {
+    let top = "\(parent)/\(name.prefix { $0 != "/" })"
+    return directory.isStandard
+      ? top.hasPrefix(directory.keys) : [directory.main, directory.dropIns, directory.keys].contains(top)
+  }
+
+  /// The files that a configuration needs, and that are not among these.
+  func lacking(for configuration: Configuration) -> [String] {
+    let tls = configuration.tls
+    let named = [
+      configuration.access.tokensFile, configuration.cluster.secretFile, tls.certificateFile, tls.privateKeyFile,
+      tls.clientAuthoritiesFile, tls.peerAuthoritiesFile,
+    ]
+    return Set(named.compactMap(\.self)).subtracting(files.keys.map { "\(parent)/\($0)" }).sorted()
+  }
+
+  /// Makes the backup's directory, with these in it.
+  func send(to backup: BackupPlace) throws(CommandError) {
+    try Program.withTemporaryDirectory { path throws(CommandError) in
+      try Program.run(["mkdir", "\(path)/\(Self.name)"])
+      for (name, file) in files { try Self.write((.root, file.contents), at: "\(path)/\(Self.name)/\(name)") }
+      try Rsync.run(Rsync.privately + ["--fsync", "\(path)/", "\(backup)"])
+    }
+  }
+
+  /// What these files say. If they leave the name to the machine, and that has another one, a drop-in is added.
+  mutating func configuration(of host: String) throws(CommandError) -> Configuration {
+    if try parse().nodeName != host {
+      files["\(Self.split(directory.dropIns).name)/restored-name.conf"] = (
+        .all, [UInt8](lines: ["[Node]", "Name=\(host)"])
+      )
+    }
+    return try parse()
+  }
+
+  private func parse() throws(CommandError) -> Configuration {
+    let all = files.map { (name: "\(parent)/\($0)", contents: $1.contents) }.sorted { $0.name < $1.name }
+    let read = all.filter { $0.name == directory.main || isDropIn($0.name) }
+    do throws(ConfigurationError) {
+      return try Configuration.parse(files: read, hostName: Process.hostName, isNode: false).configuration
+    } catch {
+      throw CommandError(.configuration, "in the backup: \(error)")
+    }
+  }
+
+  private func isDropIn(_ path: String) -> Bool {
+    let (place, name) = Self.split(path)
+    return place == directory.dropIns && name.hasSuffix(".conf") && !name.hasPrefix(".")
+  }
+
+  /// Writes them, and removes later drop-ins and later files of `kvctl init`. A file with the right contents stays as it is.
+  func install() throws(CommandError) {
+    for (name, file) in files {
+      let path = "\(parent)/\(name)"
+      if (try? Self.contents(of: path)) != file.contents { try Self.write(file, at: path, owner: directory.keys) }
+    }
+    try CommandError.naming(directory.dropIns) { () throws(SystemError) in
+      let dropIns = try Directory(path: directory.dropIns)
+      let present =
+        try dropIns.names().map { "\(directory.dropIns)/\($0)" }.filter(isDropIn)
+        + HostFile.allCases.map(directory.path)
+      for path in Set(present).subtracting(files.keys.map { "\(parent)/\($0)" }) {
+        _ = try Directory(path: Self.split(path).directory).removeFile(Self.split(path).name)
+      }
+      try dropIns.syncFileSystem()
+    }
+  }
+
+  private static func write(_ file: Saved, at path: String, owner: String? = nil) throws(CommandError) {
+    let (place, name) = split(path)
+    if try status(of: "\(place)/") == nil { try Program.run(["install", "--directory", place]) }
+    try HostDirectory.write(file.contents, as: name, in: "\(place)/", for: file.readers, ownedLike: owner)
+  }
+
+  private static func split(_ path: String) -> (directory: String, name: String) {
+    let slash = path.lastIndex(of: "/") ?? path.startIndex
+    return (String(path[..<slash]), String(path[slash...].dropFirst()))
+  }
+
+  private static func status(of path: String) throws(CommandError) -> File.Status? {
+    try CommandError.naming(path) { () throws(SystemError) in try File.status(ofPath: path) }
+  }
+
+  private static func contents(of path: String) throws(CommandError) -> [UInt8] {
+    try CommandError.naming(path) { () throws(SystemError) in try File(path: path).contents(bytesMax: bytesMax) }
+  }
+}
+
+extension HostDirectory {
+  /// Whether this is the configuration of the package's service.
+  var isStandard: Bool { main == ConfigurationFiles.standardPath }
+}
