@@ -113,7 +113,7 @@ has_all() {
   cmp got deed
   for node in "${hosts[@]}"; do on "$node" kvctl check; done
   eventually expiry_waits
-  on node1 kvctl rule resume --yes
+  typed node1 docs/rules.md '### After a restore'
   eventually on node1 kvctl status
   [ "$(on node2 stat -c '%U %a' /etc/kvnode/{host.pem,authority.key} | xargs)" = 'root 640 root 600' ]
 }
