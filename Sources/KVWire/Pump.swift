@@ -190,6 +190,8 @@ package struct Pump {
       do throws(BodyError) { try await body.wait(in: &source, until: stallMax.map { .after($0) }) } catch {
         throw .source(error)
       }
+      // A sink that knows the length may answer before the supplier has reported its end.
+      if body.isComplete, !framesChunks { return .quiet }
       return heedsSink ? try listen(to: sink) : .quiet
     }
     do throws(StreamError) { try await source.waitReadable(or: sink, urgency: .bulk) } catch {
