@@ -67,6 +67,7 @@ extension DiskKeeper {
     if let outage = outages[number] { return outage.state }
     guard let disk = (number == 0 ? host : runs[number]?.node?.parts)?.store.disk else { return .starting }
     if entry.role == .leaving { return .draining }
-    return layout?.current.members.contains { $0.disk == disk && $0.storesValues } ?? true ? .ok : .filling
+    let isStoring = layout?.current.members.contains { $0.disk == disk && $0.storesValues } ?? true
+    return isStoring || configuration.onlyRelays(configuration.nodeName) ? .ok : .filling
   }
 }
