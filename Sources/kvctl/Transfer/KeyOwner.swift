@@ -32,7 +32,10 @@ struct KeyOwner: Sendable {
   static func find(_ key: Key, _ nodes: Nodes) async -> KeyOwner? {
     let reports = await nodes.each { endpoint in try? await LayoutQuestion.report(of: endpoint, nodes) }
     let newest = reports.compactMap { $0 }.max { $0.layout?.version ?? 0 < $1.layout?.version ?? 0 }
-    return newest.flatMap { KeyOwner(key, $0) } ?? listed(key, nodes)
+    if let owner = newest.flatMap({ KeyOwner(key, $0) }) ?? listed(key, nodes) { return owner }
+    // The one node that was named may have no peers.
+    guard reports.count == 1, let newest, newest.hosts.allSatisfy({ $0.wish.names.count <= 1 }) else { return nil }
+    return KeyOwner(Peer(name: newest.node, address: nodes.all[0].address))
   }
 
   /// The same from one node, which has just answered.
