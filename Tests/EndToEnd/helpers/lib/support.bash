@@ -10,6 +10,9 @@ KVNODE=${KVNODE:-$REPOSITORY/.build/debug/kvnode}
 # A test that hangs fails instead. bats reads it before each test.
 export BATS_TEST_TIMEOUT=${BATS_TEST_TIMEOUT:-900}
 
+# The secret of the access key main, which may do everything.
+MAIN_SECRET=wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY
+
 source "$REPOSITORY/scripts/cluster.bash"
 
 # One cluster for all tests of a suite: for its setup_file and teardown_file, and its setup.
@@ -89,9 +92,9 @@ configure() {
 }
 
 # put N KEY FILE [LENGTH], get N KEY, del N KEY: the requests of the README, through node N.
-put() { (echo "PUT $2${4:+ $4}"; cat "$3") | talk "$1" -N; }
-get() { echo "GET $2" | talk "$1"; }
-del() { echo "DEL $2" | talk "$1"; }
+put() { (echo "${AUTH_LINE-}PUT $2${4:+ $4}"; cat "$3") | talk "$1" -N; }
+get() { echo "${AUTH_LINE-}GET $2" | talk "$1"; }
+del() { echo "${AUTH_LINE-}DEL $2" | talk "$1"; }
 
 # url N PATH: by what curl finds that at node N.
 url() { echo "http${KVNODE_TLS:+s}://$(node_address "$1"):$PORT/$2"; }
@@ -99,7 +102,7 @@ url() { echo "http${KVNODE_TLS:+s}://$(node_address "$1"):$PORT/$2"; }
 # raw N FORMAT: sends what printf makes of FORMAT and half-closes. printf alone would write each line by itself.
 raw() {
   # shellcheck disable=SC2059 # The format is the point: it can hold every byte.
-  printf "$2" | dd bs=64K iflag=fullblock status=none | talk "$1" -N
+  printf "${AUTH_LINE-}$2" | dd bs=64K iflag=fullblock status=none | talk "$1" -N
 }
 
 # talk N NC-ARGUMENT...: what nc does.
@@ -117,12 +120,12 @@ snippet() { documented show "$@"; }
 documented() { /usr/bin/python3 "$HELPERS/lib/examples.py" "$1" "$REPOSITORY/$2" "$3"; }
 
 # example PAGE WORDS: runs the commands of that example as they stand, in one shell, and compares what they print with the lines
-# below them, if there are any.
+# below them, if there are any. Programs in the directory EXAMPLE_PROGRAMS come first.
 example() {
   local commands expected
   commands=$(documented commands "$@")
   expected=$(documented answer "$@")
-  with_names bash -euo pipefail -c "$commands" >printed
+  PATH=${EXAMPLE_PROGRAMS:+$EXAMPLE_PROGRAMS:}$PATH with_names bash -euo pipefail -c "$commands" >printed
   cat printed
   if [[ $expected ]]; then assert_equal "$expected" "$(cat printed)"; fi
 }
@@ -197,6 +200,18 @@ value_file() {
   echo "$CLUSTER/node$(owner_of "$1")/values/$shard/$2"
 }
 
+# stores N|?: the directories in which that node, or each, may keep values.
+stores() { compgen -G "$CLUSTER/node$1"; }
+
+# find_in N|? FOLDER EXPRESSION...: runs find in that folder of each of them.
+find_in() {
+  local directories
+  mapfile -t directories < <(stores "$1")
+  ((${#directories[@]} > 0)) && find "${directories[@]/%//$2}" "${@:3}"
+}
+
+find_values() { find_in '?' values "$@"; }
+
 # Every file and directory of a node's data, with what a write would change; but for staging/, where each node
 # writes a small probe now and then to see whether its disk works.
 data_state() {
@@ -209,12 +224,12 @@ written_bytes() { awk '$1 == "write_bytes:" { print $2 }' "/proc/$(node_pid "$1"
 # has_staged N BYTES: node N has at least so many bytes of values in the making.
 has_staged() {
   local bytes
-  bytes=$(find "$CLUSTER/node$1/staging" -type f ! -name probe -printf '%s\n' | awk '{ sum += $1 } END { print sum + 0 }')
+  bytes=$(find_in "$1" staging -type f ! -name probe -printf '%s\n' | awk '{ sum += $1 } END { print sum + 0 }')
   ((bytes >= $2))
 }
 
 # staging_is_empty N: node N has no value in the making. Its own probe is none.
-staging_is_empty() { [[ -z $(find "$CLUSTER/node$1/staging" -mindepth 1 ! -name probe) ]]; }
+staging_is_empty() { [[ -z $(find_in "$1" staging -mindepth 1 ! -name probe) ]]; }
 
 log_has() { grep -qF -- "$2" "$CLUSTER/node$1.log"; }
 

@@ -1,0 +1,91 @@
+# shellcheck shell=bash
+# The README's cluster on the loopback addresses: the files that `kvctl init --disks` writes, and two ext4 disks a host. Its
+# directories are those of hosts.bash, and host N's disks are mounted at $CLUSTER/mnt/nodeN/diskM. To be loaded after support.
+
+# The images are sparse.
+readonly DISK_SIZE=16G
+
+# found_by_init N...: makes the cluster of these hosts in $CLUSTER, with the kvctl beside $KVNODE, and leaves it stopped and unmounted.
+# It has the key `main`, which may do everything.
+found_by_init() (
+  local node hosts=()
+  unset KVNODE_TOKEN KVNODE_TOKEN_FILE KVNODE_CA KVNODE_NODES
+  export KVNODE CLUSTER KVNODE_CONFIG=$CLUSTER/node1.conf PATH=$HELPERS/fakes/hosts:${KVNODE%/*}:$PATH
+  source "$HELPERS/lib/hosts.bash"
+  trap 'kill_cluster; unmount_disks' EXIT
+  for node; do
+    install_host "$node"
+    format_disks "$node"
+    hosts+=("node$node=$(node_address "$node")")
+  done
+  mount_disks
+  # All hosts get the same pattern, so each needs a view of its own.
+  export OWN_DISKS=$CLUSTER/mnt/own
+  mkdir "$OWN_DISKS"
+  "$HELPERS/fakes/hosts/with-disks" kvctl init "${hosts[@]}" --disks "$OWN_DISKS/disk*" --ssh
+  kvctl_of_root token new main --allow all --secret-file - <<<"$MAIN_SECRET"
+  kvctl_of_root status --wait
+  for node; do kill "$(node_pid "$node")"; done
+  for node; do
+    eventually 60 node_is_gone "$node"
+    sed -i "s|$OWN_DISKS|$CLUSTER/mnt/node$node|" "$CLUSTER/node$node.conf.d/host.conf"
+  done
+  rm "$CLUSTER"/node?.{log,pid} "$CLUSTER"/ssh.*
+  echo "$CLUSTER" >"$CLUSTER/origin"
+)
+
+kvctl_of_root() { env -u KVNODE_TOKEN timeout 600 "${KVNODE%/*}/kvctl" "$@" --config "$CLUSTER/node1.conf"; }
+
+# show_key: from now on curl, kvctl, put, get, del and raw show the key main.
+show_key() {
+  export KVNODE_TOKEN=$MAIN_SECRET CURL_HOME=$CLUSTER AUTH_LINE="AUTH $MAIN_SECRET"$'\n'
+  echo "user = \"main:$MAIN_SECRET\"" >"$CLUSTER/.curlrc"
+}
+
+# copy_founded: puts a copy of four such hosts into $CLUSTER. They are founded once for all suites that share KVNODE_SHARED.
+copy_founded() {
+  local original=${KVNODE_SHARED:-$BATS_SUITE_TMPDIR}/founded-by-init lock
+  exec {lock}>"$original.lock"
+  flock --timeout 800 "$lock"
+  if [[ ! -e $original/origin ]]; then
+    rm -rf "$original"
+    CLUSTER=$original found_by_init "${NODES[@]}"
+  fi
+  exec {lock}>&-
+  mkdir -p "$CLUSTER"
+  cp -a "$original/." "$CLUSTER"
+  adapt_paths
+  mount_disks
+}
+
+# adapt_paths: of a configuration that was written in another directory.
+adapt_paths() { sed -i "s|$(cat "$CLUSTER/origin")|$CLUSTER|" "$CLUSTER"/node?.conf "$CLUSTER"/node?.conf.d/*.conf; }
+
+# format_disks N
+format_disks() {
+  local disk
+  for disk in "$CLUSTER/mnt/node$1"/disk{1,2}; do format_disk "$disk"; done
+}
+
+# format_disk MOUNT-POINT: makes its image, which lies beside it.
+format_disk() {
+  mkdir -p "$1"
+  mkfs.ext4 -q -m 0 -I 512 -N 200000 -J size=16 -O ^resize_inode -E lazy_journal_init "$1.img" "$DISK_SIZE" >/dev/null
+}
+
+mount_disks() {
+  local image
+  for image in "$CLUSTER"/mnt/node?/*.img; do mount -t ext4 -o loop,noinit_itable "$image" "${image%.img}"; done
+}
+
+unmount_disks() {
+  awk -v below="$CLUSTER/mnt/" 'index($2, below) == 1 { print $2 }' /proc/self/mounts | xargs --no-run-if-empty umount --lazy
+}
+
+# remove_cluster: for teardown, in any set-up.
+remove_cluster() {
+  if [[ ! ${CLUSTER-} ]]; then return 0; fi
+  kill_cluster
+  unmount_disks
+  rm -f "$CLUSTER"/mnt/node?/*.img
+}
