@@ -5,6 +5,7 @@
 load ../helpers/lib/support
 load ../helpers/lib/layout
 load ../helpers/lib/parts
+load ../helpers/lib/founded
 
 setup() {
   prepare_test_cluster
@@ -13,13 +14,20 @@ setup() {
   cd "$BATS_TEST_TMPDIR" || return
 }
 
-teardown() { kill_cluster; }
+teardown() { remove_cluster; }
 
 # opens RELEASE COPIES: three nodes on what that release has written give all of it, through each.
 opens() {
-  local node key digest type count=0
-  tar --extract --xattrs --xattrs-include='user.*' --file "$HELPERS/data/stores/$1.tar.xz" --directory "$CLUSTER"
+  local node
+  unpack "$1"
   for node in 1 2 3; do list_copies "$node" "$2" 1 2 3; done
+  serves_expected
+}
+
+unpack() { tar --extract --xattrs --xattrs-include='user.*' --file "$HELPERS/data/stores/$1.tar.xz" --directory "$CLUSTER"; }
+
+serves_expected() {
+  local node key digest type count=0
   for node in 1 2 3; do launch_node "$node"; done
   for node in 1 2 3; do await_node "$node"; done
   eventually 120 is_settled 0 1 2 3
@@ -89,6 +97,54 @@ completes_multipart_upload() {
   assert_equal '200 text/plain red' \
     "$(http "${s3[@]}" "$(url 1 bucket/pieces)") $(field Content-Type) $(field x-amz-meta-colour)"
   cat part1 part2 part3 | cmp - body
+}
+
+# certify_again: the archive has no certificates, since they would expire.
+certify_again() {
+  local node
+  printf '%s\n' '[Peers]' node1=127.0.0.1 node2=127.0.0.2 node3=127.0.0.3 >peers.conf
+  "$KVCTL" cert init pem --config peers.conf
+  for node in 1 2 3; do
+    cp pem/authority.pem "$CLUSTER/node$node"
+    (umask 077 && cat "pem/node$node".{pem,key} >"$CLUSTER/node$node/host.pem")
+  done
+}
+
+# history KEY: the text of each version, newest first, with - for a deletion.
+history() {
+  local id
+  for id in $(curl --silent --fail "$(url 2 "$1?versions")" | jq -r '.versions[].version'); do
+    curl --silent --fail "$(url 3 "$1?version=$id")" || printf -
+    echo
+  done | paste -sd ' '
+}
+
+@test "the README's cluster with its disks, versions, a lock, keys and rules" {
+  local node version
+  if ((EUID != 0)); then skip 'mounting needs root'; fi
+  rm -r "$CLUSTER"
+  for node in 1 2 3; do format_disks "$node"; done
+  mount_disks
+  unpack ab8b73a0
+  adapt_paths
+  certify_again
+  be_patient
+  show_key
+  serves_expected
+  assert_equal 6 "$(kvctl_of_root disk list | grep -cE '^node[1-3]/[12] +ok ')"
+  assert_equal 'docs/ photos/ tmp/ vault/' "$(kvctl_of_root rule list --json | jq -r '[.rules[].prefix] | unique | join(" ")')"
+  assert_equal 204 "$(http -X PUT --data four "$(url 1 docs/plan)")"
+  assert_equal 'four three two one, - gone' "$(history docs/plan), $(history docs/deleted)"
+  version=$(curl --silent --fail "$(url 1 'vault/locked?versions')" | jq -r '.versions[1].version')
+  assert_equal 403 "$(http -X DELETE "$(url 1 "vault/locked?version=$version")")"
+  assert_equal 'later locked' "$(history vault/locked)"
+  unset CURL_HOME
+  for node in 1 2 3; do
+    assert_equal '200 401' "$(http "$(url "$node" photos/cat)") $(http "$(url "$node" docs/plan)")"
+    assert_equal 200 "$(http --user app:secret-of-app "$(url "$node" docs/plan)")"
+    assert_equal 403 "$(http --user app:secret-of-app "$(url "$node" vault/locked)")"
+    assert_equal 401 "$(http --user revoked:secret-of-revoked "$(url "$node" docs/plan)")"
+  done
 }
 
 @test "the kvctl of the first release stores, fetches and lists" {
