@@ -1,8 +1,8 @@
 # Clusters of earlier builds are upgraded host by host, while clients write, read, delete and list through all hosts.
 # Those of 739ddd1, which knows no layout, do not serve until all hosts are upgraded.
 #
-# KVNODE_739DDD1, KVNODE_CEF3BCE and KVNODE_E1AF79B name the earlier builds of kvnode, as scripts/build-commit makes them. With
-# KVNODE_LONG set those that are not named are built here, which takes minutes.
+# KVNODE_739DDD1, KVNODE_CEF3BCE, KVNODE_E1AF79B and KVNODE_AB8B73A0 name the earlier builds of kvnode, as scripts/build-commit
+# makes them. With KVNODE_LONG set those that are not named are built here, which takes minutes.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
@@ -10,6 +10,7 @@ load ../helpers/lib/support
 load ../helpers/lib/layout
 load ../helpers/lib/digests
 load ../helpers/lib/audit
+load ../helpers/lib/founded
 
 LARGE_BYTES=$((64 << 20))
 # Of some thousand requests.
@@ -18,7 +19,7 @@ OVERTAKEN_MAX=5
 setup_file() {
   export BATS_TEST_TIMEOUT=1800
   local commit
-  for commit in 739ddd1 cef3bce e1af79b; do
+  for commit in 739ddd1 cef3bce e1af79b ab8b73a0; do
     if [[ ! -v $(setting_of "$commit") && -z $(lack_of "$commit") ]]; then
       "$REPOSITORY/scripts/build-commit" "$commit" "$BATS_FILE_TMPDIR/$commit" 2>"$BATS_FILE_TMPDIR/log" || {
         tail -n 30 "$BATS_FILE_TMPDIR/log" >&2
@@ -37,7 +38,7 @@ setup() {
 
 teardown() {
   kill_clients
-  kill_cluster
+  remove_cluster
 }
 
 # setting_of COMMIT: the variable that names its build.
@@ -197,6 +198,11 @@ may_fail() {
 # upgrades COMMIT COPIES
 upgrades() {
   start_earlier "$@"
+  upgrade_all
+  nothing_was_wrong "$2"
+}
+
+upgrade_all() {
   upgrade 1
   upgrade 2
   clients_go_on
@@ -207,7 +213,6 @@ upgrades() {
   upgrade 4
   eventually 120 is_settled 0 "${NODES[@]}"
   clients_go_on
-  nothing_was_wrong "$2"
 }
 
 # serves_again_since TIME: after a pause of the whole cluster, all that was acknowledged is there and no value has moved.
@@ -259,6 +264,31 @@ files_of() { find "$CLUSTER/node$1/values" -type f -exec md5sum {} + | sort; }
 @test "from cef3bce, with three copies" { upgrades cef3bce 3; }
 
 @test "from cef3bce, with one copy" { upgrades cef3bce 1; }
+
+@test "from e1af79b, with three copies" { upgrades e1af79b 3; }
+
+@test "from ab8b73a0, on the README's cluster, with a rule that keeps versions" {
+  local text
+  if [[ $(lack_of ab8b73a0) ]]; then skip "$(lack_of ab8b73a0)"; fi
+  if ((EUID != 0)); then skip 'mounting needs root'; fi
+  require_free_ports
+  KVNODE=$KVNODE_AB8B73A0 found_by_init "${NODES[@]}"
+  mount_disks
+  show_key
+  KVNODE=$KVNODE_AB8B73A0 start_cluster
+  KVNODE=$KVNODE_AB8B73A0 kvctl_of_root status --wait
+  # The keys that are passed between the two releases begin so.
+  KVNODE=$KVNODE_AB8B73A0 kvctl_of_root rule set from --keep 7d
+  for text in first second; do curl --silent --fail -X PUT --data "$text" "$(url 2 from-before)"; done
+  del 3 from-before
+  start_clients 20
+  upgrade_all
+  nothing_was_wrong 3
+  kvctl_of_root status --wait
+  kvctl_of_root undelete from-before
+  assert_equal 'second 4' "$(get 4 from-before) $(kvctl_of_root versions from-before | wc -l)"
+  assert_equal 4 "$(kvctl_of_root versions "$(key_owned_by 1 from3to1-)" | wc -l)"
+}
 
 # replace_node N PROGRAM
 replace_node() {

@@ -7,6 +7,7 @@ In DIRECTORY: "progress" has a line for each client, its name and how much it ha
 load. Then every key is read through every host, and there are "history", "faults" (what no history can say), "errors"
 and "summary". A file "done" comes last. AUDIT_BYTES_MAX in the environment leaves out longer values, and AUDIT_PAUSE_MS
 is how long each client rests between its requests. With AUDIT_LISTS=yes another client of each host lists all keys.
+All clients show KVNODE_TOKEN, if it is set.
 
 A line of "errors" is a request that failed: CALL END HOST KEY REASON, with the times of "history"; a listing's key is ?list.
 
@@ -23,6 +24,8 @@ import threading
 import time
 
 PORT = 7776
+TOKEN = os.environ.get("KVNODE_TOKEN")
+AUTH_LINE = b"AUTH %s\n" % TOKEN.encode() if TOKEN else b""
 TIMEOUT_SECONDS = 60
 # A client must not keep a node from what is to go on beside it.
 PAUSE_SECONDS = int(os.environ.get("AUDIT_PAUSE_MS", 40)) / 1000
@@ -188,7 +191,7 @@ class Classic:
     @staticmethod
     def put(host, key, name, size):
         with Connection(host) as connection:
-            connection.send(itertools.chain([b"PUT %s\n" % key.encode()], pieces(key, name, size)), True)
+            connection.send(itertools.chain([AUTH_LINE + b"PUT %s\n" % key.encode()], pieces(key, name, size)), True)
             answer = connection.receive_all()
         if answer != key.encode() + b"\n":
             refuse(answer)
@@ -197,7 +200,7 @@ class Classic:
     @staticmethod
     def get(host, key):
         with Connection(host) as connection:
-            connection.send([b"GET %s\n" % key.encode()], True)
+            connection.send([AUTH_LINE + b"GET %s\n" % key.encode()], True)
             first = connection.receive_until(b"\n")
             if first.startswith(b"ERROR: "):
                 if first.endswith(b"no such key\n"):
@@ -208,7 +211,7 @@ class Classic:
     @staticmethod
     def delete(host, key):
         with Connection(host) as connection:
-            connection.send([b"DEL %s\n" % key.encode()], True)
+            connection.send([AUTH_LINE + b"DEL %s\n" % key.encode()], True)
             if answer := connection.receive_all():
                 refuse(answer)
         return ""
@@ -218,6 +221,8 @@ class HTTP:
     @staticmethod
     def begin(host, method, key, fields="", parts=()):
         """Sends a request and receives the head of its answer: its status and fields."""
+        if TOKEN:
+            fields += "Authorization: Bearer %s\r\n" % TOKEN
         connection = Connection(host)
         try:
             head = "%s /%s HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n%s\r\n" % (method, key, host, fields)
