@@ -2,11 +2,13 @@
 # Builds kvnode and runs its tests. The last line says how they went; before it stand a line a step and suite, and
 # what failed. All that was written is kept, in a directory that is named, if something failed.
 #
-# usage: [KVNODE_LONG=1] test.sh [--all | --sixth 1…6]
+# usage: [KVNODE_LONG=1] [KVNODE_SETUP=NAME] test.sh [--all | --sixth 1…6 | --upgrade COMMIT]
 #
 # Tests with the tag `slow` or `needs:PROGRAM` are left out; --all runs them too. --sixth runs only tests that are left out
 # otherwise: that sixth of the slow ones, and all that are not slow. The long form implies --all unless a sixth is named, runs loads
 # and faults for longer, also on five booted machines, upgrades from earlier releases, and repeats more suites with encryption.
+# --upgrade builds that earlier release, and runs only the tests of upgrades from it. With KVNODE_SETUP=readme, lone or by-hand, only
+# the suites that have set-ups run, in that one.
 #
 # Needs Debian with a Swift toolchain on PATH, and port 7776 of 127.0.0.1…4 free. What else the chosen tests need is installed
 # with apt, as root or through sudo.
@@ -38,6 +40,10 @@ selection=quick
 # The suites that have such tests, the options that make bats run only these, and the programs in their tags.
 suites=() needs=()
 declare -A filters
+# For each suite that has set-ups, a line a run: the set-up and the options.
+declare -A runs
+# The commit of --upgrade.
+earlier=
 
 main() {
   read_arguments "$@"
@@ -51,14 +57,15 @@ main() {
   # What runs beside this shell does not hear of Ctrl-C, nor of the end of this shell.
   trap 'trap "" TERM; kill 0; exit 130' INT TERM
 
-  if ! is_sixth; then step "format" check_format; fi
+  if is_whole; then step "format" check_format; fi
   # An optimized build keeps only one processor busy for most of its time, and takes longest: the other build gives way to it.
   build_package >"$results/package-build.log" 2>&1 &
   packager=$!
-  if ! is_sixth; then
+  if is_whole; then
     step "build" nice swift build --build-tests -debug-info-format none
     run_unit_tests
   fi
+  if [[ $earlier ]]; then step "earlier release" build_earlier; fi
   step "package" unpack_package
   run_suites
   all_passed=$((failed == 0 && passed > 0))
@@ -71,8 +78,9 @@ read_arguments() {
     0:) if [[ ${KVNODE_LONG-} ]]; then selection=all; fi ;;
     1:--all) selection=all ;;
     '2:--sixth '[1-6]) selection=$2 ;;
+    '2:--upgrade '*) earlier=$2 ;;
     *)
-      echo "test.sh: unknown arguments: $*; usage: [KVNODE_LONG=1] test.sh [--all | --sixth 1…6]" >&2
+      echo "test.sh: unknown arguments: $*; usage: [KVNODE_LONG=1] [KVNODE_SETUP=NAME] test.sh [--all | --sixth 1…6 | --upgrade COMMIT]" >&2
       exit 64
       ;;
   esac
@@ -84,16 +92,54 @@ read_arguments() {
 
 is_sixth() { [[ $selection == [1-6] ]]; }
 
+is_whole() { ! is_sixth && [[ ! $earlier && ! ${KVNODE_SETUP-} ]]; }
+
 select_tests() {
   local listed suite options
+  if [[ $earlier ]]; then
+    select_upgrades
+    return
+  fi
+  select_setups
   listed=$(Tests/EndToEnd/helpers/lib/selection.py suites "$selection")
   while read -r suite options; do
+    if [[ ${KVNODE_SETUP-} && ! -v runs[$suite] ]]; then continue; fi
     suites+=("$suite")
     filters[$suite]=$options
   done <<<"$listed"
   listed=$(Tests/EndToEnd/helpers/lib/selection.py needs "$selection")
   read -ra needs <<<"$listed"
   if is_sixth; then Tests/EndToEnd/helpers/lib/selection.py describe "$selection"; fi
+}
+
+select_setups() {
+  local listed suite run
+  # Only root can mount the disks of the README's cluster; for others the suites choose a cluster by hand.
+  if ((EUID != 0)) && [[ ! ${KVNODE_SETUP-} ]]; then return; fi
+  listed=$(Tests/EndToEnd/helpers/lib/selection.py setups "$selection")
+  while read -r suite run; do
+    if [[ $suite ]]; then runs[$suite]+=$run$'\n'; fi
+  done <<<"$listed"
+}
+
+select_upgrades() {
+  if ! grep -qF "@test \"from $earlier," Tests/EndToEnd/package/upgrade.bats; then
+    echo "test.sh: package/upgrade.bats has no upgrade from $earlier" >&2
+    exit 64
+  fi
+  if ! git cat-file -e "$earlier^{commit}" 2>/dev/null; then
+    printf 'skipped (1): the history does not have %s, as in a shallow clone\n0 passed, 0 failed, 1 skipped\n' "$earlier"
+    exit 0
+  fi
+  suites=(package/upgrade)
+  filters["package/upgrade"]="--filter $earlier"
+}
+
+# Here, since the suites reach no other host. KVNODE_E1AF79B and the like may name a build already.
+build_earlier() {
+  if [[ -v KVNODE_${earlier^^} ]]; then return; fi
+  export "KVNODE_${earlier^^}=$results/$earlier/kvnode"
+  scripts/build-commit "$earlier" "$results/$earlier"
 }
 
 # step NAME COMMAND...: a step without which the rest makes no sense.
@@ -192,17 +238,20 @@ run_suites() {
   announce "suites"
   fetch_clients "$results" "${needs[@]}"
   hide_other_programs "$results/hidden" "${needs[@]}"
+  export KVNODE_SHARED=$results
   start_machines
-  for suite in "${LONG_SUITES[@]}"; do start_file "$suite" "$suite"; done
-  for suite in "${ENCRYPTED_SUITES[@]}"; do start_file "encrypted-$suite" "$suite" KVNODE_TLS=1; done
+  for suite in "${LONG_SUITES[@]}"; do start_runs "$suite"; done
+  if [[ ! ${KVNODE_SETUP-} ]]; then
+    for suite in "${ENCRYPTED_SUITES[@]}"; do start_file "encrypted-$suite" "$suite" KVNODE_TLS=1; done
+  fi
   for suite in "${suites[@]}"; do
-    if [[ $suite != machines/* ]] && ! is_among "$suite" "${LONG_SUITES[@]}"; then start_file "$suite" "$suite"; fi
+    if [[ $suite != machines/* ]] && ! is_among "$suite" "${LONG_SUITES[@]}"; then start_runs "$suite"; fi
   done
   wait
   for suite in "$results"/*.suite; do count_suite "$suite"; done
   echo "the slowest: $(sort -rn "$results"/*.seconds | head -n 10 | paste -sd , | sed 's/,/, /g')"
   sed -nE 's/^ok [0-9]+ .* # skip ?//p' "$results"/*.suite | sort | uniq -c | sed -E 's/^ *([0-9]+) /skipped (\1): /'
-  if [[ $selection == quick ]]; then echo "tests that are slow or need further programs were left out: ./test.sh --all runs them too"; fi
+  if [[ $selection == quick && ! $earlier ]]; then echo "tests that are slow or need further programs were left out: ./test.sh --all runs them too"; fi
 }
 
 # The suites on booted machines run one after the other. They have no tag needs:, so the options of one fit all.
@@ -216,6 +265,21 @@ start_machines() {
   if ((${#files[@]} == 0)); then return; fi
   start_suite machines in_session "${own_mounts[@]}" env BATS_FORMATTER=cat "BATS_OPTIONS=$options" \
     Tests/EndToEnd/machines/run "${files[@]}"
+}
+
+# start_runs SUITE: runs it once, or in each of its set-ups.
+start_runs() {
+  local lines line words
+  if [[ ! -v runs[$1] ]]; then
+    start_file "$1" "$1"
+    return
+  fi
+  mapfile -t lines <<<"${runs[$1]%$'\n'}"
+  for line in "${lines[@]}"; do
+    read -ra words <<<"$line"
+    SUITE_SUFFIX=@${words[0]} start_suite "$1@${words[0]}" apart env "KVNODE_SETUP=${words[0]}" \
+      bats --formatter cat --timing "${words[@]:1}" "Tests/EndToEnd/$1.bats"
+  done
 }
 
 # start_file NAME SUITE [VARIABLE=VALUE]: runs a file of Tests/EndToEnd, unless all of it is left out: an empty suite counts as a failure.
@@ -233,8 +297,8 @@ start_suite() {
 }
 
 run_suite() {
-  local status=0 report=$results/${1//\//-}.suite start=$SECONDS told niceness=0
-  if is_among "${1#encrypted-}" "${PROMPT_SUITES[@]}"; then niceness=-5; fi
+  local status=0 report=$results/${1//\//-}.suite start=$SECONDS told niceness=0 suite=${1%@*}
+  if is_among "${suite#encrypted-}" "${PROMPT_SUITES[@]}"; then niceness=-5; fi
   told=$("${@:2}" 2>&1 | Tests/EndToEnd/helpers/lib/brief.py "$report") || status=$?
   # A suite that cannot even be read, or a test that did not run, fails without a line of its own.
   if ((status != 0)) && ! grep -q '^not ok ' "$report"; then

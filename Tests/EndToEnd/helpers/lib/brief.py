@@ -5,6 +5,7 @@ Everything that comes goes to the file. Ends with status 1 if a suite had no tes
 which is no failure of a test, and need be none of bats.
 """
 import collections
+import os
 import re
 import sys
 import time
@@ -20,7 +21,7 @@ def say(line):
 
 class Suite:
     def __init__(self, path):
-        self.name = "/".join(path.split("/")[-2:]).removesuffix(".bats")
+        self.name = "/".join(path.split("/")[-2:]).removesuffix(".bats") + os.environ.get("SUITE_SUFFIX", "")
         self.start = time.monotonic()
         self.counts = collections.Counter()
 
@@ -30,7 +31,7 @@ class Suite:
         facts = ["%d passed" % self.counts["passed"]]
         facts += ["%d %s" % (self.counts[kind], kind) for kind in ("failed", "skipped") if self.counts[kind]]
         seconds = time.monotonic() - self.start
-        say("%-4s %-28s  %s, %.0f s" % ("ok" if good else "FAIL", self.name, ", ".join(facts), seconds))
+        say("%-4s %-34s  %s, %.0f s" % ("ok" if good else "FAIL", self.name, ", ".join(facts), seconds))
         return good
 
 

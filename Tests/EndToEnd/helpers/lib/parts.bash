@@ -36,11 +36,11 @@ gives() { curl --silent --show-error --fail "$(url "$1" "$2")" | cmp - "$3"; }
 # part_sizes KEY: those of its parts, in one line.
 part_sizes() { curl --silent --fail "$(url 1 "$1?parts")" | awk 'NR > 1 { print $2 }' | paste -sd ' '; }
 
-part_files() { find "$CLUSTER"/node?/values -name '%00kvnode%2Fpart%2F*' -size +0; }
+part_files() { find_values -name '%00kvnode%2Fpart%2F*' -size +0; }
 
 has_part_files() { (($(part_files | wc -l) == $1)); }
 
-has_no_records() { [[ -z $(find "$CLUSTER"/node?/values -name '*%2Fopen%2F*' -size +0) ]]; }
+has_no_records() { [[ -z $(find_values -name '*%2Fopen%2F*' -size +0) ]]; }
 
 # bytes_of FILE FIRST COUNT
 bytes_of() { dd if="$1" iflag=skip_bytes,count_bytes skip="$2" count="$3" bs=1M status=none; }

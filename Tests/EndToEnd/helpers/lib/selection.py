@@ -2,16 +2,20 @@
 """The end-to-end tests that test.sh runs, chosen by their tags.
 
     selection.py suites SELECTION [DIRECTORY]    a line for each suite with such tests: its name and the options for bats
+    selection.py setups SELECTION [DIRECTORY]    the same for each run of a suite that has set-ups, with the set-up after the name
     selection.py needs SELECTION [DIRECTORY]     the programs that their tags needs:PROGRAM name
     selection.py describe SELECTION [DIRECTORY]  how many tests of which suites these are
 
 SELECTION is `all`, `quick` (neither `slow` nor `needs:`), or 1 to 6: that sixth of the slow tests, and all tests that only their
 `needs:` keeps out of `quick`. DIRECTORY is Tests/EndToEnd by default.
 
+KVNODE_SETUP names the set-up. Without it, each test runs on the README's cluster, or by hand if it has the tag `only:by-hand`.
+
 The slow tests of a suite stay together, because some share a build or continue one another. The sixths take about equally long by
 helpers/data/slow-seconds.txt.
 """
 
+import os
 import re
 import sys
 from collections.abc import Iterable, Iterator
@@ -25,6 +29,10 @@ Choice = tuple[str, list[list[str]], list[Tags]]
 SIXTHS = ["1", "2", "3", "4", "5", "6"]
 # For a suite that slow-seconds.txt does not list.
 USUAL_SECONDS = 40
+
+# The filter for the tests of each set-up.
+SETUPS = {"readme": ["!only:by-hand"], "by-hand": ["!only:readme"], "lone": ["!only:by-hand", "!only:readme", "!only:clusters"]}
+EACH_TEST_ONCE = {"readme": SETUPS["readme"], "by-hand": ["only:by-hand"]}
 
 TAGS = re.compile(r"\s*#\s*bats\s+(file|test)_tags=(.*)")
 TEST = re.compile(r"\s*@test\s.*\s\{")
@@ -97,6 +105,22 @@ def select(selection: str, directory: Path) -> Iterator[Choice]:
             yield name, lists, tests
 
 
+def options(lists: Iterable[list[str]]) -> str:
+    return " ".join(f"--filter-tags {','.join(wanted)}" for wanted in lists)
+
+
+def print_setups(chosen: list[Choice], directory: Path) -> None:
+    named = os.environ.get("KVNODE_SETUP")
+    if named and named not in SETUPS:
+        sys.exit(f"KVNODE_SETUP={named}: expected readme, lone or by-hand")
+    for name, lists, tests in chosen:
+        if "load ../helpers/lib/setups" not in (directory / f"{name}.bats").read_text().split("\n"):
+            continue
+        for setup, more in ({named: SETUPS[named]} if named else EACH_TEST_ONCE).items():
+            if any(fits(tags, more) for tags in tests):
+                print(name, setup, options(wanted + more for wanted in lists))
+
+
 def describe(chosen: list[Choice]) -> None:
     for title, is_slow in (("slow tests", True), ("tests that are not slow", False)):
         counts = {name: sum(("slow" in tags) == is_slow for tags in tests) for name, _, tests in chosen}
@@ -104,12 +128,14 @@ def describe(chosen: list[Choice]) -> None:
 
 
 def main(verb: str = "", selection: str = "", directory: str | Path = Path(__file__).resolve().parents[2]) -> None:
-    if verb not in ("suites", "needs", "describe") or selection not in ("quick", "all", *SIXTHS):
+    if verb not in ("suites", "setups", "needs", "describe") or selection not in ("quick", "all", *SIXTHS):
         sys.exit(__doc__)
     chosen = list(select(selection, Path(directory)))
     if verb == "suites":
         for name, lists, _ in chosen:
-            print(name, *(f"--filter-tags {','.join(wanted)}" for wanted in lists))
+            print(name, options(lists))
+    elif verb == "setups":
+        print_setups(chosen, Path(directory))
     elif verb == "needs":
         print(*(tag.removeprefix("needs:") for tag in needs(tags for _, _, tests in chosen for tags in tests)))
     else:

@@ -63,6 +63,6 @@ outcome() {
 }
 
 # copies_of PATTERN: the files with bytes, on all hosts, whose names match.
-copies_of() { find "$CLUSTER"/node?/values -name "$1" -size +0 | sort; }
+copies_of() { find_values -name "$1" -size +0 | sort; }
 
 has_copies() { (($(copies_of "$1" | wc -l) == $2)); }
