@@ -1,33 +1,27 @@
-# What applications expect of S3's answers beyond the usual, against three copies on four nodes.
+# What applications expect of S3's answers beyond the usual.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
 load ../helpers/lib/parts
 load ../helpers/lib/s3
+load ../helpers/lib/setups
 
 setup_file() {
-  export CLUSTER=$BATS_FILE_TMPDIR/cluster
-  mkdir "$CLUSTER"
-  require_free_ports
-  write_configurations
-  configure_s3 other
-  echo "below=sha256:$(printf below | sha256sum | cut -d ' ' -f 1) s3:$SECRET write:making-buckets/own/ write:not-made/own/" \
-    >>"$CLUSTER/tokens"
-  configure all copies '[Cluster]' Replicas=3 SplitAbove=64M '[Access]' 'Anonymous=read:public/ read:minio/health/ready'
+  prepare_cluster closed
+  configure all suite '[Cluster]' SplitAbove=64M '[Access]' 'Anonymous=read:public/ read:minio/health/ready'
   configure 2 page '[HTTP]' Page=yes
-  configure 3 region '[S3]' Region=here '[HTTP]' Page=yes AllowedHosts=known.example
-  be_patient
+  if [[ $SETUP != lone ]]; then configure 3 region '[S3]' Region=here '[HTTP]' Page=yes AllowedHosts=known.example; fi
   start_cluster
-  for node in "${NODES[@]}"; do eventually 60 has_layout "$node"; done
+  give_key other all
+  give_key adder 'read,list,create:restic/ delete:restic/locks/'
+  give_key below 'write:making-buckets/own/ write:not-made/own/'
 }
 
-has_layout() { curl --silent --user main:main "$(url "$1" '?status')" | jq -e '.layout and (.progress | not)'; }
-
-teardown_file() { kill_cluster; }
+teardown_file() { remove_cluster; }
 
 setup() {
-  cd "$BATS_TEST_TMPDIR" || return
+  enter_test
   use_s3
 }
 
@@ -37,6 +31,7 @@ check() { WITH_REGION=http://127.0.0.3:$PORT /usr/bin/python3 "$HELPERS/clients/
 
 @test "part 1 of an object in one piece is a range, with the object's checksum" { check first_part; }
 
+# bats test_tags=only:clusters
 @test "a bucket that exists is the own of every key that may write there, and any region will do unless Region= is set" {
   check making_buckets
 }
@@ -63,6 +58,7 @@ signed() {
   run -1 grep hidden body
 }
 
+# bats test_tags=only:clusters
 @test "with Page=yes a verified signature passes under any name, and nothing else does" {
   local form host=(-H 'Host: s3.elsewhere.example')
   assert_equal 200 "$(signed 2 public -X PUT "${host[@]}")"
@@ -71,7 +67,7 @@ signed() {
   assert_equal 200 "$(http -H 'x-amz-date: 20260101T000000Z' "$(url 2 public/key)")"
   assert_equal 403 "$(http -H 'x-amz-date: 20260101T000000Z' "${host[@]}" "$(url 2 public/key)")"
   assert_matches '<Code>AccessDenied</Code>.*AllowedHosts=' "$(cat body)"
-  assert_equal 403 "$(http --user main:main -F key=form -F file=value "${host[@]}" "$(url 2 public)")"
+  assert_equal 403 "$(http --user "main:$SECRET" -F key=form -F file=value "${host[@]}" "$(url 2 public)")"
   assert_matches 'AllowedHosts=' "$(cat body)"
   mapfile -t form < <(check form_fields)
   assert_equal 204 "$(http "${form[@]}" -F file=value "${host[@]}" "$(url 2 form-fields)")"
@@ -93,23 +89,24 @@ signed() {
   assert_equal 200 "$(http -H "x-amz-content-sha256: $(sha256sum </dev/null | cut -c 1-64)" "$(url 1 minio/health/cluster)")"
   assert_equal 404 "$(signed 1 minio/health/cluster)"
   assert_equal 200 "$(http --head "$(url 1 minio/health/live)")"
-  assert_equal 200 "$(http --user main:main "$(url 1 minio/health/live)")"
+  assert_equal 200 "$(http --user "main:$SECRET" "$(url 1 minio/health/live)")"
   assert_equal 401 "$(http "$(url 1 minio/health/other)")"
   assert_equal 401 "$(http "$(url 1 'minio/health/cluster?maintenance=true')")"
   assert_equal 401 "$(http -X DELETE "$(url 1 minio/health/live)")"
-  assert_equal 201 "$(http --user main:main -X PUT --data-binary value "$(url 1 minio/health/live)")"
-  assert_equal '200 value' "$(http --user main:main "$(url 4 minio/health/live)") $(cat body)"
+  assert_equal 201 "$(http --user "main:$SECRET" -X PUT --data-binary value "$(url 1 minio/health/live)")"
+  assert_equal '200 value' "$(http --user "main:$SECRET" "$(url 4 minio/health/live)") $(cat body)"
   assert_equal '200 ok' "$(http "$(url 4 minio/health/live)") $(cat body)"
 }
 
+# bats test_tags=only:readme
 @test "a probe does not depend on the hosts of its key" {
   echo value >value
-  assert_equal 201 "$(http --user main:main -T value "$(url 1 minio/health/ready)")"
+  assert_equal 201 "$(http --user "main:$SECRET" -T value "$(url 1 minio/health/ready)")"
   is_value() { curl --silent "$(url 1 minio/health/ready)" | cmp - value; }
   eventually 60 is_value
   for node in 2 3 4; do kill -STOP "$(node_pid "$node")"; done
   assert_equal '200 ok' "$(http --max-time 30 "$(url 1 minio/health/ready)") $(cat body)"
   for node in 2 3 4; do kill_node "$node"; done
   assert_equal '200 ok' "$(http "$(url 1 minio/health/ready)") $(cat body)"
-  assert_equal 503 "$(http --user main:main "$(url 1 minio/health/ready)")"
+  assert_equal 503 "$(http --user "main:$SECRET" "$(url 1 minio/health/ready)")"
 }

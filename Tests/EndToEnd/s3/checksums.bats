@@ -1,16 +1,20 @@
-# Checksums, conditional deletions, forms and attributes of S3, with three copies. helpers/clients/s3_checksums.py has the requests.
+# Checksums, conditional deletions, forms and attributes of S3. helpers/clients/s3_checksums.py has the requests.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
 load ../helpers/lib/s3
+load ../helpers/lib/setups
 
-setup_file() { start_copies_for_s3; }
+setup_file() {
+  prepare_cluster mixed
+  start_cluster
+}
 
-teardown_file() { kill_cluster; }
+teardown_file() { remove_cluster; }
 
 setup() {
-  cd "$BATS_TEST_TMPDIR" || return
+  enter_test
   use_s3
 }
 

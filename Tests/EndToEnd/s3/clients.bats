@@ -1,21 +1,24 @@
-# The programs that people have for S3, against three copies on four nodes, one of which is killed in the midst.
+# The programs that people have for S3. With three copies, a host is killed in the midst.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
 load ../helpers/lib/s3
+load ../helpers/lib/setups
 
 setup_file() {
-  start_copies_for_s3
+  prepare_cluster closed
+  start_cluster
+  give_key adder 'read,list,create:restic/ delete:restic/locks/'
   # The tree is made once, for all tests of this file.
   export TREE=$BATS_FILE_TMPDIR/tree
   make_tree
 }
 
-teardown_file() { kill_cluster; }
+teardown_file() { remove_cluster; }
 
 setup() {
-  cd "$BATS_TEST_TMPDIR" || return
+  enter_test
   use_s3
   start_killed
 }
@@ -30,7 +33,7 @@ teardown() { kill_started; }
   aws s3 cp s3://aws/big - | cmp - "$TREE/big"
   aws s3api head-object --bucket aws --key big >described
   assert_equal '"\"'"$(jq -r .ETag described | tr -d '"' | cut -d - -f 1)"'-3\""' "$(jq .ETag described)"
-  curl --silent --fail "http://127.0.0.1:$PORT/aws/big" | cmp - "$TREE/big"
+  ask_as_main 1 'aws/big' | cmp - "$TREE/big"
   killing 4 aws s3 sync "$TREE" s3://aws/tree --quiet
   aws s3 sync s3://aws/tree back --quiet
   diff --recursive --exclude empty "$TREE" back
@@ -96,18 +99,18 @@ print(client.generate_presigned_url(sys.argv[2], Params={"Bucket": "presigned", 
 
 # as_adder KEY CURL-ARGUMENT...: prints the status.
 as_adder() {
-  curl --silent --output /dev/null --write-out '%{http_code}' --aws-sigv4 aws:amz:us-east-1:s3 --user "adder:$SECRET" \
+  curl --silent --output /dev/null --write-out '%{http_code}' --aws-sigv4 aws:amz:us-east-1:s3 --user "adder:$SECRET-adder" \
     --header 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "${@:2}" "$ENDPOINT/$1"
 }
 
 # bats test_tags=slow,needs:restic
 @test "restic with a token that can only add: whoever steals it destroys no snapshot" {
-  export RESTIC_REPOSITORY=s3:$ENDPOINT/restic RESTIC_PASSWORD=secret AWS_ACCESS_KEY_ID=adder
+  export RESTIC_REPOSITORY=s3:$ENDPOINT/restic RESTIC_PASSWORD=secret AWS_ACCESS_KEY_ID=adder AWS_SECRET_ACCESS_KEY=$SECRET-adder
   restic snapshots --quiet >/dev/null 2>&1 || restic init --quiet
   restic backup --quiet "$TREE/photos"
   run restic forget --quiet --keep-last 1 --group-by '' --prune latest
   ((status != 0))
-  curl --silent --fail "http://127.0.0.1:$PORT/restic?list&limit=10000" | jq -r '.values[].key' >keys
+  ask_as_main 1 'restic?list&limit=10000' | jq -r '.values[].key' >keys
   (($(wc -l <keys) > 4))
   # restic/locks/ is for those who work on the repository.
   grep -v '^restic/locks/' keys | while read -r key; do
@@ -152,7 +155,7 @@ as_adder() {
   cmp mounted/big "$TREE/big"
   assert_equal 'big directory' "$(find mounted -mindepth 1 -maxdepth 1 -printf '%f\n' | sort | xargs)"
   umount mounted
-  curl --silent --fail "http://127.0.0.1:$PORT/s3fs/directory/text" | grep -qx text
+  ask_as_main 1 's3fs/directory/text' | grep -qx text
 }
 
 # bats test_tags=slow,needs:duplicity

@@ -1,4 +1,5 @@
 # An upload in parts is completed once, whenever the node dies and however often the client asks.
+# Only on a lone host are all steps calls of one process, at which it can be killed: this suite has no other set-up.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 

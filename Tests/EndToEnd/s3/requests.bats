@@ -5,26 +5,24 @@
 load ../helpers/lib/support
 load ../helpers/lib/s3
 load ../helpers/lib/certificates
+load ../helpers/lib/setups
 
 setup_file() {
-  export CLUSTER=$BATS_FILE_TMPDIR/cluster
-  require_free_ports
-  found_cluster
-  write_configurations
-  configure_s3
-  be_patient
+  prepare_cluster mixed
   start_cluster
+  give_key adder 'read,list,create:restic/ delete:restic/locks/'
+  give_key reader read,list
 }
 
-teardown_file() { kill_cluster; }
+teardown_file() { remove_cluster; }
 
-setup() { cd "$BATS_TEST_TMPDIR" || return; }
+setup() { enter_test; }
 
 # s3 NODE PATH CURL-ARGUMENT...: prints the status; the answer is in `body`, its head in `fields`. What is sent is not signed,
 # unless `sent` is its SHA-256; nor is it encrypted, unless `scheme` is https.
 s3() {
   curl --silent --max-time 30 --cacert "$CLUSTER/pem/ours.pem" --output body \
-    --aws-sigv4 aws:amz:us-east-1:s3 --user "${as:-main}:${secret:-$SECRET}" \
+    --aws-sigv4 aws:amz:us-east-1:s3 --user "${as:-main}:${secret:-$SECRET${as:+-$as}}" \
     --header "x-amz-content-sha256: ${sent:-UNSIGNED-PAYLOAD}" --dump-header fields --write-out '%{http_code}' "${@:3}" \
     "${scheme:-http}://$(node_address "$1"):$PORT/$2"
 }
@@ -62,8 +60,8 @@ field() { awk -v name="$1:" 'tolower($1) == name { sub(/^[^ ]* /, ""); sub(/\r$/
   secret=somebody-elses-secret refuses SignatureDoesNotMatch 403 1 access
   assert_matches "for the host .*127.0.0.1:$PORT" "$(cat body)"
   as=nobody refuses InvalidAccessKeyId 403 1 access
-  as=reader secret=$READER_SECRET refuses AccessDenied 403 1 access/x --upload-file "$BATS_TEST_FILENAME"
-  as=reader secret=$READER_SECRET refuses NoSuchKey 404 1 access/x
+  as=reader refuses AccessDenied 403 1 access/x --upload-file "$BATS_TEST_FILENAME"
+  as=reader refuses NoSuchKey 404 1 access/x
   refuses RequestTimeTooSkewed 403 1 access -H 'x-amz-date: 20200101T000000Z'
 }
 
@@ -415,8 +413,9 @@ requests() {
 
 has_more_requests() { (($(requests "$1") > $2)); }
 
-has_no_parts() { [[ -z $(find "$CLUSTER"/node?/values -name "*$1*" -size +0) ]]; }
+has_no_parts() { [[ -z $(find_values -name "*$1*" -size +0) ]]; }
 
+# bats test_tags=only:by-hand
 @test "neither the checksums of parts nor their removal take a request each, and a completed upload leaves no part" {
   s3 1 many -X PUT
   s3 1 'many/x?uploads' -X POST -H 'x-amz-checksum-algorithm: CRC32'
@@ -455,7 +454,7 @@ has_no_uploads() { (($(uploads "$1") == 0)); }
 
 has_expired() { (($(for node in "${NODES[@]}"; do metric "$node" kvnode_expired_uploads_total; done | paste -sd+) >= $1)); }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "an unfinished upload is given up, with its parts, and so is a resumable one" {
   configure all expiry '[S3]' UploadExpiry=1min
   for node in "${NODES[@]}"; do kill -HUP "$(node_pid "$node")"; done
@@ -466,13 +465,13 @@ has_expired() { (($(for node in "${NODES[@]}"; do metric "$node" kvnode_expired_
   assert_equal 200 "$(s3 1 "given-up/x?partNumber=1&uploadId=$id" --upload-file value)"
   assert_equal 1 "$(uploads given-up)"
   curl --silent --fail --upload-file value -H 'Upload-Complete: ?0' "http://127.0.0.2:$PORT/given-up/y"
-  assert_equal 2 "$(find "$CLUSTER"/node?/values -size 300000c | wc -l)"
+  assert_equal 2 "$(find_values -size 300000c | wc -l)"
   eventually 200 has_no_uploads given-up
   refuses NoSuchUpload 404 1 "given-up/x?uploadId=$id"
   eventually 200 grep -q 'given-up/y.*is given up' "$CLUSTER"/node?.log
   has_expired 2
   # Of the parts nothing is left on any disk.
-  assert_equal '' "$(find "$CLUSTER"/node?/values -size 300000c)"
+  assert_equal '' "$(find_values -size 300000c)"
 }
 
 # bats test_tags=slow
@@ -488,15 +487,19 @@ has_expired() { (($(for node in "${NODES[@]}"; do metric "$node" kvnode_expired_
 
 encrypts() { curl --silent --fail --cacert "$CLUSTER/pem/ours.pem" "https://$(node_address "$1"):$PORT/?health"; }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:clusters
 @test "all of it goes over TLS too" {
   mkdir "$CLUSTER/pem"
-  make_authority ours
-  for node in "${NODES[@]}"; do
-    make_certificate "$node" ours "IP:$(node_address "$node")"
-    use_tls "$node"
-  done
-  for node in "${NODES[@]}"; do kill -HUP "$(node_pid "$node")"; done
+  if [[ $SETUP == readme ]]; then
+    cp "$CLUSTER/node1/authority.pem" "$CLUSTER/pem/ours.pem"
+  else
+    make_authority ours
+    for node in "${NODES[@]}"; do
+      make_certificate "$node" ours "IP:$(node_address "$node")"
+      use_tls "$node"
+    done
+    for node in "${NODES[@]}"; do kill -HUP "$(node_pid "$node")"; done
+  fi
   for node in "${NODES[@]}"; do eventually 20 encrypts "$node"; done
   random_file value 20000000
   export scheme=https

@@ -1,31 +1,24 @@
-# A bucket's lifecycle, CORS, policy and ACL, set by real clients, against three copies on four nodes.
+# A bucket's lifecycle, CORS, policy and ACL, set by real clients.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
 load ../helpers/lib/parts
 load ../helpers/lib/s3
+load ../helpers/lib/setups
 
 setup_file() {
-  export CLUSTER=$BATS_FILE_TMPDIR/cluster
-  mkdir "$CLUSTER"
-  require_free_ports
-  write_configurations
-  configure_s3
-  add_key writer read,write,delete,list
-  add_key manager manage:permissions/
-  configure all copies '[Cluster]' Replicas=3 '[Access]' Anonymous=none '[S3]' Domain=s3.test
-  be_patient
+  prepare_cluster closed
+  configure all suite '[S3]' Domain=s3.test
   start_cluster
-  eventually 60 has_layout
+  give_key writer read,write,delete,list
+  give_key manager manage:permissions/
 }
 
-has_layout() { curl --silent --user main:main "$(url 2 '?status')" | jq -e '.layout and (.progress | not)'; }
-
-teardown_file() { kill_cluster; }
+teardown_file() { remove_cluster; }
 
 setup() {
-  cd "$BATS_TEST_TMPDIR" || return
+  enter_test
   use_s3
   echo text >value
 }
@@ -34,11 +27,11 @@ check() { /usr/bin/python3 "$HELPERS/clients/s3_rules.py" "$1"; }
 
 # rules PREFIX: the rules below it, as another host than the clients' has them.
 rules() {
-  curl --silent --fail --user main:main "$(url 4 '?rules')" |
+  curl --silent --fail --user "main:$SECRET" "$(url 4 '?rules')" |
     jq -r --arg prefix "$1" '.rules[] | select(.prefix | startswith($prefix)) | "\(.prefix) \(.text)"'
 }
 
-set_rule() { KVNODE_TOKEN=main "${KVNODE%/*}/kvctl" rule set --node 127.0.0.1 "$@"; }
+set_rule() { kvctl rule set "$@"; }
 
 # anonymously FOLDER: the statuses of reading, listing and storing there.
 anonymously() { echo "$(http "$(url 3 "$1value")") $(http "$(url 3 "$1?list")") $(http --upload-file value "$(url 3 "$1$RANDOM")")"; }
@@ -139,7 +132,7 @@ ilm/ expires after 3d if smaller than 1024 bytes' "$(rules ilm/)"
   assert_equal text "$(s3_curl "$ENDPOINT/dated/a")"
 }
 
-is_gone() { [[ $(http --user main:main "$(url 3 "$1")") == 404 ]]; }
+is_gone() { [[ $(http --user "main:$SECRET" "$(url 3 "$1")") == 404 ]]; }
 
 # bats test_tags=slow,needs:s3cmd
 @test "s3cmd sets a lifecycle, CORS and the bucket's ACL" {

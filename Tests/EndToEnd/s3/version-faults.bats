@@ -1,4 +1,5 @@
 # Versions and locks stay exact if the node dies or stalls in the midst of a request of S3.
+# Only on a lone host are all steps calls of one process, at which it can be killed: this suite has no other set-up.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 

@@ -1,30 +1,23 @@
-# S3's versioning and Object Lock, with real clients, against three copies on four nodes.
+# S3's versioning and Object Lock, with real clients.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
 load ../helpers/lib/s3
+load ../helpers/lib/setups
 
 setup_file() {
-  export CLUSTER=$BATS_FILE_TMPDIR/cluster
-  mkdir "$CLUSTER"
-  require_free_ports
-  write_configurations
-  configure_s3
-  add_key writer read,write,delete,list
-  add_key purger purge
-  configure all copies '[Cluster]' Replicas=3 SplitAbove=64M '[Access]' Anonymous=none
-  be_patient
+  prepare_cluster closed
+  configure all suite '[Cluster]' SplitAbove=64M
   start_cluster
-  eventually 60 has_layout
+  give_key writer read,write,delete,list
+  give_key purger purge
 }
 
-has_layout() { plain '?status' | jq -e '.layout and (.progress | not)'; }
-
-teardown_file() { kill_cluster; }
+teardown_file() { remove_cluster; }
 
 setup() {
-  cd "$BATS_TEST_TMPDIR" || return
+  enter_test
   use_s3
   start_killed
   echo text >value
@@ -38,7 +31,7 @@ teardown() {
 check() { /usr/bin/python3 "$HELPERS/clients/s3_versions.py" "$1"; }
 
 # plain PATH CURL-ARGUMENT...: plain HTTP, with the key that may do everything.
-plain() { curl --silent --user main:main "${@:2}" "$(url 4 "$1")"; }
+plain() { curl --silent --user "main:$SECRET" "${@:2}" "$(url 4 "$1")"; }
 
 # s3 PATH CURL-ARGUMENT...: prints the status, and leaves the answer in `body`.
 s3() {
@@ -113,6 +106,7 @@ has_versions() { (($(history "$1" | wc -l) == $2)); }
   eventually 90 has_versions lifecycle/never 0
 }
 
+# bats test_tags=only:readme
 @test "versioning and locks need all hosts, and a refused request leaves no bucket without them" {
   assert_equal 200 "$(s3 earlier -X PUT)"
   assert_equal 200 "$(create_with_locks locked-earlier)"
@@ -133,8 +127,8 @@ has_versions() { (($(history "$1" | wc -l) == $2)); }
   plain vault/key --fail --upload-file value
   plain vault/expiring --fail --upload-file value
   version=$(history vault/key)
-  printf 'AUTH main\nPUT vault/key\nother' | talk 1 -N
-  printf 'AUTH main\nDEL vault/key\n' | talk 1
+  printf 'AUTH %s\nPUT vault/key\nother' "$SECRET" | talk 1 -N
+  printf 'AUTH %s\nDEL vault/key\n' "$SECRET" | talk 1
   has_versions vault/key 3
   assert_equal 403 "$(plain "vault/key?version=$version" -X DELETE --output body --write-out '%{http_code}')"
   assert_equal 403 "$(s3 "vault/key?versionId=$version" -X DELETE -H 'x-amz-bypass-governance-retention: true')"
@@ -206,7 +200,7 @@ is_later_than() { (($(date +%s) > $1)); }
   local intact target options=(--config "$PWD/pgbackrest.conf" --stanza main)
   PATH=$(pg_config --bindir):$PATH
   printf '%s\n' '[global]' repo1-type=s3 "repo1-s3-endpoint=$ENDPOINT" repo1-s3-uri-style=path repo1-s3-bucket=database \
-    repo1-s3-region=us-east-1 repo1-s3-key=writer "repo1-s3-key-secret=$SECRET" repo1-path=/repository repo1-bundle=y \
+    repo1-s3-region=us-east-1 repo1-s3-key=writer "repo1-s3-key-secret=$SECRET-writer" repo1-path=/repository repo1-bundle=y \
     repo1-retention-full=2 "lock-path=$PWD" "spool-path=$PWD" log-level-file=off start-fast=y \
     '[main]' "pg1-path=$PWD/data" "pg1-socket-path=$PWD" pg1-user=postgres >pgbackrest.conf
   backrest() { as_user "$PGBACKREST" "${options[@]}" "$@"; }
@@ -223,7 +217,7 @@ is_later_than() { (($(date +%s) > $1)); }
   eventually 10 is_later_than "$intact"
   as_user pg_ctl --pgdata data stop
   rm -r data
-  AWS_ACCESS_KEY_ID=writer aws --endpoint-url "$ENDPOINT" s3 rm --quiet --recursive s3://database
+  AWS_ACCESS_KEY_ID=writer AWS_SECRET_ACCESS_KEY=$SECRET-writer aws --endpoint-url "$ENDPOINT" s3 rm --quiet --recursive s3://database
   run ! backrest restore
   backrest restore --repo 1 --repo-target-time "$(date --utc --date "@$intact" '+%F %T+00')" --type time --target "$target" \
     --target-action promote

@@ -15,10 +15,12 @@ from botocore.exceptions import ClientError
 
 ENDPOINT, SECRET = os.environ["ENDPOINT"], os.environ["AWS_SECRET_ACCESS_KEY"]
 BUCKET = sys.argv[1].replace("_", "-")
+HOST = "node1" if os.environ.get("KVNODE_SETUP") == "lone" else "node2"
 MIB = 1 << 20
 
 
-def connect(key: str = "main", secret: str = SECRET, endpoint: str = ENDPOINT) -> Any:
+def connect(key: str = "main", secret: str = "", endpoint: str = ENDPOINT) -> Any:
+    secret = secret or (SECRET if key == "main" else f"{SECRET}-{key}")
     config = Config(read_timeout=200, retries={"max_attempts": 2}, signature_version="s3v4")
     return boto3.client("s3", endpoint_url=endpoint, aws_access_key_id=key, aws_secret_access_key=secret, config=config)
 
@@ -29,7 +31,7 @@ def refused(call: Callable[..., Any], code: str, details: dict[str, str], **argu
     except ClientError as failure:
         error: dict[str, str] = failure.response["Error"]
         assert error["Code"] == code and details.items() <= error.items(), error
-        assert failure.response["ResponseMetadata"]["HostId"] == "node2", failure.response
+        assert failure.response["ResponseMetadata"]["HostId"] == HOST, failure.response
         return error
     raise SystemExit(f"expected {code} for {arguments}")
 

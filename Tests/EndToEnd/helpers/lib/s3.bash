@@ -2,7 +2,7 @@
 # What the suites of S3 share. To be loaded after support.bash.
 
 # Those of the access keys main, which may do all, and reader, which may not.
-readonly SECRET=wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY
+readonly SECRET=$MAIN_SECRET
 readonly READER_SECRET=another-secret-of-many-letters
 
 # configure_s3 [NAME...]: gives all nodes the access keys. Each NAME is a further key that may do everything, with the secret
@@ -21,9 +21,6 @@ configure_s3() {
   chmod 600 "$tokens" "$secret"
   configure all s3 '[Access]' "Tokens=$tokens" '[Cluster]' "Secret=$secret"
 }
-
-# add_key NAME PERMISSIONS
-add_key() { echo "$1=sha256:$(printf %s "$1" | sha256sum | cut -d ' ' -f 1) s3:$SECRET $2" >>"$CLUSTER/tokens"; }
 
 # start_copies_for_s3 [NAME...]: a cluster with three copies of each value on four nodes, for all tests of a file.
 start_copies_for_s3() {
@@ -84,9 +81,14 @@ kill_started() {
   for node in "${started_nodes[@]}"; do kill_node "$node"; done
 }
 
-# killing N COMMAND...: kills node N once the command has brought it something, and starts it again after the command.
+# killing N COMMAND...: kills node N once the command has brought it something, and starts it again after the command. With one
+# copy no host may fail, so it only runs the command.
 killing() {
   local node=$1 command
+  if [[ ${COPIES-} == 1 ]]; then
+    "${@:2}"
+    return
+  fi
   touch begun
   "${@:2}" &
   command=$!
@@ -98,7 +100,7 @@ killing() {
 
 # has_begun N COMMAND: node N has got something since, or all of it went to the others.
 has_begun() {
-  find "$CLUSTER/node$1"/{values,staging} -type f -newer begun ! -name probe | grep -q . || process_is_gone "$2"
+  [[ $(find_in "$1" values -type f -newer begun; find_in "$1" staging -type f -newer begun ! -name probe) ]] || process_is_gone "$2"
 }
 
 # fetched_client NAME: sets `client` to where a client is that Debian does not have (helpers/lib/fetch-client). Without it the test is
