@@ -1,14 +1,23 @@
 # A value that a node makes of stored bytes gets its checksum only if those were verified. A damaged copy is quarantined and mended.
 
+# bats file_tags=only:readme
+
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
 load ../helpers/lib/parts
 load ../helpers/lib/uploads
+load ../helpers/lib/setups
 
-setup() { start_three_copies; }
+setup() {
+  enter_test
+  prepare_cluster usual
+  configure all parts '[Cluster]' SplitAbove=64M
+  start_cluster
+  assert_equal 200 "$(s3 1 bucket -X PUT)"
+}
 
-teardown() { kill_cluster; }
+teardown() { remove_cluster; }
 
 # rot PATTERN OFFSET COUNT: changes a byte in the first COUNT of a value's three copies. Sets `node` to the host of the first.
 rot() {
@@ -18,7 +27,7 @@ rot() {
     dd if="$file" bs=1 skip="$2" count=1 status=none | tr '\000-\377' '\001-\377\000' |
       dd of="$file" bs=1 seek="$2" conv=notrunc status=none
   done
-  node=$(copies_of "$1" | sed -n '1s:.*/node\([1-4]\)/values/.*:\1:p')
+  node=$(copies_of "$1" | sed -n '1s:.*/node\([1-4]\)/disk.*:\1:p')
 }
 
 # are_all PATTERN FILE: there are three copies, with those bytes.

@@ -4,17 +4,24 @@
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
+load ../helpers/lib/setups
 
 setup() {
-  prepare_test_cluster
+  enter_test
+  prepare_cluster open
   # What ends at all has waited for none of these. A test shortens the one that it is about.
   configure all 00-patience '[Limits]' ConnectTimeout=1h HeaderTimeout=1h IdleTimeout=1h
-  cd "$BATS_TEST_TMPDIR" || return
   # Of the tests' two ends, node 1 is asked and node 2 owns the key.
+  if [[ $SETUP == by-hand ]]; then key=$(key_owned_by 2 key); fi
+}
+
+# With disks, only a running cluster knows the owners.
+start_with_key() {
+  start_cluster
   key=$(key_owned_by 2 key)
 }
 
-teardown() { kill_cluster; }
+teardown() { remove_cluster; }
 
 # get_fails_with LINE, put_fails_with LINE: asked of node 1, about the key.
 get_fails_with() { assert_equal "ERROR: GET $key: $1" "$(echo "GET $key" | timeout 120 nc 127.0.0.1 7776)"; }
@@ -56,6 +63,7 @@ absent() {
 # accepts_nothing N: node N's port is not listened on.
 accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
 
+# bats test_tags=only:by-hand
 @test "the owner is down: the error names it and its address, at once" {
   for node in 1 3 4; do start_node $node; done
   get_fails_with 'node2 (127.0.0.2:7776) cannot be reached: connection refused'
@@ -63,6 +71,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   assert_equal "ERROR: DEL $key: node2 (127.0.0.2:7776) cannot be reached: connection refused" "$(del 1 "$key")"
 }
 
+# bats test_tags=only:by-hand
 @test "the owner is down: its client that sends megabytes gets the error, not a reset" {
   start_node 1
   head -c 16M /dev/zero >value
@@ -70,6 +79,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
     "$(put 1 "$key" value)"
 }
 
+# bats test_tags=only:by-hand
 @test "one node down leaves the keys of the others as they were" {
   start_cluster
   echo value >value
@@ -81,6 +91,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   done
 }
 
+# bats test_tags=only:by-hand
 @test "the owner's host does not answer: an error after ConnectTimeout=" {
   configure 1 timeouts '[Limits]' ConnectTimeout=300ms
   start_node 1
@@ -90,6 +101,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   both_time_out_with 'node2 (127.0.0.2:7776) cannot be reached: no answer within 0.3 seconds (ConnectTimeout=)'
 }
 
+# bats test_tags=only:by-hand
 @test "the owner has no room: PUT is refused before the value is sent, DEL works" {
   configure 2 space '[Node]' MinFree=1000T
   start_cluster
@@ -105,6 +117,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   staging_is_empty 2
 }
 
+# bats test_tags=only:by-hand
 @test "the owner hangs before it answers: an error after IdleTimeout=" {
   configure 1 timeouts '[Limits]' IdleTimeout=1s ${KVNODE_TLS:+ConnectTimeout=3s}
   start_node 1
@@ -120,6 +133,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   eventually 10 absent
 }
 
+# bats test_tags=only:by-hand
 @test "the owner hangs in the midst of a PUT: an error after IdleTimeout=, and nothing is stored" {
   # The client pauses until the owner has been stopped, which must not be what takes too long.
   configure 1 timeouts '[Limits]' IdleTimeout=15s
@@ -135,6 +149,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   absent
 }
 
+# bats test_tags=only:by-hand
 @test "the owner hangs in the midst of a GET: a reset after IdleTimeout=" {
   # Long enough for the client's own pause not to be the reason.
   configure 1 timeouts '[Limits]' IdleTimeout=15s
@@ -146,6 +161,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   assert_equal 104 "$client_status"
 }
 
+# bats test_tags=only:by-hand
 @test "the owner dies in the midst of a PUT: an error, and nothing is stored" {
   start_cluster
   start_putting 1 bytes=1000000 shut read
@@ -161,6 +177,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   absent
 }
 
+# bats test_tags=only:by-hand
 @test "the owner dies in the midst of a PUT: the value that was there before stays" {
   start_cluster
   random_file before 100000
@@ -174,7 +191,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
 }
 
 @test "a client whose own node dies in the midst of its PUT gets a reset or an early end, never the key" {
-  start_cluster
+  start_with_key
   start_putting 2 bytes=1000000 shut read
   kill_node 2
   touch go-on
@@ -186,6 +203,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   absent
 }
 
+# bats test_tags=only:by-hand
 @test "the owner dies in the midst of a GET: the client sees a reset, not an end" {
   start_cluster
   start_getting 1
@@ -198,7 +216,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
 
 # bats test_tags=slow
 @test "a client whose own node dies in the midst of its GET sees a reset, not an end" {
-  start_cluster
+  start_with_key
   start_getting 2
   kill_node 2
   touch go-on
@@ -207,7 +225,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
 }
 
 @test "a client that resets its connection in the midst of a PUT stores nothing" {
-  start_cluster
+  start_with_key
   for node in 1 2; do
     start_putting $node reset
     touch go-on
@@ -219,7 +237,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
 }
 
 @test "a client that resets after its last byte, before its end of stream, stores nothing" {
-  start_cluster
+  start_with_key
   for node in 1 2; do
     start_client putter 127.0.0.$node text="PUT $key\\n" bytes=4000000 await="$PWD/go-on" reset
     eventually 10 has_staged 2 4000000
@@ -234,7 +252,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
 
 @test "a PUT of stated length is answered without an end of stream, unless more bytes have come" {
   local node
-  start_cluster
+  start_with_key
   for node in 1 2; do
     start_client putter 127.0.0.$node text="PUT $key 4000000\\n" bytes=4000000 read
     finish_client putter
@@ -256,7 +274,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
 # As a file that grows while it is sent.
 @test "a PUT to which more comes after the stated bytes stores nothing, and no value cut short" {
   local node
-  start_cluster
+  start_with_key
   for node in 1 2; do
     # The rest comes a moment later. It may be too late only if this machine is too busy to run the client.
     for _ in {1..20}; do
@@ -272,14 +290,14 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
 @test "netcat-traditional, which cannot half-close, stores a value of stated length" {
   local netcat
   netcat=$(command -v nc.traditional) || skip 'no nc.traditional'
-  start_cluster
+  start_with_key
   head -c 3000000 /dev/urandom >value
   assert_equal "$key" "$( (echo "PUT $key 3000000"; cat value) | timeout 120 "$netcat" 127.0.0.1 7776)"
   get 2 "$key" | cmp - value
 }
 
 @test "a client that is killed in the midst of a PUT with a stated length stores nothing" {
-  start_cluster
+  start_with_key
   for node in 1 2; do
     start_client putter 127.0.0.$node text="PUT $key 8000000\\n" bytes=4000000 await="$PWD/never"
     eventually 10 has_staged 2 1000000
@@ -292,7 +310,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
 
 # bats test_tags=slow
 @test "a client that is killed in the midst of a GET leaves the nodes serving" {
-  start_cluster
+  start_with_key
   for node in 1 2; do
     start_getting $node
     kill -KILL "$(cat getter.pid)"
@@ -303,8 +321,9 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   done
 }
 
+# bats test_tags=only:clusters
 @test "the relay dies in the midst of a PUT: its owner stores nothing" {
-  start_cluster
+  start_with_key
   start_putting 1 bytes=1000000 shut read
   kill_node 1
   touch go-on
@@ -315,8 +334,9 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   absent
 }
 
+# bats test_tags=only:clusters
 @test "the relay dies in the midst of a PUT of stated length, nearly all of it sent: its owner stores nothing" {
-  start_cluster
+  start_with_key
   start_client putter 127.0.0.1 text="PUT $key 4000001\\n" bytes=4000000 await="$PWD/go-on" read
   eventually 10 has_staged 2 4000000
   kill_node 1
@@ -327,8 +347,9 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   absent
 }
 
+# bats test_tags=only:clusters
 @test "the relay dies in the midst of a GET: the client sees a reset, and the owner goes on" {
-  start_cluster
+  start_with_key
   start_getting 1
   kill_node 1
   touch go-on
@@ -337,6 +358,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   get 3 "$key" | cmp - value
 }
 
+# bats test_tags=only:by-hand
 @test "a node that was killed and started again serves what it had, also to those that knew it before" {
   start_cluster
   random_file value 5000000
@@ -355,7 +377,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
 
 # bats test_tags=slow
 @test "a node that was restarted at once is not taken for a failure by a relay with an old connection" {
-  start_cluster
+  start_with_key
   random_file value 300000
   for _ in 1 2 3; do
     assert_equal "$key" "$(put 1 "$key" value)"
@@ -369,14 +391,15 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
 }
 
 @test "every node killed at once and started again" {
-  start_cluster
+  start_with_key
   random_file value 1000000
   for node in "${NODES[@]}"; do put 1 "$(key_owned_by "$node" all)" value; done
   kill_cluster
-  start_cluster
+  start_with_key
   for node in "${NODES[@]}"; do get 1 "$(key_owned_by "$node" all)" | cmp - value; done
 }
 
+# bats test_tags=only:by-hand
 @test "leftovers in staging/ are emptied at the start" {
   start_node 2
   kill_node 2
@@ -386,6 +409,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   staging_is_empty 2
 }
 
+# bats test_tags=only:by-hand
 @test "nodes with values and different peer lists: the error names the host, and nothing is stored" {
   unfound_cluster
   # The same nodes in another order.
@@ -394,12 +418,13 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   for node in "${NODES[@]}"; do launch_node "$node"; done
   eventually 30 waits_for 'node2 lists other hosts'
   put_fails_with 'no layout yet: node2 lists other hosts'
-  assert_equal '' "$(find "$CLUSTER"/node?/values -name "$key")"
+  assert_equal '' "$(find_values -name "$key")"
 }
 
 # waits_for REASON: why node 1 has no layout.
 waits_for() { [[ $(curl --silent "$(url 1 '?status')" | jq -r .progress) == "no layout yet: $1" ]]; }
 
+# bats test_tags=only:by-hand
 @test "a node that takes itself for another: an error, no loop" {
   unfound_cluster
   sed -i -e 's/^Name=node2/Name=node3/' "$CLUSTER/node2.conf"

@@ -1,19 +1,21 @@
-# Many clients at once: everyone gets what is theirs, whole.
+# Many clients at once: everyone gets what is theirs, whole. Only with one copy does every writer of a contested key learn its outcome.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
+load ../helpers/lib/setups
 
 setup_file() {
-  prepare_suite_cluster
+  prepare_cluster open
+  configure all names '[HTTP]' 'AllowedHosts=bench test'
   # No timeout ends a request that hangs, so that it is not taken for a slow one.
   configure all 00-patience '[Limits]' ConnectTimeout=1h HeaderTimeout=1h IdleTimeout=1h
   start_cluster
 }
 
-teardown_file() { kill_cluster; }
+teardown_file() { remove_cluster; }
 
-setup() { cd "$BATS_TEST_TMPDIR" || return; }
+setup() { enter_test; }
 
 # all_succeed PID...: waits for all, so that none is left, and fails if any did.
 all_succeed() {
@@ -81,7 +83,7 @@ put_then_get() {
 # How many GETs node 2 has answered one by one.
 single_reads() { metric 2 'kvnode_requests_total{dialect="http",operation="GET",outcome="ok"}' | awk '{ sum += $1 } END { print sum + 0 }'; }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "small values that are fetched together are the latest" {
   local keys=() number before
   for number in 1 2 3 4 5; do keys+=("$(key_owned_by 2 "together$number-")"); done
@@ -98,7 +100,7 @@ single_reads() { metric 2 'kvnode_requests_total{dialect="http",operation="GET",
   return 1
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "of concurrent PUTs of one key one wins whole" {
   for owner in 1 3; do
     key=$(key_owned_by $owner contested)
@@ -114,7 +116,7 @@ single_reads() { metric 2 'kvnode_requests_total{dialect="http",operation="GET",
       get "$node" "$key" >winner
       is_one_of winner letter*
     done
-    staging_is_empty $owner
+    on_all_copies staging_is_empty $owner
   done
 }
 
@@ -157,6 +159,7 @@ single_reads() { metric 2 'kvnode_requests_total{dialect="http",operation="GET",
   done
 }
 
+# bats test_tags=only:by-hand
 @test "PUT, GET and DEL of one key at once never make an error but 'no such key'" {
   random_file value 300000
   pids=()

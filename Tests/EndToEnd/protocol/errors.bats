@@ -3,16 +3,17 @@
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
+load ../helpers/lib/setups
 
 setup_file() {
-  prepare_suite_cluster
+  prepare_cluster open
   configure all limits '[Limits]' MaxValueSize=1M ConnectTimeout=1h HeaderTimeout=1h IdleTimeout=1h
   start_cluster
 }
-teardown_file() { kill_cluster; }
+teardown_file() { remove_cluster; }
 
 setup() {
-  cd "$BATS_TEST_TMPDIR" || return
+  enter_test
   # One key of the node that is asked, and one that it must relay.
   own=$(key_owned_by 1 own)
   other=$(key_owned_by 2 other)
@@ -192,6 +193,7 @@ absent() {
   done
 }
 
+# bats test_tags=only:by-hand
 @test "a client that does not take its value for IdleTimeout= is reset" {
   shorten IdleTimeout=2s
   # Larger than what sockets hold, and put by hand: MaxValueSize= is for those who PUT.

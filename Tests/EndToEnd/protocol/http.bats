@@ -3,22 +3,24 @@
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
+load ../helpers/lib/setups
 
 setup_file() {
-  export CLUSTER=$BATS_FILE_TMPDIR/cluster
+  prepare_cluster open
   configure all limits '[Limits]' MaxValueSize=64M
-  start_patient_suite_cluster
+  start_cluster
 }
 
-teardown_file() { kill_cluster; }
+teardown_file() { remove_cluster; }
 
 setup() {
   local node
-  cd "$BATS_TEST_TMPDIR" || return
+  enter_test
   # A node that a test has killed and started again ends with that test.
   for node in "${NODES[@]}"; do
     if node_is_gone "$node"; then start_node "$node"; fi
   done
+  await_cluster
   # A key of node 1 and one of node 4: asked through node 1, the first is served there and the second is relayed.
   own=$(key_owned_by 1 "$BATS_TEST_NUMBER-own")
   other=$(key_owned_by 4 "$BATS_TEST_NUMBER-other")
@@ -338,16 +340,16 @@ eof_is_early() { [[ $1 == 18 || $1 == 56 ]]; }
   store "$other" value
   for request in GET HEAD DELETE; do
     assert_matches '^HTTP/1.1 20[04] ' \
-      "$(raw 1 "$request /$other HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n")"
+      "$(raw 1 "$request /$other HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n")"
   done
   # Nor do they end the connection if the request is not about a value.
   for request in 'GET /?list' 'GET /?status' 'GET /?health' 'GET /' 'OPTIONS /' "OPTIONS /$other"; do
-    request+=' HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n'
+    request+=' HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n'
     assert_equal 2 "$(raw 1 "$request$request" | grep -ao 'HTTP/1.1 20[04] ' | wc -l)"
   done
   store "$other" value
   assert_matches '^HTTP/1.1 400 ' \
-    "$(raw 1 "DELETE /$other HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n")"
+    "$(raw 1 "DELETE /$other HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n")"
   assert_equal 200 "$(http "$(url 1 "$other")")"
 }
 
@@ -396,12 +398,12 @@ is_allowed() {
 }
 
 @test "of 32 clients that create the same key at once, exactly one wins" {
-  http_python load/race.py create "$other" 32
-  http_python load/race.py create "$own" 32
+  http_python load/race.py create "$other" 32 "$COPIES"
+  http_python load/race.py create "$own" 32 "$COPIES"
 }
 
 @test "of 32 clients that replace the same version at once, exactly one wins, round after round" {
-  http_python load/race.py replace "$other" 32
+  http_python load/race.py replace "$other" 32 "$COPIES"
 }
 
 @test "404 for what is not there, and DELETE that says whether it was" {
@@ -434,8 +436,8 @@ is_allowed() {
 }
 
 @test "411 for a PUT that does not say how its value ends; 400 without a key" {
-  assert_matches '^HTTP/1.1 411 ' "$(raw 1 "PUT /$own HTTP/1.1\r\nHost: x\r\n\r\n")"
-  assert_matches '^HTTP/1.1 411 ' "$(raw 1 "PUT /$other HTTP/1.1\r\nHost: x\r\n\r\n")"
+  assert_matches '^HTTP/1.1 411 ' "$(raw 1 "PUT /$own HTTP/1.1\r\nHost: localhost\r\n\r\n")"
+  assert_matches '^HTTP/1.1 411 ' "$(raw 1 "PUT /$other HTTP/1.1\r\nHost: localhost\r\n\r\n")"
   assert_matches '^HTTP/1.1 411 ' "$(raw 1 "PUT /$other HTTP/1.0\r\n\r\n")"
   assert_equal 400 "$(http -X PUT --data '' "$(url 1 '')")"
   assert_equal 400 "$(http "$(url 1 "$(printf 'k%.0s' {1..1025})")")"
@@ -498,9 +500,10 @@ is_allowed() {
   done
 }
 
+# bats test_tags=only:by-hand
 @test "100 Continue is sent once the owner has agreed, and not before" {
   local owner
-  start_client waiting 127.0.0.1 text="PUT /$other HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n" touch="$PWD/begun" \
+  start_client waiting 127.0.0.1 text="PUT /$other HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\n" touch="$PWD/begun" \
     await="$PWD/stopped" text="Expect: 100-continue\r\n\r\n" read=25 touch="$PWD/invited" text=hello read
   eventually 10 test -e begun
   owner=$(node_pid 4)
@@ -520,7 +523,7 @@ is_allowed() {
 is_stored() { [[ $(curl --silent "$(url 2 "$1")") == "$2" ]]; }
 
 @test "an HTTP/1.1 client that does not ask is not told to continue, nor is one of HTTP/1.0" {
-  assert_matches '^HTTP/1.1 201 ' "$(raw 1 "PUT /$other HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n\r\nhello")"
+  assert_matches '^HTTP/1.1 201 ' "$(raw 1 "PUT /$other HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\n\r\nhello")"
   assert_matches '^HTTP/1.1 204 ' \
     "$(raw 1 "PUT /$other HTTP/1.0\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\nhello")"
 }
@@ -536,7 +539,7 @@ is_stored() { [[ $(curl --silent "$(url 2 "$1")") == "$2" ]]; }
 @test "Connection: close and HTTP/1.0, also with keep-alive, end the connection, and the answer says so" {
   echo one >one
   store "$other" one
-  get="GET /$other HTTP/1.1\r\nHost: x\r\n"
+  get="GET /$other HTTP/1.1\r\nHost: localhost\r\n"
   assert_equal 1 "$(client 1 text="${get}Connection: close\r\n\r\n${get}\r\n" read | grep -c '^HTTP/1.1 200')"
   assert_equal 1 "$(client 1 text="GET /$other HTTP/1.0\r\n\r\nGET /$other HTTP/1.0\r\n\r\n" read | grep -c '^HTTP/1.1 200')"
   kept="GET /$other HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\n"
@@ -586,10 +589,10 @@ abort_upload() {
 @test "an upload whose client half-closes too early commits nothing" {
   local key
   for key in "$own" "$other"; do
-    client 1 text="PUT /$key HTTP/1.1\r\nHost: x\r\nContent-Length: 100000\r\n\r\n" bytes=99999 shut read || true
-    client 1 text="PUT /$key HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n3e8\r\n" bytes=1000 text='\r\n' \
+    client 1 text="PUT /$key HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100000\r\n\r\n" bytes=99999 shut read || true
+    client 1 text="PUT /$key HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n3e8\r\n" bytes=1000 text='\r\n' \
       shut read || true
-    client 1 text="PUT /$key HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n3e8\r\n" bytes=1000 \
+    client 1 text="PUT /$key HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n3e8\r\n" bytes=1000 \
       text='\r\n0\r\n' shut read || true
     assert_equal 404 "$(http "$(url 2 "$key")")"
   done
@@ -687,6 +690,7 @@ abort_upload() {
   get 2 "$other" | cmp - value
 }
 
+# bats test_tags=only:by-hand
 @test "421 for a relayed request with another peer list, or to a node that is not the owner" {
   if [[ ${KVNODE_TLS-} ]]; then skip "where certificates tell who is a node, no stranger gets so far"; fi
   local mark=(-H 'Kvnode-Relayed-By: stranger')
@@ -700,6 +704,7 @@ abort_upload() {
   assert_equal 421 "$(http "${mark[@]}" -H 'Kvnode-Peers: 0123456789abcdef' "$(url 1 '?list')")"
 }
 
+# bats test_tags=only:by-hand
 @test "a download that breaks off is visible: the relay or the owner dies in its midst" {
   random_file value 60000000
   mkfifo fifo
@@ -726,6 +731,7 @@ breaks_off() {
   (($(stat -c %s part) >= 1000000 && $(stat -c %s part) < 60000000))
 }
 
+# bats test_tags=only:by-hand
 @test "503 with Retry-After and the owner's name while the owner is down" {
   kill_node 4
   echo one >one

@@ -1,11 +1,16 @@
 # Keys are bytes: any of them goes round, and none leaves its directory.
 
 load ../helpers/lib/support
+load ../helpers/lib/setups
 
-setup_file() { start_suite_cluster; }
-teardown_file() { kill_cluster; }
+setup_file() {
+  prepare_cluster usual
+  start_cluster
+}
 
-setup() { cd "$BATS_TEST_TMPDIR" || return; }
+teardown_file() { remove_cluster; }
+
+setup() { enter_test; }
 
 # file_of FORMAT PATH: where the value lies of the key that printf makes of FORMAT, found without our own code.
 file_of() {
@@ -16,16 +21,30 @@ file_of() {
   echo "$CLUSTER/node$(((slot > 0 ? slot - 1 : 0) / 16384 + 1))/values/${digest:0:2}/$2"
 }
 
+# contents_at FORMAT PATH: a line for each copy that has bytes there. With several copies, a deletion is an empty file for a while.
+contents_at() {
+  local file store
+  file=$(file_of "$1" "$2")
+  for store in $(stores '?'); do
+    if [[ -s $store/values/${file#*/values/} ]]; then awk 1 "$store/values/${file#*/values/}"; fi
+  done
+}
+
+# lies_at FORMAT PATH TEXT COUNT
+lies_at() { [[ $(contents_at "$1" "$2") == "$(yes "$3" | head -n "$4")" ]]; }
+
 # key_goes_round FORMAT PATH: through every node, and lies at PATH meanwhile.
 key_goes_round() {
   local node
   for node in "${NODES[@]}"; do
     # shellcheck disable=SC2059 # The format is the key.
     cmp <(raw "$node" "PUT $1\nvalue $node") <(printf "$1\n")
-    cmp "$(file_of "$1" "$2")" <(printf 'value %s' "$node")
+    on_all_copies lies_at "$1" "$2" "value $node" "$COPIES"
+    if [[ $SETUP == by-hand ]]; then cmp "$(file_of "$1" "$2")" <(printf 'value %s' "$node"); fi
     raw $((node % 4 + 1)) "GET $1\n" | cmp - <(printf 'value %s' "$node")
   done
   raw 1 "DEL $1\n" | cmp - /dev/null
+  on_all_copies lies_at "$1" "$2" '' 0
   [ ! -e "$(file_of "$1" "$2")" ]
 }
 
@@ -91,6 +110,7 @@ key_goes_round() {
   key_goes_round "$name.tail" "$name+/%2Etail"
 }
 
+# bats test_tags=only:by-hand
 @test "the longest name and the key that continues it live side by side" {
   name=$(printf 'y%.0s' {1..240})
   raw 1 "PUT $name\nshort" | cmp - <(echo "$name")
@@ -123,6 +143,7 @@ key_goes_round() {
   raw 2 'GET a/b\n' | cmp - <(printf slash)
 }
 
+# bats test_tags=only:by-hand
 @test "nothing lies outside of the places that the layout names" {
   for node in "${NODES[@]}"; do
     cd "$CLUSTER/node$node"

@@ -1,21 +1,28 @@
-# Values above SplitAbove=, which lie in parts.
+# Values above SplitAbove=, which lie in parts. A lone host splits none.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
 load ../helpers/lib/parts
+load ../helpers/lib/setups
 
 setup_file() {
   if [[ ${KVNODE_LONG-} ]]; then export BATS_TEST_TIMEOUT=3600; fi
   make_large_value
 }
 
-setup() { prepare_splitting_cluster; }
+setup() {
+  enter_test
+  export XDG_CACHE_HOME=$PWD/cache
+  prepare_cluster usual
+  configure all parts '[Cluster]' SplitAbove=64M PartRetention=1s
+}
 
-teardown() { kill_cluster; }
+teardown() { remove_cluster; }
 
 readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
 
+# bats test_tags=only:clusters
 @test "a value in parts is read whole and by ranges through every node, and is listed as what it is" {
   local node first=$((PART_BYTES - 1000))
   start_cluster
@@ -23,8 +30,9 @@ readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
     -H 'Want-Repr-Digest: md5=1' "$(url 1 film)")"
   assert_equal "$LARGE_TAG md5=:$(openssl md5 -binary "$LARGE" | base64):" "$(field ETag) $(field Repr-Digest)"
   assert_equal "$SIZES" "$(part_sizes film)"
-  assert_equal 3 "$(part_files | cut -d / -f 1-7 | sort -u | grep -o 'node[1-4]' | sort -u | wc -l)"
-  has_no_records
+  on_all_copies has_part_files $((3 * COPIES))
+  if [[ $SETUP == by-hand ]]; then assert_equal 3 "$(part_files | grep -o 'node[1-4]' | sort -u | wc -l)"; fi
+  on_all_copies has_no_records
   get 2 film | cmp - "$LARGE"
   for node in "${NODES[@]}"; do
     assert_equal 206 "$(http -r "$first-$((first + 99999))" "$(url "$node" film)")"
@@ -43,6 +51,7 @@ readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
   assert_equal "0 $PART_BYTES $((2 * PART_BYTES))" "$(awk '$1 == "part" && $5 ~ /^node/ { print $2 }' where | paste -sd ' ')"
 }
 
+# bats test_tags=only:by-hand
 @test "a value that a release without parts stored with the Content-Type of lists is served as it is" {
   local key node label="application/vnd.kvnode.parts; length=5000; checksum=${LARGE_TAG:6:32}"
   local -A types=([alike]=application/vnd.kvnode.partsy [labelled]=$label [long]=$label [listlike]=$label)
@@ -70,7 +79,7 @@ readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
   assert_equal 500 "$(http "$(url 1 listlike)")"
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "a value of unknown length is one file up to the limit, and in parts above it, through its owner and through others" {
   local key
   key=$(key_owned_by 1 key)
@@ -88,7 +97,7 @@ readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
   staging_is_empty 1
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "conditions name a value in parts by the checksum of all its bytes, and its parts go once it is replaced" {
   start_cluster
   echo small >small
@@ -105,7 +114,7 @@ readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
   eventually 30 has_part_files 0
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:clusters
 @test "a value that is refused, cut short or not what was stated leaves nothing, and the old one stays" {
   start_cluster
   echo old >old
@@ -117,15 +126,17 @@ readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
   assert_equal 400 "$(http -T old -H 'Content-Type: application/vnd.kvnode.parts; length=1' "$(url 1 key)")"
   gives 1 key old
   eventually 30 has_part_files 0
-  has_no_records
+  on_all_copies has_no_records
 }
 
+# bats test_tags=only:clusters
 @test "a part that cannot be had is an error or a reset, never a hole" {
   local names
   start_cluster
   put 1 key "$LARGE" "$LARGE_BYTES"
   mapfile -t names < <(curl --silent "$(url 1 'key?parts')" | awk 'NR > 1 { print $1 }')
-  rm "$(part_files | grep "${names[1]}")"
+  on_all_copies has_part_files $((3 * COPIES))
+  part_files | grep "${names[1]}" | xargs rm
   run ! curl --silent --fail --output copy "$(url 2 key)"
   (($(stat -c %s copy) <= PART_BYTES))
   assert_equal 500 "$(http -r "$PART_BYTES-" "$(url 3 key)")"
@@ -134,7 +145,7 @@ readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
   [[ ! -e fetched ]]
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "parts stay while the hosts with their list cannot be asked, while they are being uploaded, and for their readers" {
   local key other
   key=$(key_owned_by 1 key) other=$(key_owned_by 2 other)
@@ -158,13 +169,13 @@ readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
 # has_swept_beside N KEY: another node than N has removed parts of that key.
 has_swept_beside() { grep -h 'that no value needs' "$CLUSTER"/node[!"$1"].log | grep -qF "$2"; }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:clusters
 @test "kvctl sends parts to all hosts and fetches them from there, and goes on with a download" {
   start_cluster
   "$KVCTL" put key "$LARGE" --config "$CLUSTER/node1.conf"
   assert_equal "$SIZES" "$(part_sizes key)"
   assert_equal "200 $LARGE_TAG" "$(http --head "$(url 1 key)") $(field ETag)"
-  has_no_records
+  on_all_copies has_no_records
   "$KVCTL" get key -o copy --config "$CLUSTER/node1.conf"
   cmp copy "$LARGE"
   mv copy copy.part
@@ -175,7 +186,7 @@ has_swept_beside() { grep -h 'that no value needs' "$CLUSTER"/node[!"$1"].log | 
   "$KVCTL" get other --node 127.0.0.4 | cmp - "$LARGE"
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "clients of S3 store a value in parts at once or in parts of their own, and copy and tag it" {
   local md5 aws=(/usr/bin/aws --endpoint-url "$(url 2 '')")
   export AWS_ACCESS_KEY_ID=any AWS_SECRET_ACCESS_KEY=any AWS_DEFAULT_REGION=us-east-1 AWS_EC2_METADATA_DISABLED=true
@@ -199,7 +210,7 @@ has_swept_beside() { grep -h 'that no value needs' "$CLUSTER"/node[!"$1"].log | 
   eventually 30 has_part_files 9
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "parts are packed, cached and checked like other values, and put together without kvnode" {
   local node key=film
   configure 4 cache '[Node]' Cache=1G
@@ -215,11 +226,9 @@ has_swept_beside() { grep -h 'that no value needs' "$CLUSTER"/node[!"$1"].log | 
   cmp "$key" "$BATS_TEST_TMPDIR/text"
 }
 
+# bats test_tags=only:readme
 @test "with three copies a value in parts is written and read while a host is down, which gets its copies later" {
-  rm -rf "$CLUSTER"/node?
-  configure all copies '[Cluster]' Replicas=3
   start_cluster
-  eventually 60 has_layout
   kill_node 2
   assert_equal key "$(put 4 key "$LARGE")"
   assert_equal "$SIZES" "$(part_sizes key)"
@@ -233,13 +242,10 @@ has_swept_beside() { grep -h 'that no value needs' "$CLUSTER"/node[!"$1"].log | 
   eventually 120 has_part_files 0
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:readme
 @test "with three copies a value of unknown length replaces one in parts by its checksum, and no owner keeps its first file" {
   local node
-  rm -rf "$CLUSTER"/node?
-  configure all copies '[Cluster]' Replicas=3
   start_cluster
-  eventually 60 has_layout
   bytes_of "$LARGE" 0 $((PART_BYTES + 1)) >above
   assert_equal key "$(put 1 key above)"
   for node in "${NODES[@]}"; do
@@ -251,9 +257,7 @@ has_swept_beside() { grep -h 'that no value needs' "$CLUSTER"/node[!"$1"].log | 
   for node in "${NODES[@]}"; do eventually 10 staging_is_empty "$node"; done
 }
 
-has_layout() { curl --silent "$(url 1 '?cluster')" | jq -e '.nodes | all(.layout and (.progress | not))' >/dev/null; }
-
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "a value that no disk takes is stored, read and replaced under readers; in the long form also moved and deleted" {
   if ((EUID != 0)); then skip 'mounting needs root'; fi
   local scale=(160 400 4)

@@ -5,6 +5,7 @@
 load ../helpers/lib/support
 load ../helpers/lib/parts
 load ../helpers/lib/resumable
+load ../helpers/lib/setups
 
 setup_file() {
   if [[ ${KVNODE_LONG-} ]]; then export BATS_TEST_TIMEOUT=3600; fi
@@ -12,14 +13,16 @@ setup_file() {
 }
 
 setup() {
-  prepare_splitting_cluster
+  enter_test
+  export XDG_CACHE_HOME=$PWD/cache
+  prepare_cluster usual
   configure all parts '[Cluster]' PartRetention=1s
   random_file value 3000000
 }
 
 teardown() {
   if [[ ${cutter-} ]]; then kill "$cutter"; fi
-  kill_cluster
+  remove_cluster
 }
 
 # start_cutter BYTES [once]: a link to node 1 at 127.0.0.5.
@@ -42,9 +45,9 @@ start_cutter() {
   assert_equal '409 ?0 1000000' "$(append 4 5 10 0) $(field Upload-Complete) $(field Upload-Offset)"
   assert_equal 400 "$(append 4 1000000 10 1)"
   assert_equal "201 ?1 $(tag_of value)" "$(append 4 1000000 2000000 1) $(field Upload-Complete) $(field ETag)"
-  cmp value "$(value_file key key)"
+  on_all_copies has_all_copies key key value
   assert_equal '200 text/plain red' "$(http "$(url 2 key)") $(field Content-Type) $(field Kvnode-Meta-Colour)"
-  has_part_files 0
+  on_all_copies has_part_files 0
   # A client that has missed the answer gets it again, and a newer value stays.
   echo newer >newer
   put 1 key newer
@@ -57,7 +60,8 @@ start_cutter() {
 @test "a client that speaks the draft is told where to go on before it sends, and what it has sent is kept" {
   start_cluster
   {
-    printf 'PUT /key HTTP/1.1\r\nHost: x\r\nUpload-Draft-Interop-Version: 6\r\nUpload-Complete: ?1\r\nContent-Length: 3000000\r\n\r\n'
+    printf 'PUT /key HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer %s\r\n' "$MAIN_SECRET"
+    printf 'Upload-Draft-Interop-Version: 6\r\nUpload-Complete: ?1\r\nContent-Length: 3000000\r\n\r\n'
     head -c 1234567 value
     eventually 30 grep -q '^Location' fields
   } | talk 1 -N >fields || true
@@ -87,10 +91,11 @@ start_cutter() {
   assert_equal 204 "$(http -X DELETE "$(url 4 "$upload")")"
   assert_equal 404 "$(append 3 1000 1000 0)"
   gives 1 key other
-  has_part_files 0
-  has_no_records
+  on_all_copies has_part_files 0
+  on_all_copies has_no_records
 }
 
+# bats test_tags=only:by-hand
 @test "a token that can only add replaces nothing by an upload, and one that can only read begins none" {
   {
     echo "adder=sha256:$(printf adder | sha256sum | cut -d ' ' -f 1) create"
@@ -107,6 +112,7 @@ start_cutter() {
   assert_equal 412 "$(append 2 0 1000 1 "${adder[@]}")"
 }
 
+# bats test_tags=only:clusters
 @test "the fragments of a value in parts become equal parts, also if its length is known only at the end" {
   configure all parts '[Cluster]' SplitAbove=64M PartRetention=1s
   start_cluster
@@ -120,7 +126,7 @@ start_cutter() {
   assert_equal "$PART_BYTES $PART_BYTES 1000001" "$(part_sizes key)"
   assert_equal 204 "$(http -X DELETE "$(url 1 "$upload")")"
   gives 4 key value
-  has_part_files 3
+  on_all_copies has_part_files $((3 * COPIES))
 }
 
 # bats test_tags=slow
@@ -134,11 +140,12 @@ start_cutter() {
   start_cutter "$cut_bytes"
   "$KVCTL" put key "$file" --node 127.0.0.5
   (($(wc -l <cuts) >= 4))
-  cmp "$file" "$(value_file key key)"
-  has_no_records
+  on_all_copies has_all_copies key key "$file"
+  on_all_copies has_no_records
   assert_equal '' "$(ls "$XDG_CACHE_HOME/kvctl")"
 }
 
+# bats test_tags=only:by-hand
 @test "kvctl goes on where it was killed, although the node was killed too" {
   local client
   start_cluster
@@ -155,7 +162,7 @@ start_cutter() {
   "$KVCTL" put key "$LARGE" --node 127.0.0.2
   gives 3 key "$LARGE"
   (($(curl --silent http://127.0.0.2:7777/metrics | awk '/^kvnode_received_bytes_total/ { print int($2) }') < LARGE_BYTES))
-  has_no_records
+  on_all_copies has_no_records
 }
 
 @test "kvctl stores a file anew that an earlier run has stored unseen, if the value has been deleted since" {
@@ -177,7 +184,7 @@ completes() { state 1 >/dev/null && [[ $(append 1 "$(field Upload-Offset)" "$LAR
 
 has_bytes() { [[ $(state 1) =~ ^204\ ..\ [1-9] ]]; }
 
-# bats test_tags=slow,needs:chromium
+# bats test_tags=slow,needs:chromium,only:by-hand
 @test "the page brings a file whole over such a link" {
   configure all page '[HTTP]' Page=yes
   start_cluster

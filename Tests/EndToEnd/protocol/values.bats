@@ -3,12 +3,16 @@
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
+load ../helpers/lib/setups
 
-setup_file() { start_patient_suite_cluster; }
+setup_file() {
+  prepare_cluster usual
+  start_cluster
+}
 
-teardown_file() { kill_cluster; }
+teardown_file() { remove_cluster; }
 
-setup() { cd "$BATS_TEST_TMPDIR" || return; }
+setup() { enter_test; }
 
 # round_trip KEY FILE: puts through one node and gets through two, so that owner and relays each do both.
 round_trip() {
@@ -17,7 +21,7 @@ round_trip() {
   relay=$((owner % 4 + 1))
   for putter in "$owner" "$relay"; do
     assert_equal "$1" "$(put "$putter" "$1" "$2")"
-    cmp "$2" "$(value_file "$1" "$1")"
+    on_all_copies has_all_copies "$1" "$1" "$2"
     for getter in "$owner" "$relay"; do get "$getter" "$1" | cmp - "$2"; done
     del "$relay" "$1"
   done
@@ -55,7 +59,7 @@ round_trip() {
   round_trip like-a-request value
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "a value of 3 GiB, put and read through a relay" {
   bytes=$((3 << 30))
   free=$(df --output=avail -B1 "$CLUSTER" | tail -n 1)
@@ -70,6 +74,7 @@ round_trip() {
   del 3 "$key"
 }
 
+# bats test_tags=only:by-hand
 @test "only the owner writes anything" {
   random_file value $((24 << 20))
   key=$(key_owned_by 3 lonely)
@@ -95,12 +100,14 @@ round_trip() {
 @test "a stored value carries its attribute, and staging/ is empty" {
   echo value >value
   put 1 attributed value
+  on_all_copies has_all_copies attributed attributed value
   attribute=$(getfattr --absolute-names --only-values -n user.kvnode "$(value_file attributed attributed)" | od -An -v -tx1 | tr -d " \n")
   # Version 2, algorithm 1, a length of 6 bytes; then the time, the checksum, the upload, the ballot, and no flag.
   assert_matches '^02010000000000000006[0-9a-f]{48}[0-9a-f]{20}[0-9a-f]{20}00$' "$attribute"
-  for node in "${NODES[@]}"; do staging_is_empty "$node"; done
+  for node in "${NODES[@]}"; do on_all_copies staging_is_empty "$node"; done
 }
 
+# bats test_tags=only:by-hand
 @test "a file put into place by hand is served" {
   key=$(key_owned_by 2 by-hand)
   random_file value 100000
@@ -109,7 +116,7 @@ round_trip() {
 }
 
 @test "a line that arrives in pieces, and one that comes with its value" {
-  start_client pieces 127.0.0.1 text=PU text='T pie' text='ces\nfirst ' text=second shut read
+  start_client pieces 127.0.0.1 text="${AUTH_LINE-}PU" text='T pie' text='ces\nfirst ' text=second shut read
   finish_client pieces
   assert_equal 0 "$client_status"
   assert_equal pieces "$(cat pieces.out)"

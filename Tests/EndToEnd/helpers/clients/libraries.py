@@ -53,14 +53,14 @@ def pipeline(own, other):
     for number in range(40):
         key = (own if number % 2 else other).encode() + b"-%d" % number
         value = b"%d;" % number * (number * 50)
-        requests.append(b"PUT /%s HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s" % (key, len(value), value))
-        requests.append(b"PUT /%s HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n" % key)
-        requests.append(b"HEAD /%s HTTP/1.1\r\nHost: x\r\n\r\n" % key)
-        requests.append(b"PUT /%s HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s" % (key, len(value), value))
-        requests.append(b"GET /%s HTTP/1.1\r\nHost: x\r\n\r\n" % key)
-        requests.append(b"GET /%s-absent HTTP/1.1\r\nHost: x\r\n\r\n" % key)
-        requests.append(b"\r\nDELETE /%s HTTP/1.1\r\nHost: x\r\n\r\n" % key)
-        requests.append(b"GET /%s HTTP/1.1\r\nHost: x\r\n\r\n" % key)
+        requests.append(b"PUT /%s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s" % (key, len(value), value))
+        requests.append(b"PUT /%s HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n" % key)
+        requests.append(b"HEAD /%s HTTP/1.1\r\nHost: localhost\r\n\r\n" % key)
+        requests.append(b"PUT /%s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s" % (key, len(value), value))
+        requests.append(b"GET /%s HTTP/1.1\r\nHost: localhost\r\n\r\n" % key)
+        requests.append(b"GET /%s-absent HTTP/1.1\r\nHost: localhost\r\n\r\n" % key)
+        requests.append(b"\r\nDELETE /%s HTTP/1.1\r\nHost: localhost\r\n\r\n" % key)
+        requests.append(b"GET /%s HTTP/1.1\r\nHost: localhost\r\n\r\n" % key)
         expected += [("PUT", 201, None), ("PUT", 204, None), ("HEAD", 200, None), ("PUT", 204, None),
                      ("GET", 200, value), ("GET", 404, None), ("DELETE", 204, None), ("GET", 404, None)]
     connection = socket.create_connection((HOST, PORT), 60)

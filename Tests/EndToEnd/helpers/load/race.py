@@ -1,8 +1,9 @@
 #!/usr/bin/python3
-"""Clients that all want to be the one: race.py create|replace KEY CLIENTS
+"""Clients that all want to be the one: race.py create|replace KEY CLIENTS COPIES
 
 Each sends a conditional PUT with a value of its own through one of four nodes, all at the same moment. Fails unless
-exactly one is let through in each round, and unless its value is the one that is stored then.
+exactly one is let through in each round, and unless its value is the one that is stored then. With several copies, a write
+that is overtaken may be told that its outcome is unknown (docs/failures.md); it may be the winner only if no other is.
 """
 import http.client
 import sys
@@ -10,6 +11,7 @@ import threading
 
 ROUNDS = 8
 VALUE_BYTES = 50_000
+HAS_COPIES = int(sys.argv[4]) > 1
 
 
 def request(node, method, key, body=None, headers=None):
@@ -18,6 +20,8 @@ def request(node, method, key, body=None, headers=None):
     response = connection.getresponse()
     content = response.read()
     connection.close()
+    if HAS_COPIES and response.status == 503 and response.getheader("Kvnode-Outcome") == "unknown":
+        return "unknown", None, content
     return response.status, response.getheader("ETag"), content
 
 
@@ -37,11 +41,12 @@ def run_round(key, clients, number, condition):
         thread.join()
     winners = [index for index in range(clients) if statuses[index] in (201, 204)]
     losers = [index for index in range(clients) if statuses[index] == 412]
-    if len(winners) != 1 or len(losers) != clients - 1:
+    unknown = [index for index in range(clients) if statuses[index] == "unknown"]
+    if len(winners) > 1 or len(winners + losers + unknown) != clients or len(losers) < clients // 2:
         sys.exit("round %d: %s" % (number, statuses))
     status, tag, content = request(2, "GET", key)
-    if status != 200 or content != values[winners[0]]:
-        sys.exit("round %d: %d won, but its value is not stored" % (number, winners[0]))
+    if status != 200 or content not in [values[index] for index in winners or unknown]:
+        sys.exit("round %d: the value of no winner is stored: %s" % (number, statuses))
     return tag
 
 
