@@ -7,13 +7,17 @@ load ../helpers/lib/kvctl
 load ../helpers/lib/layout
 load ../helpers/lib/parts
 load ../helpers/lib/versions
+load ../helpers/lib/setups
 
-setup() { prepare_versions; }
+setup() {
+  enter_test
+  prepare_cluster usual
+}
 
-teardown() { kill_cluster; }
+teardown() { remove_cluster; }
 
 @test "old versions expire, also when their rule is removed, and leave no file" {
-  start_with 1
+  start_cluster
   keep short/ 2s
   keep long/ 7d
   write 1 short/a one
@@ -28,11 +32,11 @@ teardown() { kill_cluster; }
   eventually 30 has_no_files
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:clusters
 @test "the parts of an old version stay until it is removed" {
   local first
   configure all parts '[Cluster]' SplitAbove=64M PartRetention=1s
-  start_with 1
+  start_cluster
   keep docs/ 7d
   random_file large "$LARGE_BYTES"
   assert_equal 201 "$(http -T large "$(url 1 docs/film)")"
@@ -41,26 +45,28 @@ teardown() { kill_cluster; }
   # Once these have gone, every host has looked at the others too.
   assert_equal 201 "$(http -T large "$(url 1 film)")"
   write 2 film small
-  eventually 60 has_part_files 3
-  eventually 60 counts_as_old "$LARGE_BYTES"
+  eventually 60 has_part_files $((3 * COPIES))
+  eventually 60 counts_as_old $((COPIES * LARGE_BYTES))
   gives 3 "docs/film?version=$first" large
   assert_equal "$LARGE_BYTES" "$(curl --silent "$(url 2 'docs/film?versions')" | jq '.versions[1].size')"
   assert_equal 204 "$(http -X PUT "$(url 4 "docs/film?restore=$first")")"
   assert_equal 204 "$(http -X DELETE "$(url 4 "docs/film?version=$first")")"
-  eventually 60 has_part_files 3
+  eventually 60 has_part_files $((3 * COPIES))
   gives 1 docs/film large
   eventually 60 counts_as_old 0
 }
 
 # counts_as_old BYTES: the status says so, apart from small values and lists.
 counts_as_old() {
-  curl --silent "$(url 1 '?cluster')" | jq -e --argjson bytes "$1" '[.. | .old_version_bytes? // 0] | add - $bytes | . >= 0 and . < 1000'
+  curl --silent "$(url 1 '?cluster')" | jq -e --argjson bytes "$1" --argjson copies "$COPIES" \
+    '[.. | .old_version_bytes? // 0] | add - $bytes | . >= 0 and . < 1000 * $copies'
 }
 
+# bats test_tags=only:clusters
 @test "a client's value that reads like a shorter list of an old version's parts frees none of them" {
   local first
   configure all parts '[Cluster]' SplitAbove=64M
-  start_with 1
+  start_cluster
   keep docs/ 7d
   random_file large $((PART_BYTES + 1000001))
   assert_equal 201 "$(http -T large "$(url 1 docs/film)")"
@@ -91,8 +97,9 @@ snapshot_stopping_at() {
   awk 1 "$owner"/snapshot/values/*/{docs%2Fa,%00kvnode%2Fold%2F*} | uniq | paste -sd ' '
 }
 
+# bats test_tags=only:by-hand
 @test "a snapshot has every version up to the one that it takes for current, and no later one" {
-  start_with 1
+  start_cluster
   keep docs/ 7d
   write 1 docs/a first
   write 1 docs/a second
@@ -102,10 +109,10 @@ snapshot_stopping_at() {
 
 @test "expiry names a value that it cannot keep as a version" {
   local long
-  start_with 1
+  start_cluster
   long=docs/$(printf 'x%.0s' $(seq 990))
   write 1 "$long" before
   keep docs/ 7d
   assert_equal 200 "$(http -X PUT "$(url 1 '?rules&prefix=docs/&expire=1s')")"
-  eventually 30 grep '1 expired value cannot be deleted: .*at most 991 bytes' "$CLUSTER/node$(owner_of "$long").log"
+  eventually 30 grep '1 expired value cannot be deleted: .*at most 991 bytes' "$CLUSTER"/node?.log
 }

@@ -7,15 +7,18 @@ load ../helpers/lib/kvctl
 load ../helpers/lib/layout
 load ../helpers/lib/parts
 load ../helpers/lib/versions
+load ../helpers/lib/setups
 
-setup() { prepare_versions; }
+setup() {
+  enter_test
+  prepare_cluster usual
+}
 
-teardown() { kill_cluster; }
+teardown() { remove_cluster; }
 
-# keeps_in_every_dialect COPIES
-keeps_in_every_dialect() {
+@test "what nc and HTTP replace or delete stays" {
   local node first
-  start_with "$1"
+  start_cluster
   write 1 docs/a before
   write 1 other one
   keep docs/ 7d
@@ -32,8 +35,8 @@ keeps_in_every_dialect() {
     assert_equal 404 "$(http "$(url "$node" docs/a)")"
     assert_equal '["other"] []' "$(curl --silent "$(url "$node" '?list&delimiter=/')" | jq -c '.keys, .prefixes' | paste -sd ' ')"
   done
-  eventually 30 has_old_files $((3 * $1))
-  assert_equal $((3 * $1)) "$(curl --silent "$(url 1 '?cluster')" | jq '[.. | .old_versions? // 0] | add')"
+  eventually 30 has_old_files $((3 * COPIES))
+  assert_equal $((3 * COPIES)) "$(curl --silent "$(url 1 '?cluster')" | jq '[.. | .old_versions? // 0] | add')"
   assert_equal 412 "$(http -X PUT -H "Kvnode-If-Current: $first" "$(url 2 "docs/a?restore=$first")")"
   assert_equal 201 "$(http -X PUT -H "Kvnode-If-Current: $(ids 1 docs/a | head -n 1)" "$(url 2 "docs/a?restore=$first")")"
   assert_equal 'http - nc http before' "$(history 3 docs/a)"
@@ -44,12 +47,10 @@ keeps_in_every_dialect() {
   assert_equal 200 "$(http "$(url 1 'docs/a?version=3')")"
 }
 
-@test "what nc and HTTP replace or delete stays, with one copy" { keeps_in_every_dialect 1; }
-
-@test "what nc and HTTP replace or delete stays, with three copies" { keeps_in_every_dialect 3; }
-
+# bats test_tags=only:by-hand
 @test "a host without [Peers] keeps versions, also after a restart and a reload, and shares them with hosts that join it" {
   local node
+  rm -rf "$CLUSTER"/node?
   sed -i '/^\[Peers\]/,$d' "$CLUSTER/node1.conf"
   start_node 1
   write 1 docs/a one
@@ -74,31 +75,30 @@ keeps_in_every_dialect() {
 
 @test "an old version is the very file that was the value, and the lines of value-format.md get it back" {
   local inodes
-  start_with 3
+  start_cluster
   keep docs/ 7d
   # zstdcat would unpack it.
   random_file first 3000000
   gzip first
   mv first.gz first
   assert_equal 201 "$(http -T first "$(url 1 docs/report.pdf)")"
-  eventually 30 has_three_copies
-  inodes=$(stat -c %i "$CLUSTER"/node?/values/*/docs%2Freport.pdf | sort)
+  on_all_copies has_all_copies docs/report.pdf docs%2Freport.pdf first
+  inodes=$(find_values -name docs%2Freport.pdf -printf '%i\n' | sort)
   write 2 docs/report.pdf second
-  eventually 30 has_old_files 3
+  eventually 30 has_old_files "$COPIES"
   assert_equal "$inodes" "$(old_files | xargs stat -c %i | sort)"
-  assert_equal 'kvnode 3' "$(sort -u "$CLUSTER"/node?/format)"
+  assert_equal 'kvnode 3' "$(find "$CLUSTER" -maxdepth 2 -name format -exec sort -u {} +)"
+  assert_equal 'kvnode 3' "$(old_files | sed 's|/values/.*|/format|' | xargs sort -u)"
   kill_cluster
   ln -s "$(old_files | head -n 1 | sed 's|/values/.*|/values|')" values
   example docs/value-format.md 'This lists the old versions'
   cmp first report.pdf
 }
 
-has_three_copies() { (($(find "$CLUSTER"/node?/values -name 'docs%2Freport.pdf' | wc -l) == 3)); }
-
 # bats test_tags=slow
 @test "a listing of versions has each once and in order, whatever the size of its pages" {
   local key limit text
-  start_with 3
+  start_cluster
   write 1 d/before old
   keep d/ 7d
   for key in a a%00b a%01 b/x b/y c gone/z; do
@@ -128,8 +128,10 @@ pages() {
   return 1
 }
 
+# bats test_tags=only:by-hand
 @test "an owner that has missed versions gets them, and they move with their keys" {
   local number node before
+  rm -rf "$CLUSTER"/node?
   start_with 3
   keep docs/ 7d
   for number in $(seq 8); do write 1 "docs/$number" one; done
@@ -152,9 +154,10 @@ pages() {
   for number in $(seq 8); do assert_equal '- two one' "$(history 3 "docs/$number")"; done
 }
 
+# bats test_tags=only:by-hand
 @test "a damaged value can be replaced, and a damaged or packed old version is handled like any value" {
   local file
-  start_with 1
+  start_cluster
   keep docs/ 7d
   write 1 docs/a one
   write 1 docs/a two
@@ -174,7 +177,7 @@ pages() {
 
 @test "a key or fields that leave no room for versions are refused with the number" {
   local long
-  start_with 1
+  start_cluster
   long=docs/$(printf 'x%.0s' $(seq 986))
   write 1 "${long}y" before
   keep docs/ 7d
@@ -191,7 +194,7 @@ pages() {
 }
 
 @test "the id null does not name the value that has replaced it" {
-  start_with 1
+  start_cluster
   write 1 docs/a before
   keep docs/ 7d
   assert_equal null "$(ids 1 docs/a)"
@@ -202,7 +205,9 @@ pages() {
   assert_equal 'after before' "$(history 3 docs/a)"
 }
 
+# bats test_tags=only:by-hand
 @test "a host without [Peers] and without a rule answers requests about versions" {
+  rm -rf "$CLUSTER"/node?
   sed -i '/^\[Peers\]/,$d' "$CLUSTER/node1.conf"
   start_node 1
   write 1 docs/a one

@@ -1,4 +1,4 @@
-# kvctl, the tool for people: every subcommand, against four nodes.
+# kvctl, the tool for people: every subcommand.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 # shellcheck disable=SC2016 # What stands in single quotes is for another shell.
@@ -6,13 +6,17 @@
 
 load ../helpers/lib/support
 load ../helpers/lib/kvctl
+load ../helpers/lib/setups
 
-setup_file() { start_patient_suite_cluster; }
+setup_file() {
+  prepare_cluster usual
+  start_cluster
+}
 
-teardown_file() { kill_cluster; }
+teardown_file() { remove_cluster; }
 
 setup() {
-  cd "$BATS_TEST_TMPDIR" || return
+  enter_test
   random_file value 3000000
 }
 
@@ -147,6 +151,7 @@ stop_faucet() {
   ends_with 2 kvctl get doomed
 }
 
+# bats test_tags=only:clusters
 @test "stat shows what is known" {
   kvctl put known value
   assert_matches "bytes +3000000" "$(kvctl stat known)"
@@ -157,6 +162,7 @@ stop_faucet() {
   assert_equal "node$(owner_of known)" "$(kvctl_via 127.0.0.2 stat known --json | json 'd["owner"]')"
 }
 
+# bats test_tags=only:clusters
 @test "where a value lies the nodes tell" {
   local key
   for key in hashme hashmetoo 'a b/../c'; do
@@ -166,7 +172,7 @@ stop_faucet() {
   done
   key=$(key_owned_by 1 where)
   kvctl put "$key" value
-  cmp "$(kvctl where "$key" --json | json 'd["path"]')" value
+  on_all_copies cmp "$(kvctl where "$key" --json | json 'd["path"]')" value
   assert_matches "slot +4781" "$(kvctl where hashme)"
   # Any node can tell, also one of which nothing but its address is known; without any it needs a list.
   assert_equal "node$(owner_of hashme)" "$(kvctl_via 127.0.0.1 where hashme --json | json 'd["owner"]')"
@@ -294,8 +300,9 @@ print("".join("%%%02X" % n for n in urllib.parse.unquote_to_bytes(sys.stdin.read
   "$KVCTL" --no-progress --node 127.0.0.3 get before | cmp - value
 }
 
+# bats test_tags=only:clusters
 @test "a host that is no node can use the cluster's configuration" {
-  { printf '[Peers]\n'; grep '^node' "$CLUSTER/node1.conf"; } >client.conf
+  { printf '[Peers]\n'; grep -h '^node' "$CLUSTER"/node1.conf{,.d/*}; } >client.conf
   "$KVCTL" put foreign value --config client.conf
   "$KVCTL" get foreign --config client.conf | cmp - value
 }
@@ -410,6 +417,7 @@ print("".join("%%%02X" % n for n in urllib.parse.unquote_to_bytes(sys.stdin.read
   cmp out value
 }
 
+# bats test_tags=only:by-hand
 @test "get: a value that is damaged on the disk ends with 3" {
   kvctl put damaged value
   flip_byte "$(value_file damaged damaged)" 1234567
@@ -421,6 +429,7 @@ print("".join("%%%02X" % n for n in urllib.parse.unquote_to_bytes(sys.stdin.read
   kvctl del damaged
 }
 
+# bats test_tags=only:by-hand
 @test "get: a value without a checksum is fetched with a warning" {
   local file
   file=$(value_file unverified unverified)
@@ -485,11 +494,12 @@ print("".join("%%%02X" % n for n in urllib.parse.unquote_to_bytes(sys.stdin.read
 @test "ls: as many pages as there are" {
   # More than a page has room for, with keys as long as they may be.
   /usr/bin/python3 - <<'PYTHON'
-import http.client
+import http.client, os
 connections = [http.client.HTTPConnection(f"127.0.0.{n}", 7776) for n in range(1, 5)]
+headers = {"Authorization": "Bearer " + os.environ.get("KVNODE_TOKEN", "none")}
 for number in range(1500):
     connection = connections[number % 4]
-    connection.request("PUT", f"/pages/{number:04}" + "x" * 1000, body=b"")
+    connection.request("PUT", f"/pages/{number:04}" + "x" * 1000, body=b"", headers=headers)
     answer = connection.getresponse()
     assert answer.status == 201, answer.status
     answer.read()
@@ -501,6 +511,7 @@ PYTHON
   assert_equal 3 "$(kvctl ls pages/ | head -n 3 | wc -l)"
 }
 
+# bats test_tags=only:by-hand
 @test "check: finds what is damaged, and moves it on demand" {
   local key file
   key=$(key_owned_by 1 check)
@@ -536,6 +547,7 @@ copy_with() {
   file=data/${file#"$CLUSTER/node1/"}
 }
 
+# bats test_tags=only:by-hand
 @test "check: as the node's user, it moves away a file that is another's, past a leftover that it may not read" {
   if ((EUID != 0)); then skip "only root can give files away"; fi
   local key file
@@ -552,6 +564,7 @@ copy_with() {
   assert_matches "moved to quarantine/$key" "$output"
 }
 
+# bats test_tags=only:by-hand
 @test "check: as root, it leaves a mark that the node's user can read" {
   local key file
   copy_with readable
@@ -561,6 +574,7 @@ copy_with() {
   assert_equal "0 644" "$(stat -c '%s %a' "$file")"
 }
 
+# bats test_tags=only:by-hand
 @test "check: what it has moved away stays there, whatever the disk says of it afterwards" {
   local key file
   copy_with moved
@@ -574,6 +588,7 @@ copy_with() {
   assert_equal 0 "$(stat -c %s "$file")"
 }
 
+# bats test_tags=only:by-hand
 @test "check: the status tells where nobody takes the text" {
   local key file
   copy_with silent
@@ -585,6 +600,7 @@ copy_with() {
 locked_twice() { [[ $(grep -cs 'LOCK_EX.* = 0' trace) == 2 ]]; }
 
 # An operator who restores a copy by hand takes no lock, and neither does a node of another version.
+# bats test_tags=only:by-hand
 @test "check: puts back what came in place of the damaged value at the last moment" {
   local key file
   copy_with late
@@ -606,6 +622,7 @@ locked_twice() { [[ $(grep -cs 'LOCK_EX.* = 0' trace) == 2 ]]; }
   assert_equal '' "$(find data/quarantine -name "$key*")"
 }
 
+# bats test_tags=only:by-hand
 @test "check: keeps to the rate" {
   local start=$EPOCHREALTIME
   kvctl put "$(key_owned_by 1 rate)" value
@@ -621,6 +638,7 @@ locked_twice() { [[ $(grep -cs 'LOCK_EX.* = 0' trace) == 2 ]]; }
   [[ ! -e values && ! -e quarantine && ! -e format ]]
 }
 
+# bats test_tags=only:clusters
 @test "status: all is well" {
   # What earlier tests have damaged counts as a problem until an operator clears the quarantine.
   rm -f "$CLUSTER"/node*/quarantine/*
@@ -879,7 +897,8 @@ make_tree() {
   kvctl mv hollow hollow-too
   assert_equal 0 "$(kvctl get hollow-too | wc -c)"
   # Damaged bytes do not become another value.
-  flip_byte "$(value_file moved moved)" 1234567
+  on_all_copies has_all_copies moved moved value
+  for file in $(value_files moved moved); do flip_byte "$file" 1234567; done
   ends_with 3 kvctl mv moved to
   kvctl get to | cmp - value
   kvctl stat moved

@@ -6,13 +6,17 @@
 
 load ../helpers/lib/support
 load ../helpers/lib/kvctl
+load ../helpers/lib/setups
 
-setup_file() { start_patient_suite_cluster; }
+setup_file() {
+  prepare_cluster usual
+  start_cluster
+}
 
-teardown_file() { kill_cluster; }
+teardown_file() { remove_cluster; }
 
 setup() {
-  cd "$BATS_TEST_TMPDIR" || return
+  enter_test
   echo one >value
 }
 

@@ -4,19 +4,21 @@
 
 load ../helpers/lib/support
 load ../helpers/lib/kvctl
+load ../helpers/lib/setups
 
 setup_file() {
-  start_patient_suite_cluster
+  prepare_cluster usual
+  start_cluster
   cd "$BATS_FILE_TMPDIR" || return
   mkdir -p tree/photos/2024 tree/photos/2025
   for name in a photos/2024/b photos/2024/c photos/2025/d photos/e photos-old; do echo text >"tree/$name"; done
   "$KVCTL" put -r tree '' --node 127.0.0.1 >/dev/null
 }
 
-teardown_file() { kill_cluster; }
+teardown_file() { remove_cluster; }
 
 setup() {
-  cd "$BATS_TEST_TMPDIR" || return
+  enter_test
   export KVNODE_NODES=127.0.0.1
 }
 

@@ -1,4 +1,4 @@
-# Old versions with kvctl, on three copies: rule --keep, versions, get --version, undelete and undo.
+# Old versions with kvctl: rule --keep, versions, get --version, undelete and undo.
 
 # shellcheck disable=SC2030,SC2031,SC2154 # support.bash and bats set variables, and every test is a subshell.
 
@@ -6,17 +6,18 @@ load ../helpers/lib/support
 load ../helpers/lib/kvctl
 load ../helpers/lib/layout
 load ../helpers/lib/settings
+load ../helpers/lib/setups
 
 setup() {
-  prepare_closed_cluster 3
-  be_patient
-  start_closed_cluster
+  enter_test
+  prepare_cluster closed
+  start_cluster
   kvctl rule set docs/ --keep 7d >/dev/null
 }
 
 teardown() {
   if [[ ${undoer-} ]]; then kill -KILL "$undoer" 2>/dev/null || true; fi
-  kill_cluster
+  remove_cluster
 }
 
 # write KEY TEXT [OPTION...]
@@ -298,18 +299,17 @@ begin_long_undo() {
 }
 
 @test "a write after the plan stays also if another key's version is dated later" {
-  local before node
+  local before
   write docs/a good
   before=$(latest)
   write docs/a bad
   kill_cluster
   cc -O2 -shared -fPIC -o clock.so "$HELPERS/fakes/clock.c"
   echo 3600 >clock
-  for node in "${NODES[@]}"; do launch_node "$node" env "LD_PRELOAD=$PWD/clock.so" "CLOCK_FILE=$PWD/clock"; done
-  eventually 30 is_settled 0 "${NODES[@]}"
+  start_cluster env "LD_PRELOAD=$PWD/clock.so" "CLOCK_FILE=$PWD/clock"
   write docs/b ahead
   kill_cluster
-  start_closed_cluster
+  start_cluster
   ask_on_terminal undo docs --since "$before"
   write docs/a meanwhile
   reply y
@@ -362,8 +362,9 @@ has_no_old_versions() { [[ $(version_count) == 1 ]]; }
   assert_equal 'besides: 1 old version (5 B)' "$stderr"
   assert_equal 5 "$(kvctl du --json | json 'd["old_version_bytes"]')"
   kvctl status --wait
-  kvctl status | grep -F 'old versions: 15 B of'
-  assert_equal 15 "$(for node in "${NODES[@]}"; do metric "$node" kvnode_store_old_version_bytes; done | awk '{ sum += $1 } END { print sum }')"
+  kvctl status | grep -F "old versions: $((5 * COPIES)) B of"
+  assert_equal $((5 * COPIES)) "$(show_key && for node in "${HOSTS[@]}"; do metric "$node" kvnode_store_old_version_bytes; done |
+    awk '{ sum += $1 } END { print sum }')"
   kvctl rule set docs/ --keep 8d --public
   ends_with 64 kvctl rule set docs/ --keep 1d
   assert_matches '0 old versions' "$stderr"
@@ -387,7 +388,7 @@ has_no_old_versions() { [[ $(version_count) == 1 ]]; }
   assert_equal one "$(kvctl get docs/a)"
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:clusters
 @test "a value in parts is fetched by its id, and put back once" {
   local node before
   configure all parts '[Cluster]' SplitAbove=64M

@@ -6,36 +6,27 @@
 
 load ../helpers/lib/support
 load ../helpers/lib/s3
+load ../helpers/lib/setups
 
 setup_file() {
-  export CLUSTER=$BATS_FILE_TMPDIR/cluster
-  mkdir "$CLUSTER"
-  cd "$BATS_FILE_TMPDIR" || return
-  require_free_ports
-  write_configurations
-  configure_s3
-  add_token one read,write,delete,list:photos/
-  add_token two 'read,list:photos/ read,list:backup/2026-'
+  prepare_cluster closed
+  export SECRET
   configure all page '[HTTP]' Page=yes '[Access]' Anonymous=read:logo/
-  be_patient
   start_cluster
+  give_key one read,write,delete,list:photos/
+  give_key two 'read,list:photos/ read,list:backup/2026-'
   eventually 60 s3_curl -X PUT "$(url 1 photos)"
   s3_curl -X PUT "$(url 1 backup)"
   s3_curl -X PUT -H 'x-amz-acl: public-read' "$(url 1 site)"
   for key in photos/cat.txt photos/shared/dog.txt backup/2026-01 site/index.txt; do
-    curl --silent --fail --user main:main -X PUT -H 'Content-Type: text/plain' --data "text of $key" "$(url 1 "$key")"
+    curl --silent --fail --user "main:$SECRET" -X PUT -H 'Content-Type: text/plain' --data "text of $key" "$(url 1 "$key")"
   done
-  set_rule photos/shared/ --public --origins https://app.example
-  set_rule backup/ --expire 30d --yes
-  set_rule '<b>tmp' --expire 90min --yes
+  kvctl rule set photos/shared/ --public --origins https://app.example
+  kvctl rule set backup/ --expire 30d --yes
+  kvctl rule set '<b>tmp' --expire 90min --yes
 }
 
-# add_token NAME PERMISSIONS: the name is the token too.
-add_token() { echo "$1=sha256:$(printf %s "$1" | sha256sum | cut -d ' ' -f 1) $2" >>"$CLUSTER/tokens"; }
-
-set_rule() { KVNODE_TOKEN=main "${KVNODE%/*}/kvctl" rule set --node 127.0.0.1 "$@"; }
-
-teardown_file() { kill_cluster; }
+teardown_file() { remove_cluster; }
 
 look() { timeout 850 /usr/bin/python3 "$HELPERS/clients/page_rules.py" "$@" 3>&-; }
 

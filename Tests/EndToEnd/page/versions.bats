@@ -5,19 +5,17 @@
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
-load ../helpers/lib/kvctl
-load ../helpers/lib/layout
-load ../helpers/lib/settings
+load ../helpers/lib/setups
 
 setup() {
-  prepare_closed_cluster 3
+  enter_test
+  prepare_cluster closed
   configure all page '[HTTP]' Page=yes
-  be_patient
-  start_closed_cluster
+  start_cluster
   kvctl rule set docs/ --keep 7d
 }
 
-teardown() { kill_cluster; }
+teardown() { remove_cluster; }
 
 look() { timeout 850 /usr/bin/python3 "$HELPERS/clients/page_versions.py" "$@" 3>&-; }
 

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Looks at buckets and rules with a browser: page_rules.py TEST, on the cluster of page/rules.bats"""
+import os
 import sys
 
 from browser import Browser
@@ -26,7 +27,7 @@ def rows(page, body):
 
 def overview():
     with Browser(NODE + "/#buckets") as page:
-        enter(page, "main")
+        enter(page, os.environ["SECRET"])
         page.until_text("#bucket-count", "3 buckets")
         assert rows(page, "bucket-rows") == [
             ["backup", "–", "expires after 30d", "–", "–"],
@@ -43,7 +44,7 @@ def overview():
 
 def one_bucket():
     with Browser(NODE + "/") as page:
-        enter(page, "one")
+        enter(page, os.environ["SECRET"] + "-one")
         until_names(page, "shared/ public", "cat.txt")
         assert page.run("return location.pathname") == "/photos/" and page.text("#cluster-nav") == ""
         page.click(".name", "cat.txt")
@@ -59,14 +60,14 @@ def one_bucket():
         assert "backup" not in page.text("#buckets-view")
         assert_calm(page)
         page.click("#forget-token")
-        enter(page, "main")
+        enter(page, os.environ["SECRET"])
         page.click("nav a", "Cluster")
         page.until_text("#alarm-summary", "All is well")
 
 
 def several_prefixes():
     with Browser(NODE + "/#values") as page:
-        enter(page, "two")
+        enter(page, os.environ["SECRET"] + "-two")
         until_names(page, "backup/2026-", "photos/")
         page.click(".name", "backup")
         until_names(page, "01")
@@ -80,7 +81,7 @@ def visitor():
         page.until_text("#preview", "text of site/index.txt")
         assert_calm(page)
         page.click("nav a", "Cluster")
-        enter(page, "main")
+        enter(page, os.environ["SECRET"])
         page.until_text("#alarm-summary", "All is well")
 
 

@@ -1,14 +1,6 @@
 # shellcheck shell=bash disable=SC2034
 # What the suites about versions share. To be loaded after support, kvctl, layout and parts.
 
-# For setup: four nodes without data that are not started yet.
-prepare_versions() {
-  prepare_test_cluster
-  rm -rf "$CLUSTER"/node?
-  be_patient
-  cd "$BATS_TEST_TMPDIR" || return
-}
-
 # start_with COPIES
 start_with() {
   local node
@@ -40,8 +32,8 @@ history() {
 
 has_history() { [[ $(history "$1" "$2") == "$3" ]]; }
 
-old_files() { find "$CLUSTER"/node?/values -name '%00kvnode%2Fold%2F*' -size +0; }
+old_files() { find_values -name '%00kvnode%2Fold%2F*' -size +0; }
 
 has_old_files() { (($(old_files | wc -l) == $1)); }
 
-has_no_files() { [[ -z $(find "$CLUSTER"/node?/values -type f ! -name '*settings') ]]; }
+has_no_files() { [[ -z $(find_values -type f ! -name '*settings') ]]; }
