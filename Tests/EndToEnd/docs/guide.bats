@@ -4,19 +4,31 @@
 
 load ../helpers/lib/support
 load ../helpers/lib/s3
+load ../helpers/lib/setups
 
 setup_file() {
   if ((EUID != 0)); then skip "only root can give names to the nodes"; fi
-  start_suite_cluster
+  prepare_cluster usual
+  if [[ $SETUP == readme ]]; then add_key_to_clients; fi
+  start_cluster
 }
 
-teardown_file() { kill_cluster; }
+# The examples show no key. Here it is added in the places that using.md names.
+add_key_to_clients() {
+  mkdir clients
+  printf '#!/bin/bash\n{ printf %%s "$AUTH_LINE"; cat; } | %q "$@"\n' "$(type -P nc)" >clients/nc
+  printf '#!/bin/bash\nAWS_ACCESS_KEY_ID=main AWS_SECRET_ACCESS_KEY=$KVNODE_TOKEN exec %q "$@"\n' "$(type -P aws)" >clients/aws
+  chmod +x clients/*
+  configure all names '[HTTP]' AllowedHosts=any-node
+}
+
+teardown_file() { remove_cluster; }
 
 teardown() { kill_started; }
 
 setup() {
-  cd "$BATS_TEST_TMPDIR" || return
-  export PATH=${KVNODE%/*}:$PATH
+  enter_test
+  export PATH=${KVNODE%/*}:$PATH EXAMPLE_PROGRAMS=$BATS_FILE_TMPDIR/clients AWS_EC2_METADATA_DISABLED=true
   random_file monday.tar 3000000
   cp monday.tar original
 }
@@ -25,9 +37,11 @@ setup() {
   random_file myfile 100000
   example README.md 'Store a file'
   cmp myfile copy
+  assert_equal 'ERROR: GET mykey: no such key' "$(get 2 mykey)"
   rm copy
   example README.md 'The same over HTTP'
   cmp myfile copy
+  assert_equal 'ERROR: GET mykey: no such key' "$(get 2 mykey)"
 }
 
 @test "using.md: nc" {
@@ -53,10 +67,13 @@ setup() {
 
 @test "using.md: S3" {
   export HOME=$PWD
+  del 1 backup/monday.tar
   example docs/using.md 'The key is `bucket/object`'
   cmp original monday.tar
 }
 
+# Without its configuration, kvctl where fails on a lone host.
+# bats test_tags=only:clusters
 @test "using.md: kvctl" {
   mkdir photos
   random_file photos/cat.jpg 100000
@@ -68,21 +85,26 @@ setup() {
   cmp photos/cat.jpg copy/cat.jpg
   assert_equal 'ERROR: GET backup/photos/cat.jpg: no such key' "$(get 1 backup/photos/cat.jpg)"
   example docs/using.md 'Measure throughput'
+  assert_equal 2 "$(grep -cE '^(put|get) +[1-9]' printed)"
 }
 
 @test "s3.md" {
-  export HOME=$PWD AWS_ACCESS_KEY_ID=any AWS_SECRET_ACCESS_KEY=any AWS_DEFAULT_REGION=us-east-1
+  export HOME=$PWD AWS_ACCESS_KEY_ID=main AWS_SECRET_ACCESS_KEY=$SECRET AWS_DEFAULT_REGION=us-east-1
   random_file big 6000000
   random_file cat.png 1000
   example docs/s3.md '# S3'
+  random_file big 1000
   example docs/s3.md '`curl` signs too'
+  get 2 backup/big | cmp - big
   # A file of tokens, to which a line is added.
   printf '[Access]\nTokens=%s/tokens\n' "$PWD" >tokens.conf
   install -m 600 /dev/null tokens
   KVNODE_CONFIG=tokens.conf example docs/s3.md '## Who may do what'
   grep ^backup=sha256 tokens
-  with_names /usr/bin/python3 -c "import boto3; $(snippet docs/s3.md '## Forms')"
   with_names aws --endpoint-url http://node1:7776 s3 mb s3://photos
+  with_names /usr/bin/python3 -c "import boto3, requests; $(snippet docs/s3.md '## Forms' | sed '$s/^/form = /')
+requests.post(form['url'], data=form['fields'], files={'file': ('signed', 'by a form')})"
+  assert_equal 'by a form' "$(get 3 photos/new/signed)"
   example docs/s3.md 'Signatures of version 4 and 2'
   get 2 photos/new/cat.png | cmp - cat.png
 }
@@ -91,7 +113,7 @@ setup() {
 start_minio() {
   use_s3
   export MINIO_KEY=any MINIO_SECRET=$SECRET
-  echo "$SECRET" >admin.token
+  if [[ $SETUP == readme ]]; then cp "$CLUSTER/node1/admin.token" .; else echo "$SECRET" >admin.token; fi
   printf '%s\n' '[Node]' Name=minio Listen=127.0.0.5:9000 "Listen=127.0.0.5:$PORT" AdminListen=127.0.0.5:7777 \
     "DataDirectory=$PWD/minio" >"$CLUSTER/node5.conf"
   mkdir minio
@@ -128,6 +150,9 @@ assert_copied() {
 @test "value-format.md" {
   echo value >value
   put 1 hashme value
-  ln -s "$CLUSTER/node1/values" values
+  on_all_copies has_all_copies hashme hashme value
+  file=$(value_file hashme hashme)
+  ln -s "${file%/12/*}" values
   example docs/value-format.md 'A file without the attribute'
+  assert_equal 2 "$(grep -c "$(xxhsum -H2 value | cut -d ' ' -f 1)" printed)"
 }

@@ -4,19 +4,20 @@
 
 load ../helpers/lib/support
 load ../helpers/lib/s3
+load ../helpers/lib/setups
 
 setup() {
   proxy=
-  cd "$BATS_TEST_TMPDIR" || return
-  prepare_test_cluster
-  configure_s3
+  enter_test
+  # Varnish caches no answer to a request with a key.
+  prepare_cluster mixed
   configure all page '[HTTP]' Page=yes
   start_cluster
 }
 
 teardown() {
   if [[ -n $proxy ]]; then kill "$proxy" 2>/dev/null || true; fi
-  kill_cluster
+  remove_cluster
 }
 
 answers_on() { curl --silent --output /dev/null --max-time 5 "http://127.0.0.1:$1/absent"; }

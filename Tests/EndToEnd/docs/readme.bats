@@ -1,11 +1,16 @@
 # What the README shows, as it shows it, of every node.
 
 load ../helpers/lib/support
+load ../helpers/lib/setups
 
-setup_file() { start_suite_cluster; }
-teardown_file() { kill_cluster; }
+setup_file() {
+  prepare_cluster open
+  start_cluster
+}
 
-setup() { cd "$BATS_TEST_TMPDIR" || return; }
+teardown_file() { remove_cluster; }
+
+setup() { enter_test; }
 
 @test "a text is put through every node and read back through every node" {
   echo "The quick brown fox" >myfile
@@ -75,6 +80,7 @@ setup() { cd "$BATS_TEST_TMPDIR" || return; }
   raw 2 'GET spaced\r\n' | cmp - <(printf value)
 }
 
+# bats test_tags=only:by-hand
 @test "hashme and hashmetoo lie on the nodes that the original put them on" {
   echo one >one
   put 3 hashme one

@@ -148,3 +148,75 @@ has_disks() { [ "$(on node2 kvctl disk list | grep -cE '^node[1-4]/[1-9][0-9]* +
   has_property node4 ActiveState inactive
   fails answer 'http://192.0.2.14:7776/?health'
 }
+
+# as_admin URL CURL-ARGUMENT...
+as_admin() { answer "$@" --user "admin:$(cat admin.token)"; }
+
+has_its_copy() { on "$(cat owner)" cat "$(cat path)" | cmp --silent - monday.tar; }
+
+@test "configuration.md: a limit holds after a reload, and kvctl names the file of a value" {
+  seq 100000 >monday.tar
+  [ "$(as_admin http://192.0.2.11:7776/backup/monday.tar --upload-file monday.tar)" = 201 ]
+  on node1 timeout 600 kvctl status --wait
+  typed node1 docs/configuration.md 'Each value is a file' | awk '{ print $2 }' >path
+  # The path is that on the first owner.
+  on node1 kvctl where backup/monday.tar --json | jq -r .owner >owner
+  has_its_copy
+  typed node1 docs/configuration.md 'A node reads'
+  truncate -s 11G huge
+  [ "$(as_admin http://192.0.2.11:7776/huge --upload-file huge)" = 413 ]
+  typed node1 docs/hosts.md 'To see beforehand' | grep node4
+}
+
+@test "disks.md: the key of a damaged file is found, and files get their owner back" {
+  local owner
+  owner=$(cat owner)
+  # A running node would mend the copy, and empty the quarantine.
+  on "$owner" sh -c 'systemctl stop kvnode; echo damaged >"$0"; kvctl check --repair || true' "$(cat path)"
+  typed "$owner" docs/disks.md 'With `Disks=`, each disk has' | grep -F 'user.kvnode.key="backup/monday.tar"'
+  on "$owner" systemctl start kvnode
+  on node1 timeout 600 kvctl status --wait
+  [ "$(as_admin http://192.0.2.11:7776/backup/monday.tar)" = 200 ]
+  cmp body monday.tar
+  eventually has_its_copy
+  on "$owner" sh -c 'chown root: "$0"' "$(cat path)"
+  typed "$owner" docs/disks.md 'With `Disks=`, also'
+  [ "$(on "$owner" stat -c %U "$(cat path)")" = kvnode ]
+}
+
+@test "operating.md: the weekly check packs the values on the disks" {
+  typed node1 docs/operating.md 'To pack every week'
+  on node1 sh -ec 'cd; mkdir old; seq 100000 >old/packed; touch -d "2 days ago" old/packed; kvctl adopt old ""'
+  on node1 timeout 600 kvctl status --wait
+  on node1 systemctl start kvnode-scrub
+  on node1 sh -c 'cat /mnt/disk*/kvnode/values/*/packed' >packed
+  fails cmp packed monday.tar
+  zstdcat packed | cmp - monday.tar
+}
+
+@test "operating.md and network.md: metrics for a key, on the host and from afar, until the firewall is loaded" {
+  echo "user = admin:$(cat admin.token)" | on node1 sh -c 'cat >/root/.curlrc'
+  typed node1 docs/operating.md '## Look at a host' >printed
+  grep '^kvnode_build_info' printed
+  grep -q '"node":"node3"' printed
+  typed node1 docs/operating.md 'Port 7777 listens'
+  [ "$(answer http://192.0.2.11:7777/metrics) $(as_admin http://192.0.2.11:7777/metrics)" = '401 200' ]
+  snippet docs/network.md '## Firewall' | on node1 sh -c 'cat >/etc/nftables-kvnode.conf'
+  typed node1 docs/network.md 'Load them'
+  fails as_admin http://192.0.2.11:7777/metrics
+  on node2 timeout 600 kvctl status --wait
+}
+
+@test "disks.md and network.md: a host keeps its disks with another data directory and another port" {
+  local node
+  typed node3 docs/disks.md '## Another data directory'
+  on node3 sh -c 'rm -r /var/lib/kvnode/*'
+  typed node3 docs/network.md '## Another port'
+  for node in node1 node2 node3; do
+    on "$node" sh -c 'sed -i "/^node3=/s/$/:7700/" /etc/kvnode.conf.d/cluster.conf && systemctl reload kvnode'
+  done
+  on node2 timeout 600 kvctl status --wait
+  has_disks 6
+  [ "$(as_admin http://192.0.2.13:7700/backup/monday.tar)" = 200 ]
+  cmp body monday.tar
+}

@@ -1,0 +1,213 @@
+# What the documents tell administrators to type, on the README's cluster and judged by its effect. machines/readme has what needs
+# systemd, and docs/guide-admin and machines/guide what is only for a cluster by hand.
+
+# bats file_tags=only:readme
+
+# shellcheck disable=SC2016,SC2154 # Backticks of Markdown; support.bash and bats set variables.
+
+load ../helpers/lib/support
+load ../helpers/lib/parts
+load ../helpers/lib/setups
+
+setup() {
+  enter_test
+  prepare_cluster closed
+  unset KVNODE_TOKEN_FILE
+  export KVNODE_CONFIG=$CLUSTER/node1.conf PATH=${KVCTL%/*}:$PATH HOME=$PWD
+  export AWS_EC2_METADATA_DISABLED=true
+  start_cluster
+  seq 30000 >value
+}
+
+teardown() { remove_cluster; }
+
+# typed node1 PAGE WORDS: like example, with that host's directories.
+typed() {
+  local commands
+  commands=$(documented commands "$2" "$3" |
+    sed "s|/mnt/disk|$CLUSTER/mnt/$1/disk|g; s|/srv/|$PWD/|g")
+  with_names bash -euo pipefail -c "$commands" >printed
+  cat printed
+}
+
+# as NAME TARGET CURL-ARGUMENT...: the status of a request to node 3 with the key in NAME.token.
+as() { http --user "$1:$(cat "$1.token")" "${@:3}" "$(url 3 "$2")"; }
+
+store_many() {
+  mkdir many
+  split --number 60 value many/
+  kvctl put -r many many
+  kvctl_of_root status --wait
+}
+
+has_many() { (($(find_values -name 'many%2F*' -size +0 | wc -l) == 180)); }
+
+# assert_all_copies: three of each value of store_many.
+assert_all_copies() {
+  kvctl_of_root status --wait
+  eventually 60 has_many
+  rm -rf back
+  kvctl get -r many back
+  diff --recursive many back
+}
+
+# values_on DISK: of node 1.
+values_on() { find "$CLUSTER/mnt/node1/$1/kvnode/values" -name 'many%2F*' -size +0; }
+
+# plug_in DISK: an empty one, at node 1.
+plug_in() {
+  rm -f "$CLUSTER/mnt/node1/$1.img"
+  format_disk "$CLUSTER/mnt/node1/$1"
+  mount -o loop,noinit_itable "$CLUSTER/mnt/node1/$1"{.img,}
+}
+
+@test "the set-up has three copies on eight disks, keys in the cluster, and serves no stranger" {
+  assert_equal 8 "$(kvctl disk list | grep -cE '^node[1-4]/[12] +ok ')"
+  assert_equal 'admin main' "$(kvctl token list | awk '$2 == "cluster" { print $1 }' | sort | xargs)"
+  kvctl put key value
+  on_all_copies has_all_copies key key value
+  assert_equal 401 "$(http "$(url 2 key)")"
+  assert_equal 403 "$(http -H 'Kvnode-Relayed-By: node2' -H "Kvnode-Peers: $(fingerprint 1)" "$(url 1 key)")"
+  assert_matches 'certificate|encrypt|TLS' "$(cat body)"
+}
+
+@test "keys.md and s3.md: a key opens what it names, until it is revoked" {
+  kvctl put backup/a value
+  example docs/keys.md 'Run these on any host'
+  assert_equal '401 200 403' "$(as app photos/cat) $(as monitor '?status') $(as monitor backup/a)"
+  echo wJalrXUtnFEMI/K7MDENG | tee old.secret >AKIAIOSFODNN7.token
+  example docs/keys.md 'Clients that cannot be changed'
+  example docs/s3.md '## Who may do what' >backup.token
+  for name in AKIAIOSFODNN7 backup; do
+    assert_equal '403 200' "$(as "$name" other) $(as "$name" backup/a --aws-sigv4 aws:amz:us-east-1:s3)"
+    cmp body value
+  done
+}
+
+@test "security.md: clients show their keys, also over TLS, and that of restic destroys nothing" {
+  mkdir ca
+  cp -p "$CLUSTER/node1/admin.token" .
+  cp "$CLUSTER/node1/authority.pem" ca
+  tee cat.jpg <value >a
+  kvctl put mykey value
+  kvctl token new backup --allow read,write --prefix backup/ >backup.token
+  example docs/security.md '**Backups that a thief' >restic.token
+  assert_equal '201 412 403' "$(as restic restic/a -T a) $(as restic restic/a -T a) $(as restic restic/a -X DELETE)"
+  assert_equal '201 204' "$(as restic restic/locks/a -T a) $(as restic restic/locks/a -X DELETE)"
+  kvctl rule set backup/ --keep 1d --yes
+  unset KVNODE_CONFIG
+  example docs/security.md 'The access key is'
+  example docs/security.md 'For `kvctl`, on'
+  cmp value copy.jpg
+  example docs/security.md 'The client shows it'
+  assert_equal 3 "$(kvctl versions backup/a | grep -c " $(wc -c <a) ")"
+  KVNODE_TOKEN_FILE=admin.token example docs/security.md 'Clients need' >fetched
+  cat value value value | cmp - fetched
+}
+
+@test "rules.md: rules hold until they are removed" {
+  kvctl put photos/cat value
+  example docs/rules.md 'Run these on any host'
+  assert_equal '200 https://app.example.com' \
+    "$(http -H 'Origin: https://app.example.com' "$(url 3 photos/cat)") $(field Access-Control-Allow-Origin)"
+  assert_equal 604800 "$(ask_as_main 4 '?rules' | jq '.rules[] | select(.prefix == "tmp/").seconds')"
+  example docs/rules.md 'To end a rule'
+  assert_equal 401 "$(http "$(url 3 photos/cat)")"
+  assert_equal photos/ "$(ask_as_main 4 '?rules' | jq -r '.rules[].prefix')"
+}
+
+@test "hosts.md and operating.md: a directory is imported, a value is found, and packed values are got out of a disk" {
+  local owner file
+  mkdir photos
+  cp value photos/cat.jpg
+  typed node1 docs/hosts.md 'In the same way'
+  on_all_copies has_all_copies photos/cat.jpg photos%2Fcat.jpg value
+  example docs/hosts.md 'A value is stranded'
+  for owner in $(disks_of photos/cat.jpg); do grep -F "$owner" printed; done
+  file=$(value_file photos/cat.jpg photos%2Fcat.jpg)
+  "$KVCTL" compress --older-than 0 --config "$CLUSTER/node$(owner_of photos/cat.jpg).conf"
+  run ! cmp value "$file"
+  ln -s "${file%/*/*}" values
+  example docs/operating.md 'To get all values out'
+  cmp value plain/values/*/photos%2Fcat.jpg
+}
+
+@test "value-format.md and large-values.md: parts are put together without kvnode, and purged once they are left over" {
+  local node store count=0
+  configure all parts '[Cluster]' SplitAbove=64M
+  for node in "${NODES[@]}"; do reload_and_wait "$node"; done
+  random_file large $((PART_BYTES + 1000))
+  for key in film photos/film; do ask_as_main 1 "$key" -T large; done
+  on_all_copies has_part_files 12
+  kvctl del photos/film
+  example docs/large-values.md 'No listing shows parts'
+  on_all_copies has_part_files 6
+  for store in $(stores '?'); do ln -s "$store" "store$((++count))"; done
+  example docs/value-format.md 'With the data directories'
+  cmp large film
+}
+
+# bats test_tags=slow
+@test "many-disks.md: a disk is added, one is removed and one is replaced" {
+  store_many
+  plug_in disk4
+  typed node1 docs/many-disks.md 'Run these commands on'
+  assert_all_copies
+  [[ $(values_on disk4) ]]
+  typed node1 docs/many-disks.md 'To move the values off'
+  umount "$CLUSTER/mnt/node1/disk1"
+  assert_all_copies
+  "$HELPERS/fakes/cut_disk.py" "$CLUSTER/mnt/node1/disk2"
+  eventually 60 umount --quiet "$CLUSTER/mnt/node1/disk2"
+  plug_in disk2
+  typed node1 docs/many-disks.md 'The host stays healthy'
+  assert_all_copies
+  [[ $(values_on disk2) ]]
+}
+
+has_given_all_away() { [[ -z $(find_in 4 values -name 'many%2F*' -size +0) ]]; }
+
+has_cache_hit() { ask_as_main 4 key | cmp - value && (($(ask_as_main 4 '?status' | jq .cache_hits) > 0)); }
+
+# bats test_tags=slow
+@test "cache.md: a host gives its values away, and serves from its cache" {
+  local node
+  store_many
+  configure all readers "$(snippet docs/cache.md 'On every host' | sed 's/^gpu1=[^ ]*/node4=127.0.0.4/')"
+  configure 4 cache "$(snippet docs/cache.md 'On a host whose')"
+  for node in "${NODES[@]}"; do reload_and_wait "$node"; done
+  # kvctl status --wait would not end: it takes the disks of this host for filling.
+  eventually 120 has_given_all_away
+  eventually 60 has_many
+  kvctl put key value
+  eventually 30 has_cache_hit
+}
+
+has_progress() { [[ $(ask_as_main 1 '?status' | jq -r .progress) == *"$1"* ]]; }
+
+# bats test_tags=slow
+@test "hosts.md: a change that cannot end is called off" {
+  local node
+  store_many
+  configure 1 full '[Node]' MinFree=99.99%
+  sed -i /^node4=/d "$CLUSTER"/node?.conf.d/cluster.conf
+  for node in "${NODES[@]}"; do reload_and_wait "$node"; done
+  eventually 60 has_progress 'mov'
+  example docs/hosts.md '**To go back**'
+  eventually 60 has_progress 'called off'
+  eventually 60 has_many
+}
+
+# given_up COMMAND HOST...: types the command on a terminal, and the names of the hosts when it asks for them.
+given_up() { script --quiet --return --command "$1" /dev/null <<<"${*:2}"; }
+
+# bats test_tags=slow
+@test "hosts.md: once two hosts are given up, the others serve all values" {
+  store_many
+  kill_node 2
+  kill_node 3
+  eventually 60 given_up "$(snippet docs/hosts.md '**If most copies are gone**')" node2 node3
+  eventually 60 kvctl get -r many back
+  diff --recursive many back
+  eventually 60 kvctl put -r many again
+}
