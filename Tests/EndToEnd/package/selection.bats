@@ -64,6 +64,26 @@ run_by_bats() {
   assert_equal 'go long long-fish long-page page plain whole' "$(run_by_bats all)"
 }
 
+# run_in_setups: each test that bats runs, with its set-up.
+run_in_setups() {
+  local suite setup options
+  selection setups quick made | while read -r suite setup options; do
+    # shellcheck disable=SC2086 # One word an option.
+    bats --tap $options "made/$suite.bats" </dev/null | awk -v setup="$setup" '$1 == "ok" { print $3 "@" setup }'
+  done | xargs
+}
+
+@test "each test runs once, on the README's cluster if it can; a named set-up runs all that fit it" {
+  write_suite a '' any= hand=only:by-hand peers=only:clusters copies=only:readme long=slow,only:by-hand
+  write_suite b '' fixed=
+  install -D /dev/null made/helpers/lib/setups.bash
+  echo 'load ../helpers/lib/setups' >>made/topic/a.bats
+  assert_equal 'any@readme peers@readme copies@readme hand@by-hand' "$(KVNODE_SETUP='' run_in_setups)"
+  assert_equal 'any@by-hand hand@by-hand peers@by-hand' "$(KVNODE_SETUP=by-hand run_in_setups)"
+  assert_equal 'any@lone' "$(KVNODE_SETUP=lone run_in_setups)"
+  KVNODE_SETUP=other run -1 selection setups quick made
+}
+
 # installed_for PROGRAM...: the packages that test.sh would ask for.
 installed_for() {
   bash -euc 'source "$0"; require_packages() { echo "$@"; }; require_packages_unstarted() { echo "$@"; }
@@ -83,29 +103,40 @@ installed_for() {
   assert_equal 'a test that runs go must have the tag needs:go' "$output"
 }
 
-# integrate QUICK SIXTH: runs .ci/run in a repository whose test.sh runs one of these commands.
+# integrate NUMBER QUICK TURN [LINT]: runs .ci/run in a repository whose scripts run these commands.
 integrate() {
-  mkdir -p .ci
+  mkdir -p .ci scripts
   cp "$REPOSITORY/.ci/run" .ci
-  printf '#!/bin/sh\nif [ $# = 0 ]; then %s; else echo "got $*"; %s; fi\n' "$1" "$2" >test.sh
-  chmod +x test.sh
+  printf '#!/bin/sh\nif [ -z "$*$KVNODE_SETUP" ]; then %s; else echo "got $*$KVNODE_SETUP"; %s; fi\n' "$2" "$3" >test.sh
+  printf '#!/bin/sh\n%s\n' "${4-}" >scripts/lint-python
+  chmod +x test.sh scripts/lint-python
+  cp test.sh scripts/mutate-nodes
   git init --quiet 2>/dev/null
   git -c user.name=test -c user.email=test@example.org -c commit.gpgsign=false commit --quiet --allow-empty --message test
-  bash .ci/run
+  KVNODE_SETUP='' bash .ci/run "$1"
 }
 
-@test "continuous integration names its sixth, and ends with the totals of both runs" {
-  run -0 integrate 'echo 20 passed, 0 failed, 1 skipped' 'echo 3 passed, 0 failed, 2 skipped'
-  local sixth=$((16#$(git rev-parse HEAD | cut -c 1-8) % 6 + 1))
-  assert_matches "== sixth $sixth of the slow tests.*got --sixth $sixth" "$output"
-  assert_equal '23 passed, 0 failed, 3 skipped' "${lines[-1]}"
+@test "continuous integration names its turn, and ends with the totals of all runs" {
+  run -0 integrate '' true true
+  assert_matches "== turn $((16#$(git rev-parse HEAD | cut -c 1-8) % 9 + 1)) of 9" "$output"
+  run -0 integrate 0 'echo 20 passed, 0 failed, 1 skipped' 'echo 3 passed, 0 failed, 2 skipped'
+  assert_equal '26 passed, 0 failed, 5 skipped' "${lines[-1]}"
 }
 
-@test "continuous integration fails if either run does" {
-  run -1 integrate 'echo 19 passed, 1 failed, 0 skipped; exit 1' 'echo 3 passed, 0 failed, 0 skipped'
+@test "the turns have every sixth, set-up, share of mutants and upgrade, and one build at most" {
+  local number
+  integrate 0 true true
+  for number in {0..53}; do KVNODE_SETUP='' bash .ci/run "$number" | sed -n 's/^got //p' | xargs; done | sort -u >turns
+  printf '%s\n' '--sixth '{1..6}' '{lone,by-hand} '--share '{1..6}/6 '--upgrade '{e1af79b,ab8b73a0} | sort | diff - turns
+}
+
+@test "continuous integration fails if any part does" {
+  run -1 integrate 0 'echo 19 passed, 1 failed, 0 skipped; exit 1' 'echo 3 passed, 0 failed, 0 skipped'
   assert_equal '19 passed, 1 failed, 0 skipped' "${lines[-1]}"
-  run -1 integrate 'echo 20 passed, 0 failed, 0 skipped' 'echo 1 passed, 2 failed, 0 skipped; exit 1'
+  run -1 integrate 0 'echo 20 passed, 0 failed, 0 skipped' '[ $# = 0 ] || { echo 1 passed, 2 failed, 0 skipped; exit 1; }'
   assert_equal '21 passed, 2 failed, 0 skipped' "${lines[-1]}"
-  run -1 integrate 'echo 20 passed, 0 failed, 0 skipped' 'exit 1'
+  run -1 integrate 6 'echo 20 passed, 0 failed, 0 skipped' 'exit 1'
   assert_equal '20 passed, 1 failed, 0 skipped' "${lines[-1]}"
+  run -1 integrate 0 true true 'exit 1'
+  assert_equal '0 passed, 1 failed, 0 skipped' "${lines[-1]}"
 }
