@@ -313,7 +313,9 @@ begin_long_undo() {
   ask_on_terminal undo docs --since "$before"
   write docs/a meanwhile
   reply y
-  assert_equal '5 a=meanwhile ' "$status $(contents)"
+  assert_equal '1 a=meanwhile b=ahead ' "$status $(contents)"
+  grep -F 'docs/a: it was written meanwhile, and stays' shown
+  grep -F 'docs/b: left as it is: a wrong clock' shown
 }
 
 # set_versioning STATUS: of the bucket named bucket.
