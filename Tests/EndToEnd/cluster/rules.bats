@@ -3,6 +3,7 @@
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
 load ../helpers/lib/support
+load ../helpers/lib/clocks
 load ../helpers/lib/kvctl
 load ../helpers/lib/layout
 load ../helpers/lib/settings
@@ -11,11 +12,8 @@ setup() { prepare_closed_cluster 3; }
 
 teardown() { kill_cluster; }
 
-# start_with_clocks: the clock of node N is ahead by the seconds in the file clockN.
 start_with_clocks() {
-  local node
-  cc -O2 -shared -fPIC -o clock.so "$HELPERS/fakes/clock.c"
-  for node in "${NODES[@]}"; do launch_node "$node" env "LD_PRELOAD=$PWD/clock.so" "CLOCK_FILE=$PWD/clock$node"; done
+  start_with_own_clocks "${NODES[@]}"
   eventually 30 is_settled 0 "${NODES[@]}"
 }
 

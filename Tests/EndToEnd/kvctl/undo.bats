@@ -3,6 +3,7 @@
 # shellcheck disable=SC2030,SC2031,SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
+load ../helpers/lib/clocks
 load ../helpers/lib/kvctl
 load ../helpers/lib/layout
 load ../helpers/lib/settings
@@ -206,7 +207,7 @@ reply() {
 
 @test "undo goes by the cluster's clock" {
   write docs/a one
-  cc -O2 -shared -fPIC -o clock.so "$HELPERS/fakes/clock.c"
+  build_clock
   echo 86400 >clock
   LD_PRELOAD=$PWD/clock.so CLOCK_FILE=$PWD/clock kvctl undo docs --since 1h --yes
   assert_equal '' "$(contents)"
@@ -304,7 +305,7 @@ begin_long_undo() {
   before=$(latest)
   write docs/a bad
   kill_cluster
-  cc -O2 -shared -fPIC -o clock.so "$HELPERS/fakes/clock.c"
+  build_clock
   echo 3600 >clock
   start_cluster env "LD_PRELOAD=$PWD/clock.so" "CLOCK_FILE=$PWD/clock"
   write docs/b ahead
