@@ -176,8 +176,8 @@ has_cache_hit() { ask_as_main 4 key | cmp - value && (($(ask_as_main 4 '?status'
   configure all readers "$(snippet docs/cache.md 'On every host' | sed 's/^gpu1=[^ ]*/node4=127.0.0.4/')"
   configure 4 cache "$(snippet docs/cache.md 'On a host whose')"
   for node in "${NODES[@]}"; do reload_and_wait "$node"; done
-  # kvctl status --wait would not end: it takes the disks of this host for filling.
   eventually 120 has_given_all_away
+  kvctl_of_root status --wait
   eventually 60 has_many
   kvctl put key value
   eventually 30 has_cache_hit

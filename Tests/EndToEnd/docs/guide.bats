@@ -72,8 +72,6 @@ setup() {
   cmp original monday.tar
 }
 
-# Without its configuration, kvctl where fails on a lone host.
-# bats test_tags=only:clusters
 @test "using.md: kvctl" {
   mkdir photos
   random_file photos/cat.jpg 100000
