@@ -5,16 +5,16 @@
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
+load ../helpers/lib/setups
 
 setup() {
-  cd "$BATS_TEST_TMPDIR" || return
-  prepare_test_cluster
-  be_patient
+  enter_test
+  prepare_cluster open
   configure all page '[HTTP]' Page=yes
   start_cluster
 }
 
-teardown() { kill_cluster; }
+teardown() { remove_cluster; }
 
 # look TEST ARGUMENT...
 look() { timeout 850 /usr/bin/python3 "$HELPERS/clients/page_files.py" "$@" 3>&-; }

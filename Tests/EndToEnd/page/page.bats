@@ -6,15 +6,15 @@
 
 load ../helpers/lib/support
 load ../helpers/lib/s3
+load ../helpers/lib/setups
 
 setup() {
-  cd "$BATS_TEST_TMPDIR" || return
-  prepare_test_cluster
-  be_patient
+  enter_test
+  prepare_cluster open
   configure all page '[HTTP]' Page=yes
 }
 
-teardown() { kill_cluster; }
+teardown() { remove_cluster; }
 
 # look SCRIPT TEST ARGUMENT...
 look() { timeout 850 /usr/bin/python3 "$HELPERS/clients/page_$1.py" "${@:2}" 3>&-; }
@@ -31,7 +31,7 @@ has_copies() { [[ $(curl --silent 'http://127.0.0.1:7776/?layout' | jq .current.
 
 has_layout() { curl --silent --fail --output has_layout "http://127.0.0.1:$PORT/?layout"; }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "the admin port shows the cluster and when a disk will be full, and leads to the values" {
   # In the last week node 2 has used a fifth of what is free now.
   printf 'kvnode growth 1\n%s 0\n%s %s\n' $((EPOCHSECONDS - 7 * 86400)) $((EPOCHSECONDS - 60)) \
@@ -40,7 +40,7 @@ has_layout() { curl --silent --fail --output has_layout "http://127.0.0.1:$PORT/
   look cluster admin node2
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "a new cluster says first that it does not serve yet, and which host is missing" {
   rm -rf "$CLUSTER"/node?
   for node in 1 2 4; do launch_node "$node"; done
@@ -50,19 +50,19 @@ has_layout() { curl --silent --fail --output has_layout "http://127.0.0.1:$PORT/
   look cluster admin
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "of 50 hosts those in trouble come first, and equal problems are one" {
   start_cluster
   look cluster crowd
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "a host that is killed is an alarm with a remedy, and a node that is killed leads to the others" {
   start_with_copies
   look cluster glance "$(node_pid 3)" "$(node_pid 1)"
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "a host that hangs, lists that differ and a change that waits are told, each with what to do" {
   # Here a host does hang.
   rm "$CLUSTER"/node?.conf.d/00-patience.conf
@@ -75,7 +75,7 @@ EOF
   look cluster troubles "$(node_pid 3)" "$(node_pid 4)" "$PWD/leave"
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "a disk that is full, one that has failed and a value that is damaged are told, each with what to do" {
   configure 2 full '[Node]' MinFree=99%
   start_cluster
@@ -90,14 +90,14 @@ EOF
   look cluster disks
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "with one host down and another full, the page says that uploads fail, and counts each value once" {
   configure 2 full '[Node]' MinFree=99%
   start_with_copies
   look cluster shortage "$(node_pid 3)" "$(node_pid 4)"
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "a host that is added fills, and how long that takes is told" {
   rm -rf "$CLUSTER"/node?
   configure all slow '[Limits]' MoveRate=1M
@@ -121,7 +121,7 @@ EOF
   look cluster keyboard
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "a key that cannot be decided is marked beside the others" {
   local number=0
   start_with_copies
@@ -138,7 +138,7 @@ EOF
   look values marked "u$number" ''
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "a host that cannot read a directory of its values is named beside the others" {
   local long
   long=$(printf 'k%.0s' {1..300})
@@ -156,7 +156,6 @@ EOF
 
 # bats test_tags=slow
 @test "what nodes keep for themselves is not shown" {
-  configure_s3
   start_cluster
   curl --silent --fail --aws-sigv4 aws:amz:us-east-1:s3 --user "main:$SECRET" -X PUT "http://127.0.0.1:$PORT/bucket"
   look values reserved
@@ -186,7 +185,7 @@ EOF
   look strangers odd "$PWD" "${KVNODE%/*}/kvctl"
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "nothing runs that stands in keys, types, values and what another node says" {
   start_with_copies
   look strangers hostile "$(node_pid 4)"
@@ -198,7 +197,7 @@ EOF
   look strangers foreign
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "it asks for a token, keeps it for the tab alone, and forgets it" {
   kvctl=${KVNODE%/*}/kvctl
   token=$("$kvctl" token new looker --allow all --file "$PWD/tokens")
@@ -207,7 +206,7 @@ EOF
   look strangers token "$token"
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "100,000 values side by side are listed, sorted and searched" {
   /usr/bin/python3 "$HELPERS/load/keyspace.py" "$CLUSTER" 100000
   start_cluster

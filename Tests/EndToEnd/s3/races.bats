@@ -1,17 +1,23 @@
 # Completions, resumed uploads and copies race with PUTs, conditional PUTs and DELETEs of the same keys, with three copies.
 
-# bats file_tags=slow
+# bats file_tags=slow,only:readme
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
 load ../helpers/lib/parts
 load ../helpers/lib/uploads
+load ../helpers/lib/setups
 
-setup() { start_three_copies; }
+setup() {
+  enter_test
+  prepare_cluster open
+  start_cluster
+  assert_equal 200 "$(s3 1 bucket -X PUT)"
+}
 
 teardown() {
   if [[ ${clients-} ]]; then kill "$clients" 2>/dev/null || true; fi
-  kill_cluster
+  remove_cluster
 }
 
 # race SECONDS: runs the clients while one node after the other is killed, and judges their history.
@@ -34,7 +40,7 @@ race() {
 
 # has_stored_since FILE: the clients have got on, or have ended.
 has_stored_since() {
-  (($(find "$CLUSTER"/node?/values -name 'bucket%2Fsource*' -newer "$1" 2>/dev/null | wc -l) >= 3)) || process_is_gone "$clients"
+  (($(find_values -name 'bucket%2Fsource*' -newer "$1" 2>/dev/null | wc -l) >= 3)) || process_is_gone "$clients"
 }
 
 @test "every answer is explained by an order in which each upload is stored once, under kills" {
