@@ -27,7 +27,8 @@ func runSchedule(_ seed: UInt64, _ arguments: Arguments) -> Bool {
   simulated_system_seed(seed)
   SystemCalls.intercept()
   let driver = Driver(seed: seed, tellsStory: arguments.tellsStory)
-  let setting = driver.draw { Setting(arguments.features, &$0) }
+  let setting = driver.draw { Setting(arguments.features ?? Feature.draw(seed: seed, &$0), &$0) }
+  if setting.isLikeReadme { driver.note("schedules with the README's set-up", "with the README's set-up") }
   if setting.has(.fullSize) { driver.note("schedules at full size", "at full size") } else { Geometry.shrink() }
   driver.tell("\(setting)")
   var violations: [String] = []

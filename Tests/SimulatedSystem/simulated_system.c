@@ -1,8 +1,10 @@
 #define _GNU_SOURCE
+#define OPENSSL_SUPPRESS_DEPRECATED
 #include "simulated_system.h"
 
 #include <errno.h>
 #include <linux/openat2.h>
+#include <openssl/rand.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <sys/syscall.h>
@@ -19,7 +21,6 @@ static uint64_t state;
 
 void simulated_system_set_time(int64_t nanoseconds) { now_nanoseconds = nanoseconds; }
 void simulated_system_set_skew(int64_t nanoseconds) { skew = nanoseconds; }
-void simulated_system_seed(uint64_t seed) { state = seed; }
 
 // Swift orders sets and dictionaries by where they lie in memory unless this is set before its libraries are loaded.
 __attribute__((constructor)) static void begin(int count, char **arguments) {
@@ -34,6 +35,18 @@ static uint64_t draw(void) {
   mixed = (mixed ^ (mixed >> 30)) * 0xbf58476d1ce4e5b9;
   mixed = (mixed ^ (mixed >> 27)) * 0x94d049bb133111eb;
   return mixed ^ (mixed >> 31);
+}
+
+static int draw_bytes(unsigned char *bytes, int count) {
+  for (int index = 0; index < count; index++) bytes[index] = (unsigned char)draw();
+  return 1;
+}
+
+void simulated_system_seed(uint64_t seed) {
+  // OpenSSL's own generator mixes in the process's id, and the length of a signature depends on what it draws.
+  static const RAND_METHOD method = {.bytes = draw_bytes};
+  RAND_set_rand_method(&method);
+  state = seed;
 }
 
 static long enter_kernel(long number, const long arguments[6]) {
@@ -85,8 +98,7 @@ long syscall(long number, ...) {
   for (int index = 0; index < 6; index++) arguments[index] = va_arg(list, long);
   va_end(list);
   if (number == SYS_getrandom) {
-    unsigned char *bytes = (unsigned char *)arguments[0];
-    for (long index = 0; index < arguments[1]; index++) bytes[index] = (unsigned char)draw();
+    draw_bytes((unsigned char *)arguments[0], (int)arguments[1]);
     return arguments[1];
   }
   long result = number == SYS_openat2 ? open_as_if_cached(arguments) : enter_kernel(number, arguments);
@@ -105,4 +117,11 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
   time->tv_sec = now / 1000000000;
   time->tv_nsec = now % 1000000000;
   return 0;
+}
+
+// OpenSSL dates and checks certificates by it.
+time_t time(time_t *result) {
+  time_t seconds = (wall_begin + now_nanoseconds + skew) / 1000000000;
+  if (result) *result = seconds;
+  return seconds;
 }

@@ -42,6 +42,9 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   echo "$output"
   assert_equal 0 "$status"
   assert_matches "${KVNODE_NODE_SCHEDULES:-150} schedules, 0 violations" "$output"
+  local count
+  count=$(sed -n "s/^  schedules with the README's set-up: //p" <<<"$output")
+  ((2 * count >= ${KVNODE_NODE_SCHEDULES:-150}))
   for event in kills 'power cuts' partitions stalls 'calls failed' 'disks full' 'disks slowed' 'bits flipped' 'disks lost' \
     'disks restored' 'clusters restored' 'changes of the list' 'uploads completed' 'completions repeated' 'uploads aborted' \
     'objects copied' 'tags changed' listings 'values packed or unpacked' 'findings of checks' 'disks pulled' \
@@ -64,13 +67,14 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
 }
 
 @test "a seed repeats a schedule of whole nodes, whatever else the machine does" {
-  local features=parts,multipart,packing,members,powerCuts,errors,rot
   cd "$BATS_TEST_TMPDIR" || return
-  simulate --nodes --with "$features" --seed 6 >first &
-  simulate --nodes --with "$features" --seed 6 >second
-  wait $!
-  assert_matches 'at rest' "$(cat first)"
-  diff first second
+  for features in {rot,readme},parts,multipart,packing,members,powerCuts,errors; do
+    simulate --nodes --with "$features" --seed 6 >first &
+    simulate --nodes --with "$features" --seed 6 >second
+    wait $!
+    assert_matches 'at rest' "$(cat first)"
+    diff first second
+  done
 }
 
 @test "a value does not count as moved to a disk that has failed to sync it" {

@@ -50,11 +50,21 @@ struct SimulatedClient: Sendable {
 
   let network: SimulatedNetwork
   let driver: Driver
+  /// Sent with each request; nil in a cluster that needs none.
+  let accessKey: String?
+
+  /// The client of an administrator on the host, whose key does not depend on the cluster.
+  var asRoot: SimulatedClient { accessKey == nil ? self : using(Credentials.root) }
+
+  func using(_ accessKey: String) -> SimulatedClient {
+    SimulatedClient(network: network, driver: driver, accessKey: accessKey)
+  }
 
   func send(_ method: String, _ target: String, _ headers: [String] = [], _ body: [UInt8] = [], to host: Int) async
     -> Reply
   {
     var reply = Reply()
+    let headers = headers + (accessKey.map { ["Authorization: Bearer \($0)"] } ?? [])
     let lines =
       ["\(method) /\(target) HTTP/1.1", "Host: localhost", "Connection: close", "Content-Length: \(body.count)"]
       + headers
@@ -89,7 +99,7 @@ struct SimulatedClient: Sendable {
 
   /// What a node reports of itself; nil if it does not.
   func status(of host: Int) async -> NodeStatus? {
-    try? NodeStatus(parsing: await send("GET", "?status", to: host).body)
+    try? NodeStatus(parsing: await asRoot.send("GET", "?status", to: host).body)
   }
 
   /// The values of the cluster, or those on one node.

@@ -42,7 +42,9 @@ final class NodeWorld: Sendable {
     let network = SimulatedNetwork(driver, in: process)
     let closer = try FileCloser()
     (self.driver, self.network, self.setting) = (driver, network, setting)
-    client = SimulatedClient(network: network, driver: driver)
+    if setting.has(.readme) { try Credentials.issueCertificates(hostCount: setting.hostCount) }
+    client = SimulatedClient(
+      network: network, driver: driver, accessKey: setting.has(.readme) ? Credentials.admin : nil)
     hosts = (0..<setting.hostCount).map { SimulatedHost($0, setting, driver, network, closer) }
     workload = Workload(driver: driver, client: client, history: History(driver), setting: setting)
     versions = VersionWorkload(workload)
@@ -111,10 +113,11 @@ final class NodeWorld: Sendable {
     for host in administrator.members { try await host.start() }
     try await eventually(pauseSeconds: 0.3) {
       try await settledStatuses()
-      guard await client.send("PUT", Keys.bucket, [SimulatedClient.s3], to: 0).status == 200 else {
+      guard await client.asRoot.send("PUT", Keys.bucket, [SimulatedClient.s3], to: 0).status == 200 else {
         throw Unsettled("the bucket cannot be created")
       }
     }
+    if setting.has(.readme) { try await createOnAll(Credentials.admin, .all, at: hosts[0]) }
     for key in Keys.cold { await workload.write(.put, key, at: 0) }
     if setting.has(.versions) { try await beginVersions() }
   }

@@ -3,10 +3,10 @@ import KVLinux
 import SimulationSupport
 import Synchronization
 
-/// What must hold for access keys that are kept in the cluster. Clients without a key may do everything here, so only an unknown key
-/// is refused.
+/// What must hold for access keys that are kept in the cluster.
 extension NodeWorld {
   private static let acceptedStatuses: Set<Int?> = [200, 404]
+  private static let readOnly = Grants([Grant([.read])])
 
   /// Makes and revokes keys amid the faults, while another client tries the revoked ones.
   func changeKeys(until endSeconds: Double) async throws {
@@ -65,9 +65,9 @@ extension NodeWorld {
     try await readAtRest()
   }
 
-  private func createOnAll(_ name: String, at host: SimulatedHost) async throws {
+  func createOnAll(_ name: String, _ grants: Grants = readOnly, at host: SimulatedHost) async throws {
     try await eventually {
-      guard await create(name, at: host).text == "{\"unreached\":[]}" else {
+      guard await create(name, grants, at: host).text == "{\"unreached\":[]}" else {
         throw Unsettled("a key does not reach all hosts")
       }
     }
@@ -78,9 +78,8 @@ extension NodeWorld {
 
   private func drawMember() -> SimulatedHost { driver.draw { $0.pick(administrator.members) } }
 
-  private func create(_ name: String, at host: SimulatedHost) async -> Reply {
-    let token = Token(name: name, digest: SHA256.digest(Array(name.utf8)), grants: Grants([Grant([.read])]))
-    return await client.send("PUT", "?tokens", [], Array(token.line.utf8), to: host.index)
+  private func create(_ name: String, _ grants: Grants = readOnly, at host: SimulatedHost) async -> Reply {
+    await client.asRoot.send("PUT", "?tokens", [], Array(Credentials.token(name, grants).line.utf8), to: host.index)
   }
 
   /// Whether the key is known to be gone. An earlier attempt may have removed it.
@@ -92,7 +91,7 @@ extension NodeWorld {
   }
 
   private func status(with name: String, at host: SimulatedHost) async -> Int? {
-    await client.send("GET", "absent", ["Authorization: Bearer \(name)"], to: host.index).status
+    await client.using(name).send("GET", "absent", to: host.index).status
   }
 
   private func checkRefused(_ name: String, at host: SimulatedHost) async throws {

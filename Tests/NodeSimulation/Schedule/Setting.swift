@@ -3,6 +3,8 @@ import SimulationSupport
 
 /// Something that a schedule may have. Each schedule draws a few, so that rare pairs meet and no fault always hides another.
 enum Feature: String, CaseIterable, Sendable {
+  // The README's set-up: three copies, several disks a host, access keys in the cluster, and TLS between hosts.
+  case readme
   // The cluster.
   case oneCopy, journal, relaxed, cache, parts, fullSize, disks
   // What clients and administrators do.
@@ -19,14 +21,21 @@ enum Feature: String, CaseIterable, Sendable {
   // In place of all others, and only if chosen.
   case maintenance
 
-  fileprivate var probability: Double {
+  /// The features of a schedule. Each odd seed has the README's set-up.
+  static func draw(seed: UInt64, _ random: inout Randomness) -> Set<Feature> {
+    Set(allCases.filter { random.chance($0.probability) } + (seed % 2 == 1 ? [.readme] : []))
+  }
+
+  private var probability: Double {
     switch self {
-    case .maintenance, .versions, .interruptions: 0
+    case .maintenance, .readme: 0
     case .fullSize: 0.002
-    case .sickHost, .lostDisks: 0.02
-    case .failsInTurn, .missesChanges, .crowd, .fullOwner: 0.05
-    case .accessKeys, .expiry: 0.1
-    case .members, .reorders, .relaxed, .emptyDisk, .restore, .disaster: 0.15
+    case .sickHost, .lostDisks: 0.04
+    case .failsInTurn, .missesChanges, .crowd: 0.05
+    case .accessKeys, .expiry, .fullOwner, .interruptions: 0.1
+    case .members, .reorders, .relaxed, .emptyDisk, .restore, .disks: 0.15
+    case .disaster: 0.2
+    case .oneCopy, .rot: 0.4
     case .journal, .multipart, .diskChanges, .pulledDisks: 0.5
     default: 0.3
     }
@@ -34,8 +43,9 @@ enum Feature: String, CaseIterable, Sendable {
 
   /// Whether kvnode promises something about it only with three copies.
   fileprivate var needsCopies: Bool {
-    [.relaxed, .failsInTurn, .missesChanges, .rot, .emptyDisk, .restore, .sickHost, .lostDisks, .accessKeys].contains(
-      self)
+    [.readme, .relaxed, .failsInTurn, .missesChanges, .rot, .emptyDisk, .restore, .sickHost, .lostDisks, .accessKeys]
+      .contains(
+        self)
   }
 }
 
@@ -51,14 +61,31 @@ struct Setting: Sendable, CustomStringConvertible {
   private let features: Set<Feature>
   private let placement: PlacementRule
 
-  /// A setting with the chosen features, or else with drawn ones.
-  init(_ chosen: Set<Feature>?, _ random: inout Randomness) {
-    var features = Set(Feature.allCases.filter { random.chance($0.probability) })
-    // From a stream of its own, so that the other schedules of a seed stay as they were.
-    var copy = random
-    var own = Randomness(seed: copy.next())
-    if own.chance(0.3) { features.insert(own.chance(0.15) ? .interruptions : .versions) }
-    features = chosen ?? features
+  /// A setting with those of the features that go together.
+  init(_ wanted: Set<Feature>, _ random: inout Randomness) {
+    let features = Self.compatible(wanted)
+    self.features = features
+    let (hasDisks, isOfReadme) = (features.contains(.disks), features.contains(.readme))
+    let mayBeFew =
+      hasDisks && features.isDisjoint(with: [.readme, .members, .reorders, .missesChanges, .crowd, .restore])
+    let memberCount =
+      features.isDisjoint(with: [.failsInTurn, .lostDisks]) ? random.pick(mayBeFew ? [1, 2, 3, 4] : [3, 3, 3, 4]) : 3
+    self.memberCount = memberCount
+    let choices = isOfReadme ? [2, 2, 2, 3] : memberCount < 3 ? [4 - memberCount, 3] : [0, 1, 2, 2, 3]
+    diskCounts =
+      features.contains(.lostDisks) ? [4, 1, 1] : (0...memberCount).map { _ in hasDisks ? random.pick(choices) : 0 }
+    // That story moves values by another order of the list, which only ranges follow.
+    let needsRanges = features.isSuperset(of: [.oneCopy, .fullOwner])
+    let mayBeEither = (features.contains(.members) || hasDisks) && !needsRanges
+    placement = isOfReadme ? .rendezvous : mayBeEither ? random.pick([.ranges, .rendezvous]) : .ranges
+  }
+
+  private static func compatible(_ wanted: Set<Feature>) -> Set<Feature> {
+    var features = wanted
+    if features.contains(.readme) {
+      // Interruptions choose messages by their content, which TLS hides.
+      features = features.subtracting([.oneCopy, .lostDisks, .interruptions]).union([.disks])
+    }
     if features.contains(.interruptions) { features.insert(.versions) }
     if features.contains(.oneCopy) { features = features.filter { !$0.needsCopies } }
     // Three copies survive the loss of one.
@@ -79,24 +106,17 @@ struct Setting: Sendable, CustomStringConvertible {
     if !features.isDisjoint(with: [.disaster, .fullOwner, .sickHost]) {
       features.subtract([.versions, .interruptions])
     }
-    self.features = features
-    let mayBeFew = hasDisks && features.isDisjoint(with: [.members, .reorders, .missesChanges, .crowd, .restore])
-    let memberCount =
-      features.isDisjoint(with: [.failsInTurn, .lostDisks]) ? random.pick(mayBeFew ? [1, 2, 3, 4] : [3, 3, 3, 4]) : 3
-    self.memberCount = memberCount
-    diskCounts =
-      features.contains(.lostDisks)
-      ? [4, 1, 1]
-      : (0...memberCount).map { _ in
-        hasDisks ? random.pick(memberCount < 3 ? [4 - memberCount, 3] : [0, 1, 2, 2, 3]) : 0
-      }
-    // That story moves values by another order of the list, which only ranges follow.
-    let needsRanges = features.isSuperset(of: [.oneCopy, .fullOwner])
-    placement =
-      (features.contains(.members) || hasDisks) && !needsRanges ? random.pick([.ranges, .rendezvous]) : .ranges
+    return features
   }
 
   func has(_ feature: Feature) -> Bool { features.contains(feature) }
+
+  /// Judged by what the hosts are given, not by the feature's name.
+  var isLikeReadme: Bool {
+    let given = configuration(ofHost: 0)
+    return given.cluster.copies == 3 && memberCount >= 3 && diskCounts.allSatisfy { $0 > 1 }
+      && given.access.usesClusterTokens && given.tls.betweenNodes == .required
+  }
 
   /// At first.
   var copies: Int { has(.oneCopy) ? 1 : 3 }
@@ -123,7 +143,9 @@ struct Setting: Sendable, CustomStringConvertible {
     // Room for two of the large values, so that they displace each other.
     if has(.cache) { configuration.cacheSize = .bytes(150_000) }
     if has(.parts) { configuration.cluster.splitAboveBytes = 30_000 }
-    if has(.accessKeys) {
+    if has(.readme) {
+      Credentials.require(in: &configuration)
+    } else if has(.accessKeys) {
       (configuration.access.usesClusterTokens, configuration.access.anonymous) = (true, .all)
       configuration.cluster.secret = try? ClusterSecret(parsing: Array(repeating: 0x61, count: 32), named: "secret")
     }
