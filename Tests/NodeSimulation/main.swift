@@ -4,9 +4,14 @@ import SimulatedSystem
 
 /// The command line. See scripts/simulate, which builds and runs this.
 struct Arguments {
-  let seeds: Range<UInt64>
+  private let seeds: Range<UInt64>
   private(set) var features: Set<Feature>?
+  private var stories: [Story?] = [nil]
   let tellsStory: Bool
+
+  var schedules: some Sequence<(seed: UInt64, story: Story?)> {
+    seeds.lazy.flatMap { seed in stories.map { (seed, $0) } }
+  }
 
   init?(_ words: [String]) {
     guard words.count >= 2, let first = UInt64(words[0]), let count = UInt32(words[1]), first < 1 << 63 else {
@@ -15,6 +20,10 @@ struct Arguments {
     (seeds, tellsStory) = (first..<first + UInt64(count), words.last == "history")
     let rest = Array(words.dropFirst(2).dropLast(tellsStory ? 1 : 0))
     if rest.isEmpty { return }
+    if rest.count == 2, rest[0] == "story" {
+      stories = Story.all.filter { [$0.name, "all"].contains(rest[1]) }
+      if !stories.isEmpty { return }
+    }
     guard rest.count == 2, rest[0] == "with" else { return nil }
     let named = rest[1].split(separator: ",").map { Feature(rawValue: String($0)) }
     guard !named.contains(nil) else { return nil }
@@ -23,11 +32,12 @@ struct Arguments {
 }
 
 /// Runs one schedule and reports it. False if it went wrong.
-func runSchedule(_ seed: UInt64, _ arguments: Arguments) -> Bool {
+func runSchedule(_ seed: UInt64, _ story: Story?, _ arguments: Arguments) -> Bool {
   simulated_system_seed(seed)
   SystemCalls.intercept()
   let driver = Driver(seed: seed, tellsStory: arguments.tellsStory)
-  let setting = driver.draw { Setting(arguments.features ?? Feature.draw(seed: seed, &$0), &$0) }
+  let setting =
+    story.map(Setting.init) ?? driver.draw { Setting(arguments.features ?? Feature.draw(seed: seed, &$0), &$0) }
   if setting.isLikeReadme { driver.note("schedules with the README's set-up", "with the README's set-up") }
   if setting.has(.fullSize) { driver.note("schedules at full size", "at full size") } else { Geometry.shrink() }
   driver.tell("\(setting)")
@@ -42,7 +52,9 @@ func runSchedule(_ seed: UInt64, _ arguments: Arguments) -> Bool {
 
 guard let arguments = Arguments(Array(CommandLine.arguments.dropFirst())) else {
   let names = Feature.allCases.map(\.rawValue).joined(separator: " ")
-  Process.writeError("usage: simulate-nodes FIRST COUNT [with FEATURE,…] [history]; the features are: \(names)\n")
+  Process.writeError("usage: simulate-nodes FIRST COUNT [with FEATURE,… | story NAME] [history]\n")
+  Process.writeError(
+    "the features are: \(names)\nthe stories are: all \(Story.all.map(\.name).joined(separator: " "))\n")
   Process.exit(64)
 }
 _ = try Process.raiseOpenFilesLimit()
@@ -50,10 +62,10 @@ _ = try Process.raiseOpenFilesLimit()
 /// How long a schedule may take on a busy machine.
 let scheduleSecondsMax: UInt32 = 1200
 var hasFailed = false
-for seed in arguments.seeds {
+for (seed, story) in arguments.schedules {
   // Killed nodes never free their memory and descriptors, so each schedule has a process of its own.
   let status = simulated_system_fork(scheduleSecondsMax)
-  if status < 0 { Process.exit(runSchedule(seed, arguments) ? 0 : 1) }
+  if status < 0 { Process.exit(runSchedule(seed, story, arguments) ? 0 : 1) }
   if status > 1 {
     Process.writeOutput("seed \(seed): it has crashed or hung, with status \(status)\n1 schedules, 1 violations\n")
   }

@@ -77,9 +77,11 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   done
 }
 
-@test "a value does not count as moved to a disk that has failed to sync it" {
-  run -0 simulate --nodes --with oneCopy,reorders,errors --first 666 --count 1
-  assert_matches '1 schedules, 0 violations.*calls failed: [1-9]' "$output"
+@test "each scripted story reaches its rare case, and ends well" {
+  run simulate --nodes --story all --first 1 --count 2
+  echo "$output"
+  assert_equal 0 "$status"
+  assert_matches ' 0 violations.*cases reached: [1-9]' "$output"
 }
 
 @test "an unknown feature is refused, with the names of the others" {
@@ -127,6 +129,15 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
 @test "the mutants of the nodes fit today's sources, and each sync has one" {
   run -0 "$REPOSITORY/scripts/mutate-nodes" --list
   assert_matches no-sync-of-name "$output"
+}
+
+@test "the shares of the nodes' mutants have each of them once" {
+  local mutate=$REPOSITORY/scripts/mutate-nodes
+  assert_equal "$("$mutate" --list | sort)" "$(for share in 1 2 3; do "$mutate" --list --share "$share/3"; done | sort)"
+  for share in 0/3 4/3 1/0 half; do
+    run -2 "$mutate" --list --share "$share"
+    assert_matches 'expected K/N' "$output"
+  done
 }
 
 # bats test_tags=slow

@@ -58,9 +58,9 @@ struct Workload: Sendable {
     }
   }
 
-  func delete(_ key: Int, holding value: Int? = nil) async {
+  func delete(_ key: Int, holding value: Int? = nil, at host: Int? = nil) async {
     await history.record(value.map { .remove(expected: $0) } ?? .delete, key) { operation in
-      let reply = await client.send("DELETE", Keys.name(key), operation.kind.conditions, to: anyHost)
+      let reply = await client.send("DELETE", Keys.name(key), operation.kind.conditions, to: host ?? anyHost)
       (operation.kind, operation.result) = reply.status == 404 ? (.get, .found(nil)) : (operation.kind, reply.outcome)
     }
   }

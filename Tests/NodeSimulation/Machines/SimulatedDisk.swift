@@ -23,6 +23,7 @@ final class SimulatedDisk: Sendable {
     var isMounted = false
     var mountCount = 0
     var interruption: (kinds: [SimulatedKind], act: @Sendable () throws -> Void)?
+    var failure: (sparedCount: Int, isChosen: @Sendable (DiskCall) -> Bool)?
   }
 
   private static let (inputOutputError, noSpace): (CInt, CInt) = (5, 28)
@@ -115,6 +116,17 @@ final class SimulatedDisk: Sendable {
     state.withLock { $0.interruption = (kinds, act) }
   }
 
+  /// Has one of the node's chosen calls fail, after so many of them have succeeded.
+  func failOnce(after sparedCount: Int = 0, _ isChosen: @escaping @Sendable (DiskCall) -> Bool) {
+    state.withLock { $0.failure = (sparedCount, isChosen) }
+  }
+
+  private func isChosenToFail(_ call: DiskCall) -> Bool {
+    guard let (sparedCount, isChosen) = state.withLock({ $0.failure }), isChosen(call) else { return false }
+    state.withLock { $0.failure = sparedCount == 0 ? nil : (sparedCount - 1, isChosen) }
+    return sparedCount == 0
+  }
+
   /// The errno with which a call fails, or 0. Defects spare the simulation's own calls.
   func admit(_ call: DiskCall) -> CInt {
     let interruption = state.withLock {
@@ -126,7 +138,7 @@ final class SimulatedDisk: Sendable {
     let defects = defects
     let grows = [.write, .allocate].contains(call.kind) && needsBlock(call) || call.kind == .createDirectory
     if defects.isFull, grows { return Self.noSpace }
-    guard driver.draw({ $0.chance(defects.errorShare) }) else { return 0 }
+    guard isChosenToFail(call) || driver.draw({ $0.chance(defects.errorShare) }) else { return 0 }
     driver.note("calls failed", "\(path) fails a call of kind \(call.kind.rawValue)")
     if call.isSync {
       state.withLock { state in

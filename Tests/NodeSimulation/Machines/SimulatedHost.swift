@@ -21,6 +21,7 @@ final class SimulatedHost: Sendable {
     var isInstalled = false
     var startFailure: String?
     var slowSeconds = 0.0
+    var syncSecondsMin = 0.0
     var clockErrorSeconds: Int64 = 0
     var stalledUntilSeconds = 0.0
   }
@@ -63,6 +64,12 @@ final class SimulatedHost: Sendable {
     set { state.withLock { $0.slowSeconds = newValue } }
   }
 
+  /// How long a sync of the data directory takes at least.
+  var syncSecondsMin: Double {
+    get { state.withLock { $0.syncSecondsMin } }
+    set { state.withLock { $0.syncSecondsMin = newValue } }
+  }
+
   /// By how much its wall clock is ahead, beside its usual skew.
   var clockErrorSeconds: Int64 {
     get { state.withLock { $0.clockErrorSeconds } }
@@ -90,7 +97,7 @@ final class SimulatedHost: Sendable {
       }
     lanes[0].delaySeconds = { [self] _ in stallSeconds }
     lanes[1].delaySeconds = { [self] in stallSeconds + $0.ticks(0...slowSeconds / 10) }
-    lanes[2].delaySeconds = { [self] in stallSeconds + $0.ticks(0...0.004 + slowSeconds) }
+    lanes[2].delaySeconds = { [self] in stallSeconds + syncSecondsMin + $0.ticks(0...0.004 + slowSeconds) }
     for place in lanes.indices.dropFirst(3) {
       lanes[place].delaySeconds = { [self] in
         max(stallSeconds, bay[hangingUntilSecondsOf: place - 3] - driver.seconds)
@@ -142,6 +149,13 @@ final class SimulatedHost: Sendable {
     kill()
     driver.note("power cuts", "\(name) loses power")
     for disk in [dataDisk, systemDisk] + bay.disks { disk.losePower() }
+  }
+
+  /// The worst power cut.
+  func loseAllUnsynced() {
+    kill()
+    for disk in [dataDisk, systemDisk] + bay.disks { disk.replace(by: disk.journal.afterPowerCut { false }) }
+    losePower()
   }
 
   /// Kills the node, puts in a disk with that content, and confirms the change as docs/disks.md says.

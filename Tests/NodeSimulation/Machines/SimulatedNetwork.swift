@@ -30,9 +30,13 @@ final class SimulatedNetwork: Sendable {
 
   private let driver: Driver
   private let process: Int
+  /// The share of messages that take up to most of a second.
+  private let lateShare: Double
   private let state = Mutex(State())
 
-  init(_ driver: Driver, in process: Int) { (self.driver, self.process) = (driver, process) }
+  init(_ driver: Driver, in process: Int, lateShare: Double) {
+    (self.driver, self.process, self.lateShare) = (driver, process, lateShare)
+  }
 
   func add(_ host: SimulatedHost) { state.withLock { $0.hosts[host.index] = host } }
 
@@ -99,7 +103,7 @@ final class SimulatedNetwork: Sendable {
   private func travel(between ends: [End]) async {
     let isSlow = state.withLock { $0.slowHost }.map { ends.contains(.host($0)) } ?? false
     let seconds = driver.draw { random in
-      random.chance(0.01) ? random.ticks(0.05...0.8) : random.ticks(0.0001...0.002)
+      random.chance(lateShare) ? random.ticks(0.05...0.8) : random.ticks(0.0001...0.002)
     }
     await pause(seconds + (isSlow ? Self.slowLinkSeconds : 0))
   }

@@ -15,7 +15,8 @@ struct Maintenance {
   /// `fuse` is that of the calling task, so that the disks take its calls for a node's.
   static func run(_ driver: Driver, _ fuse: Fuse) async throws {
     let courses = [
-      startAndStop, completeTags, probe, leaveRelaxedMode, setAside, quarantine, quarantineDespiteWriter, pack,
+      startAndStop, startAfterKill, completeTags, probe, leaveRelaxedMode, setAside, quarantine,
+      quarantineDespiteWriter, pack,
       snapshot, join,
       adopt, killAmidChanges, cutPowerAmidChanges, cutPowerAtRest, cutPowerAfterRest, failSyncAtRest, takeDisk,
       keepVersion,
@@ -92,7 +93,16 @@ extension Maintenance {
     }
   }
 
-  /// Goes back to the moment at which a value has a new version and still its old tags.
+  /// A relaxed store leaves what a node leaves that is killed before its syncs.
+  private func startAfterKill() async throws {
+    _ = try open()
+    try await check.expectDurable("a start after a kill") {
+      try await put(keys[0], in: open(.relaxed))
+      _ = try open()
+    }
+  }
+
+  /// Cuts the power when a value has a new version and still its old tags. Of all that was not synced, only that version is kept.
   private func completeTags() async throws {
     let store = try open()
     let stored = try await put(keys[0], in: store)
@@ -104,12 +114,19 @@ extension Maintenance {
     check.disk.replace(by: check.disk.image)
     let answer = await Registers(store).answer(request, keys[0], isCurrent: { true }, from: nil, fetch: { _ in false })
     guard answer == .done else { throw Violation("new tags are not accepted: \(answer.debugDescription)") }
-    let images = check.disk.journal.moments.map(\.visible)
+    let (moments, complete) = (check.disk.journal.moments, check.disk.image)
     let values = { DiskTree($0).files(below: "data/values/") }
+    let moment = try required(moments.first { values($0.visible) != values(moments[0].visible) })
+    var left = moment.afterPowerCut { false }
+    let file = try required(left.inode(at: ["data"] + DiskImage.path(of: keys[0])))
+    for (name, bytes) in moment.visible.inodes[file].attributes { left.apply(.attribute(file, name: name, bytes)) }
     check.disk.unmount()
-    check.disk.replace(by: try required(images.first { values($0) != values(images[0]) }))
+    check.disk.replace(by: left)
     try check.disk.mount()
-    try await check.expectSafe("a start amid a change of tags") { _ = try DataDirectory.open(path: path) }
+    try await check.expectSafe("a start amid a change of tags") {
+      _ = try DataDirectory.open(path: path)
+      guard values(check.disk.image) == values(complete) else { throw Violation("a new version keeps its old tags") }
+    }
   }
 
   private func takeDisk() async throws {

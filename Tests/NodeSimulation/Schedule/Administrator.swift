@@ -45,6 +45,13 @@ final class Administrator: Sendable {
     await publish(within: seconds)
   }
 
+  /// Has two hosts change places in the list. By ranges, each gets the keys of the other.
+  func swap(_ first: SimulatedHost, _ second: SimulatedHost) async {
+    let partners = [first.index: second.index, second.index: first.index]
+    desired.withLock { $0.members = $0.members.map { partners[$0] ?? $0 } }
+    await publish(within: 0)
+  }
+
   func replace(_ host: SimulatedHost, by other: SimulatedHost) async throws {
     desired.withLock { $0.members = $0.members.map { $0 == host.index ? other.index : $0 } }
     await publish(within: 2)

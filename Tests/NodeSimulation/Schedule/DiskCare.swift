@@ -16,7 +16,7 @@ extension NodeWorld {
       let host = driver.draw { $0.pick(installed) }
       switch driver.draw({ $0.pick(choices) }) {
       case .rot: if driver.draw({ $0.chance(0.2) }) { await check(rottingHost) } else { try flipBit() }
-      case .packing: await pack(host)
+      case .packing: await pack(host, driver.draw { $0.chance(0.2) } ? .unpack : .pack(storedBeforeNanoseconds: .max))
       default:
         host.slowSeconds = driver.draw { $0.pick([0, 0, 0.05, 0.3, 2]) }
         driver.note("disks slowed", "syncs on \(host.name) take up to \(host.slowSeconds) s")
@@ -35,8 +35,7 @@ extension NodeWorld {
   }
 
   /// As `kvctl compress`, or with `--undo`.
-  private func pack(_ host: SimulatedHost) async {
-    let goal: PackingSelection.Goal = driver.draw { $0.chance(0.2) } ? .unpack : .pack(storedBeforeNanoseconds: .max)
+  func pack(_ host: SimulatedHost, _ goal: PackingSelection.Goal) async {
     await host.runTool { [driver] path in
       let progress = PackingProgress(bytesPerSecondMax: 1 << 20) { _ in }
       var packer = try Packer(PackingSelection(dataDirectory: path, goal), leaving: .bytes(0), progress)
@@ -55,7 +54,10 @@ extension NodeWorld {
         && all.count { $0.key == file.key && $0.content == file.content } >= 3
     }
     guard !spare.isEmpty else { return }
-    let path = driver.draw { $0.pick(spare).path }
+    try flipBit(in: driver.draw { $0.pick(spare).path })
+  }
+
+  func flipBit(in path: String) throws {
     let file = try File(writingPath: path)
     let byteCount = try file.status().byteCount
     let (offset, bit) = driver.draw { ($0.below(byteCount), $0.below(8)) }

@@ -39,7 +39,7 @@ final class NodeWorld: Sendable {
 
   init(_ driver: Driver, _ setting: Setting) throws {
     process = driver.add([Driver.Lane(executor: try IOExecutor(name: "world", threadCount: 0), fuse: fuse)])
-    let network = SimulatedNetwork(driver, in: process)
+    let network = SimulatedNetwork(driver, in: process, lateShare: setting.story == nil ? 0.01 : 0)
     let closer = try FileCloser()
     (self.driver, self.network, self.setting) = (driver, network, setting)
     if setting.has(.readme) { try Credentials.issueCertificates(hostCount: setting.hostCount) }
@@ -75,6 +75,9 @@ final class NodeWorld: Sendable {
   private func live() async throws {
     if setting.has(.maintenance) { return try await Maintenance.run(driver, fuse) }
     try await found()
+    if let story = setting.story { return try await story.script(self) }
+    for key in Keys.cold { await workload.write(.put, key, at: 0) }
+    if setting.has(.versions) { try await beginVersions() }
     let end = driver.seconds + Self.faultSeconds
     let clients =
       Array(repeating: workload.run, count: Workload.clientCount)
@@ -118,8 +121,6 @@ final class NodeWorld: Sendable {
       }
     }
     if setting.has(.readme) { try await createOnAll(Credentials.admin, .all, at: hosts[0]) }
-    for key in Keys.cold { await workload.write(.put, key, at: 0) }
-    if setting.has(.versions) { try await beginVersions() }
   }
 
   /// Repeats a check until nothing is unsettled. The longest period of a node's background work passes at least twice meanwhile.

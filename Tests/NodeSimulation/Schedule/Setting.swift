@@ -58,6 +58,8 @@ struct Setting: Sendable, CustomStringConvertible {
   let memberCount: Int
   /// How many disks `Disks=` names on each host.
   let diskCounts: [Int]
+  /// It takes the place of the random clients and faults.
+  private(set) var story: Story?
   private let features: Set<Feature>
   private let placement: PlacementRule
 
@@ -78,6 +80,13 @@ struct Setting: Sendable, CustomStringConvertible {
     let needsRanges = features.isSuperset(of: [.oneCopy, .fullOwner])
     let mayBeEither = (features.contains(.members) || hasDisks) && !needsRanges
     placement = isOfReadme ? .rendezvous : mayBeEither ? random.pick([.ranges, .rendezvous]) : .ranges
+  }
+
+  init(_ story: Story) {
+    (features, memberCount) = (Self.compatible(story.features), story.memberCount)
+    diskCounts = Array(repeating: features.contains(.disks) ? 2 : 0, count: memberCount + 1)
+    placement = features.contains(.readme) ? .rendezvous : .ranges
+    self.story = story
   }
 
   private static func compatible(_ wanted: Set<Feature>) -> Set<Feature> {
@@ -125,6 +134,7 @@ struct Setting: Sendable, CustomStringConvertible {
   var hostCount: Int { has(.members) || has(.missesChanges) || has(.fullOwner) ? memberCount + 1 : memberCount }
 
   var description: String {
+    if let story { return "the story \(story.name)" }
     if has(.maintenance) { return "one store" }
     return "\(memberCount) hosts with " + Feature.allCases.filter(has).map(\.rawValue).joined(separator: ",")
   }

@@ -163,29 +163,37 @@ struct InterruptedChanges {
     await pause(0.3)
   }
 
-  /// Kills the coordinator of a change when it has accepted something for the key, or for its old version with that id, and no other
-  /// owner has. Returns that host, which stays down; nil if the change has not come so far.
+  /// Interrupts a change at the key, or at its old version with that id.
   @discardableResult
   private func interrupt(
     atOldVersion id: String? = nil, _ change: @Sendable (Int) async throws -> VersionOperation
   ) async throws -> SimulatedHost? {
     let own = try Key(key.name.utf8)
     let register = try id.map { try required(VersionNumber($0.utf8).flatMap(own.oldVersion)) } ?? own
-    let receiver = world.hosts[anyHost]
-    let trap = world.network.hold { (try? NodeQuestion($0))?.proposes(for: register) == true }
-    async let operation = change(receiver.index)
-    let deadline = world.driver.seconds + 5
-    while trap.sender == nil, world.driver.seconds < deadline { await pause(0.05) }
+    return try await world.interruptChange(of: register, through: world.hosts[anyHost]) { _ = try await change($0) }
+  }
+}
+
+extension NodeWorld {
+  /// Kills the coordinator of a change when it has accepted something for the register, and no other owner has. Returns that host,
+  /// which stays down; nil if the change has not come so far.
+  func interruptChange(
+    of register: Key, through receiver: SimulatedHost, _ change: @Sendable (Int) async throws -> Void
+  ) async throws -> SimulatedHost? {
+    let trap = network.hold { (try? NodeQuestion($0))?.proposes(for: register) == true }
+    async let operation: Void = change(receiver.index)
+    let deadline = driver.seconds + 5
+    while trap.sender == nil, driver.seconds < deadline { await pause(0.05) }
     await pause(0.1)
-    let coordinator = trap.sender.map { world.hosts[$0] }
+    let coordinator = trap.sender.map { hosts[$0] }
     if let coordinator {
-      world.driver.note("changes of versions interrupted", "\(coordinator.name) dies amid a change")
+      driver.note("changes of versions interrupted", "\(coordinator.name) dies amid a change")
       // The receiver would ask the next owner.
       for host in [receiver, coordinator] { host.kill() }
       if receiver !== coordinator { try await receiver.start() }
     }
-    world.network.disarm()
-    _ = try await operation
+    network.disarm()
+    try await operation
     trap.release()
     return coordinator
   }

@@ -1,0 +1,67 @@
+import KVCore
+import SimulationSupport
+
+extension Story {
+  /// An owner returns with something that the others do not have.
+  static let ofAbsentOwners = [
+    Story("missed-deletion") { try await $0.returnAfterDeletion() },
+    Story("owner-again", memberCount: 4) { try await $0.becomeOwnerAgain() },
+    Story("undecided-write") { try await $0.returnWithUndecidedWrite() },
+  ]
+}
+
+extension NodeWorld {
+  /// An owner is down for much longer than tombstones are usually kept.
+  fileprivate func returnAfterDeletion() async throws {
+    let owners = try await storeAtRest()
+    owners[0].kill()
+    try await deleteStoryKey(readingAt: owners[1])
+    await pause(30)
+    try await readWithVote(of: owners[0], without: owners[1])
+  }
+
+  /// While a host is down, its key moves away, is deleted and forgotten, and moves back.
+  fileprivate func becomeOwnerAgain() async throws {
+    let owners = try await storeAtRest()
+    let (absent, other) = (owners[0], try required(hosts.first { $0.dataDisk.image.storyFile == nil }))
+    absent.kill()
+    // For so long, moves wait for a host that is down.
+    await pause(600)
+    try await awaitChange(at: other) { await administrator.swap(absent, other) }
+    try await deleteStoryKey(readingAt: other)
+    try await reach("the deletion is forgotten") { hosts.allSatisfy { !$0.isUp || $0.dataDisk.image.storyFile == nil } }
+    try await awaitChange(at: other) { await administrator.swap(absent, other) }
+    try await readWithVote(of: absent, without: owners[1])
+  }
+
+  /// Only the coordinator has accepted a write. The others restart, so that they refuse its ballot from then on.
+  fileprivate func returnWithUndecidedWrite() async throws {
+    try await storeAtRest()
+    let before = hosts.map(\.dataDisk.image.storyFile)
+    _ = try await interruptChange(of: Key(Keys.name(Self.storyKey).utf8), through: hosts[0]) { [self] in
+      await workload.write(.put, Self.storyKey, at: $0)
+    }
+    try reach("one owner has the write", if: hosts.count { $0.dataDisk.image.storyFile != before[$0.index] } == 1)
+    for host in hosts { host.kill() }
+    try await startAll()
+    try await readAtRest()
+  }
+
+  private func deleteStoryKey(readingAt host: SimulatedHost) async throws {
+    try await reach("the value is deleted") {
+      await workload.delete(Self.storyKey, at: host.index)
+      return try await workload.read(Self.storyKey, at: host.index).result == .found(nil)
+    }
+  }
+
+  /// Starts the host that was down, and makes it a part of each quorum.
+  private func readWithVote(of absent: SimulatedHost, without other: SimulatedHost) async throws {
+    let image = absent.dataDisk.image
+    try reach("the absent owner has the deleted value", if: !image.inodes[required(image.storyFile)].bytes.isEmpty)
+    other.kill()
+    try await absent.start()
+    try await reach("the key is read") { try await workload.read(Self.storyKey, at: absent.index).result != .nothing }
+    try await startAll()
+    try await readAtRest()
+  }
+}
