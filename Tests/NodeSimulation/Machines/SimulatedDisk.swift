@@ -55,6 +55,18 @@ final class SimulatedDisk: Sendable {
   /// Replaces the disk by one with that content.
   func replace(by image: DiskImage) { state.withLock { $0.journal = DiskJournal(image, $0.journal.order) } }
 
+  /// Removes a name while no node runs. False if it is not there.
+  @discardableResult
+  func remove(_ path: [String]) -> Bool {
+    var image = image
+    guard image.inode(at: path) != nil, let directory = image.inode(at: path.dropLast()), let name = path.last else {
+      return false
+    }
+    image.apply(.names([(DiskImage.Entry(name, in: directory), nil)]))
+    replace(by: image)
+    return true
+  }
+
   /// Keeps what was synced, and a choice of the rest.
   func losePower() { replace(by: imageAfterPowerCut()) }
 

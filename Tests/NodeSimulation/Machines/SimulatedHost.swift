@@ -30,7 +30,7 @@ final class SimulatedHost: Sendable {
   let fuse = Fuse()
   let dataDisk: SimulatedDisk
   let bay: DiskBay
-  private let systemDisk: SimulatedDisk
+  let systemDisk: SimulatedDisk
   private let driver: Driver
   private let network: SimulatedNetwork
   private let closer: FileCloser

@@ -26,9 +26,9 @@ extension NodeWorld {
   }
 
   /// As `kvctl check`.
-  func check(_ host: SimulatedHost) async {
+  func check(_ host: SimulatedHost, bytesPerSecondMax: Int = 1 << 20) async {
     await host.runTool { [driver] path in
-      _ = try await Scrub(dataDirectory: path, repairs: true, bytesPerSecondMax: 1 << 20).run { event in
+      _ = try await Scrub(dataDirectory: path, repairs: true, bytesPerSecondMax: bytesPerSecondMax).run { event in
         driver.note("findings of checks", "the check of \(host.name) finds \(event)")
       }
     }

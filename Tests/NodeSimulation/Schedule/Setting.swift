@@ -83,8 +83,10 @@ struct Setting: Sendable, CustomStringConvertible {
   }
 
   init(_ story: Story) {
-    (features, memberCount) = (Self.compatible(story.features), story.memberCount)
-    diskCounts = Array(repeating: features.contains(.disks) ? 2 : 0, count: memberCount + 1)
+    (features, memberCount) = (Self.compatible(story.features), story.memberCount + story.relayCount)
+    diskCounts =
+      Array(repeating: features.contains(.disks) ? 2 : 0, count: story.memberCount)
+      + Array(repeating: 0, count: story.relayCount)
     placement = features.contains(.readme) ? .rendezvous : .ranges
     self.story = story
   }
@@ -142,7 +144,10 @@ struct Setting: Sendable, CustomStringConvertible {
   /// What the file of a host says at first.
   func configuration(ofHost index: Int) -> Configuration {
     var configuration = Configuration(nodeName: SimulatedHost.peer(index).name)
-    configuration.peers = (0..<memberCount).map(SimulatedHost.peer)
+    configuration.peers = (0..<memberCount).map { index in
+      let peer = SimulatedHost.peer(index)
+      return index < story?.memberCount ?? memberCount ? peer : Peer(name: peer.name, address: peer.address, weight: 0)
+    }
     (configuration.cluster.copies, configuration.cluster.placement) = (copies, placement)
     configuration.minimumFree = .bytes(0)
     configuration.moveBytesPerSecondMax = has(.failsInTurn) ? 5000 : 100 << 20

@@ -4,19 +4,22 @@ import SimulationSupport
 
 /// A scripted schedule for one rare case. It must pass with any seed, and fails if it has not reached its case.
 struct Story: Sendable {
-  static let all = ofSyncs + ofCounts + ofAbsentOwners
+  static let all = ofSyncs + ofCounts + ofAbsentOwners + ofLostSettings + ofRestores + ofVersions
 
   let name: String
   let features: Set<Feature>
   let memberCount: Int
+  /// How many further hosts are listed with weight 0.
+  let relayCount: Int
   /// Begins in a cluster at rest, which has a bucket and no values.
   let script: @Sendable (NodeWorld) async throws -> Void
 
   init(
-    _ name: String, with features: Set<Feature> = [], memberCount: Int = 3,
+    _ name: String, with features: Set<Feature> = [], memberCount: Int = 3, relayCount: Int = 0,
     _ script: @escaping @Sendable (NodeWorld) async throws -> Void
   ) {
     (self.name, self.features, self.memberCount, self.script) = (name, features, memberCount, script)
+    self.relayCount = relayCount
   }
 }
 

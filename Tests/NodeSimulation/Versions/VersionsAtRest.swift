@@ -13,6 +13,8 @@ struct StoredVersion: Equatable {
 
 /// How keys get versions, and what must hold for them at rest.
 extension NodeWorld {
+  static let versioning = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+
   /// Stores the values from before, and then sets the rules.
   func beginVersions() async throws {
     let bucket = VersionedKey.bucket
@@ -21,8 +23,7 @@ extension NodeWorld {
       if let value = key.firstValue { try await insist("PUT", key.name, Values.bytes(of: value), at: hosts[0]) }
     }
     try await insist("PUT", "?rules&prefix=\(VersionedKey.keptPrefix)&keep=30d", at: hosts[0])
-    try await insistOnS3(
-      "\(bucket)?versioning", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
+    try await insistOnS3("\(bucket)?versioning", Self.versioning)
     try await insistOnS3(
       "\(bucket)?object-lock",
       "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>")
