@@ -19,7 +19,7 @@ struct Maintenance {
       quarantineDespiteWriter, pack,
       snapshot, join,
       adopt, killAmidChanges, cutPowerAmidChanges, cutPowerAtRest, cutPowerAfterRest, failSyncAtRest, takeDisk,
-      keepVersion,
+      keepVersion, replaceStore,
     ]
     for (number, course) in courses.enumerated() {
       let disk = SimulatedDisk(path: "disk\(number)", .eachFile, driver, fuse, hasIndex: true)
