@@ -9,6 +9,7 @@ extension Story {
   static let ofLostSettings = [
     Story("new-system-disks", with: [.readme]) { try await $0.writeWithNewSystemDisks() },
     Story("unreadable-rules", with: [.readme]) { try await $0.writeWithoutRecord() },
+    Story("outdated-rules") { try await $0.writeWithOutdatedRules() },
     Story("lost-rules", with: [.readme]) { try await $0.changeRuleAfterLoss() },
   ]
 }
@@ -53,6 +54,35 @@ extension NodeWorld {
     for key in keys { try await ask("DELETE", key, on: [204, 404]) }
     try await checkKept(keys)
     guard isReported else { throw Violation("no status has reported that the rules are unknown") }
+  }
+
+  /// Each host in turn starts with its copy from before the rule, and gets no later one before a write.
+  fileprivate func writeWithOutdatedRules() async throws {
+    try await ask("PUT", "?rules&prefix=other/&expire=7d")
+    try await ask("DELETE", "?rules&prefix=other/")
+    let outdated = try hosts[0].dataDisk.image.inodes[required(hosts[0].dataDisk.image.inode(at: ["settings"]))].bytes
+    try await ask("PUT", "\(Self.keepRule)&keep=7d")
+    try await ask("PUT", "docs/a", Values.bytes(of: 1))
+    for host in hosts {
+      host.kill()
+      var image = host.dataDisk.image
+      let file = try required(image.inode(at: ["settings"]))
+      image.apply(.resize(file, byteCount: 0))
+      image.apply(.write(file, offset: 0, outdated[...]))
+      host.dataDisk.replace(by: image)
+      let trap = network.hold { if case .settings? = try? NodeAnswer($0) { true } else { false } }
+      try await host.start()
+      try await reach("the later rules are held back") { trap.sender != nil }
+      let reply = await client.send("PUT", "docs/a", to: host.index)
+      if reply.outcome == .done, reply.fields[VersionRecord.numberField] == nil {
+        throw Violation("a host with outdated rules has made no version")
+      }
+      network.disarm()
+      trap.release()
+      try await ask("PUT", "\(Self.keepRule)&keep=7d")
+    }
+    try await ask("DELETE", "docs/a")
+    try await checkKept(["docs/a"])
   }
 
   /// Nothing on a value from before its rule says that it is kept.
