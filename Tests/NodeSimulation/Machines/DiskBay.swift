@@ -10,6 +10,7 @@ final class DiskBay: Sendable {
   private struct State {
     var disks: [SimulatedDisk] = []
     var insertedCount = 0
+    var returnedPaths: Set<String> = []
     /// Until when the threads of each disk hang.
     var hangingUntilSeconds = [Double](repeating: 0, count: DiskBay.laneCount)
   }
@@ -40,6 +41,19 @@ final class DiskBay: Sendable {
     disk.replace(by: image)
     state.withLock { ($0.disks, $0.insertedCount) = ($0.disks + [disk], $0.insertedCount + 1) }
     return disk
+  }
+
+  /// Puts a disk back that was pulled.
+  func putBack(_ image: DiskImage) throws {
+    let disk = insert(image)
+    state.withLock { _ = $0.returnedPaths.insert(disk.path) }
+    try disk.mount()
+  }
+
+  /// Takes out a removed disk if it was away for a while. Its removal may have ended without it, and no node opens it again to empty it.
+  func discardIfReturned(_ path: String) {
+    guard state.withLock({ $0.returnedPaths.contains(path) }) else { return }
+    for disk in disks where disk.path == path { _ = pull(disk) }
   }
 
   /// From now on every call about the disk fails. Returns what it has kept.

@@ -17,7 +17,7 @@ extension NodeWorld {
     driver.note("disks pulled", "\(disk.path) is pulled")
     let image = host.bay.pull(disk)
     await pause(seconds)
-    try host.bay.insert(image).mount()
+    try host.bay.putBack(image)
   }
 
   /// Adds or removes a disk, without waiting for its values. The host may refuse; adding a removed disk takes it back.

@@ -8,6 +8,9 @@ extension NodeWorld {
   func awaitRest() async throws -> [Int?] {
     try await eventually {
       let statuses = try await settledStatuses()
+      for (host, status) in zip(administrator.members, statuses) {
+        for disk in status.disks where disk.state == .removed { host.bay.discardIfReturned(disk.path) }
+      }
       let files = try administrator.members.map { try $0.storedFiles() }
       var contents = try agreedContents(files.flatMap(\.self))
       let oldParts = Self.partsOfOldVersions(in: contents)
