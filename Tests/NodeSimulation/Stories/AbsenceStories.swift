@@ -1,3 +1,4 @@
+import KVCluster
 import KVCore
 import SimulationSupport
 
@@ -6,6 +7,7 @@ extension Story {
   static let ofAbsentOwners = [
     Story("missed-deletion") { try await $0.returnAfterDeletion() },
     Story("owner-again", memberCount: 4) { try await $0.becomeOwnerAgain() },
+    Story("stale-owner-stays", memberCount: 4) { try await $0.stayOwnerWithStaleValue() },
     Story("undecided-write") { try await $0.returnWithUndecidedWrite() },
   ]
 }
@@ -32,6 +34,36 @@ extension NodeWorld {
     try await reach("the deletion is forgotten") { hosts.allSatisfy { !$0.isUp || $0.dataDisk.image.storyFile == nil } }
     try await awaitChange(at: other) { await administrator.swap(absent, other) }
     try await readWithVote(of: absent, without: owners[1])
+  }
+
+  /// An owner has missed a write, and stays while another gives its place to a host that is down. Those two are a quorum then.
+  fileprivate func stayOwnerWithStaleValue() async throws {
+    let owners = try await storeAtRest()
+    let (leaving, stale, current) = (owners[0], owners[1], owners[2])
+    let (new, before) = (
+      try required(hosts.first { $0.dataDisk.image.storyFile == nil }), stale.dataDisk.image.storyFile
+    )
+    stale.kill()
+    try await reach("a write is missed") { await workload.write(.put, Self.storyKey, at: current.index) == .done }
+    // The restart empties the backlogs of repair, and no comparison gets through.
+    for host in hosts { host.kill() }
+    let comparisons = network.hold {
+      switch try? NodeQuestion($0) {
+      case .digests?, .sharedDigests?, .look?: true
+      default: false
+      }
+    }
+    for host in owners { try await host.start() }
+    await pause(610)
+    try reach("the owner is still stale", if: stale.dataDisk.image.storyFile == before)
+    try await awaitChange(at: current) { await administrator.swap(leaving, new) }
+    current.kill()
+    try await new.start()
+    try await reach("the key is read") { try await workload.read(Self.storyKey, at: stale.index).result != .nothing }
+    comparisons.release()
+    network.disarm()
+    try await startAll()
+    try await readAtRest()
   }
 
   /// Only the coordinator has accepted a write. The others restart, so that they refuse its ballot from then on.

@@ -3,9 +3,10 @@ import KVStore
 import SimulationSupport
 
 extension Story {
-  /// The counts in the status follow the files.
+  /// The counts in the status follow the files, and no file goes uncounted.
   static let ofCounts = [
     Story("unreadable-label", with: [.oneCopy]) { try await $0.deleteWithUnreadableLabel() },
+    Story("failed-discard", with: [.oneCopy]) { try await $0.refuseWithFailedDiscard() },
     Story("quick-repair") { try await $0.repairBeforeQuarantineIsSeen() },
   ]
 }
@@ -46,6 +47,18 @@ extension NodeWorld {
       try await awaitCounts(at: host)
     }
     try reach("the repaired value was counted twice", if: isUnseen)
+  }
+
+  /// A value has not its stated digest, and the disk fails once to remove its staged file.
+  fileprivate func refuseWithFailedDiscard() async throws {
+    let owner = try await storeAtRest()[0]
+    let digest = "Content-MD5: \(String(repeating: "A", count: 22))=="
+    try await reach("a refused value stays in staging/") {
+      owner.dataDisk.failOnce { $0.kind == .unlink }
+      _ = await client.send("PUT", Keys.name(Self.storyKey), [digest], Values.bytes(of: 1), to: owner.index)
+      return try owner.stagedNames().contains { Int($0) != nil }
+    }
+    try await readAtRest()
   }
 
   private func awaitCounts(at host: SimulatedHost) async throws {
