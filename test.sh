@@ -23,8 +23,9 @@ source Tests/EndToEnd/helpers/lib/needs.bash
 readonly SUITES_AT_ONCE=$((EUID == 0 ? 2 * $(nproc) : 1))
 # What takes long begins early, so that none is left alone at the end.
 readonly LONG_SUITES=(
+  simulation/simulation
   cluster/layout cluster/copies-moves faults/disks cluster/copies-repair kvctl/commands security/hostile page/page protocol/limits cluster/configuration
-  simulation/simulation security/fuzzing kvctl/compress protocol/parts cluster/cache cluster/cache-crowd faults/network
+  security/fuzzing kvctl/compress protocol/parts cluster/cache cluster/cache-crowd faults/network
   security/tls
 )
 # These set short timeouts: when they do want a processor, they come first.

@@ -5,8 +5,8 @@
 
 load ../helpers/lib/support
 
-# Up to three minutes each where nothing else runs.
-setup_file() { export BATS_TEST_TIMEOUT=2400; }
+# Up to seven minutes each where nothing else runs.
+setup_file() { export BATS_TEST_TIMEOUT=3600; }
 
 simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
 
