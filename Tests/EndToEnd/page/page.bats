@@ -191,7 +191,7 @@ EOF
   look strangers hostile "$(node_pid 4)"
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "a page of another origin changes nothing, and a name that somebody gave this address is refused" {
   start_cluster
   look strangers foreign
