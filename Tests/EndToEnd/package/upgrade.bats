@@ -321,7 +321,8 @@ start_beside_e1af79b() {
   echo small >small
   curl --silent --parallel --write-out '%{http_code}\n' --upload-file small "$(url 1 'small[1-500]')" >statuses
   assert_equal 500 "$(grep -c '^20[01]$' statuses)"
-  grep -q 'the question 18' "$CLUSTER"/node[24].log
+  # Their level is known from their greeting, so they are sent no batch that they would refuse.
+  run -1 grep 'the question 18' "$CLUSTER"/node[24].log
 }
 
 # checksums_beside_e1af79b COPIES: node 1 is upgraded, and then downgraded again.
