@@ -78,10 +78,11 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
 }
 
 @test "each scripted story reaches its rare case, and ends well" {
-  run simulate --nodes --story all --first 1 --count 2
+  cd "$REPOSITORY" || return
+  run bash -ec "$(snippet docs/replication.md 'Any change of the nodes')"
   echo "$output"
   assert_equal 0 "$status"
-  assert_matches ' 0 violations.*cases reached: [1-9]' "$output"
+  assert_matches ' 0 violations.*cases reached: [1-9].*at rest' "$output"
 }
 
 @test "an unknown feature is refused, with the names of the others" {
