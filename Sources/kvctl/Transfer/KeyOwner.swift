@@ -33,10 +33,8 @@ struct KeyOwner: Sendable {
     let reports = await nodes.each { endpoint in try? await LayoutQuestion.report(of: endpoint, nodes) }
     let newest = reports.compactMap { $0 }.max { $0.layout?.version ?? 0 < $1.layout?.version ?? 0 }
     if let owner = newest.flatMap({ KeyOwner(key, $0) }) ?? listed(key, nodes) { return owner }
-    // All addresses may lead to one host that has no peers.
-    guard let newest, newest.hosts.allSatisfy({ $0.wish.names.count <= 1 }),
-      reports.allSatisfy({ $0?.node == newest.node && $0?.hosts.map(\.disk) == newest.hosts.map(\.disk) })
-    else { return nil }
+    // The one node that was named may have no peers.
+    guard reports.count == 1, let newest, newest.hosts.allSatisfy({ $0.wish.names.count <= 1 }) else { return nil }
     return KeyOwner(Peer(name: newest.node, address: nodes.all[0].address))
   }
 
