@@ -10,6 +10,7 @@ setup_file() {
   if ((EUID != 0)); then skip "only root can give names to the nodes"; fi
   prepare_cluster usual
   if [[ $SETUP == readme ]]; then add_key_to_clients; fi
+  if [[ $SETUP == lone ]]; then name_one_host; fi
   start_cluster
 }
 
@@ -20,6 +21,13 @@ add_key_to_clients() {
   printf '#!/bin/bash\nAWS_ACCESS_KEY_ID=main AWS_SECRET_ACCESS_KEY=$KVNODE_TOKEN exec %q "$@"\n' "$(type -P aws)" >clients/aws
   chmod +x clients/*
   configure all names '[HTTP]' AllowedHosts=any-node
+}
+
+# An example names two hosts. kvctl status reports a problem if both names lead to one.
+name_one_host() {
+  mkdir clients
+  printf '#!/bin/bash\nKVNODE_NODES=${KVNODE_NODES%%%%,*} exec %q "$@"\n' "$KVCTL" >clients/kvctl
+  chmod +x clients/kvctl
 }
 
 teardown_file() { remove_cluster; }
