@@ -48,12 +48,14 @@ package struct HostGreeting: Hashable, Sendable {
   }
 
   init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
-    var (host, words) = try Self.hello(reading: &reader)
+    var words: [String] = []
+    var host = try Hello(reading: &reader, words: &words)
+    host.space = try Self.space(reading: &reader)
     let number = words.first { $0.hasPrefix(Self.levelMark) }.flatMap { Int($0.dropFirst(Self.levelMark.count)) }
     (host.leaving, host.overdue) = (try Self.numbers(reading: &reader), try Self.numbers(reading: &reader))
     let disks = try reader.list(max: MemberName.diskNumbers.count) { reader throws(ByteReader.Malformed) in
-      var disk = try Self.hello(reading: &reader).hello
-      disk.wish = host.wish
+      var disk = try Hello(reading: &reader)
+      (disk.space, disk.wish) = (try Self.space(reading: &reader), host.wish)
       return disk
     }
     guard host.diskNumber == 0, disks.allSatisfy({ $0.diskNumber > 0 && $0.host == host.name }) else {
@@ -73,16 +75,11 @@ package struct HostGreeting: Hashable, Sendable {
     }
   }
 
-  private static func hello(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> (
-    hello: Hello, words: [String]
-  ) {
-    var words: [String] = []
-    var hello = try Hello(reading: &reader, words: &words)
-    hello.space = try reader.optional { reader throws(ByteReader.Malformed) in
+  private static func space(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> DiskSpace? {
+    try reader.optional { reader throws(ByteReader.Malformed) in
       DiskSpace(
         mebibytes: Int(try reader.integer32()), usedBytes: Int(try reader.count()), roomBytes: Int(try reader.count()))
     }
-    return (hello, words)
   }
 
   private static func numbers(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> Set<Int> {

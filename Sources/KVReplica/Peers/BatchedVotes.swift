@@ -42,7 +42,6 @@ final class VoteBatches: Sendable {
   }
 
   fileprivate func end(at member: Member) { outstanding.withLock { $0[member]? -= 1 } }
-
 }
 
 extension PeerClient {
