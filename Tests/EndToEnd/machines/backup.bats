@@ -18,15 +18,10 @@ teardown_file() { end_cluster; }
 
 setup() {
   cd "$BATS_FILE_TMPDIR" || return
-  [ ! -e failed ] || skip "a test before this one failed"
+  skip_after_failure
 }
 
-teardown() {
-  [ -z "${BATS_TEST_COMPLETED:-}" ] || return 0
-  touch "$BATS_FILE_TMPDIR/failed"
-  on node2 sh -c 'kvctl status; kvctl disk list' || true
-  journal node1 --unit=kvnode.service --priority=info --lines=40
-}
+teardown() { note_failure node2; }
 
 prepare_host() {
   local number

@@ -24,6 +24,17 @@ on() {
   rig exec "$@"
 }
 
+# For setup and teardown of a suite whose tests continue one another.
+skip_after_failure() { [ ! -e "$BATS_FILE_TMPDIR/failed" ] || skip "a test before this one failed"; }
+
+# note_failure NODE: if the test has failed, also shows the cluster as that node sees it.
+note_failure() {
+  [ -z "${BATS_TEST_COMPLETED:-}" ] || return 0
+  touch "$BATS_FILE_TMPDIR/failed"
+  on "$1" sh -c 'kvctl status; kvctl disk list; kvctl token list' || true
+  journal node1 --unit=kvnode.service --priority=info --lines=40
+}
+
 boot_cluster() {
   local node
   peers_file >"$BATS_FILE_TMPDIR/peers.conf"

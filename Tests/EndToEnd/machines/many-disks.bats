@@ -25,14 +25,9 @@ teardown_file() {
   end_cluster
 }
 
-setup() { [ ! -e "$BATS_FILE_TMPDIR/failed" ] || skip "a test before this one failed"; }
+setup() { skip_after_failure; }
 
-teardown() {
-  [ -z "${BATS_TEST_COMPLETED:-}" ] || return 0
-  touch "$BATS_FILE_TMPDIR/failed"
-  on node1 sh -c 'kvctl status; kvctl disk list' || true
-  journal node1 --unit=kvnode.service --priority=notice --lines=40
-}
+teardown() { note_failure node1; }
 
 # The disks are there before the node starts, so its sandbox has them for reading only.
 prepare_host() {
