@@ -88,13 +88,6 @@ adds_host() {
   grep 'given up: node2, node3' printed
 }
 
-# bats test_tags=needs:promtool
-@test "operating.md: Prometheus takes its configuration" {
-  command -v promtool >/dev/null || skip "promtool is not installed"
-  snippet docs/operating.md '## Prometheus' >prometheus.yml
-  promtool check config prometheus.yml
-}
-
 has_own_network() { [[ ! /proc/self/ns/net -ef /proc/$1/ns/net ]]; }
 
 # reaches FROM TO PORT: whether a connection from this address of the neighbour is answered.

@@ -19,16 +19,29 @@ setup() {
   seq 30000 >value
 }
 
-teardown() { remove_cluster; }
+teardown() {
+  if [[ ${prometheus-} ]]; then kill "$prometheus"; fi
+  if [[ -e $CLUSTER/node5.pid ]]; then kill_node 5; fi
+  remove_cluster
+}
 
-# typed node1 PAGE WORDS: like example, with that host's directories.
+# typed HOST PAGE WORDS: like example, with that host's directories. ssh and scp lead to those of the other hosts.
 typed() {
   local commands
   commands=$(documented commands "$2" "$3" |
-    sed "s|/mnt/disk|$CLUSTER/mnt/$1/disk|g; s|/srv/|$PWD/|g")
-  with_names bash -euo pipefail -c "$commands" >printed
+    sed "s|/mnt/disk|$CLUSTER/mnt/$1/disk|g; s|/srv/|$PWD/|g; /^printf/s|/etc/kvnode|$CLUSTER/$1|")
+  KVNODE=$KVNODE HELPERS=$HELPERS KVNODE_CONFIG=$CLUSTER/$1.conf with_names bash -euo pipefail -c "$OTHER_HOSTS$commands" >printed
   cat printed
 }
+
+readonly OTHER_HOSTS='
+  scp() { local target=${2#root@}; cp "$1" "$CLUSTER/${target/:\/etc\/kvnode}"; }
+  ssh() (
+    host=$CLUSTER/${1#root@}
+    sed "s|/etc/kvnode|$host|" | KVNODE_CONFIG=$host.conf eval "${2//\/etc\/kvnode/$host}"
+  )
+  systemctl() { [[ $* == "reload kvnode" ]] && "$HELPERS/fakes/hosts/systemctl" reload-or-restart; }
+'
 
 # as NAME TARGET CURL-ARGUMENT...: the status of a request to node 3 with the key in NAME.token.
 as() { http --user "$1:$(cat "$1.token")" "${@:3}" "$(url 3 "$2")"; }
@@ -50,6 +63,8 @@ assert_all_copies() {
   kvctl get -r many back
   diff --recursive many back
 }
+
+has_disks() { (($(kvctl disk list | grep -cE '^node[1-5]/[1-9] +ok ') == $1)); }
 
 # values_on DISK: of node 1.
 values_on() { find "$CLUSTER/mnt/node1/$1/kvnode/values" -name 'many%2F*' -size +0; }
@@ -90,7 +105,7 @@ plug_in() {
   cp "$CLUSTER/node1/authority.pem" ca
   tee cat.jpg <value >a
   kvctl put mykey value
-  kvctl token new backup --allow read,write --prefix backup/ >backup.token
+  example docs/security.md 'A further token'
   example docs/security.md '**Backups that a thief' >restic.token
   assert_equal '201 412 403' "$(as restic restic/a -T a) $(as restic restic/a -T a) $(as restic restic/a -X DELETE)"
   assert_equal '201 204' "$(as restic restic/locks/a -T a) $(as restic restic/locks/a -X DELETE)"
@@ -103,6 +118,45 @@ plug_in() {
   assert_equal 3 "$(kvctl versions backup/a | grep -c " $(wc -c <a) ")"
   KVNODE_TOKEN_FILE=admin.token example docs/security.md 'Clients need' >fetched
   cat value value value | cmp - fetched
+}
+
+# by_certificate N [KEY]: the status of a GET through that node with the certificate of backup.
+by_certificate() { http --cacert ca/authority.pem --cert ca/backup.pem --key ca/backup.key "https://127.0.0.$1:$PORT/${2:-backup/a}"; }
+
+@test "security.md: a client certificate has the permissions of its key, until that is revoked" {
+  kvctl put backup/a value
+  example docs/security.md 'A further token'
+  typed node1 docs/security.md '### Client certificates'
+  cp "$CLUSTER/node1/authority.pem" ca
+  example docs/security.md 'The client then needs no token' >fetched
+  cmp value fetched
+  assert_equal '200 403' "$(by_certificate 3) $(by_certificate 3 other)"
+  # The hosts still accept each other's certificates.
+  kvctl put key value
+  on_all_copies has_all_copies key key value
+  kvctl token revoke backup
+  assert_equal '401 401' "$(by_certificate 1) $(by_certificate 3)"
+}
+
+# scraped QUERY: the hosts for which Prometheus has such a series.
+scraped() {
+  curl --silent --fail --get --data-urlencode "query=$1" http://127.0.0.5:9090/api/v1/query |
+    jq -r '[.data.result[].metric.instance] | unique | join(" ")'
+}
+
+has_scraped() { [[ $(scraped "$1") == 'node1:7777 node2:7777' ]]; }
+
+# bats test_tags=needs:prometheus
+@test "operating.md: Prometheus scrapes the hosts with its key" {
+  command -v prometheus >/dev/null || skip "Prometheus is not installed"
+  example docs/operating.md '## Prometheus'
+  { echo 'global: {scrape_interval: 1s}' && snippet docs/operating.md 'Add this job'; } >prometheus.yml
+  # Not by with_names, whose subshell would get the signal.
+  setpriv --pdeathsig KILL unshare --mount sh -c 'mount --bind "$0" /etc/hosts && exec "$@"' "$HELPERS/data/documented-hosts" \
+    prometheus --config.file=prometheus.yml --storage.tsdb.path=series --web.listen-address=127.0.0.5:9090 3>&- </dev/null &
+  prometheus=$!
+  eventually 30 has_scraped 'up == 1'
+  has_scraped kvnode_disk_free_bytes
 }
 
 @test "rules.md: rules hold until they are removed" {
@@ -165,6 +219,52 @@ plug_in() {
   [[ $(values_on disk2) ]]
 }
 
+# bats test_tags=slow
+@test "many-disks.md: a disk is taken at a reload, and a pattern that is named twice adds none twice" {
+  store_many
+  plug_in disk3
+  typed node1 docs/many-disks.md 'Give each disk'
+  eventually 60 has_disks 9
+  assert_all_copies
+  [[ $(values_on disk3) ]]
+  kvctl status
+}
+
+has_refused() { (($(at 5 adopt | grep -c 'the cluster has another value') == 2)); }
+
+# bats test_tags=slow
+@test "hosts.md: a host that has served alone joins by bundles, and what the cluster has not taken is adopted" {
+  local disk key node
+  export KVNODE PATH=$HELPERS/fakes/hosts:$PATH
+  source "$HELPERS/lib/hosts.bash"
+  install_host 5
+  format_disks 5
+  for disk in "$CLUSTER"/mnt/node5/disk?; do mount -o loop,noinit_itable "$disk.img" "$disk"; done
+  start_node 5
+  echo other >other
+  for key in photos/cat.jpg first; do kvctl put "$key" value; done
+  for key in photos/cat.jpg first own; do at 5 put "$key" other; done
+  kvctl host add node5=127.0.0.5 --disks "$CLUSTER/mnt/node5/disk*" --yes
+  typed node2 docs/hosts.md '**Without `--ssh`**'
+  cmp "$CLUSTER"/node{1,2}.conf.d/cluster.conf
+  for node in 3 4 5; do at "$node" join "node$node.bundle"; done
+  eventually 120 has_refused
+  kvctl cat own | cmp - other
+  kvctl cat photos/cat.jpg | cmp - value
+  cp -a "$CLUSTER/data5/refused" .
+  typed node5 docs/hosts.md 'Nothing is overwritten'
+  kvctl cat photos/cat.jpg | cmp - other
+  kvctl cat from-node4/first | cmp - other
+  kvctl cat first | cmp - value
+  # The page's other way needs them again.
+  cp -a refused "$CLUSTER/data5"
+  has_refused
+  typed node5 docs/hosts.md 'or remove them from the host'
+  assert_equal '' "$(find "$CLUSTER/data5/refused" -type f)"
+  kvctl cat first | cmp - value
+  kvctl_of_root status --wait
+}
+
 has_given_all_away() { [[ -z $(find_in 4 values -name 'many%2F*' -size +0) ]]; }
 
 has_cache_hit() { ask_as_main 4 key | cmp - value && (($(ask_as_main 4 '?status' | jq .cache_hits) > 0)); }
@@ -204,8 +304,11 @@ given_up() { script --quiet --return --command "$1" /dev/null <<<"${*:2}"; }
 # bats test_tags=slow
 @test "hosts.md: once two hosts are given up, the others serve all values" {
   store_many
-  kill_node 2
   kill_node 3
+  # The recipe for one copy gives up nothing here.
+  run -1 given_up "$(snippet docs/hosts.md '**With one copy**')" node3
+  assert_matches 'most copies of each value are left' "$output"
+  kill_node 2
   eventually 60 given_up "$(snippet docs/hosts.md '**If most copies are gone**')" node2 node3
   eventually 60 kvctl get -r many back
   diff --recursive many back

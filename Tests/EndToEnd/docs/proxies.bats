@@ -9,8 +9,8 @@ load ../helpers/lib/setups
 setup() {
   proxy=
   enter_test
-  # Varnish caches no answer to a request with a key.
-  prepare_cluster mixed
+  prepare_cluster closed
+  show_key
   configure all page '[HTTP]' Page=yes
   start_cluster
 }
@@ -20,15 +20,18 @@ teardown() {
   remove_cluster
 }
 
-answers_on() { curl --silent --output /dev/null --max-time 5 "http://127.0.0.1:$1/absent"; }
+answers_on() { curl --silent --output /dev/null --max-time 5 "$1/absent"; }
+
+# as_stranger URL: the status of a GET without a key.
+as_stranger() { curl --disable --silent --output answer --write-out '%{http_code}' "$@"; }
 
 signed() {
   curl --silent --fail --aws-sigv4 aws:amz:us-east-1:s3 --user "main:$SECRET" --header "x-amz-content-sha256: UNSIGNED-PAYLOAD" "$@"
 }
 
-# passes_values PORT
+# passes_values URL
 passes_values() {
-  local url=http://127.0.0.1:$1 key
+  local url=$1 key
   eventually 20 answers_on "$1"
   random_file value 30000000
   for key in first/value second%20value third; do
@@ -50,9 +53,9 @@ passes_values() {
   signed "$url/signed/object" | cmp - value
 }
 
-# passes_uploads PORT: interim answers are passed on or left out, and the final one arrives.
+# passes_uploads URL: interim answers are passed on or left out, and the final one arrives.
 passes_uploads() {
-  local url=http://127.0.0.1:$1 upload draft=(--silent --max-time 60 -H 'Upload-Draft-Interop-Version: 6')
+  local url=$1 upload draft=(--silent --max-time 60 -H 'Upload-Draft-Interop-Version: 6')
   assert_equal 201 "$(curl "${draft[@]}" --write-out '%{http_code}' -T value -H 'Expect:' -H 'Upload-Complete: ?1' "$url/whole")"
   curl --silent --fail "$url/whole" | cmp - value
   upload=$(head -c 20000000 value | curl "${draft[@]}" --write-out '%header{location}' -T - -H 'Upload-Complete: ?0' "$url/pieces")
@@ -62,28 +65,75 @@ passes_uploads() {
   curl --silent --fail "$url/pieces" | cmp - value
 }
 
-@test "nginx" {
+# start_nginx: with the input as its section `http`.
+start_nginx() {
   command -v nginx >/dev/null || skip 'nginx is not installed'
   {
     echo 'daemon off; pid nginx.pid; error_log stderr; events {}'
     echo 'http { access_log off;'
-    snippet docs/network.md 'nginx:'
+    cat
     echo '}'
   } >nginx.conf
   nginx -p "$PWD" -c "$PWD/nginx.conf" >nginx.log 2>&1 3>&- &
   proxy=$!
-  passes_values 8080
-  passes_uploads 8080
 }
 
-@test "HAProxy" {
+# start_haproxy: with the input as its configuration.
+start_haproxy() {
   command -v haproxy >/dev/null || skip 'HAProxy is not installed'
-  snippet docs/network.md 'HAProxy:' >haproxy.cfg
+  cat >haproxy.cfg
   haproxy -c -f haproxy.cfg
   haproxy -db -f haproxy.cfg >haproxy.log 2>&1 3>&- &
   proxy=$!
-  passes_values 8081
-  passes_uploads 8081
+}
+
+@test "nginx" {
+  start_nginx < <(snippet docs/network.md 'nginx:')
+  passes_values http://127.0.0.1:8080
+  passes_uploads http://127.0.0.1:8080
+  assert_equal 401 "$(as_stranger http://127.0.0.1:8080/whole)"
+}
+
+@test "HAProxy" {
+  start_haproxy < <(snippet docs/network.md 'HAProxy:')
+  passes_values http://127.0.0.1:8081
+  passes_uploads http://127.0.0.1:8081
+  assert_equal 401 "$(as_stranger http://127.0.0.1:8081/whole)"
+}
+
+# make_site PORT: a certificate for s3.example.org that is not of the cluster's authority. curl finds that name at this port.
+make_site() {
+  openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -subj /CN=s3.example.org \
+    -addext subjectAltName=DNS:s3.example.org -keyout site.key -out trusted.pem
+  cat trusted.pem site.key >"$CLUSTER/node1/site.pem"
+  mv site.key "$CLUSTER/node1"
+  printf '%s\n' "cacert = $PWD/trusted.pem" "resolve = s3.example.org:$1:127.0.0.1" >>"$CLUSTER/.curlrc"
+}
+
+on_node1() { sed "s|/etc/kvnode|$CLUSTER/node1|"; }
+
+# passes_once_named URL: the cluster refuses the proxy's name, until it is given it as the page says.
+passes_once_named() {
+  eventually 20 answers_on "$1"
+  assert_equal 403 "$(curl --silent --output answer --write-out '%{http_code}' "$1/?list")"
+  KVNODE=$KVNODE KVNODE_CONFIG=$CLUSTER/node1.conf PATH=$HELPERS/fakes/hosts:${KVCTL%/*}:$PATH \
+    kvctl cert renew --ssh --name s3.example.org
+  passes_values "$1"
+  passes_uploads "$1"
+}
+
+# bats test_tags=slow,only:readme
+@test "nginx that encrypts on both sides" {
+  make_site 8443
+  start_nginx < <(snippet docs/network.md 'nginx encrypted:' | on_node1)
+  passes_once_named https://s3.example.org:8443
+}
+
+# bats test_tags=slow,only:readme
+@test "HAProxy that encrypts on both sides" {
+  make_site 8444
+  start_haproxy < <(snippet docs/network.md 'HAProxy encrypted,' | on_node1)
+  passes_once_named https://s3.example.org:8444
 }
 
 # bats test_tags=needs:varnishd
@@ -92,13 +142,20 @@ passes_uploads() {
   snippet docs/network.md 'Varnish,' >values.vcl
   varnishd -F -j none -n "$PWD/varnish" -a 127.0.0.1:8082 -T none -f "$PWD/values.vcl" -s malloc,128m >varnish.log 2>&1 3>&- &
   proxy=$!
-  eventually 20 answers_on 8082
+  eventually 20 answers_on http://127.0.0.1:8082
   random_file value 30000000
   assert_equal 201 "$(curl --silent --output answer --write-out '%{http_code}' -T value \
     -H 'Cache-Control: max-age=60' http://127.0.0.1:8082/value)"
   curl --silent --fail http://127.0.0.1:8082/value | cmp - value
+  # The cache gives no stranger what a key has fetched.
+  assert_equal 401 "$(as_stranger http://127.0.0.1:8082/value)"
+  curl --silent --fail -T value -H 'Cache-Control: max-age=60' http://127.0.0.1:8082/public/value
+  kvctl rule set public/ --public --yes
+  assert_equal 200 "$(as_stranger http://127.0.0.1:8082/public/value)"
+  cmp answer value
   # The second time it comes from the cache, whose copies have two transactions in X-Varnish.
-  curl --silent --fail --dump-header fields http://127.0.0.1:8082/value | cmp - value
+  assert_equal 200 "$(as_stranger --dump-header fields http://127.0.0.1:8082/public/value)"
+  cmp answer value
   assert_matches 'X-Varnish: [0-9]+ [0-9]+' "$(cat fields)"
-  passes_uploads 8082
+  passes_uploads http://127.0.0.1:8082
 }

@@ -30,10 +30,10 @@ teardown_file() {
 
 setup() {
   cd "$BATS_TEST_TMPDIR" || return
-  [ ! -e "$BATS_FILE_TMPDIR/failed" ] || skip "a test before this one failed"
+  skip_after_failure
 }
 
-teardown() { [ -n "${BATS_TEST_COMPLETED:-}" ] || touch "$BATS_FILE_TMPDIR/failed"; }
+teardown() { note_failure node1; }
 
 # A machine with the packages in root's home.
 prepare_host() {
@@ -116,7 +116,8 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
   on node4 bash -c 'echo dog >/var/lib/kvnode/values/*/damaged; kvctl check --repair || true'
   run typed node4 docs/disks.md 'To find out more'
   echo "$output"
-  [[ $output == *'user.kvnode.key="damaged"'*'lost: '*damaged* ]]
+  [[ $output == *'lost: '*damaged* ]]
+  typed node4 docs/disks.md 'Without `Disks=`:' | grep -F 'user.kvnode.key="damaged"'
   typed node4 docs/disks.md 'Correct the owner'
   on node4 kvctl del damaged
 }
@@ -227,6 +228,7 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
 
 @test "security.md: a token" {
   typed node1 docs/security.md 'A further token'
+  typed node1 docs/security.md 'In a cluster from `kvctl init` it works'
   on node1 cat /root/backup.token >backup.token
   echo a >a
   typed client docs/security.md 'The client shows it'

@@ -12,7 +12,10 @@ setup_file() {
   dpkg-deb --extract "$KVCTL_DEB" "$BATS_FILE_TMPDIR/client"
 }
 
-teardown_file() { end_cluster; }
+teardown_file() {
+  if [ -e "$BATS_FILE_TMPDIR/loop" ]; then losetup --detach "$(cat "$BATS_FILE_TMPDIR/loop")"; fi
+  end_cluster
+}
 
 setup() {
   cd "$BATS_FILE_TMPDIR" || return
@@ -80,7 +83,7 @@ has_disks() { [ "$(on node2 kvctl disk list | grep -cE '^node[1-4]/[1-9][0-9]* +
 }
 
 @test "other local users have no rights, and the package's own services work" {
-  local user
+  local user package process
   for user in nobody kvnode; do
     run on node2 setpriv --reuid "$user" --regid "$(on node2 id -g "$user")" --clear-groups kvctl cat photos/cat.jpg
     [[ $status = 1 && $output == *'a token is needed'* ]]
@@ -88,7 +91,12 @@ has_disks() { [ "$(on node2 kvctl disk list | grep -cE '^node[1-4]/[1-9][0-9]* +
   [ "$(on node2 kvctl cat photos/cat.jpg)" = cat ]
   on node2 systemctl start kvnode-scrub
   [ "$(on node2 cat /var/lib/kvnode-state/last-check)" = 0 ]
-  rig install node2 "$KVNODE_DEB_NEXT" "$KVCTL_DEB_NEXT"
+  on node2 sh -c 'rm /root/*.deb'
+  for package in "$KVNODE_DEB_NEXT" "$KVCTL_DEB_NEXT"; do rig push node2 "$package" "/root/${package##*/}"; done
+  process=$(property node2 MainPID)
+  typed node2 docs/operating.md 'Upgrade one host after the other'
+  [ "$(on node2 dpkg-query --show kvnode kvctl | grep -c '+next$')" = 2 ]
+  eventually was_replaced node2 "$process"
   on node2 timeout 600 kvctl status --wait
 }
 
@@ -174,9 +182,50 @@ has_its_copy() { on "$(cat owner)" cat "$(cat path)" | cmp --silent - monday.tar
   [ "$(as_admin http://192.0.2.11:7776/backup/monday.tar)" = 200 ]
   cmp body monday.tar
   eventually has_its_copy
-  on "$owner" sh -c 'chown root: "$0"' "$(cat path)"
+  on "$owner" sh -c 'chown root: "$0" /var/lib/kvnode/format' "$(cat path)"
+  typed "$owner" docs/disks.md 'Correct the owner'
   typed "$owner" docs/disks.md 'With `Disks=`, also'
-  [ "$(on "$owner" stat -c %U "$(cat path)")" = kvnode ]
+  [ "$(on "$owner" stat -c %U "$(cat path)" /var/lib/kvnode/format | xargs)" = 'kvnode kvnode' ]
+}
+
+@test "disks.md: the journal names what the weekly check has found, and a further check finds it repaired" {
+  local owner
+  owner=$(cat owner)
+  on "$owner" sh -c 'echo damaged >"$0"; systemctl start kvnode-scrub || true' "$(cat path)"
+  eventually has_its_copy
+  on "$owner" journalctl --sync
+  typed "$owner" docs/disks.md 'To find out more' >printed
+  grep 'a damaged value was moved away.* key=backup/monday.tar' printed
+  grep -x 'damaged  *0' printed
+}
+
+# serves_all HOST: it has its disks and the cluster's keys, and no copy is missing.
+serves_all() {
+  on "$1" timeout 600 kvctl status --wait
+  has_disks 6
+  [ "$(as_admin "http://192.0.2.1${1#node}:7776/backup/monday.tar")" = 200 ]
+  cmp body monday.tar
+}
+
+@test "disks.md: the data directory moves to a disk of its own, which is then replaced, and the values stay on theirs" {
+  local copy
+  copy=$(on node1 sh -c 'stat -c "%i %z %n" /mnt/disk*/kvnode/values/*/backup%2Fmonday.tar')
+  truncate -s 200M system-disk
+  losetup --find --show system-disk >loop
+  # shellcheck disable=SC2046 # Two numbers.
+  on node1 mknod /dev/sdb1 b $(stat --format='%Hr %Lr' "$(cat loop)")
+  typed node1 docs/disks.md '## A disk of its own'
+  on node1 mountpoint /var/lib/kvnode
+  serves_all node1
+  on node1 sh -ec 'mkdir /run/below; mount --bind /var/lib /run/below; cp -a /var/lib/kvnode.old/. /run/below/kvnode'
+  typed node1 docs/disks.md 'If you have copied the values'
+  [ -z "$(on node1 ls /run/below/kvnode)" ]
+  serves_all node1
+  on node1 sh -ec 'systemctl stop kvnode; umount /run/below /var/lib/kvnode; mkfs.ext4 -q -F /dev/sdb1; mount /var/lib/kvnode'
+  fails on node1 systemctl start kvnode
+  typed node1 docs/disks.md '## A replaced disk'
+  serves_all node1
+  [ "$(on node1 sh -c 'stat -c "%i %z %n" /mnt/disk*/kvnode/values/*/backup%2Fmonday.tar')" = "$copy" ]
 }
 
 @test "operating.md: the weekly check packs the values on the disks" {
@@ -199,7 +248,10 @@ has_its_copy() { on "$(cat owner)" cat "$(cat path)" | cmp --silent - monday.tar
   snippet docs/network.md '## Firewall' | on node1 sh -c 'cat >/etc/nftables-kvnode.conf'
   typed node1 docs/network.md 'Load them'
   fails as_admin http://192.0.2.11:7777/metrics
-  on node2 timeout 600 kvctl status --wait
+  rig outside ip address add 192.0.2.250/24 dev host0
+  [ "$(as_admin http://192.0.2.11:7777/metrics --interface 192.0.2.250)" = 200 ]
+  on node2 kvctl status
+  serves_all node1
 }
 
 @test "disks.md and network.md: a host keeps its disks with another data directory and another port" {
