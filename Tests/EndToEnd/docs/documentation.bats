@@ -17,7 +17,7 @@ report_none() {
   report_none "$(/usr/bin/python3 "$HELPERS/lib/links.py" "$REPOSITORY")"
 }
 
-@test "every example in README.md and docs/ is used by a test, or excepted with a reason" {
+@test "every example in README.md and docs/ is used by a test on the README's cluster, or excepted with a reason" {
   report_none "$(/usr/bin/python3 "$HELPERS/lib/examples.py" untested "$REPOSITORY")"
 }
 
@@ -25,14 +25,52 @@ report_none() {
   (($(wc -l <"$REPOSITORY/README.md") <= 120 && $(wc -l <"$REPOSITORY/ARCHITECTURE.md") <= 200))
 }
 
+# A repository without examples, tests and exceptions.
+make_repository() {
+  mkdir -p "$BATS_TEST_TMPDIR"/{docs,Tests/EndToEnd/helpers/data}
+  touch "$BATS_TEST_TMPDIR"/{README.md,Tests/EndToEnd/helpers/data/untested-examples.txt}
+}
+
 @test "an example that no test uses is found" {
-  mkdir -p "$BATS_TEST_TMPDIR/docs" "$BATS_TEST_TMPDIR/Tests/EndToEnd"
+  make_repository
   printf 'Run `systemctl new kvnode`, or:\n\n    kvctl new\n' >"$BATS_TEST_TMPDIR/docs/new.md"
-  touch "$BATS_TEST_TMPDIR/README.md"
   run /usr/bin/python3 "$HELPERS/lib/examples.py" untested "$BATS_TEST_TMPDIR"
   ((status == 1))
   assert_matches 'docs/new.md:3: no test uses this: kvctl new' "$output"
   assert_matches 'docs/new.md: no example that a test uses has this: systemctl new kvnode' "$output"
+}
+
+# write_suite LINE...: a suite whose one test comes after these lines, and uses the example of new.md.
+write_suite() {
+  printf '%s\n' "$@" '@test "new" {' "  example docs/new.md "\''Type'\' '}' >"$BATS_TEST_TMPDIR/Tests/EndToEnd/new.bats"
+}
+
+untested() { /usr/bin/python3 "$HELPERS/lib/examples.py" untested "$BATS_TEST_TMPDIR" || echo failed; }
+
+@test "an example that runs only on other clusters is found, and so is a recipe by hand without its warning" {
+  local setups='load ../helpers/lib/setups' warning='**Not for a cluster from `kvctl init`**' scope
+  local found=$'docs/new.md:3: no test uses this on the README\'s cluster: kvctl new\nfailed'
+  make_repository
+  cd "$BATS_TEST_TMPDIR"
+  printf 'Type:\n\n    kvctl new\n' >docs/new.md
+  write_suite "$setups"
+  assert_equal '' "$(untested)"
+  for scope in file test; do
+    write_suite "$setups" "# bats ${scope}_tags=slow,only:by-hand"
+    assert_equal "$found" "$(untested)"
+  done
+  write_suite
+  assert_equal "$found" "$(untested)"
+  printf '%s\n' '[by hand]' 'docs/new.md: kvctl new' >Tests/EndToEnd/helpers/data/untested-examples.txt
+  printf '%s\n' "$warning" '# Another section' Type: '' '    kvctl new' >docs/new.md
+  assert_equal "docs/new.md:5: its section must first say: $warning"$'\nfailed' "$(untested)"
+  sed -i /^#/d docs/new.md
+  assert_equal '' "$(untested)"
+  # Such an exception does not spare the example a test, and ends once that runs on the README's cluster.
+  rm Tests/EndToEnd/new.bats
+  assert_matches 'no test uses this: kvctl new' "$(untested)"
+  write_suite "$setups"
+  assert_matches 'needed no more: docs/new.md: kvctl new' "$(untested)"
 }
 
 # Commands in the midst of a text, such as `kvctl layout force --yes`.

@@ -4,11 +4,13 @@
     examples.py show PAGE WORDS      print the first example after the line of the page that begins with WORDS
     examples.py commands PAGE WORDS  print what is typed in it: if it begins with a prompt, "$ " or "# ", only the lines that do
     examples.py answer PAGE WORDS    print the other lines, which are what those commands print
-    examples.py untested REPOSITORY  print the examples of README.md and docs/ that no test uses; fail if there are any
+    examples.py untested REPOSITORY  print the examples of README.md and docs/ that no test uses on the README's cluster; fail if
+                                     there are any
 
 A test uses an example by `snippet PAGE 'WORDS'`, `example PAGE 'WORDS'` or `typed HOST PAGE 'WORDS'`. Commands within a text,
 such as `systemctl stop kvnode`, must be in one of these examples; those of kvctl have a test of their own.
-untested-examples.txt lists the exceptions.
+A test is on the README's cluster if its suite loads setups.bash and it lacks the tag only:by-hand, or if its suite types the README's
+`kvctl init`. Tests/EndToEnd/helpers/data/untested-examples.txt in the repository lists the exceptions.
 """
 
 import re
@@ -20,7 +22,15 @@ MENTIONED = re.compile(r"`((?:systemctl|journalctl|curl|nc|ssh|smartctl|sysctl|r
 # These describe how tests and files are made.
 DESCRIPTIONS = ("docs/faults.md", "docs/replication.md", "docs/value-format.md")
 
-EXCEPTIONS = Path(__file__).resolve().parent.parent / "data/untested-examples.txt"
+USE = re.compile(r"\b(?:snippet|example|typed \S+) (\S+\.md) '([^']+)'")
+TEST = re.compile(r"^(?:# bats test_tags=.*\n)?@test .*\n(?:.*\n)*?\}$", re.MULTILINE)
+BY_HAND_TAG = re.compile(r"^# bats (file|test)_tags=.*\bonly:by-hand\b", re.MULTILINE)
+
+EXCEPTIONS = Path("Tests/EndToEnd/helpers/data/untested-examples.txt")
+# Its sections.
+NO_TEST, ELSEWHERE, BY_HAND = "[no test]", "[tested elsewhere]", "[by hand]"
+# What a page must say before an example of the last kind.
+WARNING = "**Not for a cluster from `kvctl init`**"
 
 
 def examples(page):
@@ -63,32 +73,52 @@ def typed(lines):
     return commands, answer
 
 
-def used(repository):
-    """What the tests name: the page and the first line's number of each example."""
+def on_readme_cluster(suite):
+    """The part of a suite's text that runs on the README's cluster."""
+    if ("README.md", "Then on one of the hosts") in USE.findall(suite):
+        return suite
+    tagged = BY_HAND_TAG.findall(suite)
+    if "load ../helpers/lib/setups" not in suite.split("\n") or "file" in tagged:
+        return ""
+    # A function outside the tests may serve only those by hand.
+    return "\n".join(test for test in TEST.findall(suite) if not BY_HAND_TAG.search(test)) if tagged else suite
+
+
+def used(repository, part=lambda suite: suite):
+    """What that part of the suites names: the page and the first line's number of each example."""
     found = set()
     for suite in (repository / "Tests/EndToEnd").rglob("*.bats"):
-        for page, words in re.findall(r"\b(?:snippet|example|typed \S+) (\S+\.md) '([^']+)'", suite.read_text()):
+        for page, words in USE.findall(part(suite.read_text())):
             found.add((page, find(repository / page, words)[0]))
     return found
 
 
-def exceptions():
-    """The lines that need no test: page, beginning, and whether the rest of the example is excepted too."""
-    for line in EXCEPTIONS.read_text().split("\n"):
-        if line and not line.startswith("#"):
+def exceptions(repository):
+    """Yields each: page, beginning, whether the rest of the example is excepted too, and section."""
+    section = NO_TEST
+    for line in (repository / EXCEPTIONS).read_text().split("\n"):
+        if line in (NO_TEST, ELSEWHERE, BY_HAND):
+            section = line
+        elif line and not line.startswith("#"):
             page, beginning = line.split(": ", 1)
-            yield page, beginning.removesuffix(" …"), beginning.endswith(" …")
+            yield page, beginning.removesuffix(" …"), beginning.endswith(" …"), section
+
+
+def is_warned_of(page, number):
+    """Whether the warning stands between the example and the heading above it."""
+    before = "\n".join(page.read_text().split("\n")[:number])
+    return WARNING in before.rsplit("\n#", 1)[-1]
 
 
 def untested(repository):
-    tested = used(repository)
+    tested, tested_there = used(repository), used(repository, on_readme_cluster)
     typed_lines = [set(line.split()) for page, number in tested for line in lines_at(repository / page, number)]
-    excepted = list(exceptions())
+    excepted = list(exceptions(repository))
     needed = set()
     problems = []
 
-    def exception(page, line):
-        entry = next((entry for entry in excepted if entry[0] == page and line.startswith(entry[1])), None)
+    def exception(page, line, sections=(NO_TEST,)):
+        entry = next((entry for entry in excepted if entry[0] == page and line.startswith(entry[1]) and entry[3] in sections), None)
         needed.add(entry)
         return entry
 
@@ -97,7 +127,14 @@ def untested(repository):
         if re.search("^ *```", page.read_text(), re.MULTILINE):
             problems.append(f"{name}: indent examples by four blanks, so that tests find them")
         for number, lines in examples(page):
+            if (name, number) in tested_there:
+                continue
             if (name, number) in tested:
+                entry = exception(name, lines[0], (ELSEWHERE, BY_HAND))
+                if not entry:
+                    problems.append(f"{name}:{number + 1}: no test uses this on the README's cluster: {lines[0]}")
+                elif entry[3] == BY_HAND and not is_warned_of(page, number):
+                    problems.append(f"{name}:{number + 1}: its section must first say: {WARNING}")
                 continue
             for offset, line in enumerate(lines):
                 entry = exception(name, line)
