@@ -56,6 +56,16 @@ private let nothing = LayoutAnswer.promised(accepted: .none, nil)
     #expect(round.answer(1, 2, 4, with: .done) == [.decided(second)])
   }
 
+  /// The new host may have helped to decide the change. It cannot be given up, since the known layout does not name it.
+  @Test func aChangeWhoseNewHostIsLostWithMostOthersStopsAllRounds() {
+    let adding = first.changing(to: memberList([1, 2, 3, 4]), proposal: ballot(5))
+    let lost = Set(members(2, 3))
+    var round = LayoutRound(at: ballot(9), from: first, without: lost) { $0.losing(lost, proposal: $1) }
+    let asked = round.answer(1, with: .promised(accepted: ballot(5), adding))
+    #expect(asked == [.prepare(adding.members.filter { $0.member != Member(1) })])
+    #expect(round.step(.timedOut) == [.failed(above: ballot(9))])
+  }
+
   @Test func nothingIsProposedWhereNothingIsWished() {
     var round = round()
     #expect(round.answer(1, 2, with: nothing) == [.settled])

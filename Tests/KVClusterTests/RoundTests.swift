@@ -298,6 +298,23 @@ private func askToAccept(_ counter: UInt64, _ descriptor: ValueVersion) -> [Roun
     #expect(play.last == [])
   }
 
+  /// Rounds that began amid a fault are still at it.
+  @Test func aReadThatIsOutbidAtEachAttemptChangesNothingAndTheNextOneSucceeds() {
+    var (first, second) = (Play(.certainty), Play(.certainty))
+    for attempt in 1...UInt64(Round.attemptsMax) {
+      first.begin(10 * attempt)
+      for member: UInt16 in 1...2 {
+        first.answer(
+          member, .outbid(highest: ballot(10 * attempt + 1), accepted: old.ballot), to: .prepare(first.current))
+      }
+    }
+    #expect(first.last == [.finish(.notWritten)])
+    second.begin(100)
+    second.promise(1, old)
+    second.promise(2, old)
+    #expect(second.last == [.finish(.chosen(old))])
+  }
+
   /// Two owners were restored from different backups, and the third has the newest value.
   @Test func aRepairWaitsForTheOwnerOfWhatItHasSeen() {
     var play = Play(.certainty(ofAtLeast: ballot(6)))

@@ -8,7 +8,7 @@ struct Counts {
       wishes, reversals, syncedGroups, lessons,
       purges
     case kills, stops, powerCuts, partitions, lostMessages, lateMessages, doubledMessages, failedSyncs, lostDisks,
-      restoredDisks, damages
+      restoredDisks, damages, casesReached
 
     var word: String {
       switch self {
@@ -39,6 +39,7 @@ struct Counts {
       case .lostDisks: "disks lost"
       case .restoredDisks: "disks put back"
       case .damages: "values damaged"
+      case .casesReached: "cases reached"
       }
     }
   }

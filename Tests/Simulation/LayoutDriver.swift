@@ -228,7 +228,7 @@ final class LayoutDriver: Government {
   }
 
   /// The wished list, in which each disk keeps its number and a new one gets the next.
-  private static func list(_ wish: DesiredMembers, _ disks: [DiskID], _ layout: Layout) -> MemberList {
+  static func list(_ wish: DesiredMembers, _ disks: [DiskID], _ layout: Layout) -> MemberList {
     var last = layout.lastMember.number
     return MemberList(
       wish.hosts.map { index in

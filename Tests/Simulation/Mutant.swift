@@ -5,8 +5,6 @@ import KVCore
 struct Mutant {
   let name: String
   let worlds: Worlds
-  /// Where to begin, for what is rare.
-  let first: UInt64
   let schedulesMax: UInt64
 
   init?(named name: String) {
@@ -15,64 +13,55 @@ struct Mutant {
   }
 
   private init(
-    _ name: String, _ rule: Rules, _ setting: Options.Setting, from first: UInt64 = 1, within schedulesMax: UInt64
+    _ name: String, _ rule: Rules, _ setting: Options.Setting, within schedulesMax: UInt64
   ) {
     self.name = name
-    self.first = first
     worlds = .clusters(Rules.all.subtracting(rule), .all, setting)
     self.schedulesMax = schedulesMax
   }
 
   private init(
-    changing name: String, _ rules: LayoutRules, _ setting: Options.Setting, from first: UInt64 = 1,
+    changing name: String, _ rules: LayoutRules, _ setting: Options.Setting,
     within schedulesMax: UInt64
   ) {
     self.name = name
-    self.first = first
     worlds = .clusters(.all, LayoutRules.all.subtracting(rules), setting)
     self.schedulesMax = schedulesMax
   }
 
   private init(_ name: String, _ rule: LayoutRules, within schedulesMax: UInt64) {
     self.name = name
-    first = 1
     worlds = .registers(LayoutRules.all.subtracting(rule))
     self.schedulesMax = schedulesMax
   }
 
-  private init(
-    bereft name: String, _ rules: Rules, _ layoutRules: LayoutRules, from first: UInt64 = 1, within schedulesMax: UInt64
-  ) {
+  /// For what random schedules seldom meet.
+  private init(_ name: String, _ rule: Rules = [], layout layoutRule: LayoutRules = [], in story: Story) {
     self.name = name
-    self.first = first
-    worlds = .clusters(Rules.all.subtracting(rules), LayoutRules.all.subtracting(layoutRules), .bereft)
-    self.schedulesMax = schedulesMax
+    worlds = .stories([story], Rules.all.subtracting(rule), LayoutRules.all.subtracting(layoutRule))
+    schedulesMax = 1
   }
 
   private init(founding name: String, _ rule: LayoutRules, within schedulesMax: UInt64) {
     self.name = name
-    first = 1
     worlds = .foundings(LayoutRules.all.subtracting(rule))
     self.schedulesMax = schedulesMax
   }
 
   private init(recovery name: String, _ rule: LayoutRules, within schedulesMax: UInt64) {
     self.name = name
-    first = 1
     worlds = .recoveries(LayoutRules.all.subtracting(rule))
     self.schedulesMax = schedulesMax
   }
 
   private init(parts name: String, _ rule: PartRules, within schedulesMax: UInt64) {
     self.name = name
-    first = 1
     worlds = .parts(PartRules.all.subtracting(rule))
     self.schedulesMax = schedulesMax
   }
 
   private init(completion name: String, _ rule: CompletionRules, within schedulesMax: UInt64) {
     self.name = name
-    first = 1
     worlds = .completions(CompletionRules.all.subtracting(rule))
     self.schedulesMax = schedulesMax
   }
@@ -99,18 +88,18 @@ struct Mutant {
     Mutant("raisesFloorFirst", .raisesFloorFirst, .purging, within: 6000),
     Mutant("remembersEvicted", .remembersEvicted, .crowded, within: 500),
     Mutant("tellsRequestsApart", .tellsRequestsApart, .contended, within: 2000),
-    Mutant("datesLessons", .datesLessons, .moving, from: 3_008_001, within: 1000),
-    Mutant("promisesBeforePurge", .promisesBeforePurge, .purging, from: 400_001, within: 1000),
+    Mutant("datesLessons", .datesLessons, in: .lateLesson),
+    Mutant("promisesBeforePurge", .promisesBeforePurge, in: .lateRound),
     Mutant("floorsAtHorizon", .floorsAtHorizon, .purging, within: 8000),
     Mutant("bringsAllUp", .bringsAllUp, .moving, within: 3000),
     Mutant("marksHandovers", .marksHandovers, .contended, within: 1000),
     Mutant("recognisesRepeats", .recognisesRepeats, .repeating, within: 1000),
     Mutant("recognisesOnlyChosen", .recognisesOnlyChosen, .repeating, within: 3000),
-    Mutant("recognisesOnlyUntried", .recognisesOnlyUntried, .repeating, from: 86_001, within: 1000),
+    Mutant("recognisesOnlyUntried", .recognisesOnlyUntried, in: .lateRepeat),
     Mutant("keepsVotes", .keepsVotes, .rotting, within: 3000),
     Mutant("asksForEarlier", .asksForEarlier, .joining, within: 500),
-    Mutant(bereft: "countsTheLost", .countsTheLost, [], from: 34001, within: 1000),
-    Mutant(bereft: "refusesTheLost", [], .refusesTheLost, from: 50001, within: 1000),
+    Mutant("countsTheLost", .countsTheLost, in: .minorityLeft),
+    Mutant("refusesTheLost", layout: .refusesTheLost, in: .lateWriteOfLostHosts),
     Mutant(changing: "countsOnlyMoves", .countsOnlyMoves, .rearranging, within: 1000),
     Mutant(changing: "comparesWholeGroups", .comparesWholeGroups, .rearranging, within: 3000),
     Mutant(founding: "asksAllFounders", .asksAllFounders, within: 1000),
@@ -162,6 +151,8 @@ enum Worlds {
   case completions(CompletionRules)
   /// Hosts with several disks. Their mutants are in Tests/NodeMutants.
   case disks
+  /// Each of these scripts with each seed.
+  case stories([Story], Rules, LayoutRules)
 
   init?(named name: String) {
     if name == "register" {
@@ -176,6 +167,8 @@ enum Worlds {
       self = .completions(.all)
     } else if name == "disks" {
       self = .disks
+    } else if name == "stories" {
+      self = .stories(Story.all, .all, .all)
     } else if let setting = Options.Setting(rawValue: name) {
       self = .clusters(.all, .all, setting)
     } else {
@@ -184,5 +177,7 @@ enum Worlds {
   }
 
   static let names =
-    Options.Setting.allCases.map(\.rawValue) + ["register", "firstRound", "recovery", "parts", "completions", "disks"]
+    Options.Setting.allCases.map(\.rawValue) + [
+      "register", "firstRound", "recovery", "parts", "completions", "disks", "stories",
+    ]
 }

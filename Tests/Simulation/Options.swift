@@ -111,6 +111,11 @@ struct Options {
   /// Whether hosts have no layout at first, and plan as nodes do.
   var followsPlans: Bool { setting == .founding || setting == .bereft }
 
+  /// No fault happens by chance.
+  init(_ story: Story, rules: Rules) {
+    (self.rules, setting, copies, handsOver, repeatsMax) = (rules, .mixed, story.copies, story.handsOver, 1)
+  }
+
   init(_ random: inout Randomness, rules: Rules, setting: Setting?) {
     self.rules = rules
     // Drawn in any case, so that a seed means the same where its setting is given.

@@ -32,15 +32,15 @@ struct SimulatedClient {
 
   func readOnce(_ key: Int, then: @escaping (ClientOperation.Result) -> Void) { operate(.get, key) { then($1) } }
 
-  private func operate(
-    _ kind: ClientOperation.Kind, _ key: Int, repeating earlier: ClientOperation? = nil,
+  func operate(
+    _ kind: ClientOperation.Kind, _ key: Int, at chosen: Host? = nil, repeating earlier: ClientOperation? = nil,
     then: @escaping (ClientOperation, ClientOperation.Result) -> Void
   ) {
     let up = world.hosts.filter { $0.isUp && $0.known != nil }
     guard !up.isEmpty else {
       return world.after(10) { [self] in operate(kind, key, repeating: earlier, then: then) }
     }
-    let host = world.network.random.pick(up)
+    let host = chosen ?? world.network.random.pick(up)
     let place = world.history.count
     let operation = ClientOperation(
       key: key, kind: kind, value: earlier?.value ?? place + 1, isRepeat: earlier != nil, begun: world.now)

@@ -36,10 +36,13 @@ final class World {
   private var verdict: String?
   private var isOver = false
 
-  init(seed: UInt64, rules: Rules = .all, layoutRules: LayoutRules = .all, setting: Options.Setting? = nil) {
+  init(
+    seed: UInt64, rules: Rules = .all, layoutRules: LayoutRules = .all, setting: Options.Setting? = nil,
+    story: Story? = nil
+  ) {
     self.layoutRules = layoutRules
     var random = Randomness(seed: seed)
-    options = Options(&random, rules: rules, setting: setting)
+    options = story.map { Options($0, rules: rules) } ?? Options(&random, rules: rules, setting: setting)
     // Two of the keys share a group, and so a floor; of five hosts only one of these is an owner of both.
     let numbers = options.setting == .rearranging ? [0x3300, 0x33ff] : [0x1000, 0x1001, 0xa000]
     slots = numbers.prefix(options.keyCount).map { Slot(number: $0) }
@@ -69,6 +72,19 @@ final class World {
     layoutDriver.start()
     watch()
     while !isOver, let event = network.next() { handle(event) }
+    return close()
+  }
+
+  /// The same with a script in place of the random clients and faults.
+  func run(_ story: Story) -> String? {
+    beginWithLayout()
+    let stage = Stage(self)
+    story.script(stage)
+    end(stage.missedCase)
+    return close()
+  }
+
+  private func close() -> String? {
     // The hosts and what is left to happen hold on to each other.
     network.forgetAll()
     hosts = []
@@ -105,7 +121,7 @@ final class World {
     }
   }
 
-  private func handle(_ event: Agenda.Event) {
+  func handle(_ event: Agenda.Event) {
     switch event {
     case .any(let body): body()
     case .process(let host, let boot, let body): if host.isUp(since: boot) { body() }

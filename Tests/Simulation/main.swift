@@ -71,6 +71,11 @@ func simulate(_ worlds: Worlds, _ seeds: Range<UInt64>, printsHistory: Bool, unt
     case .parts(let rules):
       let world = PartsWorld(seed: seed, rules: rules)
       report.add(world.run(), world.counts, seed: seed)
+    case .stories(let stories, let rules, let layoutRules):
+      for story in stories {
+        let world = World(seed: seed, rules: rules, layoutRules: layoutRules, story: story)
+        report.add(world.run(story), world.counts, seed: seed)
+      }
     case .registers(let rules):
       let world = RegisterWorld(seed: seed, rules: rules)
       report.add(world.run(), world.counts, seed: seed)
@@ -91,7 +96,7 @@ func exhaust(_ rules: Rules) -> Bool {
 }
 
 if words.first == "mutants" {
-  for mutant in Mutant.all { print(mutant.name, mutant.first, mutant.schedulesMax) }
+  for mutant in Mutant.all { print(mutant.name, mutant.schedulesMax) }
   exit(0)
 }
 let (worlds, isMutant) = takeWorlds()

@@ -22,11 +22,11 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   done
 }
 
-@test "rare schedules end well: a last read amid many rounds, and the loss of a host that was about to be added" {
-  run -0 simulate --first 1000441766 --count 1
-  assert_matches 'gets answered: 12' "$output"
-  run -0 simulate --first 1000880356 --count 1
-  assert_matches 'layouts stopped by two lost disks: 1' "$output"
+@test "each scripted story of the rules reaches its rare case, and ends well" {
+  run simulate --stories --first 1 --count 100
+  echo "$output"
+  assert_equal 0 "$status"
+  assert_matches ' 0 violations.*cases reached: [1-9]' "$output"
 }
 
 @test "control: a simulation that crashes is a failure" {
