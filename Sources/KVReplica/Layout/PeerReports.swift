@@ -10,7 +10,7 @@ package final class PeerReports: Sendable {
   private static let heardMax = 2 * Layout.membersMax
   private static let doubtMemory = Duration.seconds(30)
   /// For how long a host that is not there is waited for to get its copies.
-  private static let patience = Duration.seconds(600)
+  package static let patience = Duration.seconds(600)
 
   package struct Heard {
     let hello: Hello

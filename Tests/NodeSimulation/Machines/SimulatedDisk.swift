@@ -19,11 +19,13 @@ final class SimulatedDisk: Sendable {
     var journal: DiskJournal
     var facts: [Int: SimulatedFacts] = [:]
     var defects = Defects()
-    var hasFailedSync = false
+    var needsRestart = false
+    /// Files whose last change of an attribute has failed.
+    var halfChangedInodes: Set<Int> = []
     var isMounted = false
     var mountCount = 0
     var interruption: (kinds: [SimulatedKind], act: @Sendable () throws -> Void)?
-    var failure: (sparedCount: Int, isChosen: @Sendable (DiskCall) -> Bool)?
+    var failure: (sparedCount: Int, count: Int, isChosen: @Sendable (DiskCall) -> Bool)?
   }
 
   private static let (inputOutputError, noSpace): (CInt, CInt) = (5, 28)
@@ -41,8 +43,8 @@ final class SimulatedDisk: Sendable {
   }
 
   var isMounted: Bool { state.withLock { $0.isMounted } }
-  /// Whether the node has to be restarted before it takes changes again.
-  var hasFailedSync: Bool { state.withLock { $0.hasFailedSync } }
+  /// Whether a sync has failed, or both a change of attributes and its undoing. Then the store takes no changes before a restart.
+  var needsRestart: Bool { state.withLock { $0.needsRestart } }
   /// What programs see now, as in a snapshot of the file system.
   var image: DiskImage { state.withLock { $0.journal.visible } }
   var journal: DiskJournal { state.withLock { $0.journal } }
@@ -85,7 +87,9 @@ final class SimulatedDisk: Sendable {
     if count > 0 { try Process.rename(path, to: "\(path)-\(count)") }
     var paths: [Int: String] = [:]
     try write(DiskImage.root, of: image, as: path, in: ".", &paths)
-    state.withLock { ($0.isMounted, $0.hasFailedSync, $0.mountCount) = (true, false, $0.mountCount + 1) }
+    state.withLock {
+      ($0.isMounted, $0.needsRestart, $0.halfChangedInodes, $0.mountCount) = (true, false, [], count + 1)
+    }
   }
 
   func unmount() {
@@ -128,14 +132,16 @@ final class SimulatedDisk: Sendable {
     state.withLock { $0.interruption = (kinds, act) }
   }
 
-  /// Has one of the node's chosen calls fail, after so many of them have succeeded.
-  func failOnce(after sparedCount: Int = 0, _ isChosen: @escaping @Sendable (DiskCall) -> Bool) {
-    state.withLock { $0.failure = (sparedCount, isChosen) }
+  /// Has `count` of the node's chosen calls fail, after so many of them have succeeded.
+  func fail(count: Int = 1, after sparedCount: Int = 0, _ isChosen: @escaping @Sendable (DiskCall) -> Bool) {
+    state.withLock { $0.failure = (sparedCount, count, isChosen) }
   }
 
   private func isChosenToFail(_ call: DiskCall) -> Bool {
-    guard let (sparedCount, isChosen) = state.withLock({ $0.failure }), isChosen(call) else { return false }
-    state.withLock { $0.failure = sparedCount == 0 ? nil : (sparedCount - 1, isChosen) }
+    guard let (sparedCount, count, isChosen) = state.withLock({ $0.failure }), count > 0, isChosen(call) else {
+      return false
+    }
+    fail(count: sparedCount == 0 ? count - 1 : count, after: max(sparedCount - 1, 0), isChosen)
     return sparedCount == 0
   }
 
@@ -152,11 +158,10 @@ final class SimulatedDisk: Sendable {
     if defects.isFull, grows { return Self.noSpace }
     guard isChosenToFail(call) || driver.draw({ $0.chance(defects.errorShare) }) else { return 0 }
     driver.note("calls failed", "\(path) fails a call of kind \(call.kind.rawValue)")
-    if call.isSync {
-      state.withLock { state in
-        state.journal.failSync(call.inode)
-        state.hasFailedSync = true
-      }
+    state.withLock { state in
+      if call.isSync { state.journal.failSync(call.inode) }
+      let isUndoing = call.changesAttribute && !state.halfChangedInodes.insert(call.inode).inserted
+      if call.isSync || isUndoing { state.needsRestart = true }
     }
     return call.kind == .read ? Self.inputOutputError : driver.draw { $0.pick([Self.inputOutputError, Self.noSpace]) }
   }
@@ -171,12 +176,13 @@ final class SimulatedDisk: Sendable {
     let (now, isOfNode) = (Instant.wallNanoseconds, fuse.isNodeRunning)
     return state.withLock { state in
       let created = state.journal.record(call)
+      if call.changesAttribute { state.halfChangedInodes.remove(call.inode) }
       // Rot leaves a file's times as they are.
       guard isOfNode, !call.isSync else { return created }
       if let created { state.facts[created, default: SimulatedFacts()].created = now }
       for case let inode? in [call.inode, created ?? call.otherInode] {
         state.facts[inode, default: SimulatedFacts()].changed = now
-        if ![.setAttribute, .removeAttribute].contains(call.kind) { state.facts[inode]?.modified = now }
+        if !call.changesAttribute { state.facts[inode]?.modified = now }
       }
       return created
     }

@@ -55,8 +55,6 @@ final class SimulatedHost: Sendable {
 
   var name: String { "node\(index + 1)" }
   var isUp: Bool { state.withLock { $0.node != nil } }
-  /// Whether the data directory is read-only because a change of attributes could be neither finished nor undone.
-  var hasFailedUndo: Bool { state.withLock { $0.node }?.store.readOnlyReason?.hasPrefix("fsetxattr") == true }
   /// Whether a node has ever run here.
   var isInstalled: Bool { state.withLock { $0.isInstalled } }
 

@@ -14,6 +14,7 @@ struct DiskCall {
   let offset: Int
 
   var isSync: Bool { kind == .sync || kind == .syncAll || kind == .writeOut }
+  var changesAttribute: Bool { kind == .setAttribute || kind == .removeAttribute }
 }
 
 /// The bridge from the replaced functions of libc to the disk that a file lies on.

@@ -98,7 +98,7 @@ extension NodeWorld {
     await pause(seconds)
     disk.defects = SimulatedDisk.Defects()
     driver.tell("the disk of \(host.name) works again")
-    guard disk.hasFailedSync || host.hasFailedUndo else { return }
+    guard disk.needsRestart else { return }
     // The node takes no changes before it is restarted. An administrator may try a reload first.
     host.take { _ in }
     try await crash(host, by: driver.draw { $0.pick([.kills, .powerCuts]) }, for: 0)

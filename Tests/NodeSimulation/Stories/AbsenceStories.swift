@@ -1,5 +1,6 @@
 import KVCluster
 import KVCore
+import KVReplica
 import SimulationSupport
 
 extension Story {
@@ -13,6 +14,9 @@ extension Story {
 }
 
 extension NodeWorld {
+  /// A little longer than a move waits for a host that is down.
+  private static let absenceSeconds = PeerReports.patience.inSeconds + 10
+
   /// An owner is down for much longer than tombstones are usually kept.
   fileprivate func returnAfterDeletion() async throws {
     let owners = try await storeAtRest()
@@ -27,8 +31,7 @@ extension NodeWorld {
     let owners = try await storeAtRest()
     let (absent, other) = (owners[0], try required(hosts.first { $0.dataDisk.image.storyFile == nil }))
     absent.kill()
-    // For so long, moves wait for a host that is down.
-    await pause(600)
+    await pause(Self.absenceSeconds)
     try await awaitChange(at: other) { await administrator.swap(absent, other) }
     try await deleteStoryKey(readingAt: other)
     try await reach("the deletion is forgotten") { hosts.allSatisfy { !$0.isUp || $0.dataDisk.image.storyFile == nil } }
@@ -54,7 +57,7 @@ extension NodeWorld {
       }
     }
     for host in owners { try await host.start() }
-    await pause(610)
+    await pause(Self.absenceSeconds)
     try reach("the owner is still stale", if: stale.dataDisk.image.storyFile == before)
     try await awaitChange(at: current) { await administrator.swap(leaving, new) }
     current.kill()

@@ -23,7 +23,7 @@ extension NodeWorld {
       // The count that follows a packer would correct the guess.
       await pause(12)
       let file = owner.dataDisk.image.storyFile
-      owner.dataDisk.failOnce(after: readCount) { $0.kind == .read && $0.inode == file }
+      owner.dataDisk.fail(after: readCount) { $0.kind == .read && $0.inode == file }
       await workload.delete(Self.storyKey)
       isGuessed = try await !countsAgree(at: owner)
       try await awaitCounts(at: owner)
@@ -54,7 +54,7 @@ extension NodeWorld {
     let owner = try await storeAtRest()[0]
     let digest = "Content-MD5: \(String(repeating: "A", count: 22))=="
     try await reach("a refused value stays in staging/") {
-      owner.dataDisk.failOnce { $0.kind == .unlink }
+      owner.dataDisk.fail { $0.kind == .unlink }
       _ = await client.send("PUT", Keys.name(Self.storyKey), [digest], Values.bytes(of: 1), to: owner.index)
       return try owner.stagedNames().contains { Int($0) != nil }
     }

@@ -4,7 +4,8 @@ import SimulationSupport
 
 /// A scripted schedule for one rare case. It must pass with any seed, and fails if it has not reached its case.
 struct Story: Sendable {
-  static let all = ofSyncs + ofCounts + ofAbsentOwners + ofLostSettings + ofRestores + ofVersions
+  static let all =
+    ofSyncs + ofCounts + ofMoves + ofAbsentOwners + ofLostSettings + ofRestores + ofVersions + ofInterruptions
 
   let name: String
   let features: Set<Feature>
@@ -28,8 +29,9 @@ extension NodeWorld {
   /// The key of the workload that stories use. Its history is judged as in any schedule. The bucket's record is in another group.
   static let storyKey = 1
 
-  /// Proves that the story has reached a case.
+  /// Proves that the story has reached a case. A script that follows random faults may miss it.
   func reach(_ situation: String, if isReached: Bool) throws {
+    guard isReached || setting.story != nil else { return }
     guard isReached else { throw Violation("the story has not reached its case: \(situation)") }
     driver.note("cases reached", "reached: \(situation)")
   }

@@ -2,10 +2,19 @@ import KVCluster
 import KVCore
 import SimulationSupport
 
+extension Story {
+  static let ofInterruptions = InterruptedChanges.Case.allCases.map { chosen in
+    Story("interrupted-\(chosen)", with: [.interruptions]) { world in
+      try await world.beginVersions()
+      try await InterruptedChanges.run([chosen], in: world)
+    }
+  }
+}
+
 /// Changes of a history whose coordinator dies when only its own disk has accepted a step. The other hosts go on, and then that disk
-/// returns. Random faults hardly ever hit such a moment. The stories assert nothing: their keys are judged like all others.
+/// returns. Random faults hardly ever hit such a moment. Each case has a key of its own, which is judged like all others.
 struct InterruptedChanges {
-  enum Story: CaseIterable {
+  enum Case: CaseIterable {
     case numbering, keeping, keptCopy, fencedLock, fencedRemoval, follower, doubt, listing, lostRules
   }
 
@@ -15,17 +24,17 @@ struct InterruptedChanges {
   private var versions: VersionWorkload { world.versions }
   private var anyHost: Int { world.driver.draw { $0.pick(world.administrator.members.filter(\.isUp)) }.index }
 
-  static func run(in world: NodeWorld) async throws {
+  static func run(_ cases: [Case] = Case.allCases, in world: NodeWorld) async throws {
     guard world.administrator.copies == 3, world.administrator.members.count >= 3 else { return }
-    for (story, key) in zip(Story.allCases, world.versions.storyKeys) {
-      world.driver.tell("the story \(story)")
-      try await InterruptedChanges(world: world, key: key).run(story)
+    for (chosen, key) in zip(Case.allCases, world.versions.storyKeys) where cases.contains(chosen) {
+      world.driver.tell("the case \(chosen)")
+      try await InterruptedChanges(world: world, key: key).run(chosen)
     }
     try await world.readAtRest()
   }
 
-  private func run(_ story: Story) async throws {
-    switch story {
+  private func run(_ chosen: Case) async throws {
+    switch chosen {
     case .numbering: try await replaceFirstValueTwice()
     case .keeping: try await replaceWhatIsNotChosen()
     case .keptCopy: try await removeWhatWasKept()
@@ -40,7 +49,7 @@ struct InterruptedChanges {
     try await world.eventually(pauseSeconds: 1) { try await world.settledStatuses() }
   }
 
-  // MARK: Stories
+  // MARK: Cases
 
   private func replaceFirstValueTwice() async throws {
     try await interrupt { try await versions.put(key, at: $0) }
@@ -82,6 +91,7 @@ struct InterruptedChanges {
   /// A write is chosen, but its coordinator's answer is late. Another write follows before the next owner is asked.
   private func overtakeWriteInDoubt() async throws {
     try await write()
+    var wasLate = false
     for receiver in world.administrator.members {
       let trap = world.network.hold { if case .written? = try? NodeAnswer($0) { true } else { false } }
       async let held = versions.put(key, at: receiver.index)
@@ -90,17 +100,21 @@ struct InterruptedChanges {
       try await write()
       _ = try await held
       trap.release()
+      wasLate = wasLate || trap.sender != nil
     }
+    try world.reach("the answer about a chosen write was late", if: wasLate)
   }
 
   /// A version is replaced while the owners' pages of old versions are on their way, and then at any moment of a slow listing.
   private func writeAmidListing() async throws {
-    try await write()
+    // The first becomes an old version, by whose name the trap knows a page.
+    for _ in 0..<2 { try await write() }
     let (lister, name) = (anyHost, "%00kvnode".utf8)
     let trap = world.network.hold { body in body.indices.contains { body[$0...].starts(with: name) } }
     async let held: Void = versions.list("\(VersionedKey.bucket)/", limit: 1000, at: lister)
     await pause(0.2)
     world.network.disarm()
+    try world.reach("a listing waits for old versions", if: trap.sender != nil)
     try await write()
     trap.release()
     try await held
@@ -132,6 +146,7 @@ struct InterruptedChanges {
       try await host.start()
       await pause(1)
       try await versions.put(key, at: anyHost)
+      try world.reach("a write has come before the rules", if: trap.sender != nil)
       world.network.disarm()
       trap.release()
       try await world.eventually(pauseSeconds: 1) { try await world.settledStatuses() }
@@ -170,7 +185,23 @@ struct InterruptedChanges {
   ) async throws -> SimulatedHost? {
     let own = try Key(key.name.utf8)
     let register = try id.map { try required(VersionNumber($0.utf8).flatMap(own.oldVersion)) } ?? own
-    return try await world.interruptChange(of: register, through: world.hosts[anyHost]) { _ = try await change($0) }
+    // An owner that lags behind would also change, by catching up.
+    await pause(0.1)
+    let before = files(of: register)
+    let host = try await world.interruptChange(of: register, through: world.hosts[anyHost]) { _ = try await change($0) }
+    let after = files(of: register)
+    let changed = world.hosts.indices.filter { after[$0] != before[$0] }
+    try world.reach("only the coordinator has accepted a step", if: changed == [host?.index])
+    return host
+  }
+
+  /// The attributes of the register's file on each host, which have its ballot. A key shares its file with the version that it keeps.
+  private func files(of register: Key) -> [[String: [UInt8]]?] {
+    world.hosts.map(\.dataDisk.image).map { image in
+      image.inode(at: DiskImage.path(of: register)).map { inode in
+        image.inodes[inode].attributes.filter { register.isOldVersion || $0.key != ValueAttribute.oldVersionName }
+      }
+    }
   }
 }
 

@@ -8,7 +8,7 @@ struct VersionWorkload: Sendable {
   let plain: Workload
   /// The keys that clients use amid the faults.
   let busyKeys: [VersionedKey]
-  /// One key for each story of `InterruptedChanges`.
+  /// One key for each case of `InterruptedChanges`.
   let storyKeys: [VersionedKey]
 
   private var driver: Driver { plain.driver }
@@ -29,7 +29,7 @@ struct VersionWorkload: Sendable {
       ] : []
     storyKeys =
       plain.setting.has(.interruptions)
-      ? InterruptedChanges.Story.allCases.map { story in
+      ? InterruptedChanges.Case.allCases.map { story in
         key("\(story == .lostRules ? VersionedKey.keptPrefix : "\(bucket)/")\(story)", hasValue: story == .numbering)
       } : []
   }
