@@ -125,3 +125,13 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: node1, disk: "1"}
             exp_annotations: {summary: "Disk 1 of node1 has less than 10 % free."}
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_last_backup_age_seconds{instance="node1"}', values: '700000'}
+      - {series: 'kvnode_last_backup_age_seconds{instance="node2"}', values: '605000'}
+    alert_rule_test:
+      - alertname: KvnodeBackupOverdue
+        eval_time: 0s
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: node1}
+            exp_annotations: {summary: "The last backup of node1 is more than eight days old."}

@@ -137,3 +137,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The last check on {{ $labels.instance }} ended with status {{ $value }} (3: damage)."
+      - alert: KvnodeBackupOverdue
+        # A weekly backup is in time. A host that was never backed up has no such metric.
+        expr: kvnode_last_backup_age_seconds > 8 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup of {{ $labels.instance }} is more than eight days old."
