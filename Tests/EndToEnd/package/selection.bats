@@ -118,16 +118,16 @@ integrate() {
 
 @test "continuous integration names its turn, and ends with the totals of all runs" {
   run -0 integrate '' true true
-  assert_matches "== turn $((16#$(git rev-parse HEAD | cut -c 1-8) % 9 + 1)) of 9" "$output"
+  assert_matches "== turn $((16#$(git rev-parse HEAD | cut -c 1-8) % 11 + 1)) of 11" "$output"
   run -0 integrate 0 'echo 20 passed, 0 failed, 1 skipped' 'echo 3 passed, 0 failed, 2 skipped'
-  assert_equal '26 passed, 0 failed, 5 skipped' "${lines[-1]}"
+  assert_equal '23 passed, 0 failed, 3 skipped' "${lines[-1]}"
 }
 
-@test "the turns have every sixth, set-up, share of mutants and upgrade, and one build at most" {
+@test "the turns have every sixth, set-up, share of mutants and upgrade, one at a time" {
   local number
   integrate 0 true true
-  for number in {0..53}; do KVNODE_SETUP='' bash .ci/run "$number" | sed -n 's/^got //p' | xargs; done | sort -u >turns
-  printf '%s\n' '--sixth '{1..6}' '{lone,by-hand} '--share '{1..6}/6 '--upgrade '{e1af79b,ab8b73a0} | sort | diff - turns
+  for number in {0..65}; do KVNODE_SETUP='' bash .ci/run "$number" | sed -n 's/^got //p' | xargs; done | sort -u >turns
+  printf '%s\n' '--sixth '{1..6} lone by-hand '--share '{1..6}/6 '--upgrade '{e1af79b,ab8b73a0} | sort | diff - turns
 }
 
 @test "continuous integration fails if any part does" {
