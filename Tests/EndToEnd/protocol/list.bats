@@ -1,21 +1,19 @@
-# Listing over four nodes: in byte order, complete, page by page, while keys come and go.
+# Listing: in byte order, complete, page by page, while keys come and go.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
-
-KVCTL=${KVCTL:-${KVNODE%/*}/kvctl}
+load ../helpers/lib/setups
 
 setup() {
   # A million files are made in memory where that file system keeps the attributes that a node needs.
   in_memory=
-  cd "$BATS_TEST_TMPDIR" || return
-  prepare_test_cluster
-  be_patient
+  enter_test
+  prepare_cluster usual
 }
 
 teardown() {
-  kill_cluster
+  remove_cluster
   if [[ -n $in_memory ]]; then rm -rf "$in_memory"; fi
 }
 
@@ -27,17 +25,37 @@ listing() { timeout 250 /usr/bin/python3 -B "$HELPERS/load/listing.py" "$@"; }
 # put_keys KEY...: small values, made through node 1.
 put_keys() {
   local key
-  for key in "$@"; do printf 'upload-file = "value"\nurl = "http://127.0.0.1:7776/%s"\nnext\n' "$key"; done |
-    sed '$d' >config
+  for key in "$@"; do printf 'upload-file = "value"\nurl = "http://127.0.0.1:7776/%s"\n' "$key"; done >config
   echo hello >value
-  curl --silent --fail --config config
+  curl --silent --fail --fail-early --config config
 }
 
-# put_keys_of_one: some that node 1 owns.
-put_keys_of_one() {
+# has_value_files COUNT: so many values have all their copies.
+has_value_files() { (($(find_values -type f -size +0 ! -name '%00*' | wc -l) == $1 * COPIES)); }
+
+# start_with_keys_of_one: stores some keys that node 1 owns, and leaves its listing of them in `expected`.
+start_with_keys_of_one() {
   local prefix keys=()
+  start_cluster
   for prefix in a b c d; do keys+=("$(key_owned_by 1 "$prefix-")"); done
   put_keys "${keys[@]}"
+  on_all_copies has_value_files 4
+  assert_equal "${keys[*]} []" "$(keys 1 '?list&scope=node')"
+  cp body expected
+}
+
+# index_of_one: the file of the index that has the first of those keys.
+index_of_one() { echo "$(store_of "$(jq -r '.keys[0]' expected)")/index/data.mdb"; }
+
+# store_of KEY: the directory of the disk with its first copy.
+store_of() { value_file "$1" name | sed 's:/values/../name$::'; }
+
+# restart_without_index N [COMMAND...]
+restart_without_index() {
+  local store
+  kill_node "$1"
+  for store in $(stores "$1"); do rm -r "$store/index"; done
+  start_node "$@"
 }
 
 # keys NODE TARGET: the keys of a page, and in brackets its groups and whether another page follows.
@@ -51,11 +69,8 @@ assert_list() { assert_equal "$3: $2" "$3: $(keys "$1" "$3")"; }
 
 @test "an index that is damaged while the node runs is made anew, and the listing waits for that" {
   local index
-  start_node 1
-  put_keys_of_one
-  assert_equal 200 "$(list 1 '?list&scope=node')"
-  cp body expected
-  index=$CLUSTER/node1/index/data.mdb
+  start_with_keys_of_one
+  index=$(index_of_one)
   dd if=/dev/zero of="$index" bs=4096 seek=2 count=$(($(stat -c %s "$index") / 4096 - 2)) conv=notrunc status=none
   assert_equal 200 "$(list 1 '?list&scope=node')"
   cmp body expected
@@ -63,21 +78,26 @@ assert_list() { assert_equal "$3: $2" "$3: $(keys "$1" "$3")"; }
 }
 
 @test "an index that ends the node is given up at the second start at the latest" {
-  start_node 1
-  put_keys_of_one
-  assert_equal 200 "$(list 1 '?list&scope=node')"
-  cp body expected
+  local index
+  start_with_keys_of_one
+  index=$(index_of_one)
   kill_node 1
-  truncate -s 8192 "$CLUSTER/node1/index/data.mdb"
+  truncate -s 8192 "$index"
   SWIFT_BACKTRACE=enable=no launch_node 1
   eventually 30 has_ended_or_lists 1
   kill_node 1
   start_node 1
+  await_cluster
   assert_equal 200 "$(list 1 '?list&scope=node')"
   cmp body expected
 }
 
-has_ended_or_lists() { node_is_gone "$1" || [[ $(list "$1" '?list&scope=node') == 200 ]]; }
+# With disks the node goes on without that one, and the other hosts list for it.
+has_ended_or_lists() {
+  local scope=node
+  if [[ $SETUP == readme ]]; then scope=cluster; fi
+  node_is_gone "$1" || [[ $(list "$1" "?list&scope=$scope") == 200 ]]
+}
 
 # opened_values: the files of values that node 1 has named in a system call.
 opened_values() { grep -o '"kept[0-9]*"' calls | sort -u | wc -l; }
@@ -86,12 +106,14 @@ opened_values() { grep -o '"kept[0-9]*"' calls | sort -u | wc -l; }
   local end
   start_cluster
   put_keys kept{1..40}
+  on_all_copies has_value_files 40
   for end in TERM KILL; do
-    if [[ $end == KILL && $(findmnt -n -o FSTYPE -T "$CLUSTER") != @(ext4|xfs) ]]; then break; fi
+    if [[ $end == KILL && $(findmnt -n -o FSTYPE -T "$(store_of kept1)") != @(ext4|xfs) ]]; then break; fi
     assert_equal 200 "$(list 1 '?list')"
     kill "-$end" "$(node_pid 1)"
     eventually 30 node_is_gone 1
     start_node 1 strace -D -f -e trace=%file -o "$PWD/calls"
+    await_cluster
     eventually 30 is_counted 1
     assert_equal 200 "$(list 1 '?list')"
     assert_equal "$end 40 0" "$end $(jq '.values | length' body) $(opened_values)"
@@ -147,23 +169,21 @@ is_counted() { [[ $(curl --silent "$(url "$1" '?status')" | jq .counting) == nul
 }
 
 @test "a listing is whole after a kill and after an orderly restart, and finds what came by hand meanwhile" {
-  local node
+  local node store
   start_cluster
   put_keys {1..20}
-  for node in "${NODES[@]}"; do kill_node "$node"; done
-  for node in "${NODES[@]}"; do launch_node "$node"; done
-  for node in "${NODES[@]}"; do await_node "$node"; done
+  kill_cluster
+  start_cluster
   list 1 '?list' >status
   assert_equal 20 "$(jq '.values | length' body)"
   put_keys {21..30}
-  for node in "${NODES[@]}"; do kill -TERM "$(node_pid "$node")"; done
-  for node in "${NODES[@]}"; do eventually 10 node_is_gone "$node"; done
-  for node in "${NODES[@]}"; do
+  for node in "${HOSTS[@]}"; do kill -TERM "$(node_pid "$node")"; done
+  for node in "${HOSTS[@]}"; do
+    eventually 10 node_is_gone "$node"
     wait "$(node_pid "$node")"
-    [ -e "$CLUSTER/node$node/index/clean" ]
-    launch_node "$node"
+    for store in $(stores "$node"); do [ -e "$store/index/clean" ]; done
   done
-  for node in "${NODES[@]}"; do await_node "$node"; done
+  start_cluster
   list 2 '?list' >status
   assert_equal 30 "$(jq '.values | length' body)"
 }
@@ -188,73 +208,83 @@ is_counted() { [[ $(curl --silent "$(url "$1" '?status')" | jq .counting) == nul
 @test "values that are no keys of this layout, and keys of other nodes, are not listed" {
   start_cluster
   put_keys a b
-  local shard
-  shard=$(dirname "$(value_file a a)")
-  touch "$shard/%41" "$shard/.hidden" "$shard/x+" "$shard/%zz" "$shard/~"
-  mkdir "$shard/empty+"
+  on_all_copies has_value_files 2
+  local file shard
   key=$(key_owned_by $((($(owner_of a) % 4) + 1)) foreign)
-  touch "$shard/$key"
-  # A value moved to another shard of its own node would be shown twice, or be shown though no GET finds it.
-  cp "$(value_file a a)" "${shard%/*}/$(printf '%02x' $((16#${shard##*/} ^ 1)))/a"
-  # What was put there by hand is looked at when the index is made anew.
-  for node in "${NODES[@]}"; do
-    kill_node "$node"
-    rm -r "$CLUSTER/node$node/index"
-    start_node "$node"
+  for file in $(value_files a a); do
+    shard=${file%/*}
+    touch "$shard/%41" "$shard/.hidden" "$shard/x+" "$shard/%zz" "$shard/~" "$shard/$key"
+    mkdir "$shard/empty+"
+    # A value moved to another shard of its own node would be shown twice, or be shown though no GET finds it.
+    cp "$file" "${shard%/*}/$(printf '%02x' $((16#${shard##*/} ^ 1)))/a"
   done
+  # What was put there by hand is looked at when the index is made anew.
+  for node in "${HOSTS[@]}"; do restart_without_index "$node"; done
+  await_cluster
   assert_list 1 'a b []' '?list'
 }
 
-# start_bound_node N: starts a node that file permissions bind although it belongs to root.
-start_bound_node() { start_node "$1" setpriv --bounding-set=-dac_override,-dac_read_search; }
+# restart_bound N: so that file permissions bind the node although it belongs to root, and it has to read all its files.
+restart_bound() {
+  restart_without_index "$1" setpriv --bounding-set=-dac_override,-dac_read_search
+  await_cluster
+}
 
 # has_attention N TEXT: what the node tells its administrator has the text.
 has_attention() { curl --silent "http://127.0.0.$1:7776/?status" | jq -r .attention | grep -qF -- "$2"; }
 
 @test "a file that a node may not read is listed with the others, and named" {
-  local key file
+  local file etag=null
   start_cluster
   put_keys {1..20}
-  key=7
-  file=$(value_file $key $key)
-  node=$(owner_of $key)
-  kill_node "$node"
+  on_all_copies has_value_files 20
+  file=$(value_file 7 7)
+  node=$(owner_of 7)
+  # The other copies have the checksum.
+  if ((COPIES > 1)); then etag=xxh3-$(xxh128sum <value | cut -d ' ' -f 1); fi
   chmod 000 "$file"
-  rm -r "$CLUSTER/node$node/index"
-  start_bound_node "$node"
+  restart_bound "$node"
   for number in 1 2 3 4; do
     assert_equal 200 "$(list "$number" '?list')" || { cat body >&2; return 1; }
     assert_equal 20 "$(jq '.values | length' body)"
-    assert_equal '{"key":"7","size":6}' "$(jq -c '.values[] | select(.key == "7") | {key, size, etag: .etag} | del(..|nulls)' body)"
+    assert_equal "6 $etag" "$(jq -r '.values[] | select(.key == "7") | "\(.size) \(.etag)"' body)"
     assert_equal null "$(jq .missing body)"
   done
-  eventually 10 log_has "$node" "cannot be read: ${file#"$CLUSTER/node$node/"} (openat: Permission denied)"
-  has_attention "$node" "${file#"$CLUSTER/node$node/"}"
+  eventually 10 log_has "$node" "cannot be read: values/${file##*/values/} (openat: Permission denied)"
+  has_attention "$node" "values/${file##*/values/}"
   run setpriv --bounding-set=-dac_override,-dac_read_search "$KVCTL" --config "$CLUSTER/node$node.conf" check
-  assert_matches "unchecked: ${file#"$CLUSTER/node$node/"}: openat: Permission denied" "$output"
+  assert_matches "unchecked: (/.*/)?values/${file##*/values/}: openat: Permission denied" "$output"
 }
 
 @test "a directory that a node may not read keeps the rest from nothing, and the page says what is missing" {
-  local long shard node number
+  local long directories node number shown=20 missing complaint
   long=$(printf 'k%.0s' {1..300})
   start_cluster
   put_keys {1..20} "$long"
+  on_all_copies has_value_files 21
   node=$(owner_of "$long")
-  shard=$(printf '%s\n' "$long" | md5sum | cut -c 1-2)
-  kill_node "$node"
-  chmod 000 "$CLUSTER/node$node/values/$shard"/k*+
-  rm -r "$CLUSTER/node$node/index"
-  start_bound_node "$node"
+  missing="[\"node$node\"]"
+  complaint="the listing is incomplete: node$node "
+  # The other copies stand in.
+  if ((COPIES > 1)); then shown=21 missing=null; fi
+  chmod 000 "$(store_of "$long")"/values/*/k*+
+  restart_bound "$node"
   for number in 1 2 3 4; do
     assert_equal 200 "$(list "$number" '?list')" || { cat body >&2; return 1; }
-    assert_equal 20 "$(jq '.values | length' body)"
-    assert_equal "[\"node$node\"]" "$(jq -c .missing body)"
+    assert_equal "$shown $missing" "$(jq '.values | length' body) $(jq -c .missing body)"
   done
-  eventually 10 log_has "$node" "cannot be read: values/$shard/kkk"
+  eventually 10 log_has "$node" "cannot be read: values/$(md5sum <<<"$long" | cut -c 1-2)/kkk"
+  if ((COPIES > 1)); then
+    mapfile -t directories < <(find_values -name 'k*+' -prune)
+    chmod 000 "${directories[@]}"
+    for number in "${HOSTS[@]}"; do restart_without_index "$number" setpriv --bounding-set=-dac_override,-dac_read_search; done
+    complaint="node./.: 1 file or directory of values cannot be read"
+    eventually 30 is_refused_with "$complaint"
+  fi
   # What compares a listing with something else must not take the rest for all.
   run "$KVCTL" --config "$CLUSTER/node1.conf" ls
   assert_equal 4 "$status"
-  assert_matches "the listing is incomplete: node$node " "$output"
+  assert_matches "$complaint" "$output"
   mkdir synced
   echo other >synced/other
   run "$KVCTL" --config "$CLUSTER/node1.conf" sync --delete kv: synced
@@ -262,20 +292,31 @@ has_attention() { curl --silent "http://127.0.0.$1:7776/?status" | jq -r .attent
   assert_equal other "$(ls synced)"
 }
 
-@test "a node that is down makes the listing fail with its name, never shorter" {
+is_refused_with() { [[ $(list 1 '?list') == 503 && $(cat body) =~ $1 ]]; }
+
+# bats test_tags=only:clusters
+@test "a node that is down makes the listing fail with its name, never shorter, unless other copies stand in" {
+  local down=(3)
   start_cluster
   put_keys {1..40}
   kill_node 3
-  for node in 1 2 4; do
+  if ((COPIES > 1)); then
+    for node in 1 2 4; do
+      assert_equal '200 40 null' "$(list "$node" '?list') $(jq '.values | length' body) $(jq .missing body)"
+    done
+    down+=(4)
+    kill_node 4
+  fi
+  for node in 1 2; do
     assert_equal 503 "$(list "$node" '?list')"
-    assert_matches 'node3 \(127\.0\.0\.3:7776\) cannot be reached' "$(cat body)"
+    assert_matches 'node[34] \(127\.0\.0\.[34]:7776\) cannot be reached' "$(cat body)"
     # Also where none of the keys that are asked for would be there.
     assert_equal 503 "$(list "$node" '?list&limit=1')"
   done
   # Unless the client accepts a partial list; then it is told which hosts' values may be missing.
   assert_equal 200 "$(list 1 '?list&partial=yes')"
-  assert_equal '["node3"]' "$(jq -c .missing body)"
-  (($(jq '.values | length' body) < 40))
+  assert_equal "${down[*]/#/node}" "$(jq -r '.missing | map(split("/")[0]) | unique | join(" ")' body)"
+  if ((COPIES == 1)); then (($(jq '.values | length' body) < 40)); fi
   start_node 3
   eventually 10 listed_again
   assert_equal 40 "$(jq '.values | length' body)"
@@ -283,6 +324,7 @@ has_attention() { curl --silent "http://127.0.0.$1:7776/?status" | jq -r .attent
 
 listed_again() { [[ $(list 1 '?list') == 200 ]]; }
 
+# bats test_tags=only:by-hand
 @test "a node with another peer list makes the listing fail with its name" {
   # Without a layout: where there is one, the lists do not count.
   unfound_cluster
@@ -298,7 +340,19 @@ listed_again() { [[ $(list 1 '?list') == 200 ]]; }
   listing churn 37
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:readme
+@test "many keys on eight disks, in order and complete, also while a host is down" {
+  start_cluster
+  mkdir tree
+  (cd tree && PYTHONPATH=$HELPERS/load /usr/bin/python3 -B -c 'import keyspace; print(*keyspace.keys(1500))' | xargs touch)
+  kvctl sync tree kv:
+  listing complete 1500 700
+  kill_node 3
+  listing complete 1500 97
+}
+
+# keyspace.py places the files as for one copy.
+# bats test_tags=slow,only:by-hand
 @test "a million keys over four nodes, in order and complete, within 128 MiB" {
   local count=1000000 test=parts node peak
   if [[ -w /dev/shm ]]; then

@@ -8,6 +8,7 @@
 """
 import http.client
 import json
+import os
 import random
 import sys
 import threading
@@ -19,6 +20,8 @@ import keyspace
 CHURN_SECONDS = 8
 STAYING_KEYS = 400
 CHURNING_KEYS = 400
+TOKEN = os.environ.get("KVNODE_TOKEN")
+HEADERS = {"Authorization": "Bearer " + TOKEN} if TOKEN else {}
 
 
 def check(condition, *what):
@@ -41,7 +44,7 @@ def page(connection, prefix=b"", start=b"", limit=None, token=None):
         query += "&limit=%d" % limit
     deadline = time.monotonic() + 120
     while True:
-        connection.request("GET", query)
+        connection.request("GET", query, headers=HEADERS)
         response = connection.getresponse()
         text = response.read()
         if response.status != 503 or b"the index is being made" not in text or time.monotonic() > deadline:
@@ -102,7 +105,7 @@ def parts(count, limit):
 
 
 def put(connection, key, value):
-    connection.request("PUT", "/" + urllib.parse.quote(key), value)
+    connection.request("PUT", "/" + urllib.parse.quote(key), value, HEADERS)
     response = connection.getresponse()
     response.read()
     check(response.status in (201, 204), response.status)
@@ -129,7 +132,7 @@ def churn(limit):
                 elif chance.random() < 0.5:
                     put(own, key, b"comes and goes")
                 else:
-                    own.request("DELETE", "/" + urllib.parse.quote(key))
+                    own.request("DELETE", "/" + urllib.parse.quote(key), headers=HEADERS)
                     response = own.getresponse()
                     response.read()
                     check(response.status in (204, 404), response.status)
@@ -166,8 +169,7 @@ def odd():
         check(list(pages(2, limit=limit)) == sorted(keys), limit)
     # Each key is written as it stands in a path: asked for so, byte by byte, it is found.
     for written in [value["key"] for value in page(connect(3), limit=1000)[2]["values"]]:
-        connection.putrequest("GET", "/" + written, skip_accept_encoding=True)
-        connection.endheaders()
+        connection.request("GET", "/" + written, headers=HEADERS)
         response = connection.getresponse()
         check(response.read() == b"value of " + urllib.parse.unquote_to_bytes(written), written)
         check(all(segment not in (".", "..") for segment in written.split("/")), written)
