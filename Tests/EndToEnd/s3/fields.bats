@@ -4,24 +4,44 @@
 
 load ../helpers/lib/support
 load ../helpers/lib/s3
+load ../helpers/lib/setups
+
+setup_file() {
+  prepare_cluster closed
+  start_cluster
+  s3_curl -X PUT "$(url 1 fields)"
+}
+
+teardown_file() { remove_cluster; }
 
 setup() {
-  cd "$BATS_TEST_TMPDIR" || return
-  prepare_test_cluster
-  be_patient
-  configure_s3
+  enter_test
   use_s3
+  start_killed
+  await_cluster
 }
 
-teardown() { kill_cluster; }
+teardown() { kill_started; }
 
-# store_large: an object that has come in parts, `fields/large`, made of the file `value`. Its file on the owner is `file`.
+# store_large: an object that has come in parts, `fields/large`, made of the file `value`. `files` are its copies, the first owner's first.
 store_large() {
   random_file value 20000000
-  s3_curl -X PUT "$ENDPOINT/fields"
   aws --endpoint-url "$ENDPOINT" s3 cp value s3://fields/large --quiet --content-type text/x --metadata shape=round
-  file=$(value_file fields/large fields%2Flarge)
+  mapfile -t files < <(value_files fields/large fields%2Flarge)
+  on_all_copies has_all_copies fields/large fields%2Flarge value
+  on_all_copies copies_agree
 }
+
+# All copies have the same fields.
+copies_agree() {
+  [[ $(getfattr --absolute-names --encoding base64 --name user.kvnode.type "${files[@]}" | grep ^user | uniq -c) =~ ^\ +$COPIES\  ]]
+}
+
+# places: the inode and the blocks of each copy.
+places() { stat --format '%n %i %b' "${files[@]}"; }
+
+# in_place COUNT PLACES: at least so many copies are still there. An owner that is too slow for a change fetches the value.
+in_place() { (($(places | grep -cxF "$2") >= $1)); }
 
 # tag NODE VALUE [CURL-ARGUMENT...]: gives the object two tags with that value.
 tag() {
@@ -42,13 +62,12 @@ described() {
 
 # bats test_tags=slow
 @test "tags and metadata change in place, through every node, and readers go on" {
-  start_cluster
   store_large
   local before place node same=(ETag Content-Length)
   before=$(described "${same[@]}" Last-Modified)
   assert_matches '^ETag: "[0-9a-f]{32}-3"' "$before"
-  place=$(stat --format '%i %b' "$file")
-  curl --silent --fail --limit-rate 10M --output read "$ENDPOINT/fields/large" &
+  place=$(places)
+  ask_as_main 2 fields/large --limit-rate 10M --output read &
   eventually 20 test -s read
   for node in "${NODES[@]}"; do
     tag "$node" "red$node"
@@ -65,7 +84,7 @@ described() {
   done
   assert_equal "$before" "$(described "${same[@]}")"
   assert_equal 'red4 red4' "$(tags)"
-  assert_equal "$place" "$(stat --format '%i %b' "$file")"
+  in_place 1 "$place"
   s3_curl --request DELETE "$ENDPOINT/fields/large?tagging"
   assert_equal '' "$(tags)"
   run -22 s3_curl --request PUT --header 'x-amz-copy-source: /fields/large' --header 'If-None-Match: *' \
@@ -76,36 +95,44 @@ described() {
 }
 
 @test "a backup of hard links stays as it is" {
-  start_cluster
   store_large
-  ln "$file" backup
-  getfattr --dump backup >before
+  local file backups=()
+  for file in "${files[@]}"; do
+    backups+=("${file%/values/*}.backup")
+    ln "$file" "${backups[-1]}"
+  done
+  getfattr --absolute-names --dump "${backups[@]}" >before
   tag 1 red
   assert_equal 'red red' "$(tags)"
-  getfattr --dump backup | cmp - before
-  cmp backup value
+  on_all_copies copies_agree
+  getfattr --absolute-names --dump "${backups[@]}" | cmp - before
+  for file in "${backups[@]}"; do cmp "$file" value; done
   s3_curl "$ENDPOINT/fields/large" | cmp - value
 }
 
 # bats test_tags=slow
 @test "an owner that is killed has the old tags or the new ones, and all that were acknowledged" {
-  start_cluster
   store_large
   owner=$(owner_of fields/large)
   for _ in {1..5}; do
+    rm -f stop
     (
       for ((count = $(cat acknowledged || echo 0) + 1; ; count++)); do
         echo "$count" >begun
         tag "$((owner % 4 + 1))" "$count" --max-time 20 || exit 0
         echo "$count" >acknowledged
+        if [[ -e stop ]]; then exit 0; fi
       done
     ) 2>/dev/null &
     writer=$!
     before=$(cat acknowledged 2>/dev/null || echo 0)
     eventually 20 has_acknowledged $((before + 20))
     kill_node "$owner"
+    # With copies the writer may get no error.
+    touch stop
     wait "$writer"
-    start_node "$owner"
+    start_for_test "$owner"
+    await_cluster
     read -r first second <<<"$(tags)"
     assert_equal "$first" "$second"
     ((first >= $(cat acknowledged) && first <= $(cat begun)))
@@ -118,8 +145,6 @@ has_acknowledged() { (($(cat acknowledged) >= $1)); }
 
 # bats test_tags=slow
 @test "an object gets its tags although others write it all the time" {
-  start_cluster
-  s3_curl -X PUT "$ENDPOINT/fields"
   echo value >value
   write() { s3_curl --header 'x-amz-content-sha256: UNSIGNED-PAYLOAD' --upload-file value "$ENDPOINT/fields/large"; }
   write
@@ -135,57 +160,39 @@ has_acknowledged() { (($(cat acknowledged) >= $1)); }
   assert_equal 'last last' "$(tags)"
 }
 
-start_with_copies() {
-  rm -rf "$CLUSTER"/node?
-  configure all copies '[Cluster]' Replicas=3
-  start_cluster
-  eventually 60 all_have_layout
-  store_large
-  eventually 60 copies_agree
-}
-
-copies() { find "$CLUSTER"/node?/values -name 'fields%2Flarge' "$@"; }
-
-# All three copies have the same fields.
-copies_agree() {
-  [[ $(copies -exec getfattr --absolute-names --encoding base64 --name user.kvnode.type {} + | grep ^user | uniq -c) =~ ^\ +3\  ]]
-}
-
-# bats test_tags=slow
+# bats test_tags=slow,only:readme
 @test "with copies the tags change in place too, and an owner that was down gets them" {
-  start_with_copies
-  local before places node
+  store_large
+  local before place node
   before=$(described ETag Last-Modified Content-Type)
-  places=$(copies -printf '%i\n')
+  place=$(places)
   tag 1 red
   assert_equal 'red red' "$(tags)"
   eventually 60 copies_agree
-  # The third owner fetches the value if it is too slow.
-  (($(copies -printf '%i\n' | grep -cxF "$places") >= 2))
+  in_place 2 "$place"
   assert_equal "$before" "$(described ETag Last-Modified Content-Type)"
-  node=$(copies | grep -o '/node[34]/' | head -n 1 | tr -dc 34)
+  node=$(disks_of fields/large | grep -om 1 'node[34]' | tr -dc 34)
   kill_node "$node"
   tag 1 green
-  start_node "$node"
+  start_for_test "$node"
+  await_cluster
   assert_equal 'green green' "$(tags)"
   eventually 60 copies_agree
   for node in "${NODES[@]}"; do s3_curl "$(url "$node" fields/large)" | cmp - value; done
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:readme
 @test "an owner that is killed between the new version and its fields has both after its start" {
-  start_with_copies
-  local file node
+  store_large
+  local node
   # Not the first owner, which coordinates.
-  file=$(copies | grep -v "/node$(owner_of fields/large)/" | tail -n 1)
-  node=${file#"$CLUSTER/node"} node=${node%%/*}
-  inject "$node" fsetxattr:error=EIO:signal=KILL:when=2 "$file"
+  node=$(disks_of fields/large | sed -n '3s|node\(.\)/.*|\1|p')
+  inject "$node" fsetxattr:error=EIO:signal=KILL:when=2 "${files[2]}"
   tag "$(owner_of fields/large)" red
   eventually 20 node_is_gone "$node"
-  # Its last thread has the lock of the data directory.
-  wait "$(node_pid "$node")" || true
   run ! copies_agree
-  start_node "$node"
+  start_for_test "$node"
+  await_cluster
   eventually 60 copies_agree
   assert_equal 'red red' "$(tags)"
 }
