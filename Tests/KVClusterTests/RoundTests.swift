@@ -303,7 +303,7 @@ private func askToAccept(_ counter: UInt64, _ descriptor: ValueVersion) -> [Roun
     var (first, second) = (Play(.certainty), Play(.certainty))
     for attempt in 1...UInt64(Round.attemptsMax) {
       first.begin(10 * attempt)
-      for member: UInt16 in 1...2 {
+      for member: UInt16 in 1...3 {
         first.answer(
           member, .outbid(highest: ballot(10 * attempt + 1), accepted: old.ballot), to: .prepare(first.current))
       }
