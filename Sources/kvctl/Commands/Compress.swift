@@ -112,7 +112,7 @@ private struct CompressWork: Sendable {
       throw CommandError(.failure, "\(error)")
     }
     bar.end()
-    try StandardOutput().write(isJSON ? report.json(progress, findings) : report.text)
+    try StandardOutput().write(isJSON ? report.json(progress, findings, store: path) : report.text)
     if let failure = report.failure(progress) { throw failure }
   }
 

@@ -44,7 +44,7 @@ enum CompressReport {
     "\(Quantity.bytes(savedBytes)) (\(Int(100 * Double(savedBytes) / Double(max(bytes, 1)))) %)"
   }
 
-  func json(_ progress: PackingProgress, _ findings: [PackingSelection.Problem]) -> String {
+  func json(_ progress: PackingProgress, _ findings: [PackingSelection.Problem], store path: String) -> String {
     var object = JSONObject()
     switch self {
     case .forecast(let forecast):
@@ -62,6 +62,7 @@ enum CompressReport {
     object.add("damaged", progress.damagedCount)
     object.add("failed", progress.failedCount)
     object.add("findings", findings.map(Self.json))
+    object.add("store", path)
     return "\(object)\n"
   }
 
