@@ -1,8 +1,6 @@
-import KVCluster
 import KVCore
 import KVHTTP
 import KVLinux
-import KVStore
 
 /// The list of what one host's backup holds. A backup without it is unfinished. docs/backup.md specifies it.
 struct BackupManifest: Sendable {
@@ -17,7 +15,6 @@ struct BackupManifest: Sendable {
     var distinctBytes = 0
 
     var name: String { number == 0 ? "data" : "disk\(number)" }
-    var directory: String { number == 0 ? path : DiskFiles.storePath(on: path) }
   }
 
   /// A file of the configuration.
@@ -37,16 +34,6 @@ struct BackupManifest: Sendable {
   var peers: [Peer] = []
   var stores: [Store] = []
   var settings: [Setting] = []
-
-  /// Those of the store in a directory; none if there is no store.
-  static func origins(ofStore path: String) throws(CommandError) -> Set<String> {
-    do throws(LayoutFile.Unusable) {
-      guard let (contents, disk) = try LayoutFile.found(inDataDirectory: path) else { return [] }
-      return Set(["\(disk)", contents.record.known.map { "\($0.cluster)" }].compactMap(\.self))
-    } catch {
-      throw CommandError(.failure, "\(error)")
-    }
-  }
 
   static func digest(_ bytes: [UInt8]) -> String { Hexadecimal.digits(SHA256.digest(bytes)) }
 

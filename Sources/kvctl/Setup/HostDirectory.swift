@@ -1,43 +1,7 @@
 import KVCore
 import KVLinux
 
-/// A file that `kvctl init` gives a host. They are written in this order, so that a host is closed before it has a list of hosts,
-/// and a file is there before a setting names it.
-enum HostFile: String, CaseIterable, Sendable {
-  case identifier = "cluster-id"
-  case authority = "authority.pem"
-  case authorityKey = "authority.key"
-  case names
-  /// With its key in the same file, so that one rename renews both.
-  case certificate = "host.pem"
-  case rootToken = "root.token"
-  case tokens
-  /// The secret of the key `admin`, before and after the cluster has taken it. It stays on the host that made it.
-  case pendingAdminToken = "admin.token.new"
-  case adminToken = "admin.token"
-  case hostSettings = "host.conf"
-  case nameSettings = "names.conf"
-  case accessSettings = "access.conf"
-  case list = "cluster.conf"
-
-  /// Who may read a file.
-  enum Readers { case all, node, root }
-
-  /// Those that are the same on all hosts, and so travel in bundles.
-  static let shared: [HostFile] = [.authority, .authorityKey, .names, .rootToken, .tokens, .accessSettings, .list]
-
-  var isDropIn: Bool { rawValue.hasSuffix(".conf") }
-
-  var readers: Readers {
-    switch self {
-    case .identifier, .authority, .names, .hostSettings, .nameSettings, .accessSettings, .list: .all
-    case .certificate, .tokens: .node
-    case .authorityKey, .rootToken, .pendingAdminToken, .adminToken: .root
-    }
-  }
-}
-
-/// The places of those files on this host: `/etc/kvnode.conf.d`, and `/etc/kvnode`, whose group is the node's.
+/// The places of the files of `kvctl init` on this host: `/etc/kvnode.conf.d`, and `/etc/kvnode`, whose group is the node's.
 struct HostDirectory: Sendable {
   private static let bytesMax = 1 << 20
 
@@ -134,15 +98,4 @@ struct HostDirectory: Sendable {
       try directory.sync()
     }
   }
-}
-
-extension [UInt8] {
-  /// The lines of a text file that are neither empty nor comments.
-  var settingLines: [String] {
-    TextFile.lines(of: self).map { String(decoding: TextFile.trimmed($0), as: UTF8.self) }
-      .filter { !$0.isEmpty && !$0.hasPrefix("#") }
-  }
-
-  /// A text file with these lines.
-  init(lines: [String]) { self = Array(lines.map { "\($0)\n" }.joined().utf8) }
 }

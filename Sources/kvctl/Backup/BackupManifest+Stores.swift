@@ -1,0 +1,18 @@
+import KVCluster
+import KVStore
+
+extension BackupManifest.Store {
+  var directory: String { number == 0 ? path : DiskFiles.storePath(on: path) }
+}
+
+extension BackupManifest {
+  /// The origins of the store in a directory; none if there is no store.
+  static func origins(ofStore path: String) throws(CommandError) -> Set<String> {
+    do throws(LayoutFile.Unusable) {
+      guard let (contents, disk) = try LayoutFile.found(inDataDirectory: path) else { return [] }
+      return Set(["\(disk)", contents.record.known.map { "\($0.cluster)" }].compactMap(\.self))
+    } catch {
+      throw CommandError(.failure, "\(error)")
+    }
+  }
+}

@@ -1,0 +1,64 @@
+import KVCore
+import KVHTTP
+
+/// Why a command did not do what it was asked: one line for people and a number for scripts.
+struct CommandError: Error, Equatable, Sendable {
+  let status: ExitStatus
+  let message: String
+  /// Whether no node can have acted on it, because none was reached.
+  let isUnsent: Bool
+
+  init(_ status: ExitStatus, _ message: String, isUnsent: Bool = false) {
+    self.status = status
+    self.message = message
+    self.isUnsent = isUnsent
+  }
+
+  /// Parses an argument. `what` names it in the usage error.
+  static func reading<Value>(
+    _ what: String, _ text: String, _ parse: (String) throws(SettingError) -> Value
+  ) throws(CommandError) -> Value {
+    do throws(SettingError) { return try parse(text) } catch { throw CommandError(.usage, "\(what): \(error)") }
+  }
+
+  /// What a node answered with a status of HTTP.
+  init(httpStatus: Int, _ message: String) {
+    let status: ExitStatus =
+      switch httpStatus {
+      case 404: .noSuchKey
+      case 412: .preconditionFailed
+      case 503: .unreachable
+      default: .failure
+      }
+    self.init(status, message)
+  }
+}
+
+extension CommandError {
+  /// There is no value under the key. `subject` names what was asked.
+  static func absent(_ subject: String) -> CommandError { CommandError(.noSuchKey, "\(subject): no such key") }
+
+  /// There is no value below a prefix, which is most likely misspelt.
+  static func noKeys(_ subject: String, below prefix: [UInt8]) -> CommandError {
+    CommandError(.noSuchKey, "\(subject): no key begins with \(PrintableText.escape(prefix))")
+  }
+}
+
+/// How kvctl ends when it does not end well. Scripts rely on the numbers; kvctl(1) documents them.
+enum ExitStatus: Int32, Sendable {
+  /// Anything that has no number of its own.
+  case failure = 1
+  case noSuchKey = 2
+  /// Bytes that arrived or lie on a disk are not those that were stored.
+  case checksumMismatch = 3
+  /// A node could not be reached, cannot serve now, or its connection broke.
+  case unreachable = 4
+  /// The key's value is not as `--if-match` or `--no-clobber` demands.
+  case preconditionFailed = 5
+  /// A command line that means nothing (sysexits.h).
+  case usage = 64
+  /// A configuration that cannot be used (sysexits.h).
+  case configuration = 78
+  /// A signal asked for the end, as a shell says it of SIGINT.
+  case interrupted = 130
+}
