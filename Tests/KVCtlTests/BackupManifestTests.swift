@@ -21,6 +21,7 @@ import Testing
 
   @Test(arguments: [
     "file all 00 kvnode/../shadow", "store 2 1 1 1 1 cd /mnt/twice", "store 3 -1 1 1 1 cd /mnt/a", "later word",
+    "file all 00 kvnode/../\u{301}/shadow",
   ])
   func aLineThatCannotBeTrustedRefusesTheWhole(line: String) {
     #expect(BackupManifest(parsing: sealed([UInt8](lines: Self.lines + [line]))) == nil)

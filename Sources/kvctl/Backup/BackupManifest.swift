@@ -80,11 +80,16 @@ extension BackupManifest {
     case "file":
       let words = text.split(separator: " ", maxSplits: 2).map(String.init)
       guard words.count == 3, let readers = [HostFile.Readers.all, .node, .root].first(where: { "\($0)" == words[0] }),
-        !words[2].split(separator: "/").contains(".."), !words[2].utf8.contains(0)
+        Self.staysBelow(words[2].utf8)
       else { return false }
       settings.append(Setting(path: words[2], readers: readers, digest: words[1]))
     default: return false
     }
     return true
+  }
+
+  /// By bytes, as the kernel reads a path: a slash and a combining mark are one character.
+  private static func staysBelow(_ path: String.UTF8View) -> Bool {
+    !path.contains(0) && !path.split(separator: UInt8(ascii: "/")).contains { $0.elementsEqual("..".utf8) }
   }
 }
