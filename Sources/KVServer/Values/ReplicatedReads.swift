@@ -118,7 +118,7 @@ extension ReplicatedValues {
   func unknown(_ request: ValueRequest, about subject: String? = nil) -> Failure {
     Failure(
       .unavailable,
-      "\(subject ?? request.subject): a host with a copy does not answer\(silentOwners(of: request)), so it is not known whether it was done; a GET tells",
+      "\(subject ?? request.subject): a host with a copy does not answer\(silentOwners(of: request)), so it is not known whether it was done, or still will be",
       outcome: .unknown)
   }
 
