@@ -6,17 +6,25 @@ load ../helpers/lib/support
 load ../helpers/lib/parts
 load ../helpers/lib/resumable
 load ../helpers/lib/uploads
+load ../helpers/lib/peers
+load ../helpers/lib/setups
 
 setup() {
-  cd "$BATS_TEST_TMPDIR" || return
+  enter_test
   random_file value 300000
   echo newer >newer
 }
 
-teardown() { kill_cluster; }
+teardown() { remove_cluster; }
 
-start_one_copy() {
-  prepare_splitting_cluster
+# prepare_splitting ACCESS
+prepare_splitting() {
+  prepare_cluster "$1"
+  configure all parts '[Cluster]' SplitAbove=64M PartRetention=1s
+}
+
+start_splitting() {
+  prepare_splitting usual
   start_cluster
 }
 
@@ -93,23 +101,20 @@ repeats_last_request() {
 }
 
 # bats test_tags=slow
-@test "in versions 5 and 6 an upload is complete at its length, and in all versions the last request can be repeated" {
-  start_one_copy
+@test "in version 5 an upload is complete at its length" {
+  start_splitting
   completes_at_length 5
-  completes_at_length 6
-  repeats_last_request
-  completes_after_restart
 }
 
-@test "an upload is complete at its length, and the last request can be repeated, with three copies too" {
-  start_three_copies
+@test "in version 6 an upload is complete at its length, and in all versions the last request can be repeated" {
+  start_splitting
   completes_at_length 6
   repeats_last_request
   completes_after_restart
 }
 
 @test "each version gets the fields and statuses of its draft" {
-  prepare_splitting_cluster
+  prepare_splitting usual
   configure all size '[Limits]' MaxValueSize=10M
   start_cluster
   random_file large 2000000
@@ -140,13 +145,13 @@ repeats_last_request() {
 }
 
 @test "a piece never becomes the value" {
-  start_one_copy
+  start_splitting
   for said in 'Upload-Incomplete: ?1' 'Upload-Offset: 1000' 'Upload-Length: 400000' 'Upload-Concat: partial'; do
     assert_equal 400 "$(http -T value -H "$said" "$(url 1 key)")"
     assert_equal 400 "$(http -T value -H "$said" -H 'Upload-Complete: ?1' -H "$(version 6)" "$(url 1 key)")"
   done
   for said in 'Upload-Incomplete: ?1' 'Upload-Offset: 1000' 'Upload-Concat: partial'; do
-    assert_equal 501 "$(s3 1 bucket/key -T value -H "$said")"
+    assert_equal 501 "$(s3 1 bucket/key --aws-sigv4 aws:amz:us-east-1:s3 --user "main:$MAIN_SECRET" -T value -H "$said")"
   done
   # More bytes than were stated: with a length nothing is taken, and in chunks the upload ends.
   begin 1 key -H "$(version 6)" -H 'Upload-Length: 1000'
@@ -154,48 +159,50 @@ repeats_last_request() {
   assert_equal 400 "$(append 2 0 1001 0 -H "$(version 6)" -H 'Transfer-Encoding: chunked')"
   assert_equal 404 "$(http --head -H "$(version 6)" "$(url 3 "$upload")")"
   has_no_value key
-  has_part_files 0
+  on_all_copies has_part_files 0
 }
 
-# write_tokens NAME=SECRET...
-write_tokens() {
-  local token
-  for token; do echo "${token%=*}=sha256:$(printf %s "${token#*=}" | sha256sum | cut -d ' ' -f 1) all"; done >tokens
-  chmod 600 tokens
+# is_known SECRET: to all hosts.
+is_known() {
+  local node
+  for node in "${HOSTS[@]}"; do [[ $(http -H "Authorization: Bearer $1" "$(url "$node" nothing)") == 404 ]] || return; done
 }
 
 @test "an upload belongs to the token that began it, also if its secret is changed" {
-  prepare_splitting_cluster
-  write_tokens own=first other=other
-  configure all access '[Access]' "Tokens=$PWD/tokens" Anonymous=all AllowedPeers=127.0.0.0/8
+  local first=$MAIN_SECRET-own other=$MAIN_SECRET-other second=$MAIN_SECRET-second
+  prepare_splitting mixed
   start_cluster
-  begin 1 key -H 'Authorization: Bearer first'
-  for stranger in 'Authorization: Bearer other' 'Authorization:'; do
+  give_key own all
+  give_key other all
+  eventually 30 is_known "$other"
+  begin 1 key -H "Authorization: Bearer $first"
+  for stranger in "Authorization: Bearer $other" 'Authorization:'; do
     assert_equal 404 "$(http --head -H "$stranger" "$(url 2 "$upload")")"
     assert_equal 404 "$(append 3 0 1000 1 -H "$stranger")"
     assert_equal 404 "$(http -X DELETE -H "$stranger" "$(url 4 "$upload")")"
     assert_matches 'another token' "$(cat body)"
   done
-  write_tokens own=second other=other
-  reload_and_wait 2
-  assert_equal 201 "$(append 2 0 300000 1 -H 'Authorization: Bearer second')"
-  assert_equal 404 "$(append 2 0 300000 1 -H 'Authorization: Bearer other')"
+  KVNODE_TOKEN=$MAIN_SECRET "$KVCTL" token revoke own --node 127.0.0.1
+  KVNODE_TOKEN=$MAIN_SECRET "$KVCTL" token new own --allow all --secret-file - --node 127.0.0.1 <<<"$second"
+  eventually 30 is_known "$second"
+  assert_equal 201 "$(append 2 0 300000 1 -H "Authorization: Bearer $second")"
+  assert_equal 404 "$(append 2 0 300000 1 -H "Authorization: Bearer $other")"
   gives 1 key value
   # Without a token it is like one of an earlier release: all that may store the key can go on.
   begin 1 key
-  assert_equal 204 "$(append 2 0 1000 1 -H 'Authorization: Bearer other')"
+  assert_equal 204 "$(append 2 0 1000 1 -H "Authorization: Bearer $other")"
 }
 
-# on_record N CURL-ARGUMENT...: a request of another node about the record of `upload` of `key`.
+# on_record CURL-ARGUMENT...: a request of another node about the record of `upload` of `key`.
 on_record() {
   local name
   name=$(basename "$(copies_of "*%2Fopen%2F${upload#*=}" | head -n 1)")
-  http -H 'Kvnode-Relayed-By: node1' -H "Kvnode-Peers: $(fingerprint 1)" "${@:2}" "$(url "$1" "$name")"
+  as_peer "${disks[0]}" "$name" "$@"
 }
 
 # keep_as_listing: writes `record` as a node leaves it that dies while it stores the list of the open `upload`.
 keep_as_listing() {
-  assert_equal 200 "$(on_record "$owner")"
+  assert_equal 200 "$(on_record)"
   /usr/bin/python3 - "$(stat -c %s value)" <<'END'
 import sys
 length = b"\1" + int(sys.argv[1]).to_bytes(8, "big")
@@ -204,18 +211,23 @@ END
   run ! cmp -s body record
 }
 
+# bats test_tags=only:readme
 @test "cancelling an upload whose list is being stored waits for all owners, and takes no part of a value" {
-  local owner down
-  start_three_copies
-  read -r owner down < <(curl --silent "$(url 1 'key?owners')" | jq -r '.owners[:2] | map(.[4:]) | join(" ")')
+  local disks owner down
+  prepare_cluster usual
+  start_cluster
+  open_peer_links
+  mapfile -t disks < <(disks_of key)
+  owner=$(host_of "${disks[0]}") down=$(host_of "${disks[1]}")
   begin 1 key -H 'Upload-Length: 300000' --data-binary @value
   eventually 20 has_part_files 3
   keep_as_listing
-  assert_equal 204 "$(on_record "$owner" -T record)"
+  assert_equal 204 "$(on_record -T record)"
   kill_node "$down"
   assert_equal 503 "$(http -X DELETE "$(url "$owner" "$upload")")"
   assert_equal '204 ?0 300000' "$(state "$owner")"
   start_node "$down"
+  await_cluster
   is_cancelled() { [[ $(http -X DELETE "$(url "$owner" "$upload")") == 204 ]]; }
   eventually 60 is_cancelled
   assert_equal 404 "$(http --head "$(url 1 "$upload")")"
@@ -225,10 +237,10 @@ END
   # The list is in force.
   begin 1 key -H 'Upload-Length: 300000' --data-binary @value
   keep_as_listing
-  assert_equal 204 "$(on_record "$owner" -T record)"
+  assert_equal 204 "$(on_record -T record)"
   assert_equal 201 "$(append 1 300000 0 1)"
   assert_equal 300000 "$(part_sizes key)"
-  assert_equal 204 "$(on_record "$owner" -T record)"
+  assert_equal 204 "$(on_record -T record)"
   eventually 60 is_cancelled
   eventually 20 has_part_files 6
   gives 2 key value
@@ -238,7 +250,8 @@ END
 @test "what tus-js-client reports as stored is there, and what it sends in parallel is refused" {
   NODE_PATH=$("$HELPERS/lib/fetch-client" tus-js-client 2>fetched)${NODE_PATH:+:$NODE_PATH} || skip "$(tail -n 1 fetched)"
   export NODE_PATH
-  start_three_copies
+  prepare_cluster open
+  start_cluster
   random_file value 3000000
   timeout 600 node "$HELPERS/clients/tus_client.js" value "$(url 1 '')" "$(url 2 '')"
 }
