@@ -5,25 +5,28 @@
 load ../helpers/lib/support
 load ../helpers/lib/kvctl
 load ../helpers/lib/layout
+load ../helpers/lib/setups
 
 setup() {
-  prepare_test_cluster
-  be_patient
-  cd "$BATS_TEST_TMPDIR" || return
-  # These hosts are new.
-  rm -rf "$CLUSTER"/node?
-  configure all copies '[Cluster]' Replicas=3
+  enter_test
+  prepare_cluster usual
+  if [[ $SETUP == by-hand ]]; then
+    # These hosts are new.
+    rm -rf "$CLUSTER"/node?
+    configure all copies '[Cluster]' Replicas=3
+  fi
   start_cluster
   eventually 30 is_settled 0 1 2 3 4
   timeout 200 "$KVCTL" status --wait --node 127.0.0.1 >settled 2>&1
   echo value >value
 }
 
-teardown() { kill_cluster; }
+teardown() { remove_cluster; }
 
 # is_narrow: no line of the output has more than 80 characters.
 is_narrow() { ! LC_ALL=C.UTF-8 grep -E '.{81}' <<<"$output"; }
 
+# bats test_tags=only:clusters
 @test "a terminal shows whether all is well in one line, and trouble first, with its effect and what to do" {
   on_terminal "$KVCTL" status --node 127.0.0.2
   assert_equal 0 "$status"
@@ -49,14 +52,15 @@ is_narrow() { ! LC_ALL=C.UTF-8 grep -E '.{81}' <<<"$output"; }
   assert_equal 4 "$(grep -Ec '^[^ ]+ +(ok|down) ' <<<"$output")"
 }
 
+# bats test_tags=only:clusters
 @test "a full host counts as missing for writes, and says why it lacks copies" {
-  configure 2 full '[Node]' MinFree=99%
+  configure 2 full '[Node]' MinFree=1000T
   kill_node 2
   start_node 2
   eventually 30 is_full 2
   on_terminal "$KVCTL" status --node 127.0.0.1
-  assert_matches "^node2 has a full disk and accepts no uploads. All values can still be read and written. .* must stay free" "${output//$'\n'/ }"
-  assert_matches 'Room for 0 B of values, until the disk of node2 is full' "$output"
+  assert_matches "^node2[^.]* ha(s a|ve) full disks? and accepts? no uploads. All values can still be read and written. .* must stay free" "${output//$'\n'/ }"
+  assert_matches 'Room for 0 B of values, until (the|a) disk of node2 is full' "$output"
   kvctl_via 127.0.0.1 put "$(key_owned_by 2 key)" value
   eventually 30 lacks_copies 'no space'
   kill_node 3
@@ -65,9 +69,10 @@ is_narrow() { ! LC_ALL=C.UTF-8 grep -E '.{81}' <<<"$output"; }
   is_narrow
 }
 
+# bats test_tags=only:clusters
 @test "the status, the metrics, the page's data and kvctl show the same problems" {
   assert_equal '[]' "$(curl --silent "$(url 1 '?cluster')" | jq -c .problems)"
-  configure 2 full '[Node]' MinFree=99%
+  configure 2 full '[Node]' MinFree=1000T
   kill_node 2
   start_node 2
   configure 3 slip '[Cluster]' Replcas=3
@@ -81,7 +86,7 @@ is_narrow() { ! LC_ALL=C.UTF-8 grep -E '.{81}' <<<"$output"; }
     assert_equal "${expected[node]}" "$(curl --silent "http://127.0.0.$node:7777/metrics" |
       sed -n 's/^kvnode_problem{code="\(.*\)",severity="\(.*\)"} 1$/\1 \2/p')"
     assert_equal "${expected[node]}" "$(jq -r --arg host "node$node" \
-      '.problems[] | select(.hosts == [$host]) | "\(.code) \(.severity)"' cluster.json)"
+      '.problems[] | select(.hosts | map(split("/")[0]) | unique == [$host]) | "\(.code) \(.severity)"' cluster.json)"
     assert_equal "${expected[node]}" "$(kvctl status --json | jq ".nodes[$node - 1]" | codes)"
   done
   # Earlier releases refuse a status with other kinds of values.
@@ -92,19 +97,20 @@ is_narrow() { ! LC_ALL=C.UTF-8 grep -E '.{81}' <<<"$output"; }
   assert_matches '^node2 is not responding' "$output"
 }
 
-# codes: the code and the severity of each problem in the status on standard input.
-codes() { jq -r 'to_entries[] | select(.key | test("^problem[.].*[.](code|severity)$")).value' | xargs; }
+# codes: the code and the severity of each kind of problem in the status on standard input.
+codes() { jq -r 'to_entries[] | select(.key | test("^problem[.].*[.](code|severity)$")).value' | xargs -n 2 | uniq | xargs; }
 
 reports() { [[ $(told "$1" | codes) == "$2" ]]; }
 
 # kvctl_agrees STATUS: a terminal shows the words that the page gets. Free space may change in between.
 kvctl_agrees() {
-  local words plain='s/[0-9.]+ .iB free/some free/; s/ +/ /g'
-  words=$(curl --silent "$(url 1 '?cluster')" |
-    jq -r '[.problems[] | .hosts[], .text + ".", .effect // empty, .details[], .remedy] | join(" ")')
+  local words plain='s/[0-9.]+ .iB free/some free/g; s/ +/ /g'
+  words=$(curl --silent "$(url 1 '?cluster')" | jq -r '
+    def names: if length > 1 then (.[:-1] | join(", ")) + " and " + .[-1] else .[] end;
+    [.problems[] | (.hosts | names), .text + ".", .effect // empty, .details[], .remedy] | join(" ")')
   on_terminal "$KVCTL" status --config "$CLUSTER/node1.conf"
   assert_equal "$1" "$status"
-  assert_matches $'\nRoom for [0-9.]+ .?i?B of values, until the disk of node[1-4] is full\n\nHOST' "$output"
+  assert_matches $'\nRoom for [0-9.]+ .?i?B of values, until (the|a) disk of node[1-4] is full\n\nHOST' "$output"
   output=${output%%$'\nRoom for '*}
   assert_equal "$(sed -E "$plain" <<<"$words")" "$(sed -E "$plain" <<<"${output//$'\n'/ }")"
 }
@@ -114,6 +120,8 @@ lacks_copies() { [[ $(kvctl status 2>&1) =~ "fewer copies than they should, for 
 
 is_full() { [[ $(status "$1" health) == *"no space"* ]]; }
 
+# The hosts of the README's cluster all have the same keys.
+# bats test_tags=only:by-hand
 @test "a host that wants a token is not taken for one that is down" {
   kvctl token new admin --allow all --file tokens >token
   chmod 600 token
@@ -131,6 +139,7 @@ is_full() { [[ $(status "$1" health) == *"no space"* ]]; }
 
 wants_token() { ! told "$1" >/dev/null; }
 
+# bats test_tags=only:clusters
 @test "asked of one host, status tells of all, the one that was asked first" {
   ends_with 0 kvctl_via 127.0.0.3 status
   assert_equal 4 "$(grep -c ' yes ' <<<"$output")"
@@ -155,27 +164,36 @@ has_missed() {
     '[.. | objects | select(.heard_seconds_ago)] | (.[] | select(.name == $name).heard_seconds_ago) > 15' >/dev/null
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:clusters
 @test "status --wait ends once a replaced disk has all its copies" {
-  local number
+  local number disk=$CLUSTER/mnt/node3/disk1
   mkdir tree
   for number in {1..200}; do echo "$number" >"tree/$number"; done
   kvctl put -r tree tree
   ends_with 0 kvctl status --wait
   assert_equal "all copies are where they belong" "$output"
   kill_node 3
-  rm -rf "$CLUSTER/node3"
+  if [[ $SETUP == readme ]]; then
+    umount "$disk"
+    rm "$disk.img"
+    format_disk "$disk"
+    mount -o loop,noinit_itable "$disk.img" "$disk"
+  else
+    rm -rf "$CLUSTER/node3"
+  fi
   "$KVCTL" status --wait --node 127.0.0.1 >out 2>err 3>&- &
   local waiting=$!
   eventually 20 grep -q 'waiting: node3 is down' err
   start_node 3
+  if [[ $SETUP == readme ]]; then env -u KVNODE_TOKEN "$KVCTL" disk replace "$disk" --config "$CLUSTER/node3.conf"; fi
   wait "$waiting"
   assert_equal "all copies are where they belong" "$(cat out)"
   # 4 hosts with 3 copies each: by now no key has fewer.
-  assert_equal 600 "$(find "$CLUSTER"/node?/values -type f -name 'tree*' -size +0 | wc -l)"
+  assert_equal 600 "$(find_values -type f -name 'tree*' -size +0 | wc -l)"
   assert_equal "1 true" "$(kvctl status --wait --json | jq -r '"\([.nodes[].layout] | unique | length) \(all(.nodes[]; .up))"')"
 }
 
+# bats test_tags=only:clusters
 @test "status --watch shows what changes" {
   script --quiet --flush --command "stty rows 24 cols 80; '$KVCTL' status --watch --node 127.0.0.1" screen >/dev/null 3>&- </dev/null &
   local watching=$!
