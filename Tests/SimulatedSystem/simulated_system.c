@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <linux/openat2.h>
+#include <openssl/crypto.h>
 #include <openssl/rand.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -43,6 +44,8 @@ static int draw_bytes(unsigned char *bytes, int count) {
 }
 
 void simulated_system_seed(uint64_t seed) {
+  // A machine's openssl.cnf may choose another curve, with which a seed would mean another schedule.
+  OPENSSL_init_crypto(OPENSSL_INIT_NO_LOAD_CONFIG, NULL);
   // OpenSSL's own generator mixes in the process's id, and the length of a signature depends on what it draws.
   static const RAND_METHOD method = {.bytes = draw_bytes};
   RAND_set_rand_method(&method);
