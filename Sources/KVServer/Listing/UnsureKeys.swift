@@ -47,6 +47,8 @@ extension ReplicatedListing {
     case .chosen(let held?, let holders) where held.descriptor.kind == .value:
       if let value = listed.first(where: { held.descriptor.isTold(by: $0) }) { return value }
       if let value = await told(key, held.descriptor, by: holders) { return value }
+      // Each owner lists a damaged value with the time at which it found the damage.
+      if listed.allSatisfy(\.isDamaged), let value = MergedListing.newest(listed) { return value }
       // It has been written again since.
       guard key.isOldVersion else { return ListedValue(key: key.bytes, held.descriptor) }
       // An old version keeps its bytes and its type, by which the collector of parts knows a list.

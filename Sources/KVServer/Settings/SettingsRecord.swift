@@ -138,11 +138,10 @@ struct SettingsRecord: Sendable {
       if isOfCluster { exchange.copy.noteKnown() }
       return (version.stamp, Preconditions(holding: head.checksum))
     } catch {
-      // The write succeeds only if the file is marked as damaged.
       if error.kind == .storeFailed, exchange.copy.version.stamp != .none || exchange.copy.isUnknown,
-        let isDamaged = try? Preconditions(.ifDamaged, now: .now)
+        let isLost = await values.conditionsIfLost(SettingsVersion.key).first
       {
-        return (.none, isDamaged)
+        return (.none, isLost)
       }
       throw Self.told(error, of: request, subject)
     }

@@ -1,6 +1,5 @@
 import KVCluster
 import KVCore
-import KVHTTP
 import KVReplica
 import KVStore
 
@@ -13,7 +12,7 @@ extension Intake {
     switch await values.examine(key) {
     case .complete: return .taken
     case .unanswered: return .obstructed("not all hosts with parts of '\(key)' answer")
-    case .incomplete: return try await replace(key, by: value, if: ["If-Match": "\"\(checksum.entityTag)\""])
+    case .incomplete: return try await replace(key, by: value, if: [Preconditions(holding: checksum)])
     }
   }
 
@@ -21,13 +20,15 @@ extension Intake {
   func mend(
     _ key: Key, from value: borrowing StoredValue, _ checksum: ValueChecksum
   ) async throws(ExchangeError) -> Outcome {
+    // Asked first, so that they name no later value than the one that is compared.
+    let isLost = await values.singleFiles.conditionsIfLost(key)
     guard let held = await recorded(key) else { return .obstructed("'\(key)' cannot be read in the cluster") }
     guard held.descriptor.checksum == checksum else { return .refused(.isOccupiedByDamage) }
-    return try await replace(key, by: value, if: .ifDamaged)
+    return try await replace(key, by: value, if: isLost)
   }
 
   private func replace(
-    _ key: Key, by value: borrowing StoredValue, if conditions: HTTPFields
+    _ key: Key, by value: borrowing StoredValue, if conditions: [Preconditions]
   ) async throws(ExchangeError) -> Outcome {
     try await put(key, value, if: conditions) ?? .obstructed("'\(key)' cannot be read, or was written just now")
   }

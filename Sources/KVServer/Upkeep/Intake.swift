@@ -62,18 +62,27 @@ struct Intake: Sendable {
 
   private func take(_ key: Key, _ value: borrowing StoredValue) async -> Outcome {
     do throws(ExchangeError) {
-      if let outcome = try await put(key, value, if: try await condition(key, value)) { return outcome }
+      if let outcome = try await put(key, value, if: try await conditions(key, value)) { return outcome }
       return try await compare(key, value)
     } catch {
       return Self.outcome(error)
     }
   }
 
-  /// Has the cluster store the value. Nil if the conditions do not hold.
-  func put(_ key: Key, _ value: borrowing StoredValue, if conditions: HTTPFields) async throws(ExchangeError)
+  /// Has the cluster store the value. Nil if none of the conditions holds.
+  func put(_ key: Key, _ value: borrowing StoredValue, if conditions: [Preconditions]) async throws(ExchangeError)
     -> Outcome?
   {
-    let request = try request(key, value, if: conditions)
+    for condition in conditions {
+      if let outcome = try await put(key, value, if: condition) { return outcome }
+    }
+    return nil
+  }
+
+  private func put(_ key: Key, _ value: borrowing StoredValue, if condition: Preconditions) async throws(ExchangeError)
+    -> Outcome?
+  {
+    let request = try request(key, value, if: condition)
     let file = try mappingStoreErrors(request) { () throws(StoreError) in try value.duplicate() }
     let bytes = VerifiedBytes(of: file, about: request.subject, values.singleFiles.own.store)
     do throws(ExchangeError) {
@@ -94,28 +103,35 @@ struct Intake: Sendable {
 
   /// What the key must have for the value to be stored: nothing, unless a person wants it replaced. Which value that is, is
   /// noted before: after a crash nothing that came later is replaced.
-  private func condition(
+  private func conditions(
     _ key: Key, _ value: borrowing StoredValue
-  ) async throws(ExchangeError) -> HTTPFields {
-    let isFree: HTTPFields = ["If-None-Match": "*"]
+  ) async throws(ExchangeError) -> [Preconditions] {
+    let isFree = [Preconditions(holding: nil)]
+    let noted: [UInt8]?
     do throws(SystemError) {
-      let name = StoreName.replacedAttribute
-      guard let noted = try value.file.attribute(name, bytesMax: Self.tagBytesMax) else { return isFree }
-      if !noted.isEmpty { return ["If-Match": String(decoding: noted, as: UTF8.self)] }
+      noted = try value.file.attribute(StoreName.replacedAttribute, bytesMax: Self.tagBytesMax)
     } catch {
       throw .refused(Failure(.storeFailed, "\(error)"))
+    }
+    guard let noted else { return isFree }
+    guard noted.isEmpty else {
+      do throws(HTTPSyntaxError) {
+        return [try Preconditions(["If-Match": String(decoding: noted, as: UTF8.self)], now: .now)]
+      } catch {
+        throw .refused(Failure(error))
+      }
     }
     let present: ValueHead?
     do throws(ExchangeError) { present = try await values.head(key) } catch {
       guard error.kind == .storeFailed else { throw error }
-      return .ifDamaged
+      return await values.singleFiles.conditionsIfLost(key)
     }
     guard let checksum = present?.checksum else { return isFree }
     let tag = "\"\(checksum.entityTag)\""
     do throws(SystemError) { try value.noteReplaced(entityTag: tag) } catch {
       throw .refused(Failure(.storeFailed, "\(error)"))
     }
-    return ["If-Match": tag]
+    return [Preconditions(holding: checksum)]
   }
 
   static let tagBytesMax = 64
@@ -165,7 +181,7 @@ struct Intake: Sendable {
   }
 
   /// The request for the value as it was stored: with its time, what is kept beside it, and the digests that were wanted.
-  private func request(_ key: Key, _ value: borrowing StoredValue, if conditions: HTTPFields) throws(ExchangeError)
+  private func request(_ key: Key, _ value: borrowing StoredValue, if condition: Preconditions) throws(ExchangeError)
     -> ValueRequest
   {
     let byteCount = value.head.byteCount
@@ -173,9 +189,7 @@ struct Intake: Sendable {
     (request.body, request.valueBytes) = (.length(byteCount), byteCount)
     request.options.storedAtNanoseconds = max(value.storedAtNanoseconds, 0)
     try request.takeFields(of: value.head, about: request.subject)
-    do throws(HTTPSyntaxError) { request.preconditions = try Preconditions(conditions, now: .now) } catch {
-      throw .refused(Failure(error))
-    }
+    request.preconditions = condition
     return request
   }
 

@@ -48,19 +48,9 @@ struct LostParts: Worker {
     notBefore = .after(max(Self.retryPause, Instant.now.since(start) * 9))
   }
 
-  /// Deletes a key of which no owner has the bytes. A majority is not enough: the last intact copy may be on a host that is down.
-  /// False if the key stays.
+  /// Deletes a key of which no owner has the bytes. A client of S3 may send the part again meanwhile. False if the key stays.
   private func remove(_ key: Key) async -> Bool {
-    guard let held = await acceptors.holdings(of: key)?.compactMap({ $0?.descriptor.kind == .value ? $0 : nil }),
-      !held.contains(where: \.hasBytes)
-    else { return false }
-    // A client of S3 may send the part again meanwhile. Owners that vote know the version; a sole one only that it is damaged.
-    let lost = held.max { $0.ballot < $1.ballot }?.descriptor
-    let conditions = [
-      lost.map { Preconditions(holding: $0.checksum, version: $0.upload) },
-      try? Preconditions(.ifDamaged, now: .now),
-    ]
-    for case let condition? in conditions where (try? await values.delete(key, if: condition)) != nil {
+    for condition in await values.conditionsIfLost(key) where (try? await values.delete(key, if: condition)) != nil {
       logger.warning("deleted a key of the nodes' own, as no intact copy is left", metadata: ["key": "\(key)"])
       return true
     }

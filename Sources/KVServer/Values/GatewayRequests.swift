@@ -75,11 +75,6 @@ extension Array where Element: Sendable {
   }
 }
 
-extension HTTPFields {
-  /// The condition that a key's file is damaged: its owner takes such a file for older than all others.
-  static let ifDamaged: HTTPFields = ["If-Unmodified-Since": "Thu, 01 Jan 1970 00:00:00 GMT"]
-}
-
 extension ExchangeError {
   /// What the client is told; nil if nothing can be said to it any more.
   var kind: Failure.Kind? { if case .refused(let failure) = self { failure.kind } else { nil } }

@@ -214,7 +214,7 @@ struct AwaitedValues {
       guard Instant.now < deadline, await IOExecutor.current.wait(until: .after(Self.pause)) == .timedOut else {
         throw CommandError(
           .unreachable,
-          "\(Quantity.values(keys.count)) still wait on this host for the node to store them: does it run? It goes on by itself"
+          "the node has not stored \(Quantity.values(keys.count)) yet, and goes on by itself; kvctl status says what it waits for"
         )
       }
     }

@@ -5,7 +5,8 @@ import SimulationSupport
 /// A scripted schedule for one rare case. It must pass with any seed, and fails if it has not reached its case.
 struct Story: Sendable {
   static let all =
-    ofSyncs + ofCounts + ofMoves + ofAbsentOwners + ofLostSettings + ofRestores + ofVersions + ofInterruptions
+    ofSyncs + ofCounts + ofMoves + ofDamage + ofAbsentOwners + ofLostSettings + ofRestores + ofVersions
+    + ofInterruptions
 
   let name: String
   let features: Set<Feature>
