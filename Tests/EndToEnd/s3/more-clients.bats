@@ -1,5 +1,5 @@
-# More programs that people have for S3: MinIO's mc, what is built on minio-go, s5cmd, polars and a browser. Against three copies on
-# four nodes, of which one is killed in the midst.
+# More programs that people have for S3: MinIO's mc, what is built on minio-go, s5cmd, polars and a browser. With three copies, a host
+# is killed in the midst.
 
 # bats file_tags=slow
 
@@ -7,28 +7,27 @@
 
 load ../helpers/lib/support
 load ../helpers/lib/s3
+load ../helpers/lib/setups
 
 # Where the site is whose visitors upload files.
 readonly SITE_PORT=7779
 
 setup_file() {
-  start_copies_for_s3
-  configure all public '[Access]' 'Anonymous=read,list:public/'
+  prepare_cluster closed
   configure all site '[HTTP]' "AllowedOrigins=http://localhost:$SITE_PORT"
-  for node in "${NODES[@]}"; do kill -HUP "$(node_pid "$node")"; done
-  for node in "${NODES[@]}"; do eventually 20 refuses_strangers "$node"; done
+  configure all public '[Access]' 'Anonymous=read,list:public/'
+  start_cluster
   export TREE=$BATS_FILE_TMPDIR/tree
   make_tree
 }
 
-refuses_strangers() { [[ $(curl --silent --output /dev/null --write-out '%{http_code}' "http://127.0.0.$1:$PORT/x") == 401 ]]; }
-
-teardown_file() { kill_cluster; }
+teardown_file() { remove_cluster; }
 
 setup() {
-  cd "$BATS_TEST_TMPDIR" || return
+  enter_test
   use_s3
   start_killed
+  await_cluster
 }
 
 teardown() { kill_started; }
