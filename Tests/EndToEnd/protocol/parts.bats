@@ -51,9 +51,9 @@ readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
   assert_equal "0 $PART_BYTES $((2 * PART_BYTES))" "$(awk '$1 == "part" && $5 ~ /^node/ { print $2 }' where | paste -sd ' ')"
 }
 
-# bats test_tags=only:by-hand
+# bats test_tags=only:clusters
 @test "a value that a release without parts stored with the Content-Type of lists is served as it is" {
-  local key node label="application/vnd.kvnode.parts; length=5000; checksum=${LARGE_TAG:6:32}"
+  local key node copy label="application/vnd.kvnode.parts; length=5000; checksum=${LARGE_TAG:6:32}"
   local -A types=([alike]=application/vnd.kvnode.partsy [labelled]=$label [long]=$label [listlike]=$label)
   random_file alike 300
   random_file labelled 60
@@ -61,8 +61,11 @@ readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
   echo 'kvnode parts 1 damaged' >listlike
   start_cluster
   for key in "${!types[@]}"; do put 1 "$key" "$key"; done
+  for key in "${!types[@]}"; do on_all_copies has_all_copies "$key" "$key" "$key"; done
   kill_cluster
-  for key in "${!types[@]}"; do setfattr -n user.kvnode.type -v "${types[$key]}" "$(value_file "$key" "$key")"; done
+  for key in "${!types[@]}"; do
+    for copy in $(find_values -name "$key"); do setfattr -n user.kvnode.type -v "${types[$key]}" "$copy"; done
+  done
   start_cluster
   for key in alike labelled long; do
     for node in "$(owner_of "$key")" $(($(owner_of "$key") % 4 + 1)); do
@@ -79,14 +82,14 @@ readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
   assert_equal 500 "$(http "$(url 1 listlike)")"
 }
 
-# bats test_tags=slow,only:by-hand
+# bats test_tags=slow,only:clusters
 @test "a value of unknown length is one file up to the limit, and in parts above it, through its owner and through others" {
   local key
-  key=$(key_owned_by 1 key)
   start_cluster
+  key=$(key_owned_by 1 key)
   bytes_of "$LARGE" 0 "$PART_BYTES" >limit
   assert_equal "$key" "$(put 2 "$key" limit)"
-  cmp limit "$(value_file "$key" "$key")"
+  on_all_copies has_all_copies "$key" "$key" limit
   bytes_of "$LARGE" 0 $((PART_BYTES + 1)) >above
   assert_equal "$key" "$(put 1 "$key" above)"
   assert_equal "$PART_BYTES 1" "$(part_sizes "$key")"
@@ -94,10 +97,10 @@ readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
   assert_equal 204 "$(http -T - -H "Repr-Digest: md5=:$(openssl md5 -binary "$LARGE" | base64):" "$(url 2 "$key")" <"$LARGE")"
   assert_equal "$LARGE_TAG $SIZES" "$(field ETag) $(part_sizes "$key")"
   gives 4 "$key" "$LARGE"
-  staging_is_empty 1
+  on_all_copies staging_is_empty 1
 }
 
-# bats test_tags=slow,only:by-hand
+# bats test_tags=slow,only:clusters
 @test "conditions name a value in parts by the checksum of all its bytes, and its parts go once it is replaced" {
   start_cluster
   echo small >small
@@ -105,10 +108,10 @@ readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
   assert_equal 412 "$(http -T "$LARGE" -H 'If-None-Match: *' "$(url 1 key)")"
   assert_equal 412 "$(http -T small -H "If-None-Match: $LARGE_TAG" "$(url 2 key)")"
   assert_equal 412 "$(http -T small -H "If-Match: $(tag_of small)" "$(url 3 key)")"
-  has_part_files 3
+  on_all_copies has_part_files $((3 * COPIES))
   assert_equal 204 "$(http -T "$LARGE" -H "If-Match: $LARGE_TAG" -H 'Idempotency-Key: once' "$(url 4 key)")"
   assert_equal 200 "$(http -T "$LARGE" -H 'If-None-Match: *' -H 'Idempotency-Key: once' "$(url 1 key)")"
-  eventually 30 has_part_files 3
+  eventually 30 has_part_files $((3 * COPIES))
   gives 2 key "$LARGE"
   assert_equal 204 "$(http -X DELETE -H "If-Match: $LARGE_TAG" "$(url 1 key)")"
   eventually 30 has_part_files 0
@@ -145,11 +148,11 @@ readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
   [[ ! -e fetched ]]
 }
 
-# bats test_tags=slow,only:by-hand
+# bats test_tags=slow,only:clusters
 @test "parts stay while the hosts with their list cannot be asked, while they are being uploaded, and for their readers" {
   local key other
-  key=$(key_owned_by 1 key) other=$(key_owned_by 2 other)
   start_cluster
+  key=$(key_owned_by 1 key) other=$(key_owned_by 2 other)
   put 2 "$key" "$LARGE" "$LARGE_BYTES"
   # Its parts show that all hosts have swept since.
   put 2 "$other" "$LARGE" "$LARGE_BYTES"
@@ -158,7 +161,7 @@ readonly SIZES="$PART_BYTES $PART_BYTES 1000001"
   del 2 "$other"
   eventually 30 has_swept_beside 1 "$other"
   start_node 1
-  eventually 30 has_part_files 4
+  eventually 30 has_part_files $((4 * COPIES))
   gives 3 "$key" "$LARGE"
   configure all parts '[Cluster]' SplitAbove=64M PartRetention=1h
   kill_cluster
@@ -186,18 +189,18 @@ has_swept_beside() { grep -h 'that no value needs' "$CLUSTER"/node[!"$1"].log | 
   "$KVCTL" get other --node 127.0.0.4 | cmp - "$LARGE"
 }
 
-# bats test_tags=slow,only:by-hand
+# bats test_tags=slow,only:clusters
 @test "clients of S3 store a value in parts at once or in parts of their own, and copy and tag it" {
   local md5 aws=(/usr/bin/aws --endpoint-url "$(url 2 '')")
-  export AWS_ACCESS_KEY_ID=any AWS_SECRET_ACCESS_KEY=any AWS_DEFAULT_REGION=us-east-1 AWS_EC2_METADATA_DISABLED=true
-  local s3=(--aws-sigv4 aws:amz:us-east-1:s3 --user any:any -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD')
+  export AWS_ACCESS_KEY_ID=main AWS_SECRET_ACCESS_KEY=$MAIN_SECRET AWS_DEFAULT_REGION=us-east-1 AWS_EC2_METADATA_DISABLED=true
+  local s3=(--aws-sigv4 aws:amz:us-east-1:s3 --user "main:$MAIN_SECRET" -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD')
   md5=\"$(md5sum <"$LARGE" | cut -d ' ' -f 1)\"
   start_cluster
   assert_equal 200 "$(http "${s3[@]}" -X PUT "$(url 1 bucket)")"
   assert_equal "200 $md5" "$(http "${s3[@]}" -T "$LARGE" "$(url 1 bucket/whole)") $(field ETag)"
   assert_equal 200 "$(http "${s3[@]}" -X PUT "$(url 3 'bucket/whole?tagging=')" \
     --data-binary '<Tagging><TagSet><Tag><Key>colour</Key><Value>red</Value></Tag></TagSet></Tagging>')"
-  has_part_files 3
+  on_all_copies has_part_files $((3 * COPIES))
   assert_equal "200 $md5 1" "$(http "${s3[@]}" "$(url 4 bucket/whole)") $(field ETag) $(field x-amz-tagging-count)"
   cmp body "$LARGE"
   assert_equal 200 "$(http "${s3[@]}" "$(url 2 'bucket?list-type=2')")"
@@ -207,23 +210,29 @@ has_swept_beside() { grep -h 'that no value needs' "$CLUSTER"/node[!"$1"].log | 
   "${aws[@]}" s3 cp --quiet "$LARGE" s3://bucket/pieces
   assert_equal "$SIZES" "$(part_sizes bucket/pieces)"
   gives 3 bucket/pieces "$LARGE"
-  eventually 30 has_part_files 9
+  eventually 30 has_part_files $((9 * COPIES))
 }
 
-# bats test_tags=slow,only:by-hand
+# bats test_tags=slow,only:clusters
 @test "parts are packed, cached and checked like other values, and put together without kvnode" {
-  local node key=film
-  configure 4 cache '[Node]' Cache=1G
+  local node reader store number=0 key=film
+  configure all cache '[Node]' Cache=1G
   start_cluster
   yes 'a line that packs well' | head -c "$LARGE_BYTES" >text
   put 1 "$key" text "$LARGE_BYTES"
-  for node in 1 2 3; do "$KVCTL" compress --older-than 0 --config "$CLUSTER/node$node.conf"; done
-  for _ in 1 2 3; do gives 4 "$key" text; done
-  (($(curl --silent "$(url 4 '?status')" | jq .cache_hits) > 0))
+  on_all_copies has_part_files $((3 * COPIES))
+  for node in "${NODES[@]}"; do "$KVCTL" compress --older-than 0 --config "$CLUSTER/node$node.conf"; done
+  assert_equal '' "$(find_values -name '%00kvnode%2Fpart%2F*' -size +1000k)"
+  # A host caches only what it does not own.
+  for reader in "${NODES[@]}"; do
+    if (($(part_files | grep -c "/node$reader/") < 3)); then break; fi
+  done
+  for _ in 1 2 3; do gives "$reader" "$key" text; done
+  (($(curl --silent "$(url "$reader" '?status')" | jq .cache_hits) > 0))
   for node in "${NODES[@]}"; do "$KVCTL" check --config "$CLUSTER/node$node.conf"; done
-  cd "$CLUSTER" || return
+  for store in $(stores '?'); do ln -s "$store" "store$((++number))"; done
   bash -euc "$(snippet docs/value-format.md 'With the data directories')"
-  cmp "$key" "$BATS_TEST_TMPDIR/text"
+  cmp "$key" text
 }
 
 # bats test_tags=only:readme
@@ -257,6 +266,7 @@ has_swept_beside() { grep -h 'that no value needs' "$CLUSTER"/node[!"$1"].log | 
   for node in "${NODES[@]}"; do eventually 10 staging_is_empty "$node"; done
 }
 
+# small_disks.bash makes hosts of its own.
 # bats test_tags=slow,only:by-hand
 @test "a value that no disk takes is stored, read and replaced under readers; in the long form also moved and deleted" {
   if ((EUID != 0)); then skip 'mounting needs root'; fi
