@@ -5,13 +5,17 @@
 
 load ../helpers/lib/support
 load ../helpers/lib/kvctl
+load ../helpers/lib/setups
 
-setup_file() { start_patient_suite_cluster; }
+setup_file() {
+  prepare_cluster usual
+  start_cluster
+}
 
-teardown_file() { kill_cluster; }
+teardown_file() { remove_cluster; }
 
 setup() {
-  cd "$BATS_TEST_TMPDIR" || return
+  enter_test
   random_file value 3000000
   # The kernel accepts connections by itself, and nothing reads from them.
   setpriv --pdeathsig KILL /usr/bin/python3 -c 'import signal, socket
@@ -23,6 +27,7 @@ signal.pause()' 3>&- </dev/null &
 }
 
 teardown() {
+  if [[ ! ${deaf-} ]]; then return; fi
   kill -KILL "$deaf"
   wait "$deaf" || true
 }
@@ -48,6 +53,7 @@ in_time() { timeout 45 "$KVCTL" "$@"; }
   in_time bench --count 10 --size 1K
 }
 
+# bats test_tags=only:clusters
 @test "status asks all hosts at once, and says which one hangs" {
   run in_time status
   assert_equal 4 "$status"
@@ -57,11 +63,14 @@ in_time() { timeout 45 "$KVCTL" "$@"; }
   assert_equal 4 "$status"
 }
 
+# bats test_tags=only:clusters
 @test "if the host of a key is known and hangs, the others are asked" {
   local key
   key=$(key_owned_by 2 key)
   "$KVCTL" put "$key" value --node 127.0.0.1
-  { printf '[Peers]\n'; grep '^node' "$CLUSTER/node1.conf" | sed 's/=127.0.0.2/=127.0.0.9/'; } >client.conf
+  cat "$CLUSTER/node1.conf" "$CLUSTER"/node1.conf.d/*.conf >all.conf
+  { echo '[Cluster]' && grep -E '^(Placement|Replicas)=' all.conf || true; } >client.conf
+  { echo '[Peers]' && grep '^node' all.conf | sed 's/=127.0.0.2/=127.0.0.9/'; } >>client.conf
   in_time get "$key" --config client.conf | cmp - value
   in_time ls --config client.conf
 }

@@ -6,16 +6,17 @@
 
 load ../helpers/lib/support
 load ../helpers/lib/kvctl
+load ../helpers/lib/setups
 
 setup() {
-  prepare_test_cluster
-  be_patient
-  cd "$BATS_TEST_TMPDIR" || return
+  enter_test
+  prepare_cluster usual
   random_file value 3000000
 }
 
-teardown() { kill_cluster; }
+teardown() { remove_cluster; }
 
+# bats test_tags=only:clusters
 @test "status tells in words what is down" {
   start_cluster
   kill_node 3
@@ -28,6 +29,7 @@ teardown() { kill_cluster; }
   /usr/bin/python3 -m json.tool <<<"$output"
 }
 
+# bats test_tags=only:clusters
 @test "status tells in words where nodes disagree" {
   configure 2 peers '[Peers]' 'node4=127.0.0.4:7000'
   start_cluster
@@ -36,26 +38,34 @@ teardown() { kill_cluster; }
   assert_matches "problem: the peer lists differ: $(fingerprint 1) on this configuration, node1, node3 and node4; $(fingerprint 2) on node2" "$output"
 }
 
+# bats test_tags=only:clusters
 @test "a node that is down makes a listing fail with its name" {
   start_cluster
   kvctl put some value
   kill_node 3
+  if ((COPIES > 1)); then
+    assert_equal some "$(kvctl ls)"
+    kill_node 4
+  fi
   run --separate-stderr kvctl ls
   assert_equal 4 "$status"
-  assert_matches "node3 \\(127.0.0.3:7776\\)" "$stderr"
+  assert_matches "node[34] \\(127.0.0.[34]:7776\\)" "$stderr"
 }
 
+# bats test_tags=only:clusters
 @test "a part of a listing is listed where that is asked for, and whose is missing is told" {
-  local key
+  local key node down=(3) named=node3
   start_cluster
-  for key in k/{1..20}; do printf 12345 >five; kvctl put "$key" five; done
-  kill_node 3
+  for key in k/{1..20} "$(key_owned_by 3 k/other)"; do printf 12345 >five; kvctl put "$key" five; done
+  if ((COPIES > 1)); then down=(2 3 4) named='node2.*, node3.*, node4.*'; fi
+  for node in "${down[@]}"; do kill_node "$node"; done
   run --separate-stderr kvctl ls --partial k/
   assert_equal 4 "$status"
-  (($(wc -l <<<"$output") < 20))
-  assert_equal "kvctl: LIST: the listing is incomplete: node3 did not answer or cannot read all values (kvctl status)" "$stderr"
+  (($(wc -l <<<"$output") < 21))
+  assert_matches "^kvctl: LIST: the listing is incomplete: $named did not answer or cannot read all values \\(kvctl status\\)$" "$stderr"
 }
 
+# bats test_tags=only:by-hand
 @test "where --find tells of a value that an earlier list left on another node" {
   local key
   start_cluster
@@ -85,13 +95,21 @@ tells_of_stranded() {
 # value_path KEY: where its value lies below the data directory of a node.
 value_path() { printf 'values/%s/%s' "$(printf '%s\n' "$1" | md5sum | cut -c 1-2)" "$1"; }
 
+# bats test_tags=only:clusters
 @test "an owner that is down ends with 4, asked itself and through another" {
   start_cluster
   key=$(key_owned_by 3 key)
   kill_node 3
+  local reason='node3 \(127.0.0.3:7776\) cannot be reached: connection refused'
+  if ((COPIES > 1)); then
+    kvctl put "$key" value
+    kvctl get "$key" | cmp - value
+    kill_node 2
+    reason='too few of the hosts with its copies are available \(no answer from node2[/0-9]*, node3[/0-9]*\); nothing was done'
+  fi
   run --separate-stderr kvctl get "$key"
   assert_equal 4 "$status"
-  assert_equal "kvctl: GET $key: node3 (127.0.0.3:7776) cannot be reached: connection refused" "$stderr"
+  assert_matches "^kvctl: GET $key: $reason$" "$stderr"
   run --separate-stderr "$KVCTL" put "$key" value --node 127.0.0.1
   assert_equal 4 "$status"
   assert_matches "node3" "$stderr"
@@ -108,8 +126,8 @@ value_path() { printf 'values/%s/%s' "$(printf '%s\n' "$1" | md5sum | cut -c 1-2
   assert_equal "kvctl: PUT large: the value has more than 1048576 bytes (MaxValueSize=)" "$stderr"
 }
 
-# bats test_tags=slow
-@test "a node that dies during a download leaves what came" {
+# bats test_tags=slow,only:clusters
+@test "a node that dies during a download leaves what came; with copies another host sends the rest" {
   start_cluster
   truncate -s 512M sparse
   key=$(key_owned_by 2 key)
@@ -121,10 +139,14 @@ value_path() { printf 'values/%s/%s' "$(printf '%s\n' "$1" | md5sum | cut -c 1-2
   exec 8<fifo
   head -c 1000000 <&8 >/dev/null
   kill_node 2
-  cat <&8 >/dev/null
+  cat <&8 | wc -c >rest
   exec 8<&-
   downloader_status=0
   wait "$downloader" || downloader_status=$?
+  if ((COPIES > 1)); then
+    assert_equal "0 $(((512 << 20) - 1000000))" "$downloader_status $(cat rest)"
+    return
+  fi
   assert_equal 4 "$downloader_status"
   assert_matches "GET $key: node2 \\(127.0.0.2:7776\\) (closed the connection too early|failed)" "$(cat errors)"
 }
@@ -136,5 +158,6 @@ value_path() { printf 'values/%s/%s' "$(printf '%s\n' "$1" | md5sum | cut -c 1-2
   kill_cluster
   run kvctl check
   assert_equal 0 "$status"
-  assert_matches "values +1" "$output"
+  # The record of the cluster's access keys is a value too.
+  assert_matches "values +$((1 + $(find_in 1 values -name '%00*' -size +0 | wc -l)))"$'\n' "$output"
 }
