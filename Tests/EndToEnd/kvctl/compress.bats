@@ -6,23 +6,45 @@ load ../helpers/lib/support
 load ../helpers/lib/layout
 load ../helpers/lib/kvctl
 load ../helpers/lib/s3
+load ../helpers/lib/setups
 
 setup() {
-  cd "$BATS_TEST_TMPDIR" || return
-  prepare_test_cluster
-  be_patient
+  enter_test
+  prepare_cluster usual
   seq 1000000 >value
-  key=$(key_owned_by 1 log)
-  file=$(value_file "$key" "$key")
 }
 
 teardown() {
-  kill_cluster
-  if mountpoint --quiet "$CLUSTER/node1"; then umount --lazy "$CLUSTER/node1"; fi
+  remove_cluster
+  if [[ ${CLUSTER-} ]] && mountpoint --quiet "$CLUSTER/node1"; then umount --lazy "$CLUSTER/node1"; fi
 }
 
+# start_with_key: node 1 keeps the value of `key` as `file`, in the directory `data`.
+start_with_key() {
+  start_cluster
+  key=$(key_owned_by 1 log)
+  file=$(value_file "$key" "$key")
+  data=${file%/values/*}
+}
+
+# key_beside PREFIX: a key whose first copy lies in `data`. kvctl reports on each disk by itself.
+key_beside() {
+  local number found
+  for number in {1..100}; do
+    found=$(key_owned_by 1 "$1$number-")
+    if [[ $(value_file "$found" name) == "$data"/* ]]; then echo "$found" && return; fi
+  done
+  return 1
+}
+
+# The start of a line of kvctl's report.
+readonly LINE=$'(^|\n)'
+
 # store KEY [FILE]
-store() { curl --silent --fail --output /dev/null --header 'Kvnode-Meta-A: b' --upload-file "${2:-value}" "$(url 1 "$1")"; }
+store() {
+  curl --silent --fail --output /dev/null --header 'Kvnode-Meta-A: b' --upload-file "${2:-value}" "$(url 1 "$1")"
+  on_all_copies has_all_copies "$1" "${1//\//%2F}" "${2:-value}"
+}
 
 # pack N...
 pack() {
@@ -33,7 +55,7 @@ pack() {
 is_packed() { [[ $(head -c 14 "$1" | tail -c 6) == kvnode ]]; }
 
 start_packed() {
-  start_cluster
+  start_with_key
   store "$key"
   pack 1
   is_packed "$file"
@@ -51,42 +73,44 @@ described() {
 
 @test "a packed value is served as before, a reader under way goes on, and --undo gives the same file" {
   local before node
-  start_cluster
+  start_with_key
   store "$key"
-  chown -R nobody: "$CLUSTER/node1"
+  chown -R nobody: "$data"
   before=$(described)
   exec 8<>"/dev/tcp/127.0.0.1/$PORT"
-  echo "GET $key" >&8
+  echo "${AUTH_LINE-}GET $key" >&8
   read -r -u 8
-  assert_matches '^nothing to pack' "$(kvctl compress)"
-  assert_matches '^packed 1 value of 6.6 MiB, saved ' "$(pack 1)"
+  assert_matches '^nothing to pack[^/]*$' "$(kvctl compress | grep -v :$)"
+  assert_matches "${LINE}packed 1 value of 6.6 MiB, saved " "$(pack 1)"
   cmp <(tail -n +2 value) <&8
   is_packed "$file"
   assert_equal "$before" "$(described)"
-  assert_equal 'nobody nobody' "$(stat --format %U "$CLUSTER"/node1/{format,packing} | xargs)"
+  assert_equal 'nobody nobody' "$(stat --format %U "$data"/{format,packing} | xargs)"
   for node in 1 2; do
     get "$node" "$key" | cmp value
     curl --silent --fail --header 'Accept-Encoding: zstd' "$(url "$node" "$key")" | cmp value
   done
   kill_node 1
   start_node 1
+  await_cluster
   assert_equal "$before" "$(described)"
-  assert_matches '^unpacked 1 value' "$(kvctl compress --undo)"
+  assert_matches "${LINE}unpacked 1 value" "$(kvctl compress --undo)"
   cmp value "$file"
   assert_equal "$before" "$(described)"
-  assert_equal 'kvnode 1' "$(cat "$CLUSTER/node1/format")"
+  assert_equal 'kvnode 1' "$(cat "$data/format")"
 }
 
 # bats test_tags=slow
 @test "zstd reads what kvctl packs, and nodes read what zstd packs" {
-  start_cluster
-  "$HELPERS/clients/seekable.py" "$KVCTL" "$CLUSTER/node1.conf" "$CLUSTER" 42
+  start_with_key
+  "$HELPERS/clients/seekable.py" "$KVCTL" "$CLUSTER" "$COPIES" 42
 }
 
 @test "the example of the format is what zstd and a node read" {
-  start_cluster
+  start_with_key
   head -c 20000 /dev/zero | tr '\0' a >value
-  snippet docs/value-format.md 'An example, the letter' | cut -c 1-48 | tr -d ' \n' | tr a-f A-F | basenc --decode --base16 >"$file"
+  snippet docs/value-format.md 'An example, the letter' | cut -c 1-48 | tr -d ' \n' | tr a-f A-F | basenc --decode --base16 >packed
+  value_files "$key" "$key" | xargs -n 1 cp packed
   zstdcat "$file" | cmp value
   get 1 "$key" | cmp value
   kvctl check
@@ -94,33 +118,35 @@ described() {
 
 @test "status and metrics say what is saved, until the value is replaced under a condition" {
   start_packed
-  local saved=$(($(stat -c %s value) - $(stat -c %s "$file")))
+  local bytes mebibytes=([1]=6.6 [3]=20) saved=$(($(stat -c %s value) - $(stat -c %s "$file")))
+  # The record of the cluster's access keys counts too.
+  bytes=$({ cat value && find_in 1 values -name '%00*' -exec cat {} +; } | wc -c)
   eventually 30 has_metric 1 kvnode_store_saved_bytes "$saved"
-  assert_metric 1 kvnode_store_bytes "$(stat -c %s value)"
+  assert_metric 1 kvnode_store_bytes "$bytes"
   assert_equal "$saved" "$(status 1 saved)"
-  assert_matches 'packing: saves [0-9.]+ MiB of 6.6 MiB' "$(kvctl status)"
+  assert_matches "packing: saves [0-9.]+ MiB of ${mebibytes[COPIES]} MiB" "$(kvctl status)"
   curl --silent --fail --header "If-Match: \"xxh3-$(xxhsum -H2 <value | cut -d ' ' -f 1)\"" -T value "$(url 2 "$key")"
-  assert_metric 1 kvnode_store_saved_bytes 0
-  assert_metric 1 kvnode_store_bytes "$(stat -c %s value)"
+  on_all_copies has_metric 1 kvnode_store_saved_bytes 0
+  assert_metric 1 kvnode_store_bytes "$bytes"
 }
 
 @test "--dry-run tells by prefix and changes nothing; --prefix and Compression= select" {
-  start_cluster
+  start_with_key
   random_file noise 2000000
-  store "$(key_owned_by 1 logs/)"
-  store "$(key_owned_by 1 dumps/)"
-  store "$(key_owned_by 1 photos/)" noise
+  store "$(key_beside logs/)"
+  store "$(key_beside dumps/)"
+  store "$(key_beside photos/)" noise
   assert_equal '[["dumps/",true],["logs/",true],["photos/",false]]' \
-    "$(kvctl compress --dry-run --older-than 0 --json | jq -c '[.prefixes[] | [.prefix, .saved > .bytes / 2]]')"
+    "$(kvctl compress --dry-run --older-than 0 --json | jq -sc '[.[].prefixes[] | [.prefix, .saved > .bytes / 2]]')"
   assert_matches 'photos/ +1 +1.9 MiB +0 B' "$(kvctl compress --dry-run --older-than 0)"
   assert_equal '' "$(kvctl compress --if-configured --older-than 0)"
-  [ ! -e "$CLUSTER/node1/packing" ]
-  assert_equal 1 "$(kvctl compress --older-than 0 --prefix logs/ --rate 100M --json | jq .values)"
+  [ ! -e "$data/packing" ]
+  assert_equal 1 "$(kvctl compress --older-than 0 --prefix logs/ --rate 100M --json | jq -s 'map(.values) | add')"
   configure 1 packing '[Node]' Compression=zstd
-  assert_equal '1 1' "$(kvctl compress --if-configured --older-than 0 --json | jq .values,.incompressible | xargs)"
+  assert_equal '1 1' "$(kvctl compress --if-configured --older-than 0 --json | jq -s '(map(.values) | add), (map(.incompressible) | add)' | xargs)"
   kvctl compress --undo --prefix logs/
-  assert_equal 'kvnode 2' "$(cat "$CLUSTER/node1/format")"
-  ends_with 1 flock "$CLUSTER/node1/packing" "$KVCTL" compress --config "$CLUSTER/node1.conf"
+  assert_equal 'kvnode 2' "$(cat "$data/format")"
+  ends_with 1 flock "$data/packing" "$KVCTL" compress --config "$CLUSTER/node1.conf"
   assert_matches 'another kvctl compress' "$stderr"
   ends_with 64 kvctl compress --undo --dry-run
 }
@@ -134,28 +160,43 @@ described() {
     store "$key"
     pack 1
     if [[ $place == end ]]; then truncate --size -1 "$file"; else flip "$file" "$place"; fi
-    run ! curl --silent --fail --output /dev/null "$(url 2 "$key")"
+    if ((COPIES == 1)); then run ! curl --silent --fail --output /dev/null "$(url 2 "$key")"; fi
     ends_with 3 kvctl compress --undo
     ends_with 3 kvctl check --repair
-    assert_matches "^damaged: values/../$key .*moved to quarantine/" "$output"
+    assert_matches "${LINE}damaged: (/.*/)?values/../$key .*moved to quarantine/" "$output"
+    if ((COPIES > 1)); then eventually 60 cmp --silent value "$file"; fi
+  done
+}
+
+# bats test_tags=slow,only:readme
+@test "a reader of a packed copy that is flipped or cut off gets the value from the others" {
+  local length place
+  start_packed
+  length=$(stat -c %s "$file")
+  for place in 8 $((length / 2)) $((length - 20)) $((length - 6)) end; do
+    store "$key"
+    pack "${HOSTS[@]}"
+    if [[ $place == end ]]; then truncate --size -1 "$file"; else flip "$file" "$place"; fi
+    curl --silent --show-error --fail "$(url 1 "$key")" | cmp value
   done
 }
 
 @test "a backup by rsync is served, also one without attributes; the guide gets the values out of it" {
   local other
   start_packed
-  other=$(key_owned_by 1 archive)
+  other=$(key_beside archive)
   zstd --quiet value
   store "$other" value.zst
   kill_node 1
-  mv "$CLUSTER/node1" backup
+  mv "$data" backup
   (cd backup && example docs/operating.md 'To get all values out')
   cmp value backup/plain/values/*/"$key"
   cmp value.zst backup/plain/values/*/"$other"
   for options in -aX -a; do
-    rm -rf "$CLUSTER/node1"
-    rsync "$options" --exclude=/index backup/ "$CLUSTER/node1/"
+    rm -rf "$data"
+    rsync "$options" --exclude=/index backup/ "$data/"
     start_node 1
+    await_cluster
     get 2 "$key" | cmp value
     get 2 "$other" | cmp value.zst
     kvctl check
@@ -164,9 +205,8 @@ described() {
 }
 
 @test "S3 completes packed parts, copies from a packed object, and tags one in place" {
-  configure_s3
   use_s3
-  start_cluster
+  start_with_key
   /usr/bin/python3 - "$KVCTL" "$CLUSTER" <<'PYTHON'
 import os, subprocess, sys, boto3
 
@@ -190,18 +230,20 @@ PYTHON
   is_packed "$(value_file logs/one logs%2Fone)"
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:clusters
 @test "other hosts get plain bytes of a packed value, and a damaged packed copy is mended from packed ones" {
   local node
   start_packed
-  for node in "${NODES[@]}"; do
-    list_copies "$node" 3 "${NODES[@]}"
-    reload "$node"
-  done
-  eventually 150 is_settled 1 "${NODES[@]}"
-  is_packed "$file"
-  cmp value "${file/node1/node2}"
-  pack 2 3
+  if [[ $SETUP == by-hand ]]; then
+    for node in "${NODES[@]}"; do
+      list_copies "$node" 3 "${NODES[@]}"
+      reload "$node"
+    done
+    eventually 150 is_settled 1 "${NODES[@]}"
+    is_packed "$file"
+    cmp value "${file/node1/node2}"
+  fi
+  pack 2 3 4
   flip "$file" 1000
   ends_with 3 kvctl check --repair
   eventually 60 cmp --silent value "$file"
@@ -211,23 +253,28 @@ PYTHON
 @test "on a disk that is nearly full small values make room for large ones, and MinFree= is kept" {
   if ((EUID != 0)); then skip 'mounting needs root'; fi
   local mib free
-  truncate --size 64M image
-  mkfs.ext4 -q -m 0 -d "$CLUSTER/node1" image
-  mount -o loop image "$CLUSTER/node1"
-  start_cluster
+  # The README's cluster has file systems of its own already.
+  if [[ $SETUP != readme ]]; then
+    mkdir -p "$CLUSTER/node1"
+    truncate --size 64M image
+    mkfs.ext4 -q -m 0 -d "$CLUSTER/node1" image
+    mount -o loop image "$CLUSTER/node1"
+  fi
+  start_with_key
   for mib in 2 3 5 8; do
     head -c $((mib << 19)) /dev/urandom | basenc --base16 --wrap 0 >digits
-    store "$(key_owned_by 1 "digits$mib-")" digits
+    store "$(key_beside "digits$mib-")" digits
   done
-  free=$(df --output=avail -B1 "$CLUSTER/node1" | tail -n 1)
+  free=$(df --output=avail -B1 "$data" | tail -n 1)
   configure 1 reserve '[Node]' "MinFree=$((free - (1 << 20)))"
   ends_with 1 pack 1
   assert_matches '4 values left for want of room' "$stderr"
   configure 1 reserve '[Node]' "MinFree=$((free - (3 << 19)))"
-  assert_matches '^packed 4 values' "$(pack 1)"
+  assert_matches "${LINE}packed 4 values" "$(pack 1)"
   kvctl check
 }
 
+# bats test_tags=only:by-hand
 @test "the release before refuses a store with packed values, and opens it after --undo" {
   if [[ ! -x ${KVNODE_CEF3BCE-} ]]; then skip 'KVNODE_CEF3BCE names no build of cef3bce (scripts/build-commit)'; fi
   KVNODE=$KVNODE_CEF3BCE start_packed

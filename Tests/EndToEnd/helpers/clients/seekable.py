@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Packed files against zstd itself, both ways: seekable.py KVCTL CONFIGURATION CLUSTER-DIRECTORY SEED
+"""Packed files against zstd itself, both ways: seekable.py KVCTL CLUSTER-DIRECTORY COPIES SEED
 
 It knows the format from docs/value-format.md alone. Values of many lengths and kinds go through node 1, which must be running with
 the others. What kvctl packs, zstd must read, whole and frame by frame; what zstd packs, the nodes must serve.
@@ -10,6 +10,7 @@ import random
 import struct
 import subprocess
 import sys
+import time
 import urllib.request
 
 FRAME_BYTES = 1 << 20
@@ -20,6 +21,8 @@ def run(*command: str, given: bytes = b"") -> bytes:
 
 
 def ask(method: str, key: str, body: bytes | None = None, **fields: str) -> bytes:
+    if token := os.environ.get("KVNODE_TOKEN"):
+        fields["Authorization"] = "Bearer " + token
     request = urllib.request.Request("http://127.0.0.1:7776/" + key, body, fields, method=method)
     with urllib.request.urlopen(request, timeout=100) as answer:
         return answer.read()
@@ -62,26 +65,40 @@ def check_served(key: str, value: bytes, generator: random.Random) -> None:
         assert ask("GET", key, Range="bytes=%d-%d" % (first, last)) == value[first:last + 1], (key, first, last)
 
 
+def await_copies(cluster: str, key: str, length: int, count: int) -> list[str]:
+    deadline = time.monotonic() + 240
+    while True:
+        paths = [path for store in ("node?", "mnt/node?/disk?/kvnode") for path in glob.glob(f"{cluster}/{store}/values/*/{key}")]
+        if [os.path.getsize(path) for path in paths] == [length] * count:
+            return paths
+        assert time.monotonic() < deadline, paths
+        time.sleep(0.1)
+
+
 def main() -> None:
-    kvctl, configuration, cluster, seed = sys.argv[1:]
+    kvctl, cluster, copies, seed = sys.argv[1:]
     generator = random.Random(seed)
     values = {"seekable%d" % number: make_value(generator) for number in range(16)}
     for key, value in values.items():
         ask("PUT", key, value)
-    for data in glob.glob(cluster + "/node?"):
-        run(kvctl, "compress", "--older-than", "0", "--config", configuration, "--data-directory", data)
+    paths = {key: await_copies(cluster, key, len(value), int(copies)) for key, value in values.items()}
+    for configuration in glob.glob(cluster + "/node?.conf"):
+        run(kvctl, "compress", "--older-than", "0", "--config", configuration)
     for key, value in values.items():
-        (path,) = glob.glob("%s/node?/values/*/%s" % (cluster, key))
+        path = paths[key][0]
         packed = run("cat", path)
         assert run("zstdcat", path) == value, key
         assert [run("zstd", "-d", given=frame) for frame in frames_of(packed)] == contents(value), key
         assert packed == assemble(value, frames_of(packed)), key
         check_served(key, value, generator)
         options = ("-%d" % generator.randint(1, 6), generator.choice(("--check", "--no-check")))
-        with open(path + "~", "wb") as file:
-            file.write(assemble(value, [run("zstd", *options, given=content) for content in contents(value)]))
-        os.setxattr(path + "~", "user.kvnode", os.getxattr(path, "user.kvnode"))
-        os.rename(path + "~", path)
+        packed = assemble(value, [run("zstd", *options, given=content) for content in contents(value)])
+        for path in paths[key]:
+            with open(path + "~", "wb") as file:
+                file.write(packed)
+            for name in os.listxattr(path):
+                os.setxattr(path + "~", name, os.getxattr(path, name))
+            os.rename(path + "~", path)
         check_served(key, value, generator)
 
 
