@@ -1,21 +1,20 @@
 # A node that is killed at any moment keeps what it has acknowledged, and nothing by half; and why: the order of the
-# system calls by which a value becomes durable.
+# system calls by which a value becomes durable. That order is traced by hand, where one process and one directory have a key.
 #
-# KVNODE_KILLS says how many times nodes are killed (210), KVNODE_SEED repeats a run.
+# KVNODE_KILLS says how many times nodes are killed (210, or 40 with three copies), KVNODE_SEED repeats a run.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
-
-KVCTL=${KVCTL:-${KVNODE%/*}/kvctl}
+load ../helpers/lib/setups
 
 setup() {
-  prepare_test_cluster
-  cd "$BATS_TEST_TMPDIR" || return
-  key=$(key_owned_by 1 key)
+  enter_test
+  prepare_cluster usual
+  if [[ $SETUP == by-hand ]]; then key=$(key_owned_by 1 key); fi
 }
 
-teardown() { kill_cluster; }
+teardown() { remove_cluster; }
 
 # What shows the order of a commit; `accept4` marks where a request begins.
 TRACED=openat,mkdirat,fallocate,pwrite64,write,fsetxattr,fsync,fdatasync,rename,renameat,renameat2,unlinkat,unlink
@@ -39,14 +38,16 @@ eventually_in_order() {
 values() { printf '%s/node1/values/%s' "$CLUSTER" "$(printf '%s\n' "$1" | md5sum | cut -c 1-2)"; }
 
 @test "nodes killed at random moments under load lose nothing that was acknowledged and keep nothing by half" {
+  configure all quiet '[Node]' AccessLog=no
   run timeout 850 setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/load/crash.py" \
-    "$KVNODE" "$PWD" "${KVNODE_KILLS:-210}" ${KVNODE_SEED:+"$KVNODE_SEED"}
+    "$KVNODE" "$CLUSTER" "${#HOSTS[@]}" "$COPIES" "${KVNODE_KILLS:-$((COPIES == 1 ? 210 : 40))}" ${KVNODE_SEED:+"$KVNODE_SEED"}
   echo "$output"
   [ "$status" -eq 0 ]
-  assert_matches 'violations=0' "$output"
+  assert_matches 'acknowledged=[0-9]{2,} .* violations=0' "$output"
 }
 
 # A power cut would take the directory away with all that was acknowledged.
+# bats test_tags=only:by-hand
 @test "the order of a first start: the data directory, what is in it, and its name in its parent" {
   rm -rf "$CLUSTER/node1"
   start_node 1 strace -D -f -y -s 200 -e trace=mkdir,mkdirat,fsync -o "$PWD/trace"
@@ -57,6 +58,7 @@ values() { printf '%s/node1/values/%s' "$CLUSTER" "$(printf '%s\n' "$1" | md5sum
     "fsync\\([0-9]+<$CLUSTER/node1>\\) += 0"
 }
 
+# bats test_tags=only:by-hand
 @test "the order of a PUT: content, attribute, sync, name, sync of the directory, answer" {
   start_traced
   assert_equal "$key" "$(raw 1 "PUT $key\nvalue")"
@@ -80,6 +82,7 @@ values() { printf '%s/node1/values/%s' "$CLUSTER" "$(printf '%s\n' "$1" | md5sum
     "sendto.*\"$key"
 }
 
+# bats test_tags=only:by-hand
 @test "the order of an HTTP PUT of known length: its space comes first, 201 last" {
   start_traced
   head -c 3M /dev/zero >value
@@ -99,6 +102,7 @@ values() { printf '%s/node1/values/%s' "$CLUSTER" "$(printf '%s\n' "$1" | md5sum
     'sendto.*"HTTP/1.1 201 '
 }
 
+# bats test_tags=only:by-hand
 @test "the order of a PUT under a long key: its new directory is durable before the name is in it" {
   start_traced
   # Longer than one file name; owned by whichever node, so the only node that runs must be that one.
@@ -119,6 +123,7 @@ values() { printf '%s/node1/values/%s' "$CLUSTER" "$(printf '%s\n' "$1" | md5sum
     'sendto.*"kkk'
 }
 
+# bats test_tags=only:by-hand
 @test "the order of a DEL: the name goes, sync of the directory, answer" {
   start_traced
   raw 1 "PUT $key\nvalue"
@@ -144,6 +149,7 @@ values() { printf '%s/node1/values/%s' "$CLUSTER" "$(printf '%s\n' "$1" | md5sum
     'sendto.*"HTTP/1.1 204'
 }
 
+# bats test_tags=only:by-hand
 @test "the order of a repair: a mark that is durable, under the lock a last look and the exchange, syncs" {
   if [[ ! -x $KVCTL ]]; then skip "there is no $KVCTL"; fi
   start_node 1
@@ -168,28 +174,32 @@ values() { printf '%s/node1/values/%s' "$CLUSTER" "$(printf '%s\n' "$1" | md5sum
 
 # The protocol's weak spot: to a classic client "nothing" is the success of a DEL and the value of 0 bytes. So a death
 # before the answer must be a reset.
+# bats test_tags=only:clusters
 @test "a node that is killed before it answers a classic DEL or GET resets the connection" {
-  be_patient
-  start_node 1
-  start_node 2
+  local node verb
+  start_cluster
   key=$(key_owned_by 2 key)
-  raw 1 "PUT $key\nvalue"
+  assert_equal "$key" "$(raw 1 "PUT $key\nvalue")"
   for verb in DEL GET PUT; do
-    kill -STOP "$(node_pid 2)"
-    eventually 10 stands_still 2
-    start_client asker 127.0.0.1 text="$verb $key\\n" shut touch="$PWD/asked" read
+    for node in 2 3 4; do kill -STOP "$(node_pid "$node")"; done
+    for node in 2 3 4; do eventually 10 stands_still "$node"; done
+    start_client asker 127.0.0.1 text="${AUTH_LINE-}$verb $key\\n" shut touch="$PWD/asked" read
     eventually 10 test -e asked
-    # The relay has passed the request on, and waits.
     eventually 10 request_waits
     kill_node 1
     finish_client asker
     assert_equal 104 "$client_status"
     assert_equal '' "$(cat asker.out)"
-    kill -CONT "$(node_pid 2)"
+    for node in 2 3 4; do kill -CONT "$(node_pid "$node")"; done
     rm asked
     start_node 1
+    await_cluster
   done
 }
 
-# Node 2, which is stopped, has not read something yet.
-request_waits() { [[ -n $(ss -Htn state established 'src 127.0.0.2:7776' | awk '$1 > 0') ]]; }
+# Node 1 has read the request, and node 2, which is stopped, has not read something yet. Unread bytes alone would cause a reset.
+request_waits() {
+  (($(metric 1 kvnode_requests_in_flight) > 0)) &&
+    [[ -n $(ss -Htn state established 'src 127.0.0.2:7776' | awk '$1 > 0') ]] &&
+    [[ -n $(ss -Htn state close-wait 'src 127.0.0.1:7776' | awk '$1 <= 1') ]]
+}

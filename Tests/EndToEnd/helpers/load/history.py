@@ -5,7 +5,7 @@
   3. A request that was not acknowledged has happened whole or not at all.
   4. What a GET passes off as a whole value is one that a client sent.
 
-Each key has one writer, so that its history is a sequence; readers come in at any time.
+Each key has one writer, so that its history is a sequence; readers come in at any time. Clients show KVNODE_TOKEN if it is set.
 """
 import itertools
 import os
@@ -20,6 +20,9 @@ ABSENT = None
 SIZES = (0, 1, 100, 5000, 70_000, 300_000, 1_000_000)
 
 _PATTERN = os.urandom(4 << 20)
+_TOKEN = os.environ.get("KVNODE_TOKEN")
+AUTH_LINE = b"AUTH %s\n" % _TOKEN.encode() if _TOKEN else b""
+AUTH_FIELD = "Authorization: Bearer %s\r\n" % _TOKEN if _TOKEN else ""
 
 
 class Failed(Exception):
@@ -55,7 +58,7 @@ def ask(host, request, half_close=True):
 
 
 def _http(method, key, fields="", body=b""):
-    head = "%s /%s HTTP/1.1\r\nHost: test\r\nConnection: close\r\n%s\r\n" % (method, key, fields)
+    head = "%s /%s HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n%s\r\n" % (method, key, AUTH_FIELD + fields)
     return head.encode() + body
 
 
@@ -65,11 +68,11 @@ def _status(answer):
 
 def put(host, key, data, dialect):
     if dialect == "classic":
-        answer = ask(host, b"PUT %s\n" % key.encode() + data)
+        answer = ask(host, AUTH_LINE + b"PUT %s\n" % key.encode() + data)
         if answer != key.encode() + b"\n":
             raise Failed(answer)
     elif dialect == "stated":
-        answer = ask(host, b"PUT %s %d\n" % (key.encode(), len(data)) + data)
+        answer = ask(host, AUTH_LINE + b"PUT %s %d\n" % (key.encode(), len(data)) + data)
         if answer != key.encode() + b"\n":
             raise Failed(answer)
     else:
@@ -84,7 +87,7 @@ def delete(host, key, dialect):
         if _status(answer) not in (b"204", b"404"):
             raise Failed(answer)
     else:
-        answer = ask(host, b"DEL %s\n" % key.encode())
+        answer = ask(host, AUTH_LINE + b"DEL %s\n" % key.encode())
         if answer:
             raise Failed(answer)
 
@@ -99,7 +102,7 @@ def get(host, key, dialect):
         if _status(answer) != b"200" or b"\r\nContent-Length: %d\r\n" % len(data) not in head:
             raise Failed(answer[:200])
         return data
-    answer = ask(host, b"GET %s\n" % key.encode())
+    answer = ask(host, AUTH_LINE + b"GET %s\n" % key.encode())
     # No value begins so: its version would be astronomic.
     if answer.startswith(b"ERROR: "):
         if b"no such key" in answer:
@@ -108,18 +111,28 @@ def get(host, key, dialect):
     return answer
 
 
+def list_a_key(host):
+    """Fails until the host has heard of all disks, and knows that its keys are current."""
+    answer = ask(host, _http("GET", "?list&limit=1"), half_close=False)
+    if _status(answer) != b"200":
+        raise Failed(answer[-300:])
+
+
 class History:
-    def __init__(self):
+    def __init__(self, copies=1):
+        self.copies = copies
         self.lock = threading.Lock()
         self.versions = itertools.count(1)
         self.sizes = {}       # version: size
         self.settled = {}     # key: the version that was acknowledged last, or ABSENT
-        self.possible = {}    # key: versions that may be there instead
+        self.possible = {}    # key: versions that were not acknowledged, and may be there instead
+        self.dormant = {}     # key: such versions of earlier rounds. One of three owners may have one that a read has missed
         self.ever = {}        # key: every version that was sent, for readers that come in between
         self.touched = set()
         self.acknowledged = 0
         self.failed = 0
         self.read = 0
+        self.late = 0
         self.violations = []
 
     def begin(self, key, size):
@@ -128,7 +141,7 @@ class History:
             version = ABSENT if size is ABSENT else next(self.versions)
             if version is not ABSENT:
                 self.sizes[version] = size
-            self.possible.setdefault(key, set()).add(version)
+            self.possible.setdefault(key, []).append(version)
             self.ever.setdefault(key, {ABSENT}).add(version)
             self.settled.setdefault(key, ABSENT)
             self.touched.add(key)
@@ -138,21 +151,27 @@ class History:
         with self.lock:
             self.acknowledged += 1
             self.settled[key] = version
+            self.possible[key].remove(version)
+            self.dormant.pop(key, None)
             # A request that failed before may still be under way in a node that lives, and overtake this one.
 
     def check(self, key, data, settled=True):
         """Compares what a GET gave. `settled` says that nothing is under way, so that only the last states are right."""
         with self.lock:
             self.read += 1
-            allowed = ({self.settled[key]} | self.possible[key]) if settled else set(self.ever[key])
+            timely = [self.settled[key], *self.possible[key]]
+            allowed = [*timely, *self.dormant.get(key, ())] if settled else set(self.ever[key])
             found = next((v for v in allowed if (ABSENT if v is ABSENT else value(v, self.sizes[v])) == data), "none")
             if found == "none":
                 self.violations.append("%s: expected one of %s, got %s" % (key, sorted(map(str, allowed)), describe(data)))
             elif settled:
+                self.late += found not in timely
                 self.settled[key] = found
             if settled:
-                self.possible[key] = set()
-                self.ever[key] = {self.settled[key]}
+                if self.copies > 1:
+                    self.dormant[key] = set(allowed[1:]) - {found}
+                self.possible[key] = []
+                self.ever[key] = {self.settled[key], *self.dormant.get(key, ())}
 
 
 def describe(data):

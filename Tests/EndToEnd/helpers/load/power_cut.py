@@ -1,11 +1,11 @@
 #!/usr/bin/python3
-"""Cuts the power of a node's disk under load and checks what is left: power_cut.py KVNODE DIRECTORY ROUNDS FULL|RELAXED
+"""Cuts the power of hosts under load and checks what is left: power_cut.py KVNODE CLUSTER HOSTS COPIES ROUNDS
 
-The store lies on an ext4 in a file, mounted through a loop device. See cut_disk.py. To be run by root in a mount
-namespace of its own (unshare --mount), with which every mount and loop device goes away.
+CLUSTER is the directory of a prepared cluster, in which all that host N stores lies on the images in mnt/nodeN. See cut_disk.py.
 
 Ends with 0 if nothing was lost, 3 if something was, so that a control can tell this from other trouble.
 """
+import glob
 import os
 import random
 import subprocess
@@ -14,77 +14,74 @@ import time
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../fakes"))
 
-from cluster import Node
 from cut_disk import cut
 from history import History, Load, verify
+from prepared import Host, await_copies, start, wait_for
 
-IMAGE_BYTES = 192 << 20
+ACKNOWLEDGED_A_ROUND = 20
 LOST = 3
 
 
 def run(*command):
-    subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
+    return subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout
 
 
-class Disk:
-    def __init__(self, directory):
-        self.image = os.path.join(directory, "ram", "image")
-        self.path = os.path.join(directory, "disk")
-        os.mkdir(os.path.dirname(self.image))
-        os.mkdir(self.path)
-        # In memory, so that the host's disk sets no pace.
-        run("mount", "-t", "tmpfs", "-o", "size=%d" % (IMAGE_BYTES + (16 << 20)), "none", os.path.dirname(self.image))
-        with open(self.image, "wb") as file:
-            file.truncate(IMAGE_BYTES)
-        run("mkfs.ext4", "-q", "-F", self.image)
-        self.mount()
+def mount_points(nodes):
+    return [image.removesuffix(".img") for node in nodes for image in glob.glob("%s/mnt/node%d/*.img" % (node.directory, node.number))]
 
-    def mount(self):
-        run("mount", "-o", "loop", self.image, self.path)
 
-    def cut(self):
-        cut(self.path)
-
-    def unmount(self):
-        run("umount", self.path)
+def mount_again(path):
+    run("umount", path)
+    # While another process has the old device open, it may still write to the image.
+    wait_for(lambda: run("losetup", "--associated", path + ".img"))
+    run("mount", "-t", "ext4", "-o", "loop,noinit_itable", path + ".img", path)
 
 
 def main():
-    binary, directory, rounds, durability = sys.argv[1], sys.argv[2], int(sys.argv[3]), sys.argv[4].lower()
+    binary, directory = sys.argv[1:3]
+    count, copies, rounds = map(int, sys.argv[3:6])
     seed = random.SystemRandom().randrange(1 << 30)
     generator = random.Random(seed)
     print("seed %d" % seed, flush=True)
-    disk = Disk(directory)
-    node = Node(binary, directory, 1, 1, ["Durability=" + durability], os.path.join(disk.path, "data"))
-    node.start()
-    node.await_service()
-    history = History()
-    load = Load(history, [node.host], writers=6, readers=1, seed=seed)
+    nodes = [Host(binary, directory, number) for number in range(1, count + 1)]
+    hosts = [node.host for node in nodes]
+    start(nodes)
+    history = History(copies)
+    load = Load(history, hosts, writers=6, readers=1, seed=seed)
     rounds_done = leftovers = 0
     while rounds_done < rounds and not history.violations:
+        # Mostly all, since a host that keeps its power hides what the others lose.
+        victims = generator.sample(nodes, generator.randint(1, count)) if rounds_done % 3 == 2 else nodes
+        paths = mount_points(victims)
+        wanted = history.acknowledged + ACKNOWLEDGED_A_ROUND
         load.resume()
-        time.sleep(generator.uniform(0.05, 0.5))
-        disk.cut()
+        wait_for(lambda: history.acknowledged < wanted and "too few writes succeed")
+        time.sleep(generator.uniform(0, 0.4))
+        for path in paths:
+            cut(path)
         load.pause()
-        node.kill()
-        node.await_end()
-        disk.unmount()
-        disk.mount()
-        leftovers += len(node.staged())
-        node.start()
-        node.await_service()
-        if set(node.staged()) - {"probe"}:
-            sys.exit("staging/ is not empty after the start: %s" % node.staged())
-        verify(history, [node.host], generator, set(history.settled))
+        for node in victims:
+            node.kill()
+        for node in victims:
+            node.await_end()
+        for node in set(nodes) - set(victims):
+            node.await_orphans()
+        for path in paths:
+            mount_again(path)
+        leftovers += start(victims)
+        verify(history, hosts, generator, set(history.settled))
         rounds_done += 1
-    print("rounds=%d acknowledged=%d failed=%d read=%d leftovers=%d violations=%d" % (
-        rounds_done, history.acknowledged, history.failed, history.read, leftovers, len(history.violations)))
+    if not history.violations:
+        await_copies(history, nodes)
+    print("rounds=%d acknowledged=%d failed=%d read=%d late=%d leftovers=%d violations=%d" % (
+        rounds_done, history.acknowledged, history.failed, history.read, history.late, leftovers, len(history.violations)))
     for violation in history.violations[:10]:
         print("violation:", violation)
     sys.stdout.flush()
     # The next test needs the port.
-    node.kill()
-    node.await_end()
+    for node in nodes:
+        node.kill()
+        node.await_end()
     os._exit(LOST if history.violations else 0)
 
 
