@@ -79,13 +79,15 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
     "$(put 1 "$key" value)"
 }
 
-# bats test_tags=only:by-hand
-@test "one node down leaves the keys of the others as they were" {
+# bats test_tags=only:clusters
+@test "one node down leaves the keys of the others as they were, and with three copies its own" {
+  local owners=(1 3 4)
+  if ((COPIES == 3)); then owners+=(2); fi
   start_cluster
   echo value >value
   kill_node 2
-  for owner in 1 3 4; do
-    other=$(key_owned_by $owner other)
+  for owner in "${owners[@]}"; do
+    other=$(key_owned_by "$owner" other)
     assert_equal "$other" "$(put 1 "$other" value)"
     for node in 1 3 4; do get $node "$other" | cmp - value; done
   done
@@ -177,6 +179,25 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   absent
 }
 
+# bats test_tags=only:readme
+@test "the first of three owners dies in the midst of a PUT: the answer is true, also after its restart" {
+  local stored=before
+  start_with_key
+  random_file before 100000
+  put 1 "$key" before
+  /usr/bin/python3 -c 'import sys; sys.stdout.buffer.write(bytes(range(256)) * 15625)' >after
+  start_putting 1 shut read
+  kill_node 2
+  touch go-on
+  finish_client putter
+  if [[ $(cat putter.out) == "$key" ]]; then stored=after; else assert_matches "^ERROR: PUT $key: " "$(cat putter.out)"; fi
+  for node in 1 3 4; do get $node "$key" | cmp - $stored; done
+  start_node 2
+  await_cluster
+  get 2 "$key" | cmp - $stored
+  on_all_copies has_all_copies "$key" "$key" $stored
+}
+
 # bats test_tags=only:by-hand
 @test "the owner dies in the midst of a PUT: the value that was there before stays" {
   start_cluster
@@ -202,6 +223,33 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   staging_is_empty 2
   absent
 }
+
+# bats test_tags=slow,only:readme
+@test "the owner that sends a GET's value hangs or dies in the midst of it: another sends the rest" {
+  local signal source
+  start_with_key
+  random_file value 60000000
+  assert_equal "$key" "$(put 1 "$key" value)"
+  on_all_copies has_all_copies "$key" "$key" value
+  for signal in STOP KILL; do
+    rm -f begun go-on
+    start_client getter 127.0.0.1 text="GET $key\\n" read=1000 touch="$PWD/begun" await="$PWD/go-on" read
+    eventually 10 test -e begun
+    source=$(eventually 10 sending_node)
+    kill "-$signal" "$(node_pid "$source")"
+    touch go-on
+    finish_client getter
+    assert_equal 0 "$client_status"
+    cmp getter.out value
+    if [[ $signal == STOP ]]; then kill -CONT "$(node_pid "$source")"; fi
+    eventually 30 none_sends
+  done
+}
+
+# Prints the owner whose bytes node 1 does not take at present.
+sending_node() { ss -Htn state established "sport = :$PORT and not src 127.0.0.1" | awk '$2 > 100000 { print $3 }' | grep -m 1 -oP '\d(?=:)'; }
+
+none_sends() { ! sending_node; }
 
 # bats test_tags=only:by-hand
 @test "the owner dies in the midst of a GET: the client sees a reset, not an end" {
@@ -358,15 +406,19 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   get 3 "$key" | cmp - value
 }
 
-# bats test_tags=only:by-hand
+# bats test_tags=only:clusters
 @test "a node that was killed and started again serves what it had, also to those that knew it before" {
-  start_cluster
+  start_with_key
   random_file value 5000000
   put 1 "$key" value
   get 3 "$key" | cmp - value
   for _ in 1 2 3; do
     kill_node 2
-    get_fails_with 'node2 (127.0.0.2:7776) cannot be reached: connection refused'
+    if ((COPIES == 1)); then
+      get_fails_with 'node2 (127.0.0.2:7776) cannot be reached: connection refused'
+    else
+      get 1 "$key" | cmp - value
+    fi
     start_node 2
     for node in "${NODES[@]}"; do
       get "$node" "$key" | cmp - value
@@ -399,12 +451,15 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   for node in "${NODES[@]}"; do get 1 "$(key_owned_by "$node" all)" | cmp - value; done
 }
 
-# bats test_tags=only:by-hand
 @test "leftovers in staging/ are emptied at the start" {
+  local store
   start_node 2
   kill_node 2
-  echo half >"$CLUSTER/node2/staging/17"
-  echo half >"$CLUSTER/node2/staging/probe"
+  for store in $(stores 2); do
+    echo half >"$store/staging/17"
+    echo half >"$store/staging/probe"
+  done
+  has_staged 2 5
   start_node 2
   staging_is_empty 2
 }
