@@ -1,5 +1,6 @@
 # Disks that are full, read-only, failing, lying, hanging or gone: an error that says so, a node that stays up and
 # serves what it can, a health check that tells the truth, and never a wrong byte passed off as a right one.
+# By hand, since these are the errors of a key's single owner and its sole data directory; disks-with-copies has the README's cluster.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 

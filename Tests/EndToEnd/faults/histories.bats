@@ -1,5 +1,5 @@
 # The judge of histories, and the clients that write them, which the tests on machines rely on: what is right passes,
-# and what is wrong is found.
+# and what is wrong is found. The subject is the judge, so this suite has no set-ups, and builds its own clusters.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 

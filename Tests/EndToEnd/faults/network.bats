@@ -1,5 +1,6 @@
 # Networks and peers that fail in every way: the client gets the right error within a bounded time, and once the
 # fault is gone the nodes go on by themselves.
+# By hand, since these are the errors of a key's single owner; network-with-copies has the README's cluster.
 #
 # Node 1, which is asked, and the clients are in one network namespace, node 2, which owns the key, in another; a
 # virtual cable joins them.
