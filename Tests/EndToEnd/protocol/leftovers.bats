@@ -1,16 +1,27 @@
 # The space of uploads comes back however they end, and what they take meanwhile can be seen and freed. PartRetention= is a day.
+# A lone host splits no value.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
 load ../helpers/lib/parts
 load ../helpers/lib/uploads
+load ../helpers/lib/peers
+load ../helpers/lib/setups
 
 setup_file() { make_large_value; }
 
-teardown() { kill_cluster; }
+setup() {
+  enter_test
+  export XDG_CACHE_HOME=$PWD/cache
+  # The requests of S3 are not signed.
+  prepare_cluster open
+  configure all parts '[Cluster]' SplitAbove=64M
+  start_cluster
+  assert_equal 200 "$(s3 1 bucket -X PUT)"
+}
 
-kvctl() { "$KVCTL" --config "$CLUSTER/node1.conf" "$@"; }
+teardown() { remove_cluster; }
 
 # send_beginning N KEY: sends more than one part of a PUT, and leaves it open on the descriptor `sending`.
 send_beginning() {
@@ -19,15 +30,15 @@ send_beginning() {
   head -c $((PART_BYTES + 1000)) "$LARGE" >&"$sending"
 }
 
+# disk_with PATTERN: one that has a file with such a name.
+disk_with() { find_values -name "$1" | sed -En '1 { s:.*/(node.)(/disk(.)/kvnode)?/values/.*:\1/\3:; s:/$::; p }'; }
+
 # leftovers: the four figures.
 leftovers() { curl --silent --fail "$(url 2 '?leftovers')" | jq -r '[.[]] | join(" ")'; }
 
+# bats test_tags=only:clusters
 @test "du shows unfinished uploads and retained parts, and purge frees them and nothing else" {
-  prepare_splitting_cluster
-  configure all parts '[Cluster]' SplitAbove=64M
-  start_cluster
   random_file piece 300000
-  assert_equal 200 "$(s3 1 bucket -X PUT)"
   head -c $((PART_BYTES + 1)) "$LARGE" >value
   for _ in 1 2; do curl --silent --fail -T value "$(url 1 films/kept)"; done
   begin_upload object piece
@@ -49,42 +60,48 @@ leftovers() { curl --silent --fail "$(url 2 '?leftovers')" | jq -r '[.[]] | join
   assert_equal 1 "$(kvctl purge --yes --idle 0 --json | jq .unfinished_uploads)"
   assert_equal 404 "$(http --head "$(url 1 "$resumable")")"
   assert_equal '0 0 0 0' "$(leftovers)"
-  has_part_files 2
-  has_copies '%00kvnode%2Fat%2F*' 0
+  on_all_copies has_part_files $((2 * COPIES))
+  on_all_copies has_copies '%00kvnode%2Fat%2F*' 0
   gives 3 films/kept value
 }
 
+# bats test_tags=only:clusters
 @test "the parts of S3 go that a killed node has left behind a completion, and those of an open upload stay" {
-  start_three_copies
   random_file piece 300000
   begin_upload open piece
   local open=$upload node
   begin_upload completed piece
-  eventually 20 has_copies "*$upload%2F00001" 3
+  eventually 20 has_copies "*$upload%2F00001" "$COPIES"
   # As if the node had been killed once the upload had ended.
-  for node in "${NODES[@]}"; do
-    http -X DELETE -H 'Kvnode-Relayed-By: node1' -H "Kvnode-Peers: $(fingerprint 1)" \
-      "$(url "$node" "%00kvnode/upload/bucket/completed%00$upload")"
-  done
+  open_peer_links
+  assert_equal 204 "$(as_peer "$(disk_with "*%2Fupload%2F*$upload")" "%00kvnode/upload/bucket/completed%00$upload" -X DELETE)"
   configure all sweeps '[Cluster]' PartRetention=1s
   for node in "${NODES[@]}"; do reload_and_wait "$node"; done
   eventually 60 has_copies "*$upload%2F00001" 0
-  has_copies "*$open%2F00001" 3
+  has_copies "*$open%2F00001" "$COPIES"
 }
 
-# bats test_tags=slow
+# open_parts N|?: the files of parts that are arriving. They have their full size from the start.
+open_parts() { find_in "$1" staging -type f -name '[0-9]*' -size "${PART_BYTES}c"; }
+
+has_open_part() { has_part_files 3 && (($(open_parts '?' | wc -l) >= 3)); }
+
+# bats test_tags=slow,only:readme
 @test "a PUT in parts frees its space soon after its node was killed, and a slow one keeps it" {
-  start_three_copies
   # The type that marks the records of such PUTs.
   assert_equal 200 "$(s3 1 'bucket/typed?uploads' -X POST -H 'Content-Type: application/vnd.kvnode.lease')"
-  send_beginning 2 slow
+  # A PUT fails with the host that coordinates its open part, and parts are placed at random. So node 2 must own that part.
+  until send_beginning 2 slow && eventually 60 has_open_part && [[ $(open_parts 2) ]]; do
+    exec {sending}>&-
+    eventually 60 has_part_files 0
+  done
   local slow=$sending
-  eventually 60 has_part_files 3
   send_beginning 1 killed
   eventually 60 has_part_files 6
   kill_node 1
   exec {sending}>&-
   start_node 1
+  await_cluster
   local offset=$((PART_BYTES + 1000))
   trickle() {
     bytes_of "$LARGE" "$offset" 1 >&"$slow"
@@ -102,9 +119,8 @@ leftovers() { curl --silent --fail "$(url 2 '?leftovers')" | jq -r '[.[]] | join
   grep -F '<Key>typed</Key>' body
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:readme
 @test "an upload is not given up while an owner of its key is down, which may have its list" {
-  start_three_copies
   random_file piece 300000
   assert_equal 201 "$(http -T piece -H 'Upload-Complete: ?0' "$(url 1 key)")"
   eventually 20 has_part_files 3

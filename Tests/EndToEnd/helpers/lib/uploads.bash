@@ -1,20 +1,6 @@
 # shellcheck shell=bash disable=SC2034
 # What the suites about uploads in parts and about copies share. To be loaded after support.bash and parts.bash.
 
-# start_three_copies [SETTING...]: four nodes with three copies of each value, those settings of [Cluster], and a bucket.
-start_three_copies() {
-  local node
-  cd "$BATS_TEST_TMPDIR" || return
-  CLUSTER=$PWD/cluster
-  require_free_ports
-  write_configurations
-  configure all copies '[Cluster]' Replicas=3 SplitAbove=64M "$@"
-  be_patient
-  start_cluster
-  for node in "${NODES[@]}"; do eventually 60 is_settled "$node"; done
-  assert_equal 200 "$(s3 1 bucket -X PUT)"
-}
-
 # start_lone_node: a node without peers, so that all steps of a request are its own.
 start_lone_node() {
   cd "$BATS_TEST_TMPDIR" || return
@@ -25,8 +11,6 @@ start_lone_node() {
     "DataDirectory=$CLUSTER/node1" MinFree=0 >"$CLUSTER/node1.conf"
   start_node 1
 }
-
-is_settled() { curl --silent "$(url "$1" '?status')" | jq -e '.layout and (.progress | not)' >/dev/null; }
 
 # s3 N PATH CURL-ARGUMENT...: prints the status; the answer is in `body`.
 s3() { http --max-time 200 -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "${@:3}" "$(url "$1" "$2")" || true; }

@@ -20,6 +20,9 @@ SHARED_KEYS = 16
 OWN_KEYS = 4
 VALUE_BYTES_MAX = 200_000
 PATIENCE_SECONDS = 60
+TOKEN = os.environb.get(b"KVNODE_TOKEN")
+AUTH_LINE = b"AUTH %s\n" % TOKEN if TOKEN else b""
+AUTHORIZATION = b"Authorization: Bearer %s\r\n" % TOKEN if TOKEN else b""
 
 
 def value(client, number, size):
@@ -61,7 +64,7 @@ class Classic:
     async def ask(self, line, body=b""):
         reader, writer = await connect(self.chance)
         try:
-            writer.write(line + b"\n" + body)
+            writer.write(AUTH_LINE + line + b"\n" + body)
             await writer.drain()
             if line.startswith(b"PUT"):
                 writer.write_eof()
@@ -99,7 +102,7 @@ class HTTP:
         if self.stream is None:
             self.stream = await connect(self.chance)
         reader, writer = self.stream
-        writer.write(b"%s /%s HTTP/1.1\r\nHost: x\r\n%s\r\n%s" % (method, target, fields, body))
+        writer.write(b"%s /%s HTTP/1.1\r\nHost: localhost\r\n%s\r\n%s" % (method, target, AUTHORIZATION + fields, body))
         await writer.drain()
         head = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1").split("\r\n")
         status = int(head[0].split(" ")[1])
