@@ -6,18 +6,45 @@ load ../helpers/lib/support
 load ../helpers/lib/layout
 load ../helpers/lib/parts
 load ../helpers/lib/kvctl
+load ../helpers/lib/setups
 
 setup() {
-  prepare_splitting_cluster
+  enter_test
+  export XDG_CACHE_HOME=$PWD/cache
+  prepare_cluster usual
+  configure all parts '[Cluster]' SplitAbove=64M PartRetention=1s
+}
+
+# With disks, only a running cluster knows the owners.
+start_with_film() {
+  start_cluster
+  make_film
+}
+
+make_film() {
   key=$(key_owned_by 1 films/film)
   mkdir source
   film=source/${key#films/}
   yes "$key" | head -c $((PART_BYTES + 1000)) >"$film"
 }
 
-teardown() { kill_cluster; }
+teardown() { remove_cluster; }
 
-store_film() { curl --silent --show-error --fail --upload-file "$film" "$(url 2 "$key")"; }
+store_film() {
+  curl --silent --show-error --fail --upload-file "$film" "$(url 2 "$key")"
+  on_all_copies has_part_files $((2 * COPIES))
+}
+
+# The copies of the part of 1000 bytes.
+last_part() { part_files | xargs ls -S | tail -n "$COPIES" | sort; }
+
+# host_of FILE
+host_of() { grep -oP '/node\K\d(?=/)' <<<"$1"; }
+
+# Removes all copies of a part. By hand, that part is not on the host of the list.
+lose_part() {
+  if [[ $SETUP == by-hand ]]; then choose_part && rm "$part"; else last_part | xargs rm; fi
+}
 
 # Sets `part` to the file of a part that is not on the host of the list, and `host` to its node. No host gets both parts.
 choose_part() {
@@ -28,10 +55,19 @@ choose_part() {
 # on N ARGUMENT...: kvctl on the host of node N.
 on() { "$KVCTL" "${@:2}" --config "$CLUSTER/node$1.conf"; }
 
-# quarantine N FILE: the file rots, and a check finds it.
+# quarantine FILE...: the files rot, and checks find them.
 quarantine() {
-  printf rot | dd of="$2" bs=1 seek=500 conv=notrunc status=none
-  ends_with 3 on "$1" check --repair
+  local file
+  for file; do printf rot | dd of="$file" bs=1 seek=500 conv=notrunc status=none; done
+  for file; do ends_with 3 on "$(host_of "$file")" check --repair; done
+}
+
+# quarantine_value KEY FILE: all its copies, which have those bytes.
+quarantine_value() {
+  local copies
+  on_all_copies has_all_copies "$1" "${1/\//%2F}" "$2"
+  mapfile -t copies < <(value_files "$1" "${1/\//%2F}")
+  quarantine "${copies[@]}"
 }
 
 # is_listed_as_damaged true|false KEY
@@ -46,16 +82,16 @@ is_mended() {
   kvctl check
 }
 
+# bats test_tags=only:by-hand
 @test "a check finds a list that lacks a part, listings and status report it, and sync stores the value again" {
-  start_cluster
+  start_with_film
   store_film
   kvctl check
-  choose_part
-  rm "$part"
+  lose_part
   ends_with 3 kvctl check
-  assert_matches "^damaged: values/../films%2F[^ ]* \(key $key\): its part at byte [0-9]+ is missing or damaged" "$output"
+  assert_matches "(^|"$'\n'")damaged: ([^ ]*/kvnode/)?values/../films%2F[^ ]* \(key $key\): its part at byte [0-9]+ is missing or damaged" "$output"
   ends_with 1 kvctl status
-  assert_matches 'node1: 1 value in parts lacks a part' "$output"
+  assert_matches 'node1: (disk [12]: )?1 value in parts lacks a part' "$output"
   ends_with 0 kvctl ls -l films/
   assert_matches "^ +0!  [^ ]+  $key$" "$output"
   assert_matches '1 value is damaged' "$stderr"
@@ -64,9 +100,23 @@ is_mended() {
   kvctl status
 }
 
-# bats test_tags=slow
+# bats test_tags=only:readme
+@test "a part that has lost a copy, or whose copy rots, is served from the others, and the rotten copy is mended" {
+  local copies node
+  start_with_film
+  store_film
+  mapfile -t copies < <(last_part)
+  quarantine "${copies[0]}"
+  gives "$(host_of "${copies[0]}")" "$key" "$film"
+  eventually 60 cmp "${copies[0]}" "${copies[1]}"
+  rm "${copies[1]}"
+  for node in "${HOSTS[@]}"; do gives "$node" "$key" "$film"; done
+  is_listed_as_damaged false "$key"
+}
+
+# bats test_tags=slow,only:by-hand
 @test "a part that was lost with a disk is noticed without a check, and put -r stores the value again" {
-  start_cluster
+  start_with_film
   store_film
   choose_part
   kill_node "$host"
@@ -85,31 +135,30 @@ is_mended() {
   is_mended
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:clusters
 @test "a GET that finds a part missing has the value marked" {
-  start_cluster
+  start_with_film
   store_film
   # The passes after the start are over.
   kvctl check
-  rm "$(part_files | xargs ls -S | tail -n 1)"
+  last_part | xargs rm
   run ! gives 3 "$key" "$film"
   eventually 30 is_listed_as_damaged true "$key"
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:clusters
 @test "adopt stores a value again that lacks a part or was quarantined, and no other in its place unless it is told to" {
   local same other
+  start_with_film
   same=$(key_owned_by 2 films/same) other=$(key_owned_by 1 films/other)
   random_file "source/${same#films/}" 2000
   random_file newer 2000
-  start_cluster
   store_film
   kvctl adopt source films
   put 1 "$other" newer
-  choose_part
-  rm "$part"
-  quarantine 2 "$(value_file "$same" "${same/\//%2F}")"
-  quarantine 1 "$(value_file "$other" "${other/\//%2F}")"
+  lose_part
+  quarantine_value "$same" "source/${same#films/}"
+  quarantine_value "$other" newer
   is_listed_as_damaged true "$same"
   echo older >"source/${other#films/}"
   ends_with 5 kvctl adopt source films
@@ -122,8 +171,8 @@ is_mended() {
 
 @test "adopt stores a file as it is, also if it looks like a packed value or a list of parts" {
   local name packed
+  start_with_film
   packed=$(key_owned_by 1 packed)
-  start_cluster
   put 1 "$packed" <(head -c 100000 "$film")
   kvctl compress --older-than 0
   mkdir files
@@ -150,29 +199,30 @@ leaves() {
   eventually 60 is_settled "$version" "${others[@]}"
 }
 
+# bats test_tags=only:by-hand
 @test "a quarantined part has its value marked, and does not keep its host from leaving" {
-  start_cluster
+  start_with_film
   store_film
   kvctl check
   choose_part
-  quarantine "$host" "$part"
+  quarantine "$part"
   is_listed_as_damaged true "$key"
   leaves "$host"
   eventually 30 is_listed_as_damaged true "$key"
   [[ -n $(find "$CLUSTER/node$host/quarantine" -size +0) ]]
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "nor does the mark of a deleted value's part, or of an upload's record, whose file is gone from quarantine" {
   local record
-  start_cluster
+  start_with_film
   store_film
   choose_part
   http -X POST -H 'Upload-Complete: ?0' --data-binary unfinished "$(url 1 "$(key_owned_by "$host" upload)")"
   record=$(find "$CLUSTER/node$host/values" -name '*%2Fopen%2F*')
   kill_node "$host"
   echo rot >>"$record"
-  quarantine "$host" "$part"
+  quarantine "$part"
   rm "$CLUSTER/node$host"/quarantine/*
   del 1 "$key"
   start_node "$host"
@@ -180,27 +230,33 @@ leaves() {
   has_no_records
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:clusters
 @test "with three copies a part stays while a host that is down may have the last intact copy" {
-  local node files=()
-  rm -rf "$CLUSTER"/node?
-  for node in 1 2 3; do list_copies "$node" 3 1 2 3; done
-  for node in 1 2 3; do launch_node "$node"; done
-  eventually 120 is_settled 0 1 2 3
+  local node files last COPIES=3
+  if [[ $SETUP == readme ]]; then
+    start_cluster
+  else
+    HOSTS=(1 2 3)
+    rm -rf "$CLUSTER"/node?
+    for node in 1 2 3; do list_copies "$node" 3 1 2 3; done
+    for node in 1 2 3; do launch_node "$node"; done
+    eventually 120 is_settled 0 1 2 3
+  fi
+  make_film
   store_film
-  eventually 60 has_part_files 6
   kill_cluster
-  mapfile -t files < <(part_files | xargs ls -S | tail -n 3 | sort)
-  for node in 1 2; do
-    quarantine "$node" "${files[node - 1]}"
-    start_node "$node"
+  mapfile -t files < <(last_part)
+  last=$(host_of "${files[2]}")
+  quarantine "${files[@]:0:2}"
+  for node in "${HOSTS[@]}"; do
+    if ((node != last)); then start_node "$node"; fi
   done
   # A node that keeps the part says nothing. By then it has had several turns.
-  eventually 30 has_run_for 2 12
-  start_node 3
+  eventually 30 has_run_for "$(host_of "${files[1]}")" 12
+  start_node "$last"
   eventually 120 has_part_files 6
   gives 1 "$key" "$film"
-  on 2 check
+  on "$(host_of "${files[1]}")" check
 }
 
 has_run_for() { (($(status "$1" uptime) >= $2)); }
@@ -223,9 +279,10 @@ await_sweep() {
   eventually 30 has_part_files "$before"
 }
 
+# bats test_tags=only:by-hand
 @test "a value in parts is served from directories that were copied without attributes, and keeps its parts" {
   configure 4 cache '[Node]' Cache=100M
-  start_cluster
+  start_with_film
   store_film
   lose_attributes 1
   assert_equal "200 $((PART_BYTES + 1000)) " "$(http --head "$(url 2 "$key")") $(field Content-Length) $(field ETag)"
@@ -241,9 +298,9 @@ await_sweep() {
   kvctl check
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "parts stay if an earlier release has taken their list for a client's value" {
-  start_cluster
+  start_with_film
   store_film
   kill_node 1
   setfattr -x user.kvnode.type "$(value_file "$key" "${key/\//%2F}")"
@@ -254,8 +311,9 @@ await_sweep() {
   eventually 30 has_part_files 0
 }
 
+# bats test_tags=only:by-hand
 @test "a condition is not judged while the disk fails to read the list" {
-  start_cluster
+  start_with_film
   assert_equal 201 "$(http --upload-file "$film" "$(url 2 "$key")")"
   tag=$(field ETag)
   inject 1 fgetxattr:error=EIO
