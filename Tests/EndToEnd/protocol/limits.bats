@@ -3,23 +3,48 @@
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
+load ../helpers/lib/setups
 
 # What node 1 says to whom it has no place for.
 TOO_MANY='ERROR: node1: too many connections, try again later (MaxConnections=)'
 
+# With disks only a running cluster knows the owners, and a crowd must come before the other hosts. All tests get the same layout.
+setup_file() {
+  prepare_cluster open
+  if [[ $SETUP == readme ]]; then start_cluster; fi
+  key=$(key_owned_by 1 key) other=$(key_owned_by 2 other)
+  export key other
+  remove_cluster
+}
+
 setup() {
-  prepare_test_cluster
-  cd "$BATS_TEST_TMPDIR" || return
+  enter_test
+  prepare_cluster open
+  # For the admin port.
+  if [[ $SETUP == readme ]]; then show_key; fi
   # No connection ends because its time is up.
   configure all timeouts '[Limits]' HeaderTimeout=1h IdleTimeout=1h ConnectTimeout=60s
-  key=$(key_owned_by 1 key)
-  other=$(key_owned_by 2 other)
 }
 
 teardown() {
   touch "$BATS_TEST_TMPDIR/leave"
-  kill_cluster
+  remove_cluster
 }
+
+# start_quorum: with copies, starts those of nodes 1 to 3 that do not run. Without node 4, node 2 is needed for the other key.
+start_quorum() {
+  local node started=()
+  if ((COPIES == 1)); then return; fi
+  for node in 1 2 3; do
+    if [[ -e $CLUSTER/node$node.pid ]] && ! node_is_gone "$node"; then continue; fi
+    launch_node "$node"
+    started+=("$node")
+  done
+  for node in "${started[@]}"; do eventually 60 ask_as_main "$node" "$other?list" --output /dev/null; done
+}
+
+# start_relay: node 1, unless it runs for the quorum.
+start_relay() { if ((COPIES == 1)); then start_node 1; fi; }
 
 # await_free_places NODE: a connection keeps its place for a moment after its answer. The admin port tells without taking one.
 await_free_places() { eventually 10 has_metric "$1" kvnode_connections 0; }
@@ -34,6 +59,7 @@ start_crowd() {
     >crowd.out 2>crowd.err 3>&- </dev/null &
   crowd=$!
   eventually 30 test -e arrived
+  start_quorum
 }
 
 end_crowd() {
@@ -102,6 +128,7 @@ is_relaying() {
   has_staged 2 1
 }
 
+# bats test_tags=only:by-hand
 @test "a relayed request that its owner has no connection for says so" {
   configure 2 limits '[Limits]' MaxConnections=1
   start_node 2
@@ -136,6 +163,7 @@ is_relaying() {
   assert_equal '' "$(cut -d ' ' -f 2- crowd.out | grep -vxF "$TOO_MANY" || true)"
 }
 
+# bats test_tags=only:by-hand
 @test "no open file left: the node does not spin, and serves again when there are" {
   # A node has more threads, and so more descriptors, where there are more processors.
   local files=$((40 + 16 * $(nproc)))
@@ -191,7 +219,9 @@ full() { echo "ERROR: node$1: too many connections, try again later (MaxConnecti
 # store_other: a value on node 2, without the help of node 1, which keeps connections to it.
 store_other() {
   echo value >value
+  start_quorum
   assert_equal "$other" "$(put 2 "$other" value)"
+  if ((COPIES > 1)); then kill_node 1 && kill_node 3; fi
 }
 
 # statuses NODE COUNT: the statuses of so many GETs of node 2's key through a node, each once.
@@ -223,14 +253,14 @@ has_ended() { process_is_gone "$(cat "$1.pid")"; }
 # header NAME: of what ask_owner got.
 header() { tr -d '\r' <asker.out | sed -n "1,/^\$/s/^$1: //Ip"; }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:clusters
 @test "an owner that has no place for clients still takes what other nodes relay to it" {
   configure 2 limits '[Limits]' MaxConnections=4
   start_node 2
   store_other
   start_crowd 4 2
   eventually 10 turns_clients_away
-  start_node 1
+  start_relay
   assert_equal 200 "$(statuses 1 10)"
   cmp value got
   turns_clients_away
@@ -239,14 +269,14 @@ header() { tr -d '\r' <asker.out | sed -n "1,/^\$/s/^$1: //Ip"; }
   assert_equal 200 "$(statuses 1 50)"
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:clusters
 @test "a moment of too many connections at an owner spoils no relayed request for good" {
   configure 2 limits '[Limits]' MaxConnections=4
   start_node 2
   store_other
   start_crowd 4 2
   eventually 10 turns_clients_away
-  start_node 1
+  start_relay
   # Whatever comes of these, it is over when the four have gone.
   statuses 1 5 >&2
   end_crowd
@@ -254,13 +284,14 @@ header() { tr -d '\r' <asker.out | sed -n "1,/^\$/s/^$1: //Ip"; }
   assert_equal 200 "$(statuses 1 50)"
 }
 
+# bats test_tags=only:clusters
 @test "silent clients past every limit shut out no relay" {
   configure 2 limits '[Limits]' MaxConnections=8
   start_node 2
   store_other
   start_crowd 200 2
   eventually 10 turns_clients_away
-  start_node 1
+  start_relay
   assert_equal 200 "$(statuses 1 10)"
   cmp value got
   end_crowd
@@ -268,7 +299,7 @@ header() { tr -d '\r' <asker.out | sed -n "1,/^\$/s/^$1: //Ip"; }
   assert_equal 200 "$(statuses 1 50)"
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:clusters
 @test "past every limit a client is told in its own dialect which node is full" {
   configure 2 limits '[Limits]' MaxConnections=8
   start_node 2
@@ -286,7 +317,7 @@ header() { tr -d '\r' <asker.out | sed -n "1,/^\$/s/^$1: //Ip"; }
   eventually 20 serves_clients
 }
 
-# bats test_tags=slow
+# bats test_tags=slow,only:by-hand
 @test "whoever asks takes the place of a client that is idle after its request, who is told nothing" {
   configure 2 limits '[Limits]' MaxConnections=1
   start_node 2
@@ -301,6 +332,7 @@ header() { tr -d '\r' <asker.out | sed -n "1,/^\$/s/^$1: //Ip"; }
   assert_equal $'HTTP/1.1 200 OK\r' "$(grep '^HTTP/1\.1 ' idler.out)"
 }
 
+# bats test_tags=only:clusters
 @test "a client that is refused in HTTP is told that the connection ends, and it does" {
   configure 2 limits '[Limits]' MaxConnections=4
   start_node 2
