@@ -12,6 +12,8 @@ import sys
 import threading
 import time
 
+from history import AUTH_FIELD, AUTH_LINE
+
 PORT = 7776
 TIMEOUT_SECONDS = 20
 DATA = os.urandom(2 << 20)
@@ -41,7 +43,7 @@ def talk(host, *parts, half_close=True, read=True):
 
 
 def http(method, target, *fields):
-    lines = ["%s %s HTTP/1.1" % (method, target), "Host: test", *fields, "", ""]
+    lines = ["%s %s HTTP/1.1" % (method, target), AUTH_FIELD + "Host: 127.0.0.1", *fields, "", ""]
     return "\r\n".join(lines).encode()
 
 
@@ -56,17 +58,17 @@ class Mix:
         return DATA[:self.r.choice((0, 1, 1000, 60_000, 300_000, 2 << 20))]
 
     def put(self, host):
-        talk(host, b"PUT %s\n" % self.key().encode(), self.data())
+        talk(host, AUTH_LINE + b"PUT %s\n" % self.key().encode(), self.data())
 
     def put_stated(self, host):
         data = self.data()
-        talk(host, b"PUT %s %d\n" % (self.key().encode(), len(data)), data)
+        talk(host, AUTH_LINE + b"PUT %s %d\n" % (self.key().encode(), len(data)), data)
 
     def get(self, host):
-        talk(host, b"GET %s\n" % self.key().encode())
+        talk(host, AUTH_LINE + b"GET %s\n" % self.key().encode())
 
     def delete(self, host):
-        talk(host, b"DEL %s\n" % self.key().encode())
+        talk(host, AUTH_LINE + b"DEL %s\n" % self.key().encode())
 
     def put_http(self, host):
         data = self.data()
@@ -84,24 +86,24 @@ class Mix:
 
     def put_reset(self, host):
         with connect(host) as connection:
-            connection.sendall(b"PUT %s\n" % self.key().encode() + self.data())
+            connection.sendall(AUTH_LINE + b"PUT %s\n" % self.key().encode() + self.data())
             reset(connection)
 
     def put_short(self, host):
-        talk(host, b"PUT %s 3000000\n" % self.key().encode(), self.data())
+        talk(host, AUTH_LINE + b"PUT %s 3000000\n" % self.key().encode(), self.data())
 
     def put_http_short(self, host):
         talk(host, http("PUT", "/" + self.key(), "Content-Length: 3000000"), self.data())
 
     def put_too_long(self, host):
-        talk(host, b"PUT %s 100\n" % self.key().encode(), DATA)
+        talk(host, AUTH_LINE + b"PUT %s 100\n" % self.key().encode(), DATA)
 
     def put_chunks_of_rubbish(self, host):
         talk(host, http("PUT", "/" + self.key(), "Transfer-Encoding: chunked"), b"5\r\nhello\r\nzz\r\n", self.data())
 
     def get_and_leave(self, host):
         with connect(host) as connection:
-            connection.sendall(b"GET %s\n" % self.key().encode())
+            connection.sendall(AUTH_LINE + b"GET %s\n" % self.key().encode())
             connection.recv(1000)
 
     def get_and_reset(self, host):
@@ -119,13 +121,13 @@ class Mix:
         connect(host).close()
 
     def half_a_line(self, host):
-        talk(host, b"PUT mix", half_close=self.r.random() < 0.5, read=False)
+        talk(host, AUTH_LINE + b"PUT mix", half_close=self.r.random() < 0.5, read=False)
 
     def nonsense(self, host):
         talk(host, self.r.choice((b"HELLO\n", b"\0" * 5000, b"GET\n", b"GET / HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n")))
 
     def gigantic_head(self, host):
-        talk(host, b"GET /a HTTP/1.1\r\nHost: test\r\nX: " + b"y" * 200_000)
+        talk(host, b"GET /a HTTP/1.1\r\nHost: 127.0.0.1\r\nX: " + b"y" * 200_000)
 
 
 def main():
