@@ -21,6 +21,10 @@ look() { timeout 850 /usr/bin/python3 "$HELPERS/clients/page_$1.py" "${@:2}" 3>&
 
 # New nodes have three copies of each value from the beginning; others would have to make them.
 start_with_copies() {
+  if [[ $SETUP == readme ]]; then
+    start_cluster
+    return
+  fi
   rm -rf "$CLUSTER"/node?
   configure all copies '[Cluster]' Replicas=3
   start_cluster
@@ -31,12 +35,16 @@ has_copies() { [[ $(curl --silent 'http://127.0.0.1:7776/?layout' | jq .current.
 
 has_layout() { curl --silent --fail --output has_layout "http://127.0.0.1:$PORT/?layout"; }
 
-# bats test_tags=slow,only:by-hand
+# bats test_tags=slow,only:clusters
 @test "the admin port shows the cluster and when a disk will be full, and leads to the values" {
+  local store
   # In the last week node 2 has used a fifth of what is free now.
-  printf 'kvnode growth 1\n%s 0\n%s %s\n' $((EPOCHSECONDS - 7 * 86400)) $((EPOCHSECONDS - 60)) \
-    $(($(stat --file-system --format '%a * %S' "$CLUSTER") / 5)) >"$CLUSTER/node2/growth"
+  for store in $(stores 2); do
+    printf 'kvnode growth 1\n%s 0\n%s %s\n' $((EPOCHSECONDS - 7 * 86400)) $((EPOCHSECONDS - 60)) \
+      $(($(stat --file-system --format '%a * %S' "$store") / 5)) >"$store/growth"
+  done
   start_cluster
+  if [[ $SETUP == readme ]]; then show_key; fi
   look cluster admin node2
 }
 
@@ -56,7 +64,7 @@ has_layout() { curl --silent --fail --output has_layout "http://127.0.0.1:$PORT/
   look cluster crowd
 }
 
-# bats test_tags=slow,only:by-hand
+# bats test_tags=slow,only:clusters
 @test "a host that is killed is an alarm with a remedy, and a node that is killed leads to the others" {
   start_with_copies
   look cluster glance "$(node_pid 3)" "$(node_pid 1)"
@@ -121,7 +129,7 @@ EOF
   look cluster keyboard
 }
 
-# bats test_tags=slow,only:by-hand
+# bats test_tags=slow,only:clusters
 @test "a key that cannot be decided is marked beside the others" {
   local number=0
   start_with_copies
@@ -185,10 +193,11 @@ EOF
   look strangers odd "$PWD" "${KVNODE%/*}/kvctl"
 }
 
-# bats test_tags=slow,only:by-hand
+# bats test_tags=slow,only:clusters
 @test "nothing runs that stands in keys, types, values and what another node says" {
   start_with_copies
-  look strangers hostile "$(node_pid 4)"
+  if [[ $SETUP == readme ]]; then certificate=$CLUSTER/node4/host.pem; fi
+  look strangers hostile "$(node_pid 4)" "${certificate-}"
 }
 
 # bats test_tags=slow,only:by-hand
@@ -197,12 +206,17 @@ EOF
   look strangers foreign
 }
 
-# bats test_tags=slow,only:by-hand
+# bats test_tags=slow,only:clusters
 @test "it asks for a token, keeps it for the tab alone, and forgets it" {
-  kvctl=${KVNODE%/*}/kvctl
-  token=$("$kvctl" token new looker --allow all --file "$PWD/tokens")
-  configure all tokens '[Access]' "Tokens=$PWD/tokens" Anonymous=none AllowedPeers=127.0.0.0/8
-  start_cluster
+  if [[ $SETUP == readme ]]; then
+    configure all closed '[Access]' Anonymous=none
+    start_cluster
+    token=$(kvctl token new looker --allow all)
+  else
+    token=$("$KVCTL" token new looker --allow all --file "$PWD/tokens")
+    configure all tokens '[Access]' "Tokens=$PWD/tokens" Anonymous=none AllowedPeers=127.0.0.0/8
+    start_cluster
+  fi
   look strangers token "$token"
 }
 

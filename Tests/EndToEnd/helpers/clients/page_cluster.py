@@ -19,8 +19,11 @@ from selenium.webdriver.common.keys import Keys
 def admin(growing=None):
     """The port for the administrator has the page too, and leads to the values. The disk of the host `growing` fills up."""
     with Browser("http://127.0.0.1:7777/") as page:
+        if token := os.environ.get("KVNODE_TOKEN"):
+            page.until_text("#token-dialog", "Enter a token to continue.")
+            page.type("#token-input", token + "\n")
         page.until_text("#alarm-summary", "All is well: all 4 hosts answer")
-        assert len(page.all("#hosts tr")) == 4
+        assert len(page.all("#hosts tr:not(.disk)")) == 4
         if growing:
             page.until_text("#host-" + growing, ", full in about ")
             assert page.text("#hosts").count("full in") == 1

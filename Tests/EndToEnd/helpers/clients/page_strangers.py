@@ -3,6 +3,7 @@
 import http.server
 import os
 import signal
+import ssl
 import subprocess
 import sys
 import threading
@@ -56,7 +57,7 @@ def odd(folder, kvctl):
             assert fetch(urllib.parse.unquote_to_bytes(encoded)) is None, encoded
 
 
-def take_place(victim, handler):
+def take_place(victim, handler, certificate):
     """Serves where a node has been, once it is gone."""
     os.kill(int(victim), signal.SIGKILL)
     deadline = time.monotonic() + 30
@@ -67,12 +68,18 @@ def take_place(victim, handler):
         except OSError:
             assert time.monotonic() < deadline
             time.sleep(0.02)
+    if certificate:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(certificate)
+        context.set_alpn_protocols(["kvnode"])
+        server.socket = context.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
     threading.Thread(target=server.serve_forever, daemon=True).start()
     return server
 
 
-def hostile(victim):
-    """Nothing runs that stands in keys, types, values and what another node says. That is in the place of node 4."""
+def hostile(victim, certificate):
+    """Nothing runs that stands in keys, types, values and what another node says. That is in the place of node 4, with its
+    certificate if it has one."""
     store(ATTACK.encode(), ATTACK.encode(), "text/html")
     store(b"type", b"x", "text/plain;" + ATTACK)
     store(b"javascript:alert(1)/x", b"x")
@@ -94,7 +101,7 @@ def hostile(victim):
         def log_message(self, *_):
             pass
 
-    neighbour = take_place(victim, Neighbour)
+    neighbour = take_place(victim, Neighbour, certificate)
     with Browser(NODE + "/") as page:
         page.until_text("#hosts", "onerror")
         page.click("nav a", "Values")
