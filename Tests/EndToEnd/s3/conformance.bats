@@ -4,24 +4,21 @@
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
-load ../helpers/lib/s3
+load ../helpers/lib/setups
 
 # All of them together take some ten minutes.
 setup_file() { export BATS_TEST_TIMEOUT=3600; }
 
 setup() {
   if [[ ! ${S3TESTS-} ]]; then skip 'S3TESTS=DIR names no checkout of ceph/s3-tests'; fi
-  cd "$BATS_TEST_TMPDIR" || return
-  prepare_test_cluster
-  # New nodes have three copies of each value from the beginning; others would have to make them.
-  rm -rf "$CLUSTER"/node?
-  configure all copies '[Cluster]' Replicas=3
-  configure_s3 alt tenant iam
-  configure all anonymous '[Access]' Anonymous=none
+  local name
+  enter_test
+  prepare_cluster closed
   start_cluster
+  for name in alt tenant iam; do give_key "$name" all; done
 }
 
-teardown() { kill_cluster; }
+teardown() { remove_cluster; }
 
 # describe_cluster: what the tests are to know of the nodes, and of four people.
 describe_cluster() {
@@ -36,8 +33,9 @@ describe_cluster() {
 }
 
 describe_person() {
+  local secret=$MAIN_SECRET-$2
   printf '[%s]\ndisplay_name = %s\nuser_id = %s\nemail = %s@example.com\n' "$1" "$2" "$2" "$2"
-  printf 'api_name =\ntenant = testx\naccess_key = %s\nsecret_key = %s\n' "$2" "$SECRET"
+  printf 'api_name =\ntenant = testx\naccess_key = %s\nsecret_key = %s\n' "$2" "${secret%-main}"
 }
 
 # wanted: the names that must pass, without those that docs/s3.md gives a reason for.

@@ -1,46 +1,8 @@
 # shellcheck shell=bash disable=SC2034
 # What the suites of S3 share. To be loaded after support.bash.
 
-# Those of the access keys main, which may do all, and reader, which may not.
+# That of the access key main, which may do all.
 readonly SECRET=$MAIN_SECRET
-readonly READER_SECRET=another-secret-of-many-letters
-
-# configure_s3 [NAME...]: gives all nodes the access keys. Each NAME is a further key that may do everything, with the secret
-# of main. A client without a key may do only what the host's own clients may.
-configure_s3() {
-  local tokens=$CLUSTER/tokens secret=$CLUSTER/secret name
-  {
-    for name in main "$@"; do
-      echo "$name=sha256:$(printf %s "$name" | sha256sum | cut -d ' ' -f 1) s3:$SECRET all"
-    done
-    # It can add to a repository of restic, and destroy nothing in it.
-    echo "adder=sha256:$(printf adder | sha256sum | cut -d ' ' -f 1) s3:$SECRET read,list,create:restic/ delete:restic/locks/"
-    echo "reader=sha256:$(printf reader | sha256sum | cut -d ' ' -f 1) s3:$READER_SECRET read,list"
-  } >"$tokens"
-  head -c 32 /dev/urandom | base64 >"$secret"
-  chmod 600 "$tokens" "$secret"
-  configure all s3 '[Access]' "Tokens=$tokens" '[Cluster]' "Secret=$secret"
-}
-
-# start_copies_for_s3 [NAME...]: a cluster with three copies of each value on four nodes, for all tests of a file.
-start_copies_for_s3() {
-  export CLUSTER=$BATS_FILE_TMPDIR/cluster
-  mkdir "$CLUSTER"
-  require_free_ports
-  write_configurations
-  configure_s3 "$@"
-  configure all copies '[Cluster]' Replicas=3
-  be_patient
-  start_cluster
-  eventually 60 all_have_layout
-}
-
-all_have_layout() {
-  local node
-  for node in "${NODES[@]}"; do
-    curl --silent "http://$(node_address "$node"):$PORT/?status" | jq -e '.layout and (.progress | not)' || return 1
-  done
-}
 
 # make_tree: makes the directory TREE, which clients are to store.
 make_tree() {
