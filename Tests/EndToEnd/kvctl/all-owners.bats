@@ -1,4 +1,5 @@
 # kvctl fetches a large value from all its owners at once.
+# It makes three hosts by hand, on links that it can slow down: the certificates of the README's cluster are for the loopback addresses.
 
 # bats file_tags=slow
 
