@@ -88,9 +88,12 @@ struct PartListCheck: Worker {
       guard value.isDamaged || PartListLabel(parsing: value.contentType) != nil, let key = try? Key(value.key),
         !value.isDamaged || incomplete.finding(of: key) != nil
       else { return }
+      let wasKnown = incomplete.finding(of: key) != nil
       switch await values.examine(key) {
       case .complete: break
-      case .incomplete: report.furtherCount += incomplete.finding(of: key) == nil ? 1 : 0
+      case .incomplete where incomplete.finding(of: key) == nil: report.furtherCount += 1
+      // A listing shows what most owners say. One that cannot be told now is told by a later step.
+      case .incomplete: if !wasKnown, await !tellOwners(of: key) { incomplete.suspect(key) }
       case .unanswered: report.unansweredCount += incomplete.finding(of: key) == nil ? 1 : 0
       }
     }

@@ -82,7 +82,7 @@ is_mended() {
   kvctl check
 }
 
-# bats test_tags=only:by-hand
+# bats test_tags=only:clusters
 @test "a check finds a list that lacks a part, listings and status report it, and sync stores the value again" {
   start_with_film
   store_film
