@@ -10,6 +10,9 @@ import Logging
 ///
 /// Other processes do that, so their directories are all that tells of it.
 struct QuarantineWatch: Worker {
+  /// When each file was last changed, by its name. A name that repair has freed may be taken again before the next look.
+  private typealias Files = [String: Int64]
+
   /// How many damaged values are named in the log at a time.
   private static let namedMax = 20
   private static let recountPause = Geometry.period(seconds: 60)
@@ -21,7 +24,7 @@ struct QuarantineWatch: Worker {
   let pace: Duration
   /// Called for each damaged value: others may have them undamaged.
   let damaged: @Sendable (Key) -> Void
-  private var known: Set<String>?
+  private var known: Files?
   private var trouble = RepeatedError()
   /// When the values are counted again, because some could not be.
   private var recount: Instant?
@@ -45,36 +48,37 @@ struct QuarantineWatch: Worker {
 
   /// The first look, which waits for the groups that the index lacks.
   mutating func begin() async {
-    known = look(knowing: [])
+    known = look(knowing: [:])
     lastCheck.look()
     if let known, !known.isEmpty { logger.warning("\(Problem(.quarantined, figures: ["count": known.count]).line)") }
-    for name in known ?? [] { _ = note(name) }
+    for name in (known ?? [:]).keys { _ = note(name) }
     await countValues()
   }
 
   mutating func step() async {
     lastCheck.look()
     correctGuess()
-    guard let names = look(knowing: known ?? []), names != known else {
+    guard let files = look(knowing: known ?? [:]), files != known else {
       // A damaged value may have come and gone since the last look, if it was repaired at once.
       if store.exchangeTimes != exchangeTimes { recount = earliestRecount }
       if let recount, .now >= recount { await countValues() }
       return
     }
-    if let known { tell(names.subtracting(known).sorted()) }
-    known = names
+    if let known { tell(files.filter { known[$0.key] != $0.value }.keys.sorted()) }
+    known = files
     // An operator who empties quarantine/ may take the marks away too.
     store.lookAtDirectories()
     await countValues()
   }
 
-  /// The names of the values in quarantine/, of which some are known already.
-  private mutating func look(knowing known: Set<String>) -> Set<String>? {
+  /// The values in quarantine/, of which some are known already.
+  private mutating func look(knowing known: Files) -> Files? {
     do throws(SystemError) {
-      let names = Set(try store.dataDirectory.quarantine.names())
-      // A mark lies there for a moment, before it changes places with its value.
-      let found = names.filter { name in
-        known.contains(name) || !MovedKey.isOwnFile(name) && !isUnusedMark(name)
+      var found = Files()
+      for name in try store.dataDirectory.quarantine.names() where !MovedKey.isOwnFile(name) {
+        let changedAt = (try? store.dataDirectory.quarantine.status(of: name))?.changedAtNanoseconds ?? known[name] ?? 0
+        // A mark lies there for a moment, before it changes places with its value.
+        if known[name] == changedAt || !isUnusedMark(name) { found[name] = changedAt }
       }
       store.quarantinedCount = found.count
       return found
