@@ -122,6 +122,12 @@ package final class Topology: Sendable {
   /// Whether the others do without this node and what is on its disk, although the layout still names it.
   package let isGivenUp: Bool
 
+  /// Whether this is a data directory that gets no values, since other disks of its host do.
+  package var leavesValuesToDisks: Bool {
+    let storing = layout?.members.filter { $0.host == nodeName && $0.storesValues } ?? []
+    return !storing.isEmpty && !storing.contains { $0.name == nodeName }
+  }
+
   /// Whether the layout expects values on another disk under this one's name.
   package var standsForAbsentDisk: Bool {
     guard let layout, ownMember == nil else { return false }

@@ -159,8 +159,8 @@ package final class Store: Sendable {
     }
   }
 
-  /// Writes, syncs and removes a small file, to find out whether the disk answers and would take a value.
-  package func probe() throws(StoreError) {
+  /// Writes, syncs and removes a small file, to find out whether the disk answers and, with `forValues`, would take a value.
+  package func probe(forValues: Bool = true) throws(StoreError) {
     try checkWritable()
     try? makeSpace(for: 0)
     do throws(SystemError) {
@@ -174,7 +174,7 @@ package final class Store: Sendable {
     } catch {
       throw StoreError(writing: error)
     }
-    try makeSpace(for: 0)
+    if forValues { try makeSpace(for: 0) }
   }
 
   /// The most bytes of fields that can be kept beside a value here, once a probe has found out.

@@ -33,7 +33,7 @@ private final class StandInStore: CheckedStore {
 
   func fail(_ error: StoreError?) { state.withLock { $0.error = error } }
 
-  func probe() throws(StoreError) {
+  func probe(forValues: Bool) throws(StoreError) {
     let error = state.withLock { $0.error }
     if let error { throw error }
   }

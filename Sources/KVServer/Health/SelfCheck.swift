@@ -6,8 +6,8 @@ import Synchronization
 
 /// What a self-check needs of the store. A test can stand in for it.
 protocol CheckedStore: Sendable {
-  /// Writes, syncs and removes a small file.
-  func probe() throws(StoreError)
+  /// Writes, syncs and removes a small file. With `forValues` there must also be room above the reserve.
+  func probe(forValues: Bool) throws(StoreError)
   /// The space of the file system with the values.
   func space() throws(SystemError) -> Directory.Space
   /// Counts what the store does: while it grows, the store gets on.
@@ -42,11 +42,13 @@ final class SelfCheck: Sendable {
   private let tell: @Sendable (Health.Verdict) -> Void
   /// How many values lack their copy here for want of room.
   private let lackingRoomCount: @Sendable () -> Int
+  private let takesValues: @Sendable () -> Bool
   private let liveness = Mutex(Liveness())
 
   init(
     store: any CheckedStore, health: Health, metrics: Metrics, lanes: [IOExecutor], disk: IOExecutor,
     probe: IOExecutor, lackingRoomCount: @escaping @Sendable () -> Int = { 0 },
+    takesValues: @escaping @Sendable () -> Bool = { true },
     tell: @escaping @Sendable (Health.Verdict) -> Void
   ) {
     self.store = store
@@ -56,6 +58,7 @@ final class SelfCheck: Sendable {
     self.disk = disk
     self.probe = probe
     self.lackingRoomCount = lackingRoomCount
+    self.takesValues = takesValues
     self.tell = tell
   }
 
@@ -87,7 +90,7 @@ final class SelfCheck: Sendable {
     let (verdict, space) = await withTaskExecutorPreference(probe) { () -> (Health.Verdict, Directory.Space) in
       let verdict: Health.Verdict
       do throws(StoreError) {
-        try store.probe()
+        try store.probe(forValues: takesValues())
         verdict = verdictOfWritableDisk
       } catch {
         switch error {

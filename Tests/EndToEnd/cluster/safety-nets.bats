@@ -265,3 +265,19 @@ are_intact() {
   run ! "$KVCTL" check --repair --rate 300K --config "$CLUSTER/$(grep -oP 'node\d(?=/disk)' <<<"$file").conf"
   eventually 60 are_intact 6
 }
+
+is_full() { kvctl disk list | grep -E "^$1 +full "; }
+
+# bats test_tags=only:readme
+@test "a system disk with less than MinFree= does not make its host full, and the other disks do" {
+  local system=$CLUSTER/mnt/system
+  mkdir "$system"
+  mkfs.ext4 -q -d "$CLUSTER/data1" system.img 100M >/dev/null
+  mount -o loop system.img "$system"
+  configure 1 room '[Node]' MinFree=1G "DataDirectory=$system"
+  start_cluster
+  eventually 30 curl --silent --fail http://127.0.0.1:7777/healthz
+  eventually 30 kvctl status
+  fallocate --length 15G "$CLUSTER/mnt/node1/disk1/ballast"
+  eventually 30 is_full node1/1
+}
