@@ -57,7 +57,7 @@ is_narrow() { ! LC_ALL=C.UTF-8 grep -E '.{81}' <<<"$output"; }
   configure 2 full '[Node]' MinFree=1000T
   kill_node 2
   start_node 2
-  eventually 30 is_full 2
+  eventually 30 reports 2 'disk_full critical'
   on_terminal "$KVCTL" status --node 127.0.0.1
   assert_matches "^node2[^.]* ha(s a|ve) full disks? and accepts? no uploads. All values can still be read and written. .* must stay free" "${output//$'\n'/ }"
   assert_matches 'Room for 0 B of values, until (the|a) disk of node2 is full' "$output"
@@ -117,8 +117,6 @@ kvctl_agrees() {
 
 # lacks_copies REASON: status gives that reason for missing copies.
 lacks_copies() { [[ $(kvctl status 2>&1) =~ "fewer copies than they should, for "[0-9]+" s: $1" ]]; }
-
-is_full() { [[ $(status "$1" health) == *"no space"* ]]; }
 
 # The hosts of the README's cluster all have the same keys.
 # bats test_tags=only:by-hand
