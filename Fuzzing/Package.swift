@@ -8,8 +8,8 @@ let strict: [SwiftSetting] = [
 
 /// One executable each: libFuzzer brings the main function. What each tests is told in its source.
 let fuzzTargets = [
-  "chunked-body", "classic-line", "configuration", "credential", "http-request", "http-response", "key-path",
-  "peer-text", "s3-body", "s3-form", "s3-request", "tokens-file", "value-attribute",
+  "backup-manifest", "chunked-body", "classic-line", "configuration", "credential", "http-request", "http-response",
+  "key-path", "peer-text", "s3-body", "s3-form", "s3-request", "tokens-file", "value-attribute",
 ]
 
 /// Has a fault that can only be found by following coverage into KVCore; `run --control` looks for it.
@@ -26,7 +26,8 @@ let package = Package(
     .target(name: "KVS3", dependencies: ["KVCore", "KVHTTP"], swiftSettings: strict),
     .target(name: "KVStore", dependencies: ["KVCore", "KVHTTP"], swiftSettings: strict),
     .systemLibrary(name: "CExpat"),
-    .target(name: "KVLinux", dependencies: ["KVCore", "CExpat"], swiftSettings: strict),
+    .systemLibrary(name: "CCrypto"),
+    .target(name: "KVLinux", dependencies: ["KVCore", "CCrypto", "CExpat"], swiftSettings: strict),
     .target(name: "FuzzSupport", dependencies: ["KVDialect", "KVCore", "KVHTTP"], swiftSettings: strict),
   ]
     + (fuzzTargets + [controlTarget]).map { name in

@@ -48,6 +48,8 @@ holds() {
 
 @test "the tokens' file holds what it promises, can be written anew, and no message repeats a token" { holds tokens-file; }
 
+@test "a backup's manifest reads back as it was written, and names no file outside /etc" { holds backup-manifest; }
+
 @test "every target of the fuzzing has a test here" {
   for target in "$REPOSITORY"/Fuzzing/corpora/*; do
     grep -qE "holds ${target##*/}\b" "$BATS_TEST_FILENAME"

@@ -1,0 +1,1 @@
+../../../Sources/KVLinux/Files/AuthenticationCodes.swift

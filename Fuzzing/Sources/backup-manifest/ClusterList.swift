@@ -1,0 +1,1 @@
+../../../Sources/kvctl/Setup/ClusterList.swift

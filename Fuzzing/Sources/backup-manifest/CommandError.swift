@@ -1,0 +1,1 @@
+../../../Sources/kvctl/Commands/CommandError.swift

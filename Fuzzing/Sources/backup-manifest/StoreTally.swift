@@ -1,0 +1,1 @@
+../../../Sources/kvctl/Backup/StoreTally.swift
