@@ -142,6 +142,7 @@ described() {
   assert_equal '' "$(kvctl compress --if-configured --older-than 0)"
   [ ! -e "$data/packing" ]
   assert_equal 1 "$(kvctl compress --older-than 0 --prefix logs/ --rate 100M --json | jq -s 'map(.values) | add')"
+  assert_equal "$(stores 1 | sort)" "$(kvctl compress --dry-run --json | jq -r .store | sort)"
   configure 1 packing '[Node]' Compression=zstd
   assert_equal '1 1' "$(kvctl compress --if-configured --older-than 0 --json | jq -s '(map(.values) | add), (map(.incompressible) | add)' | xargs)"
   kvctl compress --undo --prefix logs/

@@ -16,11 +16,6 @@ MAIN_SECRET=wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY
 source "$REPOSITORY/scripts/cluster.bash"
 
 # One cluster for all tests of a suite: for its setup_file and teardown_file, and its setup.
-start_suite_cluster() {
-  prepare_suite_cluster
-  start_cluster
-}
-
 start_patient_suite_cluster() {
   prepare_suite_cluster
   be_patient
