@@ -160,12 +160,29 @@ described() {
   for place in 8 $((length / 2)) $((length - 20)) $((length - 6)) end; do
     store "$key"
     pack 1
+    # With copies, the node might meet the damage first, and repair it.
+    if ((COPIES > 1)); then kill_node 1; fi
     if [[ $place == end ]]; then truncate --size -1 "$file"; else flip "$file" "$place"; fi
     if ((COPIES == 1)); then run ! curl --silent --fail --output /dev/null "$(url 2 "$key")"; fi
     ends_with 3 kvctl compress --undo
     ends_with 3 kvctl check --repair
     assert_matches "${LINE}damaged: (/.*/)?values/../$key .*moved to quarantine/" "$output"
-    if ((COPIES > 1)); then eventually 60 cmp --silent value "$file"; fi
+    if ((COPIES == 1)); then continue; fi
+    start_node 1
+    await_cluster
+    eventually 60 cmp --silent value "$file"
+  done
+}
+
+# ext4 gives each new copy the inode of an earlier one, and so the same name in quarantine/.
+# bats test_tags=only:readme
+@test "a copy that is damaged again right after its repair is repaired again" {
+  start_with_key
+  for _ in 1 2 3 4; do
+    store "$key"
+    flip "$file" 1000000
+    ends_with 3 kvctl check --repair
+    eventually 20 cmp --silent value "$file"
   done
 }
 
