@@ -19,8 +19,11 @@ extension NodeWorld {
       where files.count(where: { $0.contains { $0.key == key } }) < min(administrator.copies, files.count) {
         throw Unsettled("copies share a host without need")
       }
+      let removedDisks = statuses.flatMap(\.disks).filter { $0.state == .removed }.map(\.path)
       for host in installed {
-        if let name = try host.stagedNames().first { throw Unsettled("staging/ of \(host.name) keeps \(name)") }
+        if let name = try host.stagedNames(removedDisks: removedDisks).first {
+          throw Unsettled("staging/ of \(host.name) keeps \(name)")
+        }
       }
       for (place, host) in administrator.members.enumerated() {
         try await compareReports(of: host, statuses[place], with: files[place], values, versions)

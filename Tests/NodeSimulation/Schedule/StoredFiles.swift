@@ -68,8 +68,12 @@ extension SimulatedHost {
     return files
   }
 
-  func stagedNames() throws -> [String] {
-    try storePaths.flatMap { try Directory(path: "\($0)/\(StoreName.staging)").names() }
+  /// A power cut can bring the last probe back on a disk that is removed, and no node opens that disk again.
+  func stagedNames(removedDisks: [String] = []) throws -> [String] {
+    try storePaths.flatMap { path in
+      let isRemoved = removedDisks.contains { DiskFiles.storePath(on: $0) == path }
+      return try Directory(path: "\(path)/\(StoreName.staging)").names().filter { !isRemoved || $0 != "probe" }
+    }
   }
 
   private static func content(of file: consuming File, _ key: Key) throws -> StoredFile.Content? {
