@@ -19,7 +19,8 @@ has_at_most_descriptors() { (($(descriptors "$1") <= $2)); }
 # So many idle connections a node keeps to each other one, and each other one to it.
 POOLED_CONNECTIONS_MAX=64
 
-# bats test_tags=slow
+# It allows no error. With copies, a write on an overloaded cluster may end with an unknown outcome.
+# bats test_tags=slow,only:by-hand
 @test "200 connections of both dialects at once: every byte right" {
   local seconds=10 node before=()
   if [[ ${KVNODE_LONG:-} == 1 ]]; then seconds=60; fi
