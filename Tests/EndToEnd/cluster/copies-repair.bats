@@ -88,7 +88,7 @@ status_has() { status_text | grep -qE -- "$1"; }
   (($(metric 1 kvnode_keys_behind) > 0))
   start_node 3
   eventually 60 hold_the_same
-  for node in 1 2 3; do eventually 30 has_metric "$node" kvnode_keys_behind 0; done
+  eventually 30 has_nothing_to_repair 1 2 3
   (($(metric 3 kvnode_repaired_values_total) >= 40 && $(metric 3 kvnode_repaired_bytes_total) >= 2000000))
   eventually 30 log_has 3 'copies were compared with other hosts'
   # What was deleted leaves nothing once all know of it; a value of no bytes stays.

@@ -245,6 +245,8 @@ fetches() { cat "$CLUSTER"/node?.log | grep -F 'op=GET' | grep -cE "key=$own( |$
   local lacking
   store_parts 3000000
   for lacking in 1 "$third"; do
+    # The first owner has a part repaired that it has lacked. That would bring back the one that is taken away next.
+    eventually 30 has_nothing_to_repair "${owners[@]}"
     mv "$(part_on "$lacking" 1)" kept
     assert_matches '^20[14]$' "$(compose "$own")"
     for owner in "${owners[@]}"; do

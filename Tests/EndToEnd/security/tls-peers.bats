@@ -218,7 +218,7 @@ claims() { printf '%s\n' -H "Kvnode-Relayed-By: node$1" -H "Kvnode-Peers: $(fing
   start_node 2
   for node in 1 3 4; do get 2 "late$node" | cmp - value; done
   assert_equal 7 "$(curl --silent 'http://127.0.0.2:7776/?list' | jq '.values | length')"
-  eventually 90 nothing_is_missing
+  eventually 90 has_nothing_to_repair "${NODES[@]}"
 }
 
 has_layout_everywhere() {
@@ -226,11 +226,6 @@ has_layout_everywhere() {
   for node in "${NODES[@]}"; do
     [[ $(curl --silent "http://$(node_address "$node"):$PORT/?status" | jq -r '.layout, .progress') == $'1\nnull' ]] || return 1
   done
-}
-
-nothing_is_missing() {
-  local node
-  for node in "${NODES[@]}"; do has_metric "$node" kvnode_keys_behind 0 || return 1; done
 }
 
 # bats test_tags=slow

@@ -155,6 +155,12 @@ assert_metric() { assert_equal "$2 $3" "$2 $(metric "$1" "$2")"; }
 
 has_metric() { [[ $(metric "$1" "$2") == "$3" ]]; }
 
+# has_nothing_to_repair N...: no key waits for repair on these nodes. Repair reads and replaces files at a time of its own.
+has_nothing_to_repair() {
+  local node
+  for node; do has_metric "$node" kvnode_keys_behind 0 || return; done
+}
+
 # eventually SECONDS COMMAND...: repeats the command until it succeeds. A machine at rest needs less than the seconds; one that
 # is busy with other work gets several times as long, since only what never comes is a failure.
 eventually() {
