@@ -155,6 +155,7 @@ value_path() { printf 'values/%s/%s' "$(printf '%s\n' "$1" | md5sum | cut -c 1-2
   start_cluster
   key=$(key_owned_by 1 key)
   kvctl put "$key" value
+  on_all_copies has_all_copies "$key" "$key" value
   kill_cluster
   run kvctl check
   assert_equal 0 "$status"

@@ -107,6 +107,7 @@ opened_values() { grep -o '"kept[0-9]*"' calls | sort -u | wc -l; }
   start_cluster
   put_keys kept{1..40}
   on_all_copies has_value_files 40
+  if ((COPIES > 1)); then eventually 30 has_nothing_to_repair "${HOSTS[@]}"; fi
   for end in TERM KILL; do
     if [[ $end == KILL && $(findmnt -n -o FSTYPE -T "$(store_of kept1)") != @(ext4|xfs) ]]; then break; fi
     assert_equal 200 "$(list 1 '?list')"
