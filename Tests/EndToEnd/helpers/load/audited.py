@@ -23,9 +23,9 @@ import sys
 import threading
 import time
 
+from credentials import AUTH_FIELD, AUTH_LINE
+
 PORT = 7776
-TOKEN = os.environ.get("KVNODE_TOKEN")
-AUTH_LINE = b"AUTH %s\n" % TOKEN.encode() if TOKEN else b""
 TIMEOUT_SECONDS = 60
 # A client must not keep a node from what is to go on beside it.
 PAUSE_SECONDS = int(os.environ.get("AUDIT_PAUSE_MS", 40)) / 1000
@@ -221,8 +221,7 @@ class HTTP:
     @staticmethod
     def begin(host, method, key, fields="", parts=()):
         """Sends a request and receives the head of its answer: its status and fields."""
-        if TOKEN:
-            fields += "Authorization: Bearer %s\r\n" % TOKEN
+        fields += AUTH_FIELD
         connection = Connection(host)
         try:
             head = "%s /%s HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n%s\r\n" % (method, key, host, fields)

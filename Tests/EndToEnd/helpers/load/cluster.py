@@ -10,9 +10,9 @@ START_SECONDS = 60
 
 
 class Node:
-    """One node of a cluster on 127.0.0.1, 127.0.0.2, …"""
+    """One node of a cluster on 127.0.0.1, 127.0.0.2, … Without a count of hosts it keeps the configuration that it has."""
 
-    def __init__(self, binary, directory, number, count, settings=(), data=None):
+    def __init__(self, binary, directory, number, count=None, settings=(), data=None):
         self.binary = binary
         self.number = number
         self.host = "127.0.0.%d" % number
@@ -21,7 +21,8 @@ class Node:
         self.path = os.path.join(directory, "node%d.conf" % number)
         self.settings = settings
         self.process = None
-        self.list(range(1, count + 1))
+        if count:
+            self.list(range(1, count + 1))
 
     def list(self, numbers):
         """Writes the configuration, with the nodes of these numbers as peers."""

@@ -14,15 +14,14 @@ import sys
 import time
 import urllib.parse
 
+from credentials import AUTH_FIELD, AUTH_LINE
+
 PORT = 7776
 PROCESSES = 4
 SHARED_KEYS = 16
 OWN_KEYS = 4
 VALUE_BYTES_MAX = 200_000
 PATIENCE_SECONDS = 60
-TOKEN = os.environb.get(b"KVNODE_TOKEN")
-AUTH_LINE = b"AUTH %s\n" % TOKEN if TOKEN else b""
-AUTHORIZATION = b"Authorization: Bearer %s\r\n" % TOKEN if TOKEN else b""
 
 
 def value(client, number, size):
@@ -102,7 +101,7 @@ class HTTP:
         if self.stream is None:
             self.stream = await connect(self.chance)
         reader, writer = self.stream
-        writer.write(b"%s /%s HTTP/1.1\r\nHost: localhost\r\n%s\r\n%s" % (method, target, AUTHORIZATION + fields, body))
+        writer.write(b"%s /%s HTTP/1.1\r\nHost: localhost\r\n%s\r\n%s" % (method, target, AUTH_FIELD.encode() + fields, body))
         await writer.drain()
         head = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1").split("\r\n")
         status = int(head[0].split(" ")[1])

@@ -14,15 +14,14 @@ import socket
 import struct
 import threading
 
+from credentials import AUTH_FIELD, AUTH_LINE
+
 PORT = 7776
 TIMEOUT_SECONDS = 30
 ABSENT = None
 SIZES = (0, 1, 100, 5000, 70_000, 300_000, 1_000_000)
 
 _PATTERN = os.urandom(4 << 20)
-_TOKEN = os.environ.get("KVNODE_TOKEN")
-AUTH_LINE = b"AUTH %s\n" % _TOKEN.encode() if _TOKEN else b""
-AUTH_FIELD = "Authorization: Bearer %s\r\n" % _TOKEN if _TOKEN else ""
 
 
 class Failed(Exception):

@@ -8,7 +8,6 @@
 """
 import http.client
 import json
-import os
 import random
 import sys
 import threading
@@ -16,12 +15,11 @@ import time
 import urllib.parse
 
 import keyspace
+from credentials import AUTH_HEADERS
 
 CHURN_SECONDS = 8
 STAYING_KEYS = 400
 CHURNING_KEYS = 400
-TOKEN = os.environ.get("KVNODE_TOKEN")
-HEADERS = {"Authorization": "Bearer " + TOKEN} if TOKEN else {}
 
 
 def check(condition, *what):
@@ -44,7 +42,7 @@ def page(connection, prefix=b"", start=b"", limit=None, token=None):
         query += "&limit=%d" % limit
     deadline = time.monotonic() + 120
     while True:
-        connection.request("GET", query, headers=HEADERS)
+        connection.request("GET", query, headers=AUTH_HEADERS)
         response = connection.getresponse()
         text = response.read()
         if response.status != 503 or b"the index is being made" not in text or time.monotonic() > deadline:
@@ -105,7 +103,7 @@ def parts(count, limit):
 
 
 def put(connection, key, value):
-    connection.request("PUT", "/" + urllib.parse.quote(key), value, HEADERS)
+    connection.request("PUT", "/" + urllib.parse.quote(key), value, AUTH_HEADERS)
     response = connection.getresponse()
     response.read()
     check(response.status in (201, 204), response.status)
@@ -132,7 +130,7 @@ def churn(limit):
                 elif chance.random() < 0.5:
                     put(own, key, b"comes and goes")
                 else:
-                    own.request("DELETE", "/" + urllib.parse.quote(key), headers=HEADERS)
+                    own.request("DELETE", "/" + urllib.parse.quote(key), headers=AUTH_HEADERS)
                     response = own.getresponse()
                     response.read()
                     check(response.status in (204, 404), response.status)
@@ -169,7 +167,7 @@ def odd():
         check(list(pages(2, limit=limit)) == sorted(keys), limit)
     # Each key is written as it stands in a path: asked for so, byte by byte, it is found.
     for written in [value["key"] for value in page(connect(3), limit=1000)[2]["values"]]:
-        connection.request("GET", "/" + written, headers=HEADERS)
+        connection.request("GET", "/" + written, headers=AUTH_HEADERS)
         response = connection.getresponse()
         check(response.read() == b"value of " + urllib.parse.unquote_to_bytes(written), written)
         check(all(segment not in (".", "..") for segment in written.split("/")), written)

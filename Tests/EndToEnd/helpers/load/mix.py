@@ -12,7 +12,7 @@ import sys
 import threading
 import time
 
-from history import AUTH_FIELD, AUTH_LINE
+from credentials import AUTH_FIELD, AUTH_LINE
 
 PORT = 7776
 TIMEOUT_SECONDS = 20

@@ -29,11 +29,8 @@ def wait_for(find_obstacle: Callable[[], object]) -> None:
 
 class Host(Node):
     def __init__(self, binary: str, directory: str, number: int) -> None:
-        super().__init__(binary, directory, number, 0)
+        super().__init__(binary, directory, number)
         self.directory = directory
-
-    def list(self, numbers: object) -> None:
-        """The configuration stays as it was prepared."""
 
     def files(self, pattern: str) -> set[str]:
         """Searches the data directory and all disks."""
