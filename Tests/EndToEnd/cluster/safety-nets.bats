@@ -266,8 +266,6 @@ are_intact() {
   eventually 60 are_intact 6
 }
 
-is_full() { kvctl disk list | grep -E "^$1 +full "; }
-
 # bats test_tags=only:readme
 @test "a system disk with less than MinFree= does not make its host full, and the other disks do" {
   local system=$CLUSTER/mnt/system
@@ -279,5 +277,5 @@ is_full() { kvctl disk list | grep -E "^$1 +full "; }
   eventually 30 curl --silent --fail http://127.0.0.1:7777/healthz
   eventually 30 kvctl status
   fallocate --length 15G "$CLUSTER/mnt/node1/disk1/ballast"
-  eventually 30 is_full node1/1
+  eventually 30 disk_is node1/1 full
 }

@@ -38,9 +38,6 @@ store_film() {
 # The copies of the part of 1000 bytes.
 last_part() { part_files | xargs ls -S | tail -n "$COPIES" | sort; }
 
-# host_of FILE
-host_of() { grep -oP '/node\K\d(?=/)' <<<"$1"; }
-
 # Removes all copies of a part. By hand, that part is not on the host of the list.
 lose_part() {
   if [[ $SETUP == by-hand ]]; then choose_part && rm "$part"; else last_part | xargs rm; fi
@@ -49,7 +46,7 @@ lose_part() {
 # Sets `part` to the file of a part that is not on the host of the list, and `host` to its node. No host gets both parts.
 choose_part() {
   part=$(part_files | grep -v /node1/ | head -n 1)
-  host=$(grep -oP '/node\K\d(?=/values)' <<<"$part")
+  host=$(host_of "$part")
 }
 
 # on N ARGUMENT...: kvctl on the host of node N.

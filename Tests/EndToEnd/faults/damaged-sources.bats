@@ -27,7 +27,7 @@ rot() {
     dd if="$file" bs=1 skip="$2" count=1 status=none | tr '\000-\377' '\001-\377\000' |
       dd of="$file" bs=1 seek="$2" conv=notrunc status=none
   done
-  node=$(copies_of "$1" | sed -n '1s:.*/node\([1-4]\)/disk.*:\1:p')
+  node=$(host_of "$(copies_of "$1" | sed -n 1p)")
 }
 
 # are_all PATTERN FILE: there are three copies, with those bytes.

@@ -6,6 +6,7 @@
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
+load ../helpers/lib/kvctl
 load ../helpers/lib/setups
 
 # Sets `name`, `disk` and `file` to the name and the mount point of the key's first disk, which is node 2's, and to its copy.
@@ -52,10 +53,8 @@ all_requests_work() {
   done
 }
 
-disk_is() { [[ $("$KVCTL" disk list --config "$CLUSTER/node2.conf" | awk -F '  +' -v name="$name" '$1 == name { print $2 }') == "$1" ]]; }
-
 is_reported_as() {
-  eventually 60 disk_is "$1"
+  eventually 60 disk_is "$name" "$1"
   eventually 60 status_names_disk
 }
 
@@ -65,7 +64,7 @@ status_names_disk() {
 }
 
 recovers() {
-  eventually 60 disk_is ok
+  eventually 60 disk_is "$name" ok
   on_all_copies has_all_copies "$key" "$key" value
   all_give_value
   eventually 60 kvctl status
@@ -99,7 +98,7 @@ thaw() {
 @test "a full disk: all requests work, and it gets its copy when it has room" {
   fill "$disk"
   all_requests_work
-  eventually 60 disk_is full
+  eventually 60 disk_is "$name" full
   run ! cmp --silent "$file" value
   rm "$disk"/filler*
   recovers

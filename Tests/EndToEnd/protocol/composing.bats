@@ -196,7 +196,7 @@ store_parts() {
   local file owner part
   owners=() shards=()
   for file in $(value_files "$own" name); do
-    owner=$(host_of "${file#"$CLUSTER/mnt/"}")
+    owner=$(host_of "$file")
     owners+=("$owner") shards[owner]=${file%/*}
   done
   second=${owners[1]} third=${owners[2]}

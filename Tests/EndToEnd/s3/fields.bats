@@ -186,7 +186,7 @@ has_acknowledged() { (($(cat acknowledged) >= $1)); }
   store_large
   local node
   # Not the first owner, which coordinates.
-  node=$(disks_of fields/large | sed -n '3s|node\(.\)/.*|\1|p')
+  node=$(host_of "${files[2]}")
   inject "$node" fsetxattr:error=EIO:signal=KILL:when=2 "${files[2]}"
   tag "$(owner_of fields/large)" red
   eventually 20 node_is_gone "$node"

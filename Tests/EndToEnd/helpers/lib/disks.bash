@@ -66,9 +66,6 @@ settle() { timeout "${SETTLE_SECONDS:-240}" "$KVCTL" status --wait --config "$CL
 # pull N/dM: from now on every call about it fails.
 pull() { "$HELPERS/fakes/cut_disk.py" "$1"; }
 
-# disk_is NAME STATE
-disk_is() { [[ $(kvctl disk list 2>/dev/null | awk -F '  +' -v name="$1" '$1 == name { print $2 }') == "$2" ]]; }
-
 # key_on_disk NAME PREFIX: a key whose requests node 1 sends to that disk first.
 key_on_disk() {
   local key

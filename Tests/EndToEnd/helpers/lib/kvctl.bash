@@ -9,6 +9,9 @@ kvctl() { "$KVCTL" "$@" --config "$CLUSTER/node1.conf"; }
 # kvctl_via ADDRESS ARGUMENT...: without a configuration, so that this node is asked for everything.
 kvctl_via() { "$KVCTL" "${@:2}" --node "$1"; }
 
+# disk_is NAME STATE
+disk_is() { [[ $(kvctl disk list 2>/dev/null | awk -F '  +' -v name="$1" '$1 == name { print $2 }') == "$2" ]]; }
+
 # ends_with STATUS COMMAND...: runs it, with bats' output and stderr, and checks its exit status.
 ends_with() {
   local expected=$1

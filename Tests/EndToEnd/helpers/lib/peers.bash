@@ -20,9 +20,6 @@ open_peer_links() {
 # owning_disks KEY: a line for each copy, such as node2/1, or node2 for a host without disks.
 owning_disks() { if [[ $SETUP == readme ]]; then disks_of "$1"; else echo "node$(owner_of "$1")"; fi; }
 
-# host_of DISK: its number.
-host_of() { echo "${1:4:1}"; }
-
 # address_peer DISK: sets `peer` to the arguments with which curl asks that disk as another host does.
 address_peer() {
   local node

@@ -106,6 +106,9 @@ ask_as_main() { curl --silent --fail --max-time 200 --user "main:$MAIN_SECRET" "
 # on_all_copies COMMAND...: a check of files. With one copy it must hold at once; of three, the last may follow after the answer.
 on_all_copies() { if ((COPIES == 1)); then "$@"; else eventually 60 "$@"; fi; }
 
+# host_of DISK|FILE: the number of the host with that disk, such as node2/1, or with that file of a store.
+host_of() { grep -oP '(^|/)node\K\d(?=/|$)' <<<"${1#"$CLUSTER"}"; }
+
 # value_files KEY NAME: like value_file, for each copy.
 value_files() { value_file "$@"; }
 
