@@ -245,17 +245,16 @@ fetches() { cat "$CLUSTER"/node?.log | grep -F 'op=GET' | grep -cE "key=$own( |$
   local lacking
   store_parts 3000000
   for lacking in 1 "$third"; do
-    # The first owner has a part repaired that it has lacked. That would bring back the one that is taken away next.
+    # Repair brings back the part that the first owner has lacked. It must have ended, or it brings back the next one too.
+    eventually 30 has_all_copies "$own" "$(part_name 1)" part1
     eventually 30 has_nothing_to_repair "${owners[@]}"
-    mv "$(part_on "$lacking" 1)" kept
+    rm "$(part_on "$lacking" 1)"
     assert_matches '^20[14]$' "$(compose "$own")"
     for owner in "${owners[@]}"; do
       eventually 10 holds "$owner" whole
       eventually 10 staging_is_empty "$owner"
     done
     assert_equal 204 "$(http -X DELETE "$(url 1 "$own")")"
-    # Were two of three owners without it at once, there would be no such part.
-    mv kept "$(part_on "$lacking" 1)"
   done
   assert_equal 1 "$(fetches)"
 }
