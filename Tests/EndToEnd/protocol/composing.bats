@@ -245,15 +245,13 @@ fetches() { cat "$CLUSTER"/node?.log | grep -F 'op=GET' | grep -cE "key=$own( |$
   local lacking
   store_parts 3000000
   for lacking in 1 "$third"; do
-    # Repair brings back the part that the first owner has lacked. It must have ended, or it brings back the next one too.
-    eventually 30 has_all_copies "$own" "$(part_name 1)" part1
-    eventually 30 has_nothing_to_repair "${owners[@]}"
-    rm "$(part_on "$lacking" 1)"
+    # A file that was removed could be back at any moment, by repair.
+    inject "$lacking" openat:error=ENOENT "$(part_name 1)"
     assert_matches '^20[14]$' "$(compose "$own")"
-    for owner in "${owners[@]}"; do
-      eventually 10 holds "$owner" whole
-      eventually 10 staging_is_empty "$owner"
-    done
+    for owner in "${owners[@]}"; do eventually 10 holds "$owner" whole; done
+    eventually 10 has_injected 1
+    end_injection
+    for owner in "${owners[@]}"; do eventually 10 staging_is_empty "$owner"; done
     assert_equal 204 "$(http -X DELETE "$(url 1 "$own")")"
   done
   assert_equal 1 "$(fetches)"
