@@ -77,7 +77,7 @@ go_back() {
   local keeper other key
   start_cluster
   keep docs/ 7d
-  keeper=$(find_values -name '*settings' | grep -oP 'node\K\d(?=/values)')
+  keeper=$(host_of "$(find_values -name '*settings')")
   other=$((keeper % 4 + 1))
   key=$(key_owned_by "$other" docs/)
   write 1 "$key" before

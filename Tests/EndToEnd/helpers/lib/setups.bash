@@ -132,7 +132,7 @@ elif [[ $SETUP == readme ]]; then
   # disks_of KEY: a line for each, such as node2/1.
   disks_of() { ask_as_main 1 "$(jq -rn --arg key "$1" '$key | @uri')?owners" | jq -r '.disks[]'; }
 
-  owner_of() { disks_of "$1" | sed -n '1s|node\(.\)/.*|\1|p'; }
+  owner_of() { host_of "$(disks_of "$1" | sed -n 1p)"; }
 
   # Node 1 has no copy of another host's key, so that it must relay.
   key_owned_by() {
