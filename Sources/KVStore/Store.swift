@@ -49,6 +49,8 @@ package final class Store: Sendable {
   let preparation = Mutex(())
   /// Whether the file `format` allows versions.
   let allowsVersions: Atomic<Bool>
+  /// Whether the layout gives each value several copies.
+  package let hasCopies = Atomic(false)
   /// Held while the file `layout` changes.
   let layoutChanges = Mutex(())
   /// From which size on a file that has lost its name is freed only when that is durable, and no lock is held.

@@ -64,7 +64,7 @@ extension Store {
       version = held.descriptor.versionRecord
     case .nothing:
       // The ballot that the file gets when it is first voted on.
-      let (_, ballot) = ValueAttribute.versions(committedAtNanoseconds: status.modifiedAtNanoseconds)
+      let (_, ballot) = versions(ofUnrecorded: status)
       state = KeyState(key: key, ballot: ballot, hasBytes: true)
       label = try PackedLabel.read(file, status, nil)
     }

@@ -119,18 +119,26 @@ extension Store {
     if let file = try dataDirectory.quarantine.openFile(name), let attribute = try ValueAttribute.read(file) {
       return AcceptedVersion(ballot: attribute.ballot, descriptor: ValueVersion(attribute), hasBytes: false)
     }
-    let (upload, ballot) = ValueAttribute.versions(committedAtNanoseconds: mark.modifiedAtNanoseconds)
+    let (upload, ballot) = versions(ofUnrecorded: mark)
     let descriptor = ValueVersion(
       upload: upload, kind: .value, valueBytes: 0, committedAtNanoseconds: mark.modifiedAtNanoseconds,
       checksum: ValueChecksum(high: 0, low: 0))
     return AcceptedVersion(ballot: ballot, descriptor: descriptor, hasBytes: false)
   }
 
+  /// The id and the ballot of a file without attributes. Among copies it must lose against every write, however new the file is. So its
+  /// ballot counts milliseconds instead of microseconds, which still orders such files among themselves.
+  func versions(ofUnrecorded status: File.Status) -> (VersionID, Ballot) {
+    let (upload, ballot) = ValueAttribute.versions(committedAtNanoseconds: status.modifiedAtNanoseconds)
+    guard hasCopies.load(ordering: .relaxed) else { return (upload, ballot) }
+    return (upload, Ballot(counter: max(ballot.counter / 1000, 1), member: ballot.member))
+  }
+
   /// Records beside a file's bytes what a PUT would have.
   private func describe(_ file: borrowing File, _ status: File.Status) async throws(StoreError) -> AcceptedVersion {
     let label = try StoreError.reading { () throws(SystemError) in try PackedLabel.read(file, status, nil) }
     let checksum = if let label { label.checksum } else { try await PlainReader(nil).checksum(of: file) }
-    let (upload, ballot) = ValueAttribute.versions(committedAtNanoseconds: status.modifiedAtNanoseconds)
+    let (upload, ballot) = versions(ofUnrecorded: status)
     let attribute = ValueAttribute(
       valueBytes: label?.valueBytes ?? status.byteCount, committedAtNanoseconds: status.modifiedAtNanoseconds,
       checksum: checksum, upload: upload, ballot: ballot)
