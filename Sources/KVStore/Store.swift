@@ -32,6 +32,7 @@ package final class Store: Sendable {
   package let index: ValueIndex
   /// Why bytes in the staging area are still needed.
   package let uploadUses = UploadUses()
+  package let readFailures = ReadFailures()
   /// What readers can see and the disk may not have yet.
   let pendingSyncs = PendingSyncs()
   /// Where calls may block on the disk; nil if the thread that calls may as well wait.
@@ -234,6 +235,10 @@ package final class Store: Sendable {
 
   /// Opens what lies in a place, or nil if that is no value.
   func value(in place: borrowing Place) throws(StoreError) -> StoredValue? {
+    try notingFailure(of: place.key) { () throws(StoreError) in try openValue(in: place) }
+  }
+
+  private func openValue(in place: borrowing Place) throws(StoreError) -> StoredValue? {
     let opened = try StoreError.reading { () throws(SystemError) in
       try place.directory.openFile(place.path.fileName)
     }

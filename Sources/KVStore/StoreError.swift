@@ -56,6 +56,9 @@ package enum StoreError: Error, Equatable, Sendable {
     }
   }
 
+  /// Whether the disk cannot read what it holds.
+  package var isDiskFault: Bool { if case .failed(let error) = self { error.isDiskFault } else { false } }
+
   /// Runs system calls that read.
   static func reading<Result: ~Copyable>(_ calls: () throws(SystemError) -> Result) throws(StoreError) -> Result {
     try translatingError(StoreError.failed, calls)

@@ -72,7 +72,9 @@ package struct Wording: Equatable, Sendable {
       remedy: "Repair or replace the slow host. Stopping it ends the wait, and values then have one copy less.",
       state: "slows writes"),
     .unreadableFiles: Wording(
-      .warning, .disk, "cannot read some files", remedy: "Check their owner and permissions, and the disk (dmesg)."),
+      .warning, .disk, "cannot read some files",
+      remedy:
+        "Check their owner and permissions, and the disk (dmesg, fsck). Store values again that have no other copy."),
     .quarantined: Wording(
       .note, .damage, "has damaged values", "have damaged values",
       remedy: "Upload the value again, from its source or a backup, and check the disk."),

@@ -56,7 +56,7 @@ struct Notices: Sendable {
       progress()?.problem,
       lacking > 0 ? Problem(.partsMissing, figures: ["count": lacking, "limit": PartsReport.gapsMax]) : nil,
       Self.counting(.quarantined, store.quarantinedCount),
-      store.index.unreadable.text.map { Problem(.unreadableFiles, $0) },
+      (store.index.unreadable.text ?? store.readFailures.text).map { Problem(.unreadableFiles, $0) },
     ]
     let stranded = stranded.last.flatMap { Self.counting(.stranded, $0.total, $0.description) }
     return found.compactMap(\.self) + joining.problems + [stranded].compactMap(\.self)

@@ -10,7 +10,7 @@ extension LocalValues {
     _ value: borrowing StoredValue, _ offsets: Range<Int>, to stream: borrowing Stream
   ) async throws(ExchangeError) {
     guard let label = value.label else {
-      let end = try await send(value.file, offsets, to: stream)
+      let end = try await send(value.file, of: value.key, offsets, to: stream)
       if end == offsets.upperBound { return }
       throw .broken(reason: "the stored file ends at \(end) of \(offsets.upperBound) bytes")
     }
@@ -20,6 +20,7 @@ extension LocalValues {
     while !rest.isEmpty {
       let piece: ArraySlice<UInt8>
       do throws(StoreError) { piece = try unpacker.piece(of: value.file, rest) } catch {
+        store.readFailures.note(error, of: value.key)
         throw .broken(reason: error.reason)
       }
       guard !piece.isEmpty else { throw .broken(reason: "the stored value ends at \(rest.lowerBound) bytes") }
@@ -34,12 +35,13 @@ extension LocalValues {
   /// Sends those bytes of a file: on a lane as far as the page cache has them, and from there on, on the disk threads, which it
   /// is called on. Returns up to which offset: the file may end early.
   func send(
-    _ file: borrowing File, _ offsets: Range<Int>, to stream: borrowing Stream
+    _ file: borrowing File, of key: Key? = nil, _ offsets: Range<Int>, to stream: borrowing Stream
   ) async throws(ExchangeError) -> Int {
     file.expectSequentialReading()
     stream.setFillsPackets(true)
     defer { stream.setFillsPackets(false) }
     var sending = ValueSending(offsets, cachedTo: file.isInMemory ? offsets.upperBound : offsets.lowerBound)
+    defer { if case .failed(let error)? = sending.failure { store.readFailures.note(.failed(error), of: key) } }
     if sending.findsNextCached(in: file) {
       try await transfers.run { () async throws(ExchangeError) in
         while sending.findsNextCached(in: file) { try await sending.sendNext(of: file, to: stream) }
@@ -62,6 +64,7 @@ private struct ValueSending {
 
   private var offsets: Range<Int>
   private(set) var offset: Int
+  private(set) var failure: StreamError?
   /// Up to where the page cache was found to have the value.
   private var cachedTo: Int
   private var readBehind: ReadBehind
@@ -93,6 +96,7 @@ private struct ValueSending {
       result = try stream.sendNow(file, at: &offset, bytesMax: byteCount)
       if stream.isFull(after: result, of: byteCount) { try await stream.wait(.writable, urgency: .bulk) }
     } catch {
+      failure = error
       throw .broken(reason: "sending stopped at \(offset) of \(offsets.upperBound) bytes: \(error)")
     }
     switch result {

@@ -107,8 +107,10 @@ extension LocalValues {
     let (response, offsets) = try Self.response(to: request, value, value.head, claim)
     guard let offsets else { return Answer(response) }
     guard offsets.count <= Self.cachedBytesMax else { return Answer(response, .file(Handoff(value), offsets)) }
-    return Answer(
-      response, .bytes(try mappingStoreErrors(request) { () throws(StoreError) in try value.bytes(offsets) }))
+    let bytes = try mappingStoreErrors(request) { () throws(StoreError) in
+      try store.notingFailure(of: request.key) { () throws(StoreError) in try value.bytes(offsets) }
+    }
+    return Answer(response, .bytes(bytes))
   }
 
   /// The response, and which bytes of the value follow it. Only nodes are told the version: one that passes on a copy can have

@@ -1,3 +1,4 @@
+import KVCluster
 import KVCore
 import KVHTTP
 import KVLinux
@@ -7,9 +8,13 @@ import KVLinux
 /// It may run while another process serves the same directory. A damaged value is moved to `quarantine/` only while its
 /// name still leads to the very file that was read: a value that was stored anew meanwhile is another one.
 package struct Scrub: ~Copyable, Sendable {
+  private static let readAttemptsMax = 3
+
   private let values: Directory
   private let quarantine: Quarantine
   private let repairs: Bool
+  /// Whether other disks have the values too. An only copy with a read error stays in service.
+  private let hasCopies: Bool
   private let bytesPerSecondMax: Int?
 
   /// A scrub of a data directory.
@@ -33,6 +38,7 @@ package struct Scrub: ~Copyable, Sendable {
     self.values = values
     self.quarantine = quarantine
     self.repairs = repairs
+    hasCopies = (try? LayoutFile.found(inDataDirectory: path))?.contents.record.known?.current.copies ?? 1 > 1
     self.bytesPerSecondMax = bytesPerSecondMax
   }
 
@@ -117,7 +123,7 @@ package struct Scrub: ~Copyable, Sendable {
         return .lost(key, path: namedPath, quarantinePath: "quarantine/\(PrintableText.escape(markedName))")
       }
       if status.byteCount == 0, try ValueAttribute.read(file)?.isDeletion == true { return nil }
-      let fault = try await fault(of: file, status, &progress)
+      let fault = try await lastingFault(of: file, status, &progress)
       progress.summary.values += 1
       guard let fault else {
         if ValueFields.isPartList(file, status) { progress.summary.lists += 1 }
@@ -136,6 +142,22 @@ package struct Scrub: ~Copyable, Sendable {
   private borrowing func isReplaced(_ name: String, in directory: borrowing Directory, inode: UInt?) -> Bool {
     guard let inode else { return false }
     do throws(SystemError) { return try directory.status(of: name)?.inode != inode } catch { return false }
+  }
+
+  /// A read error is a fault of the copy if it comes again, and a mark can keep the vote. Any other is thrown.
+  private borrowing func lastingFault(of file: borrowing File, _ status: File.Status, _ progress: inout Progress)
+    async throws(SystemError) -> ScrubFinding.Fault?
+  {
+    var attemptCount = 0
+    while true {
+      let summary = progress.summary
+      do throws(SystemError) { return try await fault(of: file, status, &progress) } catch {
+        guard hasCopies, error.isDiskFault, try ValueAttribute.read(file) != nil else { throw error }
+        attemptCount += 1
+        if attemptCount == Self.readAttemptsMax { return .unreadable(error) }
+        progress.summary = summary
+      }
+    }
   }
 
   private borrowing func fault(

@@ -1,7 +1,7 @@
 import KVCore
 import KVLinux
 
-/// What a node does about a value of which a reader has received wrong bytes, without waiting for the next check.
+/// What a node does about a value of which a reader has received wrong bytes or an error, without waiting for the next check.
 extension Store {
   /// Reads a version of a key's value from the disk, and moves it to `quarantine/` if it is damaged.
   package func verify(_ version: VersionID, of key: Key) async throws(StoreError) {
@@ -9,18 +9,66 @@ extension Store {
       guard let place = try openPlace(of: key), let value = try value(in: place),
         let attribute = value.attribute, attribute.upload == version, try await !value.isIntact(attribute)
       else { return }
-      var isMoved = false
-      try StoreError.writing { () throws(SystemError) in
-        // A check that is at work has claimed the directory. The lock of the value's directory keeps both from moving one file.
-        let quarantine = Quarantine(directory: try dataDirectory.root.existing(StoreName.quarantine))
-        guard try quarantine.take(place.path.fileName, of: key, in: place.directory, value.file) != nil else { return }
-        isMoved = true
-        noteMark(of: key)
-        try quarantine.directory.sync()
-        try place.directory.sync()
-      }
       // The file may have a second name. This one leads to a mark by now, which ends the recursion.
-      if isMoved, let twin = attribute.versionRecord.flatMap(key.twin) { try? await verify(version, of: twin) }
+      if try quarantine(value.file, in: place), let twin = attribute.versionRecord.flatMap(key.twin) {
+        try? await verify(version, of: twin)
+      }
+    }
+  }
+
+  /// Runs a call that reads a key's file, and records its error in `readFailures`.
+  package func notingFailure<Result: ~Copyable>(of key: Key?, _ read: () throws(StoreError) -> Result)
+    throws(StoreError) -> Result
+  {
+    do throws(StoreError) { return try read() } catch {
+      readFailures.note(error, of: key)
+      throw error
+    }
+  }
+
+  /// Reads those files of `readFailures` again that are due. On the disk threads.
+  package func retryFailedReads() async {
+    for key in readFailures.keys(dueAt: .now) where !Task.isCancelled {
+      do throws(StoreError) {
+        try await retryRead(of: key)
+        readFailures.forget(key)
+      } catch {
+        if error.isDiskFault { readFailures.noteFailedRetry(of: key, at: .now) } else { readFailures.forget(key) }
+      }
+      await IOExecutor.pause()
+    }
+  }
+
+  /// An only copy stays in service unless it is to move: most of its bytes can still be read. A file with unreadable attributes stays too,
+  /// since its mark would not know the disk's vote.
+  private func retryRead(of key: Key) async throws(StoreError) {
+    guard let place = try openPlace(of: key) else { return }
+    let opened = try StoreError.reading { () throws(SystemError) in try place.directory.openFile(place.path.fileName) }
+    guard let file = opened else { return }
+    let attribute = try StoreError.reading { () throws(SystemError) in try ValueAttribute.read(file, of: key) }
+    do throws(StoreError) {
+      guard let value = try value(in: place), let attribute, value.attribute?.upload == attribute.upload,
+        try await !value.isIntact(attribute)
+      else { return }
+    } catch {
+      guard attribute != nil, error.isDiskFault, readFailures.isLastRetry(of: key), gates.isShared(key.slot.group)
+      else { throw error }
+    }
+    _ = try quarantine(file, in: place)
+  }
+
+  /// False if the name leads to another file by now.
+  private func quarantine(_ file: borrowing File, in place: borrowing Place) throws(StoreError) -> Bool {
+    try StoreError.writing { () throws(SystemError) in
+      // A check that is at work has claimed the directory. The lock of the value's directory keeps both from moving one file.
+      let quarantine = Quarantine(directory: try dataDirectory.root.existing(StoreName.quarantine))
+      guard try quarantine.take(place.path.fileName, of: place.key, in: place.directory, file) != nil else {
+        return false
+      }
+      noteMark(of: place.key)
+      try quarantine.directory.sync()
+      try place.directory.sync()
+      return true
     }
   }
 }

@@ -21,6 +21,8 @@ package final class OwnershipFence: Sendable {
     state.withLock { !$0.isHeld && $0.gates[group] == GroupOwnership(epoch: epoch, isShared: false) }
   }
 
+  func isShared(_ group: Int) -> Bool { state.withLock { $0.gates[group].isShared } }
+
   func hold(_ isHeld: Bool) { state.withLock { $0.isHeld = isHeld } }
 
   func set(_ new: [GroupOwnership]) {

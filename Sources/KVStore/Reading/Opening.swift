@@ -51,7 +51,7 @@ extension Store {
     guard let file = dataDirectory.values.openCachedFile(path.directories + [path.fileName]),
       let status = try? file.status(), let record = knownValues.record(of: key, status), !pendingSyncs.contains(key)
     else { return nil }
-    return StoredValue(file, record)
+    return StoredValue(file, record, of: key)
   }
 
   /// A small value that was read before, as `keepOpen` has it, and is still the same. Nil says nothing.

@@ -7,6 +7,8 @@ import KVLinux
 package struct StoredValue: ~Copyable, Sendable {
   /// The file with the value's bytes, which may be packed: `PlainReader` reads both kinds.
   package let file: File
+  /// The key under which it was opened, if any.
+  package let key: Key?
   /// Nil unless the file is packed.
   package let label: PackedLabel?
   /// What is told of it. The checksum is nil if the file came here by other means: it is served unverified.
@@ -24,15 +26,18 @@ package struct StoredValue: ~Copyable, Sendable {
   }
 
   /// A file of which all is known already; nil if that is not enough for a reader.
-  init?(_ file: consuming File, _ record: KnownValues.Record) {
+  init?(_ file: consuming File, _ record: KnownValues.Record, of key: Key?) {
     guard let head = record.head else { return nil }
     (self.head, attribute, status, label) = (head, record.attribute, record.status, record.label)
+    self.key = key
     self.file = file
   }
 
   /// The same value with a descriptor of its own.
   package func duplicate() throws(StoreError) -> StoredValue {
-    guard let value = StoredValue(try StoreError.reading { () throws(SystemError) in try file.duplicate() }, record)
+    guard
+      let value = StoredValue(
+        try StoreError.reading { () throws(SystemError) in try file.duplicate() }, record, of: key)
     else { preconditionFailure("the record of an open value has its head") }
     return value
   }
@@ -56,7 +61,7 @@ package struct StoredValue: ~Copyable, Sendable {
   {
     let record = try described(file, status, key)
     if record.attribute?.isDeletion == true { return nil }
-    return StoredValue(file, record)
+    return StoredValue(file, record, of: key)
   }
 
   /// The bytes at the offsets, which are few.

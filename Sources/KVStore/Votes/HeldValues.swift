@@ -50,6 +50,10 @@ extension Store {
 
   /// What is recorded of what the disk holds of a key.
   func recorded(_ key: Key) throws(StoreError) -> Recorded {
+    try notingFailure(of: key) { () throws(StoreError) in try readRecord(of: key) }
+  }
+
+  private func readRecord(of key: Key) throws(StoreError) -> Recorded {
     let changeStamp = knownValues.changeStamp(of: key)
     guard let file = try openFile(of: key) else { return .held(nil) }
     let recorded = try StoreError.reading { () throws(SystemError) in
