@@ -59,7 +59,16 @@ extension Acceptors {
       let isLarge = descriptor.valueBytes > SmallContent.bytesMax
       _ = try await staged.seal(value.fields, expected: descriptor, isDurable: isLarge)
     } catch {
+      if case .damaged = error { await reportDamage(of: descriptor, stored, over: link, cluster) }
       throw .refused(error.failure(.put, key))
     }
+  }
+
+  /// Has the source verify its copy. If it misses this, its next check finds the damage.
+  private func reportDamage(of descriptor: ValueVersion, _ key: Key, over link: PeerLink, _ cluster: Cluster) async {
+    var request = ValueRequest(.head, key)
+    (request.options.upload, request.options.isSuspect) = (descriptor.upload, true)
+    _ = try? await link.text(
+      PeerProtocol.head(request, to: link.peer, mark: cluster.topology.relayMark), bytesMax: 0)
   }
 }
