@@ -70,7 +70,7 @@ extension LayoutPlan {
     throw Obstacle(
       text:
         "no change can be decided without the earlier \(Self.listing(gone.map(\.name))): bring them back, or give up "
-        + "what was on them (kvctl layout force --accept-loss NAME)")
+        + "what was on them (\(Layout.forceCommand(givingUp: gone.map(\.name))))")
   }
 
   func checkTwins(_ draft: Draft) throws(Obstacle) {

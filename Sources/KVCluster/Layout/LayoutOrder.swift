@@ -51,14 +51,11 @@ package enum LayoutOrder: Hashable, Sendable {
       throw Void("nobody would be left")
     }
     // Without need nothing is done that could lose what a few have missed.
-    guard isRestored || !layout.outlives(gone) else { throw Void(noLossOfCopies) }
+    guard isRestored || !layout.outlives(gone) else {
+      throw Void(layout.adviceAgainstLoss(of: gone, reported: ([own] + heard).map(\.disk)))
+    }
     return .giveUp(lost)
   }
-
-  /// What to do where the copies that are left are enough.
-  package static let noLossOfCopies =
-    "most copies of each value are left, so nobody need be given up: take the host out of [Peers], or start it with an "
-    + "empty data directory"
 
   /// The layout by which it is carried out; nil if it has been, or has nothing to be about any more.
   package func following(_ layout: Layout, _ ballot: Ballot, rules: LayoutRules = .all) -> Layout? {
@@ -88,5 +85,31 @@ extension Layout {
   package func members(meantBy name: String, answering: [String]) -> [LayoutMember] {
     let isWholeHost = !answering.contains(name)
     return members.filter { $0.name == name || isWholeHost && $0.host == name }
+  }
+}
+
+/// Advice for the administrator.
+extension Layout {
+  /// The command that gives up all members without a report; nil if the others can do without them. Part of them would be refused.
+  package func forceCommand(reported: [DiskID]) -> String? {
+    let absent = members.filter { !lost.contains($0.member) && !reported.contains($0.disk) }
+    guard !absent.isEmpty, !outlives(lost.union(absent.map(\.member))) else { return nil }
+    return Self.forceCommand(givingUp: absent.map(\.name))
+  }
+
+  package static func forceCommand(givingUp names: [String]) -> String {
+    "kvctl layout force" + Set(names).sorted().map { " --accept-loss \($0)" }.joined()
+  }
+
+  /// What to do instead of giving up members that the others outlive.
+  package func adviceAgainstLoss(of gone: Set<Member>, reported: [DiskID]) -> String {
+    if let command = forceCommand(reported: reported) {
+      return "others are missing too: bring them back, or give up all together (\(command))"
+    }
+    let isAboutDisks = members.allSatisfy { $0.diskNumber > 0 || lost.contains($0.member) || !gone.contains($0.member) }
+    return "most copies of each value are left, so nothing need be given up: "
+      + (isAboutDisks && current.hasDisks
+        ? "run kvctl disk replace or kvctl disk remove"
+        : "take the host out of [Peers], or start it with an empty data directory")
   }
 }

@@ -175,6 +175,12 @@ package struct LayoutPlan: Sendable {
     return gone?.contains(member.disk) ?? !all.contains { $0.disk == member.disk }
   }
 
+  /// The members that will never vote again: they are given up, or absent and not in the next list.
+  package func departed(from layout: Layout) -> Set<Member> {
+    let staying = Set((layout.next ?? layout.current).members.map(\.member))
+    return layout.lost.union(layout.members.filter { !staying.contains($0.member) && isGone($0, layout) }.map(\.member))
+  }
+
   private static let namesMax = 8
 
   static func listing(_ names: [String]) -> String {

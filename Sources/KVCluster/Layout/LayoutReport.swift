@@ -41,9 +41,12 @@ package struct LayoutReport: Hashable, Sendable {
   /// For how long a report keeps its disk from being given up.
   package static let signOfLifeSeconds: UInt32 = 15
 
+  /// The disks that have reported too lately to be given up.
+  package var living: [Host] { hosts.filter { $0.ageSeconds < Self.signOfLifeSeconds } }
+
   /// The members that would be given up with that name.
   package func members(meantBy name: String) -> [LayoutMember] {
-    layout?.members(meantBy: name, answering: hosts.filter { $0.ageSeconds < Self.signOfLifeSeconds }.map(\.name)) ?? []
+    layout?.members(meantBy: name, answering: living.map(\.name)) ?? []
   }
 
   /// Where a host is to be found, as the node knows it.

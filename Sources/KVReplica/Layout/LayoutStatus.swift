@@ -97,8 +97,7 @@ extension LayoutStore {
     guard !names.isEmpty else { return "the answers of the other hosts" }
     return names.joined(separator: ", ")
       + (names.count == 1 ? ": start it, or, if its disk is" : ": start them, or, if their disks are")
-      + " gone for good, run on \(current.value.configuration.nodeName): kvctl layout force"
-      + names.map { " --accept-loss \($0)" }.joined()
+      + " gone for good, run on \(current.value.configuration.nodeName): " + Layout.forceCommand(givingUp: names)
   }
 
   /// Whether this disk has copies from a backup that it has not compared with the other owners' yet.

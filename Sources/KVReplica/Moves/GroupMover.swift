@@ -83,7 +83,8 @@ struct GroupMover: Worker {
         for (source, answer) in await ask(questions, of: group, for: member, layout) {
           switch answer {
           case .held(let page, let isLast)?: survey.take(page, isLast: isLast, from: source)
-          case .otherLayout?:
+          // The disk that has replaced a source answers so for good.
+          case .otherLayout? where !layouts.plan.departed(from: layout).contains(source):
             isOutdated = true
             survey.fall(silent: source)
           default: survey.fall(silent: source)
@@ -92,7 +93,9 @@ struct GroupMover: Worker {
       case .take(let findings): try await take(findings, layout)
       // The newer layout soon reaches both hosts.
       case .stuck where isOutdated: throw .staleLayout
-      case .stuck(let silent): throw .blocked("cannot get the list of keys from \(names(silent, layout))")
+      case .stuck(let silent):
+        let advice = layout.forceCommand(reported: layouts.hellos.map(\.disk)).map { "; if gone for good: \($0)" }
+        throw .blocked("cannot get the list of keys from \(names(silent, layout))\(advice ?? "")")
       case .finished: return
       }
     }

@@ -146,7 +146,8 @@ struct LayoutCommand: ParsableCommand {
           let gone = layout.lost.union(
             lost.flatMap(report.members(meantBy:)).map(\.member))
           guard report.isRestored || !layout.outlives(gone) else {
-            throw CommandError(.failure, "LAYOUT: \(LayoutOrder.noLossOfCopies)")
+            let advice = layout.adviceAgainstLoss(of: gone, reported: report.living.map(\.disk))
+            throw CommandError(.failure, "LAYOUT: \(advice)")
           }
           if report.isRestored {
             try StandardOutput().write("what was stored after the backup of this host may be lost too\n")

@@ -93,9 +93,13 @@ extension DiskKeeper {
         && !layout.canSpare(member.member, along: silent)
     }
     guard isNeeded else { return }
+    // With one copy, each disk is a loss of its own.
+    let others = layout.members.filter {
+      layout.hasCopies && silent.contains($0.member) && !layout.lost.contains($0.member)
+    }
     throw Self.refusal(
-      "too few other disks that answer have the values of \(name(number)): bring disks back (a reload tries them again), or give up what was on it "
-        + "(kvctl layout force --accept-loss \(name(number)))")
+      "too few other disks that answer have the values of \(name(number)): bring disks back (a reload tries them again), or give up what was on them "
+        + "(\(Layout.forceCommand(givingUp: [name(number)] + others.map(\.name))))")
   }
 
   private static func refusal(_ text: String) -> Failure { Failure(.badRequest, "DISK: \(text)") }
