@@ -13,6 +13,15 @@ package struct GroupSurvey: Sendable {
     case decided(HeldKey, holders: [Member])
     /// They differ: only a round makes it certain.
     case unsettled(Key)
+    /// The same, and these owners cannot read its file.
+    case unreadable(Key, at: Set<Member>)
+
+    package var key: Key {
+      switch self {
+      case .decided(let held, _): held.key
+      case .unsettled(let key), .unreadable(let key, _): key
+      }
+    }
   }
 
   package enum Step: Hashable, Sendable {
@@ -112,14 +121,16 @@ package struct GroupSurvey: Sendable {
       if tellings[index].telling.page.first?.key == key { held[member] = tellings[index].telling.page.removeFirst() }
     }
     guard let view else { return nil }
+    let unreadable = Set(view.voters.filter { held[$0]?.isUnreadable == true })
     // Floors say nothing here: they are for who proposes something.
-    for member in view.voters where tellings.contains(where: { $0.member == member }) {
+    for member in view.voters where !unreadable.contains(member) && tellings.contains(where: { $0.member == member }) {
       let own = held[member].map { AcceptedVersion(ballot: $0.ballot, descriptor: $0.descriptor, hasBytes: true) }
       guard
         let outcome = reading?.take(.holds(AcceptorState(held: own, floor: .none)), asked: member, member: member)
       else { continue }
       return finding(outcome, key)
     }
+    guard unreadable.isEmpty else { return .unreadable(key, at: unreadable) }
     return reading.flatMap { finding($0.end(), key) }
   }
 

@@ -32,6 +32,11 @@ package struct ValueVersion: Hashable, Sendable {
     self.request = request
   }
 
+  /// The stand-in for a value of which not even the attributes can be read. No bytes have its checksum.
+  package static let unknown = ValueVersion(
+    upload: VersionID(member: Member(0), counter: 0), kind: .value, valueBytes: 0, committedAtNanoseconds: 0,
+    checksum: ValueChecksum(high: 0, low: 0))
+
   /// Whether it is a deletion that can be forgotten once all owners hold it.
   package var isTombstone: Bool { kind == .deletion && boxedRecord == nil }
 
@@ -75,6 +80,11 @@ package struct HeldKey: Hashable, Sendable {
     self.ballot = ballot
     self.descriptor = descriptor
   }
+
+  /// A key whose file cannot be read. It has the ballot that no version has.
+  package init(unreadable key: Key) { self.init(key: key, ballot: .none, descriptor: .unknown) }
+
+  var isUnreadable: Bool { ballot == .none }
 }
 
 /// What an owner says of a key when it is asked.

@@ -145,9 +145,11 @@ package struct PeerRequestHandler: Sendable {
     else {
       return .otherLayout(layouts.known?.version ?? 0)
     }
+    let (peers, asker) = (acceptors.peers, layouts.current.value.topology.peer(of: question.member))
+    let namesUnreadable = asker.map { peers.isLocal($0) || peers.watch.has(.unreadableKeys, $0) } ?? false
     do throws(StoreError) {
       let (page, isLast) = try await acceptors.registers.held(
-        of: group, behind: question.behind, limit: NodeAnswer.heldMax
+        of: group, behind: question.behind, limit: NodeAnswer.heldMax, namesUnreadable: namesUnreadable
       ) { layout.view(of: $0).nextOwners?.contains(question.member) ?? false }
       return .held(page, isLast: isLast)
     } catch {

@@ -18,6 +18,8 @@ struct GroupSweeper: Worker {
     case taken(Ballot)
     /// Most of them hold nothing, or something earlier.
     case lacked(AcceptedVersion)
+    /// The same version is damaged here and there.
+    case lost(Ballot)
     /// It is gone here, or its bytes are damaged there.
     case doubtful
     case silence
@@ -119,6 +121,7 @@ struct GroupSweeper: Worker {
           } else if try await store.setAside(key, holding: held.ballot, if: isCurrent) {
             asideCount += 1
           }
+        case .lost(let ballot): _ = try await store.setAside(key, holding: ballot, if: isCurrent)
         // It was left behind in another way than by a move, and is for a person to decide about.
         case .lacked, .doubtful: break
         case .silence: isAnswered = false
@@ -134,20 +137,21 @@ struct GroupSweeper: Worker {
   /// bytes, says that this can be removed.
   private func word(about key: Key, _ layout: Layout) async throws(StoreError) -> Word {
     guard let held = try await acceptors.store.held(key) else { return .doubtful }
-    var (taking, silent, isDamaged) = (0, 0, false)
+    var (taking, silent, damaged) = (0, 0, 0)
     let owners = layout.view(of: key.slot).owners
     // A host that was given up will not answer.
     for owner in owners where !layout.lost.contains(owner) {
       switch await acceptors.ask(.read, key, of: owner, layout, source: nil) {
       case .answer(.holds(let testimony), let member) where member == owner:
         guard let theirs = testimony.held, Self.isTaken(held, by: theirs) else { continue }
-        if theirs.hasBytes { taking += 1 } else { isDamaged = true }
+        if theirs.hasBytes { taking += 1 } else { damaged += 1 }
       default: silent += 1
       }
       if 2 * taking > owners.count { return .taken(held.ballot) }
     }
     if 2 * (taking + silent) > owners.count { return .silence }
-    return isDamaged ? .doubtful : .lacked(held)
+    if !held.hasBytes, 2 * (taking + damaged) > owners.count { return .lost(held.ballot) }
+    return damaged > 0 ? .doubtful : .lacked(held)
   }
 
   /// Where a round about what was there already has come to no owner but this node, the others hold it at an earlier ballot:

@@ -34,7 +34,7 @@ struct KeySync: Sendable {
   let pace: MovePace
 
   var acceptors: Acceptors { coordinator.acceptors }
-  private var store: Store { coordinator.store }
+  var store: Store { coordinator.store }
 
   /// Stages the bytes of a version, from the first other holder that sends them. The caller drops what was fetched.
   func bring(_ held: HeldKey, from holders: [Member]) async -> Bytes {
@@ -78,12 +78,17 @@ extension KeySync {
 
   /// Does what a survey has found to be done.
   func take(_ finding: GroupSurvey.Finding, _ layout: Layout) async throws(MoveObstacle) {
-    let key: Key
-    var chosen: Chosen?
-    switch finding {
-    case .decided(let held, let holders): (key, chosen) = (held.key, (held, holders))
-    case .unsettled(let unsettled): (key, chosen) = (unsettled, try await settle(unsettled, layout))
+    do throws(MoveObstacle) { try await takeChosen(finding, layout) } catch {
+      if case .noRoom = error { throw error }
+      // A round also ends as stale if a replacement answers in the place of an owner.
+      guard await salvage(finding, layout) else { throw error }
     }
+  }
+
+  private func takeChosen(_ finding: GroupSurvey.Finding, _ layout: Layout) async throws(MoveObstacle) {
+    let key = finding.key
+    var chosen: Chosen? =
+      if case .decided(let held, let holders) = finding { (held, holders) } else { try await settle(key, layout) }
     for _ in 0..<Self.attemptsMax {
       guard let (held, holders) = chosen else { return }
       if try await take(held, from: holders, layout) { return }

@@ -54,6 +54,11 @@ package final class PeerWatch: Sendable {
     state.withLock { $0.levels[peer.address]?.has(feature) == false }
   }
 
+  /// Whether it has shown that it has one.
+  func has(_ feature: ProtocolLevel.Feature, _ peer: Peer) -> Bool {
+    state.withLock { $0.levels[peer.address]?.has(feature) == true }
+  }
+
   /// The node has sent, answered or refused a greeting.
   func note(_ level: ProtocolLevel, of peer: Peer) {
     let isNews = state.withLock { $0.levels.updateValue(level, forKey: peer.address) != level }

@@ -133,8 +133,14 @@ extension Store {
     while let entry = walk.next() {
       switch entry {
       case .value(let key, let place, let name):
-        guard let size = try size(of: name, in: place.directory, shard: number) else { continue }
-        count.add(StoreUsage.Count(of: key, bytes: size.valueBytes, savedBytes: size.savedBytes))
+        do throws(SystemError) {
+          guard let size = try size(of: name, in: place.directory, shard: number) else { continue }
+          count.add(StoreUsage.Count(of: key, bytes: size.valueBytes, savedBytes: size.savedBytes))
+        } catch {
+          // A bad inode is reported as such, and must not keep its disk from being emptied.
+          readFailures.note(.failed(error), of: key)
+          guard readFailures.isBad(key) else { throw error }
+        }
       case .stray: continue
       case .unreadable(let path, let error): throw error.naming(path)
       }

@@ -32,7 +32,9 @@ extension Store {
       _ = try freeingSpace { () throws(SystemError) in try stageEmptyFile(name) }
       return try await rename(name, attribute, to: key, over: before, for: reason)
     case (.place, .value) where held.hasBytes: return try await note(attribute, of: key, over: before, for: reason)
-    case (.place, .value): return try await putMark(attribute, of: key, over: before, for: reason)
+    case (.place, .value):
+      let markedName = quarantinedName(of: held.descriptor, key) ?? Quarantine.noRoomName
+      return try await putMark(attribute, of: key, naming: markedName, over: before, for: reason)
     }
   }
 
@@ -49,12 +51,11 @@ extension Store {
   }
 
   /// Records a version whose bytes are damaged, or find no room. The file is a mark, so repair replaces it.
-  private func putMark(
-    _ attribute: ValueAttribute, of key: Key, over before: Ballot?, for reason: ChangeReason
+  func putMark(
+    _ attribute: ValueAttribute, of key: Key, naming markedName: [UInt8], over before: Ballot?, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
     let name = "\(StoreName.upload(attribute.upload, of: key))-mark"
     defer { _ = try? dataDirectory.staging.removeFile(name) }
-    let markedName = quarantinedName(of: ValueVersion(attribute), key) ?? Quarantine.noRoomName
     let mark = try freeingSpace { () throws(SystemError) in
       let mark = try stageEmptyFile(name)
       try mark.setAttribute(StoreName.markAttribute, markedName)

@@ -47,6 +47,18 @@ package final class Registers: Sendable {
     await turns.withTurn(of: key) { await self.take(request, key, content, isCurrent, mayLackBytes) } ?? .unable
   }
 
+  /// Records the version that a `Salvage` has selected: with its staged bytes, or as a mark if they are lost. False if that fails.
+  ///
+  /// Unlike LEARN it ignores the floor, which only a round could pass. No tombstone is purged while the key's group moves.
+  package func salvage(_ version: AcceptedVersion, of key: Key, isCurrent: @escaping @Sendable () -> Bool) async -> Bool
+  {
+    await store.perform {
+      await turns.withTurn(of: key) {
+        (try? await self.store.putSalvaged(version, of: key, for: .owners(isCurrent: isCurrent))) == true
+      } ?? false
+    }
+  }
+
   /// An answer that takes no disk; nil if it does, or another request is at the key, or the layout has changed. On any thread.
   package func answerAtOnce(_ request: RegisterRequest, _ key: Key, isCurrent: () -> Bool) -> RegisterAnswer? {
     switch request {
@@ -85,9 +97,9 @@ package final class Registers: Sendable {
   }
 
   /// A page of what the disk holds of a group's keys after `last`, and whether it is the last page. Each key is read in its turn,
-  /// so that no vote is reported before it is durable.
+  /// so that no vote is reported before it is durable. Without `namesUnreadable`, a bad file fails the page.
   package func held(
-    of group: Int, behind last: Key?, limit: Int, where isWanted: (Slot) -> Bool
+    of group: Int, behind last: Key?, limit: Int, namesUnreadable: Bool = false, where isWanted: (Slot) -> Bool
   ) async throws(StoreError) -> (page: [HeldKey], isLast: Bool) {
     try await store.perform { () async throws(StoreError) in
       var page: [HeldKey] = []
@@ -95,8 +107,13 @@ package final class Registers: Sendable {
         guard page.count < limit else { return (try certain(page), false) }
         // It may have been removed since. Until the page is full others take its place: an empty one would say of no key
         // that it is not here.
-        guard let held = try await heldInTurn(key) else { continue }
-        page.append(HeldKey(key: key, ballot: held.ballot, descriptor: held.descriptor))
+        do throws(StoreError) {
+          guard let held = try await heldInTurn(key) else { continue }
+          page.append(HeldKey(key: key, ballot: held.ballot, descriptor: held.descriptor))
+        } catch {
+          guard namesUnreadable, error.isDiskFault, store.readFailures.isBad(key) else { throw error }
+          page.append(HeldKey(unreadable: key))
+        }
       }
       return (try certain(page), true)
     }

@@ -1,0 +1,24 @@
+import KVCore
+
+/// The last resort for a key of a moving group about which no round can succeed: its bytes are lost, or its present owners cannot read or
+/// write its file. It selects what a next owner records without a round.
+package struct Salvage: Equatable, Sendable {
+  /// Nil if only unreadable files are left.
+  package let version: AcceptedVersion?
+  /// The members that have its bytes. Without any, a mark moves in their place.
+  package let holders: [Member]
+
+  /// `states` are the answers of present and next owners, and `excused` those that will never answer about the key. Nil if an owner is
+  /// still to be waited for, or only a round can decide.
+  package init?(_ view: View, states: [Member: AcceptorState], excused: Set<Member>) {
+    guard view.owners.allSatisfy({ states[$0] != nil || excused.contains($0) }) else { return nil }
+    let version = view.owners.compactMap { states[$0]?.held }.max { $0.ballot < $1.ballot }
+    let holders = states.filter { _, state in version.map { state.hasBytes(of: $0.descriptor) } ?? false }.keys.sorted()
+    let canVote = view.isQuorum(of: view.owners) { states[$0] != nil }
+    let isChosen = version != nil && view.isQuorum(of: view.owners) { states[$0]?.ballot == version?.ballot }
+    // A mark that may not be chosen must not replace intact bytes.
+    let isLost = states.values.allSatisfy { $0.held?.hasBytes != true }
+    guard isChosen || (canVote ? version != nil && isLost : !holders.isEmpty || isLost) else { return nil }
+    (self.version, self.holders) = (version, holders)
+  }
+}

@@ -1,0 +1,37 @@
+import KVCluster
+import KVCore
+import KVStore
+
+/// Keys that cannot move by the usual rules. One bad file must not hold up its group, and with it all later changes of the layout.
+extension KeySync {
+  /// False if the key has to be tried again.
+  func salvage(_ finding: GroupSurvey.Finding, _ layout: Layout) async -> Bool {
+    let (key, layouts) = (finding.key, acceptors.layouts)
+    do throws(StoreError) { _ = try await store.held(key) } catch {
+      // This disk has no vote about the key while its file is bad, and the status says so.
+      return error.isDiskFault && store.readFailures.isBad(key)
+    }
+    guard let salvage = await selectSalvage(finding, layout) else { return false }
+    var version =
+      salvage.version
+      ?? AcceptedVersion(ballot: Ballot(counter: 1, member: Member(0)), descriptor: .unknown, hasBytes: false)
+    version.hasBytes = !salvage.holders.isEmpty
+    let bytes = await bring(HeldKey(key, version), from: salvage.holders)
+    let group = key.slot.group
+    let isStored = await acceptors.registers.salvage(version, of: key) {
+      layouts.mayVote && layouts.epoch(of: group) == layout.groups[group].epoch
+    }
+    if case .fetched = bytes { await store.dropUpload(version.descriptor.upload, of: key) }
+    return isStored
+  }
+
+  private func selectSalvage(_ finding: GroupSurvey.Finding, _ layout: Layout) async -> Salvage? {
+    let view = layout.view(of: finding.key.slot)
+    var (states, excused) = ([Member: AcceptorState](), acceptors.layouts.plan.departed(from: layout))
+    if case .unreadable(_, let members) = finding { excused.formUnion(members) }
+    for (member, reply) in await coordinator.answers(to: .read, finding.key, of: view.voters, layout) {
+      if case .answer(.holds(let state), member) = reply { states[member] = state }
+    }
+    return Salvage(view, states: states, excused: excused)
+  }
+}

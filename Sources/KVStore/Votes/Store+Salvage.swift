@@ -1,0 +1,37 @@
+import KVCluster
+import KVCore
+import KVLinux
+
+extension Store {
+  /// Stores a version without a vote, durably, unless the disk has a later one. The caller has the key's turn.
+  func putSalvaged(_ version: AcceptedVersion, of key: Key, for reason: ChangeReason) async throws(StoreError) -> Bool {
+    let own = try await held(key)
+    try await pendingSyncs.wait(for: key)
+    try checkWritable()
+    if let own, own.ballot >= version.ballot {
+      if own.hasBytes || !version.hasBytes { return true }
+      if own.ballot > version.ballot { return false }
+    }
+    try StoreError.writing { () throws(SystemError) in try votes.reach(version.ballot.counter) }
+    let isInPlace =
+      version.descriptor.kind == .deletion
+      || own.map { $0.hasBytes && $0.descriptor.hasBytes(of: version.descriptor) } == true
+    guard version.hasBytes else {
+      let attribute = try allowed(ValueAttribute(version))
+      let name = try freeingSpace { () throws(SystemError) in try quarantinePlaceholder(attribute, of: key) }
+      return try await putMark(attribute, of: key, naming: Array(name.utf8), over: own?.ballot, for: reason)
+    }
+    guard try isInPlace ? true : isStaged(version.descriptor, key, trustingTwin: false) else { return false }
+    return try await put(version, of: key, from: isInPlace ? .place : .staging, over: own?.ballot, for: reason)
+  }
+
+  /// Makes an empty file in `quarantine/`, so that the status and the check report the loss here as they did at the former owner.
+  private func quarantinePlaceholder(_ attribute: ValueAttribute, of key: Key) throws(SystemError) -> String {
+    let name = "\(StoreName.upload(attribute.upload, of: key)).0"
+    _ = try dataDirectory.quarantine.removeFile(name)
+    let file = try dataDirectory.quarantine.createFile(name)
+    try file.setAttribute(StoreName.quarantinedKeyAttribute, key.bytes)
+    try file.setAttribute(ValueAttribute.name, attribute.encoded)
+    return name
+  }
+}
