@@ -82,9 +82,12 @@ struct DiskChoice {
       guard isLost && member.diskNumber > 0 || plan.hello(member.host)?.leaving.contains(member.diskNumber) == true
       else { continue }
       let hasSources = isLost || plan.hello(member.name) != nil || keepsMajorities(without: member, layout)
-      if let reason = hasSources ? drop(member) : Self.fewCopies {
-        hindrance = "\(member.name) cannot leave: \(reason)"
+      // An only copy that is lost needs no room.
+      let (before, needsRoom) = (chosen, !isLost || layout.hasCopies)
+      guard let reason = hasSources ? drop(member) ?? (needsRoom ? lackOfRoom(layout) : nil) : Self.fewCopies else {
+        continue
       }
+      (chosen, hindrance) = (before, "\(member.name) cannot leave: \(reason)")
     }
   }
 
@@ -95,7 +98,7 @@ struct DiskChoice {
       let before = chosen
       let isSafe = keepsMajorities(without: member, layout)
       let reason =
-        isSafe ? commonFault(of: member, layout) ?? drop(member) ?? lackOfRoom(after: before) : Self.fewCopies
+        isSafe ? commonFault(of: member, layout) ?? drop(member) ?? lackOfRoom(layout) : Self.fewCopies
       hindrance = reason.map { "\(member.name) has failed, and is not given up: \($0)" }
       if reason == nil { return }
       chosen = before
@@ -132,14 +135,18 @@ struct DiskChoice {
   }
 
   /// Which disk would be full after the change, by an estimate from what the disks hold now.
-  private func lackOfRoom(after before: [HostDisks]) -> String? {
-    func loads(_ hosts: [HostDisks]) -> [(name: String, space: DiskSpace, share: Double)] {
+  private func lackOfRoom(_ layout: Layout) -> String? {
+    func loads(_ wish: DesiredMembers, _ hosts: [HostDisks]) -> [(name: String, space: DiskSpace, share: Double)] {
       let names = zip(wish.names, hosts).flatMap { name, host in host.numbers.map { MemberName.of(name, disk: $0) } }
       return zip(names, wish.shares(on: hosts)).compactMap { name, share in
         plan.hello(name)?.space.map { (name, $0, share) }
       }
     }
-    let now = loads(before).filter { $0.share > 0 }
+    guard let before = layout.current.hostDisks else { return nil }
+    // A replacement has the name of its predecessor, but none of its values.
+    let now = loads(layout.current.wish, before).filter {
+      $0.share > 0 && plan.hello($0.name).flatMap { layout.member(of: $0.disk) } != nil
+    }
     let allBytes = now.reduce(0) { $0 + Double($1.space.usedBytes) } / now.reduce(0) { $0 + $1.share }
     let shares = Dictionary(now.map { ($0.name, $0.share) }) { first, _ in first }
     // What goes to other failed disks will come to the rest too.
@@ -147,8 +154,8 @@ struct DiskChoice {
     for (index, name) in wish.names.enumerated() {
       for number in plan.hello(name)?.overdue ?? [] where rest[index].storingCount > 1 { rest[index].remove(number) }
     }
-    return loads(rest).first { ($0.share - shares[$0.name, default: 0]) * allBytes > Double($0.space.roomBytes) }
-      .map { "\($0.name) has no room for its values" }
+    return loads(wish, rest).first { ($0.share - shares[$0.name, default: 0]) * allBytes > Double($0.space.roomBytes) }
+      .map { "\($0.name) has no room for its values: delete values, grow the file system, or add a disk" }
   }
 }
 

@@ -35,7 +35,13 @@ import Testing
     #expect(try leaving(counts) { $0.fail(failed) } == ["\(name) has failed, and is not given up: \(reason)"])
   }
 
-  @Test(arguments: [(101, "h0/4"), (99, "h0/4 has failed, and is not given up: h0/1 has no room for its values")])
+  @Test(arguments: [
+    (101, "h0/4"),
+    (
+      99,
+      "h0/4 has failed, and is not given up: h0/1 has no room for its values: delete values, grow the file system, or add a disk"
+    ),
+  ])
   func theOthersNeedRoomForAThirdMore(roomBytes: Int, outcome: String) throws {
     let found = try leaving([4]) {
       for number in 1...3 {
