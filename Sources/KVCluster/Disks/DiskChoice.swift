@@ -166,9 +166,9 @@ extension LayoutPlan {
       && hello(member.host)?.overdue.contains(member.diskNumber) == true
   }
 
-  /// Whether a change of disks is stuck for want of room, and there is a new disk, which only the next change can take.
+  /// Whether a change is stuck for want of room, and there is a new disk, which only the next change can take.
   func needsDetour(_ layout: Layout, _ blocked: BlockedMoves) -> Bool {
-    !blocked.isEmpty && layout.next?.wish == layout.current.wish && layout.refused == nil && !layout.leadsAway
+    !blocked.isEmpty && layout.refused == nil && (layout.hasCopies || !layout.leadsAway)
       && hasWaitingDisk(layout)
       && !blocked.stoppingNames.isEmpty
   }
@@ -183,7 +183,7 @@ extension LayoutPlan {
 
   /// Whether a change only adds or removes disks, and their hosts have since asked for the opposite.
   func areDisksTakenBack(_ layout: Layout) -> Bool {
-    guard let next = layout.next, !layout.leadsAway, layout.refused != .detour else { return false }
+    guard let next = layout.next, !layout.leadsAway else { return false }
     let (joining, leaving) = (next.storing(notIn: layout.current), layout.current.storing(notIn: next))
     let isLeaving = { (member: LayoutMember) in hello(member.host)?.leaving.contains(member.diskNumber) }
     return !(joining + leaving).isEmpty && joining.allSatisfy { isLeaving($0) == true }
@@ -194,6 +194,11 @@ extension LayoutPlan {
 extension DesiredMembers {
   /// Stands for what was refused while a change goes back to take a new disk. It keeps that from being turned round again.
   static let detour = DesiredMembers(hosts: [], copies: 1, rule: .rendezvous)
+}
+
+extension Layout {
+  /// Whether a blocked change goes back, to begin again with a new disk.
+  var isDetour: Bool { refused == .detour }
 }
 
 extension MemberList {

@@ -133,6 +133,7 @@ package struct LayoutPlan: Sendable {
   /// Whether most of both lists' members want the one back from which the change began: as many as it takes to begin one,
   /// so that it is not turned round again.
   func isTakenBack(_ layout: Layout) -> Bool {
+    guard !layout.isDetour else { return false }
     let present = layout.current.wish
     guard present != layout.next?.wish else { return areDisksTakenBack(layout) }
     guard present != layout.refused || layout.leadsIntoLoss, !layout.leadsAway else {

@@ -64,7 +64,8 @@ extension LayoutPlan {
     return LayoutProgress(
       text: "\(text); no space: \(Self.listing(full)) must get more values, and no other move makes "
         + "room for them: delete values, grow the file system, or "
-        + (known.current.hasDisks && next.wish == known.current.wish ? "add a disk" : "go back (kvctl layout cancel)"),
+        + (known.current.hasDisks && (next.wish == known.current.wish || known.leadsAway)
+          ? "add a disk" : "go back (kvctl layout cancel)"),
       cause: .moveBlocked)
   }
 
