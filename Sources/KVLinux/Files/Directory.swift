@@ -9,9 +9,12 @@ package struct Directory: ~Copyable, Sendable {
   /// What statvfs(3) tells of a file system, in bytes.
   package struct Space: Equatable, Sendable {
     /// What an unprivileged process may still use.
-    package let freeBytes: Int
+    package var freeBytes: Int
     /// The size of the file system.
     package let totalBytes: Int
+    /// Both are 0 if the file system makes inodes as it needs them.
+    package var freeInodes = 0
+    package var totalInodes = 0
 
     /// A file system of that size.
     package init(freeBytes: Int, totalBytes: Int) {
@@ -269,7 +272,9 @@ package struct Directory: ~Copyable, Sendable {
     var status = statvfs()
     _ = try systemCall("fstatvfs") { fstatvfs(descriptor.number, &status) }
     let unit = Int(status.f_frsize)
-    return Space(freeBytes: Int(status.f_bavail) * unit, totalBytes: Int(status.f_blocks) * unit)
+    var space = Space(freeBytes: Int(status.f_bavail) * unit, totalBytes: Int(status.f_blocks) * unit)
+    (space.freeInodes, space.totalInodes) = (Int(clamping: status.f_favail), Int(clamping: status.f_files))
+    return space
   }
 
   private func unlessAbsent(_ call: () throws(SystemError) -> CInt) throws(SystemError) -> CInt? {

@@ -27,14 +27,17 @@ extension Store {
 
   /// The space of the file system with the values. What the cache takes counts as free.
   package func space() throws(SystemError) -> Directory.Space {
-    let space = try dataDirectory.values.space()
-    return Directory.Space(
-      freeBytes: min(space.freeBytes + cache.counts.bytes, space.totalBytes), totalBytes: space.totalBytes)
+    var space = try dataDirectory.values.space()
+    space.freeBytes = min(space.freeBytes + cache.counts.bytes, space.totalBytes)
+    return space
   }
 
   /// Fails if a value of so many bytes would eat into the reserve.
   package func checkSpace(for byteCount: Int) throws(StoreError) {
     let space = try StoreError.reading { () throws(SystemError) in try dataDirectory.values.space() }
+    if space.lacksInodes {
+      throw .full(detail: "no space: \(space.freeInodes) inodes are free, \(space.reservedInodes) are reserved")
+    }
     let reserve = minimumFree.bytes(filesystemBytes: space.totalBytes)
     guard space.freeBytes - byteCount < reserve else { return }
     let wanted = byteCount == 0 ? "" : ", \(byteCount) more are needed"
@@ -73,6 +76,16 @@ extension Store {
       }
     }
   }
+}
+
+extension Directory.Space {
+  /// A deletion needs an inode for its tombstone, and a full owner one for each value that it votes for without the bytes.
+  var reservedInodes: Int { min(totalInodes / 16, 1 << 16) }
+
+  var lacksInodes: Bool { freeInodes < reservedInodes }
+
+  /// Marks must leave a few for deletions, which free others.
+  var hasInodeForMark: Bool { freeInodes >= min(reservedInodes / 4, 256) }
 }
 
 extension Key {

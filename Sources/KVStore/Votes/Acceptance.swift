@@ -57,6 +57,7 @@ extension Store {
     let name = "\(StoreName.upload(attribute.upload, of: key))-mark"
     defer { _ = try? dataDirectory.staging.removeFile(name) }
     let mark = try freeingSpace { () throws(SystemError) in
+      guard try dataDirectory.values.space().hasInodeForMark else { throw .full(call: "openat") }
       let mark = try stageEmptyFile(name)
       try mark.setAttribute(StoreName.markAttribute, markedName)
       try mark.setAttribute(StoreName.markedRecordAttribute, attribute.encoded)
