@@ -130,7 +130,8 @@ package final class Store: Sendable {
   /// be committed as long as this node decides about its group alone, as it has since the epoch.
   package func stage(_ key: Key, byteCount: Int?, epoch: UInt64 = 0) throws(StoreError) -> StagedValue {
     try checkWritable()
-    if !key.mayUseReserve { try awaitSpace(for: byteCount ?? 0) }
+    // An old delete marker is an empty value.
+    if !key.mayUseReserve, !key.isOldVersion || byteCount != 0 { try awaitSpace(for: byteCount ?? 0) }
     let number = state.withLock { state in
       state.stagedCount += 1
       return state.stagedCount

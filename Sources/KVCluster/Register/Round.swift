@@ -73,10 +73,13 @@ package struct Round: Sendable {
   package func start() -> [Effect] { [.wantBallot(above: highest, attempt: attempt)] }
 
   /// The first thing to do if the write needs no promises: the caller has them at that ballot, or does not depend on what is there.
-  package mutating func start(proposingAt ballot: Ballot) -> [Effect] {
+  /// With `acceptingMarks` the bytes were stored earlier, and a full owner may vote without them.
+  package mutating func start(proposingAt ballot: Ballot, acceptingMarks: Bool = false) -> [Effect] {
     guard let write = purpose.write else { preconditionFailure("only a write is proposed") }
     highest = ballot
-    return propose(write, at: ballot)
+    return acceptingMarks
+      ? confirm(AcceptedVersion(ballot: ballot, descriptor: write, hasBytes: true), at: ballot, mayLackBytes: true)
+      : propose(write, at: ballot)
   }
 
   /// How far it has come.

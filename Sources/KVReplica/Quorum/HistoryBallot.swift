@@ -38,6 +38,8 @@ struct HistoryBallot {
   let coordinator: Coordinator
   let layout: Layout
   let ballot: Ballot
+  /// Whether the change brings no bytes of its own. It must then succeed beside a full owner, as it may be what frees room.
+  let acceptsMarks: Bool
 
   /// What is chosen, once a quorum has promised the ballot. What only some owners hold is made certain first.
   nonisolated(nonsending) func chosen(_ key: Key) async throws(Interruption) -> Found? {
@@ -57,7 +59,7 @@ struct HistoryBallot {
     _ descriptor: ValueVersion, for key: Key, _ bytes: Coordinator.Bytes, isNew: Bool
   ) async throws(Interruption) {
     var round = Round(Round.Purpose(write: descriptor), layout.view(of: key.slot))
-    let first = round.start(proposingAt: ballot)
+    let first = round.start(proposingAt: ballot, acceptingMarks: acceptsMarks)
     do throws(Interruption) { _ = try await run(&round, first, key, bytes, isProposing: true) } catch {
       switch error {
       case .failed(let highest, _, let hasAside) where !isNew:
@@ -96,7 +98,8 @@ struct HistoryBallot {
       case .finish:
         await talk.awaitLaggards()
         return effect
-      case .sendWithoutBytes: preconditionFailure("only a reader's round does without bytes")
+      case .sendWithoutBytes(let request, let members):
+        talk.send(request, to: members, Coordinator.Bytes(source: nil, mayLackBytes: true), isWrite: false)
       }
     }
   }

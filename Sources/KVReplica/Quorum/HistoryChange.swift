@@ -36,7 +36,8 @@ struct HistoryChange {
     while failedCount < Round.attemptsMax, spentCount < Self.spentMax {
       guard coordinator.mayVote else { return .moved(mayBeWritten: mayBeWritten) }
       guard let ballot = await coordinator.ballot(above: highest, failedCount + 1) else { break }
-      let registers = HistoryBallot(coordinator: coordinator, layout: layout, ballot: ballot)
+      let registers = HistoryBallot(
+        coordinator: coordinator, layout: layout, ballot: ballot, acceptsMarks: order.isDeletion)
       (highest, deleted) = (ballot, [])
       do throws(Interruption) {
         let report = try await attempt(registers)
