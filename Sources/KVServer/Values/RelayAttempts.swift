@@ -56,8 +56,8 @@ struct RelayAttempts {
     if !others.isEmpty {
       if progress == .asked, request.operation != .put, passedOver == nil { passedOver = owner }
       owner = others.removeFirst()
-    } else if progress < .answered, let slow = passedOver.take() {
-      // A last owner that does answer has waited for the slow ones itself.
+    } else if progress < .answered || isDeclined, let slow = passedOver.take() {
+      // A last owner that does answer has waited for the slow ones itself, unless its disk is gone.
       (waitedFor, owner, isSecondChance) = (progress == .asked ? owner : nil, slow, true)
     } else if progress < .answered, let last = waitedFor.take() {
       (owner, isSecondChance) = (last, false)

@@ -208,7 +208,10 @@ final class ValueService: Sendable {
     if case .peer(let first, let others) = route {
       for owner in [first] + others where isCurrent(cluster) { await peerRequests.catchUp(with: owner.name, cluster) }
     }
-    return isCurrent(cluster) ? error : .staleLayout(failure)
+    // A disk that has replaced another answers under its name, and that is no mistake of the client or of a list.
+    let hasDisks = if case .peer = route { cluster.topology.layout?.current.hasDisks == true } else { false }
+    let told = hasDisks ? Failure(.unavailable, failure.message, outcome: WriteOutcome.none) : failure
+    return isCurrent(cluster) ? .refused(told) : .staleLayout(told)
   }
 }
 
