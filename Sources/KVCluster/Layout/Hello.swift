@@ -70,6 +70,8 @@ package struct Hello: Hashable, Sendable {
   /// The numbers of the host's disks that are to store nothing, and of those that have failed for `DiskGrace=`.
   package var leaving: Set<Int> = []
   package var overdue: Set<Int> = []
+  /// Whether its last write has failed for another reason than room. It then cannot propose a layout.
+  package var isUnwritable = false
 
   package var host: String { MemberName.host(of: name) }
   package var diskNumber: Int { MemberName.disk(of: name) }
@@ -95,6 +97,7 @@ package struct Hello: Hashable, Sendable {
 
   /// Marks a group without room in the list of those that are synced. Earlier releases ignore it, since no group has such an epoch.
   private static let withoutRoomBit: UInt64 = 1 << 63
+  private static let unwritableWord = "disk-unwritable"
 
   /// In the place of `words`, level 2 reads host names. Later levels skip those that they do not know.
   package func write(to writer: inout ByteWriter, words: [String] = []) {
@@ -114,7 +117,7 @@ package struct Hello: Hashable, Sendable {
     }
     writer.write(isSwept)
     HostAddress.write(addresses, to: &writer)
-    writer.write(words) { $0.write($1) }
+    writer.write(words + (isUnwritable ? [Self.unwritableWord] : [])) { $0.write($1) }
   }
 
   package init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
@@ -142,5 +145,6 @@ package struct Hello: Hashable, Sendable {
     isSwept = try reader.bool()
     addresses = try HostAddress.read(&reader)
     words = try reader.list(max: Layout.membersMax) { reader throws(ByteReader.Malformed) in try reader.hostName() }
+    isUnwritable = words.contains(Self.unwritableWord)
   }
 }

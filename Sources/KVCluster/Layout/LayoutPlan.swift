@@ -47,13 +47,15 @@ package struct LayoutPlan: Sendable {
 
   // MARK: What follows a layout
 
-  /// The member that proposes what follows: of those that are there, the first. Data directories go before other disks.
+  /// The member that proposes what follows: of those that are there and can write, the first. Data directories go before other disks.
   private var proposer: Hello? {
     let ranks = Dictionary((known?.members ?? []).map { ($0.disk, (min($0.diskNumber, 1), $0.member)) }) { first, _ in
       first
     }
-    return all.compactMap { hello in ranks[hello.disk].map { (rank: $0, hello: hello) } }.min { $0.rank < $1.rank }?
-      .hello
+    return all.compactMap { hello in
+      ranks[hello.disk].map { (rank: (hello.isUnwritable ? 1 : 0, $0, $1), hello: hello) }
+    }
+    .min { $0.rank < $1.rank }?.hello
   }
 
   package var isProposer: Bool { proposer?.disk == own.disk }

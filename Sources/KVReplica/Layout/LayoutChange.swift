@@ -23,7 +23,7 @@ extension LayoutStore {
       if isFirst, !leaveForCluster(layout, since: before) { return }
       let isReady = setAsideMissed(layout, since: before)
       if isReady, let earlier = before.known, earlier.lists != layout.lists { saveFormerLists(upTo: earlier) }
-      guard isReady, let file = write(acceptor) else {
+      guard isReady, let file = write(acceptor) ?? (!isFirst && mayForget(layout) ? contents(acceptor) : nil) else {
         if isFirst { stayAlone() }
         return
       }
@@ -32,6 +32,13 @@ extension LayoutStore {
       endStandingAlone()
       log(layout, since: before.known)
     }
+  }
+
+  /// Whether the node may follow a layout that its disk cannot record. A data directory without values only relays by it.
+  private func mayForget(_ layout: Layout) -> Bool {
+    let lists = layout.lists + (known?.lists ?? [])
+    return !isFurtherDisk && current.value.topology.leavesValuesToDisks
+      && !lists.contains { $0.members.contains { $0.disk == ownDisk && $0.storesValues } }
   }
 
   /// Whether this host's own list names one of the layout's: a cluster that lists it by mistake must not get hold of it.
@@ -54,8 +61,9 @@ extension LayoutStore {
     changes.signal()
   }
 
-  /// Whether values have copies, and other disks have come further than the file says.
+  /// Whether values have copies, and other disks have come further than the file says; or the file could not be written.
   var hasUnsavedHistories: Bool {
+    if state.withLock({ $0.unwritable.text != nil }) { return true }
     guard known?.hasCopies == true else { return false }
     return heard.remembered != state.withLock { $0.file.remembered }
   }

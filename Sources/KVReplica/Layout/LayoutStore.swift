@@ -52,6 +52,8 @@ package final class LayoutStore: Sendable {
     var isLayoutWanted = false
     /// What greetings say of the disk's size, and of the host's other disks.
     package var space = DiskSpace(mebibytes: 1)
+    /// Whether the last self-check has met an error.
+    package var isFailing = false
     var leaving: Set<Int> = []
     var overdue: Set<Int> = []
   }
@@ -156,8 +158,11 @@ package final class LayoutStore: Sendable {
       isSwept: isSwept, addresses: addresses)
     hello.withoutRoom = state.withLock { $0.shortage.groups }.subtracting(synced).sorted { $0.group < $1.group }
     (hello.space, hello.leaving, hello.overdue) = state.withLock { ($0.space, $0.leaving, $0.overdue) }
+    hello.isUnwritable = isUnwritable
     return hello
   }
+
+  var isUnwritable: Bool { state.withLock { $0.isFailing || $0.unwritable.text != nil } }
 
   /// What should be decided next, from all that is known now.
   var plan: LayoutPlan {

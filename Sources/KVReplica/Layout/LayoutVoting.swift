@@ -83,10 +83,7 @@ extension LayoutStore {
     let disks = [acceptor.record.known, acceptor.record.layout].flatMap { $0?.members.map(\.disk) ?? [] }
     // A further disk may be behind the others of its host.
     if !isFurtherDisk { heard.forgetAll(but: Set(disks)) }
-    // A file with more could not be read again.
-    let contents = LayoutFile.Contents(
-      record: acceptor.record, addresses: Array(addresses(acceptor.record).prefix(LayoutFile.hostsMax)),
-      remembered: Array(heard.remembered.prefix(LayoutFile.hostsMax)))
+    let contents = contents(acceptor)
     do throws(SystemError) {
       try LayoutFile.write(contents, in: store.dataDirectory.root)
       note(nil, as: \.unwritable)
@@ -96,6 +93,13 @@ extension LayoutStore {
       return nil
     }
     return contents
+  }
+
+  func contents(_ acceptor: LayoutAcceptor) -> LayoutFile.Contents {
+    // A file with more could not be read again.
+    LayoutFile.Contents(
+      record: acceptor.record, addresses: Array(addresses(acceptor.record).prefix(LayoutFile.hostsMax)),
+      remembered: Array(heard.remembered.prefix(LayoutFile.hostsMax)))
   }
 
   /// Where the hosts of the layout are to be found: the peer list decides, and what it does not name stays as it was.

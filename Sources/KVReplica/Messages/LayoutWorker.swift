@@ -32,10 +32,11 @@ struct LayoutWorker: Worker {
     if case .putBack(let remembered)? = layouts.reasonNotVoting { return await renew(after: remembered) }
     hasSkippedBallots = false
     guard layouts.mayVote else { return }
-    // A further disk proposes only while its host's data directory is no member, as after the system was installed anew.
+    // A further disk proposes only while its host's data directory cannot: it fails, or is no member, as after a new system.
+    let host = proposer.peerRequests.host.layouts
     isSpare =
       layouts.isFurtherDisk
-      && (layouts.known == nil || proposer.peerRequests.host.layouts.current.value.topology.ownMember != nil)
+      && (layouts.known == nil || host.current.value.topology.ownMember != nil && !host.isUnwritable)
     if isSpare { return }
     let plan = layouts.plan
     guard let known = layouts.known else {

@@ -33,6 +33,7 @@ extension NodeParts {
         let told = DiskSpace(
           mebibytes: space.totalBytes >> 20, usedBytes: usedBytes, roomBytes: store.room(in: space))
         if space.totalBytes > 0 { layouts.state.withLock { $0.space = told } }
+        layouts.state.withLock { $0.isFailing = verdict.error != nil }
         tell(verdict)
       })
   }
