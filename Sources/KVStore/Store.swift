@@ -68,16 +68,18 @@ package final class Store: Sendable {
   /// block where they are made. So many small values stay open at most.
   package init(
     path: String, durability: Durability, minimumFree: DiskAmount, stateDirectory: String? = nil,
-    threads: StoreThreads? = nil, closer: FileCloser? = nil, keptOpenMax: Int = 128, clock: StampClock = StampClock()
+    threads: StoreThreads? = nil, closer: FileCloser? = nil, keptOpenMax: Int = 128, clock: StampClock = StampClock(),
+    mayBeReadOnly: Bool = false
   ) throws(StoreOpenError) {
     (self.threads, self.clock) = (threads, clock)
     knownValues = KnownValues(openCountMax: keptOpenMax)
-    dataDirectory = try DataDirectory.open(path: path, stateDirectory: stateDirectory)
-    votes = try BallotStore(in: dataDirectory.root, path: path, memory: dataDirectory.memory)
+    dataDirectory = try DataDirectory.open(path: path, stateDirectory: stateDirectory, mayBeReadOnly: mayBeReadOnly)
+    votes = try BallotStore(
+      in: dataDirectory.root, path: path, memory: dataDirectory.memory, isReadOnly: dataDirectory.isReadOnly)
     do throws(SystemError) { allowsVersions = Atomic(try DataDirectory.allowsVersions(dataDirectory.root)) } catch {
       throw .unusable(path: path, error)
     }
-    index = ValueIndex(in: dataDirectory.root, path: path)
+    index = ValueIndex(in: dataDirectory.root, path: path, elsewhere: dataDirectory.isReadOnly ? stateDirectory : nil)
     self.closer = closer
     self.minimumFree = minimumFree
     let isOrdered = dataDirectory.values.syncsInOrder
@@ -88,6 +90,7 @@ package final class Store: Sendable {
       commitsAsynchronously
       ? "\(path) is mounted with journal_async_commit, so that each value is synced twice: mount it without" : nil
     lookAtDirectories()
+    if dataDirectory.isReadOnly { return }
     // The last process may have died between a rename and its sync. Where syncs are in order, that of the votes was enough.
     guard durability == .full, !isOrdered else { return }
     do throws(SystemError) { try dataDirectory.values.syncFileSystem() } catch { throw .unusable(path: path, error) }
@@ -166,6 +169,9 @@ package final class Store: Sendable {
   /// Writes, syncs and removes a small file, to find out whether the disk answers and, with `forValues`, would take a value.
   package func probe(forValues: Bool = true) throws(StoreError) {
     try checkWritable()
+    if isOpenedReadOnly {
+      throw .readOnly(reason: "Read-only file system; kvctl disk remove moves its values to other disks")
+    }
     try? makeSpace(for: 0)
     do throws(SystemError) {
       defer { _ = try? dataDirectory.staging.removeFile(StoreName.probe) }
@@ -197,6 +203,9 @@ package final class Store: Sendable {
   package var exchangeTimes: [Int64?] {
     [StoreName.packing, StoreName.quarantine].map { (try? dataDirectory.root.status(of: $0))?.modifiedAtNanoseconds }
   }
+
+  /// Whether the store was opened on a read-only file system. It then only serves its values, to clients and to their next owners.
+  package var isOpenedReadOnly: Bool { dataDirectory.isReadOnly }
 
   /// Why the store takes no changes, if it does not.
   package var readOnlyReason: String? { syncs.failedReason }

@@ -20,6 +20,9 @@ package struct DiskHistory: Hashable, Sendable {
   /// Of a disk on which nothing has happened.
   package static let none = DiskHistory(bootCount: 0, begunAbove: 0, used: 0)
 
+  /// Of a disk that could not record its start. It is impossible, so other hosts neither remember it nor take it for a restore.
+  package static let unrecorded = DiskHistory(bootCount: 1 << 33, begunAbove: 0, used: 0)
+
   /// Whether this may be of a process that came after one whose history that was.
   package func follows(_ earlier: DiskHistory) -> Bool {
     bootCount > earlier.bootCount && begunAbove >= earlier.used && accepted >= earlier.accepted

@@ -8,6 +8,12 @@ extension Directory {
     File(owning: FileDescriptor(owning: try systemCall("openat") { clinux_create_unnamed(descriptor.number) }))
   }
 
+  /// By a trial: ext4 no longer changes its mount flags when it stops writing after an error.
+  package var isOnReadOnlyFileSystem: Bool {
+    do throws(SystemError) { _ = try createUnnamedFile() } catch { return error.isReadOnly }
+    return false
+  }
+
   /// When a file was created, in nanoseconds since 1970; 0 if that is not known (statx(2)). No copy can keep this time.
   package func createdAtNanoseconds(of name: String) -> UInt64 { clinux_created_at(descriptor.number, name) }
 

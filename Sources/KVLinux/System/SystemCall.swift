@@ -59,6 +59,8 @@ package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible 
   package var isDiskFull: Bool { code == ENOSPC || code == EDQUOT || code == EFBIG }
   /// The disk does not give what it holds, or the file system on it is damaged.
   package var isDiskFault: Bool { code == EIO || code == EBADMSG || code == EUCLEAN || code == ENODATA }
+  package var isReadOnly: Bool { code == EROFS }
+
   /// The other side acknowledges nothing.
   package var isTimeout: Bool { code == ETIMEDOUT }
   /// The kernel has no such address family.

@@ -34,10 +34,17 @@ extension LayoutStore {
     }
   }
 
-  /// Whether the node may follow a layout that its disk cannot record. A data directory without values only relays by it.
+  /// Adopts the host's layout. A disk that was read-only may have handed its only copies over without a record of that.
+  package func catchUpWithHost() async {
+    if known?.current.copies == 1, let layout = host?.known { await learn(layout) }
+  }
+
+  /// Whether the node may follow a layout that its disk cannot record. A data directory without values only relays by it. A disk
+  /// learns it from the data directory again before it next serves.
   private func mayForget(_ layout: Layout) -> Bool {
+    if let host { return store.isOpenedReadOnly && host.known?.version ?? 0 >= layout.version && !host.isUnwritable }
     let lists = layout.lists + (known?.lists ?? [])
-    return !isFurtherDisk && current.value.topology.leavesValuesToDisks
+    return current.value.topology.leavesValuesToDisks
       && !lists.contains { $0.members.contains { $0.disk == ownDisk && $0.storesValues } }
   }
 

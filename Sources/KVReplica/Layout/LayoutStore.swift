@@ -63,6 +63,8 @@ package final class LayoutStore: Sendable {
   /// What the cluster knows the disk here by.
   var ownDisk: DiskID { store.disk }
   private let stranded: StrandedValues
+  /// That of the data directory, if this is a further disk.
+  let host: LayoutStore?
   /// What of the values from before the first layout the cluster does not have yet.
   package let joining: JoiningRecord
   /// The host's access keys and rules.
@@ -92,7 +94,7 @@ package final class LayoutStore: Sendable {
       throw StoreRefusal(description: error.description)
     }
     file.record.tabulate(like: host?.known)
-    self.store = store
+    (self.store, self.host) = (store, host)
     self.current = current
     (self.stranded, self.joining, self.settings) = (stranded, joining, settings)
     self.logger = logger

@@ -75,7 +75,8 @@ struct NodeParts: Sendable {
     )
     (dataPath, stateDirectory) = (configuration.dataDirectory, host.stateDirectory.map { "\($0)/disk-\(diskID)" })
     store = try Self.store(
-      configuration, stateDirectory, executors, host.store.clock, keptOpenMax: budget.keptOpenMax / 8)
+      configuration, stateDirectory, executors, host.store.clock, keptOpenMax: budget.keptOpenMax / 8,
+      mayBeReadOnly: host.replica.layouts.known?.current.copies == 1)
     let current = CurrentCluster(Cluster(configuration))
     self.current = current
     peers = host.peers.forDisk(
@@ -89,13 +90,13 @@ struct NodeParts: Sendable {
 
   private static func store(
     _ configuration: Configuration, _ stateDirectory: String?, _ executors: Executors, _ clock: StampClock,
-    keptOpenMax: Int
+    keptOpenMax: Int, mayBeReadOnly: Bool = false
   ) throws -> Store {
     do throws(StoreOpenError) {
       return try Store(
         path: configuration.dataDirectory, durability: configuration.durability,
         minimumFree: configuration.minimumFree, stateDirectory: stateDirectory, threads: executors.ofStore,
-        closer: executors.closer, keptOpenMax: keptOpenMax, clock: clock)
+        closer: executors.closer, keptOpenMax: keptOpenMax, clock: clock, mayBeReadOnly: mayBeReadOnly)
     } catch {
       throw error.needsAdministrator ? StoreRefusal(description: "\(error)") : error
     }

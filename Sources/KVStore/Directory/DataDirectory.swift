@@ -20,16 +20,21 @@ package struct DataDirectory: ~Copyable, Sendable {
   package let identifier: StoreIdentifier
   /// What the host remembers of the store; nil without a state directory.
   let memory: StoreMemory?
+  /// Whether it was opened without any change, because its file system is read-only.
+  var isReadOnly = false
 
   /// Opens the data directory for this process alone, makes what is missing in it and empties `staging/`.
   ///
   /// Where there is a state directory, it remembers which store was opened, and no other is opened in its place.
-  package static func open(path: String, stateDirectory: String? = nil) throws(StoreOpenError) -> DataDirectory {
+  package static func open(path: String, stateDirectory: String? = nil, mayBeReadOnly: Bool = false)
+    throws(StoreOpenError) -> DataDirectory
+  {
     let root = try openRoot(path)
     let memory = stateDirectory.map { StoreMemory(statePath: $0, dataPath: path) }
     let found = try StoreIdentifier.read(in: root, path)
     if let memory { try memory.check(root, hasFormat: try hasFormat(root, path), found) }
     try settleFormat(path, root)
+    if mayBeReadOnly, let found, root.isOnReadOnlyFileSystem { return try openReadOnly(root, path, found) }
     let mayHaveGoneBack = memory?.vouches(for: root) == false
     try StoreOpenError.naming(path) { () throws(SystemError) in
       // The snapshots of file systems and of 0.2.0 have no mark. The latter also lack `staging/`.
@@ -45,6 +50,21 @@ package struct DataDirectory: ~Copyable, Sendable {
     try dataDirectory.prepare(path)
     try dataDirectory.checkAttributes(path)
     return dataDirectory
+  }
+
+  private static func openReadOnly(_ root: consuming Directory, _ path: String, _ identifier: StoreIdentifier)
+    throws(StoreOpenError) -> DataDirectory
+  {
+    do throws(SystemError) {
+      let values = try root.existing(StoreName.values)
+      let staging = try root.existing(StoreName.staging)
+      let quarantine = try root.existing(StoreName.quarantine)
+      return DataDirectory(
+        root: root, values: values, staging: staging, quarantine: quarantine, identifier: identifier, memory: nil,
+        isReadOnly: true)
+    } catch {
+      throw .unusable(path: path, error)
+    }
   }
 
   /// When the store got its identifier, in seconds since 1970; nil if that cannot be read.

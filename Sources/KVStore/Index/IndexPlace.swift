@@ -10,10 +10,15 @@ final class IndexPlace: Sendable {
   /// When the file `node` last got a new inode; 0 if that is not known. The node only writes over it and its spare.
   private let restoredAtNanoseconds: UInt64
 
-  init(in root: borrowing Directory, path: String) throws(SystemError) {
-    directory = try root.makeAndOpen(StoreName.index)
+  init(in root: borrowing Directory, path: String, elsewhere: String? = nil) throws(SystemError) {
+    if let elsewhere {
+      directory = try Directory(path: elsewhere, making: true).makeAndOpen(StoreName.index)
+      _ = try directory.removeFile(OrderedMap.fileName)
+    } else {
+      directory = try root.makeAndOpen(StoreName.index)
+    }
     values = try root.existing(StoreName.values)
-    self.path = "\(path)/\(StoreName.index)"
+    self.path = "\(elsewhere ?? path)/\(StoreName.index)"
     mountIdentity = root.mountIdentity
     restoredAtNanoseconds = max(
       root.createdAtNanoseconds(of: StoreName.node), root.createdAtNanoseconds(of: StoreName.newNode))

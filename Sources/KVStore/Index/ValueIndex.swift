@@ -78,9 +78,9 @@ package final class ValueIndex: Sendable {
   /// One task at a time compares a group with its files.
   let comparisons = Turns<Int>()
 
-  /// Opens the index in a data directory.
-  init(in root: borrowing Directory, path: String) {
-    do throws(SystemError) { place = try IndexPlace(in: root, path: path) } catch {
+  /// Opens the index of a data directory. It lies `elsewhere` if that cannot be written.
+  init(in root: borrowing Directory, path: String, elsewhere: String? = nil) {
+    do throws(SystemError) { place = try IndexPlace(in: root, path: path, elsewhere: elsewhere) } catch {
       place = nil
       state.withLock { $0.condition = .failed(reason: "\(error)") }
     }

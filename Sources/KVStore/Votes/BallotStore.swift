@@ -23,6 +23,8 @@ package final class BallotStore: Sendable {
 
   private let root: Directory
   private let memory: StoreMemory?
+  /// Such a disk cannot count its start, nor raise its horizon.
+  private let isReadOnly: Bool
   private let provisional = Member(.random(in: 0x8000...(.max)))
   private let member = Mutex(Member(0))
   private let state: Mutex<State>
@@ -30,17 +32,19 @@ package final class BallotStore: Sendable {
   private let writing = Mutex(())
 
   /// Takes up what the last process has left, and counts this start. On the disk threads, as all that may write the file.
-  init(in root: borrowing Directory, path: String, memory: StoreMemory? = nil) throws(StoreOpenError) {
-    self.memory = memory
+  init(in root: borrowing Directory, path: String, memory: StoreMemory? = nil, isReadOnly: Bool = false)
+    throws(StoreOpenError)
+  {
+    (self.memory, self.isReadOnly) = (memory, isReadOnly)
     let found = try NodeRecord.read(in: root, path)
     let horizon = found?.horizon ?? 0
     let record = NodeRecord(
       bootCount: (found?.bootCount ?? 0) + 1,
-      horizon: max(horizon, Instant.wallMicroseconds) + Self.horizonStepMicroseconds,
+      horizon: isReadOnly ? horizon : max(horizon, Instant.wallMicroseconds) + Self.horizonStepMicroseconds,
       isWithheld: found?.isWithheld ?? false, disk: found?.disk)
     do throws(SystemError) {
       guard let root = try root.directory(".") else { throw .absent(call: "openat") }
-      try Self.write(record, in: root)
+      if !isReadOnly { try Self.write(record, in: root) }
       self.root = root
     } catch {
       throw .unusable(path: path, error)
@@ -63,7 +67,8 @@ package final class BallotStore: Sendable {
   /// What the disk's host tells others of how far it has come. What is used counts only once the disk has it.
   /// `accepted` is the ballot at which the disk last accepted a layout.
   package func history(accepted: Ballot = .none) -> DiskHistory {
-    state.withLock { state in
+    guard !isReadOnly else { return .unrecorded }
+    return state.withLock { state in
       DiskHistory(
         bootCount: state.record.bootCount, begunAbove: state.begunAbove,
         used: min(state.acceptor.highest, state.record.horizon), accepted: accepted.counter)

@@ -116,7 +116,10 @@ struct DiskKeeper: Worker {
 
   mutating func complain(_ text: String) { if trouble.note(text, at: .now) { host.logger.error("\(text)") } }
 
-  var working: [Int: DiskNode] { runs.filter { outages[$0.key] == nil }.compactMapValues(\.node) }
+  /// The disks that the host reports to the cluster. One that can only be read is still a source.
+  var working: [Int: DiskNode] {
+    runs.compactMapValues(\.node).filter { outages[$0] == nil || $1.parts.store.isOpenedReadOnly }
+  }
 
   var overdue: Set<Int> {
     guard let grace = configuration.diskGrace else { return [] }

@@ -30,8 +30,11 @@ final class DiskNode: Sendable {
 
   /// Whether it is in its own layout, serves a request, or has values that it has not handed over.
   var isBusy: Bool {
-    parts.current.value.topology.ownMember != nil || !parts.replica.layouts.isSwept || !parts.store.usage.isCounted
-      || parts.store.usage.total.count.values > 0 || requestCount.load(ordering: .relaxed) > 0
+    if parts.current.value.topology.ownMember != nil || requestCount.load(ordering: .relaxed) > 0 { return true }
+    // It cannot remove what it has handed over.
+    if parts.store.isOpenedReadOnly { return false }
+    return !parts.replica.layouts.isSwept || !parts.store.usage.isCounted
+      || parts.store.usage.total.count.values > 0
   }
 
   func take(_ host: Configuration) {
@@ -94,6 +97,7 @@ final class DiskRun: Sendable {
   var isOpening: Bool { if case .opening = phase { true } else { false } }
   var hasEnded: Bool { if case .ended = phase { true } else { false } }
 
+  var isHanging: Bool { node?.parts.health.isOverdue == true }
   var hasBusError: Bool { group?.hasBusError == true }
   /// Why its store takes no changes, or took none in the end.
   var failedSync: String? { node?.parts.store.readOnlyReason ?? state.withLock { $0.failedSync } }
@@ -107,6 +111,7 @@ final class DiskRun: Sendable {
   }
 
   private func work(_ node: DiskNode) async {
+    await node.parts.replica.layouts.catchUpWithHost()
     await node.selfCheck.begin()
     state.withLock { if case .opening = $0.phase { $0.phase = .open(node) } }
     await node.parts.work(node.requests.values, node.selfCheck, and: [])

@@ -30,6 +30,10 @@ extension DiskKeeper {
   private mutating func remove(_ number: Int) async throws(Failure) -> String {
     if table.entries[number]?.role == .storing {
       try checkOthersSuffice(without: number)
+      if members.newest?.current.copies == 1, let run = runs[number], run.node?.parts.store.isOpenedReadOnly == false {
+        await reopen([run.device])
+        judge()
+      }
       if number > 0, working[number] == nil { try checkCopies(of: number) }
       table.entries[number]?.role = .leaving
     }

@@ -23,9 +23,15 @@ extension DiskKeeper {
 
   /// Also looks at what was left alone so far.
   mutating func rescan(_ intent: (Mount) -> DiskTable.Intent) async {
-    let devices = matching.filter { intent($0) != .none }.map(\.device)
-    // Only a store that is opened again takes changes again.
-    let readOnly = runs.values.filter { devices.contains($0.device) && $0.failedSync != nil }
+    await reopen(matching.filter { intent($0) != .none }.map(\.device), intent)
+  }
+
+  /// Only a store that is opened again takes changes again, or becomes a source if its file system has turned read-only.
+  mutating func reopen(_ devices: [String], _ intent: (Mount) -> DiskTable.Intent = { _ in .none }) async {
+    let readOnly = runs.values.filter {
+      devices.contains($0.device)
+        && ($0.failedSync != nil || $0.node?.parts.health.verdict.error != nil && !$0.isHanging)
+    }
     if !readOnly.isEmpty {
       for run in readOnly { run.stop() }
       publish()
