@@ -86,8 +86,15 @@ extension DiskKeeper {
     let version: UInt64
 
     init(_ mount: Mount) throws {
-      (self.mount, content, serialNumber) = (mount, try DiskFiles.content(of: mount.path), mount.serialNumber)
+      var content = try DiskFiles.content(of: mount.path)
       let found = try? LayoutFile.found(inDataDirectory: DiskFiles.storePath(on: mount.path))
+      // The label keeps the name that its host had at first.
+      if case .store(let label) = content,
+        let member = found?.contents.record.known?.lists.last?.members.first(where: { $0.disk == found?.disk })
+      {
+        content = .store(DiskLabel(name: member.name, id: label.id))
+      }
+      (self.mount, self.content, serialNumber) = (mount, content, mount.serialNumber)
       (disk, version) = (found?.disk, found?.contents.record.known?.version ?? 0)
     }
   }
