@@ -21,7 +21,7 @@ extension LayoutStore {
       guard acceptor.learn(layout) else { return }
       let isFirst = before.known == nil
       if isFirst, !leaveForCluster(layout, since: before) { return }
-      let isReady = setAsideMissed(layout, since: before)
+      let isReady = keepIfGivenUp(by: layout, since: before.known) && setAsideMissed(layout, since: before)
       if isReady, let earlier = before.known, earlier.lists != layout.lists { saveFormerLists(upTo: earlier) }
       guard isReady, let file = write(acceptor) ?? (!isFirst && mayForget(layout) ? contents(acceptor) : nil) else {
         if isFirst { stayAlone() }
@@ -81,6 +81,19 @@ extension LayoutStore {
       let (acceptor, isKnown) = state.withLock { ($0.acceptor, $0.file.record.known != nil) }
       if isKnown, let file = write(acceptor) { state.withLock { $0.file.remembered = file.remembered } }
     }
+  }
+
+  /// A disk with the only copies has come back after it was given up. Its values may be wanted, or outdated. False after an error.
+  private func keepIfGivenUp(by layout: Layout, since earlier: Layout?) -> Bool {
+    guard isFurtherDisk, let earlier, earlier.current.copies == 1, let member = earlier.member(of: ownDisk),
+      layout.version >= earlier.version + Layout.forcedVersions,
+      layout.lost.contains(member) || layout.member(of: ownDisk) != member
+    else { return true }
+    do throws(SystemError) { try store.refuseAll(because: "its disk was given up") } catch {
+      note("cannot switch to layout \(layout.version): moving values to refused/ failed: \(error)", as: \.obstacle)
+      return false
+    }
+    return true
   }
 
   private func setAsideMissed(_ layout: Layout, since record: LayoutAcceptor.Record) -> Bool {

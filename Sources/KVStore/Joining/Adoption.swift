@@ -52,6 +52,11 @@ package struct Adoption: ~Copyable, Sendable {
   /// The groups of which something lies in `refused/`.
   package borrowing func refusedGroups() throws(SystemError) -> [Int] { try root.groups(in: StoreName.refused) }
 
+  package borrowing func hasRefused() throws(SystemError) -> Bool {
+    for group in try refusedGroups() where try root.valueCount(of: group, in: StoreName.refused) > 0 { return true }
+    return false
+  }
+
   /// What lies there of a group.
   package borrowing func refused(of group: Int) throws(SystemError) -> [Refused] {
     var found: [Refused] = []

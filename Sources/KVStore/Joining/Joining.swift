@@ -27,6 +27,21 @@ extension Store {
     return hasMoved
   }
 
+  /// Moves all values to `refused/`, durably, for the administrator to decide about.
+  package func refuseAll(because reason: String) throws(SystemError) {
+    for group in ValuePath.shards.indices where try hasFiles(dataDirectory.values, group) {
+      var walk = try Walk(values: dataDirectory.values, shard: ValuePath.shards[group])
+      while let entry = walk.next() {
+        guard case .value(_, let place, let name) = entry else { continue }
+        try? place.directory.openFile(name)?.setAttribute(StoreName.refusalAttribute, Array(reason.utf8))
+      }
+      try moveValues(of: group, from: dataDirectory.values, to: dataDirectory.root.makeDurably(StoreName.refused)) {
+        _ in true
+      }
+    }
+    try settle(StoreName.refused)
+  }
+
   /// Undoes that, as long as the host has not come to belong to a cluster.
   package func returnFromJoining() throws(SystemError) {
     guard let joining = try dataDirectory.root.directory(StoreName.joining) else { return }
@@ -91,8 +106,8 @@ extension Store {
   }
 
   /// Makes durable what was moved, also by an earlier call that has failed, and forgets what was known of the groups.
-  private func settle() throws(SystemError) {
-    let groups = try groups(in: StoreName.joining)
+  private func settle(_ name: String = StoreName.joining) throws(SystemError) {
+    let groups = try groups(in: name)
     guard !groups.isEmpty else { return }
     try dataDirectory.root.syncFileSystem()
     knownValues.removeAll()

@@ -1,5 +1,6 @@
 import ArgumentParser
 import KVCore
+import KVHTTP
 import KVLinux
 import KVStore
 
@@ -74,17 +75,32 @@ struct Adopt: ParsableCommand {
   func run() throws {
     try ending { () throws(CommandError) in
       let configuration = try configurationOption.load()
-      let path = dataDirectoryOption.dataDirectory ?? configuration.dataDirectory
+      let path = try storePath(configuration)
       let work = try work(configuration)
       let isJSON = json.isOn
       try Runtime.run { () async throws(CommandError) in
         let adoption = try translatingError({ (error: StoreOpenError) in CommandError(.failure, "\(error)") }) {
           () throws(StoreOpenError) in try Adoption(dataDirectory: path)
         }
-        Slips.warn([work.expiryWarning(adoption, dataDirectory: path)])
+        Slips.warn([
+          work.expiryWarning(adoption, dataDirectory: dataDirectoryOption.dataDirectory ?? configuration.dataDirectory)
+        ])
         try await work.run(adoption, isJSON: isJSON)
       }
     }
+  }
+
+  /// The first store with values to decide about, or else the data directory.
+  private func storePath(_ configuration: Configuration) throws(CommandError) -> String {
+    let paths = try HostStores(named: dataDirectoryOption.dataDirectory, configuration).paths
+    guard actionCount > 0 || arguments.isEmpty else { return paths[0] }
+    let found = paths.filter { (try? Adoption(dataDirectory: $0).hasRefused()) == true }
+    for path in found.dropFirst() {
+      Process.writeError(
+        "kvctl: note: further values follow these, or with --data-directory \(PrintableText.escape(Array(path.utf8)))\n"
+      )
+    }
+    return found.first ?? paths[0]
   }
 
   private func work(_ configuration: Configuration) throws(CommandError) -> AdoptionWork {
