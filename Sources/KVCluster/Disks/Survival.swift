@@ -19,6 +19,12 @@ extension MemberList {
     return "Survives the loss of \(parts.compactMap(\.self).joined(separator: " or "))\(limit)"
   }
 
+  /// Whether one of several hosts or zones may have most copies of a value.
+  var findsMajorityInOnePlace: Bool {
+    guard copies > 2, hosts.count > 1 else { return false }
+    return 2 * copiesPerHostMax > copies || Set(hosts.map(\.zone)).count > 1 && 2 * copiesPerZoneMax > copies
+  }
+
   /// How many copies of a value one zone may have; all, if no zones are named.
   private var copiesPerZoneMax: Int {
     let hosts = hosts

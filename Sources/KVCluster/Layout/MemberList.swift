@@ -6,6 +6,8 @@ package struct MemberList: Sendable {
   package let members: [LayoutMember]
   package let copies: Int
   package let rule: PlacementRule
+  /// Every write asks for it, so it is found once.
+  package private(set) var hasMajorityInOnePlace = false
   private let placement: Placed
   private let disks: DiskPlacement?
   /// The owners of all slots, as `RendezvousPlacement.table` has them; empty unless the list is `tabulated`.
@@ -28,6 +30,7 @@ package struct MemberList: Sendable {
     case .rendezvous: placement = .rendezvous(RendezvousPlacement(members: hosts.map(\.drawing), copies: copies))
     }
     disks = hosts.count < members.count ? DiskPlacement(members, copies: self.copies) : nil
+    hasMajorityInOnePlace = findsMajorityInOnePlace
   }
 
   /// Whether some host has more than its data directory.

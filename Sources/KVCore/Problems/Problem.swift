@@ -21,6 +21,7 @@ package struct Problem: Equatable, Sendable {
     case unreadableFiles = "unreadable_files"
     case partsMissing = "parts_missing"
     case copiesMissing = "copies_missing"
+    case copiesInOnePlace = "copies_in_one_place"
     case notAdopted = "not_adopted"
     case configurationRefused = "configuration_refused"
     case lineIgnored = "line_ignored"

@@ -87,6 +87,9 @@ package struct Wording: Equatable, Sendable {
     .copiesMissing: Wording(
       .warning, .copies, "found values with too few copies",
       remedy: "They are copied automatically once all hosts answer and have space.", state: "repairing"),
+    .copiesInOnePlace: Wording(
+      .warning, .copies, "keeps new values on one host or in one zone", "keep new values on one host or in one zone",
+      remedy: "Start the other hosts, or make room on them. They then get their copies."),
     .joining: Wording(
       .warning, .list, "is importing its earlier values", "are importing their earlier values",
       remedy: "This ends automatically if all hosts answer and have space."),

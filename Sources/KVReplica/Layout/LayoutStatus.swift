@@ -74,6 +74,22 @@ extension LayoutStore {
     return hasTrouble || reasonNotVoting != nil || needsComparison ? progress : nil
   }
 
+  /// The members that answer this host, and those of them that take values.
+  package func reachedMembers(of layout: Layout) -> (answering: Set<Member>, writable: Set<Member>) {
+    let (reports, silent) = (Dictionary(hellos.map { ($0.disk, $0) }) { $1 }, silentMembers(of: layout))
+    let answering = layout.members.filter { reports[$0.disk] != nil && !silent.contains($0.member) }
+    let writable = answering.filter { reports[$0.disk].map { !$0.isUnwritable && $0.space?.roomBytes != 0 } == true }
+    return (Set(answering.map(\.member)), Set(writable.map(\.member)))
+  }
+
+  /// Nil unless writes succeed with all their copies on this host, or in its zone.
+  package var spreadProblem: Problem? {
+    guard let known, known.current.hasMajorityInOnePlace, isCompared else { return nil }
+    let hosts = known.hostsWithoutNewCopies(
+      beside: current.value.topology.hostName, writable: reachedMembers(of: known).writable)
+    return hosts.isEmpty ? nil : Problem(.copiesInOnePlace, "new values get no copy on \(hosts.listed)")
+  }
+
   /// What to say of the listed hosts that run 0.1.0; nil if there is none.
   private var outdatedHosts: LayoutProgress? {
     guard let names = state.withLock({ $0.asked?.outdated }), !names.isEmpty else { return nil }

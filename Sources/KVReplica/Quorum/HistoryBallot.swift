@@ -96,6 +96,7 @@ struct HistoryBallot {
         throw .failed(above: highest, isTried: round.mayBeWritten, hasAside: talk.hasAside)
       case .finish(.moved): throw .moved(isTried: round.mayBeWritten)
       case .finish:
+        await talk.awaitSpread()
         await talk.awaitLaggards()
         return effect
       case .sendWithoutBytes(let request, let members):

@@ -15,6 +15,8 @@ struct RoundTalk {
   private let began = Instant.now
   /// The slow owners that have not answered the write's ACCEPT.
   private var unanswered: [Member] = []
+  /// The answers to the last ACCEPT, if a quorum may lie on one host or in one zone.
+  private var spread: SpreadWait?
   private var call = QuorumCall<News>()
   private var hasAsked = false
   /// The last ACCEPT, if it is about what was there.
@@ -41,6 +43,9 @@ struct RoundTalk {
   ) {
     guard case .prepare = request, !hasAsked else {
       call.spareOthers()
+      if layout.lists.contains(where: \.hasMajorityInOnePlace), case .accept = request, request != spread?.request {
+        spread = SpreadWait(request, key, layout, coordinator)
+      }
       confirmation = isWrite || request.descriptor == nil ? nil : request
       guard isWrite, case .accept = request else { return ask(request, members, bytes) }
       let order = AcceptOrder(members, by: layout.view(of: key.slot))
@@ -58,7 +63,7 @@ struct RoundTalk {
   /// The slow owners, if a quorum of others answers. They are not told where to fetch the bytes: a fetch for each write would
   /// swamp them, while repair goes at their pace. A second attempt tells them.
   private func dispensable(among members: [Member]) -> [Member] {
-    guard !slow.isEmpty else { return [] }
+    guard !slow.isEmpty, spread == nil else { return [] }
     let (view, layouts) = (layout.view(of: key.slot), coordinator.acceptors.layouts)
     return view.isQuorum(view.voters.filter { !slow.contains($0) && !layouts.isSilent($0) })
       ? members.filter(slow.contains) : []
@@ -70,6 +75,15 @@ struct RoundTalk {
     for member in layout.view(of: key.slot).voters where coordinator.acceptors.layouts.isSilent(member) {
       call.tell(Self.news(.silence, request, member))
     }
+  }
+
+  /// Waits until an owner on another host or in another zone has the write too, as long as one answers.
+  nonisolated(nonsending) mutating func awaitSpread() async {
+    while spread?.awaitsAnswer == true {
+      call.end(after: SpreadWait.pollPause)
+      guard await next() != nil else { return }
+    }
+    await spread?.awaitRepair()
   }
 
   /// Slows the writer down, if a slow owner's backlog keeps growing: waits for that owner too, for a limited time.
@@ -89,6 +103,7 @@ struct RoundTalk {
     switch await call.next() {
     case .answer(let (event, isAside)):
       hasAside = hasAside || isAside
+      spread?.note(event)
       if case .answer(.promised, _, _, _) = event { return event }
       if case .answer(.outbid, _, _, _) = event { wasOutbid = true }
       call.askOthers()

@@ -20,6 +20,8 @@ struct Notices: Sendable {
   var progress: @Sendable () -> LayoutProgress? = { nil }
   /// Whether this host is slow, or waits for one that is.
   var slowness: @Sendable () -> [Problem] = { [] }
+  /// The problems of moves, repair and new copies.
+  var recovery: @Sendable () -> [Problem] = { [] }
   var rules: RuleNotices?
   /// The lines of the configuration in force that have no effect.
   var ignoredLines: @Sendable () -> [IgnoredLine] = { [] }
@@ -29,7 +31,7 @@ struct Notices: Sendable {
   private static let ignoredCharactersMax = 300
 
   /// None if all is well.
-  var problems: [Problem] { troubles + (rules?.problems ?? []) + slowness() + ignored }
+  var problems: [Problem] { troubles + recovery() + (rules?.problems ?? []) + slowness() + ignored }
 
   private var ignored: [Problem] {
     let all = ignoredLines()

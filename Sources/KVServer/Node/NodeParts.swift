@@ -141,6 +141,7 @@ struct NodeParts: Sendable {
       },
       progress: { [layouts = replica.layouts] in layouts.progress },
       slowness: { [peers, store] in peers.slow.problems(syncMicroseconds: store.syncs.usualMicroseconds) },
+      recovery: { [layouts = replica.layouts] in [layouts.spreadProblem].compactMap(\.self) },
       rules: ruleNotices, ignoredLines: { [current] in current.value.configuration.ignoredLines })
   }
 
