@@ -118,6 +118,9 @@ package struct Wording: Equatable, Sendable {
     .moveBlocked: Wording(
       .warning, .list, "cannot move some values",
       remedy: "If a disk is full, delete values or grow its file system. If a host is down, start it."),
+    .stalled: Wording(
+      .warning, .copies, "has made no progress for five minutes", "have made no progress for five minutes",
+      remedy: "Bring back or replace what it waits for. journalctl -u kvnode -p warning names the keys."),
     .expiryPaused: Wording(
       .warning, .space, "lets nothing expire", "let nothing expire",
       remedy: "Check that the rules are still wanted (kvctl rule list), then run kvctl rule resume."),

@@ -9,15 +9,19 @@ package final class MovePace: Sendable {
   private let metrics: Metrics
   private let count: @Sendable (Int) -> Void
   private let pace = Mutex(Pace())
+  private let total = Atomic(0)
 
   /// A pace of its own; `count` takes note of what comes.
   package init(_ current: CurrentCluster, _ metrics: Metrics, count: @escaping @Sendable (Int) -> Void) {
     (self.current, self.metrics, self.count) = (current, metrics, count)
   }
 
+  var totalBytes: Int { total.load(ordering: .relaxed) }
+
   /// Takes note of bytes that have come, and waits until the next may.
   package func moved(_ byteCount: Int) async {
     count(byteCount)
+    total.wrappingAdd(byteCount, ordering: .relaxed)
     let configuration = current.value.configuration
     guard let rate = configuration.moveBytesPerSecondMax else { return }
     let clientBytes = metrics.load.bytes(ofDisk: MemberName.disk(of: configuration.nodeName))

@@ -16,7 +16,15 @@ extension LayoutStore {
     heard.news.signal()
   }
 
-  func isSynced(_ group: SyncedGroup) -> Bool { state.withLock { $0.synced.contains(group) } }
+  /// The groups that move and have not arrived here.
+  func awaitedGroups(_ layout: Layout) -> [SyncedGroup] {
+    let synced = state.withLock { $0.synced }
+    return layout.groups.indices.filter { layout.groups[$0].phase == .moving }
+      .map { SyncedGroup(group: UInt8($0), epoch: layout.groups[$0].epoch) }.filter { !synced.contains($0) }
+  }
+
+  /// The findings of the `StallWatch`.
+  package var stalls: [Problem] { state.withLock { $0.stalls }.map { Problem(.stalled, $0) } }
 
   /// Takes note of why a group cannot be moved here now, or that it can.
   package func note(trouble: String?, group: Int) {

@@ -29,6 +29,7 @@ package final class LayoutStore: Sendable {
     package var unreadable = RepeatedError()
     /// Why a group cannot be moved here now.
     var troubles: [Int: String] = [:]
+    var stalls: [String] = []
     /// The peer list whose nodes have all been asked, those of them that gave no answer, and which of these run 0.1.0.
     package var asked: (peers: [Peer], silent: [String], outdated: [String])?
     /// What this host's list asked for when all other hosts were asked for theirs.

@@ -33,7 +33,8 @@ struct GroupMover: Worker {
   mutating func step() async {
     var (hasNews, now) = (await layouts.reviewShortage(), Instant.now)
     while !Task.isCancelled, let layout = layouts.known, layout.next != nil,
-      let member = layouts.current.value.topology.ownMember, let goal = claims.take(from: goals(layout), at: now)
+      let member = layouts.current.value.topology.ownMember,
+      let goal = claims.take(from: layouts.awaitedGroups(layout), at: now)
     {
       let attempt = await attempt(goal, member, layout)
       now = .now
@@ -44,13 +45,6 @@ struct GroupMover: Worker {
     if hasNews, !Task.isCancelled { await peerRequests.exchangeWithProposer() }
     pace = claims.nextRetry(after: now).map { max($0.since(.now), .zero) } ?? Self.idlePace
     if layouts.lacksRoom { pace = min(pace, Self.shortagePace) }
-  }
-
-  /// What moves and has not arrived here.
-  private func goals(_ layout: Layout) -> [SyncedGroup] {
-    layout.groups.indices.filter { layout.groups[$0].phase == .moving }
-      .map { SyncedGroup(group: UInt8($0), epoch: layout.groups[$0].epoch) }
-      .filter { !layouts.isSynced($0) }
   }
 
   private func attempt(_ goal: SyncedGroup, _ member: Member, _ layout: Layout) async -> GroupClaims.Attempt {

@@ -141,7 +141,7 @@ struct NodeParts: Sendable {
       },
       progress: { [layouts = replica.layouts] in layouts.progress },
       slowness: { [peers, store] in peers.slow.problems(syncMicroseconds: store.syncs.usualMicroseconds) },
-      recovery: { [layouts = replica.layouts] in [layouts.spreadProblem].compactMap(\.self) },
+      recovery: { [layouts = replica.layouts] in layouts.stalls + [layouts.spreadProblem].compactMap(\.self) },
       rules: ruleNotices, ignoredLines: { [current] in current.value.configuration.ignoredLines })
   }
 
@@ -154,7 +154,7 @@ struct NodeParts: Sendable {
         peers.slow.problem(
           ofDisk: current.value.configuration.nodeName, syncMicroseconds: store.syncs.usualMicroseconds
         ).map { [$0] } ?? []
-      })
+      }, recovery: { [layouts = replica.layouts] in layouts.stalls })
   }
 
   func makeStatus(_ notices: Notices) -> OwnStatus {

@@ -1,0 +1,62 @@
+import KVCluster
+import KVCore
+import KVLinux
+import Synchronization
+
+/// The worker that reports this disk's work if it stands still. It judges by progress alone, so it also finds causes that nothing else names.
+struct StallWatch: Worker {
+  let pace = Self.idlePace
+
+  private let layouts: LayoutStore
+  private let repair: RepairStatus
+  private let moves: MovePace
+  private var arrival = Standstill()
+  private var sweep = Standstill()
+  private var decision = Standstill()
+  private var repairs = Standstill()
+
+  init(_ layouts: LayoutStore, _ repair: RepairStatus, moves: MovePace) {
+    (self.layouts, self.repair, self.moves) = (layouts, repair, moves)
+  }
+
+  mutating func step() async {
+    guard let layout = layouts.known else { return }
+    let found = [stalledArrival(layout), stalledSweep(layout), stalledDecision(layout), stalledRepair()]
+    layouts.state.withLock { $0.stalls = found.compactMap(\.self) }
+  }
+
+  private mutating func stalledArrival(_ layout: Layout) -> String? {
+    let groups =
+      layouts.current.value.topology.ownMember == nil ? [] : layouts.awaitedGroups(layout).map { Int($0.group) }
+    guard arrival.observe(groups.isEmpty ? nil : groups + [moves.totalBytes], at: .now) else { return nil }
+    return "a move waits for values from their present owners\(silence)"
+  }
+
+  private mutating func stalledSweep(_ layout: Layout) -> String? {
+    let isAwaited = layout.movedGroupCount == layout.groups.count && !layouts.isSwept
+    guard sweep.observe(isAwaited ? [layouts.store.usage.total.count.values] : nil, at: .now) else { return nil }
+    return "the end of a move waits for the new owners to confirm their copies\(silence)"
+  }
+
+  private mutating func stalledDecision(_ layout: Layout) -> String? {
+    guard !layouts.isFurtherDisk else { return nil }
+    let plan = layouts.plan
+    guard decision.observe(plan.following(layout, .none).map { _ in [Int(clamping: layout.version)] }, at: .now) else {
+      return nil
+    }
+    return "a change waits for \(plan.otherProposer ?? "this host") to get the votes of most hosts\(silence)"
+  }
+
+  private mutating func stalledRepair() -> String? {
+    let (counts, since) = (repair.counts, repair.queue.withBacklog { $0.behindSince })
+    guard repairs.observe(since.map { [Int($0.nanoseconds), counts.mended, counts.fetchedBytes] }, at: .now) else {
+      return nil
+    }
+    return "the repair of \(Counted(repair.behindCount, "key")) waits: \(repair.obstacle ?? "the log has the reason")"
+  }
+
+  private var silence: String {
+    let names = layouts.silent.sorted().prefix(8)
+    return names.isEmpty ? "" : " (no answer from \(names.joined(separator: ", ")))"
+  }
+}
