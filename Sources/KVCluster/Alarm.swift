@@ -88,7 +88,17 @@ extension Problem {
       }
     }
     return compare(.listsDiffer, own: fingerprint, \.fingerprint) + compare(.accessDiffers, \.access?.description)
-      + settings + compare(.versionsDiffer, \.version)
+      + settings + compare(.versionsDiffer, \.version) + brokenLinks(between: hosts.map(\.status))
+  }
+
+  /// A host that gives no status is a problem of its own, and one that has just started may not have been greeted yet.
+  package static func brokenLinks(between statuses: [NodeStatus]) -> [Problem] {
+    let running = Set(statuses.filter { $0.uptimeSeconds >= 5 }.map(\.node))
+    return statuses.flatMap { status in
+      status.unreachable.filter { running.contains($0.key) }.sorted(by: <).map {
+        Problem(.hostsApart, "\(status.node) cannot reach \($0.key): \($0.value)")
+      }
+    }
   }
 }
 

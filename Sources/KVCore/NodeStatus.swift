@@ -5,6 +5,8 @@ package struct NodeStatus: Equatable, Sendable {
   /// The most bytes that such an answer has; and of a host without `Disks=`, which is what earlier releases read.
   package static let bytesMax = 64 << 10
   static let plainBytesMax = 16 << 10
+  package static let unreachableMax = 8
+  private static let unreachablePrefix = "unreachable."
 
   package var node: String
   package var version: String
@@ -62,6 +64,8 @@ package struct NodeStatus: Equatable, Sendable {
   package var settings: AgreedSettings?
   /// Empty without `Disks=`. The figures above are then the sums of theirs.
   package var disks: [DiskStatus] = []
+  /// The hosts that do not answer this one, each with the reason.
+  package var unreachable: [String: String] = [:]
   /// Empty for a node of an earlier release.
   private var reported: [Problem] = []
 
@@ -125,6 +129,9 @@ package struct NodeStatus: Equatable, Sendable {
     settings = object.string("settings").map(AgreedSettings.init(parsing:))
     disks = (0...MemberName.diskNumbers.upperBound).compactMap {
       object.string("disk.\($0)").flatMap(DiskStatus.init(parsing:))
+    }
+    for name in object.members.keys where name.hasPrefix(Self.unreachablePrefix) {
+      unreachable[String(name.dropFirst(Self.unreachablePrefix.count))] = try? Self.string(name, of: object)
     }
     reported = [Problem](in: object, host: node)
   }
@@ -203,6 +210,7 @@ package struct NodeStatus: Equatable, Sendable {
     if let access { object.add("access", access.rawValue) }
     if let settings { object.add("settings", settings.description) }
     if !level.isGuessed { object.add("level", level.number) }
+    for (host, reason) in unreachable.sorted(by: <) { object.add(Self.unreachablePrefix + host, reason) }
     reported.add(to: &object)
   }
 

@@ -36,6 +36,7 @@ package struct Problem: Equatable, Sendable {
     // These are found by asking all hosts.
     case hostDown = "host_down"
     case hostSilent = "host_silent"
+    case hostsApart = "hosts_apart"
     case statusDenied = "status_denied"
     case notServing = "not_serving"
     case wrongName = "wrong_name"

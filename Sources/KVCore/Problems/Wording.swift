@@ -138,6 +138,9 @@ package struct Wording: Equatable, Sendable {
     .hostSilent: Wording(
       .critical, .down, "is not responding", "are not responding",
       remedy: "Check for overload, a hanging disk or a broken network.", state: "not responding"),
+    .hostsApart: Wording(
+      .critical, .down, "Hosts that run cannot reach each other",
+      remedy: "Check the firewalls, the addresses in [Peers] and the certificates of these hosts."),
     .statusDenied: Wording(
       .warning, .list, "does not say how it is", "do not say how they are",
       remedy: "Use a token that allows status: --token-file FILE", state: "?"),

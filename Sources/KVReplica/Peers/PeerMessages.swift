@@ -53,10 +53,13 @@ extension PeerClient {
       answer = try await link.text(head, body, bytesMax: NodeAnswer.writtenBytesMax, over: connection)
       metrics.recordAnswer(of: peer.name, true)
       watch.answered(peer, refusal: nil)
+      if question.hello != nil { watch.greeted(peer, failure: nil) }
     } catch {
       guard case .refused(let failure) = error else { return .silence }
       if failure.peerCause == .accessDenied { watch.answered(peer, refusal: failure.reason(about: link.subject)) }
-      return failure.showsLack(of: question.feature) ? .notUnderstood : .silence
+      if failure.showsLack(of: question.feature) { return .notUnderstood }
+      if question.hello != nil { watch.greeted(peer, failure: failure.reason(about: link.subject)) }
+      return .silence
     }
     do throws(ByteReader.Malformed) {
       let answer = try NodeAnswer(answer)

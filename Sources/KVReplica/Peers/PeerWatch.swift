@@ -20,6 +20,8 @@ package final class PeerWatch: Sendable {
     var heardAt: [PeerAddress: Instant] = [:]
     /// Why nodes do not take this one for a node of their cluster.
     var refusals: [PeerAddress: String] = [:]
+    /// Since when greetings to a host have failed, and the last reason.
+    var outages: [PeerAddress: (since: Instant, reason: String)] = [:]
     /// By each host's last greeting.
     var levels: [PeerAddress: ProtocolLevel] = [:]
   }
@@ -91,6 +93,20 @@ package final class PeerWatch: Sendable {
 
   /// Why the node refused the last question, if it did not take this node for one of the cluster.
   package func refusal(by peer: Peer) -> String? { state.withLock { $0.refusals[peer.address] } }
+
+  /// The node has answered a greeting (nil), or has not, for this reason.
+  func greeted(_ peer: Peer, failure: String?) {
+    state.withLock { state in
+      state.outages[peer.address] = failure.map { (state.outages[peer.address]?.since ?? .now, $0) }
+    }
+  }
+
+  /// Why greetings to a host fail, if they have done so for longer than a restart takes.
+  package func outage(of peer: Peer) -> String? {
+    state.withLock { $0.outages[peer.address] }.flatMap {
+      Instant.now.since($0.since) >= .seconds(10) ? $0.reason : nil
+    }
+  }
 
   /// The node kept a request waiting in vain.
   func keptWaiting(_ peer: Peer, reason: String) {

@@ -20,6 +20,7 @@ struct OwnStatus: Sendable {
   var growth = GrowthRecord()
   var backups = BackupRecord()
   var disks: @Sendable () -> DiskReports = { DiskReports() }
+  var outage: @Sendable (Peer) -> String? = { _ in nil }
   let share = OwnShare()
 
   /// The size of the smallest file system on which this host stores values.
@@ -57,6 +58,9 @@ struct OwnStatus: Sendable {
     status.backupAgeSeconds = backups.ageSeconds
     status.access = cluster.configuration.access.rule
     status.settings = AgreedSettings(cluster.configuration, digest: SHA256.digest)
+    for peer in cluster.topology.otherStoringPeers where status.unreachable.count < NodeStatus.unreachableMax {
+      status.unreachable[peer.name] = outage(peer).map { String($0.prefix(300)) }
+    }
     let own = problems(of: verdict, space) + notices.problems
     let ofDisks = disks().add(to: &status, self, own)
     let isHost = MemberName.disk(of: status.node) == 0

@@ -167,6 +167,7 @@ struct NodeParts: Sendable {
   func makeInfo(_ notices: Notices, _ disks: DiskSet) -> NodeInfo {
     var status = makeStatus(notices)
     status.disks = { disks.reports }
+    status.outage = { [peers] in peers.watch.outage(of: $0) }
     return NodeInfo(
       own: status, all: ClusterStatus(own: status, peers: peers, network: executors.network, host: current),
       history: history,

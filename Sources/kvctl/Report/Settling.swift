@@ -31,6 +31,7 @@ extension ClusterReport {
       }
       if status.joining > 0 { return "\(entry.name): \(Quantity.values(status.joining)) to be taken into the cluster" }
     }
+    if let link = Problem.brokenLinks(between: entries.compactMap(\.status)).first { return link.line }
     let versions = Set(entries.compactMap { $0.status?.layout })
     if versions.count > 1 { return "not all hosts have heard where values belong now" }
     guard let layout = layout?.layout else { return versions == [0] && entries.count == 1 ? nil : "no layout yet" }
