@@ -120,7 +120,7 @@ extension AccessRule {
 }
 
 extension Availability {
-  fileprivate var effect: String {
+  package var effect: String {
     let (reads, writes) = (Self.share(unreadable), Self.share(unwritable))
     if unwritable == 0 { return "All values can still be read and written." }
     if unreadable == 0 { return "All values can still be read, but \(writes) of uploads fail." }

@@ -135,6 +135,8 @@ package enum NodeRequest: Equatable, Sendable {
   case pass(to: Key)
   /// Whether it does well, for a balancer that chooses among nodes.
   case health
+  /// Whether it reaches enough of the cluster.
+  case reach(Reach)
   /// What answers here, for people.
   case welcome
   /// The same for people with a browser: a page to look at the cluster, and to store and fetch with.
@@ -143,6 +145,14 @@ package enum NodeRequest: Equatable, Sendable {
   case methods
   /// The same of the node as a whole, which has none while it does not do well.
   case methodsOfNode
+
+  /// How much of the cluster a health probe asks for.
+  package enum Reach: Sendable {
+    /// Half of the hosts, and a quorum for some keys: a proxy finds no much better host.
+    case serve
+    /// A quorum for every key.
+    case readAll, writeAll
+  }
 
   /// The question in one word.
   package var name: String {
@@ -155,7 +165,7 @@ package enum NodeRequest: Equatable, Sendable {
     case .parts: "PARTS"
     case .leftovers: "LEFTOVERS"
     case .pass: "PASS"
-    case .health: "HEALTH"
+    case .health, .reach: "HEALTH"
     case .welcome: "WELCOME"
     case .page: "PAGE"
     case .methods, .methodsOfNode: "OPTIONS"

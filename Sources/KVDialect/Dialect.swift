@@ -159,7 +159,8 @@ extension NodeRequest {
     case ("GET", true, ["layout"]), ("HEAD", true, ["layout"]): self = .layout(isBinary: false)
     case ("GET", true, ["layout", "format"]) where query.parameters[1].value == Array("binary".utf8):
       self = .layout(isBinary: true)
-    case ("GET", true, ["health"]), ("HEAD", true, ["health"]): self = .health
+    case ("GET", true, ["health"]), ("HEAD", true, ["health"]):
+      self = query.parameters[0].value == Array("serve".utf8) ? .reach(.serve) : .health
     case ("GET", true, []), ("HEAD", true, []): self = .welcome
     case ("OPTIONS", true, _): self = .methodsOfNode
     case ("OPTIONS", false, _): self = .methods

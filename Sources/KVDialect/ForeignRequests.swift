@@ -19,15 +19,26 @@ extension HTTPTarget {
 
 extension HTTPRequestHead {
   private static let healthPrefix = Array("/minio/health/".utf8)
-  private static let healthProbes = ["live", "ready", "cluster", "cluster/read"]
 
   /// Whether it asks for health as tools made for MinIO do. `maintenance=true` asks something else, namely whether the host can be
   /// stopped; and kvctl means the key.
   package var isHealthProbeOfMinIO: Bool {
     guard target.path.starts(with: Self.healthPrefix), method == "GET" || method == "HEAD" else { return false }
-    let probe = String(decoding: target.path.dropFirst(Self.healthPrefix.count), as: UTF8.self)
-    return Self.healthProbes.contains(probe) && fields["User-Agent"]?.hasPrefix("kvctl/") != true
+    return NodeRequest(probeOfMinIO: target.path.dropFirst()) != nil
+      && fields["User-Agent"]?.hasPrefix("kvctl/") != true
       && !target.encodedParameters.contains { $0.elementsEqual("maintenance=true".utf8) }
+  }
+}
+
+extension NodeRequest {
+  /// The question that a key such as `minio/health/live` stands for.
+  package init?(probeOfMinIO key: some Collection<UInt8>) {
+    switch String(decoding: key, as: UTF8.self) {
+    case "minio/health/live", "minio/health/ready": self = .health
+    case "minio/health/cluster": self = .reach(.writeAll)
+    case "minio/health/cluster/read": self = .reach(.readAll)
+    default: return nil
+    }
   }
 }
 

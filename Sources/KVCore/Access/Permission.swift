@@ -48,7 +48,9 @@ extension Request {
     case .node(.leftovers(let request), _): Need(request.frees ? .delete : .list, keys: request.prefix)
     case .settings(let request): request.need
     case .versions(let request): request.needs.first
-    case .node(.health, _), .node(.welcome, _), .node(.methods, _), .node(.methodsOfNode, _), .message: nil
+    case .node(.health, _), .node(.reach, _), .node(.welcome, _), .node(.methods, _), .node(.methodsOfNode, _),
+      .message:
+      nil
     }
   }
 }

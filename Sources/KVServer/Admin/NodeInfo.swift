@@ -10,6 +10,7 @@ import KVReplica
 struct NodeInfo: Sendable {
   let own: OwnStatus
   let all: ClusterStatus
+  let reach: ClusterReach
   let history: History
   let page: Page
 
@@ -29,6 +30,9 @@ struct NodeInfo: Sendable {
     case .methods: return .methods
     case .welcome: return .text(Self.welcome(own.version))
     case .page: return .document(page.text(values: .here), page.fields)
+    case .reach(let wanted):
+      guard let reason = await reach.shortfall(of: wanted) else { return .text("ok\n") }
+      return .failure(Failure(.unavailable, "\(cluster.configuration.nodeName): \(reason)"))
     case .health, .methodsOfNode:
       if let reason = own.health.verdict.reason {
         return .failure(Failure(.unavailable, "\(cluster.configuration.nodeName): \(reason)"))

@@ -1,5 +1,6 @@
 import KVCluster
 import KVCore
+import KVDialect
 import KVHTTP
 import KVLinux
 import KVReplica
@@ -194,7 +195,7 @@ final class ConnectionServer: Sendable {
     } catch {
       guard [.notFound, .unauthorized, .forbidden].contains(error.kind) else { throw error }
     }
-    return Answer(await requests.node.answer(.health, cluster))
+    return Answer(await requests.node.answer(NodeRequest(probeOfMinIO: request.key.bytes) ?? .health, cluster))
   }
 
   /// Whether the key's owners report a value within half the time that the most impatient probes allow.

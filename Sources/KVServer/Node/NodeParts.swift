@@ -170,7 +170,7 @@ struct NodeParts: Sendable {
     status.outage = { [peers] in peers.watch.outage(of: $0) }
     return NodeInfo(
       own: status, all: ClusterStatus(own: status, peers: peers, network: executors.network, host: current),
-      history: history,
+      reach: ClusterReach(replica.layouts, health), history: history,
       page: Page(digest: SHA256.digest))
   }
 
