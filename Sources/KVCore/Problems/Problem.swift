@@ -19,6 +19,7 @@ package struct Problem: Equatable, Sendable {
     case slowHost = "slow_host"
     case writesSlowed = "writes_slowed"
     case unreadableFiles = "unreadable_files"
+    case indexFailed = "index_failed"
     case partsMissing = "parts_missing"
     case copiesMissing = "copies_missing"
     case copiesInOnePlace = "copies_in_one_place"

@@ -57,6 +57,7 @@ struct Notices: Sendable {
       store.mountNotice.map { Problem(.slowMount, $0) },
       progress()?.problem,
       lacking > 0 ? Problem(.partsMissing, figures: ["count": lacking, "limit": PartsReport.gapsMax]) : nil,
+      store.index.lastingFailure.map { Problem(.indexFailed, "the index cannot be made: \($0)") },
       Self.counting(.quarantined, store.quarantinedCount),
       (store.index.unreadable.text ?? store.readFailures.text).map { Problem(.unreadableFiles, $0) },
     ]

@@ -125,6 +125,11 @@ package final class ValueIndex: Sendable {
     }
   }
 
+  /// Why it cannot be made, unlike one that is only to be made again.
+  package var lastingFailure: String? {
+    state.withLock { if case .failed(let reason) = $0.condition { reason } else { nil } }
+  }
+
   /// What could not be read when the groups were last compared with their files.
   package var unreadable: UnreadableFiles {
     state.withLock { state in state.groups.reduce(into: UnreadableFiles()) { $0.add($1.unreadable) } }
