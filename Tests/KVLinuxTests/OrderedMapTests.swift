@@ -13,7 +13,7 @@ import TestSupport
     _ = try Directory(path: temporary.path).makeDirectory(OrderedMap.fileName)
     for _ in 0..<100 {
       #expect(throws: SystemError(call: "mdb_env_open", code: 21)) {
-        _ = try OrderedMap(directory: temporary.path, bytesMax: 1 << 20, tablesMax: 1)
+        _ = try OrderedMap(directory: temporary.path, initialBytes: 1 << 20, tablesMax: 1)
       }
     }
   }
@@ -22,9 +22,18 @@ import TestSupport
   @Test func onlyTheMapIsKeptOnTheDisk() throws {
     let directory = try Directory(path: temporary.path)
     _ = try directory.createFile("lock.mdb")
-    let map = try OrderedMap(directory: temporary.path, bytesMax: 1 << 20, tablesMax: 1)
+    let map = try OrderedMap(directory: temporary.path, initialBytes: 1 << 20, tablesMax: 1)
     _ = try map.table("one")
     let names = try directory.names()
     #expect(names == [OrderedMap.fileName])
+  }
+
+  @Test func growsBeyondItsFirstMapping() throws {
+    let map = try OrderedMap(directory: temporary.path, initialBytes: 1 << 20, tablesMax: 1)
+    let (table, value) = (try map.table("t"), [UInt8](repeating: 7, count: 64 << 10))
+    for number in UInt8(0)..<100 {
+      try map.change { change throws(SystemError) in try change.put([number], value, in: table) }
+    }
+    #expect(try map.look { look throws(SystemError) in try look.value(of: [0], in: table) } == value)
   }
 }

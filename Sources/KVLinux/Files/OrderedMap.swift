@@ -2,6 +2,7 @@ import CLMDB
 import CLinux
 import Glibc
 import KVCore
+import Synchronization
 
 /// A map of byte strings in byte order, kept in a file (LMDB): for what can be made anew, because nothing is synced.
 ///
@@ -22,15 +23,17 @@ package final class OrderedMap: Sendable {
   /// Sharing the pointer is safe: it never changes, the environment is open until `deinit`, when nothing holds this object
   /// any more, and any thread may use it, and with MDB_NOTLS a transaction too (lmdb.h, mdb_env_open).
   private nonisolated(unsafe) let environment: OpaquePointer
+  /// The mapping can move only while no transaction is open. If that fails, LMDB has none any more.
+  private let mapping = Mutex<(transactionCount: Int, failure: SystemError?)>((0, nil))
 
-  /// Opens the map in a directory, which must exist, and makes it where it is missing. `bytesMax` is address space, not disk.
-  package init(directory path: String, bytesMax: Int, tablesMax: Int) throws(SystemError) {
+  /// Opens the map in a directory, which must exist, and makes it where it is missing. It takes `initialBytes` of address space, and more as it grows.
+  package init(directory path: String, initialBytes: Int, tablesMax: Int) throws(SystemError) {
     var opened: OpaquePointer?
     try Self.check("mdb_env_create", mdb_env_create(&opened))
     guard let opened else { preconditionFailure("mdb_env_create made nothing") }
     let flags = UInt32(MDB_NOSYNC | MDB_NOTLS | MDB_NORDAHEAD)
     do throws(SystemError) {
-      try Self.check("mdb_env_set_mapsize", mdb_env_set_mapsize(opened, bytesMax))
+      try Self.check("mdb_env_set_mapsize", mdb_env_set_mapsize(opened, initialBytes))
       try Self.check("mdb_env_set_maxdbs", mdb_env_set_maxdbs(opened, MDB_dbi(tablesMax)))
       try Self.check("mdb_env_set_maxreaders", mdb_env_set_maxreaders(opened, Self.readersMax))
       try Self.withReadersInMemory(directory: path) { () throws(SystemError) in
@@ -75,7 +78,9 @@ package final class OrderedMap: Sendable {
   package func change<Result>(
     _ body: (borrowing Change) throws(SystemError) -> Result
   ) throws(SystemError) -> Result {
+    growIfHalfFull()
     let change = Change(try begin(flags: 0))
+    defer { endTransaction() }
     let result: Result
     do throws(SystemError) { result = try body(change) } catch {
       mdb_txn_abort(change.transaction)
@@ -103,6 +108,7 @@ package final class OrderedMap: Sendable {
     _ body: (borrowing Look) throws(SystemError) -> Result
   ) throws(SystemError) -> Result {
     let look = Look(transaction: try begin(flags: UInt32(MDB_RDONLY)))
+    defer { endTransaction() }
     defer { mdb_txn_abort(look.transaction) }
     return try body(look)
   }
@@ -161,9 +167,34 @@ package final class OrderedMap: Sendable {
 
   private func begin(flags: UInt32) throws(SystemError) -> OpaquePointer {
     var transaction: OpaquePointer?
-    try Self.check("mdb_txn_begin", mdb_txn_begin(environment, nil, flags, &transaction))
+    do throws(SystemError) {
+      let failure = mapping.withLock { mapping in
+        mapping.transactionCount += 1
+        return mapping.failure
+      }
+      if let failure { throw failure }
+      try Self.check("mdb_txn_begin", mdb_txn_begin(environment, nil, flags, &transaction))
+    } catch {
+      endTransaction()
+      throw error
+    }
     guard let transaction else { preconditionFailure("mdb_txn_begin made nothing") }
     return transaction
+  }
+
+  private func endTransaction() { mapping.withLock { $0.transactionCount -= 1 } }
+
+  /// It never waits for readers: there is room for many more changes, and each tries again.
+  private func growIfHalfFull() {
+    mapping.withLock { mapping in
+      var (info, status) = (MDB_envinfo(), MDB_stat())
+      guard mapping.transactionCount == 0, mapping.failure == nil, mdb_env_info(environment, &info) == 0,
+        mdb_env_stat(environment, &status) == 0,
+        case let usedBytes = (info.me_last_pgno + 1) * Int(status.ms_psize), 2 * usedBytes > info.me_mapsize
+      else { return }
+      let result = mdb_env_set_mapsize(environment, 4 * usedBytes)
+      if result != 0 { mapping.failure = SystemError(call: "mdb_env_set_mapsize", code: result) }
+    }
   }
 
   fileprivate static func check(_ call: String, _ result: CInt) throws(SystemError) {

@@ -13,8 +13,8 @@ struct IndexedKey: Equatable {
 
 /// An opened map of an index, and the tables in it. docs/value-format.md describes them.
 final class IndexMap: Sendable {
-  /// Address space for the map; the file grows with what is in it.
-  private static let bytesMax = 64 << 30
+  /// Address space for the map. Some arm64 kernels give a process only 512 GiB for all its disks.
+  private static let initialBytes = 1 << 30
 
   let map: OrderedMap
   /// An `IndexEntry` for each value, in the order of the keys.
@@ -30,7 +30,7 @@ final class IndexMap: Sendable {
   /// Opens the map in its place; a new one begins with files of its own.
   init(in place: IndexPlace, isNew: Bool) throws(SystemError) {
     if isNew { try place.removeMap() }
-    map = try OrderedMap(directory: place.path, bytesMax: Self.bytesMax, tablesMax: 6)
+    map = try OrderedMap(directory: place.path, initialBytes: Self.initialBytes, tablesMax: 6)
     (listing, keys, deletions) = (try map.table("listing"), try map.table("keys"), try map.table("deletions"))
     (slots, groups, partLists) = (try map.table("slots"), try map.table("groups"), try map.table("lists"))
   }
