@@ -100,7 +100,7 @@ extension NodeParts {
       (disk, GrowthKeeper(store: store, record: growth)),
       (disk, BackupWatch(store: store, path: dataPath, record: backups, pace: pace)),
       // Listings wait for it.
-      (disk, IndexKeeper(store: store, logger: logger, pace: pollingPace)),
+      (disk, IndexKeeper(store: store, logger: logger, pace: pollingPace) { missed.note($0) }),
       (
         network,
         PartListCheck(values: values, layouts: replica.layouts, peers: peers, logger: logger, pace: pollingPace)

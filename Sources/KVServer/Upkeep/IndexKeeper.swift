@@ -15,13 +15,17 @@ struct IndexKeeper: Worker {
   let store: Store
   let logger: Logger
   let pace: Duration
+  /// Called for each key whose file has vanished: other owners may have it.
+  private let vanished: @Sendable (Key) -> Void
+  private var nextAudit = Instant.now
   private var notBefore = Instant.now
   /// When the directories, and what could not be read, are looked at again.
   private var nextLook = Instant.after(Self.retryPause)
   private var nextSaving = Instant.after(Self.retryPause)
   private var unreadable = RepeatedError()
 
-  init(store: Store, logger: Logger, pace: Duration) {
+  init(store: Store, logger: Logger, pace: Duration, vanished: @escaping @Sendable (Key) -> Void = { _ in }) {
+    self.vanished = vanished
     self.store = store
     self.logger = logger
     self.pace = pace
@@ -35,11 +39,37 @@ struct IndexKeeper: Worker {
       guard let group = store.groupDueForComparison() else { break }
       await store.compareIndex(of: group, restFactor: Self.restFactor)
     }
+    await auditIfDue()
     let text = store.index.unreadable.text
     if unreadable.note(text, at: .now), let text { logger.error("\(text)") }
     guard Instant.now >= nextSaving else { return }
     await saveListings()
     store.syncIndexAtRest()
+  }
+
+  private mutating func auditIfDue() async {
+    guard Instant.now >= nextAudit else { return }
+    nextAudit = .after(Self.idlePace)
+    guard store.needsIndexAudit else { return }
+    for group in ValuePath.shards.indices {
+      let began = Instant.now
+      do throws(SystemError) { report(vanished: try store.auditIndex(of: group)) } catch {
+        store.index.suspect([group])
+      }
+      guard await IOExecutor.current.wait(until: .after(Instant.now.since(began) * Self.restFactor)) == .timedOut else {
+        return
+      }
+      await keepUp()
+    }
+    // A full disk must not be audited all the time.
+    if (try? store.endIndexAudit()) == nil { nextAudit = .after(Self.retryPause * 1440) }
+  }
+
+  private func report(vanished keys: [Key]) {
+    for key in keys {
+      logger.warning("the file of a value has vanished from this disk", metadata: ["key": "\(key)"])
+      vanished(key)
+    }
   }
 
   private mutating func saveListings() async {

@@ -34,6 +34,8 @@ package struct Scrub: ~Copyable, Sendable {
       let isClaimed = try StoreOpenError.naming("\(path)/quarantine") { () throws(SystemError) in try quarantine.claim()
       }
       guard isClaimed else { throw .beingRepaired(path: path) }
+      // The node reports an index that cannot be written.
+      try? IndexPlace.requestAudit(in: root)
     }
     self.values = values
     self.quarantine = quarantine

@@ -6,7 +6,7 @@ import Synchronization
 /// What the index says of a group without a look at its files. Each answer is nil if the index cannot vouch for the group: the
 /// caller then reads the files.
 extension Store {
-  private func query<Answer>(_ group: Int, _ call: (IndexMap, GroupRecord) throws(SystemError) -> Answer) -> Answer? {
+  func query<Answer>(_ group: Int, _ call: (IndexMap, GroupRecord) throws(SystemError) -> Answer) -> Answer? {
     updateIndex()
     let (map, known) = index.state.withLock { ($0.map, $0.groups[group]) }
     guard let map, let record = known.record, !known.isSuspect, known.unreadable.count == 0 else { return nil }
@@ -72,7 +72,7 @@ extension Store {
 }
 
 extension IndexMap {
-  fileprivate func slotRecords(of group: Int) throws(SystemError) -> [(slot: Slot, sums: SlotRecord)] {
+  func slotRecords(of group: Int) throws(SystemError) -> [(slot: Slot, sums: SlotRecord)] {
     var records: [(slot: Slot, sums: SlotRecord)] = []
     try forEach(in: slots, prefix: [UInt8(group)]) { (name, sums: SlotRecord) in
       records.append((Slot(group: group, place: Int(name[1])), sums))

@@ -40,6 +40,7 @@ extension Store {
   /// `open` that waits until what it finds is durable. Inside a transfer.
   package func openDurable(_ key: Key) async throws(StoreError) -> StoredValue? {
     let value = try open(key)
+    if value == nil { noteAbsence(of: key) }
     try await pendingSyncs.wait(for: key)
     return value
   }

@@ -32,7 +32,7 @@ extension Store {
     }
   }
 
-  private func walkKeys(of group: Int, where isWanted: (Slot) -> Bool) throws(SystemError) -> [Key] {
+  func walkKeys(of group: Int, where isWanted: (Slot) -> Bool) throws(SystemError) -> [Key] {
     var keys: [Key] = []
     var walk = try Walk(values: dataDirectory.values, shard: ValuePath.shards[group])
     while let entry = walk.next() {

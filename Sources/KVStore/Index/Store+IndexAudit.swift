@@ -1,0 +1,57 @@
+import KVCluster
+import KVCore
+import KVLinux
+import Synchronization
+
+/// The audit of the index against the names of the files, and against itself. It finds what no time of change shows: files that fsck has
+/// removed, and entries that a flipped bit hides. Unlike an `IndexComparison` it opens no file that the index knows.
+extension Store {
+  /// Whether the file system was mounted again since the last audit, or a check has asked for one.
+  package var needsIndexAudit: Bool { index.place?.isAudited == false && !index.needsBuilding }
+
+  /// Records that all groups were audited.
+  package func endIndexAudit() throws(SystemError) { try index.place?.noteAudited() }
+
+  /// Corrects a group, or fails the map if that contradicts itself. Returns the keys whose files have vanished.
+  package func auditIndex(of group: Int) throws(SystemError) -> [Key] {
+    guard let indexed = query(group, { map, _ throws(SystemError) in try auditedKeys(of: group, in: map) }) else {
+      return []
+    }
+    let differing = indexed.symmetricDifference(try walkKeys(of: group) { _ in true })
+    // The node itself may have changed some meanwhile.
+    updateIndex()
+    let vanished = differing.filter { indexed.contains($0) && isIndexed($0) }
+    for key in differing { noteChange(of: key) }
+    if !differing.isEmpty { try count(shard: group) }
+    return Array(vanished)
+  }
+
+  /// Corrects the index if it lists a key for which a reader has found no value.
+  func noteAbsence(of key: Key) {
+    guard isIndexed(key), index.state.withLock({ $0.changes.keys[key] == nil }) else { return }
+    noteChange(of: key)
+    // One file is seldom lost alone.
+    index.suspect([key.slot.group])
+  }
+
+  private func isIndexed(_ key: Key) -> Bool {
+    index.use { map throws(SystemError) in
+      try map.map.look { look throws(SystemError) in try map.record(of: key, look)?.isDeletion == false }
+    } ?? false
+  }
+
+  private func auditedKeys(of group: Int, in map: IndexMap) throws(SystemError) -> Set<Key> {
+    let (states, slots) = try index.writing.withLock { _ throws(SystemError) in
+      (try map.states(in: map.keys, prefix: [UInt8(group)]), try map.slotRecords(of: group))
+    }
+    guard states.reduce(0, { $0 ^ GroupDigest.hash($1) }) == slots.reduce(0, { $0 ^ $1.sums.digest }) else {
+      throw IndexSeal.damage
+    }
+    for state in states {
+      let indexed = try map.map.look { look throws(SystemError) in try map.indexed(state.key, look) }
+      guard let record = indexed.record, !record.isTombstone, record.state.ballot != .none else { continue }
+      guard indexed.listed ?? indexed.marker != nil else { throw IndexSeal.damage }
+    }
+    return Set(states.map(\.key))
+  }
+}
