@@ -17,6 +17,8 @@ package struct MountTable: Sendable {
 
   /// Of several at one path, the one on top.
   private let mounts: [String: Mount]
+  /// Such as `ext4`, by device.
+  private var types: [String: String] = [:]
 
   package init(_ mounts: [Mount]) { self.mounts = Dictionary(mounts.map { ($0.path, $0) }) { $1 } }
 
@@ -27,12 +29,51 @@ package struct MountTable: Sendable {
 
   /// Reads the format of proc_pid_mountinfo(5).
   init(parsing text: [UInt8]) {
-    self.init(
-      text.split(separator: UInt8(ascii: "\n")).compactMap { line in
-        let words = line.split(separator: UInt8(ascii: " "), omittingEmptySubsequences: false)
-        guard words.count >= 10 else { return nil }
-        return Mount(path: Self.text(words[4]), device: Self.text(words[2]), source: Self.text(words[words.count - 2]))
-      })
+    let lines = text.split(separator: UInt8(ascii: "\n")).compactMap { line -> Line? in
+      let words = line.split(separator: UInt8(ascii: " "), omittingEmptySubsequences: false)
+      guard words.count >= 10 else { return nil }
+      let mount = Mount(
+        path: Self.text(words[4]), device: Self.text(words[2]), source: Self.text(words[words.count - 2]))
+      return Line(id: words[0], parentID: words[1], mount: mount, type: Self.text(words[words.count - 3]))
+    }
+    self.init(Self.visible(lines))
+    types = Dictionary(lines.map { ($0.mount.device, $0.type) }) { $1 }
+  }
+
+  private struct Line {
+    let id: ArraySlice<UInt8>
+    let parentID: ArraySlice<UInt8>
+    let mount: Mount
+    let type: String
+  }
+
+  /// The kernel also lists mounts below a directory that another mount has covered since. Their paths lead into that one.
+  private static func visible(_ lines: [Line]) -> [Mount] {
+    let byID = Dictionary(lines.map { ($0.id, $0) }) { $1 }
+    let pathsByParent = Dictionary(grouping: lines, by: \.parentID).mapValues { Set($0.map(\.mount.path)) }
+    func isCovered(_ line: Line) -> Bool {
+      sequence(first: line.mount.path, next: parent).dropFirst().contains {
+        $0 != "/" && pathsByParent[line.parentID]?.contains($0) == true
+      }
+    }
+    return lines.filter { line in
+      !sequence(first: line) { $0.id == $0.parentID ? nil : byID[$0.parentID] }.prefix(lines.count).contains(
+        where: isCovered)
+    }.map(\.mount)
+  }
+
+  /// The ZFS pool of a dataset; nil for any other file system.
+  package func pool(of mount: Mount) -> String? {
+    types[mount.device] == "zfs" ? String(mount.source.prefix { $0 != "/" }) : nil
+  }
+
+  /// Why the file system on which a path lies is unfit for values, by its type; nil if nothing is known against it.
+  package func objection(to path: String) -> String? {
+    switch mount(holding: path).flatMap({ types[$0.device] }) {
+    case "tmpfs": "is on tmpfs, which loses all values when the machine stops"
+    case "zfs": "is on ZFS, which is not supported: a power cut can lose checksums and votes"
+    default: nil
+    }
   }
 
   /// Blanks and backslashes stand as a backslash and three octal digits.
@@ -68,16 +109,5 @@ package struct MountTable: Sendable {
   private static func parent(of path: String) -> String? {
     guard path != "/", let end = path.utf8.lastIndex(of: UInt8(ascii: "/")) else { return nil }
     return end == path.startIndex ? "/" : String(path[..<end])
-  }
-}
-
-extension MountTable.Mount {
-  /// What is printed on the drive; nil if udev does not know. The drive itself is not asked.
-  package var serialNumber: String? {
-    guard let bytes = try? File(path: "/run/udev/data/b\(device)").contents(bytesMax: 64 << 10) else { return nil }
-    let lines = String(decoding: bytes, as: UTF8.self).split(separator: "\n")
-    return ["E:ID_SCSI_SERIAL=", "E:ID_SERIAL_SHORT=", "E:ID_SERIAL="].lazy.compactMap { name in
-      lines.first { $0.hasPrefix(name) }.map { String($0.dropFirst(name.count).prefix(64)) }
-    }.first
   }
 }
