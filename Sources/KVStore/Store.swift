@@ -58,6 +58,8 @@ package final class Store: Sendable {
   let keptOpenBytesMin: Int
   /// What the file system's options cost, in a line; nil if there is nothing to tell.
   package let mountNotice: String?
+  /// Why the file system is unfit for values.
+  package let fileSystemProblems: [Problem]
   /// Closes large files that have lost their names; nil if the thread that calls may as well wait.
   let closer: FileCloser?
   /// What readers have found out about files.
@@ -89,6 +91,12 @@ package final class Store: Sendable {
     mountNotice =
       commitsAsynchronously
       ? "\(path) is mounted with journal_async_commit, so that each value is synced twice: mount it without" : nil
+    let shown = PrintableText.escape(Array(path.utf8))
+    fileSystemProblems =
+      dataDirectory.lacks.map { Problem(.fileSystemUnfit, "the file system of \(shown) \($0)") }
+      + [try? MountTable().objection(to: path)].compactMap {
+        $0.map { Problem(.fileSystemUnfit, "\(shown) \($0)", severity: .note) }
+      }
     lookAtDirectories()
     if dataDirectory.isReadOnly { return }
     // The last process may have died between a rename and its sync. Where syncs are in order, that of the votes was enough.

@@ -13,6 +13,7 @@ package struct Problem: Equatable, Sendable {
     case diskGivenUp = "disk_given_up"
     case diskUnused = "disk_unused"
     case snapshotLeft = "snapshot_left"
+    case fileSystemUnfit = "file_system_unfit"
     case slowMount = "slow_mount"
     case slowDisk = "slow_disk"
     case slowLink = "slow_link"
@@ -91,6 +92,7 @@ package struct Problem: Equatable, Sendable {
 
   /// Whether the status has it in `attention`, which scripts take for a failure. Most others are in `health`, `free` and `behind`.
   package var isInAttention: Bool {
+    if code == .fileSystemUnfit { return severity != .note }
     // One disk's health is not its host's.
     if disk != nil, [.unhealthy, .diskFull, .diskFailed].contains(code) { return true }
     return ![.starting, .unhealthy, .diskFull, .diskFailed, .diskNearlyFull, .copiesMissing].contains(code)

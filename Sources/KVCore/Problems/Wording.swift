@@ -54,6 +54,9 @@ package struct Wording: Equatable, Sendable {
     .snapshotLeft: Wording(
       .warning, .space, "has snapshots that were left behind", "have snapshots that were left behind",
       remedy: "Remove them unless they are being copied. Back up with kvctl backup, which copies all disks."),
+    .fileSystemUnfit: Wording(
+      .warning, .disk, "has a file system that is unfit for values", "have file systems that are unfit for values",
+      remedy: "Move the values to ext4, XFS or btrfs, with a drive of its own for each disk."),
     .slowMount: Wording(
       .warning, .disk, "has a mount option that slows writes", "have mount options that slow writes",
       remedy: "Mount the file system without it, then restart the service."),

@@ -21,6 +21,8 @@ struct DiskReports: Sendable {
   var disks: [Disk] = []
   /// Each file system of `Disks=` that is none of them, and why, in a sentence.
   var unused: [String] = []
+  /// The ZFS pools on which several of them lie.
+  var sharedPools: [String] = []
 
   var open: [OwnStatus] { disks.compactMap(\.store?.status) }
 
@@ -47,6 +49,9 @@ struct DiskReports: Sendable {
       if status.state == .givenUp { found = [Problem(.diskGivenUp, status.whereabouts)] }
       problems += found.map { $0.about(disk: status.number) }
       host.disks.append(status)
+    }
+    problems += sharedPools.map {
+      Problem(.fileSystemUnfit, "several disks are datasets of the pool \($0), and fail together")
     }
     problems += unused.map { Problem(.diskUnused, $0) }
     return Array(

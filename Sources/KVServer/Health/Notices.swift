@@ -31,7 +31,9 @@ struct Notices: Sendable {
   private static let ignoredCharactersMax = 300
 
   /// None if all is well.
-  var problems: [Problem] { troubles + recovery() + (rules?.problems ?? []) + slowness() + ignored }
+  var problems: [Problem] {
+    troubles + recovery() + (rules?.problems ?? []) + slowness() + store.fileSystemProblems + ignored
+  }
 
   private var ignored: [Problem] {
     let all = ignoredLines()

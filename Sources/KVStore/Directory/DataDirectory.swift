@@ -22,6 +22,8 @@ package struct DataDirectory: ~Copyable, Sendable {
   let memory: StoreMemory?
   /// Whether it was opened without any change, because its file system is read-only.
   var isReadOnly = false
+  /// What its file system cannot do, and the effect.
+  var lacks: [String] = []
 
   /// Opens the data directory for this process alone, makes what is missing in it and empties `staging/`.
   ///
@@ -45,10 +47,10 @@ package struct DataDirectory: ~Copyable, Sendable {
     let values = try subdirectory(StoreName.values, of: root, path)
     let staging = try subdirectory(StoreName.staging, of: root, path)
     let quarantine = try subdirectory(StoreName.quarantine, of: root, path)
-    let dataDirectory = DataDirectory(
+    var dataDirectory = DataDirectory(
       root: root, values: values, staging: staging, quarantine: quarantine, identifier: identifier, memory: memory)
     try dataDirectory.prepare(path)
-    try dataDirectory.checkAttributes(path)
+    dataDirectory.lacks = try dataDirectory.tryFileSystem(path)
     return dataDirectory
   }
 
@@ -184,12 +186,27 @@ package struct DataDirectory: ~Copyable, Sendable {
     try check(format: found, path)
   }
 
-  private borrowing func checkAttributes(_ path: String) throws(StoreOpenError) {
+  /// Tries what the store needs of its file system. Without attributes it cannot work; other lacks are returned, with their effects.
+  private borrowing func tryFileSystem(_ path: String) throws(StoreOpenError) -> [String] {
+    let (second, link) = ("\(StoreName.probe)-second", "\(StoreName.probe)-link")
+    func lacks(_ call: () throws(SystemError) -> Void) -> Bool {
+      do throws(SystemError) { try call() } catch { return !error.isDiskFull && !error.isDiskFault }
+      return false
+    }
+    defer { for name in [StoreName.probe, second, link] { _ = try? staging.removeFile(name) } }
     do throws(SystemError) {
       let probe = try staging.createFile(StoreName.probe)
-      defer { _ = try? staging.removeFile(StoreName.probe) }
       try probe.setAttribute(ValueAttribute.name, [0])
+      let lacksLinks = lacks { () throws(SystemError) in try staging.link(probe, as: link) }
+      let lacksExchange = lacks { () throws(SystemError) in
+        _ = try staging.createFile(second)
+        _ = try staging.exchange(StoreName.probe, with: second, in: staging)
+      }
+      return (lacksLinks ? ["has no hard links, so versions and backups fail"] : [])
+        + (lacksExchange ? ["has no RENAME_EXCHANGE, so damaged values stay in service"] : [])
     } catch {
+      // A full disk must be opened for values to be deleted.
+      if error.isDiskFull { return [] }
       throw error.isUnsupported ? .withoutAttributes(path: path) : .unusable(path: path, error)
     }
   }

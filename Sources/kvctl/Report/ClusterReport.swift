@@ -51,8 +51,10 @@ struct ClusterReport: Equatable, Sendable {
   /// What does not change the exit status. Scripts rely on 0 while a disk is only nearly full, or a host is slow.
   var notes: [String] {
     let warnings = entries.flatMap { entry in
-      entry.problems.filter { $0.code == .diskNearlyFull || $0.isAboutSpeed }
-        .map { "\($0.subject ?? entry.name) \($0.wording.one)" + ($0.isAboutSpeed ? ": \($0.detail)" : "") }
+      entry.problems.filter {
+        $0.code == .diskNearlyFull || $0.isAboutSpeed || $0.code == .fileSystemUnfit && !$0.isInAttention
+      }
+      .map { "\($0.subject ?? entry.name) \($0.wording.one)" + ($0.code == .diskNearlyFull ? "" : ": \($0.detail)") }
     }
     return attention(isOnlyNoted: true) + warnings + disagreements.filter { $0.severity == .note }.map(\.line)
   }

@@ -72,7 +72,7 @@ extension SimulatedHost {
   func stagedNames(removedDisks: [String] = []) throws -> [String] {
     try storePaths.flatMap { path in
       let isRemoved = removedDisks.contains { DiskFiles.storePath(on: $0) == path }
-      return try Directory(path: "\(path)/\(StoreName.staging)").names().filter { !isRemoved || $0 != "probe" }
+      return try Directory(path: "\(path)/\(StoreName.staging)").names().filter { !isRemoved || !$0.hasPrefix("probe") }
     }
   }
 

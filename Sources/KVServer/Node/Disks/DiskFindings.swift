@@ -44,6 +44,8 @@ extension DiskKeeper {
     }
     let own = table.entries[0]?.role == .storing ? mounts.mount(holding: configuration.dataDirectory) : nil
     reports.unused = all.filter { $0 != own }.compactMap { complaint(about: $0, among: all) }
+    let pools = all.filter { mount in runs.values.contains { $0.device == mount.device } }.compactMap(mounts.pool)
+    reports.sharedPools = Set(pools.filter { pool in pools.count { $0 == pool } > 1 }).sorted().map(Self.shown)
     for pattern in configuration.diskPatterns {
       let paths = all.map(\.path) + reports.disks.map(\.status.path)
       if !paths.contains(where: { MountTable.matches($0, [pattern]) }) {
