@@ -46,7 +46,7 @@ package struct DiskStatus: Equatable, Sendable {
       return nil
     }
     // The texts go to a terminal.
-    let text = { (name: String) in PrintableText.escape(Array((object.string(name) ?? "").utf8)) }
+    let text = { (name: String) in PrintableText.sanitize((object.string(name) ?? "").utf8) }
     self.init(
       number: number, state: State(rawValue: text("state")) ?? .failed, path: text("path"), device: text("device"),
       serialNumber: text("serial"))

@@ -117,10 +117,10 @@ package struct NodeStatus: Equatable, Sendable {
     joining = object.integer("joining") ?? 0
     refused = object.integer("refused") ?? 0
     layout = object.integer("layout") ?? 0
-    progress = object.string("progress").map { PrintableText.escape(Array($0.utf8)) }
+    progress = object.string("progress").map { PrintableText.sanitize($0.utf8) }
     behind = object.integer("behind") ?? 0
-    repair = object.string("repair").map { PrintableText.escape(Array($0.utf8)) }
-    attention = object.string("attention").map { PrintableText.escape(Array($0.utf8)) }
+    repair = object.string("repair").map { PrintableText.sanitize($0.utf8) }
+    attention = object.string("attention").map { PrintableText.sanitize($0.utf8) }
     isOnlyNoted = object.integer("noted") == 1
     fullInDays = object.integer("full_in_days")
     roomBytes = object.integer("room")
@@ -226,7 +226,7 @@ package struct NodeStatus: Equatable, Sendable {
   private static func string(_ name: String, of object: FlatJSONObject) throws(NodeStatusError) -> String {
     guard let text = object.string(name) else { throw NodeStatusError(reason: "no text under '\(name)'") }
     // It goes to a terminal, or into what this node says.
-    return PrintableText.escape(Array(text.utf8))
+    return PrintableText.sanitize(text.utf8)
   }
 
   private static func integer(_ name: String, of object: FlatJSONObject) throws(NodeStatusError) -> Int {

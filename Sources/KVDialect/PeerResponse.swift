@@ -80,11 +80,7 @@ extension PeerProtocol {
   package static func failure(
     status: Int, _ fields: HTTPFields = [:], text: ArraySlice<UInt8>, from owner: Peer
   ) -> Failure {
-    let backslash = UInt8(ascii: "\\")
-    let line = text.prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") }
-      .split(separator: backslash, omittingEmptySubsequences: false)
-      .map { PrintableText.escape(Array($0)) }
-      .joined(separator: "\\")
+    let line = PrintableText.sanitize(text.prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") })
     let message = line.isEmpty ? "\(owner) answered with status \(status)" : line
     // The client was admitted by this node: it is not at fault if the other node refuses this one.
     let kind = [401, 403].contains(status) ? .unavailable : Failure.Kind(rawValue: status) ?? .unavailable

@@ -148,6 +148,12 @@ package enum PrintableText {
     return text
   }
 
+  /// The same for a message whose author has escaped what it quotes: backslashes stay, so that nothing is escaped twice.
+  package static func sanitize(_ message: some Collection<UInt8>) -> String {
+    message.split(separator: UInt8(ascii: "\\"), omittingEmptySubsequences: false).map { escape(Array($0)) }.joined(
+      separator: "\\")
+  }
+
   private static func leadingScalar(of bytes: ArraySlice<UInt8>) -> Unicode.Scalar? {
     var iterator = bytes.makeIterator()
     var decoder = UTF8()

@@ -88,10 +88,10 @@ package final class Store: Sendable {
     syncs = Syncs(durability, isOrdered: isOrdered, threads: threads?.sync)
     let commitsAsynchronously = dataDirectory.values.commitsAsynchronously == true
     keptOpenBytesMin = commitsAsynchronously ? 0 : 1 << 20
+    let shown = PrintableText.escape(Array(path.utf8))
     mountNotice =
       commitsAsynchronously
-      ? "\(path) is mounted with journal_async_commit, so that each value is synced twice: mount it without" : nil
-    let shown = PrintableText.escape(Array(path.utf8))
+      ? "\(shown) is mounted with journal_async_commit, so that each value is synced twice: mount it without" : nil
     fileSystemProblems =
       dataDirectory.lacks.map { Problem(.fileSystemUnfit, "the file system of \(shown) \($0)") }
       + [try? MountTable().objection(to: path)].compactMap {

@@ -127,7 +127,7 @@ extension [Problem] {
 extension Problem {
   fileprivate init?(in object: FlatJSONObject, prefix: String, host: String) {
     // The texts go to a terminal.
-    let text = { (name: String) in object.string(prefix + name).map { PrintableText.escape(Array($0.utf8)) } }
+    let text = { (name: String) in object.string(prefix + name).map { PrintableText.sanitize($0.utf8) } }
     guard let code = text("code") else { return nil }
     var figures: [String: Int] = [:]
     for member in object.members.keys where member.hasPrefix(prefix) && member != prefix + "severity" {

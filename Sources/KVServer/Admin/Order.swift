@@ -21,7 +21,7 @@ enum Order: Equatable, Sendable {
     func one(_ name: String) throws(Failure) -> String {
       let values = query.parameters.filter { $0.name == name }
       guard values.count == 1 else { throw Failure(.badRequest, "\(path) needs the query \(name), once") }
-      return PrintableText.escape(values[0].value)
+      return String(decoding: values[0].value, as: UTF8.self)
     }
     switch path {
     case "/disk/add": self = .disk(.add(path: try one("path")))

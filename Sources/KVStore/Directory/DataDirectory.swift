@@ -248,7 +248,9 @@ package enum StoreOpenError: Error, Sendable, CustomStringConvertible {
   }
 
   /// One line that names the directory.
-  package var description: String {
+  package var description: String { PrintableText.sanitize(text.utf8) }
+
+  private var text: String {
     switch self {
     case .unusable(let path, let error): "data directory \(path): \(error)"
     case .inUse(let path): "data directory \(path): another kvnode is using it"

@@ -142,8 +142,8 @@ struct ClusterAnswer {
         object.add(member, text)
         if member == "code", text == Problem.Code.hostSilent.rawValue { code = .hostSilent }
         // They go to a terminal.
-        if member == "node" { name = PrintableText.escape(Array(text.utf8)) }
-        if member == "error" { reason = PrintableText.escape(Array(text.utf8)) }
+        if member == "node" { name = PrintableText.sanitize(text.utf8) }
+        if member == "error" { reason = PrintableText.sanitize(text.utf8) }
       }
     } while reader.takeIfNext(UInt8(ascii: ","))
     try reader.take(UInt8(ascii: "}"))

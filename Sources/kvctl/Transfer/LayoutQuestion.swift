@@ -53,7 +53,7 @@ enum LayoutQuestion {
     let answer = try await connection.ask(head)
     guard answer.status == 200 else { throw try await connection.failure(answer, method: "POST") }
     let text = try await connection.receiveText(answer, method: "POST", bytesMax: orderTextBytesMax)
-    return PrintableText.escape(text.prefix { $0 != UInt8(ascii: "\n") })
+    return PrintableText.sanitize(text.prefix { $0 != UInt8(ascii: "\n") })
   }
 
   /// Any local user can listen there while the node is stopped.

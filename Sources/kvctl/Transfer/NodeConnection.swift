@@ -216,7 +216,7 @@ final class NodeConnection {
   /// Reads the text of an error and returns what kvctl says of it.
   func failure(_ head: HTTPResponseHead, method: String) async throws(CommandError) -> CommandError {
     let text = try await receiveText(head, method: method, bytesMax: PeerProtocol.errorTextBytesMax)
-    let line = PrintableText.escape(text.prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") })
+    let line = PrintableText.sanitize(text.prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") })
     guard line.isEmpty else { return CommandError(httpStatus: head.status, Self.tellingOptions(line)) }
     let reason = HTTPStatus.reasonPhrase(head.status)
     return CommandError(httpStatus: head.status, "\(subject): \(endpoint) answered \(head.status) \(reason)")

@@ -55,14 +55,16 @@ extension DiskKeeper {
     return reports
   }
 
-  static func nothingMounted(at path: String) -> String { "\(path) is not the mount point of a file system of its own" }
+  static func nothingMounted(at path: String) -> String {
+    "\(shown(path)) is not the mount point of a file system of its own"
+  }
 
   func complaint(about mount: Mount, among all: [Mount]) -> String? {
     (conflict(of: mount, among: all) ?? idle[mount.device]?.complaint).map { "\(Self.shown(mount.path)) \($0)" }
   }
 
   /// A status has limited room.
-  private static func shown(_ text: String) -> String { String(PrintableText.escape(Array(text.utf8)).prefix(160)) }
+  static func shown(_ text: String) -> String { String(PrintableText.escape(Array(text.utf8)).prefix(160)) }
 
   private func state(of number: Int, _ entry: DiskTable.Entry, _ layout: Layout?) -> DiskStatus.State {
     if entry.role == .removed { return entry.isGivenUp ? .givenUp : runs[number] == nil ? .removed : .draining }

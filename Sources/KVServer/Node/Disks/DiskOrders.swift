@@ -10,12 +10,12 @@ extension DiskKeeper {
   mutating func carryOut(_ order: DiskOrder) async throws(Failure) -> String {
     switch order {
     case .add(let path):
-      return "\(path) is \(name(try await add(path))), and gets its share of the values; \(Self.followUp)"
+      return "\(Self.shown(path)) is \(name(try await add(path))), and gets its share of the values; \(Self.followUp)"
     case .remove(let disk): return try await remove(try number(of: disk))
     case .replace(let disk, let path):
       let number = try number(of: disk)
       try await replace(number, by: path)
-      return "\(path) is the new \(name(number)), and gets its share of the values; \(Self.followUp)"
+      return "\(Self.shown(path)) is the new \(name(number)), and gets its share of the values; \(Self.followUp)"
     }
   }
 
@@ -50,13 +50,14 @@ extension DiskKeeper {
     }
     try checkCopies(of: number)
     let found = try await open(path, .replace(number))
-    guard found == number else { throw Self.refusal("\(path) is \(name(found)) already") }
+    guard found == number else { throw Self.refusal("\(Self.shown(path)) is \(name(found)) already") }
   }
 
   /// The number of the disk that is open at a path, if need be from now on.
   private mutating func open(_ path: String, _ intent: DiskTable.Intent) async throws(Failure) -> Int {
     guard MountTable.matches(path, configuration.diskPatterns) else {
-      throw Self.refusal("Disks= in [Node] does not name \(path): add it there, then run systemctl reload kvnode")
+      throw Self.refusal(
+        "Disks= in [Node] does not name \(Self.shown(path)): add it there, then run systemctl reload kvnode")
     }
     await rescan { $0.path == path ? intent : .none }
     judge()
@@ -66,13 +67,14 @@ extension DiskKeeper {
     if let complaint = complaint(about: mount, among: matching) { throw Self.refusal(complaint) }
     if let number = runs.first(where: { $1.device == mount.device && outages[$0] == nil })?.key { return number }
     let reason = table.number(of: path, host: "").flatMap { outages[$0]?.reason }
-    throw Self.refusal("\(path) cannot be used: \(reason ?? "kvctl disk list shows its state")")
+    throw Self.refusal("\(Self.shown(path)) cannot be used: \(reason ?? "kvctl disk list shows its state")")
   }
 
   private func number(of disk: String) throws(Failure) -> Int {
     guard let number = table.number(of: disk, host: configuration.nodeName) else {
       throw Self.refusal(
-        "\(configuration.nodeName) has no disk \(disk): run this on the disk's host, which kvctl disk list shows")
+        "\(configuration.nodeName) has no disk \(Self.shown(disk)): run this on the disk's host, which kvctl disk list shows"
+      )
     }
     return number
   }

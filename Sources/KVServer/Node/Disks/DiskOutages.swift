@@ -72,7 +72,7 @@ extension DiskKeeper {
       outageCounts[number, default: 0] += 1
       host.logger.error(
         "\(name(number)) is out of service: \(outage.reason)",
-        metadata: ["path": "\(table.entries[number]?.path ?? "")"])
+        metadata: ["path": "\(Self.shown(table.entries[number]?.path ?? ""))"])
     }
     outages[number] = outage
   }

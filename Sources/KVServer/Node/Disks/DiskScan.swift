@@ -17,7 +17,7 @@ extension DiskKeeper {
   func conflict(of mount: Mount, among all: [Mount]) -> String? {
     if mount.device == mounts.mount(holding: configuration.dataDirectory)?.device { return "holds DataDirectory=" }
     return all.first { $0.device == mount.device }.flatMap {
-      $0 == mount ? nil : "is the same file system as \($0.path)"
+      $0 == mount ? nil : "is the same file system as \(Self.shown($0.path))"
     }
   }
 
@@ -127,7 +127,7 @@ extension DiskKeeper {
       let label = try await threads.perform(on: mount.device) { [name = name(number)] in
         try DiskFiles.label(mount.path, as: name)
       }.get()
-      host.logger.notice("\(mount.path) is \(label.name) from now on")
+      host.logger.notice("\(Self.shown(mount.path)) is \(label.name) from now on")
       (table.entries[number], outages[number], outageCounts[number]) = (nil, nil, nil)
       return (number, label.id)
     case .removed(let number):
