@@ -47,6 +47,21 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The nodes have {{ $value }} different peer lists: a changed list takes effect once most nodes have it."
+      - alert: KvnodeAccessDiffers
+        expr: count by (job) (count by (job, security) (kvnode_settings_info)) > 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The hosts' settings about access differ, so one may admit clients that the others refuse."
+      # Every warning of a node that has no alert of its own, also those of later releases.
+      - alert: KvnodeProblem
+        expr: >-
+          kvnode_problem{severity!="note", code!~"slow_(disk|link|host)|writes_slowed|disk_.*|unhealthy|parts_missing|copies_missing",
+          code!~"rules_unknown|expiry_paused|versions_without_rule|configuration_refused|waiting_for_.*|certificate"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports {{ $labels.code }}; kvctl status says what to do."
       - alert: KvnodeLayoutWaits
         expr: kvnode_layout_waiting == 1
         for: 15m

@@ -73,6 +73,13 @@ package struct AgreedSettings: Sendable, Equatable, CustomStringConvertible {
   /// Nil if the host does not report that setting.
   package subscript(setting: Setting) -> String? { words[setting.name] }
 
+  /// The same for the settings about security alone.
+  package var aboutSecurity: AgreedSettings {
+    var settings = self
+    for setting in Self.all where !setting.isAboutSecurity { settings.words[setting.name] = nil }
+    return settings
+  }
+
   /// `Tokens=#3f9c01aa ClusterTokens=yes …`
   package var description: String {
     Self.all.compactMap { setting in self[setting].map { "\(setting.name)=\($0)" } }.joined(separator: " ")

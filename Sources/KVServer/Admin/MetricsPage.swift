@@ -1,4 +1,5 @@
 import KVCore
+import KVHTTP
 import KVLinux
 import KVReplica
 import KVStore
@@ -35,6 +36,7 @@ struct MetricsPage: Sendable {
     writeConfiguration(cluster, to: &text)
     let (now, stores) = (status.now(cluster), [status] + status.disks().open)
     writeProblems(now, to: &text)
+    writeSettings(now, to: &text)
     writeConnections(to: &text)
     writeStores(now, stores, to: &text)
     now.disks.write(to: &text)
@@ -56,6 +58,18 @@ struct MetricsPage: Sendable {
     where written.insert([problem.name, problem.severity.rawValue]).inserted {
       text.sample("kvnode_problem", [("code", problem.name), ("severity", problem.severity.rawValue)], 1)
     }
+  }
+
+  private func writeSettings(_ now: NodeStatus, to text: inout PrometheusText) {
+    guard let settings = now.settings else { return }
+    let fingerprint = { (text: String) in Hexadecimal.digits(Array(SHA256.digest(Array(text.utf8)).prefix(4))) }
+    text.begin("kvnode_settings_info", .gauge, "Fingerprints of the settings that should be the same on all hosts.")
+    text.sample(
+      "kvnode_settings_info",
+      [
+        ("security", fingerprint("\(now.access?.rawValue ?? "") \(settings.aboutSecurity)")),
+        ("all", fingerprint("\(settings)")),
+      ], 1)
   }
 
   private func writeConfiguration(_ cluster: Cluster, to text: inout PrometheusText) {
