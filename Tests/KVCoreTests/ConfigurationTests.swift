@@ -88,7 +88,7 @@ struct ConfigurationTests {
     ("[Limits]\nDrainTimeout=7", changed { $0.limits.drainTimeout = .seconds(7) }),
     ("[Limits]\n[Node]\nDurability=full\nDurability=full", changed { _ in }),
     ("[Node]\nListen=80, 81 82", changed { $0.listen = [.port(80), .port(81), .port(82)] }),
-    ("[Limits]\nMoveRate=5MiB/s", changed { $0.moveBytesPerSecondMax = 5 << 20 }),
+    ("[Limits]\nMoveRate=5MiB/s", changed { $0.moveRate = .limited(bytesPerSecond: 5 << 20) }),
     ("[Node]\nDurability=relaxed\nDurability=", changed { _ in }),
     ("[Node]\nName=x\nName=", changed { _ in }),
   ])
@@ -195,9 +195,10 @@ struct ConfigurationTests {
     #expect(configuration.cluster.placement == .rendezvous)
     #expect(configuration.cluster.reads == .any)
     #expect(try Self.parse([""]).configuration.cluster.reads == .majority)
-    #expect(configuration.moveBytesPerSecondMax == 5 << 20)
-    #expect(try Self.parse(["[Limits]\nMoveRate=0"]).configuration.moveBytesPerSecondMax == nil)
-    #expect(try Self.parse([""]).configuration.moveBytesPerSecondMax == 100 << 20)
+    #expect(configuration.moveRate == .limited(bytesPerSecond: 5 << 20))
+    #expect(try Self.parse(["[Limits]\nMoveRate=0"]).configuration.moveRate == .unlimited)
+    #expect(try Self.parse([""]).configuration.moveRate.bytesPerSecondMax == 100 << 20)
+    #expect(try Self.parse(["[Limits]\nMoveRate=5M", "[Limits]\nMoveRate=auto"]).configuration.moveRate == .automatic)
   }
 
   @Test(arguments: [

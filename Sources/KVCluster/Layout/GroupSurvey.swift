@@ -16,6 +16,8 @@ package struct GroupSurvey: Sendable {
     /// The same, and these owners cannot read its file.
     case unreadable(Key, at: Set<Member>)
 
+    package var mayBeLastCopy: Bool { if case .decided(_, let holders) = self { holders.count < 2 } else { true } }
+
     package var key: Key {
       switch self {
       case .decided(let held, _): held.key

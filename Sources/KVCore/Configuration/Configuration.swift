@@ -44,9 +44,7 @@ package struct Configuration: Sendable, Equatable {
   package var s3 = S3Settings()
   /// How much, and how long, the node puts up with.
   package var limits = Limits()
-  /// How many bytes a second may come here from other nodes because a list changes; `nil` for no limit. It is no limit of
-  /// a connection, each of which holds those.
-  package var moveBytesPerSecondMax: Int? = 100 << 20
+  package var moveRate = MoveRate.automatic
   /// The lines of the files that have no effect.
   package var ignoredLines: [IgnoredLine] = []
 

@@ -33,12 +33,13 @@ package struct Limits: Sendable, Equatable {
   }
 
   /// Reads a rate in bytes a second; 0 stands for no limit.
-  static func parseMoveRate(_ text: String) throws(SettingError) -> Int? {
+  static func parseMoveRate(_ text: String) throws(SettingError) -> MoveRate {
+    if text == "auto" { return .automatic }
     let bytes = try ByteSize(parsingRate: text).bytes
     guard bytes == 0 || bytes >= moveBytesPerSecondMin else {
       throw SettingError(expected: "a rate of at least \(moveBytesPerSecondMin) bytes a second, or 0 for no limit")
     }
-    return bytes == 0 ? nil : bytes
+    return bytes == 0 ? .unlimited : .limited(bytesPerSecond: bytes)
   }
 
   /// Slower than this the node that sends would take the silence for a broken connection.

@@ -2,6 +2,7 @@ import KVCluster
 import KVCore
 import KVLinux
 import KVStore
+import Synchronization
 
 /// Brings the groups that move to this node up to what their present owners hold, key by key.
 struct GroupMover: Worker {
@@ -71,6 +72,10 @@ struct GroupMover: Worker {
   private func bring(_ group: Int, to member: Member, _ layout: Layout) async throws(MoveObstacle) {
     var survey = GroupSurvey(of: group, for: member, layout) { $0.slot }
     var isOutdated = false
+    let answering = layouts.reachedMembers(of: layout).answering
+    let lacksCopies =
+      layout.hasCopies && layout.current.members.contains { $0.storesValues && !answering.contains($0.member) }
+    keys.pace.makesMissingCopies.store(lacksCopies, ordering: .relaxed)
     while true {
       switch survey.next() {
       case .ask(let questions):
@@ -119,7 +124,7 @@ struct GroupMover: Worker {
 
   /// Takes over some keys, a few at a time. Begins no more once one cannot be had.
   private func take(_ findings: [GroupSurvey.Finding], _ layout: Layout) async throws(MoveObstacle) {
-    var rest = findings[...]
+    var rest = (findings.filter(\.mayBeLastCopy) + findings.filter { !$0.mayBeLastCopy })[...]
     let obstacle = await withTaskGroup(of: MoveObstacle?.self) { group in
       func begin() {
         guard let finding = rest.popFirst() else { return }

@@ -2,6 +2,7 @@ import KVCluster
 import KVCore
 import KVLinux
 import Logging
+import Synchronization
 
 /// Sees to it that all owners of the keys of this node hold the same: it looks at keys of which it is known that one may hold
 /// less, and from time to time compares all that it has with what the others have. An owner fetches what it lacks; the others only
@@ -29,6 +30,7 @@ package struct RepairLoop: Sendable {
   ) {
     let record = RepairStatus(coordinator.missed)
     let pace = MovePace(current, metrics) { record.countFetched(byteCount: $0) }
+    pace.makesMissingCopies.store(true, ordering: .relaxed)
     let repair = KeyRepair(sync: KeySync(coordinator: coordinator, pace: pace), record: record, logger: logger)
     let comparison = GroupComparison(
       layouts: coordinator.acceptors.layouts, repair: repair, record: record, metrics: metrics,

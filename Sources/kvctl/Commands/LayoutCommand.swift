@@ -64,7 +64,7 @@ struct LayoutCommand: ParsableCommand {
             }
           }
           let free = await Self.freeBytes(Nodes(planned, named: [], manner: nodes.manner))
-          let text = ForecastText(forecast, wish, free: free, bytesPerSecond: planned.moveBytesPerSecondMax)
+          let text = ForecastText(forecast, wish, free: free, bytesPerSecond: planned.moveRate.bytesPerSecondMax)
           try StandardOutput().write(isJSON ? "\(text.json)\n" : text.table)
         }
       }

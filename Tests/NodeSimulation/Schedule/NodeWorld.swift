@@ -89,7 +89,7 @@ final class NodeWorld: Sendable {
     }
     driver.tell("calm")
     // A pace below the least that a configuration may ask for is one of the faults.
-    if setting.has(.failsInTurn) { for host in hosts { host.take { $0.moveBytesPerSecondMax = nil } } }
+    if setting.has(.failsInTurn) { for host in hosts { host.take { $0.moveRate = .unlimited } } }
     if setting.has(.rot) {
       // Moves and repair must not wait for the weekly check.
       try await eventually { try await settledStatuses() }

@@ -150,7 +150,7 @@ struct Setting: Sendable, CustomStringConvertible {
     }
     (configuration.cluster.copies, configuration.cluster.placement) = (copies, placement)
     configuration.minimumFree = .bytes(0)
-    configuration.moveBytesPerSecondMax = has(.failsInTurn) ? 5000 : 100 << 20
+    if has(.failsInTurn) { configuration.moveRate = .limited(bytesPerSecond: 5000) }
     (configuration.cluster.partRetention, configuration.s3.uploadExpiry) = (
       .seconds(10), .seconds(Self.uploadExpirySeconds)
     )
