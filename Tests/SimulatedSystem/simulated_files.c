@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
 #include <sys/xattr.h>
@@ -23,6 +24,18 @@ static bool is_admitted(struct SimulatedCall call) {
   int code = simulated_disks.admit ? simulated_disks.admit(call) : 0;
   if (code) errno = code;
   return !code;
+}
+
+static bool expects_bad_files;
+
+void simulated_system_expect_bad_files(void) { expects_bad_files = true; }
+
+static bool has_bad_sector(int file) {
+  return expects_bad_files && simulated_disks.describe(kernel_inode(file, "")).has_bad_sector && (errno = EIO);
+}
+
+static bool is_bad_inode(int directory, const char *name) {
+  return expects_bad_files && simulated_disks.describe(kernel_inode(directory, name)).is_bad_inode && (errno = EUCLEAN);
 }
 
 static long recorded(struct SimulatedCall call, long result) {
@@ -43,6 +56,7 @@ static int open_text(const char *text) {
 int openat(int directory, const char *name, int flags, ...) {
   const char *text = simulated_system_file(name);
   if (text) return open_text(text);
+  if (is_bad_inode(directory, name)) return -1;
   bool is_unnamed = (flags & O_TMPFILE) == O_TMPFILE;
   if (!is_unnamed && (!(flags & O_CREAT) || kernel_inode(directory, name))) {
     int file = (int)KERNEL(openat, directory, name, flags & ~O_TRUNC, 0);
@@ -105,11 +119,13 @@ int linkat(int source, const char *path, int directory, const char *name, int fl
 }
 
 int unlinkat(int directory, const char *name, int flags) {
+  if (is_bad_inode(directory, name)) return -1;
   CALL(Unlink, directory, .name = name);
   return (int)recorded(call, KERNEL(unlinkat, directory, name, flags));
 }
 
 int renameat2(int directory, const char *name, int other, const char *other_name, unsigned flags) {
+  if (is_bad_inode(directory, name) || is_bad_inode(other, other_name)) return -1;
   CALL(Rename, directory, .name = name, .other_inode = kernel_inode(other, ""), .other_name = other_name);
   if (flags & RENAME_EXCHANGE) call.kind = SimulatedKindExchange;
   return (int)recorded(call, KERNEL(renameat2, directory, name, other, other_name, flags));
@@ -121,7 +137,17 @@ int renameat(int directory, const char *name, int other, const char *other_name)
 
 ssize_t pread(int file, void *bytes, size_t count, off_t offset) {
   CALL(Read, file);
-  return KERNEL(pread64, file, bytes, count, offset);
+  return has_bad_sector(file) ? -1 : KERNEL(pread64, file, bytes, count, offset);
+}
+
+// A bad sector is never in the page cache.
+ssize_t preadv2(int file, const struct iovec *pieces, int count, off_t offset, int flags) {
+  if (has_bad_sector(file)) return errno = EAGAIN, -1;
+  return syscall(SYS_preadv2, (long)file, pieces, (long)count, offset, 0L, (long)flags);
+}
+
+ssize_t sendfile(int socket, int file, off_t *offset, size_t count) {
+  return has_bad_sector(file) ? -1 : KERNEL(sendfile, socket, file, offset, count);
 }
 
 ssize_t fgetxattr(int file, const char *name, void *bytes, size_t count) {

@@ -74,6 +74,7 @@ int fstatat(int directory, const char *restrict path, struct stat *restrict stat
   if (KERNEL(newfstatat, directory, path, status, flags) != 0) return -1;
   struct SimulatedFacts facts = facts_of(number_of(status->st_dev, status->st_ino));
   if (!facts.inode) return 0;
+  if (facts.is_bad_inode) return errno = EUCLEAN, -1;
   status->st_dev = facts.syncs_in_order ? ORDERED_DEVICE : OTHER_DEVICE;
   status->st_ino = facts.inode;
   status->st_mtim = time_of(facts.modified);
@@ -94,8 +95,10 @@ int statx(int directory, const char *restrict path, int flags, unsigned mask, st
 
 // Each disk has 4 GiB, of which half is free unless it is full.
 int fstatvfs(int descriptor, struct statvfs *status) {
-  fsblkcnt_t free = facts_of(kernel_inode(descriptor, "")).is_full ? 0 : 1 << 19;
+  struct SimulatedFacts facts = facts_of(kernel_inode(descriptor, ""));
+  fsblkcnt_t free = facts.is_full ? 0 : 1 << 19;
   *status = (struct statvfs){
-    .f_bsize = 4096, .f_frsize = 4096, .f_blocks = 1 << 20, .f_bfree = free, .f_bavail = free, .f_namemax = 255};
+    .f_bsize = 4096, .f_frsize = 4096, .f_blocks = 1 << 20, .f_bfree = free, .f_bavail = free, .f_namemax = 255,
+    .f_files = 1 << 18, .f_favail = facts.lacks_inodes ? 1000 : 1 << 17};
   return 0;
 }

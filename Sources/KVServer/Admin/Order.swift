@@ -3,7 +3,7 @@ import KVHTTP
 import KVReplica
 
 /// What an administrator has this host do: a POST to the admin port.
-enum Order: Equatable, Sendable {
+package enum Order: Equatable, Sendable {
   case layout(LayoutOrders.Name, lost: [String])
   case disk(DiskOrder)
 

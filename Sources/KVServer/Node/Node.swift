@@ -160,8 +160,8 @@ package final class Node: Sendable {
   /// The node's values.
   package var store: Store { parts.store }
 
-  /// Carries out what `kvctl disk` asks for, and says what came of it.
-  package func take(_ order: DiskOrder) async throws(Failure) -> String { try await disks.take(order) }
+  /// Carries out what `kvctl disk` or `kvctl layout` asks for, and says what came of it.
+  package func take(_ order: Order) async throws(Failure) -> String { try await admin.take(order) }
 
   /// Serves the sockets alone, until the process stops.
   func listen(_ sockets: [ListeningSocket]) async {

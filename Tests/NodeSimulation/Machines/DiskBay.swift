@@ -43,6 +43,14 @@ final class DiskBay: Sendable {
     return disk
   }
 
+  /// A mounted disk that no node has taken yet.
+  func emptyDisk() throws -> SimulatedDisk {
+    if let disk = disks.first(where: { $0.image.inode(at: [DiskFiles.storeName]) == nil }) { return disk }
+    let disk = insert(DiskImage())
+    try disk.mount()
+    return disk
+  }
+
   /// Puts a disk back that was pulled.
   func putBack(_ image: DiskImage) throws {
     let disk = insert(image)

@@ -11,6 +11,9 @@ final class SimulatedDisk: Sendable {
   /// What is wrong with a disk.
   struct Defects: Sendable {
     var isFull = false
+    /// Whether only a few inodes are left.
+    var lacksInodes = false
+    var isReadOnly = false
     /// The share of calls that fail with EIO or ENOSPC.
     var errorShare = 0.0
   }
@@ -19,6 +22,8 @@ final class SimulatedDisk: Sendable {
     var journal: DiskJournal
     var facts: [Int: SimulatedFacts] = [:]
     var defects = Defects()
+    var badSectorInodes: Set<Int> = []
+    var badInodes: Set<Int> = []
     var needsRestart = false
     /// Files whose last change of an attribute has failed.
     var halfChangedInodes: Set<Int> = []
@@ -28,7 +33,7 @@ final class SimulatedDisk: Sendable {
     var failure: (sparedCount: Int, count: Int, isChosen: @Sendable (DiskCall) -> Bool)?
   }
 
-  private static let (inputOutputError, noSpace): (CInt, CInt) = (5, 28)
+  private static let (inputOutputError, noSpace, readOnly): (CInt, CInt, CInt) = (5, 28, 30)
 
   let path: String
   private let driver: Driver
@@ -68,6 +73,28 @@ final class SimulatedDisk: Sendable {
     replace(by: image)
     return true
   }
+
+  /// Makes the bytes of a file unreadable for good, or its inode until `checkFileSystem`.
+  func spoil(_ inode: Int, wholly: Bool) {
+    simulated_system_expect_bad_files()
+    _ = state.withLock { if wholly { $0.badInodes.insert(inode) } else { $0.badSectorInodes.insert(inode) } }
+  }
+
+  /// As fsck, while no node runs: the names of bad inodes vanish, and no directory gets a new time.
+  func checkFileSystem() {
+    var image = image
+    let bad = state.withLock { exchange(&$0.badInodes, with: []) }
+    for (directory, inode) in image.inodes.enumerated() {
+      for (name, inner) in inode.entries ?? [:] where bad.contains(inner) {
+        image.apply(.names([(DiskImage.Entry(name, in: directory), nil)]))
+      }
+    }
+    replace(by: image)
+    simulated_system_mount_again()
+  }
+
+  /// For a new drive, whose inodes have the same numbers.
+  func forgetBadFiles() { state.withLock { ($0.badInodes, $0.badSectorInodes) = ([], []) } }
 
   /// Keeps what was synced, and a choice of the rest.
   func losePower() { replace(by: imageAfterPowerCut()) }
@@ -117,12 +144,15 @@ final class SimulatedDisk: Sendable {
   // MARK: System calls
 
   func facts(of inode: Int) -> SimulatedFacts {
-    state.withLock { state in
+    let isOfNode = fuse.isNodeRunning
+    return state.withLock { state in
       var facts = state.facts[inode] ?? SimulatedFacts()
       (facts.inode, facts.is_full, facts.syncs_in_order) = (
         UInt64(inode), state.defects.isFull, state.journal.order == .journal
       )
-      facts.has_index = hasIndex
+      (facts.has_index, facts.lacks_inodes) = (hasIndex, state.defects.lacksInodes)
+      facts.has_bad_sector = state.badSectorInodes.contains(inode)
+      facts.is_bad_inode = isOfNode && state.badInodes.contains(inode)
       return facts
     }
   }
@@ -154,6 +184,7 @@ final class SimulatedDisk: Sendable {
     guard fuse.isNodeRunning else { return 0 }
     if call.kind != .read, fuse.burn(isSync: call.isSync) { return Self.inputOutputError }
     let defects = defects
+    if defects.isReadOnly, call.kind != .read, !call.isSync { return Self.readOnly }
     let grows = [.write, .allocate].contains(call.kind) && needsBlock(call) || call.kind == .createDirectory
     if defects.isFull, grows { return Self.noSpace }
     guard isChosenToFail(call) || driver.draw({ $0.chance(defects.errorShare) }) else { return 0 }

@@ -163,6 +163,7 @@ final class SimulatedHost: Sendable {
     kill()
     simulated_system_mount_again()
     (disk ?? dataDisk).replace(by: image)
+    (disk ?? dataDisk).forgetBadFiles()
     systemDisk.replace(by: DiskImage())
   }
 
@@ -177,17 +178,27 @@ final class SimulatedHost: Sendable {
 
   /// As `kvctl disk`. False if the node refuses, or dies.
   @discardableResult
-  func order(_ order: DiskOrder) async -> Bool {
-    final class Success: Sendable { let isReached = Atomic(false) }
-    guard let node = state.withLock({ $0.node }) else { return false }
-    let success = Success()
-    await runTool { [driver] _ in
-      let text = try await node.take(order)
-      driver.note("changes of disks", text)
-      success.isReached.store(true, ordering: .relaxed)
+  func order(_ order: DiskOrder) async -> Bool { await refusal(of: .disk(order)) == nil }
+
+  /// Gives an order, and returns what kvctl would print if it fails.
+  func refusal(of order: Order) async -> String? {
+    final class Refusal: Sendable { let text = Mutex<String?>("the node is down") }
+    let refusal = Refusal()
+    await runTool { [driver, node = state.withLock({ $0.node })] _ in
+      do throws(Failure) {
+        guard let text = try await node?.take(order) else { return }
+        driver.note("changes of disks", text)
+        refusal.text.withLock { $0 = nil }
+      } catch {
+        refusal.text.withLock { $0 = error.message }
+        throw error
+      }
     }
-    return success.isReached.load(ordering: .relaxed)
+    return refusal.text.withLock { $0 }
   }
+
+  /// Those that have values.
+  var storingDisks: [SimulatedDisk] { bay.disks.isEmpty ? [dataDisk] : bay.disks }
 
   /// The data directory's disk, or a further one.
   func drawDisk() -> SimulatedDisk { driver.draw { $0.pick([dataDisk] + bay.disks) } }
@@ -198,10 +209,10 @@ final class SimulatedHost: Sendable {
   func accept(_ socket: Handoff<Socket>) { run { await $0.serve(socket.take()) } }
 
   /// Runs a program such as `kvctl check` on one of the stores, beside the node. Returns when it has ended or died with the node.
-  func runTool(_ tool: @escaping @Sendable (String) async throws -> Void) async {
+  func runTool(on store: String? = nil, _ tool: @escaping @Sendable (String) async throws -> Void) async {
     final class End: Sendable { let isReached = Atomic(false) }
     let (end, process) = (End(), state.withLock { $0.process })
-    let path = driver.draw { [storePaths] in $0.pick(storePaths) }
+    let path = store ?? driver.draw { [storePaths] in $0.pick(storePaths) }
     run { [self] _ in
       do { try await tool(path) } catch { driver.tell("a tool on \(name) fails: \(error)") }
       end.isReached.store(true, ordering: .relaxed)

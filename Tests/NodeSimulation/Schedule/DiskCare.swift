@@ -27,9 +27,11 @@ extension NodeWorld {
 
   /// As `kvctl check`.
   func check(_ host: SimulatedHost, bytesPerSecondMax: Int = 1 << 20) async {
-    await host.runTool { [driver] path in
-      _ = try await Scrub(dataDirectory: path, repairs: true, bytesPerSecondMax: bytesPerSecondMax).run { event in
-        driver.note("findings of checks", "the check of \(host.name) finds \(event)")
+    for store in host.storePaths {
+      await host.runTool(on: store) { [driver] path in
+        _ = try await Scrub(dataDirectory: path, repairs: true, bytesPerSecondMax: bytesPerSecondMax).run { event in
+          driver.note("findings of checks", "the check of \(host.name) finds \(event)")
+        }
       }
     }
   }
@@ -50,11 +52,27 @@ extension NodeWorld {
     guard rottingHost.isUp else { return }
     let all = try hosts.filter(\.isUp).flatMap { try $0.storedFiles() }
     let spare = all.filter { file in
-      file.path.hasPrefix(rottingHost.dataDisk.path) && file.content?.bytes.isEmpty == false
+      rottingHost.storingDisks.contains { $0.holds(file) } && file.content?.bytes.isEmpty == false
         && all.count { $0.key == file.key && $0.content == file.content } >= 3
     }
     guard !spare.isEmpty else { return }
-    try flipBit(in: driver.draw { $0.pick(spare).path })
+    let file = driver.draw { $0.pick(spare) }
+    if setting.has(.badSectors), driver.draw({ $0.chance(0.7) }) {
+      try spoil(file, wholly: false)
+    } else {
+      try flipBit(in: file.path)
+    }
+  }
+
+  /// Gives a file a bad sector, or a bad inode.
+  func spoil(_ file: StoredFile, wholly: Bool) throws {
+    try place(of: file).disk.spoil(Int(File(path: file.path).status().inode), wholly: wholly)
+    driver.note(wholly ? "bad inodes" : "bad sectors", "\(file.path) cannot be read")
+  }
+
+  func place(of file: StoredFile) throws -> (host: SimulatedHost, disk: SimulatedDisk) {
+    try required(
+      hosts.flatMap { host in ([host.dataDisk] + host.bay.disks).map { (host, $0) } }.first { $1.holds(file) })
   }
 
   func flipBit(in path: String) throws {

@@ -20,7 +20,10 @@ extension NodeWorld {
       case .diskChanges: try await changeDisks(of: host)
       case .missesChanges: try await replaceWhileDown()
       case .errors: try await impair(host, .init(errorShare: driver.draw { $0.pick([0.01, 0.05, 0.3]) }), for: seconds)
-      case .fullDisk: try await impair(host, .init(isFull: true), for: seconds)
+      case .fullDisk:
+        try await impair(
+          host, driver.draw { $0.pick([.init(isFull: true), .init(isFull: true), .init(lacksInodes: true)]) },
+          for: seconds)
       case .emptyDisk: try await loseDisk(of: host, for: seconds)
       case .restore: try await restore(host, after: seconds)
       default: try await killInTurn()
@@ -93,7 +96,7 @@ extension NodeWorld {
 
   private func impair(_ host: SimulatedHost, _ defects: SimulatedDisk.Defects, for seconds: Double) async throws {
     let disk = host.drawDisk()
-    driver.note(defects.isFull ? "disks full" : "disks failing", "\(disk.path) has \(defects)")
+    driver.note(defects.errorShare == 0 ? "disks full" : "disks failing", "\(disk.path) has \(defects)")
     disk.defects = defects
     await pause(seconds)
     disk.defects = SimulatedDisk.Defects()

@@ -97,6 +97,7 @@ final class NodeWorld: Sendable {
     }
     let values = try await readAtRest()
     if setting.has(.disaster) { try await restoreAll(from: values) }
+    try await liveWithLastingFaults()
     if setting.has(.cache) { try await overwriteCachedValue() }
     if setting.has(.fullOwner) { try await liveWithFullOwners() }
     if setting.has(.sickHost) {
@@ -109,6 +110,7 @@ final class NodeWorld: Sendable {
     if setting.has(.expiry), setting.has(.versions) { try await liveWithExpiringVersions() }
     if setting.has(.interruptions) { try await InterruptedChanges.run(in: self) }
     if setting.has(.crowd) { try await crowdOneKey() }
+    try await judgeStatus()
     try await readWithoutSpareCopies()
   }
 

@@ -18,6 +18,8 @@ enum Feature: String, CaseIterable, Sendable {
   case accessKeys, expiry
   // Keys with versions; and the stories of changes that are interrupted, which need these.
   case versions, interruptions
+  // Rot that comes as read errors; and faults that last until the administrator has followed the status.
+  case badSectors, badInodes, deadDisks, readOnlySystem, longPartition
   // In place of all others, and only if chosen.
   case maintenance
 
@@ -34,18 +36,22 @@ enum Feature: String, CaseIterable, Sendable {
     case .failsInTurn, .missesChanges, .crowd: 0.05
     case .accessKeys, .expiry, .fullOwner, .interruptions: 0.1
     case .members, .reorders, .relaxed, .emptyDisk, .restore, .disks: 0.15
+    case .badInodes, .deadDisks, .readOnlySystem, .longPartition: 0.06
     case .disaster: 0.2
     case .oneCopy, .rot: 0.4
-    case .journal, .multipart, .diskChanges, .pulledDisks: 0.5
+    case .journal, .multipart, .diskChanges, .pulledDisks, .badSectors: 0.5
     default: 0.3
     }
   }
 
   /// Whether kvnode promises something about it only with three copies.
   fileprivate var needsCopies: Bool {
-    [.readme, .relaxed, .failsInTurn, .missesChanges, .rot, .emptyDisk, .restore, .sickHost, .lostDisks, .accessKeys]
-      .contains(
-        self)
+    [
+      .readme, .relaxed, .failsInTurn, .missesChanges, .rot, .emptyDisk, .restore, .sickHost, .lostDisks, .accessKeys,
+      .badInodes, .deadDisks, .readOnlySystem,
+    ]
+    .contains(
+      self)
   }
 }
 
@@ -111,8 +117,10 @@ struct Setting: Sendable, CustomStringConvertible {
     // A host that has lost its copy of the keys vouches for any other until it has heard of a later one.
     if !features.isDisjoint(with: [.restore, .emptyDisk, .relaxed]) { features.remove(.accessKeys) }
     let hasDisks = features.contains(.disks)
-    // The first four tell of hosts with one store.
-    features.subtract(hasDisks ? [.rot, .disaster, .fullOwner, .sickHost] : [.diskChanges, .pulledDisks])
+    // The first three tell of hosts with one store.
+    features.subtract(
+      hasDisks ? [.disaster, .fullOwner, .sickHost] : [.diskChanges, .pulledDisks, .deadDisks, .readOnlySystem])
+    if !features.contains(.rot) { features.remove(.badSectors) }
     // These stories count on the values that they know, or lose history.
     if !features.isDisjoint(with: [.disaster, .fullOwner, .sickHost]) {
       features.subtract([.versions, .interruptions])

@@ -91,3 +91,7 @@ extension SimulatedHost {
       record: attribute.versionRecord)
   }
 }
+
+extension SimulatedDisk {
+  func holds(_ file: StoredFile) -> Bool { file.path.hasPrefix("\(path)/") }
+}

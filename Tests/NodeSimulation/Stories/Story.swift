@@ -6,7 +6,7 @@ import SimulationSupport
 struct Story: Sendable {
   static let all =
     ofSyncs + ofCounts + ofMoves + ofDamage + ofAbsentOwners + ofLostSettings + ofRestores + ofVersions
-    + ofInterruptions
+    + ofInterruptions + ofBadFiles + ofFailingDisks
 
   let name: String
   let features: Set<Feature>

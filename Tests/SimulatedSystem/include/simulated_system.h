@@ -59,7 +59,9 @@ struct SimulatedCall {
 struct SimulatedFacts {
   uint64_t inode;
   int64_t created, modified, changed;
-  bool is_full, syncs_in_order, has_index;
+  bool is_full, lacks_inodes, syncs_in_order, has_index;
+  /// Whether its bytes cannot be read, and whether nothing can be done with it.
+  bool has_bad_sector, is_bad_inode;
 };
 
 struct SimulatedDisks {
@@ -69,5 +71,8 @@ struct SimulatedDisks {
   void (*record)(struct SimulatedCall);
   struct SimulatedFacts (*describe)(uint64_t inode);
 };
+
+/// From now on files may be bad, which costs each call another look at its file.
+void simulated_system_expect_bad_files(void);
 
 void simulated_system_set_disks(struct SimulatedDisks disks);

@@ -1,0 +1,71 @@
+import KVCore
+import KVLinux
+import SimulationSupport
+
+extension Story {
+  /// One file is damaged, unreadable or gone.
+  static let ofBadFiles = [
+    Story("copied-in") { try await $0.copyOldFileIn() },
+    Story("bad-sector") { try await $0.repairBadSectors() },
+    Story("lost-by-fsck", with: [.kills]) { try await $0.repairAfterFileSystemCheck() },
+    Story("damaged-move", with: [.oneCopy]) { try await $0.moveDamagedValue() },
+  ]
+}
+
+extension NodeWorld {
+  /// The copies of the story's key.
+  func storyCopies() throws -> [StoredFile] { try copies(of: Key(Keys.name(Self.storyKey).utf8)) }
+
+  /// The file has no attributes, and is newer than the last write.
+  fileprivate func copyOldFileIn() async throws {
+    let host = try await storeAtRest()[0]
+    let old = try required(storyCopies()[0].content).bytes
+    try await storeAtRest()
+    let names = try storyCopies()[0].path.split(separator: "/").map(String.init)
+    await pause(5)
+    await host.runTool { _ in
+      let directory = try Directory(path: names.dropLast().joined(separator: "/"))
+      try directory.replaceFile(names[names.count - 1], by: "copy", old)
+    }
+    try reach("the file is in place", if: !storyCopies()[0].isDescribed)
+    try await workload.read(Self.storyKey, at: host.index)
+    try await readAtRest()
+  }
+
+  /// First a GET meets one, and then the check.
+  fileprivate func repairBadSectors() async throws {
+    let host = try await storeAtRest()[0]
+    for isChecked in [false, true] {
+      try spoil(storyCopies()[0], wholly: false)
+      try reach("the copy cannot be read", if: storyCopies()[0].content == nil)
+      if isChecked { await check(host) } else { try await workload.read(Self.storyKey, at: host.index) }
+      _ = try await awaitRest()
+    }
+  }
+
+  fileprivate func repairAfterFileSystemCheck() async throws {
+    let host = try await storeAtRest()[0]
+    try await reach("the index will outlive the node") { host.dataDisk.image.inode(at: ["index", "clean"]) != nil }
+    try spoil(storyCopies()[0], wholly: true)
+    try await checkFileSystems(of: host)
+    try reach("the file is gone", if: storyCopies().count == 2)
+    try await readAtRest()
+  }
+
+  /// The move itself finds the rot in the only copy.
+  fileprivate func moveDamagedValue() async throws {
+    let old = try await storeAtRest()[0]
+    let new = hosts[(old.index + 1) % hosts.count]
+    try flipBit(in: storyCopies()[0].path)
+    await administrator.swap(old, new)
+    try await eventually {
+      try await settledStatuses()
+      guard new.dataDisk.image.storyFile != nil, await client.status(of: new.index)?.quarantined == 1 else {
+        throw Unsettled("the new owner does not know of the damaged value")
+      }
+    }
+    try await ask("GET", Keys.name(Self.storyKey), on: [500])
+    try await storeAtRest()
+    try await readAtRest()
+  }
+}

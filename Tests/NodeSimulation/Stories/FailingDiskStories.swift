@@ -1,0 +1,132 @@
+import KVCore
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVServer
+import SimulationSupport
+
+extension Story {
+  /// Whole disks die, fill up or turn read-only.
+  static let ofFailingDisks = [
+    Story("dead-beside-full", with: [.readme]) { try await $0.replaceBesideFullDisks(fillLate: false) },
+    Story("full-amid-refill", with: [.readme]) { try await $0.replaceBesideFullDisks(fillLate: true) },
+    Story("dead-and-paused", with: [.readme]) { try await $0.readBesideDeadDiskAndPause() },
+    Story("read-only-drain", with: [.oneCopy, .disks]) { try await $0.drainReadOnlyDisk() },
+    Story("full-and-down") { try await $0.deleteVersionBesideFullAndDeadOwner() },
+    Story("two-hosts", with: [.disks], memberCount: 2) { try await $0.writeOverSlowLink() },
+    Story("standstill") { try await $0.reportStandstill() },
+  ]
+}
+
+extension NodeWorld {
+  /// Two disks die, and are given up. Their siblings have no room, from the start or once the move to them has begun.
+  fileprivate func replaceBesideFullDisks(fillLate: Bool) async throws {
+    try await storeAtRest()
+    let dead = try storyCopies().prefix(2)
+    try await killDisks(with: dead)
+    let (names, siblings) = (await failingProblems().compactMap(\.subject), hosts.prefix(2).flatMap(\.bay.disks))
+    for disk in siblings { disk.defects.isFull = !fillLate }
+    await pause(20)
+    for disk in siblings { disk.defects.isFull = true }
+    try reach("both are given up", if: await hosts[0].refusal(of: .layout(.force, lost: names)) == nil)
+    await pause(20)
+    let hasBegun = await client.asRoot.status(of: 0)?.progress?.contains("moving the values") == true
+    if fillLate {
+      try reach("the move is stuck", if: hasBegun)
+    } else if hasBegun {
+      throw Violation("a move begins that cannot fit")
+    }
+    try await replaceDeadDisks()
+    guard try storyCopies().count(where: { $0.content != nil }) == 3 else {
+      throw Violation("the replacements are not filled")
+    }
+    for disk in siblings { disk.defects.isFull = false }
+    try await readAtRest()
+  }
+
+  /// The dead disk is at each place among the owners of some key.
+  fileprivate func readBesideDeadDiskAndPause() async throws {
+    let keys = (0..<16).map { "paused\($0)" }
+    for key in keys { try await ask("PUT", key, Values.bytes(of: 2)) }
+    await pause(5)
+    try await killDisks(with: hosts[2].storedFiles().prefix(1))
+    async let stall: Void = hosts[1].stall(for: 2.5)
+    await pause(0.01)
+    let statuses = await keys.concurrentMap(on: .current) { [self] in await client.asRoot.send("GET", $0, to: 0).status
+    }
+    await stall
+    guard statuses.allSatisfy({ $0 == 200 }) else { throw Violation("a pause beside a dead disk fails reads") }
+  }
+
+  fileprivate func drainReadOnlyDisk() async throws {
+    try await storeAtRest()
+    let (host, disk) = try place(of: storyCopies()[0])
+    disk.defects.isReadOnly = true
+    for _ in 0..<2 {
+      host.kill()
+      try await startAll()
+      try await ask("GET", Keys.name(Self.storyKey))
+      try await ask("GET", "?list")
+    }
+    try await awaitChange(at: host) {
+      try reach("its removal is ordered", if: await host.order(.remove(disk: disk.path)))
+    }
+    try await followStatus()
+    _ = host.bay.pull(disk)
+    try await readAtRest()
+  }
+
+  /// The full owner lacks inodes, and has missed both versions.
+  fileprivate func deleteVersionBesideFullAndDeadOwner() async throws {
+    try await ask("PUT", "\(Self.keepRule)&keep=7d")
+    hosts[2].dataDisk.defects.lacksInodes = true
+    let version = try required(await ask("PUT", "docs/a", Values.bytes(of: 2)).fields["Kvnode-Version"])
+    try await ask("PUT", "docs/a", Values.bytes(of: 4))
+    guard try copyCount(of: "docs/a", Values.bytes(of: 4)) == 2 else {
+      throw Violation("a value takes reserved inodes")
+    }
+    hosts[1].kill()
+    try await ask("DELETE", "docs/a")
+    try await ask("DELETE", "docs/a?version=\(version)")
+    hosts[2].dataDisk.defects.lacksInodes = false
+    try await startAll()
+    try await eventually {
+      guard try hosts.flatMap({ try $0.storedFiles() }).count(where: { $0.content?.bytes == Values.bytes(of: 4) }) == 3
+      else {
+        throw Unsettled("the kept version does not get its copies")
+      }
+    }
+  }
+
+  /// Also after a kill, when the other host refuses the first ballots.
+  fileprivate func writeOverSlowLink() async throws {
+    network.slowDown(1)
+    for number in 0..<16 {
+      if number == 8 {
+        hosts[1].kill()
+        try await reach("the status names the risk") { await reportsProblem(.copiesInOnePlace) }
+        try await startAll()
+        await pause(15)
+      }
+      try await ask("PUT", "spread\(number)", Values.bytes(of: number))
+      guard try hosts.allSatisfy({ try $0.storedFiles().contains { $0.content?.bytes == Values.bytes(of: number) } })
+      else {
+        throw Violation("an acknowledged value lies on one host")
+      }
+    }
+  }
+
+  /// A disk passes its self-check, and takes no value.
+  fileprivate func reportStandstill() async throws {
+    hosts[2].dataDisk.fail(count: .max) { $0.kind == .rename }
+    try await ask("PUT", "stuck", Values.bytes(of: 1))
+    await pause(200)
+    try reach("nothing else reports it", if: await failingProblems().isEmpty)
+    await pause(140)
+    guard await reportsProblem(.stalled) else {
+      throw Violation("a repair stands still, and the status has no problem")
+    }
+    hosts[2].dataDisk.fail(count: 0) { _ in false }
+    try await followStatus()
+  }
+}
