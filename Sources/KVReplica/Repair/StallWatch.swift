@@ -49,7 +49,9 @@ struct StallWatch: Worker {
 
   private mutating func stalledRepair() -> String? {
     let (counts, since) = (repair.counts, repair.queue.withBacklog { $0.behindSince })
-    guard repairs.observe(since.map { [Int($0.nanoseconds), counts.mended, counts.fetchedBytes] }, at: .now) else {
+    // Bytes that are fetched for one failing attempt after another are no progress.
+    let byteCount = repair.obstacle == nil ? counts.fetchedBytes : 0
+    guard repairs.observe(since.map { [Int($0.nanoseconds), counts.mended, byteCount] }, at: .now) else {
       return nil
     }
     return "the repair of \(Counted(repair.behindCount, "key")) waits: \(repair.obstacle ?? "the log has the reason")"
