@@ -174,7 +174,7 @@ extension LayoutPlan {
   }
 
   private func hasWaitingDisk(_ layout: Layout) -> Bool {
-    let (disks, hosts) = (Set(layout.members.map(\.disk)), layout.current.wish.names)
+    let (disks, hosts) = (Set(layout.members.map(\.disk)), layout.next?.wish.names ?? [])
     return all.contains {
       $0.diskNumber > 0 && !disks.contains($0.disk) && hosts.contains($0.host) && $0.cluster == layout.cluster
         && hello($0.host)?.leaving.contains($0.diskNumber) == false
