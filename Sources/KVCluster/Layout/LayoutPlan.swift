@@ -178,8 +178,9 @@ package struct LayoutPlan: Sendable {
     return gone?.contains(member.disk) ?? !all.contains { $0.disk == member.disk }
   }
 
-  /// The members that will never vote again: they are given up, or absent and not in the next list.
+  /// The members that will never vote again: they are given up, or absent and not in the next list. An only copy is waited for.
   package func departed(from layout: Layout) -> Set<Member> {
+    guard layout.current.copies > 1 else { return layout.lost }
     let staying = Set((layout.next ?? layout.current).members.map(\.member))
     return layout.lost.union(layout.members.filter { !staying.contains($0.member) && isGone($0, layout) }.map(\.member))
   }

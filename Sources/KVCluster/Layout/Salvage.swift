@@ -8,13 +8,16 @@ package struct Salvage: Equatable, Sendable {
   /// The members that have its bytes. Without any, a mark moves in their place.
   package let holders: [Member]
 
-  /// `states` are the answers of present and next owners, and `excused` those that will never answer about the key. Nil if an owner is
-  /// still to be waited for, or only a round can decide.
-  package init?(_ view: View, states: [Member: AcceptorState], excused: Set<Member>) {
-    guard view.owners.allSatisfy({ states[$0] != nil || excused.contains($0) }) else { return nil }
-    let version = view.owners.compactMap { states[$0]?.held }.max { $0.ballot < $1.ballot }
-    let holders = states.filter { _, state in version.map { state.hasBytes(of: $0.descriptor) } ?? false }.keys.sorted()
+  /// `states` are the answers of present and next owners. Nil if an owner is still to be waited for, or only a round can decide.
+  package init?(_ view: View, states: [Member: AcceptorState], unreadable: Set<Member>, departed: Set<Member>) {
+    guard view.owners.allSatisfy({ states[$0] != nil || unreadable.contains($0) || departed.contains($0) }) else {
+      return nil
+    }
     let canVote = view.isQuorum(of: view.owners) { states[$0] != nil }
+    // Owners that have left are given up only by the administrator.
+    guard canVote || !unreadable.isEmpty else { return nil }
+    let version = (canVote ? view.owners : view.voters).compactMap { states[$0]?.held }.max { $0.ballot < $1.ballot }
+    let holders = states.filter { _, state in version.map { state.hasBytes(of: $0.descriptor) } ?? false }.keys.sorted()
     let isChosen = version != nil && view.isQuorum(of: view.owners) { states[$0]?.ballot == version?.ballot }
     // A mark that may not be chosen must not replace intact bytes.
     let isLost = states.values.allSatisfy { $0.held?.hasBytes != true }

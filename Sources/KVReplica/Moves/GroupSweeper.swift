@@ -137,7 +137,7 @@ struct GroupSweeper: Worker {
   /// bytes, says that this can be removed.
   private func word(about key: Key, _ layout: Layout) async throws(StoreError) -> Word {
     guard let held = try await acceptors.store.held(key) else { return .doubtful }
-    var (taking, silent, damaged) = (0, 0, 0)
+    var (taking, silent, unable, damaged) = (0, 0, 0, 0)
     let owners = layout.view(of: key.slot).owners
     // A host that was given up will not answer.
     for owner in owners where !layout.lost.contains(owner) {
@@ -145,11 +145,13 @@ struct GroupSweeper: Worker {
       case .answer(.holds(let testimony), let member) where member == owner:
         guard let theirs = testimony.held, Self.isTaken(held, by: theirs) else { continue }
         if theirs.hasBytes { taking += 1 } else { damaged += 1 }
+      case .answer(.unable, owner): unable += 1
       default: silent += 1
       }
       if 2 * taking > owners.count { return .taken(held.ballot) }
     }
     if 2 * (taking + silent) > owners.count { return .silence }
+    if 2 * (taking + silent + unable) > owners.count { throw .damaged(detail: "a new owner cannot read '\(key)'") }
     if !held.hasBytes, 2 * (taking + damaged) > owners.count { return .lost(held.ballot) }
     return damaged > 0 ? .doubtful : .lacked(held)
   }

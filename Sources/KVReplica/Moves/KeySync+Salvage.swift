@@ -9,7 +9,7 @@ extension KeySync {
     let (key, layouts) = (finding.key, acceptors.layouts)
     do throws(StoreError) { _ = try await store.held(key) } catch {
       // This disk has no vote about the key while its file is bad, and the status says so.
-      return error.isDiskFault && store.readFailures.isBad(key)
+      return error.isDiskFault && store.readFailures.isBad(key) && layout.view(of: key.slot).nextOwners?.count != 1
     }
     guard let salvage = await selectSalvage(finding, layout) else { return false }
     var version =
@@ -27,11 +27,12 @@ extension KeySync {
 
   private func selectSalvage(_ finding: GroupSurvey.Finding, _ layout: Layout) async -> Salvage? {
     let view = layout.view(of: finding.key.slot)
-    var (states, excused) = ([Member: AcceptorState](), acceptors.layouts.plan.departed(from: layout))
-    if case .unreadable(_, let members) = finding { excused.formUnion(members) }
+    let unreadable: Set<Member> = if case .unreadable(_, let members) = finding { members } else { [] }
+    var states: [Member: AcceptorState] = [:]
     for (member, reply) in await coordinator.answers(to: .read, finding.key, of: view.voters, layout) {
       if case .answer(.holds(let state), member) = reply { states[member] = state }
     }
-    return Salvage(view, states: states, excused: excused)
+    return Salvage(
+      view, states: states, unreadable: unreadable, departed: acceptors.layouts.plan.departed(from: layout))
   }
 }
