@@ -1,5 +1,6 @@
 import KVCore
 import KVLinux
+import Synchronization
 
 /// What a node does about a value of which a reader has received wrong bytes or an error, without waiting for the next check.
 extension Store {
@@ -39,7 +40,7 @@ extension Store {
     }
   }
 
-  /// An only copy stays in service unless it is to move: most of its bytes can still be read. A file with unreadable attributes stays too,
+  /// An only copy stays in service: most of its bytes can still be read. A file with unreadable attributes stays too,
   /// since its mark would not know the disk's vote.
   private func retryRead(of key: Key) async throws(StoreError) {
     guard let place = try openPlace(of: key) else { return }
@@ -51,15 +52,28 @@ extension Store {
         try await !value.isIntact(attribute)
       else { return }
     } catch {
-      guard attribute != nil, error.isDiskFault, readFailures.isLastRetry(of: key), gates.isShared(key.slot.group)
+      guard attribute != nil, error.isDiskFault, readFailures.isLastRetry(of: key), hasCopies.load(ordering: .relaxed)
       else { throw error }
     }
     _ = try quarantine(file, in: place)
   }
 
-  /// False if the name leads to another file by now.
+  /// Whether the disk votes as if a key's bytes were gone, since they are bad and stay in place. A move then takes a mark along.
+  func disownsBytes(of key: Key) -> Bool {
+    guard !hasCopies.load(ordering: .relaxed), readFailures.isBad(key), gates.isShared(key.slot.group) else {
+      return false
+    }
+    // The fault may have passed.
+    readFailures.note(.failed(.damaged(call: "read")), of: key)
+    return true
+  }
+
+  /// False if the name leads to another file by now. A read-only disk can only remember the damage.
   private func quarantine(_ file: borrowing File, in place: borrowing Place) throws(StoreError) -> Bool {
-    try StoreError.writing { () throws(SystemError) in
+    if isOpenedReadOnly {
+      try notingFailure(of: place.key) { () throws(StoreError) in throw .failed(.damaged(call: "read")) }
+    }
+    return try StoreError.writing { () throws(SystemError) in
       // A check that is at work has claimed the directory. The lock of the value's directory keeps both from moving one file.
       let quarantine = Quarantine(directory: try dataDirectory.root.existing(StoreName.quarantine))
       guard try quarantine.take(place.path.fileName, of: place.key, in: place.directory, file) != nil else {

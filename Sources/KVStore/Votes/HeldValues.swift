@@ -50,7 +50,10 @@ extension Store {
 
   /// What is recorded of what the disk holds of a key.
   func recorded(_ key: Key) throws(StoreError) -> Recorded {
-    try notingFailure(of: key) { () throws(StoreError) in try readRecord(of: key) }
+    let recorded = try notingFailure(of: key) { () throws(StoreError) in try readRecord(of: key) }
+    guard case .held(var held?) = recorded, disownsBytes(of: key) else { return recorded }
+    held.hasBytes = false
+    return .held(held)
   }
 
   private func readRecord(of key: Key) throws(StoreError) -> Recorded {
@@ -66,6 +69,7 @@ extension Store {
 
   /// The same, where telling it takes no disk.
   func recordedAtOnce(_ key: Key) -> Recorded? {
+    guard !disownsBytes(of: key) else { return nil }
     let path = ValuePath(key: key, slot: key.slot)
     switch dataDirectory.values.lookUpCached(path.directories + [path.fileName]) {
     case .unknown: return nil

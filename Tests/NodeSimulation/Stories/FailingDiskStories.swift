@@ -58,9 +58,16 @@ extension NodeWorld {
     guard statuses.allSatisfy({ $0 == 200 }) else { throw Violation("a pause beside a dead disk fails reads") }
   }
 
+  /// It also has a bad sector, and rot.
   fileprivate func drainReadOnlyDisk() async throws {
     try await storeAtRest()
     let (host, disk) = try place(of: storyCopies()[0])
+    let keys = (0..<24).map { "bad\($0)" }
+    for key in keys { try await ask("PUT", key, Values.bytes(of: 4)) }
+    let spoiled = try host.storedFiles().filter { disk.holds($0) && keys.contains("\($0.key)") }
+    try reach("the disk has further values", if: spoiled.count > 1)
+    try spoil(spoiled[0], wholly: false)
+    try flipBit(in: spoiled[1].path)
     disk.defects.isReadOnly = true
     for _ in 0..<2 {
       host.kill()
@@ -73,6 +80,8 @@ extension NodeWorld {
     }
     try await followStatus()
     _ = host.bay.pull(disk)
+    for file in spoiled.prefix(2) { try await ask("GET", "\(file.key)", on: [500]) }
+    for key in keys { try await ask("DELETE", key) }
     try await readAtRest()
   }
 
