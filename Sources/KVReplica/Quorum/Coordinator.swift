@@ -102,7 +102,7 @@ package final class Coordinator: Sendable {
         talk.giveUpSilentOwners()
       case .finish(let outcome):
         if case .chosen(let held?) = outcome, held.descriptor.isTombstone { missed.noteDeleted(key) }
-        if case .chosen = outcome, purpose.write != nil { await talk.awaitSpread() }
+        if case .chosen(let held?) = outcome, purpose.write != nil { await talk.awaitSpread(of: held) }
         if case .chosen = outcome { await talk.awaitLaggards() }
         // An owner that gives no vote yet may do so in a moment.
         let isPassing = outcome == .notWritten && talk.hasAside

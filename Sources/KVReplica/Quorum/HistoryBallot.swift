@@ -96,7 +96,7 @@ struct HistoryBallot {
         throw .failed(above: highest, isTried: round.mayBeWritten, hasAside: talk.hasAside)
       case .finish(.moved): throw .moved(isTried: round.mayBeWritten)
       case .finish:
-        await talk.awaitSpread()
+        if isProposing, case .finish(.chosen(let held?)) = effect { await talk.awaitSpread(of: held) }
         await talk.awaitLaggards()
         return effect
       case .sendWithoutBytes(let request, let members):

@@ -43,7 +43,7 @@ struct RoundTalk {
   ) {
     guard case .prepare = request, !hasAsked else {
       call.spareOthers()
-      if layout.lists.contains(where: \.hasMajorityInOnePlace), case .accept = request, request != spread?.request {
+      if layout.hasMajorityInOnePlace, case .accept = request, request != spread?.request {
         spread = SpreadWait(request, key, layout, coordinator)
       }
       confirmation = isWrite || request.descriptor == nil ? nil : request
@@ -78,12 +78,16 @@ struct RoundTalk {
   }
 
   /// Waits until an owner on another host or in another zone has the write too, as long as one answers.
-  nonisolated(nonsending) mutating func awaitSpread() async {
+  nonisolated(nonsending) mutating func awaitSpread(of chosen: AcceptedVersion) async {
+    guard layout.hasMajorityInOnePlace else { return }
+    let request = RegisterRequest.accept(chosen.ballot, chosen.descriptor)
+    // A retry may find its value chosen, and send no ACCEPT.
+    if request != spread?.request { return await SpreadWait(request, key, layout, coordinator).awaitRepair() }
     while spread?.awaitsAnswer == true {
       call.end(after: SpreadWait.pollPause)
       guard await next() != nil else { return }
     }
-    await spread?.awaitRepair()
+    if spread?.wasRefused == true { await spread?.awaitRepair() }
   }
 
   /// Slows the writer down, if a slow owner's backlog keeps growing: waits for that owner too, for a limited time.

@@ -27,31 +27,43 @@ struct SpreadWait {
     if case .answer(let answer, to: request, let asked, _) = event { answers[asked] = answer }
   }
 
-  /// The owners elsewhere that answer greetings, unless one of them has the write.
-  private var awaited: [Member] {
+  /// Whether an owner elsewhere has yet to answer, and none has the write.
+  var awaitsAnswer: Bool { awaited(beside: accepting).contains { answers[$0] == nil } }
+
+  /// An owner that was killed refuses all ballots below its horizon.
+  var wasRefused: Bool {
+    awaited(beside: accepting).contains { if case .outbid? = answers[$0] { true } else { false } }
+  }
+
+  /// Has an owner elsewhere repair the key, unless one has the write or none takes values.
+  nonisolated(nonsending) func awaitRepair() async {
+    guard case .accept(let ballot, _) = request else { return }
+    let layouts = coordinator.acceptors.layouts
+    repeat {
+      let reached = layouts.reachedMembers(of: layout)
+      var (holders, lacking) = ([Member](), [Member]())
+      let voters = layout.view(of: key.slot).voters.filter(reached.answering.contains)
+      for case (let member, .answer(.holds(let state), _)) in await coordinator.answers(
+        to: .read, key, of: voters, layout)
+      {
+        if state.ballot >= ballot {
+          holders.append(member)
+        } else if reached.writable.contains(member) {
+          lacking.append(member)
+        }
+      }
+      guard let member = awaited(beside: holders).first(where: lacking.contains) else { return }
+      _ = await coordinator.acceptors.peers.ask(.look(key), of: member, layouts.current.value)
+    } while await IOExecutor.current.wait(until: .after(Self.pollPause)) == .timedOut
+  }
+
+  private var accepting: [Member] { answers.filter { $0.value == .done }.map(\.key) }
+
+  private func awaited(beside holders: [Member]) -> [Member] {
     let layouts = coordinator.acceptors.layouts
     guard Instant.now < deadline, layouts.epoch(of: key.slot.group) == layout.groups[key.slot.group].epoch else {
       return []
     }
-    return layout.owners(of: key.slot, apartFrom: answers.filter { $0.value == .done }.map(\.key)).filter {
-      !layouts.isSilent($0)
-    }
-  }
-
-  var awaitsAnswer: Bool { awaited.contains { answers[$0] == nil } }
-
-  /// An owner that was killed refuses all ballots below its horizon, and gets the write by a repair.
-  nonisolated(nonsending) func awaitRepair() async {
-    guard case .accept(let ballot, _) = request else { return }
-    while case let refusing = awaited.filter({ if case .outbid? = answers[$0] { true } else { false } }),
-      !refusing.isEmpty
-    {
-      let cluster = coordinator.acceptors.layouts.current.value
-      for (member, reply) in await coordinator.answers(to: .read, key, of: refusing, layout) {
-        guard case .answer(.holds(let state), _) = reply, state.ballot < ballot else { return }
-        _ = await coordinator.acceptors.peers.ask(.look(key), of: member, cluster)
-      }
-      guard await IOExecutor.current.wait(until: .after(Self.pollPause)) == .timedOut else { return }
-    }
+    return layout.owners(of: key.slot, apartFrom: holders).filter { !layouts.isSilent($0) }
   }
 }
