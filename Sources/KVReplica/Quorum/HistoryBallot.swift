@@ -38,7 +38,7 @@ struct HistoryBallot {
   let coordinator: Coordinator
   let layout: Layout
   let ballot: Ballot
-  /// Whether the change brings no bytes of its own. It must then succeed beside a full owner, as it may be what frees room.
+  /// Whether the change deletes a key or a version. It must then succeed beside a full owner, as it may be what frees room.
   let acceptsMarks: Bool
 
   /// What is chosen, once a quorum has promised the ballot. What only some owners hold is made certain first.

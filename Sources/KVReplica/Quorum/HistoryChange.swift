@@ -31,13 +31,16 @@ struct HistoryChange {
   /// The keys that have got a tombstone in this attempt.
   var deleted: [Key] = []
 
+  /// The order for a lock has a deletion's descriptor too.
+  private var isRemoving: Bool { if case .lock? = order.change { false } else { order.isDeletion } }
+
   nonisolated(nonsending) mutating func run() async -> WriteReport {
     var (highest, failedCount, spentCount, hasAside) = (Ballot.none, 0, 0, false)
     while failedCount < Round.attemptsMax, spentCount < Self.spentMax {
       guard coordinator.mayVote else { return .moved(mayBeWritten: mayBeWritten) }
       guard let ballot = await coordinator.ballot(above: highest, failedCount + 1) else { break }
       let registers = HistoryBallot(
-        coordinator: coordinator, layout: layout, ballot: ballot, acceptsMarks: order.isDeletion)
+        coordinator: coordinator, layout: layout, ballot: ballot, acceptsMarks: isRemoving)
       (highest, deleted) = (ballot, [])
       do throws(Interruption) {
         let report = try await attempt(registers)
