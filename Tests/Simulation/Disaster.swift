@@ -107,7 +107,7 @@ final class Disaster {
       hasGivenUp = true
     } catch {
       // Enough may be left by now, where a change has come to its end without them.
-      if error.description == LayoutOrder.noLossOfCopies { return comeBack() }
+      if error.isOutlived { return comeBack() }
     }
     world.after(world.network.random.ticks(40...80)) { [self] in giveUp() }
   }

@@ -11,6 +11,9 @@ package enum LayoutOrder: Hashable, Sendable {
   package struct Void: Error, Equatable, CustomStringConvertible {
     package let description: String
 
+    /// Whether the reason is that the other members can do without those that are to be given up.
+    package fileprivate(set) var isOutlived = false
+
     package init(_ description: String) { self.description = description }
   }
 
@@ -52,7 +55,9 @@ package enum LayoutOrder: Hashable, Sendable {
     }
     // Without need nothing is done that could lose what a few have missed.
     guard isRestored || !layout.outlives(gone) else {
-      throw Void(layout.adviceAgainstLoss(of: gone, reported: ([own] + heard).map(\.disk)))
+      var refusal = Void(layout.adviceAgainstLoss(of: gone, reported: ([own] + heard).map(\.disk)))
+      refusal.isOutlived = true
+      throw refusal
     }
     return .giveUp(lost)
   }
