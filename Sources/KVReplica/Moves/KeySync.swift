@@ -78,6 +78,8 @@ extension KeySync {
 
   /// Does what a survey has found to be done.
   func take(_ finding: GroupSurvey.Finding, _ layout: Layout) async throws(MoveObstacle) {
+    // Its rounds could take over a minute to fail.
+    if case .unreadable = finding, await salvage(finding, layout) { return }
     do throws(MoveObstacle) { try await takeChosen(finding, layout) } catch {
       if case .noRoom = error { throw error }
       // A round also ends as stale if a replacement answers in the place of an owner.
