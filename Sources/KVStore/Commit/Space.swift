@@ -32,10 +32,15 @@ extension Store {
     return space
   }
 
+  /// A store without tombstones and marks needs no reserve.
+  func lacksInodes(_ space: Directory.Space) -> Bool {
+    space.freeInodes < space.reservedInodes && (hasCopies.load(ordering: .relaxed) || mayHaveVersions)
+  }
+
   /// Fails if a value of so many bytes would eat into the reserve.
   package func checkSpace(for byteCount: Int) throws(StoreError) {
     let space = try StoreError.reading { () throws(SystemError) in try dataDirectory.values.space() }
-    if space.lacksInodes {
+    if lacksInodes(space) {
       throw .full(detail: "no space: \(space.freeInodes) inodes are free, \(space.reservedInodes) are reserved")
     }
     let reserve = minimumFree.bytes(filesystemBytes: space.totalBytes)
@@ -60,7 +65,9 @@ extension Store {
         loadCache()
         // Under the lock no file is counted out whose space is not yet free.
         let couldFit = cache.changing.withLock { _ in (try? checkSpace(for: byteCount - cache.counts.bytes)) != nil }
-        guard couldFit || byteCount == 0, shrinkCache() else { return try checkSpace(for: byteCount) }
+        guard couldFit || byteCount == 0 || (try? space()).map(lacksInodes) == true, shrinkCache() else {
+          return try checkSpace(for: byteCount)
+        }
       }
     }
   }
@@ -81,8 +88,6 @@ extension Store {
 extension Directory.Space {
   /// A deletion needs an inode for its tombstone, and a full owner one for each value that it votes for without the bytes.
   var reservedInodes: Int { min(totalInodes / 16, 1 << 16) }
-
-  var lacksInodes: Bool { freeInodes < reservedInodes }
 
   /// Marks must leave a few for deletions, which free others.
   var hasInodeForMark: Bool { freeInodes >= min(reservedInodes / 4, 256) }

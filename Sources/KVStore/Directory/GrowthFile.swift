@@ -18,6 +18,6 @@ extension Store {
 
   /// How many bytes can be stored before the reserve is reached.
   package func room(in space: Directory.Space) -> Int {
-    space.lacksInodes ? 0 : max(0, space.freeBytes - minimumFree.bytes(filesystemBytes: space.totalBytes))
+    lacksInodes(space) ? 0 : max(0, space.freeBytes - minimumFree.bytes(filesystemBytes: space.totalBytes))
   }
 }
