@@ -76,6 +76,8 @@ extension LayoutStore {
 
   /// The members that answer this host, and those of them that take values.
   package func reachedMembers(of layout: Layout) -> (answering: Set<Member>, writable: Set<Member>) {
+    // A host that hangs delays the greetings to all others.
+    let hellos = heard.lately(within: PeerReports.freshness + current.value.limits.connectTimeout * 2) + [hello]
     let (reports, silent) = (Dictionary(hellos.map { ($0.disk, $0) }) { $1 }, silentMembers(of: layout))
     let answering = layout.members.filter { reports[$0.disk] != nil && !silent.contains($0.member) }
     let writable = answering.filter { reports[$0.disk].map { !$0.isUnwritable && $0.space?.roomBytes != 0 } == true }
