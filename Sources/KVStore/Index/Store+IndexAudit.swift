@@ -30,8 +30,7 @@ extension Store {
   func noteAbsence(of key: Key) {
     guard isIndexed(key), index.state.withLock({ $0.changes.keys[key] == nil }) else { return }
     noteChange(of: key)
-    // One file is seldom lost alone.
-    index.suspect([key.slot.group])
+    usage.noteGuess(shard: key.slot.group)
   }
 
   private func isIndexed(_ key: Key) -> Bool {
