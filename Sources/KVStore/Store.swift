@@ -52,6 +52,8 @@ package final class Store: Sendable {
   let allowsVersions: Atomic<Bool>
   /// Whether the layout gives each value several copies.
   package let hasCopies = Atomic(false)
+  /// Whether the file system of a store that was opened read-only has since been mounted for writing.
+  package let isWritableAgain = Atomic(false)
   /// Held while the file `layout` changes.
   let layoutChanges = Mutex(())
   /// From which size on a file that has lost its name is freed only when that is durable, and no lock is held.
@@ -178,6 +180,7 @@ package final class Store: Sendable {
   package func probe(forValues: Bool = true) throws(StoreError) {
     try checkWritable()
     if isOpenedReadOnly {
+      isWritableAgain.store(!dataDirectory.root.isOnReadOnlyFileSystem, ordering: .relaxed)
       throw .readOnly(reason: "Read-only file system; kvctl disk remove moves its values to other disks")
     }
     try? makeSpace(for: 0)

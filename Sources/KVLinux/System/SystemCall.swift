@@ -69,6 +69,9 @@ package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible 
   package var isForAdministrator: Bool {
     [EACCES, EPERM, EROFS, ENOTDIR, EISDIR, ELOOP, ENAMETOOLONG].contains(code)
   }
+  /// How link(2) and renameat2(2) say that the file system lacks them.
+  package var isRejected: Bool { code == EINVAL || code == EPERM }
+
   /// The file system cannot do this at all.
   package var isUnsupported: Bool { code == EOPNOTSUPP || code == ENOSYS }
 }

@@ -190,7 +190,7 @@ package struct DataDirectory: ~Copyable, Sendable {
   private borrowing func tryFileSystem(_ path: String) throws(StoreOpenError) -> [String] {
     let (second, link) = ("\(StoreName.probe)-second", "\(StoreName.probe)-link")
     func lacks(_ call: () throws(SystemError) -> Void) -> Bool {
-      do throws(SystemError) { try call() } catch { return !error.isDiskFull && !error.isDiskFault }
+      do throws(SystemError) { try call() } catch { return error.isUnsupported || error.isRejected }
       return false
     }
     defer { for name in [StoreName.probe, second, link] { _ = try? staging.removeFile(name) } }

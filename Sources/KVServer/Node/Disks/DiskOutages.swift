@@ -4,6 +4,7 @@ import KVLinux
 import KVReplica
 import KVStore
 import Logging
+import Synchronization
 
 /// When a disk is out of service.
 extension DiskKeeper {
@@ -49,6 +50,7 @@ extension DiskKeeper {
         of: number)
       return run.stop()
     }
+    if node.parts.store.isWritableAgain.load(ordering: .relaxed) { return run.stop() }
     guard let reason = failedSync ?? health.verdict.error else {
       errorsSince[number] = nil
       if outages.removeValue(forKey: number) != nil { host.logger.notice("\(name(number)) is in service again") }
