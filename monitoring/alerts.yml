@@ -56,7 +56,7 @@ groups:
       # Every warning of a node that has no alert of its own, also those of later releases.
       - alert: KvnodeProblem
         expr: >-
-          kvnode_problem{severity!="note", code!~"slow_(disk|link|host)|writes_slowed|disk_.*|unhealthy|parts_missing|copies_missing",
+          kvnode_problem{severity!="note", code!~"slow_(disk|link|host)|writes_slowed|disk_(down|failed|nearly_full)|unhealthy|parts_missing|copies_missing",
           code!~"rules_unknown|expiry_paused|versions_without_rule|configuration_refused|waiting_for_.*|certificate"} == 1
         for: 5m
         labels: {severity: warning}

@@ -80,7 +80,7 @@ package struct Wording: Equatable, Sendable {
         "Check their owner and permissions, and the disk (dmesg, fsck). Store values again that have no other copy."),
     .indexFailed: Wording(
       .warning, .disk, "has no index, which listings and expiry need", "have no index, which listings and expiry need",
-      remedy: "Check the owner of index/ in the store, and the disk's room and errors. Then restart the service."),
+      remedy: "Check the owner of index/ in the store, and the disk's room and errors. If it stays, restart."),
     .quarantined: Wording(
       .note, .damage, "has damaged values", "have damaged values",
       remedy: "Upload the value again, from its source or a backup, and check the disk."),
