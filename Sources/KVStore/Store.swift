@@ -69,21 +69,23 @@ package final class Store: Sendable {
   private let state = Mutex(State())
 
   /// Opens the data directory, makes what is missing in it and empties `staging/`. Without `threads`, calls
-  /// block where they are made. So many small values stay open at most.
+  /// block where they are made. So many small values stay open at most. A read-only file system is opened only with a directory for its index.
   package init(
     path: String, durability: Durability, minimumFree: DiskAmount, stateDirectory: String? = nil,
     threads: StoreThreads? = nil, closer: FileCloser? = nil, keptOpenMax: Int = 128, clock: StampClock = StampClock(),
-    mayBeReadOnly: Bool = false
+    readOnlyIndexPath: String? = nil
   ) throws(StoreOpenError) {
     (self.threads, self.clock) = (threads, clock)
     knownValues = KnownValues(openCountMax: keptOpenMax)
-    dataDirectory = try DataDirectory.open(path: path, stateDirectory: stateDirectory, mayBeReadOnly: mayBeReadOnly)
+    dataDirectory = try DataDirectory.open(
+      path: path, stateDirectory: stateDirectory, mayBeReadOnly: readOnlyIndexPath != nil)
     votes = try BallotStore(
       in: dataDirectory.root, path: path, memory: dataDirectory.memory, isReadOnly: dataDirectory.isReadOnly)
     do throws(SystemError) { allowsVersions = Atomic(try DataDirectory.allowsVersions(dataDirectory.root)) } catch {
       throw .unusable(path: path, error)
     }
-    index = ValueIndex(in: dataDirectory.root, path: path, elsewhere: dataDirectory.isReadOnly ? stateDirectory : nil)
+    index = ValueIndex(
+      in: dataDirectory.root, path: path, elsewhere: dataDirectory.isReadOnly ? readOnlyIndexPath : nil)
     self.closer = closer
     self.minimumFree = minimumFree
     let isOrdered = dataDirectory.values.syncsInOrder

@@ -76,7 +76,8 @@ struct NodeParts: Sendable {
     (dataPath, stateDirectory) = (configuration.dataDirectory, host.stateDirectory.map { "\($0)/disk-\(diskID)" })
     store = try Self.store(
       configuration, stateDirectory, executors, host.store.clock, keptOpenMax: budget.keptOpenMax / 8,
-      mayBeReadOnly: host.replica.layouts.known?.current.copies == 1)
+      readOnlyIndexPath: host.replica.layouts.known?.current.copies == 1
+        ? stateDirectory ?? "\(host.dataPath)/disk-\(diskID)" : nil)
     let current = CurrentCluster(Cluster(configuration))
     self.current = current
     peers = host.peers.forDisk(
@@ -90,13 +91,13 @@ struct NodeParts: Sendable {
 
   private static func store(
     _ configuration: Configuration, _ stateDirectory: String?, _ executors: Executors, _ clock: StampClock,
-    keptOpenMax: Int, mayBeReadOnly: Bool = false
+    keptOpenMax: Int, readOnlyIndexPath: String? = nil
   ) throws -> Store {
     do throws(StoreOpenError) {
       return try Store(
         path: configuration.dataDirectory, durability: configuration.durability,
         minimumFree: configuration.minimumFree, stateDirectory: stateDirectory, threads: executors.ofStore,
-        closer: executors.closer, keptOpenMax: keptOpenMax, clock: clock, mayBeReadOnly: mayBeReadOnly)
+        closer: executors.closer, keptOpenMax: keptOpenMax, clock: clock, readOnlyIndexPath: readOnlyIndexPath)
     } catch {
       throw error.needsAdministrator ? StoreRefusal(description: "\(error)") : error
     }

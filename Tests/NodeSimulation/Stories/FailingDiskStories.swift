@@ -71,7 +71,7 @@ extension NodeWorld {
     disk.defects.isReadOnly = true
     for _ in 0..<2 {
       host.kill()
-      try await startAll()
+      try await host.start()
       try await ask("GET", Keys.name(Self.storyKey))
       try await ask("GET", "?list")
     }
