@@ -211,9 +211,11 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   @Test func nobodyIsGivenUpWhileMostCopiesAreLeft() throws {
     let layout = Layout(
       first: MemberList(Hosts.list("abc").members, copies: 3), of: Hosts.cluster, proposal: .none)
-    #expect(throws: LayoutOrder.Void(LayoutOrder.noLossOfCopies)) {
+    let refusal = #expect(throws: LayoutOrder.Void.self) {
       try LayoutOrder.givingUp(["b"], of: layout, heard: [], own: hello("a", in: layout))
     }
+    #expect(refusal?.isOutlived == true)
+    #expect(refusal?.description.contains("(kvctl layout force --accept-loss b --accept-loss c)") == true)
     let order = try LayoutOrder.givingUp(["b", "c"], of: layout, heard: [], own: hello("a", in: layout))
     let forced = try #require(order.following(layout, ballot))
     #expect(forced.view(of: Slot(number: 1)).isQuorum([Member(1)]))

@@ -1,0 +1,173 @@
+# Real file systems that fail in part: every recovery ends, and the status is true.
+
+# shellcheck disable=SC2030,SC2031,SC2154 # support.bash and bats set variables, and every test is a subshell.
+
+load ../helpers/lib/support
+load ../helpers/lib/layout
+load ../helpers/lib/kvctl
+load ../helpers/lib/disks
+
+setup() { prepare_disks; }
+
+teardown() { remove_disks; }
+
+found_with_values() {
+  give_disks 1 3
+  found_alone "$1"
+  store 30
+  eventually 60 has_copies "$1" 1
+}
+
+stop_host() {
+  kill -TERM "$(node_pid 1)"
+  eventually 60 node_is_gone 1
+}
+
+is_detached() { [[ -z $(losetup --associated "$1") ]]; }
+
+# clear_inode NUMBER: unmounts that disk, and destroys the inode of one value on it.
+clear_inode() {
+  local file
+  file=$(find "1/d$1/kvnode/values" -name '*k0007')
+  stop_host
+  umount "1/d$1"
+  eventually 20 is_detached "1/$1.img"
+  debugfs -w -R "clri ${file#"1/d$1"}" "1/$1.img"
+}
+
+health() { curl --silent --output /dev/null --write-out '%{http_code}' "$(url 1 "$1")"; }
+
+health_is() { [[ $(health "$1") == "$2" ]]; }
+
+@test "a file that fsck has removed is copied again" {
+  found_with_values 3
+  clear_inode 2
+  e2fsck -fy 1/2.img || (($? == 1))
+  mount -o loop 1/2.img 1/d2
+  assert_equal 29 "$(names 1/d2 | wc -l)"
+  start_node 1
+  eventually 60 has_copies 3 1
+  log_has 1 'has vanished from this disk'
+}
+
+# bats test_tags=slow
+@test "a bad inode on one disk does not stop the refill of another" {
+  found_with_values 3
+  clear_inode 2
+  mount -o loop,errors=continue 1/2.img 1/d2
+  umount 1/d1
+  new_disk 1/d1
+  start_node 1
+  eventually 30 kvctl disk replace "$PWD/1/d1"
+  eventually 120 disk_is node1/1 ok
+  has_copies 1 1/d1
+  get 1 t/k0007 | cmp - sent/k0007
+  ends_with 1 kvctl status
+  assert_matches 'disk 2: .*k0007' "$output"
+}
+
+# bats test_tags=slow
+@test "two dead disks fail the probes for a quorum, and the advised commands bring all copies back" {
+  local probe advice
+  found_with_values 3
+  for probe in '?health=serve' minio/health/cluster{,/read}; do eventually 30 health_is "$probe" 200; done
+  stop_host
+  umount 1/d1 1/d2
+  new_disk 1/d1
+  new_disk 1/d2
+  start_node 1
+  for probe in '?health=serve' minio/health/cluster{,/read}; do eventually 30 health_is "$probe" 503; done
+  health_is '?health' 200
+
+  ends_with 1 kvctl layout force --accept-loss node1/1 --yes
+  read -ra advice < <(grep -o 'kvctl layout force[^)]*' <<<"$stderr")
+  "${advice[@]}" --yes
+  kvctl disk replace "$PWD/1/d1"
+  kvctl disk replace "$PWD/1/d2"
+  settle
+  has_copies 3 1
+  serves_all
+}
+
+@test "with one copy, a read-only disk is served, listed and drained" {
+  found_with_values 1
+  stop_host
+  mount -o remount,ro 1/d1
+  start_node 1
+  eventually 30 says 'kvctl disk remove moves its values'
+  serves_all
+  kvctl disk remove 1
+  settle
+  has_copies 1 1/d2 1/d3
+  serves_all
+}
+
+# bats test_tags=slow
+@test "with one copy, the values of a disk that comes back after it was given up can be adopted" {
+  local count
+  found_with_values 1
+  count=$(names 1/d1 | wc -l)
+  stop_host
+  umount 1/d1
+  start_node 1
+  kvctl layout force --accept-loss node1/1 --yes
+  settle
+  mount -o loop 1/1.img 1/d1
+  kvctl disk add "$PWD/1/d1"
+  settle
+  eventually 30 says "$count values on this host are not in the cluster ($count: its disk was given up)"
+  kvctl adopt --replace --all
+  serves_all
+  eventually 30 kvctl status
+}
+
+@test "a check has keys listed again that a damaged page of the index hides" {
+  give_disks 1 1
+  found_alone 1
+  store 30
+  serves_all
+  # Each leaf with this key loses its last two entries.
+  /usr/bin/python3 - 1/d1/kvnode/index/data.mdb <<'PYTHON'
+import struct, sys
+with open(sys.argv[1], "r+b", 0) as file:
+    content = file.read()
+    for start in range(8192, len(content), 4096):
+        flags, lower = struct.unpack_from("<HH", content, start + 10)
+        if flags & 2 and b"t/k0029" in content[start:start + 4096]:
+            file.seek(start + 12)
+            file.write(struct.pack("<H", lower - 4))
+PYTHON
+  assert_equal 28 "$(kvctl ls -r t/ | wc -l)"
+  kvctl check --repair
+  eventually 60 serves_all
+}
+
+@test "an index that cannot be made is a problem, and its path is escaped once" {
+  new_disk '1/d\1'
+  configure 1 disks '[Node]' "Disks=$PWD/1/d*"
+  found_alone 1
+  stop_host
+  rm '1/d\1/kvnode/index/data.mdb'
+  mkdir '1/d\1/kvnode/index/data.mdb'
+  start_node 1
+  ends_with 1 kvctl status
+  assert_matches 'disk 1: the index cannot be made' "$output"
+  assert_metric 1 'kvnode_problem{code="index_failed",severity="warning"}' 1
+  kvctl disk list | grep -F '/1/d\x5c1 '
+  stop_host
+  umount '1/d\1'
+}
+
+# bats test_tags=slow
+@test "a host that was renamed knows its disks after a new system" {
+  found_with_values 3
+  stop_host
+  configure 1 name '[Node]' Name=other
+  start_node 1
+  eventually 60 disk_is other/1 ok
+  settle
+  stop_host
+  rm -r "$CLUSTER/node1"
+  start_node 1
+  eventually 60 serves_all
+}
