@@ -46,7 +46,7 @@ struct Intake: Sendable {
     do throws(StoreError) {
       guard let value = try store.open(name, in: place) else { return .gone }
       // A host that belongs to no cluster is member 0.
-      if let ballot = value.attribute?.ballot, ballot.member != Member(0) { return .outdated }
+      if let ballot = value.attribute?.ballot, ballot.member != Member(0), !value.isAdopted { return .outdated }
       // The access keys and rules of a host on its own are not the cluster's.
       if key == SettingsVersion.key { return .outdated }
       if await takeHere(key, value, in: store) { return .taken }

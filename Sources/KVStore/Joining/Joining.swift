@@ -214,6 +214,13 @@ extension Store {
 }
 
 extension StoredValue {
+  /// Whether an administrator has sent it back from `refused/`.
+  package var isAdopted: Bool {
+    [StoreName.refusalAttribute, StoreName.replacedAttribute].contains {
+      (try? file.attribute($0, bytesMax: Store.refusalBytesMax)) != nil
+    }
+  }
+
   /// Notes durably which of the cluster's values this one, which waits in `joining/`, is to replace.
   package func noteReplaced(entityTag: String) throws(SystemError) {
     try file.setAttribute(StoreName.replacedAttribute, Array(entityTag.utf8))
