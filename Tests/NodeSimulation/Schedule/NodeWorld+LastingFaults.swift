@@ -84,7 +84,7 @@ extension NodeWorld {
     try await readAtRest()
   }
 
-  private func refillBesideReadOnlySystem() async throws {
+  func refillBesideReadOnlySystem(afterSeconds seconds: Double = 0) async throws {
     let first = try required(administrator.members.min { $0.index < $1.index })
     // With fewer, the host's own vote is needed.
     guard administrator.members.count > 2, !first.bay.disks.isEmpty,
@@ -92,6 +92,7 @@ extension NodeWorld {
     else { return }
     driver.note("disks read-only", "the system disk of \(first.name) is read-only")
     first.dataDisk.defects.isReadOnly = true
+    await pause(seconds)
     try await killDisks(with: drawCopies().filter { try place(of: $0).host !== first }.prefix(1))
     try await replaceDeadDisks()
     try await ask("GET", "?list", at: first.index)

@@ -10,8 +10,11 @@ extension Story {
   static let ofFailingDisks = [
     Story("dead-beside-full", with: [.readme]) { try await $0.replaceBesideFullDisks(fillLate: false) },
     Story("full-amid-refill", with: [.readme]) { try await $0.replaceBesideFullDisks(fillLate: true) },
-    Story("dead-and-paused", with: [.readme]) { try await $0.readBesideDeadDiskAndPause() },
+    // With TLS, a handshake with the paused host would outlast the pause.
+    Story("dead-and-paused", with: [.disks]) { try await $0.readBesideDeadDiskAndPause() },
     Story("read-only-drain", with: [.oneCopy, .disks]) { try await $0.drainReadOnlyDisk() },
+    // Its ballots last until its horizon, ten minutes ahead.
+    Story("read-only-system", with: [.readme]) { try await $0.refillBesideReadOnlySystem(afterSeconds: 610) },
     Story("full-and-down") { try await $0.deleteVersionBesideFullAndDeadOwner() },
     Story("two-hosts", with: [.disks], memberCount: 2) { try await $0.writeOverSlowLink() },
     Story("standstill") { try await $0.reportStandstill() },
@@ -48,6 +51,8 @@ extension NodeWorld {
   fileprivate func readBesideDeadDiskAndPause() async throws {
     let keys = (0..<16).map { "paused\($0)" }
     for key in keys { try await ask("PUT", key, Values.bytes(of: 2)) }
+    // The host learns that they are too large for a batch, which would take up the pause.
+    for key in keys { try await ask("GET", key) }
     await pause(5)
     try await killDisks(with: hosts[2].storedFiles().prefix(1))
     async let stall: Void = hosts[1].stall(for: 2.5)
