@@ -45,11 +45,16 @@ func runSchedule(_ seed: UInt64, _ story: Story?, _ arguments: Arguments) -> Boo
   do { try NodeWorld(driver, setting).run() } catch { violations = ["seed \(seed): \(error) (\(setting))"] }
   let counts =
     driver.counts.map { "  \($0.key): \($0.value)" }.sorted() + ["  simulated seconds: \(Int(driver.seconds))"]
+  let pairs = "met" + FeaturePair.all.filter { $0.meets(in: setting) }.map { " \($0)" }.joined()
   Process.writeOutput(
-    (violations + ["1 schedules, \(violations.count) violations"] + counts + [""]).joined(separator: "\n"))
+    (violations + ["1 schedules, \(violations.count) violations"] + counts + [pairs, ""]).joined(separator: "\n"))
   return violations.isEmpty
 }
 
+if CommandLine.arguments.dropFirst() == ["pairs"] {
+  Process.writeOutput(FeaturePair.all.map { "\($0.canMeet ? "can" : "cannot") \($0)\n" }.joined())
+  Process.exit(0)
+}
 guard let arguments = Arguments(Array(CommandLine.arguments.dropFirst())) else {
   let names = Feature.allCases.map(\.rawValue).joined(separator: " ")
   Process.writeError("usage: simulate-nodes FIRST COUNT [with FEATURE,… | story NAME] [history]\n")

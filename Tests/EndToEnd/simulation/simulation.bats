@@ -56,6 +56,13 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   done
 }
 
+@test "each feature can meet each fault, unless a reason is given" {
+  run -0 simulate --nodes --first 2 --count 1
+  assert_matches 'pairs of a feature and a fault that met: [1-9]' "$output"
+  assert_equal "$(grep -v '^#' "$HELPERS/data/pairs-apart.txt" | xargs -n 1 | sort)" \
+    "$(sed -n 's/^cannot meet://p' <<<"$output" | xargs -n 1 | sort)"
+}
+
 @test "a power cut at any system call of a store's maintenance does no harm" {
   run simulate --nodes --with maintenance --first 1 --count 20
   assert_matches '20 schedules, 0 violations.*maintenance operations: [1-9]' "$output"

@@ -11,6 +11,8 @@ final class SimulatedDisk: Sendable {
   /// What is wrong with a disk.
   struct Defects: Sendable {
     var isFull = false
+    /// Whether it is full for values, as at `MinFree=`, while writes still succeed.
+    var isAtReserve = false
     /// Whether only a few inodes are left.
     var lacksInodes = false
     var isReadOnly = false
@@ -148,7 +150,7 @@ final class SimulatedDisk: Sendable {
     return state.withLock { state in
       var facts = state.facts[inode] ?? SimulatedFacts()
       (facts.inode, facts.is_full, facts.syncs_in_order) = (
-        UInt64(inode), state.defects.isFull, state.journal.order == .journal
+        UInt64(inode), state.defects.isFull || state.defects.isAtReserve, state.journal.order == .journal
       )
       (facts.has_index, facts.lacks_inodes) = (hasIndex, state.defects.lacksInodes)
       facts.has_bad_sector = state.badSectorInodes.contains(inode)

@@ -35,10 +35,12 @@ final class SimulatedHost: Sendable {
   private let network: SimulatedNetwork
   private let closer: FileCloser
   private let skewNanoseconds: Int64
+  private let isAmongDisks: Bool
   private let state: Mutex<State>
 
   init(_ index: Int, _ setting: Setting, _ driver: Driver, _ network: SimulatedNetwork, _ closer: FileCloser) {
     (self.index, self.driver, self.network, self.closer) = (index, driver, network, closer)
+    isAmongDisks = setting.has(.disks)
     let order: DiskJournal.Order = setting.has(.journal) ? .journal : .eachFile
     dataDisk = SimulatedDisk(path: "data\(index + 1)", order, driver, fuse, hasIndex: setting.has(.kills))
     systemDisk = SimulatedDisk(path: "state\(index + 1)", order, driver, fuse)
@@ -195,6 +197,13 @@ final class SimulatedHost: Sendable {
       }
     }
     return refusal.text.withLock { $0 }
+  }
+
+  /// A layout with disks outgrows one block, and a simulated disk that is full does not even give back the blocks that it frees.
+  func setFull(_ isFull: Bool) {
+    for disk in [dataDisk] + bay.disks {
+      if isAmongDisks { disk.defects.isAtReserve = isFull } else { disk.defects.isFull = isFull }
+    }
   }
 
   /// Those that have values.

@@ -47,7 +47,7 @@ extension NodeWorld {
     let (full, dead, last) = (owners[0], owners[1], owners[2])
     let value = Values.bytes(of: driver.draw { $0.pick([1, 2]) })
     driver.note("owners full", "\(full.name) is full, and \(dead.name) dies")
-    full.dataDisk.defects.isFull = true
+    full.setFull(true)
     try await insist("PUT", Self.key, value, at: last)
     dead.kill()
     try await readAtOnce(through: [last, full])
@@ -88,7 +88,7 @@ extension NodeWorld {
     try await eventually(pauseSeconds: 1) {
       guard try copyCount(of: Self.key, value) == 3 else { throw Unsettled("a value does not get its copies") }
     }
-    for host in owners.dropFirst() { host.dataDisk.defects.isFull = true }
+    for host in owners.dropFirst() { host.setFull(true) }
     // A full owner that is late looks like one that is away, and may have the write. So the write is judged only if none was.
     let begun = driver.seconds
     _ = await client.send("PUT", Self.key, [], Values.bytes(of: 7), to: owners[0].index)
@@ -104,7 +104,7 @@ extension NodeWorld {
     let (owners, value) = (try await self.owners(of: Self.key), Values.bytes(of: 4))
     let isStaying = administrator.members.count == 3
     let full = administrator.members.first { host in isStaying || !owners.contains { $0 === host } } ?? owners[0]
-    full.dataDisk.defects.isFull = true
+    full.setFull(true)
     try await insist("PUT", Self.key, value, at: owners[0])
     let asked = administrator.members[0]
     let version = try await eventually { try await layoutVersion(at: asked) }
@@ -118,10 +118,12 @@ extension NodeWorld {
     } else {
       await administrator.reorder()
     }
+    // Other hosts change the weights of its disks, so that values move among them.
+    let mayBlock = !isStaying || setting.has(.disks)
     try await eventually {
       let status = await client.status(of: asked.index)
       guard let status, status.layout > version,
-        status.progress == nil || !isStaying && status.problems.contains(where: { $0.code == .moveBlocked })
+        status.progress == nil || mayBlock && status.problems.contains(where: { $0.code == .moveBlocked })
       else { throw Unsettled("a full host holds up a move without saying so") }
     }
     await pause(5)
@@ -135,7 +137,7 @@ extension NodeWorld {
     let (keys, value, asked) = ((0..<12).map { "\(Self.key)-\($0)" }, Values.bytes(of: 4), administrator.members[0])
     for key in keys { try await insist("PUT", key, value, at: asked) }
     let version = try await eventually { try await layoutVersion(at: asked) }
-    for host in administrator.members { host.dataDisk.defects.isFull = true }
+    for host in administrator.members { host.setFull(true) }
     driver.note("owners full", "all hosts are full, and each value is to move")
     await administrator.reorder(within: 0)
     for _ in 0..<20 {
@@ -154,7 +156,7 @@ extension NodeWorld {
     guard try await eventually({ try await layoutVersion(at: asked) }) < version + 30 else {
       throw Violation("groups move to a full host again and again")
     }
-    for host in administrator.members { host.dataDisk.defects.isFull = false }
+    for host in administrator.members { host.setFull(false) }
     try await eventually { try await settledStatuses() }
     for key in keys { try await insist("DELETE", key, at: asked) }
     try await readAtRest()
@@ -167,7 +169,7 @@ extension NodeWorld {
 
   /// Once all have room, what the key holds gets three copies without a read.
   private func recover(_ owners: [SimulatedHost]) async throws {
-    for host in owners { host.dataDisk.defects.isFull = false }
+    for host in owners { host.setFull(false) }
     try await startAll()
     try await eventually {
       let files = try owners.flatMap { try $0.storedFiles() }.filter { $0.key.bytes.elementsEqual(Self.key.utf8) }

@@ -24,7 +24,7 @@ extension NodeWorld {
   func restoreAll(from earlier: [Int?]) async throws {
     for host in formerMembers { host.kill() }
     let members = administrator.members
-    var (backups, values) = (members.map(\.dataDisk.image), earlier)
+    var (backups, values) = (members.map(Self.backUp), earlier)
     let olderCount = driver.draw { 1 + $0.below(members.count - 1) }
     // Values in parts need backups of one time.
     if administrator.copies == 3, !setting.has(.parts) {
@@ -36,12 +36,12 @@ extension NodeWorld {
       for host in members { host.take { _ in } }
       await pause(0.1)
       for place in driver.draw({ $0.shuffled(Array(members.indices)) }).dropFirst(olderCount) {
-        backups[place] = members[place].dataDisk.image
+        backups[place] = Self.backUp(members[place])
       }
     }
     await changeKeys()
     driver.note("clusters restored", "all hosts are restored")
-    for (host, backup) in zip(members, backups) { host.replaceDisk(by: backup) }
+    for (host, backup) in zip(members, backups) { for (disk, image) in backup { host.replaceDisk(disk, by: image) } }
     for key in Keys.all {
       // What most backups have must stay, but a value that was deleted after the earliest one may be back.
       let fallback = olderCount == 1 ? values[key] ?? earlier[key] : earlier[key]
@@ -51,6 +51,10 @@ extension NodeWorld {
     }
     try await startAll()
     try await readAtRest()
+  }
+
+  private static func backUp(_ host: SimulatedHost) -> [(SimulatedDisk, DiskImage)] {
+    ([host.dataDisk] + host.bay.disks).map { ($0, $0.image) }
   }
 
   private func changeKeys() async {

@@ -75,7 +75,10 @@ struct Setting: Sendable, CustomStringConvertible {
     self.features = features
     let (hasDisks, isOfReadme) = (features.contains(.disks), features.contains(.readme))
     let mayBeFew =
-      hasDisks && features.isDisjoint(with: [.readme, .members, .reorders, .missesChanges, .crowd, .restore])
+      hasDisks
+      && features.isDisjoint(with: [
+        .readme, .members, .reorders, .missesChanges, .crowd, .restore, .disaster, .fullOwner,
+      ])
     let memberCount =
       features.isDisjoint(with: [.failsInTurn, .lostDisks]) ? random.pick(mayBeFew ? [1, 2, 3, 4] : [3, 3, 3, 4]) : 3
     self.memberCount = memberCount
@@ -97,7 +100,7 @@ struct Setting: Sendable, CustomStringConvertible {
     self.story = story
   }
 
-  private static func compatible(_ wanted: Set<Feature>) -> Set<Feature> {
+  static func compatible(_ wanted: Set<Feature>) -> Set<Feature> {
     var features = wanted
     if features.contains(.readme) {
       // Interruptions choose messages by their content, which TLS hides.
@@ -116,15 +119,12 @@ struct Setting: Sendable, CustomStringConvertible {
     }
     // A host that has lost its copy of the keys vouches for any other until it has heard of a later one.
     if !features.isDisjoint(with: [.restore, .emptyDisk, .relaxed]) { features.remove(.accessKeys) }
-    let hasDisks = features.contains(.disks)
-    // The first three tell of hosts with one store.
-    features.subtract(
-      hasDisks ? [.disaster, .fullOwner, .sickHost] : [.diskChanges, .pulledDisks, .deadDisks, .readOnlySystem])
+    if !features.contains(.disks) { features.subtract([.diskChanges, .pulledDisks, .deadDisks, .readOnlySystem]) }
+    // Its timing is that of a host with one store.
+    if features.contains(.disks) { features.remove(.sickHost) }
     if !features.contains(.rot) { features.remove(.badSectors) }
-    // These stories count on the values that they know, or lose history.
-    if !features.isDisjoint(with: [.disaster, .fullOwner, .sickHost]) {
-      features.subtract([.versions, .interruptions])
-    }
+    // The judge of versions knows no loss of history.
+    if features.contains(.disaster) { features.subtract([.versions, .interruptions]) }
     return features
   }
 
