@@ -24,6 +24,8 @@ extension NodeWorld {
         if let name = try host.stagedNames(removedDisks: removedDisks).first {
           throw Unsettled("staging/ of \(host.name) keeps \(name)")
         }
+        // The administrator unmounts a removed disk, which writes it out. A later power cut brings no staged file back there.
+        for disk in host.bay.disks where removedDisks.contains(disk.path) { disk.replace(by: disk.image) }
       }
       for (place, host) in administrator.members.enumerated() {
         try await compareReports(of: host, statuses[place], with: files[place], values, versions)
