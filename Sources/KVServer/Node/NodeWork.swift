@@ -95,7 +95,7 @@ extension NodeParts {
         StrandedWatch(layouts: replica.layouts, stranded: stranded, logger: logger)
       ),
       (disk, joiningWorker),
-      (disk, ReadRetries(store: store)),
+      (disk, ReadRetries(store: store, health: health)),
       (disk, HorizonKeeper(votes: store.votes, logger: logger)),
       (disk, GrowthKeeper(store: store, record: growth)),
       (disk, BackupWatch(store: store, path: dataPath, record: backups, pace: pace)),

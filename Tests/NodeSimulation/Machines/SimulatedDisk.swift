@@ -16,6 +16,7 @@ final class SimulatedDisk: Sendable {
     /// Whether only a few inodes are left.
     var lacksInodes = false
     var isReadOnly = false
+    var failsToCreate = false
     /// The share of calls that fail with EIO or ENOSPC.
     var errorShare = 0.0
   }
@@ -187,6 +188,7 @@ final class SimulatedDisk: Sendable {
     if call.kind != .read, fuse.burn(isSync: call.isSync) { return Self.inputOutputError }
     let defects = defects
     if defects.isReadOnly, call.kind != .read, !call.isSync { return Self.readOnly }
+    if defects.failsToCreate, call.kind == .createFile { return Self.inputOutputError }
     let grows = [.write, .allocate].contains(call.kind) && needsBlock(call) || call.kind == .createDirectory
     if defects.isFull, grows { return Self.noSpace }
     guard isChosenToFail(call) || driver.draw({ $0.chance(defects.errorShare) }) else { return 0 }

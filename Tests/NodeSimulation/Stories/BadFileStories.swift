@@ -8,6 +8,7 @@ extension Story {
     Story("copied-in") { try await $0.copyOldFileIn() },
     Story("bad-sector") { try await $0.repairBadSectors() },
     Story("lost-by-fsck", with: [.kills]) { try await $0.repairAfterFileSystemCheck() },
+    Story("loose-cable", with: [.oneCopy]) { try await $0.moveBesideLooseCable() },
     Story("damaged-move", with: [.oneCopy]) { try await $0.moveDamagedValue() },
   ]
 }
@@ -49,6 +50,19 @@ extension NodeWorld {
     try spoil(storyCopies()[0], wholly: true)
     try await checkFileSystems(of: host)
     try reach("the file is gone", if: storyCopies().count == 2)
+    try await readAtRest()
+  }
+
+  /// For a minute no file of the old owner can be read or made, while its directories are still in memory.
+  fileprivate func moveBesideLooseCable() async throws {
+    let old = try await storeAtRest()[0]
+    old.dataDisk.fail(count: .max) { $0.kind == .read }
+    old.dataDisk.defects.failsToCreate = true
+    await administrator.swap(old, hosts[(old.index + 1) % hosts.count])
+    await pause(60)
+    try reach("the disk fails its self-check", if: await reportsProblem(.unhealthy))
+    old.dataDisk.fail(count: 0) { _ in false }
+    old.dataDisk.defects.failsToCreate = false
     try await readAtRest()
   }
 
