@@ -12,6 +12,8 @@ struct Notices: Sendable {
   /// What the host stored before it belonged to a cluster.
   var joining = JoiningRecord()
   var incomplete = IncompleteValues()
+  /// If the store is not, its failed index is only a consequence.
+  var isHealthy: @Sendable () -> Bool = { true }
   /// What there is to know of the certificate.
   var certificate: @Sendable () -> String? = { nil }
   /// Which hosts refuse this one, and why.
@@ -59,7 +61,7 @@ struct Notices: Sendable {
       store.mountNotice.map { Problem(.slowMount, $0) },
       progress()?.problem,
       lacking > 0 ? Problem(.partsMissing, figures: ["count": lacking, "limit": PartsReport.gapsMax]) : nil,
-      store.index.lastingFailure.map { Problem(.indexFailed, "the index cannot be made: \($0)") },
+      (isHealthy() ? store.index.lastingFailure : nil).map { Problem(.indexFailed, "the index cannot be made: \($0)") },
       Self.counting(.quarantined, store.quarantinedCount),
       (store.index.unreadable.text ?? store.readFailures.text).map { Problem(.unreadableFiles, $0) },
     ]

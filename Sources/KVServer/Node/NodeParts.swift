@@ -134,6 +134,7 @@ struct NodeParts: Sendable {
   func makeNotices() -> Notices {
     Notices(
       configuration: configurationRecord, store: store, stranded: stranded, joining: joining, incomplete: incomplete,
+      isHealthy: { [health] in health.verdict == .healthy },
       certificate: { [certificate] in certificate.notice },
       refusals: { [current, peers] in
         current.value.topology.otherPeers.compactMap { peer in
@@ -150,6 +151,7 @@ struct NodeParts: Sendable {
   func makeDiskNotices() -> Notices {
     Notices(
       configuration: configurationRecord, store: store, stranded: stranded, joining: joining, incomplete: incomplete,
+      isHealthy: { [health] in health.verdict == .healthy },
       progress: { [layouts = replica.layouts] in layouts.ownProgress },
       slowness: { [peers, store, current] in
         peers.slow.problem(
