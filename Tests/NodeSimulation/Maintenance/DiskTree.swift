@@ -16,8 +16,8 @@ struct DiskTree {
   init(_ image: DiskImage) {
     add(DiskImage.root, of: image, at: "")
     if files["data/index/clean"] == nil { files["data/index/data.mdb"] = nil }
-    // It counts only while the power stays on.
-    files["data/index/changing"] = nil
+    // They count only while the power stays on.
+    for name in ["changing", "audited"] { files["data/index/\(name)"] = nil }
   }
 
   func files(below prefix: String) -> [String: DiskImage.Inode] { files.filter { $0.key.hasPrefix(prefix) } }
