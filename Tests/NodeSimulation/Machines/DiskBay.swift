@@ -54,9 +54,12 @@ final class DiskBay: Sendable {
   /// Puts a disk back that was pulled.
   func putBack(_ image: DiskImage) throws {
     let disk = insert(image)
-    state.withLock { _ = $0.returnedPaths.insert(disk.path) }
+    noteReturn(of: disk)
     try disk.mount()
   }
+
+  /// Records that a disk has its content of an earlier time.
+  func noteReturn(of disk: SimulatedDisk) { state.withLock { _ = $0.returnedPaths.insert(disk.path) } }
 
   /// Takes out a removed disk if it was away for a while. Its removal may have ended without it, and no node opens it again to empty it.
   func discardIfReturned(_ path: String) {

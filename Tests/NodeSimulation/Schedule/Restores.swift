@@ -15,6 +15,7 @@ extension NodeWorld {
     await pause(4 + seconds / 2)
     driver.note("disks restored", "\(disk.path) is restored")
     host.replaceDisk(disk, by: backup)
+    host.bay.noteReturn(of: disk)
     try await startAll()
     await pause(4)
     try await eventually { try await settledStatuses() }
