@@ -174,11 +174,13 @@ package struct PeerLink: Sendable {
   private func connectAnew() async throws(ExchangeError) -> PeerConnection {
     let started = Instant.now
     let reason: String
+    var (isAccepted, isSilent) = (false, false)
     do {
       if isLocal { return connection(try peers.local.connect(idleTimeout: limits.idleTimeout), isReused: false) }
       let addresses = try await addresses()
       let timeout = max(limits.connectTimeout - Instant.now.since(started), .zero)
       var stream = try await peers.dial(addresses, timeout, limits.idleTimeout)
+      isAccepted = true
       if let tls = peers.tls() {
         try await stream.connectTLS(
           tls, to: peer.address.host, resuming: peers.pool.resumption(peer.address),
@@ -188,11 +190,15 @@ package struct PeerLink: Sendable {
     } catch let error as StreamError where error == .timedOut {
       reason = "no answer within \(limits.connectTimeout) (ConnectTimeout=)"
       peers.watch.keptWaiting(peer, reason: reason)
+      // The kernel accepts connections for a node that stands still.
+      isSilent = isAccepted
     } catch {
       reason = "\(error)"
       if let error = error as? StreamError, error != .stopped { peers.watch.reacted(peer) }
     }
-    throw failed(.unreachable, Failure(.unavailable, "\(subject): \(peer) cannot be reached: \(reason)"))
+    var failure = Failure(.unavailable, "\(subject): \(peer) cannot be reached: \(reason)")
+    if isSilent { failure.peerCause = .silence }
+    throw failed(.unreachable, failure)
   }
 
   private func addresses() async throws(ResolveError) -> [SocketAddress] {
