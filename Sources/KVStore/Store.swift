@@ -66,6 +66,7 @@ package final class Store: Sendable {
   let closer: FileCloser?
   /// What readers have found out about files.
   let knownValues: KnownValues
+  let sharedMarks = SharedMarks()
   private let state = Mutex(State())
 
   /// Opens the data directory, makes what is missing in it and empties `staging/`. Without `threads`, calls

@@ -107,3 +107,9 @@ package struct AcceptorState: Hashable, Sendable {
     held.map { $0.hasBytes && $0.descriptor.hasBytes(of: version) } ?? false
   }
 }
+
+extension AcceptedVersion {
+  /// The record of a mark whose version is not known.
+  package static let unknown = AcceptedVersion(
+    ballot: Ballot(counter: 1, member: Member(0)), descriptor: .unknown, hasBytes: false)
+}

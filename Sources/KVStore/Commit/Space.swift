@@ -86,7 +86,7 @@ extension Store {
 }
 
 extension Directory.Space {
-  /// A deletion needs an inode for its tombstone, and a full owner one for each value that it votes for without the bytes.
+  /// A deletion needs an inode for its tombstone, and a full owner some for its `SharedMarks`.
   var reservedInodes: Int { min(totalInodes / 16, 1 << 16) }
 
   /// Marks must leave a few for deletions, which free others.

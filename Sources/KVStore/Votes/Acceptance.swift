@@ -50,6 +50,21 @@ extension Store {
     return try dataDirectory.staging.createFile(name)
   }
 
+  private func stageMark(
+    _ attribute: ValueAttribute, of key: Key, naming markedName: [UInt8], as name: String
+  ) throws(SystemError) -> SharedFile {
+    let space = try dataDirectory.values.space()
+    func create(_ record: ValueAttribute) throws(SystemError) -> File {
+      guard space.hasInodeForMark else { throw .full(call: "openat") }
+      let mark = try stageEmptyFile(name)
+      try mark.setAttribute(StoreName.markAttribute, markedName)
+      try mark.setAttribute(StoreName.markedRecordAttribute, record.encoded)
+      return mark
+    }
+    guard markedName == Quarantine.noRoomName, lacksInodes(space) else { return SharedFile(try create(attribute)) }
+    return try sharedMarks.stage(attribute, of: key, as: name, in: dataDirectory.staging, create: create)
+  }
+
   /// Records a version whose bytes are damaged, or find no room. The file is a mark, so repair replaces it.
   func putMark(
     _ attribute: ValueAttribute, of key: Key, naming markedName: [UInt8], over before: Ballot?, for reason: ChangeReason
@@ -57,16 +72,12 @@ extension Store {
     let name = "\(StoreName.upload(attribute.upload, of: key))-mark"
     defer { _ = try? dataDirectory.staging.removeFile(name) }
     let mark = try freeingSpace { () throws(SystemError) in
-      guard try dataDirectory.values.space().hasInodeForMark else { throw .full(call: "openat") }
-      let mark = try stageEmptyFile(name)
-      try mark.setAttribute(StoreName.markAttribute, markedName)
-      try mark.setAttribute(StoreName.markedRecordAttribute, attribute.encoded)
-      return mark
+      try stageMark(attribute, of: key, naming: markedName, as: name)
     }
     let modifiedAt: HTTPDate
     do throws(SystemError) {
-      try await syncs.settle(mark)
-      modifiedAt = HTTPDate(nanosecondsSince1970: try mark.status().modifiedAtNanoseconds)
+      try await syncs.settle(mark.file)
+      modifiedAt = HTTPDate(nanosecondsSince1970: try mark.file.status().modifiedAtNanoseconds)
     } catch {
       throw StoreError(writing: error)
     }
@@ -128,7 +139,7 @@ extension Store {
       guard let file = try place.directory.openFile(place.path.fileName) else { return (nil, nil) }
       let status = try file.status()
       if let markedName = try Quarantine.markedName(file, status) {
-        return (try heldInQuarantine(markedName, file, status).ballot, markedName)
+        return (try heldInQuarantine(markedName, file, status, of: place.key).ballot, markedName)
       }
       return (try ValueAttribute.read(file, of: place.key)?.ballot, nil)
     } catch {

@@ -98,7 +98,7 @@ extension Store {
     guard status.isRegular else { return .held(nil) }
     // A mark leads to another file.
     if let markedName = try Quarantine.markedName(file, status) {
-      return .held(try heldInQuarantine(markedName, file, status))
+      return .held(try heldInQuarantine(markedName, file, status, of: key))
     }
     guard let attribute = try ValueAttribute.read(file, of: key) else { return .nothing(status) }
     let label = try PackedLabel.read(file, status, attribute)
@@ -117,10 +117,12 @@ extension Store {
   /// The vote does not go with the bytes. Where a mark of before does not say what was recorded of them, and an operator has
   /// taken them out of quarantine, the mark's time stands for it.
   func heldInQuarantine(
-    _ markedName: [UInt8], _ markFile: borrowing File, _ mark: File.Status
+    _ markedName: [UInt8], _ markFile: borrowing File, _ mark: File.Status, of key: Key
   ) throws(SystemError) -> AcceptedVersion {
-    let record = try markFile.attribute(StoreName.markedRecordAttribute, bytesMax: ValueAttribute.byteCountMax)
-    if let record, let attribute = try? ValueAttribute(decoding: record) {
+    for name in [SharedMarks.attributeName(of: key), StoreName.markedRecordAttribute] {
+      guard let record = try markFile.attribute(name, bytesMax: ValueAttribute.byteCountMax),
+        let attribute = try? ValueAttribute(decoding: record)
+      else { continue }
       return AcceptedVersion(ballot: attribute.ballot, descriptor: ValueVersion(attribute), hasBytes: false)
     }
     let name = String(decoding: markedName, as: UTF8.self)

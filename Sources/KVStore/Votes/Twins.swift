@@ -74,7 +74,7 @@ extension Store {
     for key in [key, twin] {
       guard let place = try? openPlace(of: key), let file = try? place.directory.openFile(place.path.fileName),
         let status = try? file.status(), let name = try? Quarantine.markedName(file, status),
-        (try? heldInQuarantine(name, file, status))?.descriptor.hasBytes(of: descriptor) == true
+        (try? heldInQuarantine(name, file, status, of: key))?.descriptor.hasBytes(of: descriptor) == true
       else { continue }
       return name
     }
