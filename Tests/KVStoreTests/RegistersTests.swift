@@ -62,6 +62,15 @@ import Testing
     #expect(relaxed.store.progress > before)
   }
 
+  @Test func aSalvagedMarkDoesNotReplaceIntactBytes() async throws {
+    open(epoch: 1, isShared: true)
+    let descriptor = try await seal([1, 2, 3])
+    #expect(await ask(.accept(try ballot(), descriptor)) == .done)
+    let mark = AcceptedVersion(ballot: try ballot(), descriptor: descriptor, hasBytes: false)
+    #expect(await registers.salvage(mark, of: key) { true })
+    #expect(try await store.held(key) == AcceptedVersion(ballot: mark.ballot, descriptor: descriptor, hasBytes: true))
+  }
+
   // MARK: Without the disk
 
   private func atOnce(_ request: RegisterRequest, isCurrent: Bool = true) async -> RegisterAnswer? {

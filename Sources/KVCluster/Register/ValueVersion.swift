@@ -103,7 +103,7 @@ package struct AcceptorState: Hashable, Sendable {
   package var ballot: Ballot { held?.ballot ?? .none }
 
   /// Whether the disk has the bytes of that version, at any ballot.
-  func hasBytes(of version: ValueVersion) -> Bool {
+  package func hasBytes(of version: ValueVersion) -> Bool {
     held.map { $0.hasBytes && $0.descriptor.hasBytes(of: version) } ?? false
   }
 }

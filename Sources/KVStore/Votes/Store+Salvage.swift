@@ -13,16 +13,18 @@ extension Store {
       if own.ballot > version.ballot { return false }
     }
     try StoreError.writing { () throws(SystemError) in try votes.reach(version.ballot.counter) }
-    let isInPlace =
-      version.descriptor.kind == .deletion
-      || own.map { $0.hasBytes && $0.descriptor.hasBytes(of: version.descriptor) } == true
+    let isInPlace = AcceptorState(held: own, floor: .none).hasBytes(of: version.descriptor)
+    if isInPlace || version.descriptor.kind == .deletion {
+      let intact = AcceptedVersion(ballot: version.ballot, descriptor: version.descriptor, hasBytes: true)
+      return try await put(intact, of: key, from: .place, over: own?.ballot, for: reason)
+    }
     guard version.hasBytes else {
       let attribute = try allowed(ValueAttribute(version))
       let name = try freeingSpace { () throws(SystemError) in try quarantinePlaceholder(attribute, of: key) }
       return try await putMark(attribute, of: key, naming: Array(name.utf8), over: own?.ballot, for: reason)
     }
-    guard try isInPlace ? true : isStaged(version.descriptor, key, trustingTwin: false) else { return false }
-    return try await put(version, of: key, from: isInPlace ? .place : .staging, over: own?.ballot, for: reason)
+    guard try isStaged(version.descriptor, key, trustingTwin: false) else { return false }
+    return try await put(version, of: key, from: .staging, over: own?.ballot, for: reason)
   }
 
   /// Makes an empty file in `quarantine/`, so that the status and the check report the loss here as they did at the former owner.
