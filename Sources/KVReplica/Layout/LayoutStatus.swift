@@ -89,7 +89,14 @@ extension LayoutStore {
     guard let known, known.current.hasMajorityInOnePlace, isCompared else { return nil }
     let hosts = known.hostsWithoutNewCopies(
       beside: current.value.topology.hostName, writable: reachedMembers(of: known).writable)
-    return hosts.isEmpty ? nil : Problem(.copiesInOnePlace, "new values get no copy on \(hosts.listed)")
+    if !hosts.isEmpty { return Problem(.copiesInOnePlace, "new values get no copy on \(hosts.listed)") }
+    guard let (host, end) = state.withLock({ $0.missedSpread }), Instant.now < end else { return nil }
+    return Problem(.copiesInOnePlace, "new values are acknowledged before \(host) has stored its copy")
+  }
+
+  /// Has the status report for a while that a host has answered, but not stored its copy of a write in time.
+  func noteMissedSpread(to name: String) {
+    (host ?? self).state.withLock { $0.missedSpread = (name, .after(.seconds(10))) }
   }
 
   /// What to say of the listed hosts that run 0.1.0; nil if there is none.

@@ -30,6 +30,8 @@ package final class LayoutStore: Sendable {
     /// Why a group cannot be moved here now.
     var troubles: [Int: String] = [:]
     var stalls: [String] = []
+    /// The last host that a write has waited for in vain, and until when that is reported.
+    var missedSpread: (host: String, end: Instant)?
     /// The peer list whose nodes have all been asked, those of them that gave no answer, and which of these run 0.1.0.
     package var asked: (peers: [Peer], silent: [String], outdated: [String])?
     /// What this host's list asked for when all other hosts were asked for theirs.

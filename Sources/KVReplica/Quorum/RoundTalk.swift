@@ -87,7 +87,7 @@ struct RoundTalk {
       call.end(after: SpreadWait.pollPause)
       guard await next() != nil else { return }
     }
-    if spread?.wasRefused == true { await spread?.awaitRepair() }
+    if spread?.wasRefused == true { await spread?.awaitRepair() } else { spread?.reportLack() }
   }
 
   /// Slows the writer down, if a slow owner's backlog keeps growing: waits for that owner too, for a limited time.
@@ -107,7 +107,7 @@ struct RoundTalk {
     switch await call.next() {
     case .answer(let (event, isAside)):
       hasAside = hasAside || isAside
-      spread?.note(event)
+      spread?.note(event, isAside: isAside)
       if case .answer(.promised, _, _, _) = event { return event }
       if case .answer(.outbid, _, _, _) = event { wasOutbid = true }
       call.askOthers()

@@ -13,6 +13,7 @@ struct SpreadWait {
   private let coordinator: Coordinator
   private let deadline: Instant
   private var answers: [Member: RegisterAnswer] = [:]
+  private var isStale = false
 
   /// Begins when the ACCEPT is sent.
   init(_ request: RegisterRequest, _ key: Key, _ layout: Layout, _ coordinator: Coordinator) {
@@ -23,47 +24,63 @@ struct SpreadWait {
       request.descriptor?.valueBytes ?? 0 > SmallContent.bytesMax ? limits.idleTimeout / 2 : limits.connectTimeout)
   }
 
-  mutating func note(_ event: Round.Event) {
+  /// `isAside` says that the owner has yet to learn the layout.
+  mutating func note(_ event: Round.Event, isAside: Bool) {
+    isStale = isStale || isAside || event == .moved
     if case .answer(let answer, to: request, let asked, _) = event { answers[asked] = answer }
   }
 
   /// Whether an owner elsewhere has yet to answer, and none has the write.
-  var awaitsAnswer: Bool { awaited(beside: accepting).contains { answers[$0] == nil } }
+  var awaitsAnswer: Bool { !isStale && Instant.now < deadline && lacking.contains { answers[$0] == nil } }
 
-  /// An owner that was killed refuses all ballots below its horizon.
-  var wasRefused: Bool {
-    awaited(beside: accepting).contains { if case .outbid? = answers[$0] { true } else { false } }
-  }
+  /// Whether an owner elsewhere may take the write by repair: it has another layout, or was killed and refuses all ballots below its horizon.
+  var wasRefused: Bool { lacking.contains { if case .outbid? = answers[$0] { true } else { isStale } } }
 
   /// Has an owner elsewhere repair the key, unless one has the write or none takes values.
   nonisolated(nonsending) func awaitRepair() async {
-    guard case .accept(let ballot, _) = request else { return }
-    let layouts = coordinator.acceptors.layouts
-    repeat {
-      let reached = layouts.reachedMembers(of: layout)
-      var (holders, lacking) = ([Member](), [Member]())
-      let voters = layout.view(of: key.slot).voters.filter(reached.answering.contains)
-      for case (let member, .answer(.holds(let state), _)) in await coordinator.answers(
-        to: .read, key, of: voters, layout)
-      {
-        if state.ballot >= ballot {
-          holders.append(member)
-        } else if reached.writable.contains(member) {
-          lacking.append(member)
-        }
+    while Instant.now < deadline, let layout = layouts.known {
+      guard await askForRepair(layout), await IOExecutor.current.wait(until: .after(Self.pollPause)) == .timedOut else {
+        return
       }
-      guard let member = awaited(beside: holders).first(where: lacking.contains) else { return }
-      _ = await coordinator.acceptors.peers.ask(.look(key), of: member, layouts.current.value)
-    } while await IOExecutor.current.wait(until: .after(Self.pollPause)) == .timedOut
+    }
+    reportLack()
   }
 
-  private var accepting: [Member] { answers.filter { $0.value == .done }.map(\.key) }
+  /// Has the status name the host that answers and lacks the write, if there is one.
+  func reportLack() {
+    let holders = answers.isEmpty ? [layouts.current.value.topology.ownMember].compactMap(\.self) : accepting
+    guard let member = awaited(beside: holders, layout).first,
+      let host = layout.members.first(where: { $0.member == member })?.host
+    else { return }
+    layouts.noteMissedSpread(to: host)
+  }
 
-  private func awaited(beside holders: [Member]) -> [Member] {
-    let layouts = coordinator.acceptors.layouts
-    guard Instant.now < deadline, layouts.epoch(of: key.slot.group) == layout.groups[key.slot.group].epoch else {
-      return []
+  /// False if there is nothing to wait for.
+  nonisolated(nonsending) private func askForRepair(_ layout: Layout) async -> Bool {
+    guard case .accept(let ballot, _) = request else { return false }
+    let reached = layouts.reachedMembers(of: layout)
+    let voters = layout.view(of: key.slot).voters.filter(reached.answering.contains)
+    var (holders, isStale) = ([Member](), false)
+    for (member, reply) in await coordinator.answers(to: .read, key, of: voters, layout) {
+      switch reply {
+      case .answer(.holds(let state), _) where state.ballot >= ballot && state.held?.hasBytes == true:
+        holders.append(member)
+      case .staleLayout, .aside: isStale = true
+      case .answer, .silence: break
+      }
     }
-    return layout.owners(of: key.slot, apartFrom: holders).filter { !layouts.isSilent($0) }
+    guard let member = awaited(beside: holders, layout).first(where: reached.writable.contains) else {
+      return holders.isEmpty && isStale
+    }
+    _ = await coordinator.acceptors.peers.ask(.look(key), of: member, layouts.current.value)
+    return true
+  }
+
+  private var layouts: LayoutStore { coordinator.acceptors.layouts }
+  private var accepting: [Member] { answers.filter { $0.value == .done }.map(\.key) }
+  private var lacking: [Member] { awaited(beside: accepting, layout) }
+
+  private func awaited(beside holders: [Member], _ layout: Layout) -> [Member] {
+    layout.owners(of: key.slot, apartFrom: holders).filter { !layouts.isSilent($0) }
   }
 }
