@@ -27,6 +27,11 @@ extension Layout {
   /// Whether values have several copies, or are to have.
   package var hasCopies: Bool { current.copies > 1 || next.map { $0.copies > 1 } ?? false }
 
+  /// Whether some values may have lost most of their copies, while others have not.
+  package var hasLastCopies: Bool {
+    current.copies > 2 && lost.count > 1 && !current.surelyKeepsMajorities(without: lost)
+  }
+
   /// Those that answer for a slot's keys, the one that is to be asked first in front. Where there are copies all who vote do;
   /// otherwise the host with the only copy.
   package func coordinators(of slot: Slot) -> [LayoutMember] {

@@ -81,13 +81,18 @@ package struct LayoutPlan: Sendable {
     let blocked = BlockedMoves(layout, all)
     if needsDetour(layout, blocked) { return layout.reversing(refusing: .detour, proposal: ballot) }
     if !blocked.toSetBack.isEmpty { return layout.cancelling(blocked.toSetBack, proposal: ballot) }
-    let room = (layout.hasCopies ? Self.copiedFactor * movingMax : movingMax) - moving.count + blocked.moving.count
+    let room = movingCountMax(layout) - moving.count + blocked.moving.count
     guard room > 0 else { return nil }
     let leaving = blocked.next(of: old, countMax: room)
     if !leaving.isEmpty { return layout.moving(leaving, proposal: ballot) }
     // Those whose owners stay have nothing to move, and go last, all at once.
     if !old.isEmpty, blocked.isEmpty { return layout.moving(old, proposal: ballot) }
     return old.isEmpty && moving.isEmpty && isSwept(layout) ? layout.finished(proposal: ballot) : nil
+  }
+
+  /// Last copies lie in all groups, and a next owner can fetch them only from groups that move.
+  private func movingCountMax(_ layout: Layout) -> Int {
+    layout.hasLastCopies ? layout.groups.count : layout.hasCopies ? Self.copiedFactor * movingMax : movingMax
   }
 
   /// Whether every host has asked the new owners about what lies on its disk. Until then these remember what was deleted;

@@ -8,6 +8,8 @@ final class GroupClaims: Sendable {
   /// What came of trying to bring a group.
   enum Attempt: Sendable {
     case arrived
+    /// Only its last copies were asked for.
+    case rescued
     case staleLayout
     case obstructed
   }
@@ -26,6 +28,8 @@ final class GroupClaims: Sendable {
   private struct State {
     var taken: Set<UInt8> = []
     var retries: [UInt8: Retry] = [:]
+    /// The epoch at which the last copies of each group were fetched.
+    var rescuedEpochs: [UInt8: UInt64] = [:]
   }
 
   private let state = Mutex(State())
@@ -43,6 +47,8 @@ final class GroupClaims: Sendable {
     }
   }
 
+  func isRescued(_ goal: SyncedGroup) -> Bool { state.withLock { $0.rescuedEpochs[goal.group] == goal.epoch } }
+
   /// When the next group that was still waiting at that time may be tried again.
   func nextRetry(after time: Instant) -> Instant? {
     state.withLock { $0.retries.values.map(\.due).filter { $0 > time }.min() }
@@ -55,6 +61,7 @@ final class GroupClaims: Sendable {
       let pause: Duration
       switch attempt {
       case .arrived: return
+      case .rescued: return state.rescuedEpochs[goal.group] = goal.epoch
       case .staleLayout: pause = min(before.map { $0 * 2 } ?? Self.quickRetryPause, Self.retryPause)
       case .obstructed: pause = Self.retryPause
       }

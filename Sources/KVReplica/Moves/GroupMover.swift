@@ -35,7 +35,7 @@ struct GroupMover: Worker {
     var (hasNews, now) = (await layouts.reviewShortage(), Instant.now)
     while !Task.isCancelled, let layout = layouts.known, layout.next != nil,
       let member = layouts.current.value.topology.ownMember,
-      let goal = claims.take(from: layouts.awaitedGroups(layout), at: now)
+      let goal = claims.take(from: goals(layout), at: now)
     {
       let attempt = await attempt(goal, member, layout)
       now = .now
@@ -48,7 +48,14 @@ struct GroupMover: Worker {
     if layouts.lacksRoom { pace = min(pace, Self.shortagePace) }
   }
 
+  /// The last copies of all groups come before any other value.
+  private func goals(_ layout: Layout) -> [SyncedGroup] {
+    let awaited = layouts.awaitedGroups(layout)
+    return awaited.filter { !claims.isRescued($0) } + awaited.filter(claims.isRescued)
+  }
+
   private func attempt(_ goal: SyncedGroup, _ member: Member, _ layout: Layout) async -> GroupClaims.Attempt {
+    if layout.hasLastCopies, !claims.isRescued(goal) { return await rescue(Int(goal.group), to: member, layout) }
     let (group, began, roomBytes) = (Int(goal.group), Instant.now, await layouts.store.roomBytes() ?? 0)
     do throws(MoveObstacle) {
       try await bring(group, to: member, layout)
@@ -65,11 +72,21 @@ struct GroupMover: Worker {
     }
   }
 
+  /// Brings only the last copies of a group. An obstacle that lasts is left to the attempt at the whole group, which reports it.
+  private func rescue(_ group: Int, to member: Member, _ layout: Layout) async -> GroupClaims.Attempt {
+    do throws(MoveObstacle) { try await bring(group, to: member, layout, only: \.mayBeLastCopy) } catch {
+      if case .staleLayout = error { return .staleLayout }
+    }
+    return .rescued
+  }
+
   /// Finds out what the present owners have decided, and takes that over. The floors of what they may have forgotten stay
   /// theirs: who becomes an owner begins with nothing, under an epoch of which nothing that was asked earlier is a part, so
   /// that no ACCEPT or LEARN from before a deletion that they have forgotten reaches it. What can reach it was asked under
   /// this epoch, of owners who hold the deletion still, or whose floor is above it.
-  private func bring(_ group: Int, to member: Member, _ layout: Layout) async throws(MoveObstacle) {
+  private func bring(
+    _ group: Int, to member: Member, _ layout: Layout, only isWanted: (GroupSurvey.Finding) -> Bool = { _ in true }
+  ) async throws(MoveObstacle) {
     var survey = GroupSurvey(of: group, for: member, layout) { $0.slot }
     var isOutdated = false
     let answering = layouts.reachedMembers(of: layout).answering
@@ -89,7 +106,7 @@ struct GroupMover: Worker {
           default: survey.fall(silent: source)
           }
         }
-      case .take(let findings): try await take(findings, layout)
+      case .take(let findings): try await take(findings.filter(isWanted), layout)
       // The newer layout soon reaches both hosts.
       case .stuck where isOutdated: throw .staleLayout
       case .stuck(let silent):
@@ -124,7 +141,7 @@ struct GroupMover: Worker {
 
   /// Takes over some keys, a few at a time. Begins no more once one cannot be had.
   private func take(_ findings: [GroupSurvey.Finding], _ layout: Layout) async throws(MoveObstacle) {
-    var rest = (findings.filter(\.mayBeLastCopy) + findings.filter { !$0.mayBeLastCopy })[...]
+    var rest = findings[...]
     let obstacle = await withTaskGroup(of: MoveObstacle?.self) { group in
       func begin() {
         guard let finding = rest.popFirst() else { return }
