@@ -33,6 +33,7 @@ package final class Store: Sendable {
   /// Why bytes in the staging area are still needed.
   package let uploadUses = UploadUses()
   package let readFailures = ReadFailures()
+  package let vanishedValues = VanishedValues()
   /// What readers can see and the disk may not have yet.
   let pendingSyncs = PendingSyncs()
   /// Where calls may block on the disk; nil if the thread that calls may as well wait.

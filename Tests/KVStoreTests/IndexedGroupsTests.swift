@@ -220,4 +220,14 @@ import Testing
     try index.replaceFile("clean", by: "new", Array("kvnode index 2 \(String(repeating: "0", count: 64))\n".utf8))
     #expect(try StoreFixture(directory).store.index.state.withLock { $0.listedGroupCount } == 0)
   }
+
+  @Test func anAuditThatIsRequestedAmidAnotherFollowsIt() async throws {
+    let store = try await filled().store
+    for isRequested in [true, false] {
+      try store.beginIndexAudit()
+      if isRequested { try IndexPlace.requestAudit(in: store.dataDirectory.root) }
+      try store.endIndexAudit()
+      #expect(store.needsIndexAudit == isRequested)
+    }
+  }
 }

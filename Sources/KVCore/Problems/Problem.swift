@@ -21,6 +21,7 @@ package struct Problem: Equatable, Sendable {
     case writesSlowed = "writes_slowed"
     case unreadableFiles = "unreadable_files"
     case indexFailed = "index_failed"
+    case valuesVanished = "values_vanished"
     case partsMissing = "parts_missing"
     case copiesMissing = "copies_missing"
     case copiesInOnePlace = "copies_in_one_place"

@@ -62,6 +62,7 @@ struct Notices: Sendable {
       progress()?.problem,
       lacking > 0 ? Problem(.partsMissing, figures: ["count": lacking, "limit": PartsReport.gapsMax]) : nil,
       (isHealthy() ? store.index.lastingFailure : nil).map { Problem(.indexFailed, "the index cannot be made: \($0)") },
+      store.vanishedValues.problem,
       Self.counting(.quarantined, store.quarantinedCount),
       (store.index.unreadable.text ?? store.readFailures.text).map { Problem(.unreadableFiles, $0) },
     ]

@@ -9,6 +9,8 @@ import Logging
 struct IndexKeeper: Worker {
   /// How long after a failure, or after one that was mended, it is tried again.
   private static let retryPause = Geometry.period(seconds: 60)
+  /// A full disk cannot record its audit, and must not be audited all the time.
+  private static let unrecordedAuditPause = Geometry.period(seconds: 86_400)
   /// A comparison for which nothing waits takes a tenth of the time.
   private static let restFactor = 9
 
@@ -51,6 +53,7 @@ struct IndexKeeper: Worker {
     guard Instant.now >= nextAudit else { return }
     nextAudit = .after(Self.idlePace)
     guard store.needsIndexAudit else { return }
+    let isBegun = (try? store.beginIndexAudit()) != nil
     for group in ValuePath.shards.indices {
       let began = Instant.now
       do throws(SystemError) { report(vanished: try store.auditIndex(of: group)) } catch {
@@ -61,8 +64,7 @@ struct IndexKeeper: Worker {
       }
       await keepUp()
     }
-    // A full disk must not be audited all the time.
-    if (try? store.endIndexAudit()) == nil { nextAudit = .after(Self.retryPause * 1440) }
+    if !isBegun || (try? store.endIndexAudit()) == nil { nextAudit = .after(Self.unrecordedAuditPause) }
   }
 
   private func report(vanished keys: [Key]) {

@@ -35,9 +35,15 @@ final class IndexPlace: Sendable {
 
   var isAudited: Bool { (try? directory.contents(of: Self.auditName, bytesMax: 256)) == auditText }
 
+  /// Leaves an empty note, which a request during the audit removes.
+  func beginAudit() throws(SystemError) {
+    _ = try directory.removeFile(Self.auditName)
+    _ = try directory.createFile(Self.auditName)
+  }
+
   /// It is not synced: a power cut makes it void anyway.
   func noteAudited() throws(SystemError) {
-    _ = try directory.removeFile(Self.auditName)
+    guard try directory.removeFile(Self.auditName) else { return }
     let file = try directory.createFile(Self.auditName)
     try auditText.withBytes { bytes throws(SystemError) in try file.write(bytes, at: 0) }
   }

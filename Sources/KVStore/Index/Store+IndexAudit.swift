@@ -9,7 +9,9 @@ extension Store {
   /// Whether the file system was mounted again since the last audit, or a check has asked for one.
   package var needsIndexAudit: Bool { index.place?.isAudited == false && !index.needsBuilding }
 
-  /// Records that all groups were audited.
+  package func beginIndexAudit() throws(SystemError) { try index.place?.beginAudit() }
+
+  /// Records that all groups were audited, unless another audit was requested meanwhile.
   package func endIndexAudit() throws(SystemError) { try index.place?.noteAudited() }
 
   /// Corrects a group, or fails the map if that contradicts itself. Returns the keys whose files have vanished.
@@ -18,9 +20,8 @@ extension Store {
       return []
     }
     let differing = indexed.symmetricDifference(try walkKeys(of: group) { _ in true })
-    // The node itself may have changed some meanwhile.
-    updateIndex()
-    let vanished = differing.filter { indexed.contains($0) && isIndexed($0) }
+    let vanished = differing.filter { indexed.contains($0) && hasVanished($0) }
+    for key in vanished { noteVanished(key) }
     for key in differing { noteChange(of: key) }
     if !differing.isEmpty { try count(shard: group) }
     return Array(vanished)
@@ -28,10 +29,26 @@ extension Store {
 
   /// Corrects the index if it lists a key for which a reader has found no value.
   func noteAbsence(of key: Key) {
-    guard isIndexed(key), index.state.withLock({ $0.changes.keys[key] == nil }) else { return }
+    guard isIndexed(key), !awaitsIndexing(key) else { return }
+    // At other times, the administrator has removed the file.
+    if needsIndexAudit, hasVanished(key) { noteVanished(key) }
     noteChange(of: key)
     usage.noteGuess(shard: key.slot.group)
   }
+
+  /// Whether the index lists a key without a file, and no change by the node itself explains that.
+  private func hasVanished(_ key: Key) -> Bool {
+    let isAbsent = {
+      self.locks.withLock(for: key) { if case .held(nil)? = try? self.recorded(key) { true } else { false } }
+    }
+    guard isAbsent() else { return false }
+    updateIndex()
+    return isIndexed(key) && isAbsent() && !awaitsIndexing(key)
+  }
+
+  private func noteVanished(_ key: Key) { if !hasCopies.load(ordering: .relaxed) { vanishedValues.add(key) } }
+
+  private func awaitsIndexing(_ key: Key) -> Bool { index.state.withLock { $0.changes.keys[key] != nil } }
 
   private func isIndexed(_ key: Key) -> Bool {
     index.use { map throws(SystemError) in
