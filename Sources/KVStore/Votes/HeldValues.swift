@@ -152,6 +152,7 @@ extension Store {
     let attribute = ValueAttribute(
       valueBytes: label?.valueBytes ?? status.byteCount, committedAtNanoseconds: status.modifiedAtNanoseconds,
       checksum: checksum, upload: upload, ballot: ballot)
+    if isOpenedReadOnly { return AcceptedVersion(attribute, status, label) }
     let recovered = try ValueFields.recovered(from: file, status, label)
     do throws(SystemError) {
       // First: with its attribute, a file is no longer looked at for whether it is a list.

@@ -122,7 +122,10 @@ extension Store {
       return try StoredValue.read(file, status)
     }
     if let value = try openFieldsUpload(upload, of: key) { return value }
-    guard let value = try open(key), value.attribute?.upload == upload else { return nil }
+    guard let value = try open(key) else { return nil }
+    // A read-only disk cannot give a file its attribute.
+    let found = value.attribute?.upload ?? (isOpenedReadOnly ? versions(ofUnrecorded: value.status).0 : nil)
+    guard found == upload else { return nil }
     return value
   }
 }
