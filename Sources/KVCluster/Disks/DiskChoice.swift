@@ -166,11 +166,10 @@ extension LayoutPlan {
       && hello(member.host)?.overdue.contains(member.diskNumber) == true
   }
 
-  /// Whether a change is stuck for want of room, and there is a new disk, which only the next change can take.
+  /// Whether a change is stuck for want of room or of a lost disk, and there is a new disk, which only the next change can take.
   func needsDetour(_ layout: Layout, _ blocked: BlockedMoves) -> Bool {
-    !blocked.isEmpty && layout.refused == nil && (layout.hasCopies || !layout.leadsAway)
-      && hasWaitingDisk(layout)
-      && !blocked.stoppingNames.isEmpty
+    guard layout.refused == nil, layout.hasCopies || !layout.leadsAway, hasWaitingDisk(layout) else { return false }
+    return !blocked.stoppingNames.isEmpty || layout.hasCopies && isImpassable(layout)
   }
 
   private func hasWaitingDisk(_ layout: Layout) -> Bool {
