@@ -40,6 +40,29 @@ struct DiskChoice {
     guard let layout else { return }
     dropLeaving(layout)
     giveUpOverdue(layout)
+    try checkWritable(layout)
+    try checkRoomForHosts(layout)
+  }
+
+  /// A change could not end if read-only disks were needed for a majority of the next owners.
+  private func checkWritable(_ layout: Layout) throws(LayoutPlan.Obstacle) {
+    let readOnly = plan.readOnlyDisks(of: layout)
+    guard !readOnly.isEmpty, chosen != layout.current.hostDisks || wish != layout.current.wish else { return }
+    let staying = layout.current.members.filter { $0.diskNumber > 0 && !isReplaced($0) }
+    let names = staying.filter { readOnly.contains($0.member) }.map(\.name)
+    let idle = staying.filter { readOnly.contains($0.member) || plan.hello($0.name) == nil }.map(\.member)
+    guard !names.isEmpty, !layout.current.surelyKeepsMajorities(without: Set(idle)) else { return }
+    throw .init(
+      text: hindrance ?? "no change can end while \(LayoutPlan.listing(names)) cannot write: run kvctl disk remove")
+  }
+
+  /// Other changes of the hosts bring room, and may begin on full disks.
+  private func checkRoomForHosts(_ layout: Layout) throws(LayoutPlan.Obstacle) {
+    let present = layout.current.wish
+    // An only copy that is lost needs no room.
+    let isShrinking = wish.names.count < present.names.count && (layout.hasCopies || layout.lost.isEmpty)
+    guard isShrinking || wish.copies > present.copies, let reason = lackOfRoom(layout) else { return }
+    throw .init(text: "\(reason); or take the change back", cause: .moveBlocked)
   }
 
   private var storingCount: Int { chosen.reduce(0) { $0 + $1.storingCount } }

@@ -190,6 +190,11 @@ package struct LayoutPlan: Sendable {
     return layout.lost.union(layout.members.filter { !staying.contains($0.member) && isGone($0, layout) }.map(\.member))
   }
 
+  /// The disks that are open only as sources. They cannot even record their start.
+  package func readOnlyDisks(of layout: Layout) -> Set<Member> {
+    Set(all.filter { $0.isUnwritable && $0.history == .unrecorded }.compactMap { layout.member(of: $0.disk) })
+  }
+
   private static let namesMax = 8
 
   static func listing(_ names: [String]) -> String {

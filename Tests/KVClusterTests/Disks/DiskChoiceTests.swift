@@ -52,6 +52,21 @@ import Testing
     #expect(found == [outcome])
   }
 
+  @Test func readOnlyDisksWithOnlyCopiesLeaveTogether() throws {
+    func remove(_ numbers: Set<Int>) throws -> [String] {
+      try leaving([3], copies: 1) {
+        for name in ["h0/1", "h0/2"] {
+          $0.hellos[name]?.isUnwritable = true
+          $0.hellos[name]?.history = .unrecorded
+        }
+        $0.hellos["h0"]?.leaving.formUnion(numbers)
+      }
+    }
+    let obstacle = #expect(throws: LayoutPlan.Obstacle.self) { try remove([1]) }
+    #expect(obstacle?.text.contains("h0/2 cannot write") == true)
+    #expect(try remove([1, 2]) == ["h0/1", "h0/2"])
+  }
+
   @Test func theOnlyCopyLeavesOnlyADiskThatAnswers() throws {
     #expect(try leaving([2], copies: 1) { $0.hellos["h0"]?.leaving = [0, 2] } == ["h0/2"])
     let found = try leaving([2], copies: 1) {
