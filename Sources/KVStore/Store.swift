@@ -222,6 +222,9 @@ package final class Store: Sendable {
   /// Whether the store was opened on a read-only file system. It then only serves its values, to clients and to their next owners.
   package var isOpenedReadOnly: Bool { dataDirectory.isReadOnly }
 
+  /// Frees the room that the index of a read-only store takes elsewhere.
+  package func discardTemporaryIndex() { if isOpenedReadOnly { try? index.place?.removeMap() } }
+
   /// Why the store takes no changes, if it does not.
   package var readOnlyReason: String? { syncs.failedReason }
 

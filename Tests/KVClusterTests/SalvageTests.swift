@@ -7,7 +7,7 @@ import Testing
   private let view = View(epoch: 2, owners: [1, 2, 3].map(Member.init), nextOwners: [4, 2, 3].map(Member.init))
 
   /// Each member holds the version of that number: none for 0, and without its bytes if negative.
-  private func salvage(_ held: [UInt16: Int], unreadable: [UInt16] = [], departed: [UInt16] = []) -> Salvage? {
+  private func states(_ held: [UInt16: Int]) -> [Member: AcceptorState] {
     let states = held.map { member, number in
       let counter = UInt64(abs(number))
       let value = ValueVersion(
@@ -17,8 +17,12 @@ import Testing
         ballot: Ballot(counter: counter, member: Member(1)), descriptor: value, hasBytes: number > 0)
       return (Member(member), AcceptorState(held: number == 0 ? nil : version, floor: .none))
     }
-    return Salvage(
-      view, states: Dictionary(uniqueKeysWithValues: states), unreadable: Set(unreadable.map(Member.init)),
+    return Dictionary(uniqueKeysWithValues: states)
+  }
+
+  private func salvage(_ held: [UInt16: Int], unreadable: [UInt16] = [], departed: [UInt16] = []) -> Salvage? {
+    Salvage(
+      view, states: states(held), unreadable: Set(unreadable.map(Member.init)),
       departed: Set(departed.map(Member.init)))
   }
 
@@ -39,6 +43,14 @@ import Testing
   @Test func takesTheLatestCopyThatIsLeft() {
     #expect(salvage([3: 5, 4: 0], unreadable: [2], departed: [1])?.holders == [Member(3)])
     #expect(salvage([3: 4, 4: 5], unreadable: [2], departed: [1])?.holders == [Member(4)])
+  }
+
+  @Test func readOnlyOwnersGiveTheLatestIntactVersionOfAQuorum() {
+    let salvage = { Salvage(view, states: states($0), readOnly: [Member(1)]) }
+    #expect(salvage([1: 5, 2: 4, 4: 0])?.holders == [Member(1)])
+    #expect(salvage([1: 5, 4: 0]) == nil)
+    #expect(salvage([1: 5, 2: 4, 3: 4]) == nil)
+    #expect(salvage([1: -5, 2: 4]) == nil)
   }
 
   @Test func movesAMarkIfNoCopyIsIntact() throws {

@@ -156,7 +156,7 @@ package struct LayoutPlan: Sendable {
     let epoch = layout.groups[group].epoch
     let synced = all.filter { $0.synced.contains(SyncedGroup(group: UInt8(group), epoch: epoch)) }
       .compactMap { layout.member(of: $0.disk) }
-    let absent = layout.members.filter { isGone($0, layout) }.map(\.member)
+    let absent = layout.members.filter { isGone($0, layout) }.map(\.member) + readOnlyDisks(of: layout)
     return GroupChange(of: group, layout).isComplete(at: synced, absent: absent)
   }
 

@@ -24,4 +24,14 @@ package struct Salvage: Equatable, Sendable {
     guard isChosen || (canVote ? version != nil && isLost : !holders.isEmpty || isLost) else { return nil }
     (self.version, self.holders) = (version, holders)
   }
+
+  /// For owners of which a quorum answers, but too few can write. No round can choose anything later than what they hold.
+  package init?(_ view: View, states: [Member: AcceptorState], readOnly: Set<Member>) {
+    guard view.isQuorum(of: view.owners, where: { states[$0] != nil }),
+      !view.isQuorum(of: view.owners, where: { states[$0] != nil && !readOnly.contains($0) }),
+      let latest = states.values.compactMap(\.held).max(by: { $0.ballot < $1.ballot })
+    else { return nil }
+    (version, holders) = (latest, states.filter { $1.hasBytes(of: latest.descriptor) }.keys.sorted())
+    if holders.isEmpty { return nil }
+  }
 }

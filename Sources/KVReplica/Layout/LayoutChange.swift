@@ -34,9 +34,9 @@ extension LayoutStore {
     }
   }
 
-  /// Adopts the host's layout. A disk that was read-only may have handed its only copies over without a record of that.
+  /// Adopts the host's layout. A disk that was read-only may have handed its copies over without a record of that.
   package func catchUpWithHost() async {
-    if known?.current.copies == 1, let layout = host?.known { await learn(layout) }
+    if known != nil, let layout = host?.known { await learn(layout) }
   }
 
   /// Whether the node may follow a layout that its disk cannot record. A data directory without values only relays by it. A disk

@@ -84,6 +84,14 @@ extension LayoutStore {
     return (Set(answering.map(\.member)), Set(writable.map(\.member)))
   }
 
+  /// Whether some values would lack a quorum of working disks without the disk of that name.
+  package func dependsOnDisk(named name: String) -> Bool {
+    guard let known else { return false }
+    if known.current.copies == 1 { return true }
+    let others = silentMembers(of: known).union(plan.readOnlyDisks(of: known))
+    return known.members.contains { $0.name == name && !known.canSpare($0.member, along: others) }
+  }
+
   /// Nil unless writes succeed with all their copies on this host, or in its zone.
   package var spreadProblem: Problem? {
     guard let known, known.current.hasMajorityInOnePlace, isCompared else { return nil }

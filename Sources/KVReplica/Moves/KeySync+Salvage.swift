@@ -12,9 +12,7 @@ extension KeySync {
       return error.isDiskFault && store.readFailures.isBad(key) && layout.view(of: key.slot).nextOwners?.count != 1
     }
     guard let salvage = await selectSalvage(finding, layout) else { return false }
-    var version =
-      salvage.version
-      ?? AcceptedVersion(ballot: Ballot(counter: 1, member: Member(0)), descriptor: .unknown, hasBytes: false)
+    var version = salvage.version ?? .unknown
     version.hasBytes = !salvage.holders.isEmpty
     let bytes = await bring(HeldKey(key, version), from: salvage.holders)
     let group = key.slot.group
@@ -32,7 +30,10 @@ extension KeySync {
     for (member, reply) in await coordinator.answers(to: .read, finding.key, of: view.voters, layout) {
       if case .answer(.holds(let state), member) = reply { states[member] = state }
     }
-    return Salvage(
-      view, states: states, unreadable: unreadable, departed: acceptors.layouts.plan.departed(from: layout))
+    // Without this disk's answer, a mark could replace its intact bytes.
+    guard let own = acceptors.layouts.current.value.topology.ownMember, states[own] != nil else { return nil }
+    let plan = acceptors.layouts.plan
+    return Salvage(view, states: states, readOnly: plan.readOnlyDisks(of: layout))
+      ?? Salvage(view, states: states, unreadable: unreadable, departed: plan.departed(from: layout))
   }
 }

@@ -76,7 +76,7 @@ struct NodeParts: Sendable {
     (dataPath, stateDirectory) = (configuration.dataDirectory, host.stateDirectory.map { "\($0)/disk-\(diskID)" })
     store = try Self.store(
       configuration, stateDirectory, executors, host.store.clock, keptOpenMax: budget.keptOpenMax / 8,
-      readOnlyIndexPath: host.replica.layouts.known?.current.copies == 1
+      readOnlyIndexPath: host.replica.layouts.dependsOnDisk(named: configuration.nodeName)
         ? stateDirectory ?? "\(host.dataPath)/disk-\(diskID)" : nil)
     let current = CurrentCluster(Cluster(configuration))
     self.current = current

@@ -118,7 +118,8 @@ struct ReplicatedValues: Sendable {
       let stamp = try await own.store.stamp()
       return VersionID(member: stamp.member, counter: stamp.counter)
     } catch {
-      throw .refused(StoreError.failed(error).failure(request.operation, request.key))
+      // Nothing was done, so the host that has relayed the request may ask the next owner.
+      throw .refused(StoreError.failed(error).failure(request.operation, request.key).withNothingWritten)
     }
   }
 

@@ -116,6 +116,7 @@ final class DiskRun: Sendable {
     state.withLock { if case .opening = $0.phase { $0.phase = .open(node) } }
     await node.parts.work(node.requests.values, node.selfCheck, and: [])
     state.withLock { $0.failedSync = node.parts.store.readOnlyReason }
+    defer { node.parts.store.discardTemporaryIndex() }
     switch state.withLock({ $0.ending }) {
     case .abrupt: break
     case .emptied: node.parts.store.discardAllStaged()

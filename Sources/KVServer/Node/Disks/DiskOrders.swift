@@ -30,10 +30,7 @@ extension DiskKeeper {
   private mutating func remove(_ number: Int) async throws(Failure) -> String {
     if table.entries[number]?.role == .storing {
       try checkOthersSuffice(without: number)
-      if members.newest?.current.copies == 1, let run = runs[number], run.node?.parts.store.isOpenedReadOnly == false {
-        await reopen([run.device])
-        judge()
-      }
+      _ = await openAsSource(number)
       if number > 0, working[number] == nil { try checkCopies(of: number) }
       table.entries[number]?.role = .leaving
     }
@@ -48,9 +45,25 @@ extension DiskKeeper {
     guard number > 0, outages[number] != nil || table.entries[number]?.role == .removed else {
       throw Self.refusal("\(name(number)) works: add the new disk, then remove this one")
     }
+    guard await !openAsSource(number) else {
+      throw Self.refusal(
+        "\(name(number)) can still be read, and its values are needed: add the new disk, then remove this one")
+    }
     try checkCopies(of: number)
     let found = try await open(path, .replace(number))
     guard found == number else { throw Self.refusal("\(Self.shown(path)) is \(name(found)) already") }
+  }
+
+  /// Tries a failed disk again if its values are needed. True if it is open for reading only.
+  private mutating func openAsSource(_ number: Int) async -> Bool {
+    guard let entry = table.entries[number], entry.role != .removed,
+      host.replica.layouts.dependsOnDisk(named: name(number))
+    else { return false }
+    if runs[number]?.node?.parts.store.isOpenedReadOnly != true {
+      await reopen(matching.filter { $0.path == entry.path && $0.source == entry.device }.map(\.device))
+      judge()
+    }
+    return runs[number]?.node?.parts.store.isOpenedReadOnly == true
   }
 
   /// The number of the disk that is open at a path, if need be from now on.
@@ -104,7 +117,7 @@ extension DiskKeeper {
       layout.hasCopies && silent.contains($0.member) && !layout.lost.contains($0.member)
     }
     throw Self.refusal(
-      "too few other disks that answer have the values of \(name(number)): bring disks back (a reload tries them again), or give up what was on them "
+      "too few other disks that answer have the values of \(name(number)): bring disks back, even read-only (a reload tries them again), or give up what was on them "
         + "(\(Layout.forceCommand(givingUp: [name(number)] + others.map(\.name))))")
   }
 
