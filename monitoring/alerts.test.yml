@@ -92,8 +92,8 @@ tests:
               summary: "The values of node1 have not been compared with their checksums for two weeks."
   - interval: 1m
     input_series:
-      - {series: 'kvnode_settings_info{job="kvnode",instance="node1",security="aa",all="bb"}', values: '1x9'}
-      - {series: 'kvnode_settings_info{job="kvnode",instance="node2",security="cc",all="dd"}', values: '1x9'}
+      - {series: 'kvnode_settings_info{job="kvnode",instance="node1",security="aa",all="bb"}', values: '1x69'}
+      - {series: 'kvnode_settings_info{job="kvnode",instance="node2",security="cc",all="dd"}', values: '1x69'}
       - {series: 'kvnode_problem{instance="node1",code="stalled",severity="warning"}', values: '1x9'}
       - {series: 'kvnode_problem{instance="node1",code="disk_down",severity="critical"}', values: '1x9'}
       - {series: 'kvnode_problem{instance="node2",code="file_system_unfit",severity="note"}', values: '1x9'}
@@ -104,6 +104,12 @@ tests:
           - exp_labels: {severity: critical, job: kvnode}
             exp_annotations:
               summary: "The hosts' settings about access differ, so one may admit clients that the others refuse."
+      - alertname: KvnodeSettingsDiffer
+        eval_time: 61m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kvnode}
+            exp_annotations:
+              summary: "Settings that should be the same differ between the hosts; kvctl status names them."
       - alertname: KvnodeProblem
         eval_time: 6m
         exp_alerts:

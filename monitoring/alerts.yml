@@ -53,6 +53,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The hosts' settings about access differ, so one may admit clients that the others refuse."
+      - alert: KvnodeSettingsDiffer
+        expr: count by (job) (count by (job, all) (kvnode_settings_info)) > 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Settings that should be the same differ between the hosts; kvctl status names them."
       # Every warning of a node that has no alert of its own, also those of later releases.
       - alert: KvnodeProblem
         expr: >-
