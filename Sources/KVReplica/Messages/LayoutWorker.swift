@@ -33,10 +33,9 @@ struct LayoutWorker: Worker {
     hasSkippedBallots = false
     guard layouts.mayVote else { return }
     // A further disk proposes only while its host's data directory cannot: it fails, or is no member, as after a new system.
-    let host = proposer.peerRequests.host.layouts
-    isSpare =
-      layouts.isFurtherDisk
-      && (layouts.known == nil || host.current.value.topology.ownMember != nil && !host.isUnwritable)
+    if let host = layouts.host {
+      isSpare = layouts.known == nil || host.current.value.topology.ownMember != nil && !host.isUnwritable
+    }
     if isSpare { return }
     let plan = layouts.plan
     guard let known = layouts.known else {

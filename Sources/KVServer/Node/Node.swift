@@ -160,7 +160,7 @@ package final class Node: Sendable {
   /// The node's values.
   package var store: Store { parts.store }
 
-  /// Carries out what `kvctl disk` or `kvctl layout` asks for, and says what came of it.
+  /// Carries out what `kvctl disk` or `kvctl layout` asks for, and returns the text that it prints.
   package func take(_ order: Order) async throws(Failure) -> String { try await admin.take(order) }
 
   /// Serves the sockets alone, until the process stops.
