@@ -52,6 +52,16 @@ final class Administrator: Sendable {
     await publish(within: 0)
   }
 
+  func change(copies: Int) async {
+    desired.withLock { $0.copies = copies }
+    await publish(within: 0)
+  }
+
+  func remove(_ host: SimulatedHost) async {
+    desired.withLock { $0.members.removeAll { $0 == host.index } }
+    await publish(within: 0)
+  }
+
   func replace(_ host: SimulatedHost, by other: SimulatedHost) async throws {
     desired.withLock { $0.members = $0.members.map { $0 == host.index ? other.index : $0 } }
     await publish(within: 2)

@@ -57,7 +57,9 @@ extension NodeWorld {
   func follow(_ problem: Problem) async throws {
     guard let host = hosts.first(where: { $0.name == problem.host }) else { return }
     let advice = "\(problem.detail) \(problem.wording.remedy)"
-    if advice.contains("kvctl disk replace"), let name = problem.subject {
+    if problem.detail.contains("kvctl disk remove"), problem.disk != nil, let name = problem.subject {
+      await host.order(.remove(disk: name))
+    } else if advice.contains("kvctl disk replace"), let name = problem.subject {
       let refusal = await host.refusal(of: .disk(.replace(disk: name, path: try host.bay.emptyDisk().path)))
       await typeForceCommand(in: refusal ?? "", at: host)
     } else if advice.contains("fsck") {

@@ -8,6 +8,7 @@ extension Story {
     Story("copied-in") { try await $0.copyOldFileIn() },
     Story("bad-sector") { try await $0.repairBadSectors() },
     Story("lost-by-fsck", with: [.kills]) { try await $0.repairAfterFileSystemCheck() },
+    Story("only-copy-lost-by-fsck", with: [.kills, .oneCopy]) { try await $0.reportLossAfterFileSystemCheck() },
     Story("loose-cable", with: [.oneCopy]) { try await $0.moveBesideLooseCable() },
     Story("damaged-move", with: [.oneCopy]) { try await $0.moveDamagedValue() },
   ]
@@ -44,13 +45,25 @@ extension NodeWorld {
     }
   }
 
-  fileprivate func repairAfterFileSystemCheck() async throws {
+  private func loseCopyToFileSystemCheck() async throws {
     let host = try await storeAtRest()[0]
     try await reach("the index will outlive the node") { host.dataDisk.image.inode(at: ["index", "clean"]) != nil }
     try spoil(storyCopies()[0], wholly: true)
     try await checkFileSystems(of: host)
-    try reach("the file is gone", if: storyCopies().count == 2)
+    try reach("the file is gone", if: storyCopies().count == administrator.copies - 1)
+  }
+
+  fileprivate func repairAfterFileSystemCheck() async throws {
+    try await loseCopyToFileSystemCheck()
     try await readAtRest()
+  }
+
+  fileprivate func reportLossAfterFileSystemCheck() async throws {
+    try await loseCopyToFileSystemCheck()
+    await pause(20)
+    guard await !failingProblems().isEmpty else { throw Violation("a value has vanished unreported") }
+    try await storeAtRest()
+    try await followStatus()
   }
 
   /// For a minute no file of the old owner can be read or made, while its directories are still in memory.

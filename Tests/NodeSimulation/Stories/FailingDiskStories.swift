@@ -3,6 +3,7 @@ import KVHTTP
 import KVLinux
 import KVReplica
 import KVServer
+import SimulatedSystem
 import SimulationSupport
 
 extension Story {
@@ -17,7 +18,13 @@ extension Story {
     Story("read-only-system", with: [.readme]) { try await $0.refillBesideReadOnlySystem(afterSeconds: 610) },
     Story("full-and-down") { try await $0.deleteVersionBesideFullAndDeadOwner() },
     Story("two-hosts", with: [.disks], memberCount: 2) { try await $0.writeOverSlowLink() },
+    Story("two-hosts-moving", with: [.disks], memberCount: 2) { try await $0.writeOverSlowLinkAmidMoves() },
+    Story("two-hosts-refusing", with: [.disks], memberCount: 2) { try await $0.writeBesideRefusingHost() },
     Story("standstill") { try await $0.reportStandstill() },
+    Story("standstill-of-move", with: [.oneCopy]) { try await $0.reportStalledChange("a move", failing: .rename) },
+    Story("standstill-of-decision", with: [.oneCopy]) {
+      try await $0.reportStalledChange("a change", failing: .exchange)
+    },
   ]
 }
 
@@ -63,16 +70,17 @@ extension NodeWorld {
     guard statuses.allSatisfy({ $0 == 200 }) else { throw Violation("a pause beside a dead disk fails reads") }
   }
 
-  /// It also has a bad sector, and rot.
+  /// It also has a bad sector, rot, and a file without attributes.
   fileprivate func drainReadOnlyDisk() async throws {
     try await storeAtRest()
     let (host, disk) = try place(of: storyCopies()[0])
-    let keys = (0..<24).map { "bad\($0)" }
+    let keys = (0..<36).map { "bad\($0)" }
     for key in keys { try await ask("PUT", key, Values.bytes(of: 4)) }
     let spoiled = try host.storedFiles().filter { disk.holds($0) && keys.contains("\($0.key)") }
-    try reach("the disk has further values", if: spoiled.count > 1)
+    try reach("the disk has further values", if: spoiled.count > 2)
     try spoil(spoiled[0], wholly: false)
     try flipBit(in: spoiled[1].path)
+    try File(path: spoiled[2].path).removeAttribute(ValueAttribute.name)
     disk.defects.isReadOnly = true
     for _ in 0..<2 {
       host.kill()
@@ -86,6 +94,7 @@ extension NodeWorld {
     try await followStatus()
     _ = host.bay.pull(disk)
     for file in spoiled.prefix(2) { try await ask("GET", "\(file.key)", on: [500]) }
+    try await ask("GET", "\(spoiled[2].key)")
     for key in keys { try await ask("DELETE", key) }
     try await readAtRest()
   }
@@ -122,12 +131,49 @@ extension NodeWorld {
         try await startAll()
         await pause(15)
       }
-      try await ask("PUT", "spread\(number)", Values.bytes(of: number))
-      guard try hosts.allSatisfy({ try $0.storedFiles().contains { $0.content?.bytes == Values.bytes(of: number) } })
-      else {
-        throw Violation("an acknowledged value lies on one host")
-      }
+      guard try await storesOnBothHosts(number) else { throw Violation("an acknowledged value lies on one host") }
     }
+  }
+
+  private func storesOnBothHosts(_ value: Int) async throws -> Bool {
+    try await ask("PUT", "spread\(value)", Values.bytes(of: value))
+    return try hosts.allSatisfy { try $0.storedFiles().contains { $0.content?.bytes == Values.bytes(of: value) } }
+  }
+
+  /// The other host learns of each layout late.
+  fileprivate func writeOverSlowLinkAmidMoves() async throws {
+    network.slowDown(1)
+    try reach("a disk is added", if: await hosts[0].order(.add(path: hosts[0].bay.emptyDisk().path)))
+    let areSpread = await Array(0..<120).concurrentMap(on: .current) { [self] number in
+      await pause(Double(number) / 15)
+      return (try? await storesOnBothHosts(2 * number + 1)) == true
+    }
+    guard !areSpread.contains(false) else { throw Violation("an acknowledged value lies on one host") }
+  }
+
+  /// The other host answers and passes its self-checks, but stores nothing.
+  fileprivate func writeBesideRefusingHost() async throws {
+    for disk in hosts[1].bay.disks { disk.fail(count: .max) { $0.kind == .rename } }
+    var number = 0
+    try await reach("two disks of one host have a value") {
+      number += 1
+      return await client.send("PUT", "spread\(number)", to: 0).outcome == .done
+    }
+    guard await reportsProblem(.copiesInOnePlace) else { throw Violation("a value lies on one host unreported") }
+  }
+
+  /// Values get their names by a rename, and layouts by an exchange.
+  fileprivate func reportStalledChange(_ work: String, failing kind: SimulatedKind) async throws {
+    let old = try await storeAtRest()[0]
+    for host in hosts where host !== old { host.dataDisk.fail(count: .max) { $0.kind == kind } }
+    await administrator.reorder()
+    await pause(340)
+    guard await failingProblems().contains(where: { $0.code == .stalled && $0.reason.hasPrefix("\(work) waits") })
+    else {
+      throw Violation("\(work) stands still, and the status does not say so")
+    }
+    for host in hosts { host.dataDisk.fail(count: 0) { _ in false } }
+    try await readAtRest()
   }
 
   /// A disk passes its self-check, and takes no value.

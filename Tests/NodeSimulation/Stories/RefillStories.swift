@@ -1,0 +1,130 @@
+import KVCore
+import KVLinux
+import KVServer
+import SimulationSupport
+
+extension Story {
+  /// A second fault meets the recovery from a first.
+  static let ofRefills = [
+    Story("last-copies-first", with: [.readme]) { try await $0.refillLastCopiesFirst() },
+    Story("dead-amid-fill", with: [.disks]) { try await $0.replaceDiskThatIsBeingFilled() },
+    Story("read-only-copies", with: [.readme]) { try await $0.refillFromReadOnlyDisks() },
+    Story("removal-without-room", with: [.disks], memberCount: 4) { try await $0.removeHostBesideFullDisks() },
+    Story("votes-without-inodes") { try await $0.readBesideOwnerWithoutInodes() },
+  ]
+}
+
+extension NodeWorld {
+  private func storeKeys(count: Int, value: Int) async throws -> [String] {
+    let keys = (0..<count).map { "refill\($0)" }
+    for key in keys { try await ask("PUT", key, Values.bytes(of: value)) }
+    await pause(2)
+    return keys
+  }
+
+  private func checkAndDelete(_ keys: [String], value: Int) async throws {
+    for key in keys {
+      guard try await ask("GET", key).body == Values.bytes(of: value) else { throw Violation("\(key) has changed") }
+      try await ask("DELETE", key)
+    }
+    try await readAtRest()
+  }
+
+  private func copyCounts(of keys: [String]) throws -> [Int] {
+    let stored = try hosts.flatMap { try $0.storedFiles() }.map { "\($0.key)" }
+    return keys.map { key in stored.count { $0 == key } }
+  }
+
+  private func limitMoves(bytesPerSecond: Int) {
+    for host in hosts { host.take { $0.moveRate = .limited(bytesPerSecond: bytesPerSecond) } }
+  }
+
+  fileprivate func refillLastCopiesFirst() async throws {
+    let keys = try await storeKeys(count: 48, value: 1)
+    limitMoves(bytesPerSecond: 8)
+    try await killDisks(with: copies(of: Key(keys[0].utf8)).prefix(2))
+    let (before, names) = (try copyCounts(of: keys), await failingProblems().compactMap(\.subject))
+    try await reach("both are given up") { await hosts[0].refusal(of: .layout(.force, lost: names)) == nil }
+    try await reach("half of the values with two copies have a third") {
+      try 2 * zip(before, copyCounts(of: keys)).count { $0 == 2 && $1 > 2 } >= before.count { $0 == 2 }
+    }
+    guard try !copyCounts(of: keys).contains(1) else { throw Violation("a last copy waits for other values") }
+    limitMoves(bytesPerSecond: 1 << 20)
+    try await checkAndDelete(keys, value: 1)
+  }
+
+  /// With two copies, no further group can arrive without it.
+  fileprivate func replaceDiskThatIsBeingFilled() async throws {
+    try await awaitChange(at: hosts[0]) { await administrator.change(copies: 2) }
+    let keys = try await storeKeys(count: 32, value: 1)
+    limitMoves(bytesPerSecond: 2)
+    let (host, disk) = (hosts[2], try hosts[2].bay.emptyDisk())
+    await host.order(.add(path: disk.path))
+    try await reach("it has some values") { try host.storedFiles().count(where: disk.holds) > 1 }
+    try await killDisks(with: host.storedFiles().filter(disk.holds).prefix(1))
+    limitMoves(bytesPerSecond: 1 << 20)
+    // Its host hears of the loss, and gets the replacement, before it can ask for the way back.
+    try await reach("it is given up") { await host.refusal(of: .layout(.force, lost: ["\(host.name)/3"])) == nil }
+    network.isolate(host.index, true)
+    try reach("it is replaced", if: await host.order(.replace(disk: disk.path, path: host.bay.emptyDisk().path)))
+    network.isolate(host.index, false)
+    try await followStatus()
+    try await checkAndDelete(keys, value: 1)
+  }
+
+  /// Of a key's three disks, one turns read-only before the last write, one after it, and the third dies.
+  fileprivate func refillFromReadOnlyDisks() async throws {
+    try await storeAtRest()
+    let (keys, copies) = (try await storeKeys(count: 8, value: 1), try storyCopies())
+    let disks = try copies.map { try place(of: $0).disk }
+    disks[0].defects.isReadOnly = true
+    try await reach("it misses a write") { await workload.write(.put, Self.storyKey, at: 0, isLarge: true) == .done }
+    disks[1].defects.isReadOnly = true
+    _ = hosts[2].bay.pull(disks[2])
+    await pause(30)
+    try await followStatus()
+    for (host, disk) in zip(hosts, disks.prefix(2)) { _ = host.bay.pull(disk) }
+    try await checkAndDelete(keys, value: 1)
+  }
+
+  fileprivate func removeHostBesideFullDisks() async throws {
+    let keys = try await storeKeys(count: 8, value: 1)
+    hosts[0].setFull(true)
+    await pause(8)
+    let version = await client.status(of: 0)?.layout
+    await administrator.remove(hosts[3])
+    try await reach("the status reports the lack of room") { await reportsProblem(.moveBlocked) }
+    guard await client.status(of: 0)?.layout == version else { throw Violation("a move begins that cannot fit") }
+    try await awaitChange(at: hosts[0]) { hosts[0].setFull(false) }
+    try await checkAndDelete(keys, value: 1)
+  }
+
+  /// It votes twice for each key, and then loses power.
+  fileprivate func readBesideOwnerWithoutInodes() async throws {
+    let (full, away) = (hosts[2], hosts[1])
+    full.dataDisk.defects.lacksInodes = true
+    var keys: [String] = []
+    for value in [1, 3] {
+      try await startAll()
+      keys = try await storeKeys(count: 20, value: value)
+      away.kill()
+      for key in keys where await client.send("GET", key, to: 0).body != Values.bytes(of: value) {
+        throw Violation("a full owner hides a value")
+      }
+    }
+    full.loseAllUnsynced()
+    try await full.start()
+    let marks = try full.storedFiles().filter(\.lacksRoom)
+    try reach("each key has a mark", if: marks.count == keys.count)
+    guard try Set(marks.map { try File(path: $0.path).status().inode }).count <= 4 else {
+      throw Violation("each vote takes an inode")
+    }
+    // No round can succeed now, so only the recorded votes make a quorum.
+    full.dataDisk.fail(count: .max) { $0.kind == .rename }
+    for key in keys { try await ask("GET", key) }
+    full.dataDisk.fail(count: 0) { _ in false }
+    full.dataDisk.defects.lacksInodes = false
+    try await startAll()
+    try await checkAndDelete(keys, value: 3)
+  }
+}
