@@ -18,6 +18,9 @@ package enum Geometry {
   /// How many hosts a node greets each second even if they have just reported.
   package static var greetingsPerRound: Int { isSmall ? 2 : 4 }
 
+  /// The unit of S3's lifecycle rules.
+  package static var lifecycleDaySeconds: Int { isSmall ? 4 : 86_400 }
+
   /// A long period of background work, on which no value's safety depends.
   package static func period(seconds: Int) -> Duration { .seconds(seconds) / (isSmall ? 10 : 1) }
 }

@@ -7,7 +7,7 @@ import KVHTTP
 package struct S3Lifecycle: Equatable, Sendable {
   /// As in S3.
   package static let rulesMax = 1000
-  static let daySeconds = 86_400
+  static let daySeconds = Geometry.lifecycleDaySeconds
   private static let days = 1...Expiry.secondsMax / daySeconds
 
   /// Each has a name.

@@ -93,8 +93,11 @@ extension NodeWorld {
     driver.note("disks read-only", "the system disk of \(first.name) is read-only")
     first.dataDisk.defects.isReadOnly = true
     await pause(seconds)
-    try await killDisks(with: drawCopies().filter { try place(of: $0).host !== first }.prefix(1))
+    let dying = try drawCopies().filter { try place(of: $0).host !== first }.prefix(1)
+    async let clients: Void = workload.run(until: driver.seconds + 10)
+    try await killDisks(with: dying)
     try await replaceDeadDisks()
+    try await clients
     try await ask("GET", "?list", at: first.index)
     first.dataDisk.defects.isReadOnly = false
     try await followStatus()
@@ -104,7 +107,10 @@ extension NodeWorld {
   /// Two disks with copies of one key die.
   private func liveWithDeadDisks() async throws {
     try await killDisks(with: drawCopies().prefix(2))
+    // Not earlier: a write that only these two had would be lost with them.
+    async let clients: Void = workload.run(until: driver.seconds + 15)
     try await replaceDeadDisks()
+    try await clients
     try await followStatus()
     try await readAtRest()
   }

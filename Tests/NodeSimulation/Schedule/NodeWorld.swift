@@ -78,12 +78,13 @@ final class NodeWorld: Sendable {
     if let story = setting.story { return try await story.script(self) }
     for key in Keys.cold { await workload.write(.put, key, at: 0) }
     if setting.has(.versions) { try await beginVersions() }
+    let heldID = setting.has(.lifecycle) ? try await beginLifecycle() : nil
     let end = driver.seconds + Self.faultSeconds
     let clients =
       Array(repeating: workload.run, count: Workload.clientCount)
       + Array(repeating: versions.run, count: setting.has(.versions) ? Workload.clientCount : 0)
     await withDiscardingTaskGroup { group in
-      for actor in clients + [causeFaults, tendDisks, administrator.run, changeKeys] {
+      for actor in clients + [causeFaults, tendDisks, administrator.run, changeKeys, storeAgingValues] {
         group.addTask { await self.endingOnError { try await actor(end) } }
       }
     }
@@ -95,6 +96,7 @@ final class NodeWorld: Sendable {
       try await eventually { try await settledStatuses() }
       await check(rottingHost)
     }
+    if let heldID { try await endLifecycle(heldID: heldID) }
     let values = try await readAtRest()
     if setting.has(.disaster) { try await restoreAll(from: values) }
     try await liveWithLastingFaults()

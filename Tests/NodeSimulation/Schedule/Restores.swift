@@ -1,3 +1,4 @@
+import KVCore
 import SimulationSupport
 
 /// Restores from backups, as far as docs/disks.md promises something about them.
@@ -26,10 +27,12 @@ extension NodeWorld {
     for host in formerMembers { host.kill() }
     let members = administrator.members
     var (backups, values) = (members.map(Self.backUp), earlier)
+    let earlierHistories = versions.busyKeys.map(\.history)
     let olderCount = driver.draw { 1 + $0.below(members.count - 1) }
     // Values in parts need backups of one time.
     if administrator.copies == 3, !setting.has(.parts) {
       await changeKeys()
+      for key in versions.busyKeys { try await versions.put(key, at: members[0].index) }
       for host in members { host.kill() }
       try await startAll()
       values = try await readAtRest()
@@ -40,6 +43,9 @@ extension NodeWorld {
         backups[place] = Self.backUp(members[place])
       }
     }
+    let histories = versions.busyKeys.map(\.history)
+    if setting.has(.versions) { try await versions.run(until: driver.seconds + 3) }
+    for (key, history) in zip(versions.busyKeys, histories) { key.history = history }
     await changeKeys()
     driver.note("clusters restored", "all hosts are restored")
     for (host, backup) in zip(members, backups) { for (disk, image) in backup { host.replaceDisk(disk, by: image) } }
@@ -51,7 +57,17 @@ extension NodeWorld {
       }
     }
     try await startAll()
+    if olderCount > 1, setting.has(.versions) { try await allowFallback(to: earlierHistories) }
     try await readAtRest()
+  }
+
+  /// A key may lack a version that only a minority of the backups has. All else must then be as in the older backups.
+  private func allowFallback(to histories: [VersionedKey.State]) async throws {
+    _ = try await awaitRest()
+    for (key, earlier) in zip(versions.busyKeys, histories) {
+      let current = try copies(of: Key(key.name.utf8)).first?.content?.record?.number.description
+      if current.map(earlier.values.keys.contains) ?? true { key.history = earlier }
+    }
   }
 
   private static func backUp(_ host: SimulatedHost) -> [(SimulatedDisk, DiskImage)] {

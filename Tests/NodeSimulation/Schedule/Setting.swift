@@ -20,6 +20,8 @@ enum Feature: String, CaseIterable, Sendable {
   case versions, interruptions
   // Rot that comes as read errors; and faults that last until the administrator has followed the status.
   case badSectors, badInodes, deadDisks, readOnlySystem, longPartition
+  // S3's rules let versions expire amid the faults.
+  case lifecycle
   // In place of all others, and only if chosen.
   case maintenance
 
@@ -34,7 +36,7 @@ enum Feature: String, CaseIterable, Sendable {
     case .fullSize: 0.002
     case .sickHost, .lostDisks: 0.04
     case .failsInTurn, .missesChanges, .crowd: 0.05
-    case .accessKeys, .expiry, .fullOwner, .interruptions: 0.1
+    case .accessKeys, .expiry, .fullOwner, .interruptions, .lifecycle: 0.1
     case .members, .reorders, .relaxed, .emptyDisk, .restore, .disks: 0.15
     case .badInodes, .deadDisks, .readOnlySystem, .longPartition: 0.06
     case .disaster: 0.2
@@ -77,7 +79,7 @@ struct Setting: Sendable, CustomStringConvertible {
     let mayBeFew =
       hasDisks
       && features.isDisjoint(with: [
-        .readme, .members, .reorders, .missesChanges, .crowd, .restore, .disaster, .fullOwner,
+        .readme, .members, .reorders, .missesChanges, .crowd, .restore, .disaster, .fullOwner, .sickHost,
       ])
     let memberCount =
       features.isDisjoint(with: [.failsInTurn, .lostDisks]) ? random.pick(mayBeFew ? [1, 2, 3, 4] : [3, 3, 3, 4]) : 3
@@ -106,7 +108,7 @@ struct Setting: Sendable, CustomStringConvertible {
       // Interruptions choose messages by their content, which TLS hides.
       features = features.subtracting([.oneCopy, .lostDisks, .interruptions]).union([.disks])
     }
-    if features.contains(.interruptions) { features.insert(.versions) }
+    if !features.isDisjoint(with: [.interruptions, .lifecycle]) { features.insert(.versions) }
     if features.contains(.oneCopy) { features = features.filter { !$0.needsCopies } }
     // Three copies survive the loss of one.
     features.subtract([.restore, .emptyDisk, .rot].filter(features.contains).dropFirst())
@@ -120,11 +122,7 @@ struct Setting: Sendable, CustomStringConvertible {
     // A host that has lost its copy of the keys vouches for any other until it has heard of a later one.
     if !features.isDisjoint(with: [.restore, .emptyDisk, .relaxed]) { features.remove(.accessKeys) }
     if !features.contains(.disks) { features.subtract([.diskChanges, .pulledDisks, .deadDisks, .readOnlySystem]) }
-    // Its timing is that of a host with one store.
-    if features.contains(.disks) { features.remove(.sickHost) }
     if !features.contains(.rot) { features.remove(.badSectors) }
-    // The judge of versions knows no loss of history.
-    if features.contains(.disaster) { features.subtract([.versions, .interruptions]) }
     return features
   }
 

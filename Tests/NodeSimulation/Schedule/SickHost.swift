@@ -12,13 +12,15 @@ extension NodeWorld {
     let members = driver.draw { $0.shuffled(administrator.members) }
     let (sick, asked, value) = (members[0], members[1], Values.bytes(of: 2))
     driver.note("sick hosts", "\(sick.name) gets a slow disk")
+    let owners = [asked.name, try await storingMember(of: sick)]
     sick.slowSeconds = Self.syncSecondsMax
     let begun = driver.seconds
     var (keys, durations) = ([String](), [Double]())
     var (isNamed, isSlowed) = (false, false)
     while driver.seconds - begun < Self.endSeconds, !isSlowed {
       let (key, start) = ("sick\(keys.count)", driver.seconds)
-      guard try await owners(of: key).filter({ $0 === sick || $0 === asked }).count == 2 else {
+      let text = try await insist("GET", "\(key)?owners", at: asked).text
+      guard owners.allSatisfy({ text.contains("\"\($0)\"") }) else {
         keys.append("")
         continue
       }
@@ -58,6 +60,12 @@ extension NodeWorld {
       if isNamed == (member === members[0]) { continue }
       throw Violation(isNamed ? "a healthy host is blamed for a slow link" : "a link that is slow again is not named")
     }
+  }
+
+  /// Each disk has a backlog of its own, so all keys go to one of them.
+  private func storingMember(of host: SimulatedHost) async throws -> String {
+    let disks = try required(await client.status(of: host.index)).disks
+    return MemberName.of(host.name, disk: disks.last(where: \.state.serves)?.number ?? 0)
   }
 
   private func reports(_ code: Problem.Code, _ host: SimulatedHost) async -> Bool {

@@ -13,7 +13,8 @@ final class VersionedKey: Sendable {
   /// The checker takes 128 operations, and the checks at rest need some.
   private static let operationsMax = 90
 
-  private struct State {
+  /// All that is known of the key at one time.
+  struct State {
     /// With the value of each PUT.
     var operations: [(operation: VersionOperation, value: Int?)] = []
     /// The value of each id that a client has seen; nil if no answer has shown it.
@@ -49,6 +50,12 @@ final class VersionedKey: Sendable {
 
   func value(of id: String) -> Int? {
     id == VersionChecker.unnumbered ? firstValue : state.withLock { $0.values[id] ?? nil }
+  }
+
+  /// A restore of the cluster sets it back.
+  var history: State {
+    get { state.withLock { $0 } }
+    set { state.withLock { $0 = newValue } }
   }
 
   /// Notes that an answer has shown a version.
