@@ -155,13 +155,18 @@ extension Store {
 }
 
 extension Directory {
-  /// Moves a key's outdated file to `aside/`, or removes it if it is a deletion. A file that cannot be read may be a value.
+  /// Moves a key's outdated file to `aside/`, or removes it if it is a deletion or has never had its bytes. A file that cannot be read may be a value.
   func move(_ name: String, of key: Key, toAside aside: borrowing Directory) throws(SystemError) {
     guard let status = try status(of: name) else { return }
-    guard (try? isDeletion(name, status)) != true else { return _ = try removeFile(name) }
+    guard (try? isDeletion(name, status)) != true, !lackedRoom(name, status) else { return _ = try removeFile(name) }
     let newName = try StoreName.nameAside(name, status, in: self, aside)
     try MovedKey.write(key, of: name, in: self, as: newName, in: aside)
     try rename(name, to: newName, in: aside)
+  }
+
+  private func lackedRoom(_ name: String, _ status: File.Status) -> Bool {
+    guard status.byteCount == 0, let file = try? openFile(name) else { return false }
+    return (try? Quarantine.markedName(file, status)) == Quarantine.noRoomName
   }
 }
 

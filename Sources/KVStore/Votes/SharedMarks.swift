@@ -9,13 +9,14 @@ import Synchronization
 final class SharedMarks: Sendable {
   private struct Entry {
     let shared: SharedFile
-    var recordCount = 1
+    var attributeBytes: Int
   }
 
   /// A key's next vote needs another file than its earlier ones.
   private static let openCountMax = 4
-  /// The attributes of ext4 are full earlier.
-  private static let recordCountMax = 64
+  /// On ext4, where a backup may lie too, all attributes of a file share 4 KiB, and each takes some bytes beside its name and value.
+  private static let attributeBytesMax = 3800
+  private static let overheadBytes = 16
 
   private let entries = Mutex<[Entry]>([])
 
@@ -29,25 +30,28 @@ final class SharedMarks: Sendable {
     create: (ValueAttribute) throws(SystemError) -> File
   ) throws(SystemError) -> SharedFile {
     let attributeName = Self.attributeName(of: key)
+    let byteCount = attributeName.utf8.count + record.encoded.count + Self.overheadBytes
     return try entries.withLock { entries throws(SystemError) in
-      entries.removeAll { $0.recordCount >= Self.recordCountMax || (try? $0.shared.file.status().linkCount) ?? 0 == 0 }
+      entries.removeAll {
+        $0.attributeBytes + byteCount > Self.attributeBytesMax || (try? $0.shared.file.status().linkCount) ?? 0 == 0
+      }
       for index in entries.indices {
         let shared = entries[index].shared
         do throws(SystemError) {
           guard try shared.file.attribute(attributeName, bytesMax: ValueAttribute.byteCountMax) == nil else { continue }
           try shared.file.setAttribute(attributeName, record.encoded)
           try staging.link(shared.file, as: name)
-          entries[index].recordCount += 1
+          entries[index].attributeBytes += byteCount
           return shared
         } catch {
           // If the fault is the disk's, the new file fails too.
-          entries[index].recordCount = Self.recordCountMax
+          entries[index].attributeBytes = Self.attributeBytesMax
         }
       }
       // Earlier releases read only this record, which loses against every write.
       let shared = SharedFile(try create(ValueAttribute(.unknown)))
       try shared.file.setAttribute(attributeName, record.encoded)
-      if entries.count < Self.openCountMax { entries.append(Entry(shared: shared)) }
+      if entries.count < Self.openCountMax { entries.append(Entry(shared: shared, attributeBytes: byteCount)) }
       return shared
     }
   }
