@@ -7,6 +7,9 @@ struct SpreadWait {
   /// How soon it is noticed that an awaited host has fallen silent.
   static let pollPause = Duration.milliseconds(100)
 
+  /// An owner learns a layout with the next greeting. If it gives no vote after that, it has another reason.
+  private static let layoutPatience = Duration.seconds(2)
+
   let request: RegisterRequest
   private let key: Key
   private let layout: Layout
@@ -38,10 +41,11 @@ struct SpreadWait {
 
   /// Has an owner elsewhere repair the key, unless one has the write or none takes values.
   nonisolated(nonsending) func awaitRepair() async {
-    while Instant.now < deadline, let layout = layouts.known {
-      guard await askForRepair(layout), await IOExecutor.current.wait(until: .after(Self.pollPause)) == .timedOut else {
-        return
-      }
+    var end = deadline
+    while Instant.now < end, let layout = layouts.known {
+      guard let isVoting = await askForRepair(layout) else { return }
+      end = isVoting ? deadline : min(end, .after(Self.layoutPatience))
+      guard await IOExecutor.current.wait(until: .after(Self.pollPause)) == .timedOut else { return }
     }
     reportLack()
   }
@@ -55,25 +59,26 @@ struct SpreadWait {
     layouts.noteMissedSpread(to: host)
   }
 
-  /// False if there is nothing to wait for.
-  nonisolated(nonsending) private func askForRepair(_ layout: Layout) async -> Bool {
-    guard case .accept(let ballot, _) = request else { return false }
+  /// Returns whether the awaited owner gives votes; nil if there is nothing to wait for.
+  nonisolated(nonsending) private func askForRepair(_ layout: Layout) async -> Bool? {
+    guard case .accept(let ballot, _) = request else { return nil }
     let reached = layouts.reachedMembers(of: layout)
     let voters = layout.view(of: key.slot).voters.filter(reached.answering.contains)
-    var (holders, isStale) = ([Member](), false)
+    var (holders, behind, isStale) = ([Member](), [Member](), false)
     for (member, reply) in await coordinator.answers(to: .read, key, of: voters, layout) {
       switch reply {
       case .answer(.holds(let state), _) where state.ballot >= ballot && state.held?.hasBytes == true:
         holders.append(member)
+      case .answer(.holds, _): behind.append(member)
       case .staleLayout, .aside: isStale = true
       case .answer, .silence: break
       }
     }
     guard let member = awaited(beside: holders, layout).first(where: reached.writable.contains) else {
-      return holders.isEmpty && isStale
+      return holders.isEmpty && isStale ? false : nil
     }
     _ = await coordinator.acceptors.peers.ask(.look(key), of: member, layouts.current.value)
-    return true
+    return behind.contains(member)
   }
 
   private var layouts: LayoutStore { coordinator.acceptors.layouts }
