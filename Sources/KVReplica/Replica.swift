@@ -65,7 +65,7 @@ package struct Replica: Sendable {
       : [LayoutWorker(proposer)]
     onNetwork += [any Worker](repeating: mover, count: GroupMover.groupWidth)
     onNetwork += [GroupSweeper(layouts: layouts, acceptors: acceptors, stranded: stranded)]
-    onNetwork += [StallWatch(layouts, repair.record, moves: keys.pace)]
+    onNetwork += [StallWatch(layouts, repair.record, mover)]
     let uploadSweeper = UploadSweeper(store: store, peers: peers, current: current, network: executors.network)
     let placed: [PlacedWorker] = (onNetwork + repair.workers).map { (executors.network, $0) }
     workers = placed + [(executors.disk, uploadSweeper)]

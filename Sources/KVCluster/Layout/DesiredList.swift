@@ -64,13 +64,14 @@ extension LayoutPlan {
 
   /// A host may answer and still have no vote, if most of its members are gone.
   private func checkVotes(_ layout: Layout) throws(Obstacle) {
-    let answering = Set(all.map(\.disk))
+    let answering = Set(all.filter { !$0.isReadOnly }.map(\.disk))
     guard layout.current.hasDisks, !layout.isQuorum(answering) else { return }
     let gone = layout.members.filter { !answering.contains($0.disk) && !isGivenUp($0, layout) }
     throw Obstacle(
       text:
         "no change can be decided without the earlier \(Self.listing(gone.map(\.name))): bring them back, or give up "
-        + "what was on them (\(Layout.forceCommand(givingUp: gone.map(\.name))))")
+        + "what was on them (\(Layout.forceCommand(givingUp: gone.map(\.name))))"
+        + (all.contains(where: \.isReadOnly) ? "; a read-only disk must be mounted for writing" : ""))
   }
 
   func checkTwins(_ draft: Draft) throws(Obstacle) {

@@ -72,6 +72,8 @@ package struct Hello: Hashable, Sendable {
   package var overdue: Set<Int> = []
   /// Whether its last write has failed for another reason than room. It then cannot propose a layout.
   package var isUnwritable = false
+  /// Whether the disk is open only as a source. It cannot even record its start.
+  package var isReadOnly: Bool { isUnwritable && history == .unrecorded }
 
   package var host: String { MemberName.host(of: name) }
   package var diskNumber: Int { MemberName.disk(of: name) }

@@ -42,7 +42,9 @@ package enum LayoutOrder: Hashable, Sendable {
     for name in names {
       let disks = layout.members(meantBy: name, answering: ([own] + heard).map(\.name))
       guard !disks.isEmpty else { throw Void("\(name) is not in the layout") }
-      let silent = disks.filter { disk in own.disk != disk.disk && !heard.contains { $0.disk == disk.disk } }
+      let silent = disks.filter { disk in
+        own.disk != disk.disk && !heard.contains { $0.disk == disk.disk && !$0.isReadOnly }
+      }
       guard !silent.isEmpty else {
         throw Void("\(name) has been heard of lately: stop it first")
       }

@@ -190,9 +190,9 @@ package struct LayoutPlan: Sendable {
     return layout.lost.union(layout.members.filter { !staying.contains($0.member) && isGone($0, layout) }.map(\.member))
   }
 
-  /// The disks that are open only as sources. They cannot even record their start.
+  /// The disks that are open only as sources.
   package func readOnlyDisks(of layout: Layout) -> Set<Member> {
-    Set(all.filter { $0.isUnwritable && $0.history == .unrecorded }.compactMap { layout.member(of: $0.disk) })
+    Set(all.filter(\.isReadOnly).compactMap { layout.member(of: $0.disk) })
   }
 
   private static let namesMax = 8

@@ -25,7 +25,7 @@ package struct Salvage: Equatable, Sendable {
     (self.version, self.holders) = (version, holders)
   }
 
-  /// For owners of which a quorum answers, but too few can write. No round can choose anything later than what they hold.
+  /// For owners of which a quorum answers, but too few can write. They hold whatever was chosen so far.
   package init?(_ view: View, states: [Member: AcceptorState], readOnly: Set<Member>) {
     guard view.isQuorum(of: view.owners, where: { states[$0] != nil }),
       !view.isQuorum(of: view.owners, where: { states[$0] != nil && !readOnly.contains($0) }),

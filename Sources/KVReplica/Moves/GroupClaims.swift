@@ -30,6 +30,7 @@ final class GroupClaims: Sendable {
     var retries: [UInt8: Retry] = [:]
     /// The epoch at which the last copies of each group were fetched.
     var rescuedEpochs: [UInt8: UInt64] = [:]
+    var rescuedCount = 0
   }
 
   private let state = Mutex(State())
@@ -47,6 +48,8 @@ final class GroupClaims: Sendable {
     }
   }
 
+  var rescuedCount: Int { state.withLock { $0.rescuedCount } }
+
   func isRescued(_ goal: SyncedGroup) -> Bool { state.withLock { $0.rescuedEpochs[goal.group] == goal.epoch } }
 
   /// When the next group that was still waiting at that time may be tried again.
@@ -61,7 +64,9 @@ final class GroupClaims: Sendable {
       let pause: Duration
       switch attempt {
       case .arrived: return
-      case .rescued: return state.rescuedEpochs[goal.group] = goal.epoch
+      case .rescued:
+        state.rescuedEpochs[goal.group] = goal.epoch
+        return state.rescuedCount += 1
       case .staleLayout: pause = min(before.map { $0 * 2 } ?? Self.quickRetryPause, Self.retryPause)
       case .obstructed: pause = Self.retryPause
       }

@@ -26,6 +26,8 @@ struct GroupMover: Worker {
   }
 
   var events: [Event] { [layouts.changes] }
+  /// Counts that change while groups are on their way.
+  var progress: [Int] { [keys.pace.totalBytes, claims.rescuedCount] }
 
   mutating func begin() async { await step() }
 

@@ -9,26 +9,34 @@ struct StallWatch: Worker {
 
   private let layouts: LayoutStore
   private let repair: RepairStatus
-  private let moves: MovePace
+  private let mover: GroupMover
   private var arrival = Standstill()
   private var sweep = Standstill()
   private var decision = Standstill()
   private var repairs = Standstill()
 
-  init(_ layouts: LayoutStore, _ repair: RepairStatus, moves: MovePace) {
-    (self.layouts, self.repair, self.moves) = (layouts, repair, moves)
+  init(_ layouts: LayoutStore, _ repair: RepairStatus, _ mover: GroupMover) {
+    (self.layouts, self.repair, self.mover) = (layouts, repair, mover)
   }
 
   mutating func step() async {
     guard let layout = layouts.known else { return }
-    let found = [stalledArrival(layout), stalledSweep(layout), stalledDecision(layout), stalledRepair()]
+    var found = [stalledArrival(layout)]
+    // A read-only disk can neither remove nor repair anything, and the status reports it anyway.
+    if !layouts.store.isOpenedReadOnly { found += [stalledSweep(layout), stalledDecision(layout), stalledRepair()] }
     layouts.state.withLock { $0.stalls = found.compactMap(\.self) }
   }
 
   private mutating func stalledArrival(_ layout: Layout) -> String? {
     let groups =
       layouts.current.value.topology.ownMember == nil ? [] : layouts.awaitedGroups(layout).map { Int($0.group) }
-    guard arrival.observe(groups.isEmpty ? nil : groups + [moves.totalBytes], at: .now) else { return nil }
+    guard arrival.observe(groups.isEmpty ? nil : groups + mover.progress, at: .now) else { return nil }
+    if layouts.store.isOpenedReadOnly {
+      let command = layout.forceCommand(reported: layouts.hellos.filter { !$0.isReadOnly }.map(\.disk))
+      return command.map {
+        "a move waits for this read-only disk: mount it for writing, or give up what is on it (\($0))"
+      }
+    }
     return "a move waits for values from their present owners\(silence)"
   }
 

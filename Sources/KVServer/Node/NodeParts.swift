@@ -78,6 +78,9 @@ struct NodeParts: Sendable {
       configuration, stateDirectory, executors, host.store.clock, keptOpenMax: budget.keptOpenMax / 8,
       readOnlyIndexPath: host.replica.layouts.dependsOnDisk(named: configuration.nodeName)
         ? stateDirectory ?? "\(host.dataPath)/disk-\(diskID)" : nil)
+    if store.dataDirectory.mayBeUnmarkedBackup, host.replica.layouts.known?.current.copies != 1 {
+      throw StoreRefusal(description: "it is read-only, and may be older than this host left it: mount it for writing")
+    }
     let current = CurrentCluster(Cluster(configuration))
     self.current = current
     peers = host.peers.forDisk(

@@ -24,6 +24,8 @@ package struct DataDirectory: ~Copyable, Sendable {
   var isReadOnly = false
   /// What its file system cannot do, and the effect.
   var lacks: [String] = []
+  /// Whether it is read-only, and not known to be as recent as this host left it. Other hosts cannot find that out.
+  package private(set) var mayBeUnmarkedBackup = false
 
   /// Opens the data directory for this process alone, makes what is missing in it and empties `staging/`.
   ///
@@ -36,8 +38,12 @@ package struct DataDirectory: ~Copyable, Sendable {
     let found = try StoreIdentifier.read(in: root, path)
     if let memory { try memory.check(root, hasFormat: try hasFormat(root, path), found) }
     try settleFormat(path, root)
-    if mayBeReadOnly, let found, root.isOnReadOnlyFileSystem { return try openReadOnly(root, path, found) }
     let mayHaveGoneBack = memory?.vouches(for: root) == false
+    if mayBeReadOnly, let found, root.isOnReadOnlyFileSystem {
+      var dataDirectory = try openReadOnly(root, path, found)
+      dataDirectory.mayBeUnmarkedBackup = mayHaveGoneBack
+      return dataDirectory
+    }
     try StoreOpenError.naming(path) { () throws(SystemError) in
       // The snapshots of file systems and of 0.2.0 have no mark. The latter also lack `staging/`.
       if try root.status(of: StoreName.staging) == nil || mayHaveGoneBack { try RestoreMark.set(in: root) }

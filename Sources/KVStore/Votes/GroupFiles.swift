@@ -112,6 +112,7 @@ extension Store {
       case .unreadable(let path, let error): throw error.naming(path)
       }
     }
+    if isOpenedReadOnly { return count }
     // Also if there were none: an earlier call may have moved them, and then failed.
     if let aside = try dataDirectory.root.directory(StoreName.aside) { try aside.sync() }
     if let shard = try dataDirectory.values.directory(ValuePath.shards[group]) { try shard.sync() }

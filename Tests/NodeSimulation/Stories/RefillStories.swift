@@ -9,6 +9,8 @@ extension Story {
     Story("last-copies-first", with: [.readme]) { try await $0.refillLastCopiesFirst() },
     Story("dead-amid-fill", with: [.disks]) { try await $0.replaceDiskThatIsBeingFilled() },
     Story("read-only-copies", with: [.readme]) { try await $0.refillFromReadOnlyDisks() },
+    Story("read-only-backup", with: [.disks]) { try await $0.mountBackupReadOnly() },
+    Story("read-only-host", with: [.disks], memberCount: 2) { try await $0.replaceAllDisksOfReadOnlyHost() },
     Story("removal-without-room", with: [.disks], memberCount: 4) { try await $0.removeHostBesideFullDisks() },
     Story("votes-without-inodes") { try await $0.readBesideOwnerWithoutInodes() },
   ]
@@ -84,6 +86,33 @@ extension NodeWorld {
     await pause(30)
     try await followStatus()
     for (host, disk) in zip(hosts, disks.prefix(2)) { _ = host.bay.pull(disk) }
+    try await checkAndDelete(keys, value: 1)
+  }
+
+  /// With an owner that has missed the last write, the backup would make a majority for the value before.
+  fileprivate func mountBackupReadOnly() async throws {
+    try await storeAtRest()
+    let disk = try place(of: storyCopies()[0]).disk
+    let backup = disk.image
+    hosts[1].kill()
+    try await reach("an owner misses a write") { await workload.write(.put, Self.storyKey, at: 0) == .done }
+    hosts[2].kill()
+    hosts[0].replaceDisk(disk, by: backup)
+    disk.defects.isReadOnly = true
+    try await startAll(but: hosts[2])
+    await pause(30)
+    try reach("the disk is reported", if: await reportsProblem(.diskDown))
+    try await workload.read(Self.storyKey, at: 1)
+  }
+
+  /// Its host has no vote about the layout without them.
+  fileprivate func replaceAllDisksOfReadOnlyHost() async throws {
+    let (keys, disks) = (try await storeKeys(count: 8, value: 1), hosts[1].bay.disks)
+    for disk in disks { disk.defects.isReadOnly = true }
+    await pause(30)
+    try reach("a disk is added", if: await hosts[1].order(.add(path: hosts[1].bay.emptyDisk().path)))
+    try await followStatus()
+    for disk in disks { _ = hosts[1].bay.pull(disk) }
     try await checkAndDelete(keys, value: 1)
   }
 

@@ -42,10 +42,11 @@ extension DiskKeeper {
   }
 
   private mutating func replace(_ number: Int, by path: String) async throws(Failure) {
+    let isSource = await openAsSource(number)
     guard number > 0, outages[number] != nil || table.entries[number]?.role == .removed else {
       throw Self.refusal("\(name(number)) works: add the new disk, then remove this one")
     }
-    guard await !openAsSource(number) else {
+    guard !isSource else {
       throw Self.refusal(
         "\(name(number)) can still be read, and its values are needed: add the new disk, then remove this one")
     }
