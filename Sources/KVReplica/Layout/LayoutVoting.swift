@@ -62,10 +62,10 @@ extension LayoutStore {
     }
   }
 
-  /// Whether a layout gives up a host that is alive.
+  /// Whether a layout gives up a host or disk that is alive and can vote.
   private func givesUpTheLiving(_ layout: Layout) -> Bool {
     let given = layout.lost.subtracting(known?.lost ?? [])
-    let living = heard.lately(within: Self.signOfLife).map(\.disk) + [ownDisk]
+    let living = heard.lately(within: Self.signOfLife).filter { !$0.isReadOnly }.map(\.disk) + [ownDisk]
     return layout.members.contains { given.contains($0.member) && living.contains($0.disk) }
   }
 
