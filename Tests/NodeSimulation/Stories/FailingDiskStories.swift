@@ -21,9 +21,11 @@ extension Story {
     Story("two-hosts-moving", with: [.disks], memberCount: 2) { try await $0.writeOverSlowLinkAmidMoves() },
     Story("two-hosts-refusing", with: [.disks], memberCount: 2) { try await $0.writeBesideRefusingHost() },
     Story("standstill") { try await $0.reportStandstill() },
-    Story("standstill-of-move", with: [.oneCopy]) { try await $0.reportStalledChange("a move", failing: .rename) },
+    Story("standstill-of-move", with: [.oneCopy]) {
+      try await $0.reportStalledChange("a move", failing: [.setAttribute])
+    },
     Story("standstill-of-decision", with: [.oneCopy]) {
-      try await $0.reportStalledChange("a change", failing: .exchange)
+      try await $0.reportStalledChange("a change", failing: [.rename, .exchange])
     },
   ]
 }
@@ -162,10 +164,12 @@ extension NodeWorld {
     guard await reportsProblem(.copiesInOnePlace) else { throw Violation("a value lies on one host unreported") }
   }
 
-  /// Values get their names by a rename, and layouts by an exchange.
-  fileprivate func reportStalledChange(_ work: String, failing kind: SimulatedKind) async throws {
+  /// Two hosts pass their self-checks, and fail the calls of these kinds.
+  fileprivate func reportStalledChange(_ work: String, failing kinds: [SimulatedKind]) async throws {
     let old = try await storeAtRest()[0]
-    for host in hosts where host !== old { host.dataDisk.fail(count: .max) { $0.kind == kind } }
+    for host in hosts where host !== old {
+      host.dataDisk.fail(count: .max) { kinds.contains($0.kind) }
+    }
     await administrator.reorder()
     await pause(340)
     guard await failingProblems().contains(where: { $0.code == .stalled && $0.reason.hasPrefix("\(work) waits") })
