@@ -171,3 +171,28 @@ PYTHON
   start_node 1
   eventually 60 serves_all
 }
+
+# statuses CURL-ARGUMENT...: the distinct statuses of a request for each of the 30 stored keys.
+statuses() {
+  curl --no-progress-meter --max-time 200 --parallel --parallel-immediate --output 'answer#1' --write-out '%{http_code}\n' "$@" \
+    "$(url 1 't/k[0000-0029]')" | sort -u | paste -sd ' '
+}
+
+@test "after disk replace clients never see 421, even if only the new disk answers" {
+  found_with_values 3
+  stop_host
+  umount 1/d3
+  new_disk 1/d3
+  start_node 1
+  eventually 30 kvctl disk replace "$PWD/1/d3"
+  assert_equal 200 "$(statuses)"
+
+  # The new disk declines the keys that the refill has not come to, and no other owner can hide that.
+  stop_host
+  umount 1/d1 1/d2
+  configure 1 haste '[Limits]' ConnectTimeout=1s IdleTimeout=2s
+  start_node 1
+  assert_equal 503 "$(statuses)"
+  assert_equal 503 "$(statuses -X PUT --data new)"
+  assert_equal 503 "$(statuses -X DELETE)"
+}
