@@ -196,3 +196,23 @@ statuses() {
   assert_equal 503 "$(statuses -X PUT --data new)"
   assert_equal 503 "$(statuses -X DELETE)"
 }
+
+# bats test_tags=slow
+@test "with one copy, a read-only disk that is mounted again for writing takes values again" {
+  local key
+  found_with_values 1
+  key=$(key_on_disk node1/1 t/new)
+  stop_host
+  mount -o remount,ro 1/d1
+  start_node 1
+  eventually 30 says 'kvctl disk remove moves its values'
+  random_file "sent/${key#t/}" 2000
+  assert_matches '^ERROR: .*node1/1' "$(put 1 "$key" "sent/${key#t/}")"
+  mount -o remount,rw 1/d1
+  reload_and_wait 1
+  eventually 30 disk_is node1/1 ok
+  assert_equal "$key" "$(put 1 "$key" "sent/${key#t/}")"
+  cmp 1/d1/kvnode/values/*/*"${key#t/}" "sent/${key#t/}"
+  serves_all
+  eventually 30 kvctl status
+}
