@@ -216,3 +216,15 @@ statuses() {
   serves_all
   eventually 30 kvctl status
 }
+
+@test "a GET that finds no file takes its key out of the listing" {
+  give_disks 1 1
+  found_alone 1
+  store 30
+  serves_all
+  rm 1/d1/kvnode/values/*/*k0007 sent/k0007
+  assert_equal 404 "$(curl --silent --output /dev/null --write-out '%{http_code}' "$(url 1 t/k0007)")"
+  # No retry: within a minute, the directory's time of change would correct the index too.
+  assert_equal 29 "$(kvctl ls -r t/ | wc -l)"
+  serves_all
+}
