@@ -228,3 +228,17 @@ statuses() {
   assert_equal 29 "$(kvctl ls -r t/ | wc -l)"
   serves_all
 }
+
+@test "a file system without RENAME_EXCHANGE is a problem, and its values are served" {
+  give_disks 1 1
+  found_alone 1
+  ends_with 0 kvctl status
+  stop_host
+  cc -shared -fPIC -o no_exchange.so "$HELPERS/fakes/no_exchange.c"
+  start_node 1 env LD_PRELOAD="$PWD/no_exchange.so"
+  eventually 30 says "disk 1: the file system of $PWD/1/d1/kvnode has no RENAME_EXCHANGE"
+  ends_with 1 kvctl status
+  assert_metric 1 'kvnode_problem{code="file_system_unfit",severity="warning"}' 1
+  store 3
+  serves_all
+}
