@@ -242,3 +242,23 @@ statuses() {
   store 3
   serves_all
 }
+
+# restart_on_zfs DATASET DATASET: node 1 reads a table of mounts in which its two disks are these datasets.
+restart_on_zfs() {
+  stop_host
+  sed -E -e "\| $PWD/1/d1 |s| - ext4 \S+| - zfs $1|" -e "\| $PWD/1/d2 |s| - ext4 \S+| - zfs $2|" /proc/self/mountinfo >mountinfo
+  # shellcheck disable=SC2016 # Expanded by the shell that becomes the node.
+  start_node 1 unshare --mount sh -c 'mount --bind mountinfo "/proc/$$/mountinfo" && exec "$@"' sh
+}
+
+@test "disks on ZFS get a note, and are a problem if they are datasets of one pool" {
+  give_disks 1 2
+  found_alone 1
+  restart_on_zfs tank/a pond/a
+  eventually 30 says 'is on ZFS, which is not supported'
+  eventually 30 kvctl status
+  restart_on_zfs tank/a tank/b
+  eventually 30 says 'several disks are datasets of the pool tank, and fail together'
+  ends_with 1 kvctl status
+  assert_metric 1 'kvnode_problem{code="file_system_unfit",severity="warning"}' 1
+}
