@@ -3,7 +3,6 @@ import KVHTTP
 import KVLinux
 import KVReplica
 import KVServer
-import SimulatedSystem
 import SimulationSupport
 
 extension Story {
@@ -22,10 +21,10 @@ extension Story {
     Story("two-hosts-refusing", with: [.disks], memberCount: 2) { try await $0.writeBesideRefusingHost() },
     Story("standstill") { try await $0.reportStandstill() },
     Story("standstill-of-move", with: [.oneCopy]) {
-      try await $0.reportStalledChange("a move", failing: [.setAttribute])
+      try await $0.reportStalledMove()
     },
     Story("standstill-of-decision", with: [.oneCopy]) {
-      try await $0.reportStalledChange("a change", failing: [.rename, .exchange])
+      try await $0.reportStalledDecision()
     },
   ]
 }
@@ -164,12 +163,18 @@ extension NodeWorld {
     guard await reportsProblem(.copiesInOnePlace) else { throw Violation("a value lies on one host unreported") }
   }
 
-  /// Two hosts pass their self-checks, and fail the calls of these kinds.
-  fileprivate func reportStalledChange(_ work: String, failing kinds: [SimulatedKind]) async throws {
-    let old = try await storeAtRest()[0]
-    for host in hosts where host !== old {
-      host.dataDisk.fail(count: .max) { kinds.contains($0.kind) }
-    }
+  fileprivate func reportStalledMove() async throws {
+    try await storeAtRest()[0].kill()
+    try await reorder(stalling: "a move")
+  }
+
+  /// Two hosts pass their self-checks, and cannot record a layout.
+  fileprivate func reportStalledDecision() async throws {
+    for host in hosts.dropFirst() { host.dataDisk.fail(count: .max) { [.rename, .exchange].contains($0.kind) } }
+    try await reorder(stalling: "a change")
+  }
+
+  private func reorder(stalling work: String) async throws {
     await administrator.reorder()
     await pause(340)
     guard await failingProblems().contains(where: { $0.code == .stalled && $0.reason.hasPrefix("\(work) waits") })
@@ -177,6 +182,7 @@ extension NodeWorld {
       throw Violation("\(work) stands still, and the status does not say so")
     }
     for host in hosts { host.dataDisk.fail(count: 0) { _ in false } }
+    try await startAll()
     try await readAtRest()
   }
 
