@@ -46,7 +46,8 @@ package enum LayoutOrder: Hashable, Sendable {
         own.disk != disk.disk && !heard.contains { $0.disk == disk.disk && !$0.isReadOnly }
       }
       guard !silent.isEmpty else {
-        throw Void("\(name) has been heard of lately: stop it first")
+        let wait = "try again \(LayoutReport.signOfLifeSeconds) seconds after it has gone out of service"
+        throw Void("\(name) has been heard of lately: \(MemberName.disk(of: name) > 0 ? wait : "stop it first")")
       }
       lost.formUnion(silent.map(\.member))
     }

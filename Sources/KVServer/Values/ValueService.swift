@@ -210,7 +210,9 @@ final class ValueService: Sendable {
     }
     // A disk that has replaced another answers under its name, and that is no mistake of the client or of a list.
     let hasDisks = if case .peer = route { cluster.topology.layout?.current.hasDisks == true } else { false }
-    let told = hasDisks ? Failure(.unavailable, failure.message, outcome: WriteOutcome.none) : failure
+    let cause =
+      cluster.topology.layout?.hasCopies == true ? " (a new disk lacks the value, and too few others answer)" : ""
+    let told = hasDisks ? Failure(.unavailable, failure.message + cause, outcome: WriteOutcome.none) : failure
     return isCurrent(cluster) ? .refused(told) : .staleLayout(told)
   }
 }

@@ -22,7 +22,7 @@ teardown() { remove_disks; }
   store 50
   eventually 30 disk_is node1/2 failed
   ends_with 1 kvctl status
-  assert_matches "node1: disk 2 is out of service: $PWD/1/d2, /dev/loop" "$output"
+  assert_matches "node1: disk 2 is out of service: $PWD/1/d2, /dev/loop.*kvctl disk replace" "$output"
   assert_metric 1 'kvnode_problem{code="disk_down",severity="critical"}' 1
   assert_metric 1 kvnode_healthy 1
   for key in k000{1..9}; do
