@@ -64,15 +64,15 @@ import TestSupport
     for key in together { try await fixture.put(key, key.bytes) }
     _ = try fixture.store.leaveForCluster { _ in false }
     for key in together {
-      let (place, name) = try #require(try await fixture.store.joiningPlace(of: key))
+      let (place, name) = try #require(try await fixture.store.place(of: key, in: StoreName.joining))
       try fixture.store.refuse(key, name, in: place, because: "a reason")
-      #expect(try await fixture.store.joiningPlace(of: key) == nil)
+      #expect(try await fixture.store.place(of: key, in: StoreName.joining) == nil)
     }
     #expect(try fixture.store.refusals() == ["a reason": together.count])
     // One that comes later under the same key does not take its place.
     try await fixture.put(together[0], [1])
     _ = try fixture.store.leaveForCluster { _ in false }
-    let (place, name) = try #require(try await fixture.store.joiningPlace(of: together[0]))
+    let (place, name) = try #require(try await fixture.store.place(of: together[0], in: StoreName.joining))
     try fixture.store.refuse(together[0], name, in: place, because: "a reason")
     #expect(try fixture.store.refusals() == ["a reason": together.count])
     #expect(try fixture.directory.files(in: "data/aside").count == 1)

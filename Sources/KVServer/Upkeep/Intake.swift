@@ -16,6 +16,8 @@ struct Intake: Sendable {
     case isUnreadable = "the disk does not give it"
     case isTooLarge = "larger than MaxValueSize="
     case isLate = "the value that it was to replace is gone"
+    case lacksPart = "one of its parts is gone"
+    case isOldVersion = "an old version, which only --prefix takes"
     case isMalformed = "not to be stored like this"
   }
 
@@ -49,6 +51,7 @@ struct Intake: Sendable {
       if let ballot = value.attribute?.ballot, ballot.member != Member(0), !value.isAdopted { return .outdated }
       // The access keys and rules of a host on its own are not the cluster's.
       if key == SettingsVersion.key { return .outdated }
+      if key.isOldVersion, value.isAdopted { return .refused(.isOldVersion) }
       if await takeHere(key, value, in: store) { return .taken }
       return await take(key, value)
     } catch {
@@ -83,6 +86,7 @@ struct Intake: Sendable {
     -> Outcome?
   {
     let request = try request(key, value, if: condition)
+    if value.adoptedWhole != nil { return try await copyParts(listedIn: value, as: request) }
     let file = try mappingStoreErrors(request) { () throws(StoreError) in try value.duplicate() }
     let bytes = VerifiedBytes(of: file, about: request.subject, values.singleFiles.own.store)
     do throws(ExchangeError) {
@@ -149,13 +153,14 @@ struct Intake: Sendable {
       let replaced = try? value.file.attribute(StoreName.replacedAttribute, bytesMax: Self.tagBytesMax)
       return (replaced ?? nil) == nil ? .obstructed("'\(key)' was deleted just now") : .refused(.isLate)
     }
-    guard present.byteCount == value.head.byteCount else { return .refused(.isOccupied) }
+    guard present.byteCount == (value.adoptedWhole ?? value.head).byteCount else { return .refused(.isOccupied) }
     guard let own = Self.checksum(of: value) else { return .refused(.isUnreadable) }
     return present.checksum == own ? try await complete(key, from: value, own) : .refused(.isOccupied)
   }
 
   /// What was recorded, or else that of the bytes; nil if the disk does not give them.
   private static func checksum(of value: borrowing StoredValue) -> ValueChecksum? {
+    if let whole = value.adoptedWhole { return whole.checksum }
     if let attribute = value.attribute { return attribute.checksum }
     let reader = PlainReader(value.label)
     let checksum = Checksum()
@@ -184,11 +189,11 @@ struct Intake: Sendable {
   private func request(_ key: Key, _ value: borrowing StoredValue, if condition: Preconditions) throws(ExchangeError)
     -> ValueRequest
   {
-    let byteCount = value.head.byteCount
+    let head = value.adoptedWhole ?? value.head
     var request = ValueRequest(.put, key)
-    (request.body, request.valueBytes) = (.length(byteCount), byteCount)
+    (request.body, request.valueBytes) = (.length(head.byteCount), head.byteCount)
     request.options.storedAtNanoseconds = max(value.storedAtNanoseconds, 0)
-    try request.takeFields(of: value.head, about: request.subject)
+    try request.takeFields(of: head, about: request.subject)
     request.preconditions = condition
     return request
   }

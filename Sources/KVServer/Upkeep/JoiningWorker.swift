@@ -65,7 +65,7 @@ struct JoiningWorker: Worker {
   /// Has the cluster take a key's value now, if one waits. False if it still waits afterwards.
   func takeFirst(_ key: Key) async -> Bool {
     do throws(SystemError) {
-      guard isReady, let found = try await store.joiningPlace(of: key) else { return true }
+      guard isReady, let found = try await store.place(of: key, in: StoreName.joining) else { return true }
       return await store.receiving(from: .cluster) { await take(key, found.name, in: found.place) }
     } catch {
       // A value may wait.

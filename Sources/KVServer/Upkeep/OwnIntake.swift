@@ -11,7 +11,7 @@ extension Intake {
     let (cluster, singleFiles, request) = (current.value, values.singleFiles, ValueRequest(.put, key))
     let byteCount = value.head.byteCount
     guard case .own(let ownership) = cluster.topology.route(key.slot, relayedBy: nil, about: "PUT \(key)"),
-      !ownership.isShared,
+      !ownership.isShared, value.adoptedWhole == nil,
       await singleFiles.peerRequests.layouts.mayChange(key), !request.changesHistory(singleFiles.own.versionRules()),
       byteCount <= cluster.limits.valueBytesMax ?? .max,
       let isFree = try? Preconditions(["If-None-Match": "*"], now: .now),

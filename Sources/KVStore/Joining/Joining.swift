@@ -27,16 +27,24 @@ extension Store {
     return hasMoved
   }
 
-  /// Moves all values to `refused/`, durably, for the administrator to decide about.
+  /// Moves all values to `refused/`, durably, for the administrator to decide about. Deletions are dropped.
   package func refuseAll(because reason: String) throws(SystemError) {
     for group in ValuePath.shards.indices where try hasFiles(dataDirectory.values, group) {
+      let refused = try dataDirectory.root.makeDurably(StoreName.refused)
+      _ = try refused.makeDurably(ValuePath.shards[group])
       var walk = try Walk(values: dataDirectory.values, shard: ValuePath.shards[group])
       while let entry = walk.next() {
-        guard case .value(_, let place, let name) = entry else { continue }
-        try? place.directory.openFile(name)?.setAttribute(StoreName.refusalAttribute, Array(reason.utf8))
-      }
-      try moveValues(of: group, from: dataDirectory.values, to: dataDirectory.root.makeDurably(StoreName.refused)) {
-        _ in true
+        guard case .value(let key, let place, let name) = entry else { continue }
+        if let file = try? place.directory.openFile(name) {
+          if let attribute = try? ValueAttribute.read(file, of: key),
+            attribute.isDeletion || attribute.versionRecord?.isMarker == true
+          {
+            _ = try place.directory.removeFile(name)
+            continue
+          }
+          try? file.setAttribute(StoreName.refusalAttribute, Array(reason.utf8))
+        }
+        _ = try move(key, name, from: place, to: refused)
       }
     }
     try settle(StoreName.refused)
@@ -134,9 +142,9 @@ extension Store {
     try dataDirectory.root.valueCount(of: group, in: StoreName.joining)
   }
 
-  /// Where a key's value lies that waits to be taken, or nil if none does.
-  package func joiningPlace(of key: Key) async throws(SystemError) -> (place: Walk.Place, name: String)? {
-    try await perform { () throws(SystemError) in try dataDirectory.root.place(of: key, in: StoreName.joining) }
+  /// Where a key's value lies in `joining/` or `refused/`, or nil if it is not there.
+  package func place(of key: Key, in shelf: String) async throws(SystemError) -> (place: Walk.Place, name: String)? {
+    try await perform { () throws(SystemError) in try dataDirectory.root.place(of: key, in: shelf) }
   }
 
   /// Opens a value that waits; nil if it is there no more, or only says that its key was deleted.

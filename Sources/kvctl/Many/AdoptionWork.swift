@@ -25,7 +25,7 @@ enum AdoptionWork: Sendable {
     case .retry(let keys, let prefix, let replacing):
       var moved: [Key] = []
       try Self.forEach(keys, of: adoption, report) { key throws(SystemError) in
-        guard let newKey = try? Key(prefix + key.bytes) else {
+        guard let newKey = try? Key(Self.name(of: key, below: prefix)) else {
           report.fail(CommandError(.failure, "'\(key)': the key would be too long"))
           return true
         }
@@ -39,6 +39,13 @@ enum AdoptionWork: Sendable {
     }
     try await awaited.wait(adoption, downTo: 0)
     try report.finish(isJSON: isJSON)
+  }
+
+  /// Lists find their parts by name, so these keep theirs. An old version becomes a value of its own.
+  private static func name(of key: Key, below prefix: [UInt8]) -> [UInt8] {
+    if prefix.isEmpty || key.isPart { return key.bytes }
+    guard case (let owner, let number?)? = key.versionOf else { return prefix + key.bytes }
+    return prefix + owner.bytes + "@\(number)".utf8
   }
 
   /// Nil if no expiry would take what is to be stored. What cannot be read is reported by `run`.

@@ -34,11 +34,11 @@ extension Maintenance {
     }
     try await check.expectSafe("a repeated return") { try check.retrying(after: .rename, store.returnFromJoining) }
     _ = try store.leaveForCluster { _ in false }
-    let taken = try await required(store.joiningPlace(of: keys[0]))
+    let taken = try await required(store.place(of: keys[0], in: StoreName.joining))
     try await check.expectSafe("the removal of a joined value", discards: true) {
       try await store.removeTaken(taken.name, in: taken.place)
     }
-    let outdated = try await required(store.joiningPlace(of: keys[1]))
+    let outdated = try await required(store.place(of: keys[1], in: StoreName.joining))
     try await check.expectSafe("the setting aside of a joining value") {
       try store.putAside(outdated.name, of: keys[1], in: outdated.place)
     }
@@ -52,7 +52,7 @@ extension Maintenance {
       try await check.expectSafe("an adoption") {
         try adoption.take(File(path: "\(check.disk.path)/source"), as: key, leaving: .bytes(0))
       }
-      let (place, name) = try await required(store.joiningPlace(of: key))
+      let (place, name) = try await required(store.place(of: key, in: StoreName.joining))
       try await check.expectSafe("a refusal") { try store.refuse(key, name, in: place, because: "it differs") }
       try await check.expectSafe("the retry of a refused value") {
         _ = try adoption.retry(key, as: key, replacing: true)
