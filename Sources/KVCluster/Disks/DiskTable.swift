@@ -68,8 +68,11 @@ package struct DiskTable: Equatable, Sendable {
 
   package init() {}
 
-  /// What a file system is to this host. `isMember` says that the layout names its store.
-  package func claim(_ content: DiskContent, _ intent: Intent, host: String, isMember: Bool = false) -> Claim {
+  /// What a file system is to this host. `isMember` says that the layout names its store. `hasOnlyCopies` says that it
+  /// has served this cluster with one copy.
+  package func claim(
+    _ content: DiskContent, _ intent: Intent, host: String, isMember: Bool = false, hasOnlyCopies: Bool = false
+  ) -> Claim {
     if let label = content.label, let (number, entry) = entries.first(where: { $1.id == label.id }) {
       return entry.role == .removed && intent != .add ? .removed(number) : .known(number)
     }
@@ -82,17 +85,22 @@ package struct DiskTable: Equatable, Sendable {
       }
       if isMember, intent == .add { return .known(number) }
       // The table is lost with the system's disk.
-      return entries[number]?.id.isEmpty ?? true
-        ? .known(number)
-        : .unused(
-          reason: "was \(label.name), and has been replaced" + (isMember ? "; kvctl disk add takes it back" : ""))
+      if entries[number]?.id.isEmpty ?? true { return .known(number) }
+      if hasOnlyCopies, intent == .add { return newDisk }
+      let hint =
+        isMember
+        ? "; kvctl disk add takes it back" : hasOnlyCopies ? "; kvctl disk add offers its values to kvctl adopt" : ""
+      return .unused(reason: "was \(label.name), and has been replaced\(hint)")
     case (_, .none): return .unused(reason: "is empty, and has not been added")
     case (_, .replace(let number)): return .new(number)
-    case (_, .add), (_, .takeIfEmpty):
-      let numbers = MemberName.diskNumbers
-      let free = numbers.first { entries[$0] == nil } ?? numbers.first { entries[$0]?.role == .removed }
-      return free.map(Claim.new) ?? .unused(reason: "is one too many: a host has at most \(numbers.count) disks")
+    case (_, .add), (_, .takeIfEmpty): return newDisk
     }
+  }
+
+  private var newDisk: Claim {
+    let numbers = MemberName.diskNumbers
+    let free = numbers.first { entries[$0] == nil } ?? numbers.first { entries[$0]?.role == .removed }
+    return free.map(Claim.new) ?? .unused(reason: "is one too many: a host has at most \(numbers.count) disks")
   }
 
   /// Follows what the cluster has decided. `working` are the disks in service, and `busy` those that still have something to do

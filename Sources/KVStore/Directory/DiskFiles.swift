@@ -30,7 +30,7 @@ package enum DiskFiles {
     return try store.status(of: StoreName.layout) == nil ? .labelled(label) : .store(label)
   }
 
-  /// Makes an empty file system the disk of that name, durably.
+  /// Makes a file system the disk of that name, durably.
   package static func label(_ mountPoint: String, as name: String) throws(SystemError) -> DiskLabel {
     let label = DiskLabel(name: name, id: StoreIdentifier.random().description)
     try Directory(path: mountPoint).makeAndOpen(storeName)

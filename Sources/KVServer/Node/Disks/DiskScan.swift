@@ -83,7 +83,9 @@ extension DiskKeeper {
     let serialNumber: String?
     /// What the cluster knows its store by, and the last layout that it has followed.
     let disk: DiskID?
-    let version: UInt64
+    let layout: Layout?
+
+    var version: UInt64 { layout?.version ?? 0 }
 
     init(_ mount: Mount) throws {
       var content = try DiskFiles.content(of: mount.path)
@@ -95,7 +97,7 @@ extension DiskKeeper {
         content = .store(DiskLabel(name: member.name, id: label.id))
       }
       (self.mount, self.content, serialNumber) = (mount, content, mount.serialNumber)
-      (disk, version) = (found?.disk, found?.contents.record.known?.version ?? 0)
+      (disk, layout) = (found?.disk, found?.contents.record.known)
     }
   }
 
@@ -117,7 +119,9 @@ extension DiskKeeper {
   )? {
     let (mount, content) = (sight.mount, sight.content)
     let isMember = members.newest?.members.contains { $0.disk == sight.disk } ?? false
-    switch table.claim(content, intent, host: configuration.nodeName, isMember: isMember) {
+    let hasOnlyCopies = sight.layout.map { $0.cluster == members.newest?.cluster && $0.current.copies == 1 } ?? false
+    switch table.claim(content, intent, host: configuration.nodeName, isMember: isMember, hasOnlyCopies: hasOnlyCopies)
+    {
     case .known(let number):
       let isInUse =
         table.entries[number]?.id == content.label?.id && runs[number].map { mounts.has(device: $0.device) } == true
