@@ -121,6 +121,66 @@ health_is() { [[ $(health "$1") == "$2" ]]; }
   eventually 30 kvctl status
 }
 
+# bats test_tags=slow
+@test "a disk with only copies that comes back after its replacement gives back values in parts, and old versions" {
+  local large kept version
+  give_disks 1 2 900
+  configure 1 parts '[Cluster]' SplitAbove=64M
+  found_alone 1
+  kvctl rule set kept/ --keep 7d
+  large=$(key_on_disk node1/1 large) kept=$(key_on_disk node1/1 kept/)
+  random_file large $((130 << 20))
+  kvctl put "$large" large
+  version=$(curl --silent --output /dev/null --write-out '%header{Kvnode-Version}' -X PUT --data first "$(url 1 "$kept")")
+  curl --silent --fail -X PUT --data second "$(url 1 "$kept")"
+  stop_host
+  umount 1/d1
+  mv 1/1.img old.img
+  new_disk 1/d1 900
+  start_node 1
+  kvctl layout force --accept-loss node1/1 --yes
+  kvctl disk replace "$PWD/1/d1"
+  settle
+
+  mkdir 1/d3
+  mount -o loop old.img 1/d3
+  eventually 30 says 'kvctl disk add offers its values to kvctl adopt'
+  kvctl disk add "$PWD/1/d3"
+  settle
+  kvctl adopt --replace "$large" "$kept"
+  kvctl adopt --prefix back --all
+  get 1 "$large" | cmp - large
+  assert_equal 'second first' "$(get 1 "$kept") $(get 1 "back/$kept@$version")"
+  eventually 30 kvctl status
+}
+
+# bats test_tags=slow
+@test "two read-only disks of three are drained, and nothing is given up" {
+  found_with_values 3
+  stop_host
+  for disk in 1 2; do mount -o remount,ro "1/d$disk"; done
+  start_node 1
+  eventually 30 disk_is node1/2 failed
+  for disk in 4 5; do new_disk "1/d$disk"; done
+  reload_and_wait 1
+  for disk in 1 2; do eventually 90 kvctl disk remove "$disk"; done
+  settle
+  has_copies 3 1/d{3,4,5}
+  serves_all
+}
+
+@test "a disk that is out of inodes votes for all that it has missed, while another is dead" {
+  give_disks 1 3
+  umount 1/d3
+  mkfs.ext4 -q -F -m 0 -b 4096 -I 512 -N 320 -J size=4 1/3.img
+  mount -o loop 1/3.img 1/d3
+  found_alone 3
+  store 150
+  (($(names 1/d3 | wc -l) < 40))
+  pull 1/d1
+  serves_all
+}
+
 @test "a check has keys listed again that a damaged page of the index hides" {
   give_disks 1 1
   found_alone 1
