@@ -31,13 +31,17 @@ struct StallWatch: Worker {
     let groups =
       layouts.current.value.topology.ownMember == nil ? [] : layouts.awaitedGroups(layout).map { Int($0.group) }
     guard arrival.observe(groups.isEmpty ? nil : groups + mover.progress, at: .now) else { return nil }
-    if layouts.store.isOpenedReadOnly {
-      let command = layout.forceCommand(reported: layouts.hellos.filter { !$0.isReadOnly }.map(\.disk))
-      return command.map {
-        "a move waits for this read-only disk: mount it for writing, or give up what is on it (\($0))"
-      }
-    }
+    if layouts.store.isOpenedReadOnly { return stalledByReadOnlyDisk(layout) }
     return "a move waits for values from their present owners\(silence)"
+  }
+
+  /// Nil if the other next owners are enough.
+  private func stalledByReadOnlyDisk(_ layout: Layout) -> String? {
+    let idle = layouts.plan.readOnlyDisks(of: layout).union(layouts.silentMembers(of: layout))
+    guard layout.next?.keepsMajorities(without: idle) == false,
+      let command = layout.forceCommand(reported: layout.members.filter { !idle.contains($0.member) }.map(\.disk))
+    else { return nil }
+    return "a move waits for this read-only disk: mount it for writing, or give up what is on it (\(command))"
   }
 
   private mutating func stalledSweep(_ layout: Layout) -> String? {
