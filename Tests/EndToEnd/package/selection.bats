@@ -130,6 +130,19 @@ integrate() {
   printf '%s\n' '--sixth '{1..6} lone by-hand '--share '{1..6}/6 '--upgrade '{e1af79b,ab8b73a0} | sort | diff - turns
 }
 
+# shellcheck disable=SC2016 # For the scripts.
+@test "an upgrade's turn gets the release that was built beside the tests, unless that build has failed" {
+  local turn='echo "built: ${KVNODE_AB8B73A0-}."'
+  unset KVNODE_AB8B73A0
+  mkdir -p scripts
+  install <(printf '#!/bin/sh\nmkdir "$2"\n') scripts/build-commit
+  run -0 integrate 8 true "$turn"
+  assert_matches 'built: /.*/earlier/kvnode\.' "$output"
+  echo false >>scripts/build-commit
+  run -0 integrate 8 true "$turn"
+  assert_matches 'built: \.' "$output"
+}
+
 @test "continuous integration fails if any part does" {
   run -1 integrate 0 'echo 19 passed, 1 failed, 0 skipped; exit 1' 'echo 3 passed, 0 failed, 0 skipped'
   assert_equal '19 passed, 1 failed, 0 skipped' "${lines[-1]}"
