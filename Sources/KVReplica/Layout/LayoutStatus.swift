@@ -84,11 +84,22 @@ extension LayoutStore {
     return (Set(answering.map(\.member)), Set(writable.map(\.member)))
   }
 
+  /// The members that are silent, or under whose names a replacement answers.
+  package func absentMembers(of layout: Layout) -> Set<Member> {
+    let disks = Dictionary(grouping: hellos, by: \.name).mapValues { $0.map(\.disk) }
+    let replaced = layout.members.filter { member in
+      disks[member.name, default: []].contains {
+        $0 != member.disk && layout.member(of: $0).map { $0 > member.member } ?? true
+      }
+    }
+    return silentMembers(of: layout).union(replaced.map(\.member))
+  }
+
   /// Whether some values would lack a quorum of working disks without the disk of that name.
   package func dependsOnDisk(named name: String) -> Bool {
     guard let known else { return false }
     if known.current.copies == 1 { return true }
-    let others = silentMembers(of: known).union(plan.readOnlyDisks(of: known))
+    let others = absentMembers(of: known).union(plan.readOnlyDisks(of: known))
     return known.members.contains { $0.name == name && !known.canSpare($0.member, along: others) }
   }
 

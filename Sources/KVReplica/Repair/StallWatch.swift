@@ -37,7 +37,7 @@ struct StallWatch: Worker {
 
   /// Nil if the other next owners are enough.
   private func stalledByReadOnlyDisk(_ layout: Layout) -> String? {
-    let idle = layouts.plan.readOnlyDisks(of: layout).union(layouts.silentMembers(of: layout))
+    let idle = layouts.plan.readOnlyDisks(of: layout).union(layouts.absentMembers(of: layout))
     guard layout.next?.keepsMajorities(without: idle) == false,
       let command = layout.forceCommand(reported: layout.members.filter { !idle.contains($0.member) }.map(\.disk))
     else { return nil }

@@ -42,7 +42,8 @@ extension NodeWorld {
       for problem in dead { try await follow(problem) }
       guard dead.isEmpty else { throw Unsettled("a dead disk cannot be replaced") }
       for host in administrator.members {
-        for problem in await client.asRoot.status(of: host.index)?.problems ?? [] where problem.code == .diskGivenUp {
+        for problem in await client.asRoot.status(of: host.index)?.problems ?? []
+        where [.diskGivenUp, .moveBlocked].contains(problem.code) {
           try await follow(problem)
         }
       }

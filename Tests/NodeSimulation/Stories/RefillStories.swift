@@ -9,6 +9,7 @@ extension Story {
     Story("last-copies-first", with: [.readme]) { try await $0.refillLastCopiesFirst() },
     Story("dead-amid-fill", with: [.disks]) { try await $0.replaceDiskThatIsBeingFilled() },
     Story("read-only-copies", with: [.readme]) { try await $0.refillFromReadOnlyDisks() },
+    Story("read-only-beside-replaced", with: [.disks]) { try await $0.keepReadOnlySourceDuringRefill() },
     Story("read-only-backup", with: [.disks]) { try await $0.mountBackupReadOnly() },
     Story("read-only-host", with: [.disks], memberCount: 2) { try await $0.replaceAllDisksOfReadOnlyHost() },
     Story("removal-without-room", with: [.disks], memberCount: 4) { try await $0.removeHostBesideFullDisks() },
@@ -86,6 +87,24 @@ extension NodeWorld {
     await pause(30)
     try await followStatus()
     for (host, disk) in zip(hosts, disks.prefix(2)) { _ = host.bay.pull(disk) }
+    try await checkAndDelete(keys, value: 1)
+  }
+
+  /// The new disk answers under the name of the dead one, but is no source.
+  fileprivate func keepReadOnlySourceDuringRefill() async throws {
+    let keys = try await storeKeys(count: 32, value: 1)
+    let disks = try copies(of: Key(keys[0].utf8)).map { try place(of: $0).disk }
+    limitMoves(bytesPerSecond: 2)
+    disks[1].defects.isReadOnly = true
+    _ = hosts[2].bay.pull(disks[2])
+    await pause(30)
+    let path = try hosts[2].bay.emptyDisk().path
+    try await awaitChange(at: hosts[0]) {
+      try reach("the dead disk is replaced", if: await hosts[2].order(.replace(disk: disks[2].path, path: path)))
+    }
+    limitMoves(bytesPerSecond: 1 << 20)
+    _ = hosts[1].bay.pull(disks[1])
+    try await followStatus()
     try await checkAndDelete(keys, value: 1)
   }
 

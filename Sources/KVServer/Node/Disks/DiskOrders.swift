@@ -107,7 +107,7 @@ extension DiskKeeper {
   /// A disk that cannot be read may go only if nothing goes with it.
   private func checkCopies(of number: Int) throws(Failure) {
     guard let layout = members.newest else { return }
-    let silent = host.replica.layouts.silentMembers(of: layout)
+    let silent = host.replica.layouts.absentMembers(of: layout)
     let isNeeded = layout.members.contains { member in
       member.name == name(number) && !layout.lost.contains(member.member)
         && !layout.canSpare(member.member, along: silent)
