@@ -223,6 +223,7 @@ import Testing
 
   @Test func anAuditThatIsRequestedAmidAnotherFollowsIt() async throws {
     let store = try await filled().store
+    #expect(!store.needsIndexAudit)
     for isRequested in [true, false] {
       try store.beginIndexAudit()
       if isRequested { try IndexPlace.requestAudit(in: store.dataDirectory.root) }

@@ -45,6 +45,7 @@ extension ValueIndex {
   /// Begins with an empty map.
   private func begin(in place: IndexPlace) throws(SystemError) {
     let map = try IndexMap(in: place, isNew: true)
+    try? place.beginAudit()
     try? place.noteAudited()
     state.withLock { ($0.condition, $0.probationEnd) = (.open(map), .now) }
   }
