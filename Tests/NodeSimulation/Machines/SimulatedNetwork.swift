@@ -17,6 +17,7 @@ final class SimulatedNetwork: Sendable {
     /// Hosts that no byte of other hosts reaches, nor theirs the others.
     var isolated: Set<Int> = []
     var slowHost: Int?
+    var isSteady = false
     var trap: MessageTrap?
     var wires: [Int: (ends: Set<End>, task: Task<Void, Never>)] = [:]
     /// Wires that deliver nothing any more.
@@ -49,6 +50,9 @@ final class SimulatedNetwork: Sendable {
 
   /// Gives one host a slow link, or none.
   func slowDown(_ host: Int?) { state.withLock { $0.slowHost = host } }
+
+  /// Has no message come late any more.
+  func steady() { state.withLock { $0.isSteady = true } }
 
   /// Holds back the chosen messages between hosts, from now until `disarm`.
   func hold(_ isChosen: @escaping @Sendable ([UInt8]) -> Bool) -> MessageTrap {
@@ -102,6 +106,7 @@ final class SimulatedNetwork: Sendable {
 
   private func travel(between ends: [End]) async {
     let isSlow = state.withLock { $0.slowHost }.map { ends.contains(.host($0)) } ?? false
+    let lateShare = state.withLock { $0.isSteady } ? 0 : lateShare
     let seconds = driver.draw { random in
       random.chance(lateShare) ? random.ticks(0.05...0.8) : random.ticks(0.0001...0.002)
     }

@@ -72,7 +72,15 @@ extension NodeWorld {
         throw Violation("a crash has torn \(file.path)")
       }
       started += files
-      if let difference = await host.indexDifference() {
+      var difference = await host.indexDifference()
+      if difference != nil, mayRot {
+        // The node learns of a check's marks from quarantine/, which it reads before it counts its values.
+        _ = await comesTrue(withinSeconds: 30, pauseSeconds: 0.05) {
+          await client.status(of: host.index)?.isCounting != true
+        }
+        difference = await host.indexDifference()
+      }
+      if let difference {
         throw Violation("after a crash of \(host.name) \(difference)")
       }
     }

@@ -1,5 +1,6 @@
 import KVCluster
 import KVCore
+import KVHTTP
 import KVLinux
 import KVStore
 
@@ -39,7 +40,12 @@ struct IndexCheck {
     try forEachFile(group) { key, place, name in
       guard let file = try place.directory.openFile(name) else { return }
       let own = try ValueAttribute.read(file, of: key)
-      let marked = try file.ownAttributes()["user.kvnode.marked"].map { try ValueAttribute(decoding: $0) }
+      let (attributes, hash) = (
+        try file.ownAttributes(), Hexadecimal.digits(Array(SHA256.digest(key.bytes).prefix(16)))
+      )
+      let marked = try (attributes["user.kvnode.marked.\(hash)"] ?? attributes["user.kvnode.marked"]).map {
+        try ValueAttribute(decoding: $0)
+      }
       let ballot = try required(own ?? marked).ballot
       let status = try file.status()
       let isWhole =

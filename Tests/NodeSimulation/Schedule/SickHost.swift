@@ -12,6 +12,8 @@ extension NodeWorld {
     let members = driver.draw { $0.shuffled(administrator.members) }
     let (sick, asked, value) = (members[0], members[1], Values.bytes(of: 2))
     driver.note("sick hosts", "\(sick.name) gets a slow disk")
+    // With disks a write takes so many messages that most writes would meet a late one.
+    if setting.has(.disks) { network.steady() }
     let owners = [asked.name, try await storingMember(of: sick)]
     sick.slowSeconds = Self.syncSecondsMax
     let begun = driver.seconds

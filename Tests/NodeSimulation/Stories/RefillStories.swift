@@ -161,7 +161,7 @@ extension NodeWorld {
       }
     }
     full.loseAllUnsynced()
-    try await full.start()
+    try await startAll(but: away)
     let marks = try full.storedFiles().filter(\.lacksRoom)
     try reach("each key has a mark", if: marks.count == keys.count)
     guard try Set(marks.map { try File(path: $0.path).status().inode }).count <= 4 else {
