@@ -47,7 +47,7 @@ package struct Replica: Sendable {
     let peerRequests = PeerRequestHandler(
       layouts: layouts, acceptors: acceptors, writes: writes, backgroundTasks: backgroundTasks,
       network: executors.network,
-      transfers: TransferTracker(layouts), host: host ?? HostMembers(layouts, backgroundTasks),
+      transfers: TransferTracker(layouts), host: host ?? HostMembers(layouts, backgroundTasks, acceptors.missed),
       sharedDigests: SharedDigests(store))
     (self.layouts, self.coordinator, self.peerRequests, self.executors) = (
       layouts, coordinator, peerRequests, executors
@@ -61,7 +61,7 @@ package struct Replica: Sendable {
     repair = RepairLoop(coordinator, peerRequests.sharedDigests, current, metrics, executors, logger)
     var onNetwork: [any Worker] =
       host == nil
-      ? [exchange, LayoutWorker(proposer), SpeedWatch(acceptors), LeaseRenewal(exchange: settings)]
+      ? [exchange, LayoutWorker(proposer), SpeedWatch(acceptors, peerRequests.host), LeaseRenewal(exchange: settings)]
       : [LayoutWorker(proposer)]
     onNetwork += [any Worker](repeating: mover, count: GroupMover.groupWidth)
     onNetwork += [GroupSweeper(layouts: layouts, acceptors: acceptors, stranded: stranded)]
@@ -72,7 +72,9 @@ package struct Replica: Sendable {
   }
 
   /// This replica as one of its host's disks.
-  package var member: HostMembers.Entry { .init(layouts: layouts, backgroundTasks: coordinator.backgroundTasks) }
+  package var member: HostMembers.Entry {
+    .init(layouts: layouts, backgroundTasks: coordinator.backgroundTasks, missed: coordinator.missed)
+  }
 
   /// Adopts another configuration, and compares its list with those of the other hosts at once.
   package func reloaded() async {

@@ -9,6 +9,7 @@ package final class HostMembers: Sendable {
   package struct Entry: Sendable {
     let layouts: LayoutStore
     let backgroundTasks: BackgroundTasks
+    let missed: RepairQueue
   }
 
   private struct State {
@@ -24,8 +25,8 @@ package final class HostMembers: Sendable {
   private let first: Entry
   private let state = Mutex(State())
 
-  init(_ layouts: LayoutStore, _ backgroundTasks: BackgroundTasks) {
-    first = Entry(layouts: layouts, backgroundTasks: backgroundTasks)
+  init(_ layouts: LayoutStore, _ backgroundTasks: BackgroundTasks, _ missed: RepairQueue) {
+    first = Entry(layouts: layouts, backgroundTasks: backgroundTasks, missed: missed)
   }
 
   /// That of the data directory.
@@ -38,6 +39,9 @@ package final class HostMembers: Sendable {
     let known = all.compactMap(\.layouts.known)
     return known.filter { $0.cluster == known[0].cluster }.max { $0.version < $1.version }
   }
+
+  /// How many keys wait for their turn to be repaired, on all of them.
+  var pendingRepairCount: Int { all.reduce(0) { $0 + $1.missed.withBacklog { $0.pendingCount } } }
 
   /// Says which further disks work, and what is to become of some. The numbers are as in a `Hello`.
   package func set(_ disks: [Entry], leaving: Set<Int>, overdue: Set<Int>) {

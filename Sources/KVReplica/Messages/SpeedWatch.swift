@@ -11,11 +11,12 @@ struct SpeedWatch: Worker {
   private static let stallPace = Duration.milliseconds(50)
 
   private let acceptors: Acceptors
+  private let host: HostMembers
   private var nextJudgement = Instant.after(PeerSpeeds.period)
   private var pausedAt = Instant.now
   private(set) var pace = PeerSpeeds.period
 
-  init(_ acceptors: Acceptors) { self.acceptors = acceptors }
+  init(_ acceptors: Acceptors, _ host: HostMembers) { (self.acceptors, self.host) = (acceptors, host) }
 
   private var slow: SlowPeers { acceptors.peers.slow }
 
@@ -61,7 +62,7 @@ struct SpeedWatch: Worker {
     let note = SlownessNote(
       isLasting: slow.state.withLock { $0.speeds.isLasting(peer.name) },
       syncMicroseconds: UInt32(clamping: acceptors.store.syncs.usualMicroseconds))
-    var count = acceptors.missed.withBacklog { $0.pendingCount }
+    var count = host.pendingRepairCount
     switch await acceptors.peers.reply(to: .slow(note), of: peer, cluster) {
     case .answer(.backlog(let theirs)): count += Int(theirs)
     case .notUnderstood: break
