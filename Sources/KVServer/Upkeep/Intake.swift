@@ -66,7 +66,10 @@ struct Intake: Sendable {
   private func take(_ key: Key, _ value: borrowing StoredValue) async -> Outcome {
     do throws(ExchangeError) {
       if let outcome = try await put(key, value, if: try await conditions(key, value)) { return outcome }
-      return try await compare(key, value)
+      let outcome = try await compare(key, value)
+      // No prefix helps a bucket or an upload that the cluster has too.
+      if case .refused(.isOccupied) = outcome, key.isReserved, value.isAdopted { return .outdated }
+      return outcome
     } catch {
       return Self.outcome(error)
     }

@@ -41,10 +41,10 @@ enum AdoptionWork: Sendable {
     try report.finish(isJSON: isJSON)
   }
 
-  /// Lists find their parts by name, so these keep theirs. An old version becomes a value of its own.
-  private static func name(of key: Key, below prefix: [UInt8]) -> [UInt8] {
-    if prefix.isEmpty || key.isPart { return key.bytes }
-    guard case (let owner, let number?)? = key.versionOf else { return prefix + key.bytes }
+  /// An old version becomes a value of its own. Other reserved keys keep their names: below a prefix, clients could read the access keys.
+  static func name(of key: Key, below prefix: [UInt8]) -> [UInt8] {
+    guard key.isReserved else { return prefix + key.bytes }
+    guard !prefix.isEmpty, case (let owner, let number?)? = key.versionOf else { return key.bytes }
     return prefix + owner.bytes + "@\(number)".utf8
   }
 
