@@ -36,7 +36,10 @@ extension Intake {
       guard let (place, name) = found else { continue }
       if case .obstructed(let reason) = await take(part, name, in: place, of: store) { return .obstructed(reason) }
     }
-    return try await values.head(part) == nil ? .refused(.lacksPart) : nil
+    do throws(ExchangeError) { return try await values.head(part) == nil ? .refused(.lacksPart) : nil } catch {
+      guard error.kind == .storeFailed else { throw error }
+      return .refused(.isDamaged)
+    }
   }
 }
 
