@@ -38,15 +38,15 @@ package struct DataDirectory: ~Copyable, Sendable {
     let found = try StoreIdentifier.read(in: root, path)
     if let memory { try memory.check(root, hasFormat: try hasFormat(root, path), found) }
     try settleFormat(path, root)
-    let mayHaveGoneBack = memory?.vouches(for: root) == false
+    let isRecent = memory?.vouches(for: root)
     if mayBeReadOnly, let found, root.isOnReadOnlyFileSystem {
       var dataDirectory = try openReadOnly(root, path, found)
-      dataDirectory.mayBeUnmarkedBackup = mayHaveGoneBack
+      dataDirectory.mayBeUnmarkedBackup = isRecent != true
       return dataDirectory
     }
     try StoreOpenError.naming(path) { () throws(SystemError) in
       // The snapshots of file systems and of 0.2.0 have no mark. The latter also lack `staging/`.
-      if try root.status(of: StoreName.staging) == nil || mayHaveGoneBack { try RestoreMark.set(in: root) }
+      if try root.status(of: StoreName.staging) == nil || isRecent == false { try RestoreMark.set(in: root) }
     }
     let identifier = if let found { found } else { try newIdentifier(in: root, path) }
     if let memory { try memory.remember(identifier) }
