@@ -221,8 +221,9 @@ extension Problem {
     case .accessDiffers: "the access settings differ: \(detail)"
     case .settingsDiffer: "a setting differs: \(detail)"
     case .versionsDiffer: "the versions differ: \(detail)"
-    case .diskDown: "disk \(disk ?? 0) \(wording.one): \(detail) (bring it back, or run kvctl disk replace)"
-    case .diskGivenUp: "disk \(disk ?? 0) \(wording.one): \(detail)"
+    case .diskDown where figures["readable"] == nil:
+      "disk \(disk ?? 0) \(wording.one): \(detail) (bring it back, or run kvctl disk replace)"
+    case .diskDown, .diskGivenUp: "disk \(disk ?? 0) \(wording.one): \(detail)"
     case _ where disk != nil: "disk \(disk ?? 0): \(detail.isEmpty ? wording.one : detail)"
     case _ where isFounding: "no layout yet: \(detail)"
     default: detail.isEmpty ? wording.one : detail

@@ -44,7 +44,8 @@ struct DiskReports: Sendable {
       }
       let reason = [status.whereabouts, disk.reason].filter { !$0.isEmpty }.joined(separator: ": ")
       if [.missing, .failed, .hanging].contains(status.state), status.number > 0 {
-        found = [Problem(.diskDown, reason)] + found.filter { $0.code == .stalled }
+        let figures = disk.store?.status.store.isOpenedReadOnly == true ? ["readable": 1] : [:]
+        found = [Problem(.diskDown, reason, figures: figures)] + found.filter { $0.code == .stalled }
       }
       if status.state == .givenUp { found = [Problem(.diskGivenUp, status.whereabouts)] }
       problems += found.map { $0.about(disk: status.number) }
