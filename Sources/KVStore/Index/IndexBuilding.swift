@@ -10,7 +10,14 @@ extension Store {
   /// Compares the groups that the index lacks or suspects, at full speed. A file that cannot be read does not keep the others
   /// from being listed.
   package func buildIndex() async throws(SystemError) {
+    let hadFailed = index.failure != nil
     try index.mend()
+    // A new map that breaks while it is filled is a lasting failure.
+    defer {
+      index.state.withLock {
+        if hadFailed, case .broken(let reason) = $0.condition { $0.condition = .failed(reason: reason) }
+      }
+    }
     var hiddenCount = 0
     for group in ValuePath.shards.indices where !Task.isCancelled {
       await IOExecutor.pause()
