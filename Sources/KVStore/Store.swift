@@ -33,7 +33,7 @@ package final class Store: Sendable {
   /// Why bytes in the staging area are still needed.
   package let uploadUses = UploadUses()
   package let readFailures = ReadFailures()
-  package let vanishedValues = VanishedValues()
+  package let vanishedValues: VanishedValues
   /// What readers can see and the disk may not have yet.
   let pendingSyncs = PendingSyncs()
   /// Where calls may block on the disk; nil if the thread that calls may as well wait.
@@ -79,6 +79,7 @@ package final class Store: Sendable {
   ) throws(StoreOpenError) {
     (self.threads, self.clock) = (threads, clock)
     knownValues = KnownValues(openCountMax: keptOpenMax)
+    vanishedValues = VanishedValues(dataPath: path)
     dataDirectory = try DataDirectory.open(
       path: path, stateDirectory: stateDirectory, mayBeReadOnly: readOnlyIndexPath != nil)
     votes = try BallotStore(
@@ -104,6 +105,7 @@ package final class Store: Sendable {
         $0.map { Problem(.fileSystemUnfit, "\(shown) \($0)", severity: .note) }
       }
     lookAtDirectories()
+    recordVanishedValues()
     if dataDirectory.isReadOnly { return }
     // The last process may have died between a rename and its sync. Where syncs are in order, that of the votes was enough.
     guard durability == .full, !isOrdered else { return }

@@ -86,8 +86,7 @@ package struct Wording: Equatable, Sendable {
       remedy: "Upload the value again, from its source or a backup, and check the disk."),
     .valuesVanished: Wording(
       .warning, .damage, "has lost values that have no other copy", "have lost values that have no other copy",
-      remedy:
-        "Upload them again, from their source or a backup: kvctl sync sends just these. A restart ends this warning."),
+      remedy: "Upload them again, from their source or a backup: kvctl sync sends just these."),
     .partsMissing: Wording(
       .critical, .damage, "has incomplete values", "have incomplete values",
       remedy: "Upload the values again, from their source or a backup: kvctl sync sends just these."),

@@ -41,6 +41,7 @@ struct IndexKeeper: Worker {
       guard let group = store.groupDueForComparison() else { break }
       await store.compareIndex(of: group, restFactor: Self.restFactor)
     }
+    store.recordVanishedValues()
     await auditIfDue()
     let text = store.index.unreadable.text
     if unreadable.note(text, at: .now), let text { logger.error("\(text)") }

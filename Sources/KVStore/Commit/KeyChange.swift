@@ -79,10 +79,7 @@ extension Store {
           isOldVersion: key.isOldVersion)
       }
       made = try knownValues.changing(key) { () throws(StoreError) in try run(edit, of: key, in: place, for: reason) }
-      if made != nil, case .replace = edit {
-        readFailures.forget(key)
-        vanishedValues.forget(key)
-      }
+      if made != nil, case .replace = edit { readFailures.forget(key) }
       made?.pending = pending
       made?.removesKey = edit.removesKey
       return made

@@ -47,6 +47,9 @@ package enum StoreName {
   /// The file with the use of the disk over a month, and the same on its way.
   static let growth = "growth"
   static let newGrowth = "growth.new"
+  /// The file with the keys whose only copies are gone, and the same on its way.
+  static let vanished = "vanished"
+  static let newVanished = "vanished.new"
   /// This host's copy of the access keys and rules, and the same on its way.
   static let settings = "settings"
   static let newSettings = "settings.new"

@@ -36,7 +36,7 @@ struct IndexComparison {
     var failure: SystemError?
     do throws(SystemError) {
       await compareFiles(try Walk(values: store.dataDirectory.values, shard: ValuePath.shards[group]))
-      await dropVanished()
+      await dropVanished(areLost: !known.isRearranged && !place.isAudited)
     } catch {
       failure = error
       unreadable.add(["values", ValuePath.shards[group]], error, hidesKeys: true)
@@ -89,7 +89,8 @@ struct IndexComparison {
   }
 
   /// Takes out the keys whose files were not found. Each is looked for again: it may have been stored since.
-  private mutating func dropVanished() async {
+  /// `areLost` says that the audit would have reported them.
+  private mutating func dropVanished(areLost: Bool) async {
     var vanished: [Key] = []
     _ = index.use { map throws(SystemError) in
       try map.forEach(in: map.keys, prefix: [UInt8(group)]) { (_, record: KeyRecord) in
@@ -98,7 +99,9 @@ struct IndexComparison {
       }
     }
     for start in stride(from: 0, to: vanished.count, by: Self.batchFilesMax) where !Task.isCancelled {
-      _ = correct(Array(vanished[start...].prefix(Self.batchFilesMax)))
+      let batch = Array(vanished[start...].prefix(Self.batchFilesMax))
+      if areLost { for key in batch where store.hasVanished(key) { store.noteVanished(key) } }
+      _ = correct(batch)
       await rest()
     }
   }

@@ -36,6 +36,7 @@ extension ValueIndex {
       state.condition = .open(map)
       for (number, shard) in ValuePath.shards.enumerated() {
         state.groups[number].record = records[number]
+        state.groups[number].isRearranged = changed.contains(number)
         if !savedNames.contains(shard) { state.groups[number].unsavedCount = ValueIndex.allUnsaved }
       }
     }

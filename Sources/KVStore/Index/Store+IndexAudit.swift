@@ -22,6 +22,8 @@ extension Store {
     let differing = indexed.symmetricDifference(try walkKeys(of: group) { _ in true })
     let vanished = differing.filter { indexed.contains($0) && hasVanished($0) }
     for key in vanished { noteVanished(key) }
+    // Before the index forgets them.
+    recordVanishedValues()
     for key in differing { noteChange(of: key) }
     if !differing.isEmpty { try count(shard: group) }
     return Array(vanished)
@@ -37,7 +39,7 @@ extension Store {
   }
 
   /// Whether the index lists a key without a file, and no change by the node itself explains that.
-  private func hasVanished(_ key: Key) -> Bool {
+  func hasVanished(_ key: Key) -> Bool {
     let isAbsent = {
       self.locks.withLock(for: key) { if case .held(nil)? = try? self.recorded(key) { true } else { false } }
     }
@@ -46,7 +48,7 @@ extension Store {
     return isIndexed(key) && isAbsent() && !awaitsIndexing(key)
   }
 
-  private func noteVanished(_ key: Key) { if !hasCopies.load(ordering: .relaxed) { vanishedValues.add(key) } }
+  func noteVanished(_ key: Key) { if !hasCopies.load(ordering: .relaxed) { vanishedValues.add(key) } }
 
   private func awaitsIndexing(_ key: Key) -> Bool { index.state.withLock { $0.changes.keys[key] != nil } }
 

@@ -30,6 +30,8 @@ package final class ValueIndex: Sendable {
     var record: GroupRecord?
     /// Whether its files may have changed without the index. It is still listed.
     var isSuspect = false
+    /// Whether it is known that files were moved or removed, so that a missing one has not vanished.
+    var isRearranged = false
     /// How often it has become missing or suspect, which outdates a comparison in progress.
     var doubtCount = 0
     /// How many of its keys have changed since its `SavedListing` was written.
@@ -61,7 +63,7 @@ package final class ValueIndex: Sendable {
     /// Forgets what is known of groups.
     mutating func forget(_ numbers: some Sequence<Int>) {
       if listedGroupCount == groups.count { incompleteSince = .now }
-      for number in numbers { groups[number] = Group(doubtCount: groups[number].doubtCount + 1) }
+      for number in numbers { groups[number] = Group(isRearranged: true, doubtCount: groups[number].doubtCount + 1) }
     }
   }
 

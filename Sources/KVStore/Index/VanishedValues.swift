@@ -1,23 +1,57 @@
 import KVCore
+import KVHTTP
+import KVLinux
 import Synchronization
 
-/// The keys whose only copies have vanished from this disk, until they are stored again.
+/// The file `vanished`: the keys whose only copies are gone from this disk. The index forgets them, so nothing else recalls the loss after
+/// a restart. It is a problem until the administrator deletes the file.
 package final class VanishedValues: Sendable {
-  private static let countMax = 4096
+  private static let countMax = 1000
+  private static let fileBytesMax = countMax * (3 * Key.bytesMax + 1)
 
-  private let state = Mutex<(keys: Set<Key>, furtherCount: Int)>(([], 0))
+  private struct State {
+    var unrecorded: [Key] = []
+    /// Nil until the file has been read.
+    var recordedCount: Int?
+  }
+
+  private let shownPath: String
+  private let state = Mutex(State())
+
+  init(dataPath: String) { shownPath = PrintableText.escape(Array("\(dataPath)/\(StoreName.vanished)".utf8)) }
 
   package var problem: Problem? {
-    let (keys, furtherCount) = state.withLock { $0 }
-    guard case let count = keys.count + furtherCount, count > 0 else { return nil }
-    let example = keys.min { $0.bytes.lexicographicallyPrecedes($1.bytes) }.map { ", such as '\($0)'" }
+    let (unrecorded, recordedCount) = state.withLock { ($0.unrecorded, $0.recordedCount ?? 0) }
+    let count = min(unrecorded.count + recordedCount, Self.countMax)
+    guard count > 0 else { return nil }
     let values = Counted(count, "value has lost its file", "values have lost their files")
-    return Problem(.valuesVanished, "\(values)\(example ?? "")", figures: ["count": count])
+    // A full or failing disk may never get the file.
+    let keys =
+      unrecorded.first.map { ", such as '\($0)'" } ?? ": upload again what \(shownPath) lists, then delete that list"
+    return Problem(
+      .valuesVanished, "\(count == Self.countMax ? "at least " : "")\(values)\(keys)", figures: ["count": count])
   }
 
-  func add(_ key: Key) {
-    state.withLock { if $0.keys.count < Self.countMax { $0.keys.insert(key) } else { $0.furtherCount += 1 } }
-  }
+  func add(_ key: Key) { state.withLock { if $0.unrecorded.count < Self.countMax { $0.unrecorded.append(key) } } }
 
-  func forget(_ key: Key) { state.withLock { _ = $0.keys.remove(key) } }
+  /// Adds the new keys to the file, or notices that it was deleted. After an error they stay for the next call.
+  fileprivate func record(in root: borrowing Directory) throws(SystemError) {
+    let (added, recordedCount) = state.withLock { ($0.unrecorded, $0.recordedCount) }
+    if added.isEmpty, let recordedCount {
+      guard recordedCount > 0, try root.status(of: StoreName.vanished) == nil else { return }
+    }
+    let recorded = try root.contents(of: StoreName.vanished, bytesMax: Self.fileBytesMax) ?? []
+    let newline = UInt8(ascii: "\n")
+    let lines = (recorded.split(separator: newline).map(Array.init) + added.map { PercentCoding.encode($0.bytes) })
+      .prefix(Self.countMax)
+    if !added.isEmpty {
+      try root.replaceFile(StoreName.vanished, by: StoreName.newVanished, lines.flatMap { $0 + [newline] })
+    }
+    state.withLock { ($0.unrecorded, $0.recordedCount) = (Array($0.unrecorded.dropFirst(added.count)), lines.count) }
+  }
+}
+
+extension Store {
+  /// Brings the file `vanished` and the status in line. One worker calls it at a time.
+  package func recordVanishedValues() { try? vanishedValues.record(in: dataDirectory.root) }
 }

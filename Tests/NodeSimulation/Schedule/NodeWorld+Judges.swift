@@ -1,5 +1,6 @@
 import KVCluster
 import KVCore
+import KVLinux
 import KVReplica
 import KVServer
 import SimulationSupport
@@ -62,6 +63,10 @@ extension NodeWorld {
     } else if advice.contains("kvctl disk replace"), let name = problem.subject {
       let refusal = await host.refusal(of: .disk(.replace(disk: name, path: try host.bay.emptyDisk().path)))
       await typeForceCommand(in: refusal ?? "", at: host)
+    } else if advice.contains("delete that list") {
+      let path = try required(advice.split(separator: " ").first { $0.contains("/") })
+      let slash = try required(path.lastIndex(of: "/"))
+      _ = try Directory(path: String(path[..<slash])).removeFile(String(path[slash...].dropFirst()))
     } else if advice.contains("fsck") {
       try await checkFileSystems(of: host)
     } else {

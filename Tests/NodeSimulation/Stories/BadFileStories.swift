@@ -61,7 +61,9 @@ extension NodeWorld {
   fileprivate func reportLossAfterFileSystemCheck() async throws {
     try await loseCopyToFileSystemCheck()
     await pause(20)
-    guard await !failingProblems().isEmpty else { throw Violation("a value has vanished unreported") }
+    for host in hosts { host.kill() }
+    try await startAll()
+    guard await reportsProblem(.valuesVanished) else { throw Violation("a value has vanished unreported") }
     try await storeAtRest()
     try await followStatus()
   }
