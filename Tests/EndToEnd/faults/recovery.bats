@@ -25,14 +25,24 @@ stop_host() {
 
 is_detached() { [[ -z $(losetup --associated "$1") ]]; }
 
+stop_and_unmount() {
+  stop_host
+  umount "1/d$1"
+  eventually 20 is_detached "1/$1.img"
+}
+
 # clear_inode NUMBER: unmounts that disk, and destroys the inode of one value on it.
 clear_inode() {
   local file
   file=$(find "1/d$1/kvnode/values" -name '*k0007')
-  stop_host
-  umount "1/d$1"
-  eventually 20 is_detached "1/$1.img"
+  stop_and_unmount "$1"
   debugfs -w -R "clri ${file#"1/d$1"}" "1/$1.img"
+}
+
+# check_file_system NUMBER: repairs that disk, and mounts it.
+check_file_system() {
+  e2fsck -fy "1/$1.img" || (($? == 1))
+  mount -o loop "1/$1.img" "1/d$1"
 }
 
 health() { curl --silent --output /dev/null --write-out '%{http_code}' "$(url 1 "$1")"; }
@@ -42,12 +52,44 @@ health_is() { [[ $(health "$1") == "$2" ]]; }
 @test "a file that fsck has removed is copied again" {
   found_with_values 3
   clear_inode 2
-  e2fsck -fy 1/2.img || (($? == 1))
-  mount -o loop 1/2.img 1/d2
+  check_file_system 2
   assert_equal 29 "$(names 1/d2 | wc -l)"
   start_node 1
   eventually 60 has_copies 3 1
   log_has 1 'has vanished from this disk'
+}
+
+@test "an only copy that fsck has removed is a problem, also after a restart, until its list is deleted" {
+  give_disks 1 1
+  found_alone 1
+  store 30
+  clear_inode 1
+  check_file_system 1
+  start_node 1
+  eventually 60 log_has 1 'has vanished from this disk'
+  stop_host
+  start_node 1
+  eventually 30 says "1 value has lost its file: upload again what $PWD/1/d1/kvnode/vanished lists"
+  ends_with 1 kvctl status
+  assert_equal t/k0007 "$(cat 1/d1/kvnode/vanished)"
+  rm 1/d1/kvnode/vanished
+  eventually 30 kvctl status
+}
+
+# bats test_tags=slow
+@test "an only copy whose bad inode was reported stays a problem after fsck has removed it" {
+  give_disks 1 1
+  found_alone 1
+  store 30
+  clear_inode 1
+  mount -o loop,errors=continue 1/1.img 1/d1
+  rm -r 1/d1/kvnode/index
+  start_node 1
+  eventually 30 says k0007
+  stop_and_unmount 1
+  check_file_system 1
+  start_node 1
+  eventually 30 says '1 value has lost its file'
 }
 
 # bats test_tags=slow
@@ -95,6 +137,7 @@ health_is() { [[ $(health "$1") == "$2" ]]; }
   mount -o remount,ro 1/d1
   start_node 1
   eventually 30 says 'kvctl disk remove moves its values'
+  run ! says 'kvctl disk replace'
   serves_all
   kvctl disk remove 1
   settle
@@ -121,18 +164,8 @@ health_is() { [[ $(health "$1") == "$2" ]]; }
   eventually 30 kvctl status
 }
 
-# bats test_tags=slow
-@test "a disk with only copies that comes back after its replacement gives back values in parts, and old versions" {
-  local large kept version
-  give_disks 1 2 900
-  configure 1 parts '[Cluster]' SplitAbove=64M
-  found_alone 1
-  kvctl rule set kept/ --keep 7d
-  large=$(key_on_disk node1/1 large) kept=$(key_on_disk node1/1 kept/)
-  random_file large $((130 << 20))
-  kvctl put "$large" large
-  version=$(curl --silent --output /dev/null --write-out '%header{Kvnode-Version}' -X PUT --data first "$(url 1 "$kept")")
-  curl --silent --fail -X PUT --data second "$(url 1 "$kept")"
+# replace_and_return: node1/1 is given up and replaced. It then comes back as a third disk.
+replace_and_return() {
   stop_host
   umount 1/d1
   mv 1/1.img old.img
@@ -147,19 +180,63 @@ health_is() { [[ $(health "$1") == "$2" ]]; }
   eventually 30 says 'kvctl disk add offers its values to kvctl adopt'
   kvctl disk add "$PWD/1/d3"
   settle
+}
+
+# bats test_tags=slow
+@test "a disk with only copies that comes back after its replacement gives back values in parts, and old versions" {
+  local large kept version
+  give_disks 1 2 900
+  configure 1 parts '[Cluster]' SplitAbove=64M
+  found_alone 1
+  kvctl rule set kept/ --keep 7d
+  large=$(key_on_disk node1/1 large) kept=$(key_on_disk node1/1 kept/)
+  random_file large $((130 << 20))
+  kvctl put "$large" large
+  version=$(curl --silent --output /dev/null --write-out '%header{Kvnode-Version}' -X PUT --data first "$(url 1 "$kept")")
+  curl --silent --fail -X PUT --data second "$(url 1 "$kept")"
+  replace_and_return
   kvctl adopt --replace "$large" "$kept"
   kvctl adopt --prefix back --all
   get 1 "$large" | cmp - large
   assert_equal 'second first' "$(get 1 "$kept") $(get 1 "back/$kept@$version")"
+  assert_equal "back/$kept@$version" "$(kvctl ls -r back/)"
   eventually 30 kvctl status
 }
+
+parts_in() { find "$@" -path '*/values/*' -type f -size +1M; }
+
+puts_part_on_second_disk() { kvctl put "$1" large && [[ -n $(parts_in 1/d2) ]]; }
+
+# bats test_tags=slow
+@test "a value of a disk that comes back is refused as damaged if one of its other parts is" {
+  local large
+  give_disks 1 2 900
+  configure 1 parts '[Cluster]' SplitAbove=64M
+  found_alone 1
+  large=$(key_on_disk node1/1 large)
+  random_file large $((130 << 20))
+  eventually 120 puts_part_on_second_disk "$large"
+  replace_and_return
+  parts_in 1/d{1,2,3} | xargs truncate --size=-1
+  ends_with 5 timeout 120 "$KVCTL" --config "$CLUSTER/node1.conf" adopt --replace "$large"
+  assert_matches "'$large': damaged" "$stderr"
+}
+
+start_with_state() { start_node 1 sh -c 'exec "$@" --state "$0"' "$PWD/state"; }
 
 # bats test_tags=slow
 @test "two read-only disks of three are drained, and nothing is given up" {
   found_with_values 3
   stop_host
+  start_with_state
+  eventually 30 kvctl status
+  stop_host
   for disk in 1 2; do mount -o remount,ro "1/d$disk"; done
+  # Only the state directory shows that they are no backups.
   start_node 1
+  eventually 30 says 'may be older than this host left it'
+  stop_host
+  start_with_state
   eventually 30 disk_is node1/2 failed
   for disk in 4 5; do new_disk "1/d$disk"; done
   reload_and_wait 1
@@ -200,6 +277,16 @@ PYTHON
   assert_equal 28 "$(kvctl ls -r t/ | wc -l)"
   kvctl check --repair
   eventually 60 serves_all
+}
+
+@test "ten disks can list within the 39 bits of address space that some arm64 kernels have" {
+  give_disks 1 10 32
+  list_copies 1 1
+  start_node 1 prlimit --as=$((1 << 39))
+  eventually 30 kvctl ls
+  settle
+  store 30
+  serves_all
 }
 
 @test "an index that cannot be made is a problem, and its path is escaped once" {
