@@ -84,6 +84,11 @@ extension LayoutStore {
     return (Set(answering.map(\.member)), Set(writable.map(\.member)))
   }
 
+  /// The members that answer, but were restored from a backup and have no vote yet.
+  package func restoredMembers(of layout: Layout) -> Set<Member> {
+    Set(layout.members.filter { $0.disk == ownDisk ? isRestored : heard.hasForgotten($0.disk) }.map(\.member))
+  }
+
   /// The members that are silent, or under whose names a replacement answers.
   package func absentMembers(of layout: Layout) -> Set<Member> {
     let disks = Dictionary(grouping: hellos, by: \.name).mapValues { $0.map(\.disk) }

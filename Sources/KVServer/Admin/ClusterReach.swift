@@ -22,15 +22,18 @@ final class ClusterReach: Sendable {
   func shortfall(of reach: NodeRequest.Reach) async -> String? {
     if let reason = layouts.reasonNotServing { return reason }
     guard let layout = layouts.known else { return reach == .writeAll ? health.verdict.reason : health.verdict.error }
-    let (answering, writable) = layouts.reachedMembers(of: layout)
+    let reached = layouts.reachedMembers(of: layout)
+    // An only copy is served without a vote.
+    let restored = layout.hasCopies ? layouts.restoredMembers(of: layout) : []
+    let (answering, writable) = (reached.answering.subtracting(restored), reached.writable.subtracting(restored))
     let slots = await availability(layout, Situation(version: layout.version, answering: answering, writable: writable))
     switch reach {
     case .readAll: return slots.unreadable == 0 ? nil : slots.effect
     case .writeAll: return slots.unwritable == 0 ? nil : slots.effect
     case .serve:
       let hosts = Set(layout.members.filter { !layout.lost.contains($0.member) }.map(\.host))
-      let reached = hosts.intersection(layout.members.filter { answering.contains($0.member) }.map(\.host))
-      let isWell = slots.unreadable == 0 || slots.unreadable < Slot.count && 2 * reached.count >= hosts.count
+      let voting = hosts.intersection(layout.members.filter { answering.contains($0.member) }.map(\.host))
+      let isWell = slots.unreadable == 0 || slots.unreadable < Slot.count && 2 * voting.count >= hosts.count
       return isWell ? nil : slots.effect
     }
   }

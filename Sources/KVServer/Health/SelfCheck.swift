@@ -43,12 +43,14 @@ final class SelfCheck: Sendable {
   /// How many values lack their copy here for want of room.
   private let lackingRoomCount: @Sendable () -> Int
   private let takesValues: @Sendable () -> Bool
+  /// Called at each beat while a check is overdue.
+  private let noteHang: @Sendable () -> Void
   private let liveness = Mutex(Liveness())
 
   init(
     store: any CheckedStore, health: Health, metrics: Metrics, lanes: [IOExecutor], disk: IOExecutor,
     probe: IOExecutor, lackingRoomCount: @escaping @Sendable () -> Int = { 0 },
-    takesValues: @escaping @Sendable () -> Bool = { true },
+    takesValues: @escaping @Sendable () -> Bool = { true }, noteHang: @escaping @Sendable () -> Void = {},
     tell: @escaping @Sendable (Health.Verdict) -> Void
   ) {
     self.store = store
@@ -59,6 +61,7 @@ final class SelfCheck: Sendable {
     self.probe = probe
     self.lackingRoomCount = lackingRoomCount
     self.takesValues = takesValues
+    self.noteHang = noteHang
     self.tell = tell
   }
 
@@ -75,6 +78,7 @@ final class SelfCheck: Sendable {
         let beat = beat()
         if beat.sendsCheck { checks.addTask { await self.check() } }
         if beat.isBusy { report(verdictOfWritableDisk, health.space) }
+        if !beat.sendsCheck, health.isOverdue { noteHang() }
         due = clock.now().advanced(by: pace)
       }
     }

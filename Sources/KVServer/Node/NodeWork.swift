@@ -26,6 +26,7 @@ extension NodeParts {
       store: store, health: health, metrics: metrics, lanes: lanes, disk: executors.disk,
       probe: executors.probe, lackingRoomCount: { [record = replica.repair.record] in record.lackingRoomCount },
       takesValues: { [current] in !current.value.topology.leavesValuesToDisks },
+      noteHang: { [layouts = replica.layouts] in layouts.state.withLock { $0.isFailing = true } },
       tell: { [health, store, layouts = replica.layouts] verdict in
         let (space, usage) = (health.space, store.usage.total.count)
         // Half a block of each file is empty. Until values are counted, all that is on the disk must pass for them.

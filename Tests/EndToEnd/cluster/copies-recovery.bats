@@ -106,6 +106,10 @@ has_advice() { [[ $(status 1 progress) == *'waits for node3: '* ]]; }
   keep_two
   start_all 2 1
   eventually 30 has_advice
+  # Node 1 answers, but has no vote.
+  for node in 1 2; do
+    assert_equal 503 "$(curl --silent --output /dev/null --write-out '%{http_code}' "$(url "$node" minio/health/cluster/read)")"
+  done
   run kvctl status
   assert_matches 'run on node1: kvctl layout force --accept-loss node3' "$output"
   ends_with 1 kvctl layout force --accept-loss node2 --yes

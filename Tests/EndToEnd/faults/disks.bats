@@ -103,6 +103,8 @@ fills_up() { fill_disk && health_is 2 '^no space: .* 503$'; }
 # http_status METHOD N KEY [CURL OPTION...]: what the node answers; the text goes to http.out.
 http_status() { curl -sS -m 60 -o http.out -w '%{http_code}' -X "$1" "http://127.0.0.$2:7776/$3" "${@:4}"; }
 
+quorum_probe_is() { [[ $(http_status GET 1 minio/health/cluster) == "$1" ]]; }
+
 # has_keys N KEY...: what node N's list of its own store says, once its index is made.
 has_keys() { [[ $(curl -sS -m 5 "http://127.0.0.$1:7776/?list&scope=node" | jq -r '.values[].key' | xargs) == "${*:2}" ]]; }
 
@@ -553,6 +555,8 @@ thaw() {
 @test "a disk that hangs: health says so, relays through the node and its admin pages answer, and all goes on after" {
   mount_disk 64M
   start_both
+  for node in 3 4; do start_node "$node"; done
+  eventually 30 quorum_probe_is 200
   assert_equal "$key" "$(put 1 "$key" value)"
   assert_equal "$other" "$(put 1 "$other" value)"
   freeze
@@ -562,6 +566,7 @@ thaw() {
   done
   eventually 10 health_is 2 '^the self-check has not come back for [0-9]+ s 503$'
   assert_equal '' "$(cat putter*.out)"
+  eventually 30 quorum_probe_is 503
   # Everything that needs no disk. What did would get no answer before the thaw.
   get 2 "$other" | timeout 60 cmp - value
   assert_equal "$other" "$(timeout 60 nc -N 127.0.0.2 7776 < <(echo "PUT $other"; cat value))"
@@ -575,6 +580,7 @@ thaw() {
     assert_matches "^hung$number-[0-9]+$" "$(cat "putter$number.out")"
   done
   eventually 10 health_is 2 '^ok 200$'
+  eventually 30 quorum_probe_is 200
   get 1 "$key" | cmp - value
 }
 
