@@ -112,3 +112,11 @@ import Testing
     #expect(listed?.map(\.address.description) == address.map { [$0] })
   }
 }
+
+@Suite struct RemoteComplaintTests {
+  @Test func whatTheRemoteKvctlHasEscapedIsNotEscapedAgain() throws {
+    let script = #"printf 'kvctl: /mnt/a\\x5cb is \033full\n' >&2"#
+    let child = try ChildProcess(running: ["sh", "-c", script], within: .seconds(60))
+    #expect(child.complaint.lowercased() == #"/mnt/a\x5cb is \x1bfull"#)
+  }
+}

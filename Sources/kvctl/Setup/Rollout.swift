@@ -61,7 +61,7 @@ struct Rollout {
       command throws(SystemError) in
       try ChildProcess(running: command, input: bundle.bytes, within: sshTimeout)
     }
-    return TextFile.lines(of: child.output).filter { !$0.isEmpty }.map { PrintableText.escape(Array($0)) }
+    return TextFile.lines(of: child.output).filter { !$0.isEmpty }.map { PrintableText.sanitize($0) }
   }
 }
 
@@ -70,7 +70,7 @@ extension ChildProcess {
 
   /// The end of what it wrote to standard error, in one line.
   var complaint: String {
-    let lines = TextFile.lines(of: errors).filter { !$0.isEmpty }.map { PrintableText.escape(Array($0)) }
+    let lines = TextFile.lines(of: errors).filter { !$0.isEmpty }.map { PrintableText.sanitize($0) }
     let own = lines.filter { $0.hasPrefix("kvctl: ") }.map { String($0.dropFirst("kvctl: ".count)) }
     let shown = (own.isEmpty ? lines : own).suffix(Self.complaintLinesMax)
     return shown.isEmpty ? "exit status \(status)" : shown.joined(separator: "; ")
