@@ -62,7 +62,7 @@ struct DiskChoice {
     // An only copy that is lost needs no room.
     let isShrinking = wish.names.count < present.names.count && (layout.hasCopies || layout.lost.isEmpty)
     guard isShrinking || wish.copies > present.copies, let reason = lackOfRoom(layout) else { return }
-    throw .init(text: "\(reason); or take the change back", cause: .moveBlocked)
+    throw .init(text: "\(reason); or put the earlier list back on the hosts", cause: .moveBlocked)
   }
 
   private var storingCount: Int { chosen.reduce(0) { $0 + $1.storingCount } }

@@ -38,10 +38,7 @@ extension LayoutPlan {
     }
     if let lost { throw Obstacle(text: Self.givenUp(lost.name)) }
     if wish == layout.current.wish {
-      // A host that has come back with another disk is a change of its own.
-      let draft = Draft(
-        wish: wish, directories: hosts.map { hello($0.name)?.disk ?? $0.disk },
-        choice: try DiskChoice(self, wish, layout))
+      let draft = try draftOfPresentHosts(layout)
       if draft.describes(layout.current) { return draft }
     }
     try checkVotes(layout)
@@ -51,7 +48,16 @@ extension LayoutPlan {
         text: "most of \(Self.listing(hosts.map(\.name))) must list the same hosts", cause: .waitingForLists)
     }
     let directories = try wish.names.map { name throws(Obstacle) in try disk(of: name, layout) }
-    let draft = Draft(wish: wish, directories: directories, choice: try DiskChoice(self, wish, layout))
+    let draft: Draft
+    do throws(Obstacle) {
+      draft = Draft(wish: wish, directories: directories, choice: try DiskChoice(self, wish, layout))
+    } catch {
+      // A change that waits for room must not hold up the refill of a disk.
+      guard error.cause == .moveBlocked, !hosts.contains(where: { isGivenUp($0, layout) }),
+        let present = try? draftOfPresentHosts(layout), !present.describes(layout.current)
+      else { throw error }
+      draft = present
+    }
     try checkTwins(draft)
     guard draft.disks.count <= Int(UInt16.max - layout.lastMember.number) else {
       throw Obstacle(text: "no numbers are left for new disks")
@@ -60,6 +66,14 @@ extension LayoutPlan {
       throw Obstacle(text: "most of \(Self.listing(wish.names)) must list the same hosts", cause: .waitingForLists)
     }
     return draft
+  }
+
+  /// A host that has come back with another disk is a change of its own.
+  private func draftOfPresentHosts(_ layout: Layout) throws(Obstacle) -> Draft {
+    let list = layout.current
+    return Draft(
+      wish: list.wish, directories: list.hosts.map { hello($0.name)?.disk ?? $0.disk },
+      choice: try DiskChoice(self, list.wish, layout))
   }
 
   /// A host may answer and still have no vote, if most of its members are gone.

@@ -143,6 +143,9 @@ extension NodeWorld {
     await administrator.remove(hosts[3])
     try await reach("the status reports the lack of room") { await reportsProblem(.moveBlocked) }
     guard await client.status(of: 0)?.layout == version else { throw Violation("a move begins that cannot fit") }
+    try reach("a disk is added", if: await hosts[1].order(.add(path: hosts[1].bay.emptyDisk().path)))
+    await pause(10)
+    guard await client.status(of: 0)?.layout != version else { throw Violation("a refused change holds up a disk") }
     try await awaitChange(at: hosts[0]) { hosts[0].setFull(false) }
     try await checkAndDelete(keys, value: 1)
   }
