@@ -1126,6 +1126,12 @@ private func expectedCause(of text: String) -> Problem.Code {
     #expect(moving(after: setBack([65, 130]), full: ["b": [65], "c": [130]]) == [192, 193, 194, 195])
   }
 
+  @Test func aChangeThatGoesBackIsNotAdvisedToGoBack() {
+    let back = change.reversing(refusing: change.next?.wish, proposal: ballot)
+    #expect(plan(change, full: [:]).adviceOnRoom(change).contains("kvctl layout cancel"))
+    #expect(plan(back, full: [:]).adviceOnRoom(back) == "delete values, or grow the file system")
+  }
+
   @Test func ifNoOrderHelpsTheHostsAreNamed() throws {
     let layout = setBack([65, 130, 200])
     let full: [Character: [Int]] = ["b": [65], "c": [130], "d": [200]]

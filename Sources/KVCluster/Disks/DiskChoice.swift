@@ -50,8 +50,8 @@ struct DiskChoice {
     guard !readOnly.isEmpty, chosen != layout.current.hostDisks || wish != layout.current.wish else { return }
     let staying = layout.current.members.filter { $0.diskNumber > 0 && !isReplaced($0) }
     let names = staying.filter { readOnly.contains($0.member) }.map(\.name)
-    let idle = staying.filter { readOnly.contains($0.member) || plan.hello($0.name) == nil }.map(\.member)
-    guard !names.isEmpty, !layout.current.surelyKeepsMajorities(without: Set(idle)) else { return }
+    let idle = staying.filter { readOnly.contains($0.member) || plan.hello($0.name) == nil }
+    guard !names.isEmpty, !idle.areMinority(of: wish.copies, on: chosen) else { return }
     throw .init(
       text: hindrance ?? "no change can end while \(LayoutPlan.listing(names)) cannot write: run kvctl disk remove")
   }
@@ -191,8 +191,14 @@ extension LayoutPlan {
 
   /// Whether a change is stuck for want of room or of a lost disk, and there is a new disk, which only the next change can take.
   func needsDetour(_ layout: Layout, _ blocked: BlockedMoves) -> Bool {
-    guard layout.refused == nil, layout.hasCopies || !layout.leadsAway, hasWaitingDisk(layout) else { return false }
-    return !blocked.stoppingNames.isEmpty || layout.hasCopies && isImpassable(layout)
+    guard layout.refused == nil, hasWaitingDisk(layout) else { return false }
+    return !blocked.stoppingNames.isEmpty && allowsDetour(layout) || layout.hasCopies && isImpassable(layout)
+  }
+
+  /// Whether the values that have moved can go back: not to a lost disk with one copy, nor to a majority of read-only disks.
+  func allowsDetour(_ layout: Layout) -> Bool {
+    layout.refused == nil && (layout.hasCopies || !layout.leadsAway)
+      && (layout.movedGroupCount == 0 || layout.current.keepsMajorities(without: readOnlyDisks(of: layout)))
   }
 
   private func hasWaitingDisk(_ layout: Layout) -> Bool {

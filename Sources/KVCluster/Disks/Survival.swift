@@ -39,7 +39,7 @@ extension MemberList {
   }
 
   /// How often groups of these sizes must each give a member, as long as they have one.
-  private static func turnCount(of sizes: [Int], toGive count: Int) -> Int {
+  fileprivate static func turnCount(of sizes: [Int], toGive count: Int) -> Int {
     (1...count).first { turns in sizes.reduce(0) { $0 + min($1, turns) } >= count } ?? count
   }
 
@@ -52,8 +52,15 @@ extension MemberList {
 
   /// The same wherever the draws have put them.
   func surelyKeepsMajorities(without missing: Set<Member>) -> Bool {
-    let copiesPerHost = copiesPerHostMax
-    let byHost = Dictionary(grouping: members.filter { $0.storesValues && missing.contains($0.member) }, by: \.host)
-    return 2 * byHost.values.reduce(0) { $0 + min($1.count, copiesPerHost) } < copies
+    members.filter { $0.storesValues && missing.contains($0.member) }.areMinority(of: copies, on: hostDisks)
+  }
+}
+
+extension [LayoutMember] {
+  /// Whether these disks have fewer than half of the copies of any value, on hosts with those disks.
+  func areMinority(of copies: Int, on hosts: [HostDisks]?) -> Bool {
+    let copiesPerHost = hosts.map { MemberList.turnCount(of: $0.map(\.storingCount), toGive: copies) } ?? 1
+    return 2 * Dictionary(grouping: self, by: \.host).values.reduce(0) { $0 + Swift.min($1.count, copiesPerHost) }
+      < copies
   }
 }

@@ -63,10 +63,16 @@ extension LayoutPlan {
     guard !full.isEmpty else { return LayoutProgress(text: text, cause: awaited.isEmpty ? nil : .waitingForHost) }
     return LayoutProgress(
       text: "\(text); no space: \(Self.listing(full)) must get more values, and no other move makes "
-        + "room for them: delete values, grow the file system, or "
-        + (known.current.hasDisks && (next.wish == known.current.wish || known.leadsAway)
-          ? "add a disk" : "go back (kvctl layout cancel)"),
+        + "room for them: \(adviceOnRoom(known))",
       cause: .moveBlocked)
+  }
+
+  /// Only what would be accepted, and helps.
+  func adviceOnRoom(_ known: Layout) -> String {
+    let always = "delete values, grow the file system"
+    if (try? LayoutOrder.callingOff(known)) != nil { return "\(always), or go back (kvctl layout cancel)" }
+    return known.current.hasDisks && allowsDetour(known)
+      ? "\(always), or add a disk" : "delete values, or grow the file system"
   }
 
   /// What goes on, and how far it is.

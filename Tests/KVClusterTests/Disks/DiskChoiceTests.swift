@@ -55,16 +55,36 @@ import Testing
   @Test func readOnlyDisksWithOnlyCopiesLeaveTogether() throws {
     func remove(_ numbers: Set<Int>) throws -> [String] {
       try leaving([3], copies: 1) {
-        for name in ["h0/1", "h0/2"] {
-          $0.hellos[name]?.isUnwritable = true
-          $0.hellos[name]?.history = .unrecorded
-        }
+        $0.makeReadOnly(["h0/1", "h0/2"])
         $0.hellos["h0"]?.leaving.formUnion(numbers)
       }
     }
     let obstacle = #expect(throws: LayoutPlan.Obstacle.self) { try remove([1]) }
     #expect(obstacle?.text.contains("h0/2 cannot write") == true)
     #expect(try remove([1, 2]) == ["h0/1", "h0/2"])
+  }
+
+  /// Each value has one copy on h0 now, and may have two there afterwards.
+  @Test func noHostLeavesIfReadOnlyDisksWouldHaveMostCopies() throws {
+    var fixture = DiskFixture([[1000, 1000, 1000], [1000, 1000], [1000]], copies: 3, rule: .ranges)
+    let layout = try fixture.roughLayout
+    fixture.makeReadOnly(["h0/1", "h0/2"])
+    let wish = DesiredMembers(hosts: fixture.wish.hosts.dropLast(), copies: 3, rule: .ranges)
+    let obstacle = #expect(throws: LayoutPlan.Obstacle.self) { try DiskChoice(fixture.plan(layout), wish, layout) }
+    #expect(obstacle?.text.contains("h0/1, h0/2 cannot write") == true)
+  }
+
+  @Test(arguments: [(["h0/1"], true), (["h0/1", "h1/1"], false)])
+  func movedValuesGoBackOnlyToMostlyWritableDisks(readOnly: [String], isAllowed: Bool) throws {
+    var fixture = DiskFixture([[1000], [1000], [1000]], copies: 3, rule: .ranges)
+    let (layout, ballot) = (try fixture.roughLayout, DiskFixture.ballot)
+    let next = try DiskFixture([[1000, 1000], [1000], [1000]], copies: 3, rule: .ranges).roughLayout.current
+    let moving = layout.changing(to: next, proposal: ballot).moving([0], proposal: ballot)
+    let moved = moving.switching([0], proposal: ballot)
+    fixture.makeReadOnly(readOnly)
+    #expect(fixture.plan(moving).allowsDetour(moving))
+    #expect(fixture.plan(moved).allowsDetour(moved) == isAllowed)
+    #expect(fixture.plan(moved).adviceOnRoom(moved).contains("add a disk") == isAllowed)
   }
 
   @Test func theOnlyCopyLeavesOnlyADiskThatAnswers() throws {

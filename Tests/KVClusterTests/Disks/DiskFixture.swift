@@ -36,6 +36,13 @@ struct DiskFixture {
     }
   }
 
+  mutating func makeReadOnly(_ names: [String]) {
+    for name in names {
+      hellos[name]?.isUnwritable = true
+      hellos[name]?.history = .unrecorded
+    }
+  }
+
   /// That of h0.
   func plan(_ layout: Layout? = nil) -> LayoutPlan {
     let all = hellos.values.sorted { $0.name < $1.name }
