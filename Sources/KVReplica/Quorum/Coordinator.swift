@@ -67,6 +67,12 @@ package final class Coordinator: Sendable {
     } ?? Result(outcome: mayBeWritten ? .unknown : .notWritten, mayBeWritten: mayBeWritten)
   }
 
+  /// Has the owners accept a chosen value again, for a caller that holds the key's turn. False if too few did.
+  nonisolated(nonsending) func confirmInTurn(_ key: Key, atLeast ballot: Ballot, _ layout: Layout) async -> Bool {
+    let result = await runInTurn(.certainty(ofAtLeast: ballot), key, layout, .none, mayBeWritten: false)
+    return if case .chosen = result.outcome { true } else { false }
+  }
+
   nonisolated(nonsending) private func runInTurn(
     _ purpose: Round.Purpose, _ key: Key, _ layout: Layout, _ bytes: Bytes, mayBeWritten: Bool
   ) async -> Result {

@@ -41,9 +41,9 @@ struct SpreadWait {
 
   /// Has an owner elsewhere repair the key, unless one has the write or none takes values.
   nonisolated(nonsending) func awaitRepair() async {
-    var end = deadline
+    var (end, isConfirmed) = (deadline, false)
     while Instant.now < end, let layout = layouts.known {
-      guard let isVoting = await askForRepair(layout) else { return }
+      guard let isVoting = await askForRepair(layout, &isConfirmed) else { return }
       end = isVoting ? deadline : min(end, .after(Self.layoutPatience))
       guard await IOExecutor.current.wait(until: .after(Self.pollPause)) == .timedOut else { return }
     }
@@ -60,7 +60,7 @@ struct SpreadWait {
   }
 
   /// Returns whether the awaited owner gives votes; nil if there is nothing to wait for.
-  nonisolated(nonsending) private func askForRepair(_ layout: Layout) async -> Bool? {
+  nonisolated(nonsending) private func askForRepair(_ layout: Layout, _ isConfirmed: inout Bool) async -> Bool? {
     guard case .accept(let ballot, _) = request else { return nil }
     let reached = layouts.reachedMembers(of: layout)
     let voters = layout.view(of: key.slot).voters.filter(reached.answering.contains)
@@ -78,6 +78,10 @@ struct SpreadWait {
       return holders.isEmpty && isStale ? false : nil
     }
     _ = await coordinator.acceptors.peers.ask(.look(key), of: member, layouts.current.value)
+    // This disk's own repair would wait for the key's turn, which the write holds. A further round would outbid the fetch of the bytes.
+    if !isConfirmed, member == layouts.current.value.topology.ownMember {
+      isConfirmed = await coordinator.confirmInTurn(key, atLeast: ballot, layout)
+    }
     return behind.contains(member)
   }
 
