@@ -104,10 +104,13 @@ extension Store {
   )? {
     guard let status = try directory.status(of: name), try !directory.isDeletion(name, status) else { return nil }
     do throws(SystemError) {
-      if mayHavePacked, let file = try directory.openFile(name),
-        let label = try PackedLabel.read(file, file.status(), ValueAttribute.read(file))
-      {
-        return (label.valueBytes, label.valueBytes - label.fileBytes)
+      if mayHavePacked, let file = try directory.openFile(name) {
+        let attribute = try ValueAttribute.read(file)
+        if let label = try PackedLabel.read(file, file.status(), attribute) {
+          return (label.valueBytes, label.valueBytes - label.fileBytes)
+        }
+        // Its label may have rotted since it was counted.
+        if let attribute, attribute.valueBytes != status.byteCount { usage.noteGuess(shard: shard) }
       }
     } catch {
       // A file that cannot be read is still counted, and can be replaced.

@@ -75,9 +75,9 @@ extension NodeWorld {
       hosts.flatMap { host in ([host.dataDisk] + host.bay.disks).map { (host, $0) } }.first { $1.holds(file) })
   }
 
-  func flipBit(in path: String) throws {
+  func flipBit(in path: String, withinFirstBytes limit: Int = .max) throws {
     let file = try File(writingPath: path)
-    let byteCount = try file.status().byteCount
+    let byteCount = min(try file.status().byteCount, limit)
     let (offset, bit) = driver.draw { ($0.below(byteCount), $0.below(8)) }
     try file.bytes(offset..<offset + 1).map { $0 ^ 1 << bit }.withBytes { try file.write($0, at: offset) }
     driver.note("bits flipped", "byte \(offset) of \(path) rots")

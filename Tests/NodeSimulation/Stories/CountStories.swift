@@ -6,6 +6,7 @@ extension Story {
   /// The counts in the status follow the files, and no file goes uncounted.
   static let ofCounts = [
     Story("unreadable-label", with: [.oneCopy]) { try await $0.deleteWithUnreadableLabel() },
+    Story("rotten-label", with: [.oneCopy]) { try await $0.deleteWithRottenLabel() },
     Story("failed-discard", with: [.oneCopy]) { try await $0.refuseWithFailedDiscard() },
     Story("quick-repair") { try await $0.repairBeforeQuarantineIsSeen() },
   ]
@@ -29,6 +30,16 @@ extension NodeWorld {
       try await awaitCounts(at: owner)
     }
     try reach("a size was guessed", if: isGuessed)
+  }
+
+  /// A packed file is deleted before any reader or check has met its damage.
+  fileprivate func deleteWithRottenLabel() async throws {
+    let owner = try await storeAtRest()[0]
+    await pack(owner, .pack(storedBeforeNanoseconds: .max))
+    await pause(12)
+    try flipBit(in: storyCopies()[0].path, withinFirstBytes: 4)
+    await workload.delete(Self.storyKey)
+    try await awaitCounts(at: owner)
   }
 
   /// A damaged value enters and leaves `quarantine/` between two of the node's looks at it.
