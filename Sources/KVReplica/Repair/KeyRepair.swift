@@ -54,7 +54,9 @@ struct KeyRepair: Sendable {
           return .done
         } else {
           // What they cannot learn at once they note, and look at by themselves.
-          _ = await coordinator.answers(to: .learn(held.ballot, held.descriptor), key, of: behind, layout)
+          let replies = await coordinator.answers(to: .learn(held.ballot, held.descriptor), key, of: behind, layout)
+          let silent = behind.filter { if case .silence? = replies[$0] { true } else { false } }
+          guard silent.isEmpty else { return .waiting(for: silent) }
           toldOthers = true
         }
       // Restored owners get their votes one after the other, and the last one may have the newest value.
