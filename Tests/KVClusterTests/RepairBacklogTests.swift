@@ -60,6 +60,12 @@ import Testing
     #expect(backlog.take(at: at(2000), silent: [third]) == nil)
   }
 
+  @Test mutating func aKeyThatWaitsForASlowOwnerCountsAgainstThatOwnerAlone() {
+    backlog.note(sampleKey, .behind, at: at(0), due: at(0), waitingFor: [Member(2)])
+    #expect(backlog.pendingCount(besideSlow: [Member(2)]) == 1)
+    #expect(backlog.pendingCount(besideSlow: [Member(3)]) == 0)
+  }
+
   @Test mutating func aKeyThatWaitsInVainKeepsNoOtherFromItsTurn() throws {
     backlog.note(sampleKey, .behind, at: at(0), due: at(0), waitingFor: [Member(2)])
     backlog.note(otherKey, .behind, at: at(0), due: at(0))

@@ -59,9 +59,9 @@ package struct RepairBacklog: Sendable {
   /// How many of them wait for room on this disk.
   package var lackingRoomCount: Int { entries.values.count { $0.neededBytes != nil } }
 
-  /// How many of them wait only for their turn, neither for room nor for a silent owner.
-  package var pendingCount: Int {
-    entries.values.count { $0.kind == .behind && $0.neededBytes == nil && $0.waitingFor.isEmpty }
+  /// How many of them wait only for their turn or for these slow members, whose answers may have timed out.
+  package func pendingCount(besideSlow slow: Set<Member>) -> Int {
+    entries.values.count { $0.kind == .behind && $0.neededBytes == nil && $0.waitingFor.isSubset(of: slow) }
   }
 
   /// Since when the first of them has been known.

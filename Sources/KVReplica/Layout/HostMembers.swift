@@ -40,8 +40,10 @@ package final class HostMembers: Sendable {
     return known.filter { $0.cluster == known[0].cluster }.max { $0.version < $1.version }
   }
 
-  /// How many keys wait for their turn to be repaired, on all of them.
-  var pendingRepairCount: Int { all.reduce(0) { $0 + $1.missed.withBacklog { $0.pendingCount } } }
+  /// How many keys wait to be repaired, on all of them, for no other reason than their turn or these slow members.
+  func pendingRepairCount(besideSlow slow: Set<Member>) -> Int {
+    all.reduce(0) { $0 + $1.missed.withBacklog { $0.pendingCount(besideSlow: slow) } }
+  }
 
   /// Says which further disks work, and what is to become of some. The numbers are as in a `Hello`.
   package func set(_ disks: [Entry], leaving: Set<Int>, overdue: Set<Int>) {

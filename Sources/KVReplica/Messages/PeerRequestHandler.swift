@@ -111,7 +111,8 @@ package struct PeerRequestHandler: Sendable {
       return await transfers.take(note)
     case .slow(let note):
       acceptors.peers.slow.take(note, about: layouts.current.value.configuration.nodeName)
-      return .backlog(UInt32(acceptors.missed.withBacklog { $0.pendingCount }))
+      let own = Set([layouts.current.value.topology.ownMember].compactMap(\.self))
+      return .backlog(UInt32(acceptors.missed.withBacklog { $0.pendingCount(besideSlow: own) }))
     case .delete, .settings, .tokenUses:
       // They are no votes: the caller has the means for them.
       return nil

@@ -62,7 +62,9 @@ struct SpeedWatch: Worker {
     let note = SlownessNote(
       isLasting: slow.state.withLock { $0.speeds.isLasting(peer.name) },
       syncMicroseconds: UInt32(clamping: acceptors.store.syncs.usualMicroseconds))
-    var count = host.pendingRepairCount
+    let members = Set(cluster.topology.layout?.members.filter { $0.name == peer.name }.map(\.member) ?? [])
+    var count = host.pendingRepairCount(besideSlow: members)
+    count += slow.state.withLock { state in members.reduce(0) { $0 + state.unansweredCounts[$1, default: 0] } }
     switch await acceptors.peers.reply(to: .slow(note), of: peer, cluster) {
     case .answer(.backlog(let theirs)): count += Int(theirs)
     case .notUnderstood: break

@@ -28,6 +28,8 @@ package final class SlowPeers: Sendable {
     var names: Set<String> = []
     fileprivate var offerCounts: [String: Int] = [:]
     var nextOffers: [String: Instant] = [:]
+    /// The ACCEPTs that slow members have not answered yet. Small values queue there, and reach no backlog before their timeout.
+    var unansweredCounts: [Member: Int] = [:]
 
     fileprivate func isAwaited(_ name: String) -> Bool { names.contains(name) && trends[name]?.slowsWriters == true }
   }
@@ -75,6 +77,13 @@ package final class SlowPeers: Sendable {
   }
 
   package func isSlow(_ name: String) -> Bool { state.withLock { $0.names.contains(name) } }
+
+  func countUnanswered(_ change: Int, at member: Member) {
+    state.withLock { state in
+      let count = state.unansweredCounts[member, default: 0] + change
+      state.unansweredCounts[member] = count > 0 ? count : nil
+    }
+  }
 
   /// The members on slow hosts. Nearly always there is none.
   func members(of layout: Layout) -> [Member] {

@@ -140,8 +140,11 @@ struct RoundTalk {
   private mutating func ask(
     _ request: RegisterRequest, _ members: [Member], then others: [Member] = [], _ bytes: Coordinator.Bytes
   ) {
-    call.ask(members, then: others, within: timeout(of: request)) { [coordinator, key, layout] member, tell in
+    call.ask(members, then: others, within: timeout(of: request)) { [coordinator, key, layout, slow] member, tell in
+      let laggards = request.descriptor != nil && slow.contains(member) ? coordinator.acceptors.peers.slow : nil
+      laggards?.countUnanswered(1, at: member)
       coordinator.ask(request, key, of: member, layout, bytes) { reply in
+        laggards?.countUnanswered(-1, at: member)
         if case .accept = request, !reply.isDone { coordinator.missed.note(key, at: member) }
         tell(Self.news(reply, request, member))
       }
