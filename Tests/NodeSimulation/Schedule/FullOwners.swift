@@ -119,11 +119,13 @@ extension NodeWorld {
       await administrator.reorder()
     }
     // Other hosts change the weights of its disks, so that values move among them.
-    let mayBlock = !isStaying || setting.has(.disks)
+    var reports: [Problem.Code] = !isStaying || setting.has(.disks) ? [.moveBlocked] : []
+    // After a disaster, the spare host may tell an owner that it was restored. That one begins empty, and no quorum is left without the full one.
+    if isStaying, spare != nil, setting.has(.disaster) { reports += [.moveBlocked, .stalled] }
     try await eventually {
       let status = await client.status(of: asked.index)
       guard let status, status.layout > version,
-        status.progress == nil || mayBlock && status.problems.contains(where: { $0.code == .moveBlocked })
+        status.progress == nil || status.problems.contains(where: { reports.contains($0.code) })
       else { throw Unsettled("a full host holds up a move without saying so") }
     }
     await pause(5)
