@@ -8,7 +8,8 @@
 # form builds nothing: it gives the content of an existing package another version, to try an upgrade with.
 #
 # Environment:
-#   KVNODE_SCRATCH_PATH   directory for Swift's build products; kept, so that the next build takes seconds.
+#   KVNODE_SCRATCH_PATH   directory for Swift's build products; kept, so that the next build, also of another clone,
+#                         compiles only what differs.
 #                         Default: a temporary one.
 set -euo pipefail
 
@@ -83,6 +84,21 @@ export_sources() {
   cp -aL "$stage/source/packaging/debian" "$stage/source/debian"
 }
 
+# The compiler tells changed files by their times, which are new in each clone. So a file gets its time of the last build back if it has
+# the same bytes, and the present time otherwise.
+date_sources() {
+  local file kept=${KVNODE_SCRATCH_PATH-}/sources
+  [ -n "${KVNODE_SCRATCH_PATH-}" ] || return 0
+  if [ -d "$kept" ]; then
+    while IFS= read -r -d '' file; do
+      if cmp --silent "$file" "$kept/$file"; then touch --reference "$kept/$file" "$file"; else touch "$file"; fi
+    done < <(find Package.swift Sources Tests -type f -print0)
+  fi
+  rm -rf "$kept"
+  mkdir -p "$kept"
+  cp -a Package.swift Sources Tests "$kept"
+}
+
 check_tools() {
   local tool
   for tool in dpkg-buildpackage dh; do
@@ -96,6 +112,7 @@ build() {
   make_stage
   export_sources
   cd "$stage/source"
+  date_sources
   SOURCE_DATE_EPOCH=$(dpkg-parsechangelog --show-field Timestamp)
   export SOURCE_DATE_EPOCH
   # What the caller chose for its own make or build must not reach this one.
