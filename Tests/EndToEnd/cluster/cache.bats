@@ -176,6 +176,8 @@ flip() { printf 'not so' | dd of="$1" bs=1 seek="$2" conv=notrunc status=none; }
 
 @test "the cache gives way before a PUT is refused" {
   if ((EUID != 0)); then skip 'mounting needs root'; fi
+  # The node replaces a copied index, whose varying size would then add to the room.
+  rm -r "$CLUSTER/node2/index"
   truncate --size 64M image
   mkfs.ext4 -q -m 0 -d "$CLUSTER/node2" image
   mount -o loop image "$CLUSTER/node2"
