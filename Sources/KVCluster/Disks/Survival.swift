@@ -33,13 +33,15 @@ extension MemberList {
     return Self.turnCount(of: sizes, toGive: min(copies, hosts.count)) * copiesPerHostMax
   }
 
+  private var copiesPerHostMax: Int { Self.copiesPerHostMax(of: copies, on: hostDisks) }
+
   /// How many copies of a value one host may have.
-  private var copiesPerHostMax: Int {
-    hostDisks.map { Self.turnCount(of: $0.map(\.storingCount), toGive: copies) } ?? 1
+  fileprivate static func copiesPerHostMax(of copies: Int, on hosts: [HostDisks]?) -> Int {
+    hosts.map { turnCount(of: $0.map(\.storingCount), toGive: copies) } ?? 1
   }
 
   /// How often groups of these sizes must each give a member, as long as they have one.
-  fileprivate static func turnCount(of sizes: [Int], toGive count: Int) -> Int {
+  private static func turnCount(of sizes: [Int], toGive count: Int) -> Int {
     (1...count).first { turns in sizes.reduce(0) { $0 + min($1, turns) } >= count } ?? count
   }
 
@@ -59,7 +61,7 @@ extension MemberList {
 extension [LayoutMember] {
   /// Whether these disks have fewer than half of the copies of any value, on hosts with those disks.
   func areMinority(of copies: Int, on hosts: [HostDisks]?) -> Bool {
-    let copiesPerHost = hosts.map { MemberList.turnCount(of: $0.map(\.storingCount), toGive: copies) } ?? 1
+    let copiesPerHost = MemberList.copiesPerHostMax(of: copies, on: hosts)
     return 2 * Dictionary(grouping: self, by: \.host).values.reduce(0) { $0 + Swift.min($1.count, copiesPerHost) }
       < copies
   }
