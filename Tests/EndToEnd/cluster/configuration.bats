@@ -83,9 +83,8 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
 }
 
 @test "an empty directory in place of a remembered store ends in 78, and the way out is what the line says" {
-  remembering() { start_node 1 sh -c 'exec "$@" --state state' sh; }
   sed -i '/^\[Peers\]/,$d' "$configuration"
-  remembering
+  start_with_state state
   key=$(key_owned_by 1 key)
   assert_equal "$key" "$(raw 1 "PUT $key\nvalue")"
   kill_node 1
@@ -96,11 +95,11 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
  or remove state/store to begin an empty one" "$stderr"
   rmdir "$CLUSTER/node1"
   mv unmounted "$CLUSTER/node1"
-  remembering
+  start_with_state state
   assert_equal value "$(raw 1 "GET $key\n")"
   kill_node 1
   rm -r "$CLUSTER/node1" state/store
-  remembering
+  start_with_state state
   assert_equal "ERROR: GET $key: no such key" "$(raw 1 "GET $key\n")"
 }
 

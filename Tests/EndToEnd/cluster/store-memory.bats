@@ -22,8 +22,7 @@ teardown() {
   umount --quiet "$DATA" mnt || true
 }
 
-# shellcheck disable=SC2016 # Expanded by the shell that becomes the node.
-start() { start_node 1 sh -c 'exec "$@" --state "$0"' "$DATA-state"; }
+start() { start_with_state "$DATA-state"; }
 
 stop() {
   kill -TERM "$(node_pid 1)"

@@ -17,8 +17,7 @@ start_checked_node() {
   mkdir state
   echo 3 >state/last-check
   touch --date=@1700000000 state/last-check
-  # shellcheck disable=SC2016 # Expanded by the shell that becomes the node.
-  start_node 1 sh -c 'exec "$@" --state state' sh
+  start_with_state state
 }
 
 told_metrics() { curl --silent --fail http://127.0.0.1:7777/metrics | awk '$2 == "TYPE" { print $3 }' | sort -u; }

@@ -279,3 +279,7 @@ end_injection() {
 
 # fingerprint N: of the peer list in node N's configuration.
 fingerprint() { "$KVNODE" --config "$CLUSTER/node$1.conf" --check-config | awk '$1 == "fingerprint" { print $2 }'; }
+
+# start_with_state DIRECTORY: starts node 1 with a state directory, as its unit does.
+# shellcheck disable=SC2016 # Expanded by the shell that becomes the node.
+start_with_state() { start_node 1 sh -c 'exec "$@" --state "$0"' "$1"; }
