@@ -61,6 +61,7 @@ enum Feature: String, CaseIterable, Sendable {
 struct Setting: Sendable, CustomStringConvertible {
   static let memberCountMin = 3
   static let uploadExpirySeconds = 20.0
+  static let partRetention = Duration.seconds(10)
 
   /// How many hosts are listed at first.
   let memberCount: Int
@@ -158,7 +159,7 @@ struct Setting: Sendable, CustomStringConvertible {
     configuration.minimumFree = .bytes(0)
     if has(.failsInTurn) { configuration.moveRate = .limited(bytesPerSecond: 5000) }
     (configuration.cluster.partRetention, configuration.s3.uploadExpiry) = (
-      .seconds(10), .seconds(Self.uploadExpirySeconds)
+      Self.partRetention, .seconds(Self.uploadExpirySeconds)
     )
     if has(.relaxed) { configuration.durability = .relaxed }
     // Room for two of the large values, so that they displace each other.

@@ -12,8 +12,10 @@ extension NodeWorld {
     let members = driver.draw { $0.shuffled(administrator.members) }
     let (sick, asked, value) = (members[0], members[1], Values.bytes(of: 2))
     driver.note("sick hosts", "\(sick.name) gets a slow disk")
-    // With disks a write takes so many messages that most writes would meet a late one.
-    if setting.has(.disks) { network.steady() }
+    // With disks or parts a write takes so many messages that most writes would meet a late one.
+    if setting.has(.disks) || setting.has(.parts) { network.steady() }
+    // With the usual retention, the collectors would read all these values from the slow disk each second.
+    setPartRetention(.seconds(600))
     let owners = [asked.name, try await storingMember(of: sick)]
     sick.slowSeconds = Self.syncSecondsMax
     let begun = driver.seconds
@@ -33,7 +35,10 @@ extension NodeWorld {
       }
       await pause(0.2)
       if !isNamed, start - begun < 30 { isNamed = await reports(.slowDisk, sick) }
-      isSlowed = await reports(.writesSlowed, asked)
+      // Parts have coordinators of their own.
+      for host in setting.has(.parts) ? members.dropFirst() : [asked] where !isSlowed {
+        isSlowed = await reports(.writesSlowed, host)
+      }
     }
     guard !durations.isEmpty, durations.sorted()[durations.count / 2] < Self.syncSecondsMax / 4 else {
       throw Violation("writes wait for a slow disk")
@@ -70,15 +75,28 @@ extension NodeWorld {
     return MemberName.of(host.name, disk: disks.last(where: \.state.serves)?.number ?? 0)
   }
 
+  private func setPartRetention(_ retention: Duration) {
+    if setting.has(.parts) { for host in hosts { host.take { $0.cluster.partRetention = retention } } }
+  }
+
   private func reports(_ code: Problem.Code, _ host: SimulatedHost) async -> Bool {
     await client.status(of: host.index)?.problems.contains { $0.code == code } ?? false
   }
 
   private func catchUp(_ keys: [String], _ value: [UInt8], at host: SimulatedHost) async throws {
     try await eventually(pauseSeconds: 10) {
-      let files = try administrator.members.flatMap { try $0.storedFiles() }.filter { $0.content?.bytes == value }
-      guard files.count(where: { $0.key.bytes.starts(with: "sick".utf8) }) == 3 * keys.count else {
-        throw Unsettled("a host that was slow does not get its copies")
+      let files = Dictionary(grouping: try administrator.members.flatMap { try $0.storedFiles() }, by: \.key)
+      func content(of key: Key) throws -> StoredFile.Content {
+        let copies = files[key, default: []].compactMap(\.content)
+        guard copies.count == 3, copies.allSatisfy({ $0 == copies[0] }) else {
+          throw Unsettled("a host that was slow does not get its copies")
+        }
+        return copies[0]
+      }
+      for key in keys {
+        let stored = try content(of: Key(key.utf8))
+        let bytes = try stored.parts?.flatMap { try content(of: $0.name.key).bytes } ?? stored.bytes
+        guard bytes == value else { throw Violation.certified(key) }
       }
       for member in administrator.members {
         guard await client.status(of: member.index)?.problems.contains(where: \.isAboutSpeed) == false else {
@@ -87,6 +105,7 @@ extension NodeWorld {
       }
     }
     for key in keys { try await insist("DELETE", key, at: host, on: [204, 404]) }
+    setPartRetention(Setting.partRetention)
     try await readAtRest()
   }
 }
