@@ -39,6 +39,9 @@ struct SpeedWatch: Worker {
     let answering = Set(acceptors.layouts.heard.lately().map(\.name))
     let (before, names) = slow.state.withLock { state in
       let before = state.speeds.slowNames
+      for peer in state.unanswered.endPeriod().compactMap(cluster.topology.peer(of:)) {
+        state.speeds.note(.acceptance, of: peer.name, waited: PeerSpeeds.period)
+      }
       state.speeds.judge(at: now) { answering.contains($0) }
       let names = state.speeds.slowNames
       // This host then leaves its rounds to the same owner as the others do, which it would otherwise outbid.
@@ -64,7 +67,7 @@ struct SpeedWatch: Worker {
       syncMicroseconds: UInt32(clamping: acceptors.store.syncs.usualMicroseconds))
     let members = Set(cluster.topology.layout?.members.filter { $0.name == peer.name }.map(\.member) ?? [])
     var count = host.pendingRepairCount(besideSlow: members)
-    count += slow.state.withLock { state in members.reduce(0) { $0 + state.unansweredCounts[$1, default: 0] } }
+    count += slow.state.withLock { $0.unanswered.count(at: members) }
     switch await acceptors.peers.reply(to: .slow(note), of: peer, cluster) {
     case .answer(.backlog(let theirs)): count += Int(theirs)
     case .notUnderstood: break

@@ -28,8 +28,7 @@ package final class SlowPeers: Sendable {
     var names: Set<String> = []
     fileprivate var offerCounts: [String: Int] = [:]
     var nextOffers: [String: Instant] = [:]
-    /// The ACCEPTs that slow members have not answered yet. Small values queue there, and reach no backlog before their timeout.
-    var unansweredCounts: [Member: Int] = [:]
+    var unanswered = UnansweredAccepts()
 
     fileprivate func isAwaited(_ name: String) -> Bool { names.contains(name) && trends[name]?.slowsWriters == true }
   }
@@ -78,11 +77,10 @@ package final class SlowPeers: Sendable {
 
   package func isSlow(_ name: String) -> Bool { state.withLock { $0.names.contains(name) } }
 
-  func countUnanswered(_ change: Int, at member: Member) {
-    state.withLock { state in
-      let count = state.unansweredCounts[member, default: 0] + change
-      state.unansweredCounts[member] = count > 0 ? count : nil
-    }
+  func beginAccept(at member: Member) { state.withLock { $0.unanswered.begin(at: member) } }
+
+  func endAccept(at member: Member, isAnswered: Bool) {
+    state.withLock { $0.unanswered.end(at: member, isAnswered: isAnswered) }
   }
 
   /// The members on slow hosts. Nearly always there is none.

@@ -18,6 +18,8 @@ package struct Acceptors: Sendable {
     /// It cannot be reached, or gave no answer in time.
     case silence
 
+    var isSilence: Bool { if case .silence = self { true } else { false } }
+
     /// What an answer means to a coordinator with the layout of that version.
     init(_ answer: ReadAnswer?, at version: UInt64) {
       switch answer {

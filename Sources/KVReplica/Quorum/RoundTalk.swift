@@ -141,10 +141,12 @@ struct RoundTalk {
     _ request: RegisterRequest, _ members: [Member], then others: [Member] = [], _ bytes: Coordinator.Bytes
   ) {
     call.ask(members, then: others, within: timeout(of: request)) { [coordinator, key, layout, slow] member, tell in
-      let laggards = request.descriptor != nil && slow.contains(member) ? coordinator.acceptors.peers.slow : nil
-      laggards?.countUnanswered(1, at: member)
+      // A healthy owner may take long to fetch a large value.
+      let isWatched = request.descriptor != nil && (bytes.content != nil || slow.contains(member))
+      let peers = isWatched ? coordinator.acceptors.peers.slow : nil
+      peers?.beginAccept(at: member)
       coordinator.ask(request, key, of: member, layout, bytes) { reply in
-        laggards?.countUnanswered(-1, at: member)
+        peers?.endAccept(at: member, isAnswered: !reply.isSilence)
         if case .accept = request, !reply.isDone { coordinator.missed.note(key, at: member) }
         tell(Self.news(reply, request, member))
       }

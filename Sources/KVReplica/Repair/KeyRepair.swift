@@ -55,7 +55,7 @@ struct KeyRepair: Sendable {
         } else {
           // What they cannot learn at once they note, and look at by themselves.
           let replies = await coordinator.answers(to: .learn(held.ballot, held.descriptor), key, of: behind, layout)
-          let silent = behind.filter { if case .silence? = replies[$0] { true } else { false } }
+          let silent = behind.filter { replies[$0]?.isSilence == true }
           guard silent.isEmpty else { return .waiting(for: silent) }
           toldOthers = true
         }
