@@ -1,3 +1,4 @@
+import KVCluster
 import KVCore
 import KVHTTP
 import KVLinux
@@ -18,7 +19,9 @@ extension Story {
     Story("full-and-down") { try await $0.deleteVersionBesideFullAndDeadOwner() },
     Story("two-hosts", with: [.disks], memberCount: 2) { try await $0.writeOverSlowLink() },
     Story("two-hosts-moving", with: [.disks], memberCount: 2) { try await $0.writeOverSlowLinkAmidMoves() },
+    Story("two-hosts-late-layout", with: [.disks], memberCount: 2) { try await $0.writeBeforeLayoutArrives() },
     Story("two-hosts-refusing", with: [.disks], memberCount: 2) { try await $0.writeBesideRefusingHost() },
+    Story("repair-unanswered") { try await $0.repairAtSilentOwner() },
     Story("standstill") { try await $0.reportStandstill() },
     Story("standstill-of-move", with: [.oneCopy]) {
       try await $0.reportStalledMove()
@@ -145,8 +148,25 @@ extension NodeWorld {
   fileprivate func writeOverSlowLinkAmidMoves() async throws {
     network.slowDown(1)
     try reach("a disk is added", if: await hosts[0].order(.add(path: hosts[0].bay.emptyDisk().path)))
-    let areSpread = await Array(0..<120).concurrentMap(on: .current) { [self] number in
-      await pause(Double(number) / 15)
+    try await writeConcurrently(count: 120, perSecond: 15)
+  }
+
+  /// The other host hears only with its next greeting that groups have begun to move.
+  fileprivate func writeBeforeLayoutArrives() async throws {
+    network.slowDown(1)
+    let trap = network.hold {
+      guard case .learnLayout(let layout)? = try? NodeQuestion($0) else { return false }
+      return layout.groups.contains { $0.phase == .moving }
+    }
+    try reach("a disk is added", if: await hosts[0].order(.add(path: hosts[0].bay.emptyDisk().path)))
+    try await reach("the layout is held back", pauseSeconds: 0.02) { trap.sender != nil }
+    try await writeConcurrently(count: 24, perSecond: 100)
+    trap.release()
+  }
+
+  private func writeConcurrently(count: Int, perSecond: Double) async throws {
+    let areSpread = await Array(0..<count).concurrentMap(on: .current) { [self] number in
+      await pause(Double(number) / perSecond)
       return (try? await storesOnBothHosts(2 * number + 1)) == true
     }
     guard !areSpread.contains(false) else { throw Violation("an acknowledged value lies on one host") }
@@ -161,6 +181,28 @@ extension NodeWorld {
       return await client.send("PUT", "spread\(number)", to: 0).outcome == .done
     }
     guard await reportsProblem(.copiesInOnePlace) else { throw Violation("a value lies on one host unreported") }
+  }
+
+  /// An owner has missed a write, and the message about that times out. No comparison steps in.
+  fileprivate func repairAtSilentOwner() async throws {
+    try await storeAtRest()
+    let trap = network.hold {
+      switch try? NodeQuestion($0) {
+      case .register(let question)?: if case .learn = question.request { true } else { false }
+      case .digests?, .sharedDigests?: true
+      default: false
+      }
+    }
+    hosts[2].dataDisk.fail(count: .max) { $0.kind == .rename }
+    for number in 0..<6 { try await ask("PUT", "missed\(number)", Values.bytes(of: 1)) }
+    await pause(0.1)
+    hosts[2].dataDisk.fail(count: 0) { _ in false }
+    await pause(90)
+    let missingCount = try (0..<6).count { try copyCount(of: "missed\($0)", Values.bytes(of: 1)) < 3 }
+    try reach("copies are still missing", if: missingCount > 0)
+    guard await reportsProblem(.copiesMissing) else { throw Violation("a copy is missing, and no status says so") }
+    trap.release()
+    try await followStatus()
   }
 
   fileprivate func reportStalledMove() async throws {
