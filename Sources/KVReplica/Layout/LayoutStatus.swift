@@ -40,8 +40,8 @@ extension LayoutStore {
     if let outdatedHosts { return outdatedHosts }
     if let name = heard.putBackNames.first {
       return LayoutProgress(
-        text:
-          "\(name) was restored from a backup and has not rejoined yet: kvctl status on \(name) shows what it waits for",
+        text: "\(name) was restored from a backup and has not rejoined yet: "
+          + "kvctl status on \(MemberName.host(of: name)) shows what it waits for",
         cause: .changeBlocked)
     }
     if let obstacle = state.withLock({ $0.obstacle.text }) {
