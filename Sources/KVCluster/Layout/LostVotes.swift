@@ -50,7 +50,13 @@ package struct LostVotes: Sendable {
     guard let member = layout.member(of: own) else { return false }
     guard rules.contains(.keepsNeededBackups) else { return layout.canSpare(member) }
     let others = layout.members.filter { restored.contains($0.disk) || isGone($0, of: layout, heard: heard) }
-    return layout.canSpare(member, along: Set(others.map(\.member)))
+    return layout.canSpare(member, along: Set(others.map(\.member))) && !isNeededForChanges(own, layout, heard)
+  }
+
+  /// A data directory without values may decide its host's vote about the layout. As a new disk, it would get that vote only by a change.
+  private func isNeededForChanges(_ own: DiskID, _ layout: Layout, _ heard: [Hello]) -> Bool {
+    !layout.lists.contains { $0.members.contains { $0.disk == own && $0.storesValues } }
+      && !layout.isQuorum(Set(heard.map(\.disk)).subtracting(restored).subtracting([own]))
   }
 }
 

@@ -97,7 +97,7 @@ struct Setting: Sendable, CustomStringConvertible {
   init(_ story: Story) {
     (features, memberCount) = (Self.compatible(story.features), story.memberCount + story.relayCount)
     diskCounts =
-      Array(repeating: features.contains(.disks) ? 2 : 0, count: story.memberCount)
+      Array(repeating: features.contains(.disks) ? story.diskCount : 0, count: story.memberCount)
       + Array(repeating: 0, count: story.relayCount)
     placement = features.contains(.readme) ? .rendezvous : .ranges
     self.story = story

@@ -2,7 +2,7 @@ import KVCore
 import SimulationSupport
 
 extension Story {
-  /// All hosts that store values are restored from backups.
+  /// Most or all hosts are restored from backups.
   static let ofRestores = [
     Story("restore-beside-relay", with: [.readme], relayCount: 1) {
       try await $0.restoreBesideRelay(withSystem: false)
@@ -11,6 +11,7 @@ extension Story {
       try await $0.restoreBesideRelay(withSystem: true)
     },
     Story("restore-of-expired", with: [.readme]) { try await $0.restoreExpiredValues() },
+    Story("restore-of-voters", with: [.disks], diskCount: 1) { try await $0.restoreTwoDataDirectories() },
   ]
 }
 
@@ -59,6 +60,23 @@ extension NodeWorld {
     guard try await comesTrue(withinSeconds: 2 * Self.sweepSeconds, pauseSeconds: 3, { try await expiringCount() == 0 })
     else {
       throw Violation("expiry does not resume")
+    }
+  }
+
+  /// They have no values. But beside a single disk, each decides its host's vote about the layout.
+  fileprivate func restoreTwoDataDirectories() async throws {
+    try await storeAtRest()
+    let backups = hosts.dropFirst().map { (host: $0, image: $0.dataDisk.image) }
+    for (host, _) in backups { host.kill() }
+    try await startAll()
+    await pause(5)
+    for (host, image) in backups { host.replaceDisk(by: image) }
+    try await startAll()
+    await pause(20)
+    try await ask("PUT", "?rules&resume")
+    try await readAtRest()
+    try await awaitChange(at: hosts[0]) {
+      try reach("a disk is added", if: await hosts[0].order(.add(path: hosts[0].bay.emptyDisk().path)))
     }
   }
 

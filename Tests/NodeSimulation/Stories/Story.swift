@@ -13,15 +13,17 @@ struct Story: Sendable {
   let memberCount: Int
   /// How many further hosts are listed with weight 0.
   let relayCount: Int
+  /// How many disks each member has, with the feature `disks`.
+  let diskCount: Int
   /// Begins in a cluster at rest, which has a bucket and no values.
   let script: @Sendable (NodeWorld) async throws -> Void
 
   init(
-    _ name: String, with features: Set<Feature> = [], memberCount: Int = 3, relayCount: Int = 0,
+    _ name: String, with features: Set<Feature> = [], memberCount: Int = 3, relayCount: Int = 0, diskCount: Int = 2,
     _ script: @escaping @Sendable (NodeWorld) async throws -> Void
   ) {
     (self.name, self.features, self.memberCount, self.script) = (name, features, memberCount, script)
-    self.relayCount = relayCount
+    (self.relayCount, self.diskCount) = (relayCount, diskCount)
   }
 }
 
