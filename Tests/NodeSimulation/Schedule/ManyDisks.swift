@@ -4,13 +4,19 @@ import SimulationSupport
 
 /// What happens to single disks of hosts with `Disks=`.
 extension NodeWorld {
+  private static let longHangSeconds = 45.0
+
   /// Pulls a disk and puts it back, or has one hang: also for so long that its host takes it out of service.
   func upsetDisk(of host: SimulatedHost, for seconds: Double) async throws {
     guard !host.bay.disks.isEmpty else { return }
     guard driver.draw({ $0.chance(0.6) }) else {
-      let (lane, seconds) = driver.draw { ($0.below(host.bay.disks.count), $0.pick([seconds, seconds, 45])) }
+      let (lane, seconds) = driver.draw {
+        ($0.below(host.bay.disks.count), $0.pick([seconds, seconds, Self.longHangSeconds]))
+      }
       driver.note("disks hanging", "a disk of \(host.name) hangs for \(seconds) s")
       host.bay[hangingUntilSecondsOf: lane] = driver.seconds + seconds
+      // Any of them may have that lane.
+      if seconds == Self.longHangSeconds { host.bay.disks.forEach(host.bay.noteReturn) }
       return _ = await pause(seconds)
     }
     let disk = driver.draw { $0.pick(host.bay.disks) }
