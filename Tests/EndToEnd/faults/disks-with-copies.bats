@@ -7,6 +7,7 @@
 
 load ../helpers/lib/support
 load ../helpers/lib/kvctl
+load ../helpers/lib/s3
 load ../helpers/lib/setups
 
 # Sets `name`, `disk` and `file` to the name and the mount point of the key's first disk, which is node 2's, and to its copy.
@@ -169,4 +170,43 @@ thaw() {
   all_give_value
   recovers
   "$KVCTL" check --config "$CLUSTER/node2.conf"
+}
+
+has_acknowledged() { (($(wc -l <acknowledged) >= $1)); }
+
+await_more_versions() { eventually 200 has_acknowledged $(($(wc -l <acknowledged) + 30)); }
+
+has_three_copies_of_all() {
+  find "$CLUSTER"/mnt/node?/disk?/kvnode/values -type f -size +0 -printf '%P\n' | sort | uniq -c | awk '$1 != 3 { exit 1 }'
+}
+
+# bats test_tags=slow
+@test "two S3 writers of the same keys lose no version while a disk dies and a host is killed amid the refill" {
+  local writers
+  use_s3
+  touch acknowledged
+  setpriv --pdeathsig KILL "$HELPERS/clients/s3_writers.py" rivals >>acknowledged 3>&- &
+  writers=$!
+  await_more_versions
+  "$HELPERS/fakes/cut_disk.py" "$disk"
+  is_reported_as failed
+  await_more_versions
+
+  eventually 60 umount "$disk"
+  rm "$disk.img"
+  format_disk "$disk"
+  mount -o loop,noinit_itable "$disk.img" "$disk"
+  env -u KVNODE_TOKEN "$KVCTL" disk replace "$disk" --config "$CLUSTER/node2.conf"
+  eventually 60 disk_is "$name" filling
+  touch degraded
+  kill_node 3
+  start_node 3
+  await_cluster
+  rm degraded
+  eventually 300 disk_is "$name" ok
+  await_more_versions
+  touch stop
+  wait "$writers"
+  recovers
+  eventually 120 has_three_copies_of_all
 }

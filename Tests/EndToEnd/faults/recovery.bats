@@ -203,6 +203,22 @@ replace_and_return() {
   eventually 30 kvctl status
 }
 
+buckets() { curl --silent --fail --fail-early -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "$@" "$(url 1 'bucket[1-20]')"; }
+
+# bats test_tags=slow
+@test "buckets that were made again while their disk was away do not hold up its adoption" {
+  give_disks 1 2 900
+  found_alone 1
+  buckets -X PUT
+  replace_and_return
+  run ! buckets --head
+  buckets -X PUT --no-fail
+  kvctl adopt --prefix back --all
+  eventually 30 kvctl status
+  buckets --head
+  assert_equal '' "$(kvctl ls -r back/)"
+}
+
 parts_in() { find "$@" -path '*/values/*' -type f -size +1M; }
 
 puts_part_on_second_disk() { kvctl put "$1" large && [[ -n $(parts_in 1/d2) ]]; }
@@ -222,13 +238,11 @@ puts_part_on_second_disk() { kvctl put "$1" large && [[ -n $(parts_in 1/d2) ]]; 
   assert_matches "'$large': damaged" "$stderr"
 }
 
-start_with_state() { start_node 1 sh -c 'exec "$@" --state "$0"' "$PWD/state"; }
-
 # bats test_tags=slow
 @test "two read-only disks of three are drained, and nothing is given up" {
   found_with_values 3
   stop_host
-  start_with_state
+  start_with_state state
   eventually 30 kvctl status
   stop_host
   for disk in 1 2; do mount -o remount,ro "1/d$disk"; done
@@ -236,7 +250,7 @@ start_with_state() { start_node 1 sh -c 'exec "$@" --state "$0"' "$PWD/state"; }
   start_node 1
   eventually 30 says 'may be older than this host left it'
   stop_host
-  start_with_state
+  start_with_state state
   eventually 30 disk_is node1/2 failed
   for disk in 4 5; do new_disk "1/d$disk"; done
   reload_and_wait 1
