@@ -55,6 +55,8 @@ package final class Store: Sendable {
   package let hasCopies = Atomic(false)
   /// Whether the file system of a store that was opened read-only has since been mounted for writing.
   package let isWritableAgain = Atomic(false)
+  /// Whether that of a store that was opened for writing has since turned read-only.
+  package let hasTurnedReadOnly = Atomic(false)
   /// Held while the file `layout` changes.
   let layoutChanges = Mutex(())
   /// From which size on a file that has lost its name is freed only when that is durable, and no lock is held.
@@ -199,6 +201,7 @@ package final class Store: Sendable {
       syncs.noteDuration(since: began)
       if fieldsBytesMax == nil { fieldsBytesMax = (try? file.fieldsBytesMax()) ?? nil }
     } catch {
+      hasTurnedReadOnly.store(error.isReadOnly, ordering: .relaxed)
       throw StoreError(writing: error)
     }
     if forValues { try makeSpace(for: 0) }

@@ -89,7 +89,7 @@ struct DiskKeeper: Worker {
       publish()
       await rescan { _ in .takeIfEmpty }
     } else {
-      await scan { _ in .none }
+      await reopen(newlyReadOnlyDevices)
     }
     await settle()
     if isReloaded { members.exchange() }

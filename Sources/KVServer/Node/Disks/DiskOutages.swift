@@ -39,6 +39,14 @@ extension DiskKeeper {
     }
   }
 
+  /// Disks with only copies stay open when they fail, but their values can move only once they are opened as sources.
+  var newlyReadOnlyDevices: [String] {
+    guard members.newest?.current.copies == 1 else { return [] }
+    return outages.keys.compactMap { runs[$0] }
+      .filter { $0.failedSync == nil && $0.node?.parts.store.hasTurnedReadOnly.load(ordering: .relaxed) == true }
+      .map(\.device)
+  }
+
   private static let absence = "it is not mounted at a path of Disks="
 
   private mutating func judge(_ node: DiskNode, _ run: DiskRun, _ number: Int) {
