@@ -34,8 +34,22 @@ extension Coordinator: KeyDecisions {
         case .unsettled: continue
         }
       }
+      if let decision = try await readFromReadOnlySource(key, layout) { return decision }
       return try await settle(key, cluster)
     }
+  }
+
+  /// No round can succeed while an only copy moves off a read-only disk. But nothing is chosen without that disk, and the next owner gets
+  /// at least what it holds. The next owner must answer too, or it might have taken over already.
+  private func readFromReadOnlySource(_ key: Key, _ layout: Layout) async throws(StaleLayout) -> Decision? {
+    let view = layout.view(of: key.slot)
+    guard view.owners.count == 1, view.nextOwners?.count == 1, view.voters.count == 2,
+      acceptors.layouts.plan.readOnlyDisks(of: layout).contains(view.owners[0])
+    else { return nil }
+    let reading = try OwnersReading(view, await answers(to: .read, key, of: view.voters, layout))
+    guard reading.silent.isEmpty else { return .unavailable }
+    let held = reading.held(by: view.owners[0])
+    return .chosen(held, holders: held.map { reading.holders(of: $0.ballot) } ?? [])
   }
 
   /// How often the owners are asked before a round settles it. Mostly a write is under way, which is through in a moment, and

@@ -10,6 +10,7 @@ extension Story {
     Story("dead-amid-fill", with: [.disks]) { try await $0.replaceDiskThatIsBeingFilled() },
     Story("read-only-copies", with: [.readme]) { try await $0.refillFromReadOnlyDisks() },
     Story("read-only-beside-replaced", with: [.disks]) { try await $0.keepReadOnlySourceDuringRefill() },
+    Story("read-only-amid-drain", with: [.oneCopy, .disks]) { try await $0.turnReadOnlyAmidDrain() },
     Story("read-only-backup", with: [.disks]) { try await $0.mountBackupReadOnly() },
     Story("read-only-host", with: [.disks], memberCount: 2) { try await $0.replaceAllDisksOfReadOnlyHost() },
     Story("removal-without-room", with: [.disks], memberCount: 4) { try await $0.removeHostBesideFullDisks() },
@@ -177,5 +178,32 @@ extension NodeWorld {
     full.dataDisk.defects.lacksInodes = false
     try await startAll()
     try await checkAndDelete(keys, value: 3)
+  }
+
+  /// No command and no restart follows the fault. Clients read and write while the values move.
+  fileprivate func turnReadOnlyAmidDrain() async throws {
+    try await storeAtRest()
+    let keys = try await storeKeys(count: 60, value: 2)
+    let (host, disk) = try place(of: storyCopies()[0])
+    host.take { $0.moveRate = .limited(bytesPerSecond: 2000) }
+    try reach("its removal is ordered", if: await host.order(.remove(disk: disk.path)))
+    await pause(3)
+    disk.defects.isReadOnly = true
+    await pause(35)
+    guard await failingProblems().contains(where: { $0.code == .diskDown && $0.figures["readable"] != nil }) else {
+      throw Violation("a read-only disk does not become a source")
+    }
+    for (number, key) in keys.enumerated()
+    where await client.send("GET", key, to: number % hosts.count).body != Values.bytes(of: 2) {
+      throw Violation("a value that moves off a read-only disk cannot be read")
+    }
+    try reach("values still move", if: await client.status(of: host.index)?.progress != nil)
+    async let clients: Void = workload.run(until: driver.seconds + 10)
+    await pause(5)
+    host.take { $0.moveRate = .unlimited }
+    try await clients
+    try await eventually { try await settledStatuses() }
+    _ = host.bay.pull(disk)
+    try await checkAndDelete(keys, value: 2)
   }
 }
