@@ -83,10 +83,12 @@ PYTHON
   start_audit 5
   rm "$(value_file still7.0 still7.0)"
   printf X | dd status=none conv=notrunc bs=1 seek=600 of="$(value_file still8.0 still8.0)"
+  # A GET takes the lost key out of the index, so the check of listings needs a fault of its own.
+  assert_equal stray "$(put 1 stray /dev/null)"
   end_audit
   run cat "$AUDIT/faults"
   assert_matches 'still8.0 has wrong bytes' "$output"
-  assert_matches "a listing through 127.0.0.4 lacks \[\], and has \['still7.0'\]" "$output"
+  assert_matches "a listing through 127.0.0.4 lacks \[\], and has \['stray'\]" "$output"
   run judge "$AUDIT/history"
   echo "$output"
   assert_equal 1 "$status"
