@@ -25,8 +25,12 @@ import Testing
     try await withTaskExecutorPreference(Wire.executor) { try await store.buildIndex() }
   }
 
-  private static func rebuild(_ store: Store) async throws {
+  private static func breakMap(of store: Store) {
     if let map = store.index.state.withLock({ $0.map }) { store.index.fail(.broken(reason: "a test"), map) }
+  }
+
+  private static func rebuild(_ store: Store) async throws {
+    breakMap(of: store)
     try await build(store)
   }
 
@@ -189,6 +193,24 @@ import Testing
     #expect(try Self.all(fixture.store, ListRequest(prefix: [])).map(\.name) == keys)
     fixture.store.closeIndex()
     #expect(try Directory(path: "\(fixture.directory.path)/data/index").status(of: "clean") != nil)
+  }
+
+  @Test(.hangLimit) func aMapThatBreaksAgainWhileItIsFilledIsALastingFailure() async throws {
+    let fixture = try StoreFixture(durability: .relaxed)
+    let store = fixture.store
+    Self.breakMap(of: store)
+    #expect(store.index.failure != nil && store.index.lastingFailure == nil)
+    // The build cannot end while the test has the turn of a group.
+    let building = await store.index.comparisons.withTurn(of: 0) {
+      let building = Task { try await Self.build(store) }
+      while store.index.failure != nil, !Task.isCancelled { await Task.yield() }
+      Self.breakMap(of: store)
+      return building
+    }
+    try await building?.value
+    #expect(store.index.lastingFailure == "a test")
+    try await Self.build(store)
+    #expect(fixture.store.index.failure == nil)
   }
 
   /// The key's text stands before what is said of the value: a byte that says how, and later its size.
