@@ -189,26 +189,6 @@ extension LayoutPlan {
       && hello(member.host)?.overdue.contains(member.diskNumber) == true
   }
 
-  /// Whether a change is stuck for want of room or of a lost disk, and there is a new disk, which only the next change can take.
-  func needsDetour(_ layout: Layout, _ blocked: BlockedMoves) -> Bool {
-    guard layout.refused == nil, hasWaitingDisk(layout) else { return false }
-    return !blocked.stoppingNames.isEmpty && allowsDetour(layout) || layout.hasCopies && isImpassable(layout)
-  }
-
-  /// Whether the values that have moved can go back: not to a lost disk with one copy, nor to a majority of read-only disks.
-  func allowsDetour(_ layout: Layout) -> Bool {
-    layout.refused == nil && (layout.hasCopies || !layout.leadsAway)
-      && (layout.movedGroupCount == 0 || layout.current.keepsMajorities(without: readOnlyDisks(of: layout)))
-  }
-
-  private func hasWaitingDisk(_ layout: Layout) -> Bool {
-    let (disks, hosts) = (Set(layout.members.map(\.disk)), layout.next?.wish.names ?? [])
-    return all.contains {
-      $0.diskNumber > 0 && !disks.contains($0.disk) && hosts.contains($0.host) && $0.cluster == layout.cluster
-        && hello($0.host)?.leaving.contains($0.diskNumber) == false
-    }
-  }
-
   /// Whether a change only adds or removes disks, and their hosts have since asked for the opposite.
   func areDisksTakenBack(_ layout: Layout) -> Bool {
     guard let next = layout.next, !layout.leadsAway else { return false }
@@ -217,16 +197,6 @@ extension LayoutPlan {
     return !(joining + leaving).isEmpty && joining.allSatisfy { isLeaving($0) == true }
       && leaving.allSatisfy { isLeaving($0) == false && hello($0.name)?.disk == $0.disk }
   }
-}
-
-extension DesiredMembers {
-  /// Stands for what was refused while a change goes back to take a new disk. It keeps that from being turned round again.
-  static let detour = DesiredMembers(hosts: [], copies: 1, rule: .rendezvous)
-}
-
-extension Layout {
-  /// Whether a blocked change goes back, to begin again with a new disk.
-  var isDetour: Bool { refused == .detour }
 }
 
 extension MemberList {

@@ -2,7 +2,9 @@ import KVCore
 
 /// The rule for a host or zone that has a majority of a key's copies: a write also waits for one copy elsewhere.
 extension Layout {
-  package var hasMajorityInOnePlace: Bool { current.hasMajorityInOnePlace || next?.hasMajorityInOnePlace == true }
+  package var hasMajorityInOnePlace: Bool {
+    current.hasMajorityInOnePlace || next != nil && lists.contains(where: \.hasMajorityInOnePlace)
+  }
 
   /// The owners outside the zone, or else the host, that all holders share; none if they share neither.
   package func owners(of slot: Slot, apartFrom holders: [Member]) -> [Member] {

@@ -28,14 +28,7 @@ struct BlockedMoves {
   /// The waiting groups that have not been set back.
   var moving: [Int] { Set(waiting.values.joined()).filter { layout.groups[$0].phase == .moving }.sorted() }
 
-  /// If all owners of a slot were given up, what has arrived of it is the last copy, and its group keeps moving.
-  var toSetBack: [Int] {
-    moving.filter { group in
-      !GroupChange.exampleSlots(of: group, layout.current, layout.next).contains {
-        layout.lost.isSuperset(of: layout.view(of: $0).owners)
-      }
-    }
-  }
+  var toSetBack: [Int] { moving.filter(layout.canSetBack) }
 
   /// The names of the full hosts, if no other group is moving or may move.
   var stoppingNames: [String] {

@@ -47,13 +47,22 @@ extension LayoutPlan {
       throw Obstacle(
         text: "most of \(Self.listing(hosts.map(\.name))) must list the same hosts", cause: .waitingForLists)
     }
-    let directories = try wish.names.map { name throws(Obstacle) in try disk(of: name, layout) }
+    let draft = try checkedDraft(of: wish, layout)
+    guard View.isMajority(wishing, of: try directories(of: wish, layout)) else {
+      throw Obstacle(text: "most of \(Self.listing(wish.names)) must list the same hosts", cause: .waitingForLists)
+    }
+    return draft
+  }
+
+  /// The same, whoever has that wish.
+  func checkedDraft(of wish: DesiredMembers, _ layout: Layout) throws(Obstacle) -> Draft {
+    let directories = try directories(of: wish, layout)
     let draft: Draft
     do throws(Obstacle) {
       draft = Draft(wish: wish, directories: directories, choice: try DiskChoice(self, wish, layout))
     } catch {
       // A change that waits for room must not hold up the refill of a disk.
-      guard error.cause == .moveBlocked, !hosts.contains(where: { isGivenUp($0, layout) }),
+      guard error.cause == .moveBlocked, !layout.current.hosts.contains(where: { isGivenUp($0, layout) }),
         let present = try? draftOfPresentHosts(layout), !present.describes(layout.current)
       else { throw error }
       draft = present
@@ -61,9 +70,6 @@ extension LayoutPlan {
     try checkTwins(draft)
     guard draft.disks.count <= Int(UInt16.max - layout.lastMember.number) else {
       throw Obstacle(text: "no numbers are left for new disks")
-    }
-    guard View.isMajority(wishing, of: directories) else {
-      throw Obstacle(text: "most of \(Self.listing(wish.names)) must list the same hosts", cause: .waitingForLists)
     }
     return draft
   }
@@ -91,6 +97,10 @@ extension LayoutPlan {
   func checkTwins(_ draft: Draft) throws(Obstacle) {
     guard Set(draft.disks).count < draft.disks.count else { return }
     throw Obstacle(text: twins(hellos(of: draft.wish.names)) ?? "two hosts have one disk")
+  }
+
+  private func directories(of wish: DesiredMembers, _ layout: Layout) throws(Obstacle) -> [DiskID] {
+    try wish.names.map { name throws(Obstacle) in try disk(of: name, layout) }
   }
 
   /// Which data directory a wished host has.

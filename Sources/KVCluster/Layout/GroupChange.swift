@@ -12,7 +12,7 @@ package struct GroupChange: Sendable {
   /// `layout` is one with a next list.
   package init(of group: Int, _ layout: Layout, rules: LayoutRules = .all) {
     (self.group, self.layout) = (group, layout)
-    isMove = layout.next.map { Self.changesOwners(group, layout, to: $0) } ?? false
+    isMove = layout.target(of: group).map { Self.changesOwners(group, layout, to: $0) } ?? false
     comparesAll = isMove && rules.contains(.comparesWholeGroups)
   }
 
@@ -29,21 +29,30 @@ package struct GroupChange: Sendable {
   /// Whether enough of the next owners of each slot have all of the group: most of them, and of the rest all but those that
   /// are absent. If most of them are given up, all that are left are enough, if as much was given up before.
   package func isComplete(at synced: [Member], absent: [Member]) -> Bool {
-    Self.exampleSlots(of: group, layout.current, layout.next).allSatisfy { slot in
+    layout.exampleSlots(of: group).allSatisfy { slot in
       let view = layout.view(of: slot)
       guard let next = view.nextOwners, isCompared(view.owners, next) else { return true }
       return Self.isEnough(synced, of: next, layout) && next.allSatisfy { synced.contains($0) || absent.contains($0) }
     }
   }
 
+  /// Whether the next owners of some slot that must be compared have no majority without these members.
+  func needs(_ members: Set<Member>) -> Bool {
+    layout.exampleSlots(of: group).contains { slot in
+      let view = layout.view(of: slot)
+      guard let next = view.nextOwners, isCompared(view.owners, next) else { return false }
+      return 2 * next.count(where: members.contains) >= next.count
+    }
+  }
+
   /// Whether one of these members becomes an owner of a slot.
   func gives(to members: some Collection<Member>) -> Bool {
-    hasOwner(among: members, by: layout.next, notBy: layout.current)
+    hasOwner(among: members, by: layout.target(of: group), notBy: layout.source(of: group))
   }
 
   /// Whether one of these members is a next owner of a slot.
   func involves(_ members: some Collection<Member>) -> Bool {
-    guard !members.isEmpty, let next = layout.next else { return false }
+    guard !members.isEmpty, let next = layout.target(of: group) else { return false }
     return Self.exampleSlots(of: group, next, nil).contains {
       next.owners(of: $0, without: layout.lost).contains(where: members.contains)
     }
@@ -51,7 +60,7 @@ package struct GroupChange: Sendable {
 
   /// Whether one of these members stops being an owner of a slot.
   func takes(from members: some Collection<Member>) -> Bool {
-    hasOwner(among: members, by: layout.current, notBy: layout.next)
+    hasOwner(among: members, by: layout.source(of: group), notBy: layout.target(of: group))
   }
 
   private func hasOwner(among members: some Collection<Member>, by list: MemberList?, notBy other: MemberList?) -> Bool
@@ -76,12 +85,12 @@ package struct GroupChange: Sendable {
   }
 
   static func isEnough(_ synced: [Member], of next: [Member], _ layout: Layout) -> Bool {
-    layout.hasCopies && (!layout.leadsIntoLoss || layout.isDetour)
+    layout.hasCopies && !layout.leadsIntoLoss
       ? View(epoch: 0, owners: next, lost: layout.lost).isQuorum(synced) : View.isMajority(synced, of: next)
   }
 
   private static func changesOwners(_ group: Int, _ layout: Layout, to next: MemberList) -> Bool {
-    let list = layout.current
+    let list = layout.source(of: group)
     if list.copies == 1, next.copies == 1 {
       return exampleSlots(of: group, list, next).contains {
         list.firstOwner(of: $0).member != next.firstOwner(of: $0).member

@@ -7,8 +7,10 @@ package struct Layout: Hashable, Sendable {
   package private(set) var current: MemberList
   /// Where the cluster is going, while it goes.
   package private(set) var next: MemberList?
-  /// The members in either list, each disk once, those of the present list first.
-  package private(set) var members: [LayoutMember]
+  /// Where it was going before, the earliest first.
+  private(set) var superseded: [SupersededGoal] = []
+  /// The members in any list, each disk once, those of the present list first.
+  package private(set) var members: [LayoutMember] = []
   package private(set) var groups: [GroupState]
   /// The highest number ever given to a member.
   package private(set) var lastMember: Member
@@ -36,26 +38,42 @@ package struct Layout: Hashable, Sendable {
 
   /// A version that was decided elsewhere.
   init(
-    cluster: ClusterID, version: UInt64, current: MemberList, next: MemberList?, groups: [GroupState],
-    lastMember: Member, predecessors: [MemberList], lost: Set<Member>, refused: DesiredMembers?, proposal: Ballot
+    cluster: ClusterID, version: UInt64, current: MemberList, next: MemberList?, superseded: [SupersededGoal] = [],
+    groups: [GroupState], lastMember: Member, predecessors: [MemberList], lost: Set<Member>, refused: DesiredMembers?,
+    proposal: Ballot
   ) {
     (self.cluster, self.version, self.proposal) = (cluster, version, proposal)
-    (self.current, self.next, self.predecessors) = (current, next, predecessors)
+    (self.current, self.next, self.superseded, self.predecessors) = (current, next, superseded, predecessors)
     (self.groups, self.lastMember, self.lost, self.refused) = (groups, lastMember, lost, refused)
-    members = Self.everybody(current, next)
+    updateMembers()
   }
 
   /// The same layout, which finds owners in a time that does not depend on the number of hosts. It shares the tables of an earlier one.
   package func tabulated(like earlier: Layout?) -> Layout {
     var layout = self
-    layout.current = current.tabulated(like: earlier?.lists ?? [])
-    layout.next = next?.tabulated(like: earlier?.lists ?? [])
+    layout.mapLists { $0.tabulated(like: earlier?.lists ?? []) }
     return layout
   }
 
-  private static func everybody(_ current: MemberList, _ next: MemberList?) -> [LayoutMember] {
-    let known = Set(current.members.map(\.disk))
-    return current.members + (next?.members ?? []).filter { !known.contains($0.disk) }
+  /// The layout as it would be if all groups had arrived, for planning.
+  var outcome: Layout {
+    var layout = self
+    (layout.current, layout.next, layout.superseded) = (next ?? current, nil, [])
+    for group in groups.indices { layout.groups[group].phase = .old }
+    layout.updateMembers()
+    return layout
+  }
+
+  private mutating func mapLists(_ transform: (MemberList) -> MemberList) {
+    (current, next) = (transform(current), next.map(transform))
+    for place in superseded.indices { superseded[place].list = transform(superseded[place].list) }
+  }
+
+  /// Drops the goals that no group uses any more, and collects the members of the other lists.
+  private mutating func updateMembers() {
+    superseded.removeAll { !$0.isUsed }
+    var seen: Set<DiskID> = []
+    members = lists.flatMap(\.members).filter { seen.insert($0.disk).inserted }
   }
 }
 
@@ -64,10 +82,23 @@ extension Layout {
   /// A change begins; nothing moves yet.
   package func changing(to list: MemberList, proposal: Ballot) -> Layout {
     precondition(next == nil, "one change at a time")
-    var following = following(proposal)
-    following.next = list
+    var following = redirecting(to: list, proposal: proposal)
     following.refused = nil
-    following.members = Self.everybody(current, list)
+    return following
+  }
+
+  /// The change takes a new goal. No group gets other voters by that: each goes on from where it is, or is moving to.
+  package func redirecting(to list: MemberList, proposal: Ballot) -> Layout {
+    var following = following(proposal)
+    if let next {
+      let arrived = Set(groups.indices.filter { groups[$0].phase == .new })
+      let arriving = Set(groups.indices.filter { groups[$0].phase == .moving }).subtracting(
+        superseded.flatMap(\.arriving))
+      following.superseded.append(SupersededGoal(list: next, arrived: arrived, arriving: arriving))
+      for group in arrived { following.groups[group].phase = .old }
+    }
+    following.next = list
+    following.updateMembers()
     following.lastMember = max(lastMember, list.members.map(\.member).max() ?? lastMember)
     return following
   }
@@ -100,8 +131,8 @@ extension Layout {
     let moving = groups.indices.filter { groups[$0].phase == .moving }
     var following = cancelling(moving, proposal: proposal)
     (following.current, following.next, following.refused) = (next, current, wish)
-    following.members = Self.everybody(next, current)
-    for group in groups.indices {
+    following.updateMembers()
+    for group in groups.indices where !isAtSupersededGoal(group) {
       following.groups[group].phase = following.groups[group].phase == .old ? .new : .old
     }
     return following
@@ -144,9 +175,8 @@ extension Layout {
     precondition(self.lost.contains(lost) && member(of: disk) == nil, "a new disk for one that was given up")
     var following = following(proposal)
     following.lastMember = Member(lastMember.number + 1)
-    let substitute = { (list: MemberList) in list.substituting(lost, by: following.lastMember, on: disk) }
-    (following.current, following.next) = (substitute(current), next.map(substitute))
-    following.members = Self.everybody(following.current, following.next)
+    following.mapLists { [member = following.lastMember] in $0.substituting(lost, by: member, on: disk) }
+    following.updateMembers()
     guard rules.contains(.renewsEpochs) else { return following }
     for group in groups.indices { following.groups[group].epoch = following.version }
     return following
@@ -159,7 +189,7 @@ extension Layout {
 
   /// All groups have arrived, or none has left.
   package func finished(proposal: Ballot) -> Layout {
-    precondition(next != nil && groups.allSatisfy { $0.phase == groups[0].phase }, "all groups are in one place")
+    precondition(lists.count == 2 && groups.allSatisfy { $0.phase == groups[0].phase }, "all groups are in one place")
     var following = following(proposal)
     if groups[0].phase == .new, let next { following.current = next }
     following.next = nil
@@ -176,8 +206,20 @@ extension Layout {
       precondition(groups[group].phase == before, "a group goes one step at a time")
       following.groups[group].phase = after
       following.groups[group].epoch = following.version
+      if after != .moving { following.endMove(of: group, hasArrived: after == .new) }
     }
+    if !superseded.isEmpty { following.updateMembers() }
     return following
+  }
+
+  /// A group that has arrived at a superseded goal has yet to move to the next list.
+  private mutating func endMove(of group: Int, hasArrived: Bool) {
+    for place in superseded.indices {
+      if hasArrived { superseded[place].arrived.remove(group) }
+      guard superseded[place].arriving.remove(group) != nil, hasArrived else { continue }
+      superseded[place].arrived.insert(group)
+      groups[group].phase = .old
+    }
   }
 
   private func following(_ proposal: Ballot) -> Layout {

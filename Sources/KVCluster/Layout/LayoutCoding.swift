@@ -13,7 +13,10 @@ extension Layout {
     writer.write(lastMember.number)
     writer.write(proposal)
     current.write(to: &writer)
-    writer.write(next) { $1.write(to: &$0) }
+    // Earlier releases refuse more than one goal.
+    writer.write(UInt8(lists.count - 1))
+    next?.write(to: &writer)
+    for goal in superseded { goal.write(to: &writer) }
     writer.write(predecessors) { $1.write(to: &$0) }
     writer.write(lost.sorted()) { $0.write($1.number) }
     writer.write(refused) { $1.write(to: &$0) }
@@ -26,8 +29,13 @@ extension Layout {
     let lastMember = Member(try reader.integer16())
     let proposal = try reader.ballot()
     let current = try MemberList(reading: &reader)
-    let next = try reader.optional { reader throws(ByteReader.Malformed) in try MemberList(reading: &reader) }
-    let predecessors = try reader.list(max: 2) { reader throws(ByteReader.Malformed) in
+    let goalCount = Int(try reader.byte())
+    guard goalCount <= 1 + SupersededGoal.countMax else { throw ByteReader.Malformed("\(goalCount) goals of a change") }
+    let next = goalCount > 0 ? try MemberList(reading: &reader) : nil
+    let superseded = try (0..<goalCount).dropFirst().map { _ throws(ByteReader.Malformed) in
+      try SupersededGoal(reading: &reader)
+    }
+    let predecessors = try reader.list(max: 2 + SupersededGoal.countMax) { reader throws(ByteReader.Malformed) in
       try MemberList(reading: &reader)
     }
     let lost = try reader.list(max: Self.membersMax) { reader throws(ByteReader.Malformed) in
@@ -36,12 +44,14 @@ extension Layout {
     let refused = try reader.optional { reader throws(ByteReader.Malformed) in try DesiredMembers(reading: &reader) }
     var groups: [GroupState] = []
     for _ in 0..<Slot.groupCount { groups.append(try GroupState(reading: &reader)) }
-    guard version > 0, !predecessors.isEmpty, next != nil || groups.allSatisfy({ $0.phase == .old }) else {
+    guard version > 0, !predecessors.isEmpty, next != nil || groups.allSatisfy({ $0.phase == .old }),
+      superseded.allSatisfy({ $0.isUsed && $0.fits(groups) })
+    else {
       throw ByteReader.Malformed("a layout that cannot be")
     }
     self.init(
-      cluster: cluster, version: version, current: current, next: next, groups: groups, lastMember: lastMember,
-      predecessors: predecessors, lost: Set(lost), refused: refused, proposal: proposal)
+      cluster: cluster, version: version, current: current, next: next, superseded: superseded, groups: groups,
+      lastMember: lastMember, predecessors: predecessors, lost: Set(lost), refused: refused, proposal: proposal)
   }
 }
 

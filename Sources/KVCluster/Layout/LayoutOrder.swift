@@ -21,7 +21,7 @@ package enum LayoutOrder: Hashable, Sendable {
   package static func callingOff(_ layout: Layout) throws(Void) -> LayoutOrder {
     guard let next = layout.next else { throw Void("no change is under way") }
     // To where a member was given up nothing can go; then it may be turned round again.
-    guard !layout.isDetour, layout.current.wish != layout.refused || layout.leadsIntoLoss else {
+    guard layout.current.wish != layout.refused || layout.leadsIntoLoss else {
       throw Void("the change is being gone back on already")
     }
     guard !layout.leadsAway else { throw Void("a host was given up that the list has to which this would go back") }

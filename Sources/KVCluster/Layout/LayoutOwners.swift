@@ -3,7 +3,7 @@ import KVCore
 /// Who owns, coordinates and votes under a layout.
 extension Layout {
   /// The lists that are in force.
-  package var lists: [MemberList] { next.map { [current, $0] } ?? [current] }
+  package var lists: [MemberList] { next.map { [current] + superseded.map(\.list) + [$0] } ?? [current] }
 
   /// The number of a disk, or nil if it is no member.
   package func member(of disk: DiskID) -> Member? { members.first { $0.disk == disk }?.member }
@@ -20,8 +20,11 @@ extension Layout {
 
   /// Who runs the rounds about a slot's keys, and answers for them.
   package func coordinator(of slot: Slot) -> LayoutMember {
-    let isNew = groups[slot.group].phase == .new
-    return (isNew ? next ?? current : current).firstOwner(of: slot)
+    owningList(of: slot.group).firstOwner(of: slot)
+  }
+
+  private func owningList(of group: Int) -> MemberList {
+    groups[group].phase == .new ? next ?? current : source(of: group)
   }
 
   /// Whether values have several copies, or are to have.
@@ -29,7 +32,8 @@ extension Layout {
 
   /// Whether some values may have lost most of their copies, while others have not.
   package var hasLastCopies: Bool {
-    current.copies > 2 && lost.count > 1 && !current.surelyKeepsMajorities(without: lost)
+    lost.count > 1
+      && ([current] + superseded.map(\.list)).contains { $0.copies > 2 && !$0.surelyKeepsMajorities(without: lost) }
   }
 
   /// Those that answer for a slot's keys, the one that is to be asked first in front. Where there are copies all who vote do;
@@ -65,14 +69,15 @@ extension Layout {
   }
 
   /// Whether more than one node may vote about a group.
-  package func isShared(_ group: Int) -> Bool { current.copies > 1 || groups[group].phase != .old }
+  package func isShared(_ group: Int) -> Bool {
+    current.copies > 1 || groups[group].phase != .old || isAtSupersededGoal(group)
+  }
 
   /// Who votes about a slot's keys.
   package func view(of slot: Slot) -> View {
     let state = groups[slot.group]
-    let isNew = state.phase == .new
-    let owners = (isNew ? next ?? current : current).owners(of: slot, without: lost)
-    let nextOwners = state.phase == .moving ? next?.owners(of: slot, without: lost) : nil
+    let owners = owningList(of: slot.group).owners(of: slot, without: lost)
+    let nextOwners = state.phase == .moving ? target(of: slot.group)?.owners(of: slot, without: lost) : nil
     return View(
       epoch: state.epoch, owners: owners, nextOwners: nextOwners,
       lost: lost.isEmpty ? [] : lost.intersection(owners + (nextOwners ?? [])))
@@ -82,11 +87,21 @@ extension Layout {
   /// with its disk.
   package func canSpare(_ member: Member, along others: Set<Member> = []) -> Bool {
     groups.indices.allSatisfy { group in
-      GroupChange.exampleSlots(of: group, current, next).allSatisfy { slot in
+      exampleSlots(of: group).allSatisfy { slot in
         let view = view(of: slot)
         return !view.hasVoter(member) || view.isQuorum { $0 != member && !others.contains($0) }
       }
     }
+  }
+
+  /// If all owners of a slot were given up, what has arrived of it is the last copy, and its group must keep moving.
+  func canSetBack(_ group: Int) -> Bool {
+    !exampleSlots(of: group).contains { lost.isSuperset(of: view(of: $0).owners) }
+  }
+
+  /// Slots of a group with all owners that it has by its source and its target.
+  func exampleSlots(of group: Int) -> some Sequence<Slot> {
+    GroupChange.exampleSlots(of: group, source(of: group), target(of: group))
   }
 
   /// Whether a member that used an earlier version may keep what it has of a slot. Otherwise it missed something, and

@@ -16,6 +16,8 @@ package struct LayoutPlan: Sendable {
   /// nothing is heard now.
   private let gone: Set<DiskID>?
   private let movingMax: Int
+  /// False while a host may run a release that cannot read a layout with superseded goals.
+  package var allowsNewGoals = true
   let digest: @Sendable ([UInt8]) -> [UInt8]
 
   /// `digest` is MD5 (RFC 1321), for what is drawn.
@@ -69,6 +71,9 @@ package struct LayoutPlan: Sendable {
       if let (member, disk) = substitute(layout) { return layout.substituting(member, by: disk, proposal: ballot) }
       return beginning(layout, ballot)
     }
+    // Before they could switch to the few owners that are left.
+    let stuck = groupsInDeadEnds(layout)
+    if !stuck.isEmpty { return layout.cancelling(stuck, proposal: ballot) }
     let old = layout.groups.indices.filter { layout.groups[$0].phase == .old }
     let moving = layout.groups.indices.filter { layout.groups[$0].phase == .moving }
     let arrived = moving.filter { isSynced($0, layout) }
@@ -79,8 +84,8 @@ package struct LayoutPlan: Sendable {
     }
     if isTakenBack(layout) { return layout.reversing(proposal: ballot) }
     let blocked = BlockedMoves(layout, all)
-    if needsDetour(layout, blocked) { return layout.reversing(refusing: .detour, proposal: ballot) }
     if !blocked.toSetBack.isEmpty { return layout.cancelling(blocked.toSetBack, proposal: ballot) }
+    if let goal = newGoal(for: layout, blocked) { return layout.redirecting(to: goal, proposal: ballot) }
     let room = movingCountMax(layout) - moving.count + blocked.moving.count
     guard room > 0 else { return nil }
     let leaving = blocked.next(of: old, countMax: room)
@@ -98,7 +103,8 @@ package struct LayoutPlan: Sendable {
   /// Whether every host has asked the new owners about what lies on its disk. Until then these remember what was deleted;
   /// afterwards they could not tell it from what they never had. No change waits so for a host that is not there.
   private func isSwept(_ layout: Layout) -> Bool {
-    let hellos = layout.members.map { member in all.first { $0.disk == member.disk } }
+    let awaited = layout.members.filter { !isGivenUp($0, layout) }
+    let hellos = awaited.map { member in all.first { $0.disk == member.disk } }
     guard hellos.allSatisfy({ $0 != nil }) else { return true }
     return hellos.allSatisfy { $0?.version == layout.version && $0?.isSwept == true }
   }
@@ -119,7 +125,7 @@ package struct LayoutPlan: Sendable {
 
   /// Whether a group moves from a host that was given up to one that was not.
   private func leavesLost(_ group: Int, _ layout: Layout) -> Bool {
-    GroupChange.exampleSlots(of: group, layout.current, layout.next).contains { slot in
+    layout.exampleSlots(of: group).contains { slot in
       let view = layout.view(of: slot)
       return !layout.lost.isDisjoint(with: view.owners) && layout.lost.isDisjoint(with: view.nextOwners ?? [])
     }
@@ -140,7 +146,6 @@ package struct LayoutPlan: Sendable {
   /// Whether most of both lists' members want the one back from which the change began: as many as it takes to begin one,
   /// so that it is not turned round again.
   func isTakenBack(_ layout: Layout) -> Bool {
-    guard !layout.isDetour else { return false }
     let present = layout.current.wish
     guard present != layout.next?.wish else { return areDisksTakenBack(layout) }
     guard present != layout.refused || layout.leadsIntoLoss, !layout.leadsAway else {
@@ -156,8 +161,12 @@ package struct LayoutPlan: Sendable {
     let epoch = layout.groups[group].epoch
     let synced = all.filter { $0.synced.contains(SyncedGroup(group: UInt8(group), epoch: epoch)) }
       .compactMap { layout.member(of: $0.disk) }
-    let absent = layout.members.filter { isGone($0, layout) }.map(\.member) + readOnlyDisks(of: layout)
-    return GroupChange(of: group, layout).isComplete(at: synced, absent: absent)
+    return GroupChange(of: group, layout).isComplete(at: synced, absent: absentMembers(of: layout))
+  }
+
+  /// Those that take no copies now.
+  func absentMembers(of layout: Layout) -> [Member] {
+    layout.members.filter { isGone($0, layout) }.map(\.member) + readOnlyDisks(of: layout)
   }
 
   /// Whether some group can never arrive, for too many of the hosts that were to own it were given up: then there is only the way
@@ -167,9 +176,9 @@ package struct LayoutPlan: Sendable {
     let left = layout.members.map(\.member).filter { !layout.lost.contains($0) }
     return layout.groups.indices.contains { group in
       layout.groups[group].phase != .new
-        && GroupChange.exampleSlots(of: group, layout.current, next).contains { slot in
+        && GroupChange.exampleSlots(of: group, layout.source(of: group), next).contains { slot in
           let nextOwners = next.owners(of: slot, without: layout.lost)
-          return Set(layout.current.owners(of: slot, without: layout.lost)) != Set(nextOwners)
+          return Set(layout.source(of: group).owners(of: slot, without: layout.lost)) != Set(nextOwners)
             && !GroupChange.isEnough(left, of: nextOwners, layout)
         }
     }

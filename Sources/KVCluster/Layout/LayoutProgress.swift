@@ -46,10 +46,12 @@ extension LayoutPlan {
       }
     }
     if isImpassable(known), let lost = next.members.first(where: { isGivenUp($0, known) }) {
+      let advice =
+        lost.diskNumber > 0
+        ? "mount a new disk, and run kvctl disk replace"
+        : (known.hasCopies ? "" : "start it with an empty data directory, or ") + "go back (kvctl layout cancel)"
       return LayoutProgress(
-        text: "\(lost.name) was given up while values moved to it: "
-          + (known.hasCopies ? "" : "start it with an empty data directory, or ") + "go back (kvctl layout cancel)",
-        cause: .changeBlocked)
+        text: "\(lost.name) was given up while values moved to it: \(advice)", cause: .changeBlocked)
     }
     let silent = known.members.filter { member in
       !isGivenUp(member, known) && !all.contains { $0.name == member.name }
@@ -71,7 +73,7 @@ extension LayoutPlan {
   func adviceOnRoom(_ known: Layout) -> String {
     let always = "delete values, grow the file system"
     if (try? LayoutOrder.callingOff(known)) != nil { return "\(always), or go back (kvctl layout cancel)" }
-    return known.current.hasDisks && allowsDetour(known)
+    return known.current.hasDisks && known.canTakeNewGoal
       ? "\(always), or add a disk" : "delete values, or grow the file system"
   }
 

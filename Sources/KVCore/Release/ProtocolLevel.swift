@@ -1,6 +1,6 @@
 /// What a host can do for other hosts, as a number in its greetings and its status. It rises if a release adds a `Feature`.
 package struct ProtocolLevel: Hashable, Sendable {
-  package static let current = ProtocolLevel(6)
+  package static let current = ProtocolLevel(7)
 
   /// Something that not all releases can do. docs/protocol.md has the same table.
   package enum Feature: Sendable {
@@ -9,6 +9,7 @@ package struct ProtocolLevel: Hashable, Sendable {
     case disks, settings, versions, voteBatches, stagingQuestions, slownessNotes
     case expiryPause
     case unreadableKeys
+    case newGoals
 
     /// The first level that has it.
     package var level: ProtocolLevel {
@@ -18,6 +19,7 @@ package struct ProtocolLevel: Hashable, Sendable {
       case .disks, .settings, .versions, .voteBatches, .stagingQuestions, .slownessNotes: ProtocolLevel(4)
       case .expiryPause: ProtocolLevel(5)
       case .unreadableKeys: ProtocolLevel(6)
+      case .newGoals: ProtocolLevel(7)
       }
     }
   }

@@ -159,7 +159,8 @@ extension LayoutStore {
       state.unswept.formUnion(
         layout.groups.indices.filter { state.answering?.groups[$0].phase == .moving && layout.groups[$0].phase == .old }
       )
-      state.unswept.formUnion(layout.groups.indices.filter { layout.groups[$0].phase == .new })
+      state.unswept.formUnion(
+        layout.groups.indices.filter { layout.groups[$0].phase == .new || layout.isAtSupersededGoal($0) })
       if layout.next == nil { state.unswept = Set(0..<Slot.groupCount) }
     }
     store.passCommits()

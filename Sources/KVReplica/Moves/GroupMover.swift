@@ -93,7 +93,8 @@ struct GroupMover: Worker {
     var isOutdated = false
     let answering = layouts.reachedMembers(of: layout).answering
     let lacksCopies =
-      layout.hasCopies && layout.current.members.contains { $0.storesValues && !answering.contains($0.member) }
+      layout.hasCopies
+      && layout.source(of: group).members.contains { $0.storesValues && !answering.contains($0.member) }
     keys.pace.makesMissingCopies.store(lacksCopies, ordering: .relaxed)
     while true {
       switch survey.next() {

@@ -30,7 +30,7 @@ package enum LayoutFile {
   private static let checksumBytes = 16
   /// While a layout is changed there are two in the file, which has room for those of 50 hosts and more.
   private static let spareBytes = 64 << 10
-  private static let spareBytesPerMember = 512
+  private static let spareBytesPerMember = 1024
   /// Of no more hosts does it say where they are, or how far their disks had come.
   package static let hostsMax = 2 * Layout.membersMax
 

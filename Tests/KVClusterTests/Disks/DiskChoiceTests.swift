@@ -74,19 +74,6 @@ import Testing
     #expect(obstacle?.text.contains("h0/1, h0/2 cannot write") == true)
   }
 
-  @Test(arguments: [(["h0/1"], true), (["h0/1", "h1/1"], false)])
-  func movedValuesGoBackOnlyToMostlyWritableDisks(readOnly: [String], isAllowed: Bool) throws {
-    var fixture = DiskFixture([[1000], [1000], [1000]], copies: 3, rule: .ranges)
-    let (layout, ballot) = (try fixture.roughLayout, DiskFixture.ballot)
-    let next = try DiskFixture([[1000, 1000], [1000], [1000]], copies: 3, rule: .ranges).roughLayout.current
-    let moving = layout.changing(to: next, proposal: ballot).moving([0], proposal: ballot)
-    let moved = moving.switching([0], proposal: ballot)
-    fixture.makeReadOnly(readOnly)
-    #expect(fixture.plan(moving).allowsDetour(moving))
-    #expect(fixture.plan(moved).allowsDetour(moved) == isAllowed)
-    #expect(fixture.plan(moved).adviceOnRoom(moved).contains("add a disk") == isAllowed)
-  }
-
   @Test func theOnlyCopyLeavesOnlyADiskThatAnswers() throws {
     #expect(try leaving([2], copies: 1) { $0.hellos["h0"]?.leaving = [0, 2] } == ["h0/2"])
     let found = try leaving([2], copies: 1) {

@@ -68,6 +68,19 @@ final class Administrator: Sendable {
     try await other.start()
   }
 
+  /// Replaces a host by one that is not listed, or else removes it.
+  func dismiss(_ host: SimulatedHost) async throws {
+    let listed = desired.withLock { $0.members }
+    guard let other = hosts.first(where: { !listed.contains($0.index) }) else { return await remove(host) }
+    try await replace(host, by: other)
+  }
+
+  func list(_ listed: some Sequence<SimulatedHost>) async {
+    let members = listed.map(\.index)
+    desired.withLock { $0.members = members }
+    await publish(within: 0)
+  }
+
   /// Adds, removes or replaces a host, or changes the number of copies. A host that was removed goes on running, and may be added again.
   private func changeMembers() async throws {
     let (change, outsider, place) = driver.draw { [hosts] random in

@@ -39,9 +39,9 @@ extension NodeWorld {
     let dead = try storyCopies().prefix(2)
     try await killDisks(with: dead)
     let (names, siblings) = (await failingProblems().compactMap(\.subject), hosts.prefix(2).flatMap(\.bay.disks))
-    for disk in siblings { disk.defects.isFull = !fillLate }
+    for disk in siblings { disk.defects.isAtReserve = !fillLate }
     await pause(20)
-    for disk in siblings { disk.defects.isFull = true }
+    for disk in siblings { disk.defects.isAtReserve = true }
     try reach("both are given up", if: await hosts[0].refusal(of: .layout(.force, lost: names)) == nil)
     await pause(20)
     let hasBegun = await client.asRoot.status(of: 0)?.progress?.contains("moving the values") == true
@@ -54,7 +54,7 @@ extension NodeWorld {
     guard try storyCopies().count(where: { $0.content != nil }) == 3 else {
       throw Violation("the replacements are not filled")
     }
-    for disk in siblings { disk.defects.isFull = false }
+    for disk in siblings { disk.defects.isAtReserve = false }
     try await readAtRest()
   }
 
@@ -147,7 +147,7 @@ extension NodeWorld {
   /// The other host learns of each layout late.
   fileprivate func writeOverSlowLinkAmidMoves() async throws {
     network.slowDown(1)
-    try reach("a disk is added", if: await hosts[0].order(.add(path: hosts[0].bay.emptyDisk().path)))
+    try await addDisk(to: hosts[0])
     try await writeConcurrently(count: 120, perSecond: 15)
   }
 
@@ -158,7 +158,7 @@ extension NodeWorld {
       guard case .learnLayout(let layout)? = try? NodeQuestion($0) else { return false }
       return layout.groups.contains { $0.phase == .moving }
     }
-    try reach("a disk is added", if: await hosts[0].order(.add(path: hosts[0].bay.emptyDisk().path)))
+    try await addDisk(to: hosts[0])
     try await reach("the layout is held back", pauseSeconds: 0.02) { trap.sender != nil }
     try await writeConcurrently(count: 24, perSecond: 100)
     trap.release()

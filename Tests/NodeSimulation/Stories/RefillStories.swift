@@ -19,14 +19,14 @@ extension Story {
 }
 
 extension NodeWorld {
-  private func storeKeys(count: Int, value: Int) async throws -> [String] {
+  func storeKeys(count: Int, value: Int) async throws -> [String] {
     let keys = (0..<count).map { "refill\($0)" }
     for key in keys { try await ask("PUT", key, Values.bytes(of: value)) }
     await pause(2)
     return keys
   }
 
-  private func checkAndDelete(_ keys: [String], value: Int) async throws {
+  func checkAndDelete(_ keys: [String], value: Int) async throws {
     for key in keys {
       guard try await ask("GET", key).body == Values.bytes(of: value) else { throw Violation("\(key) has changed") }
       try await ask("DELETE", key)
@@ -39,7 +39,7 @@ extension NodeWorld {
     return keys.map { key in stored.count { $0 == key } }
   }
 
-  private func limitMoves(bytesPerSecond: Int) {
+  func limitMoves(bytesPerSecond: Int) {
     for host in hosts { host.take { $0.moveRate = .limited(bytesPerSecond: bytesPerSecond) } }
   }
 
@@ -130,7 +130,7 @@ extension NodeWorld {
     let (keys, disks) = (try await storeKeys(count: 8, value: 1), hosts[1].bay.disks)
     for disk in disks { disk.defects.isReadOnly = true }
     await pause(30)
-    try reach("a disk is added", if: await hosts[1].order(.add(path: hosts[1].bay.emptyDisk().path)))
+    try await addDisk(to: hosts[1])
     try await followStatus()
     for disk in disks { _ = hosts[1].bay.pull(disk) }
     try await checkAndDelete(keys, value: 1)
@@ -144,7 +144,7 @@ extension NodeWorld {
     await administrator.remove(hosts[3])
     try await reach("the status reports the lack of room") { await reportsProblem(.moveBlocked) }
     guard await client.status(of: 0)?.layout == version else { throw Violation("a move begins that cannot fit") }
-    try reach("a disk is added", if: await hosts[1].order(.add(path: hosts[1].bay.emptyDisk().path)))
+    try await addDisk(to: hosts[1])
     await pause(10)
     guard await client.status(of: 0)?.layout != version else { throw Violation("a refused change holds up a disk") }
     try await awaitChange(at: hosts[0]) { hosts[0].setFull(false) }
@@ -185,7 +185,7 @@ extension NodeWorld {
     try await storeAtRest()
     let keys = try await storeKeys(count: 60, value: 2)
     let (host, disk) = try place(of: storyCopies()[0])
-    host.take { $0.moveRate = .limited(bytesPerSecond: 2000) }
+    limitMoves(bytesPerSecond: 2000)
     try reach("its removal is ordered", if: await host.order(.remove(disk: disk.path)))
     await pause(3)
     disk.defects.isReadOnly = true
@@ -200,7 +200,7 @@ extension NodeWorld {
     try reach("values still move", if: await client.status(of: host.index)?.progress != nil)
     async let clients: Void = workload.run(until: driver.seconds + 10)
     await pause(5)
-    host.take { $0.moveRate = .unlimited }
+    limitMoves(bytesPerSecond: 1 << 20)
     try await clients
     try await eventually { try await settledStatuses() }
     _ = host.bay.pull(disk)

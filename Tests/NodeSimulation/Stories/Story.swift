@@ -6,7 +6,7 @@ import SimulationSupport
 struct Story: Sendable {
   static let all =
     ofSyncs + ofCounts + ofMoves + ofDamage + ofAbsentOwners + ofLostSettings + ofRestores + ofVersions
-    + ofInterruptions + ofBadFiles + ofFailingDisks + ofRefills
+    + ofInterruptions + ofBadFiles + ofFailingDisks + ofRefills + ofNewGoals
 
   let name: String
   let features: Set<Feature>
@@ -61,6 +61,13 @@ extension NodeWorld {
     try await reach("a value is stored") { await workload.write(.put, Self.storyKey, at: 0, isLarge: true) == .done }
     _ = try await awaitRest()
     return hosts.filter { $0.dataDisk.image.storyFile != nil }
+  }
+
+  @discardableResult
+  func addDisk(to host: SimulatedHost) async throws -> SimulatedDisk {
+    let disk = try host.bay.emptyDisk()
+    try reach("a disk is added", if: await host.order(.add(path: disk.path)))
+    return disk
   }
 
   /// Waits until a host has carried out a change of the list, although others may be down.

@@ -1,0 +1,39 @@
+import KVCore
+
+/// When a running change takes a new goal: at once for a disk that replaces another; and if it is stuck, to gain a new disk or to
+/// be rid of a lost one.
+extension LayoutPlan {
+  /// The next list with the disks that its hosts have now, if that must not wait for the end of the change.
+  func newGoal(for layout: Layout, _ blocked: BlockedMoves) -> MemberList? {
+    guard allowsNewGoals, layout.canTakeNewGoal, let next = layout.next else { return nil }
+    let unwanted = Set(isImpassable(layout) ? next.members.filter { isGivenUp($0, layout) }.map(\.disk) : [])
+    let wanted = Set(
+      waitingDisks(outside: next, layout).filter { isReplacement($0, layout) || !blocked.stoppingNames.isEmpty }.map(
+        \.disk))
+    guard !wanted.isEmpty || !unwanted.isEmpty, case let outcome = layout.outcome,
+      replaced(layout) ?? replaced(outcome) == nil,
+      let draft = try? checkedDraft(of: next.wish, outcome),
+      !wanted.isDisjoint(with: draft.disks) || !unwanted.isSubset(of: draft.disks)
+    else { return nil }
+    return list(of: draft, after: layout)
+  }
+
+  /// The groups that move to a superseded goal, and would wait there for owners that are gone. Last copies wait for those that may return.
+  func groupsInDeadEnds(_ layout: Layout) -> [Int] {
+    guard !layout.superseded.isEmpty else { return [] }
+    let absent = Set(absentMembers(of: layout))
+    return layout.superseded.flatMap(\.arriving).sorted().filter { group in
+      GroupChange(of: group, layout).needs(layout.canSetBack(group) ? absent : layout.lost)
+    }
+  }
+
+  private func waitingDisks(outside next: MemberList, _ layout: Layout) -> [Hello] {
+    let known = Set((next.members + layout.members.filter { isGivenUp($0, layout) }).map(\.disk))
+    return hellos(of: next.wish.names).filter { !known.contains($0.disk) && $0.cluster == layout.cluster }
+  }
+
+  /// With one copy there is nothing to refill, and `Layout.substituting` puts the disk in its place.
+  private func isReplacement(_ hello: Hello, _ layout: Layout) -> Bool {
+    layout.hasCopies && layout.members.contains { $0.name == hello.name && $0.disk != hello.disk }
+  }
+}
