@@ -34,6 +34,8 @@ package final class Store: Sendable {
   package let uploadUses = UploadUses()
   package let readFailures = ReadFailures()
   package let vanishedValues: VanishedValues
+  /// Nil if there is no place for it.
+  let keyLog: KeyLog?
   /// What readers can see and the disk may not have yet.
   let pendingSyncs = PendingSyncs()
   /// Where calls may block on the disk; nil if the thread that calls may as well wait.
@@ -95,6 +97,7 @@ package final class Store: Sendable {
     self.minimumFree = minimumFree
     let isOrdered = dataDirectory.values.syncsInOrder
     syncs = Syncs(durability, isOrdered: isOrdered, threads: threads?.sync)
+    keyLog = dataDirectory.isReadOnly ? nil : index.place.flatMap { try? KeyLog(in: $0, syncsInOrder: isOrdered) }
     let commitsAsynchronously = dataDirectory.values.commitsAsynchronously == true
     keptOpenBytesMin = commitsAsynchronously ? 0 : 1 << 20
     let shown = PrintableText.escape(Array(path.utf8))
@@ -106,6 +109,8 @@ package final class Store: Sendable {
       + [try? MountTable().objection(to: path)].compactMap {
         $0.map { Problem(.fileSystemUnfit, "\(shown) \($0)", severity: .note) }
       }
+    // What the last process had yet to log has gone with it.
+    if index.isOnProbation { keyLog?.postpone(groups: Array(ValuePath.shards.indices)) }
     lookAtDirectories()
     recordVanishedValues()
     if dataDirectory.isReadOnly { return }

@@ -115,7 +115,7 @@ package struct Directory: ~Copyable, Sendable {
   package func replaceFile(
     _ name: String, by otherName: String, _ bytes: [UInt8], spareBytes: Int = 0
   ) throws(SystemError) {
-    let file = try openSpare(otherName)
+    let file = try openOrCreateFile(otherName)
     try bytes.withBytes { bytes throws(SystemError) in try file.write(bytes, at: 0) }
     try file.truncate(byteCount: bytes.count)
     try file.sync()
@@ -132,10 +132,11 @@ package struct Directory: ~Copyable, Sendable {
       throw error
     }
     // What is written is safe; whether the next will be is as the disk has it.
-    if let spare = try? openSpare(otherName) { _ = try? spare.preallocate(byteCount: spareBytes) }
+    if let spare = try? openOrCreateFile(otherName) { _ = try? spare.preallocate(byteCount: spareBytes) }
   }
 
-  private func openSpare(_ name: String) throws(SystemError) -> File {
+  /// Opens a file for reading and writing.
+  package func openOrCreateFile(_ name: String) throws(SystemError) -> File {
     let number = try systemCall("openat") {
       clinux_open_at(descriptor.number, name, O_RDWR | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY, 0o640)
     }

@@ -46,6 +46,11 @@ struct IndexKeeper: Worker {
     let text = store.index.unreadable.text
     if unreadable.note(text, at: .now), let text { logger.error("\(text)") }
     guard Instant.now >= nextSaving else { return }
+    for group in store.takeGroupsWithIncompleteKeyLogs() where !Task.isCancelled {
+      let began = Instant.now
+      store.completeKeyLog(of: group)
+      await rest(since: began)
+    }
     await saveListings()
     store.syncIndexAtRest()
   }
@@ -60,10 +65,7 @@ struct IndexKeeper: Worker {
       do throws(SystemError) { report(vanished: try store.auditIndex(of: group)) } catch {
         store.index.suspect([group])
       }
-      guard await IOExecutor.current.wait(until: .after(Instant.now.since(began) * Self.restFactor)) == .timedOut else {
-        return
-      }
-      await keepUp()
+      guard await rest(since: began) else { return }
     }
     if !isBegun || (try? store.endIndexAudit()) == nil { nextAudit = .after(Self.unrecordedAuditPause) }
   }
@@ -79,14 +81,23 @@ struct IndexKeeper: Worker {
     for group in ValuePath.shards.indices where !Task.isCancelled && store.isDueForSaving(group) {
       let began = Instant.now
       await store.saveListing(of: group)
-      _ = await IOExecutor.current.wait(until: .after(Instant.now.since(began) * Self.restFactor))
-      await keepUp()
+      await rest(since: began)
     }
     nextSaving = .after(Self.retryPause)
   }
 
+  /// Leaves the disk to others after a piece of work. False if the node stops.
+  @discardableResult
+  private mutating func rest(since began: Instant) async -> Bool {
+    let end = Instant.after(Instant.now.since(began) * Self.restFactor)
+    guard await IOExecutor.current.wait(until: end) == .timedOut else { return false }
+    await keepUp()
+    return true
+  }
+
   private mutating func keepUp() async {
     store.updateIndex()
+    store.logNewKeys()
     if Instant.now >= nextLook {
       store.retryUnreadable()
       store.lookAtDirectories()

@@ -66,6 +66,7 @@ extension Store {
       defer { index.cleanMark?.endChange() }
       let entry: Int?
       do throws(SystemError) { entry = try index.changing?.announce(key) } catch { throw .failed(error) }
+      if edit.removesValue { logRemoval(of: key) }
       var made: KeyChange?
       usage.beginChange(shard: group)
       let pending = reason.isAcknowledged && edit.isVisible ? pendingSyncs.begin(key) : nil
@@ -74,6 +75,7 @@ extension Store {
         // An edit that has failed may have changed the file too.
         index.note(key, made.flatMap { edit.isVisible ? .set($0.listed) : nil } ?? .unchanged, entry: entry)
         let (old, newBytes) = (made?.oldSize, made?.newBytes(after: edit))
+        if made == nil ? edit.removesValue : old == nil && newBytes != nil { logLater(key) }
         usage.endChange(
           shard: group, from: old?.valueBytes, saving: old?.savedBytes ?? 0, to: newBytes,
           isOldVersion: key.isOldVersion)

@@ -24,6 +24,8 @@ enum KeyEdit {
     }
   }
 
+  var removesValue: Bool { if case .replace(_, listed: nil) = self { true } else { removesKey } }
+
   /// Whether readers may get another answer afterwards.
   var isVisible: Bool {
     if case .setBallot(_, let attribute, _) = self { attribute.versionRecord != nil } else { true }

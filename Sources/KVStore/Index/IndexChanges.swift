@@ -136,6 +136,7 @@ extension Store {
 
   /// Leaves the index to the next start. Nothing is stored after this.
   func closeIndex() {
+    logNewKeys()
     updateIndex()
     guard readOnlyReason == nil else { return }
     lookAtDirectories()

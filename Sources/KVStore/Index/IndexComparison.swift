@@ -37,6 +37,9 @@ struct IndexComparison {
     do throws(SystemError) {
       await compareFiles(try Walk(values: store.dataDirectory.values, shard: ValuePath.shards[group]))
       await dropVanished(areLost: !known.isRearranged && !place.isAudited)
+      if !Task.isCancelled {
+        store.compareKeyLog(of: group, with: seen, areLost: known.record == nil && !known.isRearranged)
+      }
     } catch {
       failure = error
       unreadable.add(["values", ValuePath.shards[group]], error, hidesKeys: true)

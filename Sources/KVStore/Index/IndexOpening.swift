@@ -7,6 +7,8 @@ extension ValueIndex {
   /// A damaged map can end the process. So after a kill, the index is only trusted again once it has worked for so long.
   private static let probation = Geometry.period(seconds: 3600)
 
+  var isOnProbation: Bool { state.withLock { $0.probationEnd.map { Instant.now < $0 } ?? false } }
+
   /// Goes on with the index of a process that was stopped, killed or at rest. After a power cut amid changes there is no telling what
   /// is in its map.
   func open(in place: IndexPlace) throws(SystemError) {

@@ -19,11 +19,13 @@ extension Store {
     guard let indexed = query(group, { map, _ throws(SystemError) in try auditedKeys(of: group, in: map) }) else {
       return []
     }
-    let differing = indexed.symmetricDifference(try walkKeys(of: group) { _ in true })
+    let found = Set(try walkKeys(of: group) { _ in true })
+    let differing = indexed.symmetricDifference(found)
     let vanished = differing.filter { indexed.contains($0) && hasVanished($0) }
     for key in vanished { noteVanished(key) }
     // Before the index forgets them.
     recordVanishedValues()
+    compareKeyLog(of: group, with: found, areLost: false)
     for key in differing { noteChange(of: key) }
     if !differing.isEmpty { try count(shard: group) }
     return Array(vanished)
@@ -40,12 +42,13 @@ extension Store {
 
   /// Whether the index lists a key without a file, and no change by the node itself explains that.
   func hasVanished(_ key: Key) -> Bool {
-    let isAbsent = {
-      self.locks.withLock(for: key) { if case .held(nil)? = try? self.recorded(key) { true } else { false } }
-    }
-    guard isAbsent() else { return false }
+    guard isAbsent(key) else { return false }
     updateIndex()
-    return isIndexed(key) && isAbsent() && !awaitsIndexing(key)
+    return isIndexed(key) && isAbsent(key) && !awaitsIndexing(key)
+  }
+
+  func isAbsent(_ key: Key) -> Bool {
+    locks.withLock(for: key) { if case .held(nil)? = try? recorded(key) { true } else { false } }
   }
 
   func noteVanished(_ key: Key) { if !hasCopies.load(ordering: .relaxed) { vanishedValues.add(key) } }

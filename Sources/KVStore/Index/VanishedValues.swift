@@ -17,6 +17,8 @@ package final class VanishedValues: Sendable {
 
   private let shownPath: String
   private let state = Mutex(State())
+  /// Held while the file is brought up to date.
+  fileprivate let recording = Mutex(())
 
   init(dataPath: String) { shownPath = PrintableText.escape(Array("\(dataPath)/\(StoreName.vanished)".utf8)) }
 
@@ -42,8 +44,9 @@ package final class VanishedValues: Sendable {
     }
     let recorded = try root.contents(of: StoreName.vanished, bytesMax: Self.fileBytesMax) ?? []
     let newline = UInt8(ascii: "\n")
+    var seen: Set<[UInt8]> = []
     let lines = (recorded.split(separator: newline).map(Array.init) + added.map { PercentCoding.encode($0.bytes) })
-      .prefix(Self.countMax)
+      .filter { seen.insert($0).inserted }.prefix(Self.countMax)
     if !added.isEmpty {
       try root.replaceFile(StoreName.vanished, by: StoreName.newVanished, lines.flatMap { $0 + [newline] })
     }
@@ -52,6 +55,9 @@ package final class VanishedValues: Sendable {
 }
 
 extension Store {
-  /// Brings the file `vanished` and the status in line. One worker calls it at a time.
-  package func recordVanishedValues() { try? vanishedValues.record(in: dataDirectory.root) }
+  /// Brings the file `vanished` and the status in line. False if that fails.
+  @discardableResult
+  package func recordVanishedValues() -> Bool {
+    vanishedValues.recording.withLock { _ in (try? vanishedValues.record(in: dataDirectory.root)) != nil }
+  }
 }

@@ -17,6 +17,7 @@ extension Store {
       guard keptCount < slots.count, try hasFiles(dataDirectory.values, group) else { continue }
       if !hasMoved { _ = try dataDirectory.root.makeDurably(StoreName.joining) }
       let joining = try dataDirectory.root.existing(StoreName.joining)
+      keyLog?.discard(group)
       // One rename moves them all, however many there are.
       if try keptCount > 0 ? true : !exchange(group, with: joining) {
         try moveValues(of: group, from: dataDirectory.values, to: joining) { !isKept($0) }
@@ -30,6 +31,7 @@ extension Store {
   /// Moves all values to `refused/`, durably, for the administrator to decide about. Deletions are dropped.
   package func refuseAll(because reason: String) throws(SystemError) {
     for group in ValuePath.shards.indices where try hasFiles(dataDirectory.values, group) {
+      keyLog?.discard(group)
       let refused = try dataDirectory.root.makeDurably(StoreName.refused)
       _ = try refused.makeDurably(ValuePath.shards[group])
       var walk = try Walk(values: dataDirectory.values, shard: ValuePath.shards[group])
@@ -117,6 +119,8 @@ extension Store {
   private func settle(_ name: String = StoreName.joining) throws(SystemError) {
     let groups = try groups(in: name)
     guard !groups.isEmpty else { return }
+    // Keys may have been logged while their files were moved.
+    for group in groups { keyLog?.discard(group) }
     try dataDirectory.root.syncFileSystem()
     knownValues.removeAll()
     index.forget(groups)

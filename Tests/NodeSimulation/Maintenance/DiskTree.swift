@@ -23,6 +23,8 @@ struct DiskTree {
   func files(below prefix: String) -> [String: DiskImage.Inode] { files.filter { $0.key.hasPrefix(prefix) } }
 
   private mutating func add(_ directory: Int, of image: DiskImage, at prefix: String) {
+    // It may lack keys. Stories check that it has none too many.
+    if prefix == "data/index/keys/" { return }
     directories.insert(prefix)
     if ["data/staging/", "data/packing/"].contains(prefix) { return }
     for (name, number) in image.inodes[directory].entries ?? [:] {

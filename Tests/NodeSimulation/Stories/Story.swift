@@ -6,7 +6,7 @@ import SimulationSupport
 struct Story: Sendable {
   static let all =
     ofSyncs + ofCounts + ofMoves + ofDamage + ofAbsentOwners + ofLostSettings + ofRestores + ofVersions
-    + ofInterruptions + ofBadFiles + ofFailingDisks + ofRefills + ofNewGoals
+    + ofInterruptions + ofBadFiles + ofFailingDisks + ofRefills + ofNewGoals + ofKeyLogs
 
   let name: String
   let features: Set<Feature>
