@@ -25,6 +25,7 @@ struct IndexKeeper: Worker {
   private var nextLook = Instant.after(Self.retryPause)
   private var nextSaving = Instant.after(Self.retryPause)
   private var unreadable = RepeatedError()
+  private var unreadableKeys = UnreadableKeysFile()
 
   init(store: Store, logger: Logger, pace: Duration, vanished: @escaping @Sendable (Key) -> Void = { _ in }) {
     self.vanished = vanished
@@ -100,6 +101,7 @@ struct IndexKeeper: Worker {
     store.logNewKeys()
     if Instant.now >= nextLook {
       store.retryUnreadable()
+      unreadableKeys.pass(to: store)
       store.lookAtDirectories()
       nextLook = .after(Self.retryPause)
     }

@@ -10,6 +10,7 @@ import KVLinux
 package struct Scrub: ~Copyable, Sendable {
   private static let readAttemptsMax = 3
 
+  private let root: Directory
   private let values: Directory
   private let quarantine: Quarantine
   private let repairs: Bool
@@ -37,6 +38,7 @@ package struct Scrub: ~Copyable, Sendable {
       // The node reports an index that cannot be written.
       try? IndexPlace.requestAudit(in: root)
     }
+    self.root = root
     self.values = values
     self.quarantine = quarantine
     self.repairs = repairs
@@ -48,6 +50,7 @@ package struct Scrub: ~Copyable, Sendable {
   private struct Progress {
     var summary = ScrubSummary()
     var pace: ScrubPace
+    var unreadableKeys: [Key] = []
 
     /// Goes past what cannot be looked at.
     mutating func leave(_ path: [String], _ error: SystemError, _ report: (ScrubEvent) -> Void) {
@@ -70,6 +73,8 @@ package struct Scrub: ~Copyable, Sendable {
       await visit(shard, &progress, report)
     }
     if Task.isCancelled { throw CancellationError() }
+    // They have been reported to the caller in any case.
+    if repairs { try? UnreadableKeysFile.write(progress.unreadableKeys, in: root) }
     return progress.summary
   }
 
@@ -136,6 +141,7 @@ package struct Scrub: ~Copyable, Sendable {
     } catch  where error.isDiskFault {
       guard !isReplaced(name, in: directory, inode: inode) else { return nil }
       progress.summary.values += 1
+      if progress.unreadableKeys.count < UnreadableKeysFile.countMax { progress.unreadableKeys.append(key) }
       return .damaged(ScrubFinding(key: key, path: namedPath, fault: .unreadable(error)))
     }
   }
