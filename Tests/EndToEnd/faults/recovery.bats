@@ -76,6 +76,54 @@ health_is() { [[ $(health "$1") == "$2" ]]; }
   eventually 30 kvctl status
 }
 
+@test "after a power cut amid changes, an only copy that fsck has removed is reported, and a deleted one is not" {
+  local file
+  give_disks 1 1
+  found_alone 1
+  store 30
+  for file in k0007 k0008; do eventually 30 grep -rq "$file" 1/d1/kvnode/index/keys; done
+  sync --file-system 1/d1
+  kvctl rm t/k0008
+  file=$(find 1/d1/kvnode/values -name '*k0007')
+  pull 1/d1
+  kill_node 1
+  umount 1/d1
+  eventually 20 is_detached 1/1.img
+  e2fsck -y -E journal_only 1/1.img
+  debugfs -w -R "clri ${file#1/d1}" 1/1.img
+  check_file_system 1
+  [ ! -e 1/d1/kvnode/index/clean ]
+  start_node 1
+  eventually 60 kvctl ls
+  eventually 60 says '1 value has lost its file'
+  assert_equal t/k0007 "$(cat 1/d1/kvnode/vanished)"
+}
+
+has_values() { [[ $(names "$1") ]]; }
+
+# bats test_tags=slow
+@test "a replacement is filled amid another change, which ends after a kill" {
+  give_disks 1 4
+  configure 1 pace '[Limits]' MoveRate=1M
+  found_alone 3
+  store 400 300000
+  new_disk 1/d5
+  kvctl disk add "$PWD/1/d5"
+  eventually 60 has_values 1/d5
+  pull 1/d1
+  eventually 60 umount 1/d1
+  new_disk 1/d1
+  eventually 30 kvctl disk replace "$PWD/1/d1"
+  eventually 60 has_values 1/d1
+  says 'filling node1/1, node1/5'
+  kill_node 1
+  configure 1 pace '[Limits]' MoveRate=auto
+  start_node 1
+  eventually 60 serves_all
+  settle
+  has_copies 3 1
+}
+
 # bats test_tags=slow
 @test "an only copy whose bad inode was reported stays a problem after fsck has removed it" {
   give_disks 1 1
