@@ -51,16 +51,16 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
     'disks hanging' 'changes of disks' 'keys revoked' 'clock jumps' 'values expired' 'versions removed' \
     'removals of locked versions refused' 'locks and tags of versions changed' 'listings of versions' \
     'changes of versions interrupted' 'old versions expired' 'locks ended' 'versions made by multipart uploads' \
-    'bad sectors' 'bad inodes' 'disks dead' 'disks read-only' 'long partitions' 'recoveries by the status' 'lifecycles ended'; do
+    'bad sectors' 'bad inodes' 'disks dead' 'disks read-only' 'long partitions' 'recoveries by the status' 'lifecycles ended' \
+    'only copies lost'; do
     assert_matches "$event: [1-9]" "$output"
   done
 }
 
-@test "each feature can meet each fault, unless a reason is given" {
+@test "each feature can meet each fault" {
   run -0 simulate --nodes --first 2 --count 1
   assert_matches 'pairs of a feature and a fault that met: [1-9]' "$output"
-  assert_equal "$(grep -v '^#' "$HELPERS/data/pairs-apart.txt" | xargs -n 1 | sort)" \
-    "$(sed -n 's/^cannot meet://p' <<<"$output" | xargs -n 1 | sort)"
+  assert_equal 'cannot meet:' "$(grep '^cannot meet:' <<<"$output")"
 }
 
 @test "a power cut at any system call of a store's maintenance does no harm" {

@@ -1,6 +1,7 @@
 import KVCore
 import KVLinux
 import KVWire
+import SimulatedSystem
 import SimulationSupport
 import Synchronization
 
@@ -11,6 +12,9 @@ final class SimulatedNetwork: Sendable {
     case host(Int)
     case client
   }
+
+  /// One end of a connection, and the number of its socket there.
+  private typealias Side = (end: End, descriptor: CInt)
 
   private struct State {
     var hosts: [Int: SimulatedHost] = [:]
@@ -86,17 +90,21 @@ final class SimulatedNetwork: Sendable {
       throw .failed(SystemError(call: "connect", code: Self.refused))
     }
     let (near, far) = try translatingError(StreamError.failed) { () throws(SystemError) in
-      let (near, nearWire) = try Self.pair()
-      let (farWire, far) = try Self.pair()
-      carry(nearWire, farWire, source, .host(target))
-      return (near, far)
+      let (near, far) = (try Self.pair(), try Self.pair())
+      carry(near.wire, far.wire, between: [(source, near.descriptor), (.host(target), far.descriptor)])
+      return (near.socket, far.socket)
     }
     host.accept(far)
     return Stream(near.take(), idleTimeout: idleTimeout)
   }
 
-  private static func pair() throws(SystemError) -> (Handoff<Socket>, Handoff<Socket>) {
-    try Socket.pair { (Handoff($0), Handoff($1)) }
+  private static func pair() throws(SystemError) -> (descriptor: CInt, socket: Handoff<Socket>, wire: Handoff<Socket>) {
+    try Socket.pair { socket, wire in
+      let descriptor = simulated_system_last_socket()
+      // An earlier socket may have had that number.
+      PlaintextTap.take(from: descriptor)
+      return (descriptor, Handoff(socket), Handoff(wire))
+    }
   }
 
   private func isCut(_ first: End, _ second: End) -> Bool {
@@ -113,7 +121,8 @@ final class SimulatedNetwork: Sendable {
     await pause(seconds + (isSlow ? Self.slowLinkSeconds : 0))
   }
 
-  private func carry(_ first: Handoff<Socket>, _ second: Handoff<Socket>, _ source: End, _ target: End) {
+  private func carry(_ first: Handoff<Socket>, _ second: Handoff<Socket>, between sides: [Side]) {
+    let (source, target) = (sides[0].end, sides[1].end)
     let number = state.withLock { state in
       state.lastNumber += 1
       return state.lastNumber
@@ -122,7 +131,7 @@ final class SimulatedNetwork: Sendable {
       do throws(StreamError) {
         try await self.carry(
           Stream(first.take(), idleTimeout: Self.patience), Stream(second.take(), idleTimeout: Self.patience),
-          between: [source, target]
+          between: sides
         ) { self.isCut(source, target) || self.state.withLock { $0.severed.contains(number) } }
       } catch {
         // What is left unread resets the connection.
@@ -134,7 +143,7 @@ final class SimulatedNetwork: Sendable {
 
   /// Carries bytes both ways until both sides have ended.
   private func carry(
-    _ first: consuming Stream, _ second: consuming Stream, between ends: [End], unless isCut: () -> Bool
+    _ first: consuming Stream, _ second: consuming Stream, between sides: [Side], unless isCut: () -> Bool
   ) async throws(StreamError) {
     var (isFirstOpen, isSecondOpen) = (true, true)
     while isFirstOpen || isSecondOpen {
@@ -145,22 +154,23 @@ final class SimulatedNetwork: Sendable {
       } else {
         try await second.wait(.readable)
       }
-      await travel(between: ends)
+      await travel(between: sides.map(\.end))
       while isCut() { guard await pause(0.1) else { throw .stopped } }
-      if isFirstOpen { isFirstOpen = try await move(&first, to: second, from: ends[0], to: ends[1]) }
-      if isSecondOpen { isSecondOpen = try await move(&second, to: first, from: ends[1], to: ends[0]) }
+      if isFirstOpen { isFirstOpen = try await move(&first, to: second, from: sides[0], to: sides[1].end) }
+      if isSecondOpen { isSecondOpen = try await move(&second, to: first, from: sides[1], to: sides[0].end) }
     }
   }
 
   /// Moves what has arrived; false at the end of the stream.
-  private func move(_ source: inout Stream, to target: borrowing Stream, from sender: End, to receiver: End)
+  private func move(_ source: inout Stream, to target: borrowing Stream, from sender: Side, to receiver: End)
     async throws(StreamError) -> Bool
   {
     switch try source.fetch(bytesMax: 1 << 20) {
     case .wouldBlock: return true
     case .moved:
-      if let trap = state.withLock({ $0.trap }), case .host(let host) = sender, receiver != .client {
-        guard await trap.pass(source.unread, from: host) else { throw .stopped }
+      let plaintext = PlaintextTap.take(from: sender.descriptor)
+      if let trap = state.withLock({ $0.trap }), case .host(let host) = sender.end, receiver != .client {
+        guard await trap.pass(plaintext?[...] ?? source.unread, from: host) else { throw .stopped }
       }
       try await target.send(source.takeUnread(source.unread.count))
       return true

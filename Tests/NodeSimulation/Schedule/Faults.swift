@@ -129,9 +129,9 @@ extension NodeWorld {
   /// Replaces a host while it is down, deletes values that it has, and changes the list again. The host is killed once more as it
   /// learns of that.
   private func replaceWhileDown() async throws {
-    let host = hosts[0]
+    let host = administrator.members[0]
     host.kill()
-    try await administrator.replace(host, by: hosts[setting.memberCount])
+    try await administrator.dismiss(host)
     await pause(8)
     for key in Keys.cold { await workload.delete(key) }
     await administrator.reorder()

@@ -24,5 +24,5 @@ struct FeaturePair: CustomStringConvertible {
     }
   }
 
-  func meets(in setting: Setting) -> Bool { setting.has(feature) && setting.has(fault) }
+  func meets(in setting: Setting) -> Bool { setting.hasDrawn(feature) && setting.hasDrawn(fault) }
 }

@@ -57,20 +57,33 @@ extension NodeWorld {
     }
   }
 
-  /// The first of three hosts has four disks, and the others have one.
+  /// The first of three hosts has four disks, and the others have few.
   func liveWithLostDisks() async throws {
+    try await returnToFirstShape()
     try await decideWithoutLargestHost()
+    guard administrator.copies > 1 else { return try await keepDisks(of: [hosts[0]], although: "it has only copies") }
     try await keepDisks(of: [hosts[0], hosts[2]], although: "values have no majority left")
     try await keepDisks(of: [hosts[0], hosts[0], hosts[0]], although: "most of its host's have failed")
     try await giveUpTwoDisks()
   }
 
+  /// Lists the first three hosts again, and gives the first one four disks in service.
+  private func returnToFirstShape() async throws {
+    await administrator.list(hosts.prefix(3))
+    await pause(5)
+    try await readAtRest()
+    for host in administrator.members {
+      let serving = try required(await client.status(of: host.index)).disks.filter(\.state.serves).map(\.path)
+      for disk in host.bay.disks where !serving.contains(disk.path) { _ = host.bay.pull(disk) }
+    }
+    for _ in hosts[0].bay.disks.count..<max(hosts[0].bay.disks.count, 4) { try await addDisk(to: hosts[0]) }
+    try await readAtRest()
+  }
+
   private func decideWithoutLargestHost() async throws {
     let version = await client.status(of: 1)?.layout ?? 0
     hosts[0].kill()
-    let disk = hosts[1].bay.insert(DiskImage())
-    try disk.mount()
-    await hosts[1].order(.add(path: disk.path))
+    try await addDisk(to: hosts[1])
     try await eventually {
       guard await client.status(of: 1)?.layout ?? 0 > version else {
         throw Unsettled("most hosts decide nothing without the largest")

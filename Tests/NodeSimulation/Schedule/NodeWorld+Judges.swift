@@ -46,13 +46,27 @@ extension NodeWorld {
   /// Does what the status says, and nothing else, until it has no problem and the cluster is at rest.
   func followStatus() async throws {
     try await judgeStatus()
+    try await followAdvice()
+  }
+
+  func followAdvice(apartFrom ignored: Problem.Code...) async throws {
     try await eventually {
-      let problems = await failingProblems()
+      let problems = await failingProblems().filter { !ignored.contains($0.code) }
       for problem in problems { try await follow(problem) }
+      if problems.contains(where: { $0.code == .changeBlocked }) { try await followAll(.diskGivenUp) }
       if let problem = problems.first { throw Unsettled("the status's advice does not help: \(problem.line)") }
       try await settledStatuses()
     }
     driver.note("recoveries by the status", "the status has no problem left")
+  }
+
+  /// Follows all problems of these kinds, also if they are only notes.
+  func followAll(_ codes: Problem.Code...) async throws {
+    for host in administrator.members {
+      for problem in await client.asRoot.status(of: host.index)?.problems ?? [] where codes.contains(problem.code) {
+        try await follow(problem)
+      }
+    }
   }
 
   func follow(_ problem: Problem) async throws {
@@ -60,9 +74,11 @@ extension NodeWorld {
     let advice = "\(problem.detail) \(problem.wording.remedy)"
     if problem.detail.contains("kvctl disk remove"), problem.disk != nil, let name = problem.subject {
       await host.order(.remove(disk: name))
-    } else if advice.contains("kvctl disk replace"), let name = problem.subject {
+    } else if advice.contains("kvctl disk replace"), problem.disk != nil, let name = problem.subject {
       let refusal = await host.refusal(of: .disk(.replace(disk: name, path: try host.bay.emptyDisk().path)))
       await typeForceCommand(in: refusal ?? "", at: host)
+    } else if advice.contains("kvctl rule resume") {
+      _ = await client.asRoot.send("PUT", "?rules&resume", to: host.index)
     } else if advice.contains("delete that list") {
       let path = try required(advice.split(separator: " ").first { $0.contains("/") })
       let slash = try required(path.lastIndex(of: "/"))

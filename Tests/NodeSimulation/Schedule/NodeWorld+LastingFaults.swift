@@ -10,13 +10,15 @@ extension NodeWorld {
     if setting.has(.deadDisks) { try await liveWithDeadDisks() }
   }
 
-  func copies(of key: Key) throws -> [StoredFile] {
-    try administrator.members.filter(\.isUp).flatMap { try $0.storedFiles() }.filter { $0.key == key }
+  func memberFiles() throws -> [StoredFile] {
+    try administrator.members.filter(\.isUp).flatMap { try $0.storedFiles() }
   }
+
+  func copies(of key: Key) throws -> [StoredFile] { try memberFiles().filter { $0.key == key } }
 
   /// The copies of a drawn key, those on disks of `Disks=` first.
   func drawCopies() throws -> [StoredFile] {
-    let files = try administrator.members.flatMap { try $0.storedFiles() }
+    let files = try memberFiles()
     let copies = try copies(of: driver.draw { $0.pick(files) }.key)
     return driver.draw { $0.shuffled(copies) }.sorted { $0.path.hasPrefix("disk") && !$1.path.hasPrefix("disk") }
   }
@@ -41,12 +43,7 @@ extension NodeWorld {
       let dead = await failingProblems().filter { $0.code == .diskDown }
       for problem in dead { try await follow(problem) }
       guard dead.isEmpty else { throw Unsettled("a dead disk cannot be replaced") }
-      for host in administrator.members {
-        for problem in await client.asRoot.status(of: host.index)?.problems ?? []
-        where [.diskGivenUp, .moveBlocked].contains(problem.code) {
-          try await follow(problem)
-        }
-      }
+      try await followAll(.diskGivenUp, .moveBlocked)
       for host in administrator.members {
         guard let status = await client.asRoot.status(of: host.index) else {
           throw Unsettled("\(host.name) reports no status")
@@ -96,7 +93,11 @@ extension NodeWorld {
     await pause(seconds)
     let dying = try drawCopies().filter { try place(of: $0).host !== first }.prefix(1)
     async let clients: Void = workload.run(until: driver.seconds + 10)
-    try await killDisks(with: dying)
+    if administrator.copies > 1 {
+      try await killDisks(with: dying)
+    } else if let other = administrator.members.first(where: { $0 !== first && !$0.bay.disks.isEmpty }) {
+      try await addDisk(to: other)
+    }
     try await replaceDeadDisks()
     try await clients
     try await ask("GET", "?list", at: first.index)

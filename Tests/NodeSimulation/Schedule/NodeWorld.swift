@@ -43,6 +43,7 @@ final class NodeWorld: Sendable {
     let closer = try FileCloser()
     (self.driver, self.network, self.setting) = (driver, network, setting)
     if setting.has(.readme) { try Credentials.issueCertificates(hostCount: setting.hostCount) }
+    if setting.has(.interruptions) { PlaintextTap.install() }
     client = SimulatedClient(
       network: network, driver: driver, accessKey: setting.has(.readme) ? Credentials.admin : nil)
     hosts = (0..<setting.hostCount).map { SimulatedHost($0, setting, driver, network, closer) }
@@ -99,12 +100,14 @@ final class NodeWorld: Sendable {
     if let heldID { try await endLifecycle(heldID: heldID) }
     let values = try await readAtRest()
     if setting.has(.disaster) { try await restoreAll(from: values) }
+    // A disk that fails to write the key log, and also to remove it, may report a deleted key.
+    if !setting.has(.errors) { try await checkNothingHasVanished() }
     try await liveWithLastingFaults()
     if setting.has(.cache) { try await overwriteCachedValue() }
     if setting.has(.fullOwner) { try await liveWithFullOwners() }
     if setting.has(.sickHost) {
       try await liveWithSickHost()
-      try await liveWithSickLink()
+      if !setting.has(.oneCopy) { try await liveWithSickLink() }
     }
     if setting.has(.lostDisks) { try await liveWithLostDisks() }
     if setting.has(.accessKeys) { try await liveWithMissedRevocations() }
@@ -114,6 +117,7 @@ final class NodeWorld: Sendable {
     if setting.has(.crowd) { try await crowdOneKey() }
     try await judgeStatus()
     try await readWithoutSpareCopies()
+    if setting.has(.oneCopy), Setting.losses.contains(where: setting.hasDrawn) { try await loseOnlyCopies() }
   }
 
   private func found() async throws {
@@ -196,7 +200,6 @@ final class NodeWorld: Sendable {
     let stalls = driver.start(in: process) { [driver] in
       repeat { await members[0].stall(for: driver.draw { $0.ticks(0.5...1.5) }) } while await pause(0.1)
     }
-    defer { stalls.cancel() }
     let outcomes = await Array(0..<32).concurrentMap(on: .current) { [self] number in
       await pause(driver.draw { $0.ticks(0...2) })
       return await client.send("PUT", "crowded", [], [UInt8(number)], to: members[1 + number % 2].index).outcome
@@ -208,5 +211,7 @@ final class NodeWorld: Sendable {
     {
       throw Violation("the crowded key has not what its writers were told")
     }
+    stalls.cancel()
+    try await insist("DELETE", "crowded", at: members[1], on: [204, 404])
   }
 }

@@ -47,7 +47,7 @@ extension NodeWorld {
       if statuses.count < administrator.members.count {
         if status.problems.contains(where: { $0.code == .expiryPaused }) {
           // The administrator follows the status. Without a restore, no pause may begin.
-          if [.restore, .emptyDisk, .disaster].contains(where: setting.has) {
+          if [.restore, .emptyDisk, .disaster].contains(where: setting.hasDrawn) {
             _ = await client.asRoot.send("PUT", "?rules&resume", to: host.index)
           }
           throw Unsettled("\(host.name) has paused expiry")
@@ -68,7 +68,7 @@ extension NodeWorld {
     return statuses
   }
 
-  private func agreedContents(_ files: [StoredFile]) throws -> [Key: StoredFile.Content] {
+  func agreedContents(_ files: [StoredFile]) throws -> [Key: StoredFile.Content] {
     try Dictionary(grouping: files, by: \.key).mapValues { copies in
       if let damaged = copies.first(where: { $0.content == nil }) { throw Unsettled("\(damaged.path) stays damaged") }
       guard copies.count == administrator.copies else {

@@ -70,7 +70,7 @@ extension NodeWorld {
     }
   }
 
-  private static func backUp(_ host: SimulatedHost) -> [(SimulatedDisk, DiskImage)] {
+  static func backUp(_ host: SimulatedHost) -> [(SimulatedDisk, DiskImage)] {
     ([host.dataDisk] + host.bay.disks).map { ($0, $0.image) }
   }
 

@@ -6,6 +6,7 @@ import Synchronization
 /// What must hold for access keys that are kept in the cluster.
 extension NodeWorld {
   private static let acceptedStatuses: Set<Int?> = [200, 404]
+  private static let allReached = "{\"unreached\":[]}"
   private static let readOnly = Grants([Grant([.read])])
 
   /// Makes and revokes keys amid the faults, while another client tries the revoked ones.
@@ -19,7 +20,11 @@ extension NodeWorld {
         let name = "key\(number)"
         // A creation that was not answered may still take effect, also a second time.
         let isCreated = await create(name, at: drawMember()).status == 200
-        if await revoke(name, at: drawMember()), isCreated { revoked.all.withLock { $0.append(name) } }
+        // A host that loses its copy may vouch for another that has missed the change.
+        let needsAllHosts = setting.has(.restore) || setting.has(.emptyDisk)
+        if await revoke(name, at: drawMember(), onAllHosts: needsAllHosts), isCreated {
+          revoked.all.withLock { $0.append(name) }
+        }
         await pause(driver.draw { $0.ticks(0...1) })
       }
     }
@@ -67,7 +72,7 @@ extension NodeWorld {
 
   func createOnAll(_ name: String, _ grants: Grants = readOnly, at host: SimulatedHost) async throws {
     try await eventually {
-      guard await create(name, grants, at: host).text == "{\"unreached\":[]}" else {
+      guard await create(name, grants, at: host).text == Self.allReached else {
         throw Unsettled("a key does not reach all hosts")
       }
     }
@@ -83,9 +88,11 @@ extension NodeWorld {
   }
 
   /// Whether the key is known to be gone. An earlier attempt may have removed it.
-  private func revoke(_ name: String, at host: SimulatedHost) async -> Bool {
+  private func revoke(_ name: String, at host: SimulatedHost, onAllHosts: Bool = false) async -> Bool {
     let reply = await client.send("DELETE", "?tokens&name=\(name)", to: host.index)
-    guard Self.acceptedStatuses.contains(reply.status) else { return false }
+    guard Self.acceptedStatuses.contains(reply.status), !onAllHosts || reply.text == Self.allReached else {
+      return false
+    }
     driver.note("keys revoked", "\(name) is revoked")
     return true
   }

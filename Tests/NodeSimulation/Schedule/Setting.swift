@@ -46,8 +46,8 @@ enum Feature: String, CaseIterable, Sendable {
     }
   }
 
-  /// Whether kvnode promises something about it only with three copies.
-  fileprivate var needsCopies: Bool {
+  /// Whether its judge has to know the number of copies, which must not change then.
+  fileprivate var fixesCopies: Bool {
     [
       .readme, .relaxed, .failsInTurn, .missesChanges, .rot, .emptyDisk, .restore, .sickHost, .lostDisks, .accessKeys,
       .badInodes, .deadDisks, .readOnlySystem,
@@ -60,6 +60,8 @@ enum Feature: String, CaseIterable, Sendable {
 /// What kind of cluster a schedule has.
 struct Setting: Sendable, CustomStringConvertible {
   static let memberCountMin = 3
+  /// The faults that destroy files.
+  static let losses: [Feature] = [.restore, .badInodes, .deadDisks, .emptyDisk, .rot]
   static let uploadExpirySeconds = 20.0
   static let partRetention = Duration.seconds(10)
 
@@ -87,7 +89,9 @@ struct Setting: Sendable, CustomStringConvertible {
     self.memberCount = memberCount
     let choices = isOfReadme ? [2, 2, 2, 3] : memberCount < 3 ? [4 - memberCount, 3] : [0, 1, 2, 2, 3]
     diskCounts =
-      features.contains(.lostDisks) ? [4, 1, 1] : (0...memberCount).map { _ in hasDisks ? random.pick(choices) : 0 }
+      features.contains(.lostDisks)
+      ? [4] + repeatElement(isOfReadme ? 2 : 1, count: memberCount)
+      : (0...memberCount).map { _ in hasDisks ? random.pick(choices) : 0 }
     // That story moves values by another order of the list, which only ranges follow.
     let needsRanges = features.isSuperset(of: [.oneCopy, .fullOwner])
     let mayBeEither = (features.contains(.members) || hasDisks) && !needsRanges
@@ -105,29 +109,24 @@ struct Setting: Sendable, CustomStringConvertible {
 
   static func compatible(_ wanted: Set<Feature>) -> Set<Feature> {
     var features = wanted
-    if features.contains(.readme) {
-      // Interruptions choose messages by their content, which TLS hides.
-      features = features.subtracting([.oneCopy, .lostDisks, .interruptions]).union([.disks])
-    }
+    if features.contains(.readme) { features.remove(.oneCopy) }
+    if !features.isDisjoint(with: [.readme, .lostDisks]) { features.insert(.disks) }
     if !features.isDisjoint(with: [.interruptions, .lifecycle]) { features.insert(.versions) }
-    if features.contains(.oneCopy) { features = features.filter { !$0.needsCopies } }
+    if features.contains(.oneCopy) { features.subtract([.relaxed, .accessKeys]) }
     // Three copies survive the loss of one.
     features.subtract([.restore, .emptyDisk, .rot].filter(features.contains).dropFirst())
-    if features.contains(.missesChanges) {
-      features.subtract([.restore, .emptyDisk, .rot, .failsInTurn, .members, .reorders])
-    }
-    if features.contains(.failsInTurn) { features.remove(.members) }
-    if features.contains(.lostDisks) {
-      features = features.subtracting([.members, .missesChanges, .diskChanges]).union([.disks])
-    }
-    // A host that has lost its copy of the keys vouches for any other until it has heard of a later one.
-    if !features.isDisjoint(with: [.restore, .emptyDisk, .relaxed]) { features.remove(.accessKeys) }
+    if features.contains(.missesChanges) { features.subtract([.restore, .emptyDisk, .rot, .failsInTurn]) }
+    if features.contains(.lostDisks) { features.remove(.missesChanges) }
+    if features.contains(.relaxed) { features.remove(.accessKeys) }
     if !features.contains(.disks) { features.subtract([.diskChanges, .pulledDisks, .deadDisks, .readOnlySystem]) }
     if !features.contains(.rot) { features.remove(.badSectors) }
     return features
   }
 
-  func has(_ feature: Feature) -> Bool { features.contains(feature) }
+  func hasDrawn(_ feature: Feature) -> Bool { features.contains(feature) }
+
+  /// With one copy, the `losses` are left to `NodeWorld.loseOnlyCopies`.
+  func has(_ feature: Feature) -> Bool { hasDrawn(feature) && !(hasDrawn(.oneCopy) && Self.losses.contains(feature)) }
 
   /// Judged by what the hosts are given, not by the feature's name.
   var isLikeReadme: Bool {
@@ -138,14 +137,14 @@ struct Setting: Sendable, CustomStringConvertible {
 
   /// At first.
   var copies: Int { has(.oneCopy) ? 1 : 3 }
-  var mayChangeCopies: Bool { !features.contains(where: \.needsCopies) && !has(.fullOwner) }
+  var mayChangeCopies: Bool { !features.filter(has).contains(where: \.fixesCopies) && !has(.fullOwner) }
   /// With one that may join.
   var hostCount: Int { has(.members) || has(.missesChanges) || has(.fullOwner) ? memberCount + 1 : memberCount }
 
   var description: String {
     if let story { return "the story \(story.name)" }
     if has(.maintenance) { return "one store" }
-    return "\(memberCount) hosts with " + Feature.allCases.filter(has).map(\.rawValue).joined(separator: ",")
+    return "\(memberCount) hosts with " + Feature.allCases.filter(hasDrawn).map(\.rawValue).joined(separator: ",")
   }
 
   /// What the file of a host says at first.

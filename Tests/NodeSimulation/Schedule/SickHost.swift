@@ -1,13 +1,13 @@
 import KVCore
 import SimulationSupport
 
-/// What must hold with three copies while one disk or link is slow. The times are those of the simulated clock.
+/// What must hold while one disk or link is slow. The times are those of the simulated clock.
 extension NodeWorld {
   private static let syncSecondsMax = 2.0
   private static let noticeSeconds = 10.0
   private static let endSeconds = 75.0
 
-  /// A client stores one new key after another. At first it is spared the slow disk; once that has fallen behind for long, it waits.
+  /// A client stores one new key after another.
   func liveWithSickHost() async throws {
     let members = driver.draw { $0.shuffled(administrator.members) }
     let (sick, asked, value) = (members[0], members[1], Values.bytes(of: 2))
@@ -18,6 +18,41 @@ extension NodeWorld {
     setPartRetention(.seconds(600))
     let owners = [asked.name, try await storingMember(of: sick)]
     sick.slowSeconds = Self.syncSecondsMax
+    let keys =
+      administrator.copies == 1
+      ? try await writeOnlyCopies(value, at: asked, beside: sick)
+      : try await writeUntilSlowed(value, to: owners, among: members)
+    sick.slowSeconds = 0
+    try await catchUp(keys, value, at: asked)
+  }
+
+  /// All writes succeed, and only those wait that need the slow disk. Returns their keys.
+  private func writeOnlyCopies(_ value: [UInt8], at asked: SimulatedHost, beside sick: SimulatedHost) async throws
+    -> [String]
+  {
+    let keys = (0..<24).map { "sick\($0)" }
+    var durations: [Double] = []
+    for key in keys {
+      let (start, count) = (driver.seconds, try sick.storedFiles().count)
+      try await insist("PUT", key, value, at: asked)
+      if try sick.storedFiles().count == count { durations.append(driver.seconds - start) }
+    }
+    // The record of an upload may lie there for a while.
+    if !setting.has(.parts) { try checkSpared(durations) }
+    return keys
+  }
+
+  private func checkSpared(_ durations: [Double]) throws {
+    guard !durations.isEmpty, durations.sorted()[durations.count / 2] < Self.syncSecondsMax / 4 else {
+      throw Violation("writes wait for a slow disk")
+    }
+  }
+
+  /// At first writes are spared the slow disk of the first member; once that has fallen behind for long, they wait. Returns their keys.
+  private func writeUntilSlowed(_ value: [UInt8], to owners: [String], among members: [SimulatedHost]) async throws
+    -> [String]
+  {
+    let (sick, asked) = (members[0], members[1])
     let begun = driver.seconds
     var (keys, durations) = ([String](), [Double]())
     var (isNamed, isSlowed) = (false, false)
@@ -40,13 +75,10 @@ extension NodeWorld {
         isSlowed = await reports(.writesSlowed, host)
       }
     }
-    guard !durations.isEmpty, durations.sorted()[durations.count / 2] < Self.syncSecondsMax / 4 else {
-      throw Violation("writes wait for a slow disk")
-    }
+    try checkSpared(durations)
     guard isNamed else { throw Violation("the slow disk is not named") }
     guard isSlowed else { throw Violation("a slow disk falls behind without limit") }
-    sick.slowSeconds = 0
-    try await catchUp(keys.filter { !$0.isEmpty }, value, at: asked)
+    return keys.filter { !$0.isEmpty }
   }
 
   /// A link is slow twice, each time too briefly to be reported. From its end, all other hosts seem slow.
@@ -85,17 +117,10 @@ extension NodeWorld {
 
   private func catchUp(_ keys: [String], _ value: [UInt8], at host: SimulatedHost) async throws {
     try await eventually(pauseSeconds: 10) {
-      let files = Dictionary(grouping: try administrator.members.flatMap { try $0.storedFiles() }, by: \.key)
-      func content(of key: Key) throws -> StoredFile.Content {
-        let copies = files[key, default: []].compactMap(\.content)
-        guard copies.count == 3, copies.allSatisfy({ $0 == copies[0] }) else {
-          throw Unsettled("a host that was slow does not get its copies")
-        }
-        return copies[0]
-      }
+      let contents = try agreedContents(memberFiles())
       for key in keys {
-        let stored = try content(of: Key(key.utf8))
-        let bytes = try stored.parts?.flatMap { try content(of: $0.name.key).bytes } ?? stored.bytes
+        let stored = try required(contents[Key(key.utf8)])
+        let bytes = try stored.parts?.flatMap { try required(contents[$0.name.key]).bytes } ?? stored.bytes
         guard bytes == value else { throw Violation.certified(key) }
       }
       for member in administrator.members {

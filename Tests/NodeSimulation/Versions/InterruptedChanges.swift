@@ -1,10 +1,16 @@
 import KVCluster
 import KVCore
+import KVStore
 import SimulationSupport
 
 extension Story {
-  static let ofInterruptions = InterruptedChanges.Case.allCases.map { chosen in
-    Story("interrupted-\(chosen)", with: [.interruptions]) { world in
+  static let ofInterruptions =
+    InterruptedChanges.Case.allCases.map { chosen in
+      Story("interrupted-\(chosen)", with: [.interruptions], chosen)
+    } + [Story("interrupted-with-tls", with: [.interruptions, .readme], .keptCopy)]
+
+  private init(_ name: String, with features: Set<Feature>, _ chosen: InterruptedChanges.Case) {
+    self.init(name, with: features) { world in
       try await world.beginVersions()
       try await InterruptedChanges.run([chosen], in: world)
     }
@@ -196,10 +202,13 @@ struct InterruptedChanges {
   }
 
   /// The attributes of the register's file on each host, which have its ballot. A key shares its file with the version that it keeps.
-  private func files(of register: Key) -> [[String: [UInt8]]?] {
-    world.hosts.map(\.dataDisk.image).map { image in
-      image.inode(at: DiskImage.path(of: register)).map { inode in
-        image.inodes[inode].attributes.filter { register.isOldVersion || $0.key != ValueAttribute.oldVersionName }
+  private func files(of register: Key) -> [[[String: [UInt8]]]] {
+    let path = DiskImage.path(of: register)
+    return world.hosts.map { host in
+      host.storingDisks.map(\.image).compactMap { image in
+        (image.inode(at: path) ?? image.inode(at: [DiskFiles.storeName] + path)).map { inode in
+          image.inodes[inode].attributes.filter { register.isOldVersion || $0.key != ValueAttribute.oldVersionName }
+        }
       }
     }
   }

@@ -76,3 +76,11 @@ struct SimulatedDisks {
 void simulated_system_expect_bad_files(void);
 
 void simulated_system_set_disks(struct SimulatedDisks disks);
+
+typedef void (*SimulatedTap)(int descriptor, const void *bytes, long count);
+
+/// Has that called with all bytes that are encrypted for a socket.
+void simulated_system_tap_tls(SimulatedTap tap);
+
+/// The descriptor of the first socket of the pair that was made last.
+int simulated_system_last_socket(void);
