@@ -55,10 +55,8 @@ package final class Store: Sendable {
   let allowsVersions: Atomic<Bool>
   /// Whether the layout gives each value several copies.
   package let hasCopies = Atomic(false)
-  /// Whether the file system of a store that was opened read-only has since been mounted for writing.
-  package let isWritableAgain = Atomic(false)
-  /// Whether that of a store that was opened for writing has since turned read-only.
-  package let hasTurnedReadOnly = Atomic(false)
+  /// Whether the file system has turned read-only or writable since the store was opened.
+  package let isRemounted = Atomic(false)
   /// Held while the file `layout` changes.
   let layoutChanges = Mutex(())
   /// From which size on a file that has lost its name is freed only when that is durable, and no lock is held.
@@ -193,7 +191,7 @@ package final class Store: Sendable {
   package func probe(forValues: Bool = true) throws(StoreError) {
     try checkWritable()
     if isOpenedReadOnly {
-      isWritableAgain.store(!dataDirectory.root.isOnReadOnlyFileSystem, ordering: .relaxed)
+      isRemounted.store(!dataDirectory.root.isOnReadOnlyFileSystem, ordering: .relaxed)
       throw .readOnly(reason: "Read-only file system; kvctl disk remove moves its values to other disks")
     }
     try? makeSpace(for: 0)
@@ -206,7 +204,7 @@ package final class Store: Sendable {
       syncs.noteDuration(since: began)
       if fieldsBytesMax == nil { fieldsBytesMax = (try? file.fieldsBytesMax()) ?? nil }
     } catch {
-      hasTurnedReadOnly.store(error.isReadOnly, ordering: .relaxed)
+      isRemounted.store(error.isReadOnly, ordering: .relaxed)
       throw StoreError(writing: error)
     }
     if forValues { try makeSpace(for: 0) }

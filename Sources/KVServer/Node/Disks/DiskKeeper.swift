@@ -89,7 +89,7 @@ struct DiskKeeper: Worker {
       publish()
       await rescan { _ in .takeIfEmpty }
     } else {
-      await reopen(newlyReadOnlyDevices)
+      await reopen(remountedDevices)
     }
     await settle()
     if isReloaded { members.exchange() }

@@ -39,12 +39,14 @@ extension DiskKeeper {
     }
   }
 
-  /// Disks with only copies stay open when they fail, but their values can move only once they are opened as sources.
-  var newlyReadOnlyDevices: [String] {
-    guard members.newest?.current.copies == 1 else { return [] }
-    return outages.keys.compactMap { runs[$0] }
-      .filter { $0.failedSync == nil && $0.node?.parts.store.hasTurnedReadOnly.load(ordering: .relaxed) == true }
-      .map(\.device)
+  /// Those to open again: sources that can be written, and disks with only copies, whose values can move only from a source.
+  var remountedDevices: [String] {
+    outages.keys.compactMap { runs[$0] }.filter { run in
+      guard run.failedSync == nil, let store = run.node?.parts.store, store.isRemounted.load(ordering: .relaxed) else {
+        return false
+      }
+      return store.isOpenedReadOnly || members.newest?.current.copies == 1
+    }.map(\.device)
   }
 
   private static let absence = "it is not mounted at a path of Disks="
@@ -58,7 +60,6 @@ extension DiskKeeper {
         of: number)
       return run.stop()
     }
-    if node.parts.store.isWritableAgain.load(ordering: .relaxed) { return run.stop() }
     guard let reason = failedSync ?? health.verdict.error else {
       errorsSince[number] = nil
       if outages.removeValue(forKey: number) != nil { host.logger.notice("\(name(number)) is in service again") }
