@@ -16,10 +16,10 @@ import Testing
       disks.enumerated().map { LayoutMember(member: Member(UInt16($1)), name: "h\($0)", disk: disk($1)) }, copies: 3)
   }
 
-  /// A fourth host joins. Group 0 has arrived, and group 1 moves.
+  /// A fourth host joins. Group 0 has arrived, and group 100 moves to it.
   private static var running: Layout {
     Layout(first: list(1...3), proposal: ballot).changing(to: list(1...4), proposal: ballot)
-      .moving([0, 1], proposal: ballot).switching([0], proposal: ballot)
+      .moving([0, 100], proposal: ballot).switching([0], proposal: ballot)
   }
 
   private static func plan(_ layout: Layout, answering disks: [Int]) -> LayoutPlan {
