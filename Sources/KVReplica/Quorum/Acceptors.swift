@@ -20,11 +20,14 @@ package struct Acceptors: Sendable {
 
     var isSilence: Bool { if case .silence = self { true } else { false } }
 
-    /// What an answer means to a coordinator with the layout of that version.
-    init(_ answer: ReadAnswer?, at version: UInt64) {
+    /// What the answer to a question for that member means to a coordinator with that layout.
+    init(_ answer: ReadAnswer?, of asked: Member, _ layout: Layout) {
       switch answer {
+      // A replacement answers under its predecessor's name, for whose own answer no round must wait.
+      case .register(_, let member)? where member != asked && layout.name(of: member) == layout.name(of: asked):
+        self = .silence
       case .register(let answer, let member)?: self = .answer(answer, member: member)
-      case .otherLayout(let other)?: self = other > version ? .staleLayout : .aside
+      case .otherLayout(let other)?: self = other > layout.version ? .staleLayout : .aside
       case .busy?, nil: self = .silence
       }
     }
@@ -47,7 +50,7 @@ package struct Acceptors: Sendable {
     let answer =
       member == cluster.topology.ownMember
       ? await take(question) : await peers.ask(.register(question), of: member, cluster)
-    return Reply(ReadAnswer(answer), at: question.version)
+    return Reply(ReadAnswer(answer), of: member, layout)
   }
 
   /// The answer to another node. What that one says was missed here, and is not so easily made up for, this node sees to by
@@ -170,4 +173,8 @@ extension RegisterQuestion {
       version: layout.version, epoch: layout.groups[key.slot.group].epoch, key: key, request: request, source: source,
       content: request.descriptor == nil ? nil : content)
   }
+}
+
+extension Layout {
+  fileprivate func name(of member: Member) -> String? { members.first { $0.member == member }?.name }
 }

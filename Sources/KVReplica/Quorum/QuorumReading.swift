@@ -54,11 +54,11 @@ extension Coordinator {
       guard let answer = acceptors.answerAtOnce(question) else {
         return ask(.read, key, of: member, layout, .none, tell)
       }
-      return tell(.init(answer, at: layout.version))
+      return tell(.init(answer, of: member, layout))
     }
     acceptors.peers.read(question, of: member, cluster) { [self] answer in
       if case .busy? = answer { return ask(.read, key, of: member, layout, .none, tell) }
-      tell(.init(answer, at: layout.version))
+      tell(.init(answer, of: member, layout))
     }
   }
 

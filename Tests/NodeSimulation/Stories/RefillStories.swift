@@ -8,6 +8,7 @@ extension Story {
   static let ofRefills = [
     Story("last-copies-first", with: [.readme]) { try await $0.refillLastCopiesFirst() },
     Story("dead-amid-fill", with: [.disks]) { try await $0.replaceDiskThatIsBeingFilled() },
+    Story("refused-amid-refill", with: [.disks], diskCount: 1) { try await $0.writeBesideReplacedAndRefusingDisk() },
     Story("read-only-copies", with: [.readme]) { try await $0.refillFromReadOnlyDisks() },
     Story("read-only-beside-replaced", with: [.disks]) { try await $0.keepReadOnlySourceDuringRefill() },
     Story("read-only-amid-drain", with: [.oneCopy, .disks]) { try await $0.turnReadOnlyAmidDrain() },
@@ -74,6 +75,22 @@ extension NodeWorld {
     network.isolate(host.index, false)
     try await followStatus()
     try await checkAndDelete(keys, value: 1)
+  }
+
+  /// The round has no quorum, and must end at once, although the dead disk's question is answered by its replacement.
+  fileprivate func writeBesideReplacedAndRefusingDisk() async throws {
+    let keys = try await storeKeys(count: 32, value: 2)
+    limitMoves(bytesPerSecond: 1000)
+    let dead = hosts[2].bay.disks[0]
+    try await killDisks(with: hosts[2].storedFiles().prefix(1))
+    let new = try hosts[2].bay.emptyDisk()
+    try await reach("the disk is replaced") { await hosts[2].order(.replace(disk: dead.path, path: new.path)) }
+    await pause(20)
+    try reach("it is being filled", if: await client.status(of: 0)?.progress?.hasPrefix("filling") == true)
+    hosts[1].bay.disks[0].fail(count: .max) { $0.kind == .rename }
+    for key in keys.prefix(4) where await client.send("PUT", key, [], Values.bytes(of: 1), to: 0).status == nil {
+      throw Violation("a round waits for a disk that was replaced")
+    }
   }
 
   /// Of a key's three disks, one turns read-only before the last write, one after it, and the third dies.
