@@ -1,5 +1,4 @@
 import KVCore
-import KVHTTP
 import KVLinux
 
 /// The file `index/unreadable`: the keys whose bytes the last check could not read, and had to leave in service. From it the node
@@ -7,7 +6,6 @@ import KVLinux
 package struct UnreadableKeysFile: Sendable {
   static let countMax = 1000
   private static let name = "unreadable"
-  private static let newline = UInt8(ascii: "\n")
 
   private var lastRead: [UInt8] = []
 
@@ -20,7 +18,7 @@ package struct UnreadableKeysFile: Sendable {
     guard !keys.isEmpty else { return }
     // Root may run the check.
     let file = try directory.createFile(name, isReadableByAll: true)
-    let lines = keys.flatMap { PercentCoding.encode($0.bytes) + [newline] }
+    let lines = PercentLines.encode(keys.map(\.bytes))
     try lines.withBytes { bytes throws(SystemError) in try file.write(bytes, at: 0) }
   }
 
@@ -29,8 +27,8 @@ package struct UnreadableKeysFile: Sendable {
     let bytes =
       (try? store.index.place?.directory.contents(of: Self.name, bytesMax: Self.countMax * 4 * Key.bytesMax)) ?? []
     guard exchange(&lastRead, with: bytes) != bytes else { return }
-    for line in bytes.split(separator: Self.newline).map(Array.init) {
-      store.readFailures.note(.failed(.damaged(call: "read")), of: try? Key(PercentCoding.decode(line.span)))
+    for line in PercentLines.decode(bytes) {
+      store.readFailures.note(.failed(.damaged(call: "read")), of: try? Key(line))
     }
   }
 }

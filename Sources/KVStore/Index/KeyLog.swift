@@ -1,5 +1,4 @@
 import KVCore
-import KVHTTP
 import KVLinux
 import Synchronization
 
@@ -13,7 +12,6 @@ final class KeyLog: Sendable {
   /// By how much a log may outgrow twice its compacted size.
   private static let slackBytes = 16 << 10
   private static let postponedCountMax = 1 << 16
-  private static let newline = UInt8(ascii: "\n")
 
   private enum Entry: UInt8 {
     case added = 0x2b
@@ -112,17 +110,15 @@ final class KeyLog: Sendable {
 
   /// It has a newline at both ends, so that a torn neighbour does not spoil it.
   private static func line(_ entry: Entry, _ key: Key) -> [UInt8] {
-    [newline] + PercentCoding.encode(IndexSeal.sealed([entry.rawValue] + key.bytes, name: [])) + [newline]
+    [PercentLines.newline] + PercentLines.encode([IndexSeal.sealed([entry.rawValue] + key.bytes, name: [])])
   }
 
   private func replay(_ group: Int) throws(SystemError) -> Set<Key> {
     let bytes = try directory.contents(of: ValuePath.shards[group], bytesMax: Self.bytesMax) ?? []
     guard bytes.count < Self.bytesMax else { throw IndexSeal.damage }
     var keys: Set<Key> = []
-    for line in bytes.split(separator: Self.newline).map(Array.init) {
-      guard let sealed = try? PercentCoding.decode(line.span), let entry = try? IndexSeal.opened(sealed, name: []),
-        let key = try? Key(entry.dropFirst())
-      else { continue }
+    for line in PercentLines.decode(bytes) {
+      guard let entry = try? IndexSeal.opened(line, name: []), let key = try? Key(entry.dropFirst()) else { continue }
       if entry[0] == Entry.added.rawValue { keys.insert(key) } else { keys.remove(key) }
     }
     return keys

@@ -1,5 +1,4 @@
 import KVCore
-import KVHTTP
 import KVLinux
 import Synchronization
 
@@ -43,12 +42,11 @@ package final class VanishedValues: Sendable {
       guard recordedCount > 0, try root.status(of: StoreName.vanished) == nil else { return }
     }
     let recorded = try root.contents(of: StoreName.vanished, bytesMax: Self.fileBytesMax) ?? []
-    let newline = UInt8(ascii: "\n")
     var seen: Set<[UInt8]> = []
-    let lines = (recorded.split(separator: newline).map(Array.init) + added.map { PercentCoding.encode($0.bytes) })
+    let lines = (PercentLines.decode(recorded) + added.map(\.bytes))
       .filter { seen.insert($0).inserted }.prefix(Self.countMax)
     if !added.isEmpty {
-      try root.replaceFile(StoreName.vanished, by: StoreName.newVanished, lines.flatMap { $0 + [newline] })
+      try root.replaceFile(StoreName.vanished, by: StoreName.newVanished, PercentLines.encode(lines))
     }
     state.withLock { ($0.unrecorded, $0.recordedCount) = (Array($0.unrecorded.dropFirst(added.count)), lines.count) }
   }
