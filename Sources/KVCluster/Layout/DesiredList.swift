@@ -54,7 +54,7 @@ extension LayoutPlan {
     return draft
   }
 
-  /// The same, whoever has that wish.
+  /// What follows from a wish, however few hosts have it.
   func checkedDraft(of wish: DesiredMembers, _ layout: Layout) throws(Obstacle) -> Draft {
     let directories = try directories(of: wish, layout)
     let draft: Draft

@@ -123,9 +123,9 @@ extension Store {
     let changeCount = index.cleanMark?.unmarkedChangeCount
     let map = index.state.withLock { state in
       let isAtRest = exchange(&state.restingChangeCount, with: changeCount) == changeCount
-      return isAtRest && state.probationEnd ?? .now <= .now ? state.map : nil
+      return isAtRest ? state.map : nil
     }
-    guard let map, let changeCount, readOnlyReason == nil else { return }
+    guard let map, let changeCount, !index.isOnProbation, readOnlyReason == nil else { return }
     updateIndex()
     lookAtDirectories()
     if !syncs.isWanted {
