@@ -36,7 +36,8 @@ package struct Replica: Sendable {
   ) throws {
     let settings =
       try host?.layouts.settings ?? SettingsExchange(SettingsCopy(store, current, logger), peers, store.clock)
-    let layouts = try LayoutStore(store, current, stranded, joining, settings, logger: logger, beside: host?.layouts)
+    let layouts = try LayoutStore(
+      store, current, stranded, joining, settings, peers.watch, logger: logger, beside: host?.layouts)
     let acceptors = Acceptors(
       layouts: layouts, registers: Registers(store), store: store, peers: peers,
       missed: RepairQueue { layouts.known?.hasCopies == true })

@@ -34,10 +34,11 @@ import Testing
   @Test(arguments: [(true, 9), (false, 2)])
   func aReplacementJoinsTheGoalIfAllHostsCanFollow(isAllowed: Bool, disk: Int) throws {
     var plan = Self.plan(Self.running, answering: [1, 9, 3, 4])
-    plan.allowsNewGoals = isAllowed
+    plan.hostsWithoutNewGoals = isAllowed ? [] : ["h2"]
     let following = try #require(plan.following(Self.running, Self.ballot))
     #expect(following.next?.members[1].disk == Self.disk(disk))
     #expect(following.superseded.isEmpty != isAllowed)
+    #expect(plan.progress?.text.hasSuffix("waits: h2 must answer, and run 0.4.0 or later") == !isAllowed)
   }
 
   @Test func noGroupSwitchesToASupersededGoalThatHasLostItsMajority() throws {
@@ -60,6 +61,7 @@ import Testing
       layout = layout.moving([100 + number], proposal: Self.ballot).switching([100 + number], proposal: Self.ballot)
     }
     #expect(layout.superseded.count == SupersededGoal.countMax)
+    #expect(Self.plan(layout, answering: [1, 20, 3, 4]).progress?.text.hasSuffix("can take no further ones") == true)
   }
 
   /// That is all that the rules about moves need.

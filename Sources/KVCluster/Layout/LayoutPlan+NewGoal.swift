@@ -5,7 +5,19 @@ import KVCore
 extension LayoutPlan {
   /// The next list with the disks that its hosts have now, if that must not wait for the end of the change.
   func newGoal(for layout: Layout, _ blocked: BlockedMoves) -> MemberList? {
-    guard allowsNewGoals, layout.canTakeNewGoal, let next = layout.next else { return nil }
+    guard obstacleToNewGoal(layout) == nil else { return nil }
+    return draftOfNewGoal(layout, blocked).map { list(of: $0, after: layout) }
+  }
+
+  /// Why the running change cannot take a new goal now, for the status; nil if it can.
+  func obstacleToNewGoal(_ layout: Layout) -> String? {
+    guard layout.canTakeNewGoal else { return "this change can take no further ones" }
+    if hostsWithoutNewGoals.isEmpty { return nil }
+    return "\(Self.listing(hostsWithoutNewGoals)) must answer, and run 0.4.0 or later"
+  }
+
+  func draftOfNewGoal(_ layout: Layout, _ blocked: BlockedMoves) -> Draft? {
+    guard let next = layout.next else { return nil }
     let unwanted = Set(isImpassable(layout) ? next.members.filter { isGivenUp($0, layout) }.map(\.disk) : [])
     let wanted = Set(
       waitingDisks(outside: next, layout).filter { isReplacement($0, layout) || !blocked.stoppingNames.isEmpty }.map(
@@ -15,7 +27,7 @@ extension LayoutPlan {
       let draft = try? checkedDraft(of: next.wish, outcome),
       !wanted.isDisjoint(with: draft.disks) || !unwanted.isSubset(of: draft.disks)
     else { return nil }
-    return list(of: draft, after: layout)
+    return draft
   }
 
   /// The groups that move to a superseded goal, and would wait there for owners that are gone. Last copies wait for those that may return.

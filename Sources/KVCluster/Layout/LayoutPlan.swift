@@ -16,8 +16,8 @@ package struct LayoutPlan: Sendable {
   /// nothing is heard now.
   private let gone: Set<DiskID>?
   private let movingMax: Int
-  /// False while a host may run a release that cannot read a layout with superseded goals.
-  package var allowsNewGoals = true
+  /// The hosts that may run a release that cannot read a layout with superseded goals.
+  package var hostsWithoutNewGoals: [String] = []
   let digest: @Sendable ([UInt8]) -> [UInt8]
 
   /// `digest` is MD5 (RFC 1321), for what is drawn.

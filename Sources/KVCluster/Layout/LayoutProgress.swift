@@ -45,6 +45,13 @@ extension LayoutPlan {
           text: (isAboutDisks ? "" : "[Peers] differs from the layout in force: ") + error.text, cause: error.cause)
       }
     }
+    let blocked = BlockedMoves(known, all)
+    let progress = progress(from: known, to: next, blocked)
+    guard let obstacle = obstacleToNewGoal(known), draftOfNewGoal(known, blocked) != nil else { return progress }
+    return LayoutProgress(text: "\(progress.text); a change of disks waits: \(obstacle)", cause: progress.problem?.code)
+  }
+
+  private func progress(from known: Layout, to next: MemberList, _ blocked: BlockedMoves) -> LayoutProgress {
     if isImpassable(known), let lost = next.members.first(where: { isGivenUp($0, known) }) {
       let advice =
         lost.diskNumber > 0
@@ -61,7 +68,7 @@ extension LayoutPlan {
     let text =
       change(from: known, to: next) + (awaited.isEmpty ? "" : ", waiting for \(Self.listing(awaited.sorted()))")
       + (left.isEmpty ? "" : ", without \(Self.listing(left.sorted())) for now")
-    let full = BlockedMoves(known, all).stoppingNames
+    let full = blocked.stoppingNames
     guard !full.isEmpty else { return LayoutProgress(text: text, cause: awaited.isEmpty ? nil : .waitingForHost) }
     return LayoutProgress(
       text: "\(text); no space: \(Self.listing(full)) must get more values, and no other move makes "
@@ -73,7 +80,7 @@ extension LayoutPlan {
   func adviceOnRoom(_ known: Layout) -> String {
     let always = "delete values, grow the file system"
     if (try? LayoutOrder.callingOff(known)) != nil { return "\(always), or go back (kvctl layout cancel)" }
-    return known.current.hasDisks && known.canTakeNewGoal
+    return known.current.hasDisks && obstacleToNewGoal(known) == nil
       ? "\(always), or add a disk" : "delete values, or grow the file system"
   }
 

@@ -66,6 +66,7 @@ package final class LayoutStore: Sendable {
   /// What the cluster knows the disk here by.
   var ownDisk: DiskID { store.disk }
   private let stranded: StrandedValues
+  private let watch: PeerWatch
   /// That of the data directory, if this is a further disk.
   let host: LayoutStore?
   /// What of the values from before the first layout the cluster does not have yet.
@@ -87,7 +88,7 @@ package final class LayoutStore: Sendable {
   /// Reads what the disk has of it, and has the node use that. `host` is that of the data directory, if this is a further disk.
   init(
     _ store: Store, _ current: CurrentCluster, _ stranded: StrandedValues, _ joining: JoiningRecord,
-    _ settings: SettingsExchange, logger: Logger, beside host: LayoutStore?
+    _ settings: SettingsExchange, _ watch: PeerWatch, logger: Logger, beside host: LayoutStore?
   )
     throws
   {
@@ -98,7 +99,7 @@ package final class LayoutStore: Sendable {
     }
     file.record.tabulate(like: host?.known)
     (self.store, self.host) = (store, host)
-    self.current = current
+    (self.current, self.watch) = (current, watch)
     (self.stranded, self.joining, self.settings) = (stranded, joining, settings)
     self.logger = logger
     if store.mayHaveVersions { settings.copy.noteVersions() }
@@ -172,9 +173,20 @@ package final class LayoutStore: Sendable {
   /// What should be decided next, from all that is known now.
   var plan: LayoutPlan {
     let known = known
-    return LayoutPlan(
+    var plan = LayoutPlan(
       known: known, own: hello, heard: heard.lately(),
       gone: heard.gone(of: known?.members.map(\.disk) ?? []), digest: MD5.digest)
+    plan.hostsWithoutNewGoals = known.map(hostsWithoutNewGoals) ?? []
+    return plan
+  }
+
+  /// A host that stays must have shown its release.
+  private func hostsWithoutNewGoals(_ layout: Layout) -> [String] {
+    let staying = Set((layout.next ?? layout.current).hosts.filter { !layout.lost.contains($0.member) }.map(\.name))
+    let peers = current.value.topology.otherPeers.filter {
+      staying.contains($0.name) ? !watch.has(.newGoals, $0) : watch.lacks(.newGoals, $0)
+    }
+    return peers.map(\.name)
   }
 
   /// The hosts that gave no answer when all were asked last.

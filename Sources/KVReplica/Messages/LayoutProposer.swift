@@ -15,17 +15,6 @@ struct LayoutProposer: Sendable {
 
   private static let orderTimeout = Duration.seconds(20)
 
-  /// The plan, as far as the other hosts' releases can follow it. A host that stays must have shown its release.
-  var plan: LayoutPlan {
-    var plan = layouts.plan
-    guard let known = layouts.known else { return plan }
-    let staying = Set((known.next ?? known.current).hosts.filter { !known.lost.contains($0.member) }.map(\.name))
-    plan.allowsNewGoals = layouts.current.value.topology.otherPeers.allSatisfy {
-      staying.contains($0.name) ? peers.watch.has(.newGoals, $0) : !peers.watch.lacks(.newGoals, $0)
-    }
-    return plan
-  }
-
   /// Has the nodes decide what an administrator orders, whether or not it is this node's turn. False if too few of them
   /// agree in time.
   func carryOut(_ order: LayoutOrder) async -> Bool {
@@ -46,7 +35,7 @@ struct LayoutProposer: Sendable {
 
   func decide(_ known: Layout, above highest: Ballot) async -> Ballot {
     await decide(known, above: highest, without: []) { layout, ballot in
-      plan.following(layout.tabulated(like: known), ballot)
+      layouts.plan.following(layout.tabulated(like: known), ballot)
     }
   }
 

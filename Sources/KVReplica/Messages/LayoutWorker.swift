@@ -37,7 +37,7 @@ struct LayoutWorker: Worker {
       isSpare = layouts.known == nil || host.current.value.topology.ownMember != nil && !host.isUnwritable
     }
     if isSpare { return }
-    let plan = proposer.plan
+    let plan = layouts.plan
     guard let known = layouts.known else {
       isPending = !layouts.current.value.configuration.peers.isEmpty && !layouts.defersFounding
       if isPending, let list = plan.founding { highest = max(highest, await proposer.found(list, above: highest)) }
