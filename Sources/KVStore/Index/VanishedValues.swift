@@ -1,4 +1,5 @@
 import KVCore
+import KVHTTP
 import KVLinux
 import Synchronization
 
