@@ -61,7 +61,7 @@ import Testing
       layout = layout.moving([100 + number], proposal: Self.ballot).switching([100 + number], proposal: Self.ballot)
     }
     #expect(layout.superseded.count == SupersededGoal.countMax)
-    #expect(Self.plan(layout, answering: [1, 20, 3, 4]).progress?.text.hasSuffix("can take no further ones") == true)
+    #expect(Self.plan(layout, answering: [1, 20, 3, 4]).progress?.text.hasSuffix("must go on first") == true)
   }
 
   /// That is all that the rules about moves need.

@@ -11,7 +11,7 @@ extension LayoutPlan {
 
   /// Why the running change cannot take a new goal now, for the status; nil if it can.
   func obstacleToNewGoal(_ layout: Layout) -> String? {
-    guard layout.canTakeNewGoal else { return "this change can take no further ones" }
+    guard layout.canTakeNewGoal else { return "the running change must go on first" }
     if hostsWithoutNewGoals.isEmpty { return nil }
     return "\(Self.listing(hostsWithoutNewGoals)) must answer, and run 0.4.0 or later"
   }

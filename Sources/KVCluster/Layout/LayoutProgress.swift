@@ -80,7 +80,7 @@ extension LayoutPlan {
   func adviceOnRoom(_ known: Layout) -> String {
     let always = "delete values, grow the file system"
     if (try? LayoutOrder.callingOff(known)) != nil { return "\(always), or go back (kvctl layout cancel)" }
-    return known.current.hasDisks && obstacleToNewGoal(known) == nil
+    return known.current.hasDisks && known.canTakeNewGoal
       ? "\(always), or add a disk" : "delete values, or grow the file system"
   }
 
