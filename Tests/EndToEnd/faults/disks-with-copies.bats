@@ -180,14 +180,15 @@ has_three_copies_of_all() {
   find "$CLUSTER"/mnt/node?/disk?/kvnode/values -type f -size +0 -printf '%P\n' | sort | uniq -c | awk '$1 != 3 { exit 1 }'
 }
 
-# bats test_tags=slow
-@test "two S3 writers of the same keys lose no version while a disk dies and a host is killed amid the refill" {
-  local writers
+start_writers() {
   use_s3
   touch acknowledged
   setpriv --pdeathsig KILL "$HELPERS/clients/s3_writers.py" rivals >>acknowledged 3>&- &
   writers=$!
   await_more_versions
+}
+
+fail_and_replace_disk() {
   "$HELPERS/fakes/cut_disk.py" "$disk"
   is_reported_as failed
   await_more_versions
@@ -198,15 +199,42 @@ has_three_copies_of_all() {
   mount -o loop,noinit_itable "$disk.img" "$disk"
   env -u KVNODE_TOKEN "$KVCTL" disk replace "$disk" --config "$CLUSTER/node2.conf"
   eventually 60 disk_is "$name" filling
-  touch degraded
-  kill_node 3
-  start_node 3
-  await_cluster
-  rm degraded
+}
+
+finish_refill_and_writers() {
   eventually 300 disk_is "$name" ok
   await_more_versions
   touch stop
   wait "$writers"
   recovers
   eventually 120 has_three_copies_of_all
+}
+
+# bats test_tags=slow
+@test "two S3 writers of the same keys lose no version while a disk dies and a host is killed amid the refill" {
+  start_writers
+  fail_and_replace_disk
+  touch degraded
+  kill_node 3
+  start_node 3
+  await_cluster
+  rm degraded
+  finish_refill_and_writers
+}
+
+set_move_rate() {
+  configure "$1" pace '[Limits]' "MoveRate=$2"
+  reload_and_wait "$1"
+}
+
+# bats test_tags=slow
+@test "two S3 writers of the same keys lose no version while a disk is replaced amid the drain of another" {
+  start_writers
+  set_move_rate 1 1M
+  kvctl disk remove node1/1
+  eventually 60 disk_is node1/1 draining
+  fail_and_replace_disk
+  disk_is node1/1 draining
+  set_move_rate 1 auto
+  finish_refill_and_writers
 }
