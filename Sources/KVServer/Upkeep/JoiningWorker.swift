@@ -91,7 +91,8 @@ struct JoiningWorker: Worker {
     }
     try store.pruneJoining()
     guard isWhole, !Task.isCancelled else { return notBefore = .after(Self.retryPause) }
-    countedAt = nil
+    // The time of a group's directory does not show that a long key has come or gone.
+    (countedAt, refusedChangeSeen) = (nil, nil)
     try countRefused()
     let refusedCount = record.refusedCount - before
     logger.notice(
