@@ -100,6 +100,10 @@ package struct Adoption: ~Copyable, Sendable {
       try file.setAttribute(StoreName.replacedAttribute, [])
     } else {
       try file.removeAttribute(StoreName.replacedAttribute)
+      // A power cut may have taken the reason, by which the node tells an adopted value from an outdated one.
+      if try file.attribute(StoreName.refusalAttribute, bytesMax: Store.refusalBytesMax) == nil {
+        try? file.setAttribute(StoreName.refusalAttribute, Array("unknown reason".utf8))
+      }
     }
     try file.sync()
     try put(name, in: place.directory, as: newKey)
