@@ -64,7 +64,7 @@ import Testing
     try await storeAll()
     #expect(log.keys(of: Self.group) == Set(keys))
     if areRefused {
-      try fixture.store.refuseAll(because: "a test")
+      try fixture.store.refuseValues(of: Set(keys.map(\.slot)))
     } else {
       _ = try fixture.store.leaveForCluster { _ in false }
     }

@@ -104,6 +104,28 @@ extension Layout {
     GroupChange.exampleSlots(of: group, source(of: group), target(of: group))
   }
 
+  /// The members of an earlier version that are given up. After a forced version, each that has left may be.
+  package func givenUp(since earlier: Layout) -> Set<Member> {
+    guard version >= earlier.version + Self.forcedVersions else { return earlier.lost }
+    return Set(earlier.members.map(\.member)).subtracting(members.map(\.member)).union(lost)
+  }
+
+  /// The slots that a member must not keep, although it may have their last copies: all their owners are given up.
+  package func orphanedSlots(at member: Member, since earlier: Layout) -> Set<Slot> {
+    let givenUp = givenUp(since: earlier)
+    guard !givenUp.isEmpty, !givenUp.contains(member) else { return [] }
+    // A group that has switched has its values at the new owners.
+    let changed = groups.indices.filter {
+      groups[$0].epoch != earlier.groups[$0].epoch && groups[$0].switches == earlier.groups[$0].switches
+    }
+    return Set(
+      changed.flatMap(Slot.all(inGroup:)).filter { slot in
+        let before = earlier.view(of: slot)
+        return givenUp.isSuperset(of: before.owners) && (before.hasVoter(member) || view(of: slot).hasVoter(member))
+          && !keeps(slot, at: member, since: earlier)
+      })
+  }
+
   /// Whether a member that used an earlier version may keep what it has of a slot. Otherwise it missed something, and
   /// starts with nothing: else what was deleted and forgotten meanwhile would come back.
   package func keeps(_ slot: Slot, at member: Member, since earlier: Layout) -> Bool {

@@ -21,7 +21,7 @@ extension LayoutStore {
       guard acceptor.learn(layout) else { return }
       let isFirst = before.known == nil
       if isFirst, !leaveForCluster(layout, since: before) { return }
-      let isReady = keepIfGivenUp(by: layout, since: before.known) && setAsideMissed(layout, since: before)
+      let isReady = keepLastCopies(layout, since: before.known) && setAsideMissed(layout, since: before)
       if isReady, let earlier = before.known, earlier.lists != layout.lists { saveFormerLists(upTo: earlier) }
       guard isReady, let file = write(acceptor) ?? (!isFirst && mayForget(layout) ? contents(acceptor) : nil) else {
         if isFirst { stayAlone() }
@@ -83,13 +83,19 @@ extension LayoutStore {
     }
   }
 
-  /// A disk with the only copies has come back after it was given up. Its values may be wanted, or outdated. False after an error.
-  private func keepIfGivenUp(by layout: Layout, since earlier: Layout?) -> Bool {
-    guard isFurtherDisk, let earlier, earlier.current.copies == 1, let member = earlier.member(of: ownDisk),
-      layout.version >= earlier.version + Layout.forcedVersions,
-      layout.lost.contains(member) || layout.member(of: ownDisk) != member
-    else { return true }
-    do throws(SystemError) { try store.refuseAll(because: "its disk was given up") } catch {
+  /// Leaves the values of given-up disks to the administrator, since they may be wanted, or outdated: all of them if this is such a
+  /// disk, or else those that had arrived here by a move that has ended early. False after an error.
+  private func keepLastCopies(_ layout: Layout, since earlier: Layout?) -> Bool {
+    guard let earlier, let member = earlier.member(of: ownDisk) else { return true }
+    let isGivenUp =
+      layout.version >= earlier.version + Layout.forcedVersions && layout.givenUp(since: earlier).contains(member)
+    let slots =
+      isGivenUp && isFurtherDisk && earlier.current.copies == 1
+      ? Set(layout.groups.indices.flatMap { Slot.all(inGroup: $0) }) : layout.orphanedSlots(at: member, since: earlier)
+    if slots.isEmpty { return true }
+    do throws(SystemError) { try store.refuseValues(of: slots) } catch {
+      // A full disk must still adopt the layout. What it does not vote on stays, and counts as stranded.
+      guard isGivenUp || slots.contains(where: { layout.view(of: $0).hasVoter(member) }) else { return true }
       note("cannot switch to layout \(layout.version): moving values to refused/ failed: \(error)", as: \.obstacle)
       return false
     }

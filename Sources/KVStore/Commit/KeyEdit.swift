@@ -10,6 +10,8 @@ enum KeyEdit {
   case remove
   /// It is kept in `aside/`, unless it is a tombstone.
   case moveAside
+  /// It is kept in `refused/`, unless it is a tombstone or a delete marker.
+  case refuse(from: Walk.Place)
   /// The open file gets the same bytes at another ballot, perhaps with another record of their version, if it is still the key's and has the ballot `over`.
   case setBallot(SharedFile, ValueAttribute, over: Ballot?)
   /// The open file gets the version and the fields that `change` makes of the present ones, if it is still the key's.
@@ -19,7 +21,7 @@ enum KeyEdit {
 
   var removesKey: Bool {
     switch self {
-    case .remove, .moveAside: true
+    case .remove, .moveAside, .refuse: true
     case .replace, .setBallot, .setFields, .noteMark: false
     }
   }
@@ -52,6 +54,9 @@ extension Store {
       // A file that cannot be read is kept too.
       change.oldSize = try? size(of: name, in: place.directory, shard: place.path.shardNumber)
       try moveAside(key, from: place, for: reason)
+    case .refuse(let source):
+      change.oldSize = try? size(of: name, in: place.directory, shard: place.path.shardNumber)
+      try moveToRefused(key, name, from: source)
     case .setBallot(let shared, let attribute, let before):
       // A check may have put a mark in its place, which has the same ballot.
       guard try place.directory.status(of: name)?.inode == shared.file.status().inode,

@@ -28,30 +28,6 @@ extension Store {
     return hasMoved
   }
 
-  /// Moves all values to `refused/`, durably, for the administrator to decide about. Deletions are dropped.
-  package func refuseAll(because reason: String) throws(SystemError) {
-    for group in ValuePath.shards.indices where try hasFiles(dataDirectory.values, group) {
-      keyLog?.discard(group)
-      let refused = try dataDirectory.root.makeDurably(StoreName.refused)
-      _ = try refused.makeDurably(ValuePath.shards[group])
-      var walk = try Walk(values: dataDirectory.values, shard: ValuePath.shards[group])
-      while let entry = walk.next() {
-        guard case .value(let key, let place, let name) = entry else { continue }
-        if let file = try? place.directory.openFile(name) {
-          if let attribute = try? ValueAttribute.read(file, of: key),
-            attribute.isDeletion || attribute.versionRecord?.isMarker == true
-          {
-            _ = try place.directory.removeFile(name)
-            continue
-          }
-          try? file.setAttribute(StoreName.refusalAttribute, Array(reason.utf8))
-        }
-        _ = try move(key, name, from: place, to: refused)
-      }
-    }
-    try settle(StoreName.refused)
-  }
-
   /// Undoes that, as long as the host has not come to belong to a cluster.
   package func returnFromJoining() throws(SystemError) {
     guard let joining = try dataDirectory.root.directory(StoreName.joining) else { return }
@@ -64,7 +40,7 @@ extension Store {
     try pruneJoining()
   }
 
-  private func hasFiles(_ base: borrowing Directory, _ group: Int) throws(SystemError) -> Bool {
+  func hasFiles(_ base: borrowing Directory, _ group: Int) throws(SystemError) -> Bool {
     guard let directory = try base.directory(ValuePath.shards[group]) else { return false }
     return try !directory.isEmpty()
   }
@@ -90,7 +66,7 @@ extension Store {
 
   /// Moves a value to where its key belongs below another directory, and returns that place. The group's directory in `target` must be
   /// durable. If the name is taken, the value goes to `aside/`.
-  private func move(
+  func move(
     _ key: Key, _ name: String, from place: Walk.Place, to target: borrowing Directory
   ) throws(SystemError) -> Directory {
     let path = ValuePath(key: key, slot: key.slot)
@@ -116,8 +92,8 @@ extension Store {
   }
 
   /// Makes durable what was moved, also by an earlier call that has failed, and forgets what was known of the groups.
-  private func settle(_ name: String = StoreName.joining) throws(SystemError) {
-    let groups = try groups(in: name)
+  private func settle() throws(SystemError) {
+    let groups = try groups(in: StoreName.joining)
     guard !groups.isEmpty else { return }
     // Keys may have been logged while their files were moved.
     for group in groups { keyLog?.discard(group) }

@@ -105,7 +105,7 @@ extension Store {
         guard slot.group == group, isMissed(slot), try place.directory.status(of: name) != nil else { continue }
         // Not earlier: a full disk has no room for the directory, and must still adopt the layout that frees it.
         if count == 0 { _ = try dataDirectory.root.makeDurably(StoreName.aside) }
-        try setAside(outdated: key)
+        try change(outdated: key, by: .moveAside)
         if ValuePath(key: key, slot: slot).directories.count > 1 { try place.directory.sync() }
         count += 1
       case .stray: continue
@@ -119,10 +119,10 @@ extension Store {
     return count
   }
 
-  private func setAside(outdated key: Key) throws(SystemError) {
+  func change(outdated key: Key, by edit: KeyEdit) throws(SystemError) {
     do throws(StoreError) {
       guard let place = try openPlace(of: key) else { throw .failed(.absent(call: "openat")) }
-      _ = try change(key, in: place, for: .outdated) { .moveAside }
+      _ = try change(key, in: place, for: .outdated) { edit }
     } catch {
       guard case .failed(let error) = error else { preconditionFailure("this change has no fence and takes no lock") }
       throw error

@@ -18,6 +18,9 @@ extension Maintenance {
       try await check.expectSafe("the setting aside of a group") {
         _ = try store.setAside(group: key.slot.group) { _ in true }
       }
+      try await put(key, in: store)
+      // A power cut amid it may take a file's reason, which `Adoption.retry` makes up for.
+      try await check.expectDurable("the refusal of a slot") { try store.refuseValues(of: [key.slot]) }
     }
   }
 

@@ -1,5 +1,7 @@
 import KVCore
+import KVLinux
 import KVServer
+import KVStore
 import SimulationSupport
 
 extension Story {
@@ -11,6 +13,7 @@ extension Story {
     },
     Story("added-to-blocked-drain", with: [.oneCopy, .disks]) { try await $0.addDiskToBlockedDrain() },
     Story("lost-amid-one-copy-move", with: [.oneCopy, .disks]) { try await $0.loseDiskOfGoal() },
+    Story("lost-at-both-ends", with: [.oneCopy, .disks]) { try await $0.loseSourceAndTarget() },
   ]
 }
 
@@ -73,5 +76,37 @@ extension NodeWorld {
     guard try hosts[2].storedFiles().isEmpty else { throw Violation("a change ends before its sweep") }
     try await followStatus()
     for key in Set(keys).subtracting(lost.map { "\($0.key)" }) { try await ask("GET", key) }
+  }
+
+  /// A dead target holds up a group, of which another target has got its values. Then their source dies too.
+  fileprivate func loseSourceAndTarget() async throws {
+    let keys = try await storeKeys(count: 200, value: 1)
+    try await killDisks(with: hosts[1].storedFiles().filter(hosts[1].bay.disks[0].holds).prefix(1))
+    await administrator.remove(hosts[2])
+    await pause(30)
+    let leaving = Set(try hosts[2].storedFiles().map(\.key))
+    let arrived = try hosts[...1].flatMap { try $0.storedFiles() }.filter {
+      leaving.contains($0.key) && keys.contains("\($0.key)")
+    }
+    try reach("values have arrived", if: !arrived.isEmpty)
+    for disk in hosts[2].bay.disks { _ = hosts[2].bay.pull(disk) }
+    try await reach("they are given up") {
+      await hosts[0].refusal(of: .layout(.force, lost: ["node2/1", "node3/1", "node3/2"])) == nil
+    }
+    try await followAdvice(apartFrom: .notAdopted)
+    guard await comesTrue(withinSeconds: 60, { await reportsProblem(.notAdopted) }) else {
+      throw Violation("last copies are set aside unreported")
+    }
+    for file in arrived {
+      let store = try required(hosts.flatMap(\.storePaths).first { file.path.hasPrefix("\($0)/") })
+      // As after a power cut amid the refusal.
+      try? File(path: file.path.replacing("/values/", with: "/refused/")).removeAttribute(StoreName.refusalAttribute)
+      _ = try Adoption(dataDirectory: store).retry(file.key, as: file.key, replacing: false)
+    }
+    try await followStatus()
+    guard try Set(memberFiles().map(\.key)).isSuperset(of: arrived.map(\.key)) else {
+      throw Violation("an adopted value is not stored")
+    }
+    try await checkAndDelete(memberFiles().map { "\($0.key)" }.filter(keys.contains), value: 1)
   }
 }
