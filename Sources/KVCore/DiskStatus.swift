@@ -11,6 +11,14 @@ package struct DiskStatus: Equatable, Sendable {
     package var serves: Bool { [.ok, .filling, .draining, .slow, .full].contains(self) }
 
     package var words: String { self == .givenUp ? "given up" : rawValue }
+
+    /// The state of a disk with these problems. A slow disk counts as settled, so that must not hide that values are yet to move.
+    package func considering(_ problems: [Problem.Code]) -> State {
+      guard serves else { return self }
+      if problems.contains(.diskFailed) { return .failed }
+      if problems.contains(.diskFull) { return .full }
+      return self == .ok && problems.contains(.slowDisk) ? .slow : self
+    }
   }
 
   /// 0 for the data directory.

@@ -66,10 +66,7 @@ extension DiskStatus {
     (values, bytes, freeBytes, totalBytes) = (status.values, status.bytes, status.freeBytes, status.totalBytes)
     syncMicroseconds = store.syncs.usualMicroseconds
     errorCount += store.damagedCount
-    guard state.serves else { return }
-    if problems.contains(where: { $0.code == .slowDisk }) { state = .slow }
-    if problems.contains(where: { $0.code == .diskFull }) { state = .full }
-    if problems.contains(where: { $0.code == .diskFailed }) { state = .failed }
+    state = state.considering(problems.map(\.code))
   }
 }
 
