@@ -40,7 +40,12 @@ extension NodeWorld {
     for isChecked in [false, true] {
       try spoil(storyCopies()[0], wholly: false)
       try reach("the copy cannot be read", if: storyCopies()[0].content == nil)
+      let inode = try File.status(ofPath: storyCopies()[0].path)?.inode
       if isChecked { await check(host) } else { try await workload.read(Self.storyKey, at: host.index) }
+      // The node would find it later, but only for a limited number of keys.
+      if isChecked, try File.status(ofPath: storyCopies()[0].path)?.inode == inode {
+        throw Violation("a copy stays damaged after the check")
+      }
       _ = try await awaitRest()
     }
   }
