@@ -192,6 +192,11 @@ final class ValueService: Sendable {
     case .refused(let failure): throw .refused(failure)
     case .behind(let name):
       await peerRequests.catchUp(with: name, cluster)
+      // A failed disk stays behind until it is taken out of service. The sender asks the next owner.
+      if isCurrent(cluster), cluster.topology.layout?.hasCopies == true, peerRequests.layouts.failsToFollow {
+        let reason = "\(cluster.configuration.nodeName) cannot record the new layout"
+        throw .refused(Failure(.unavailable, "\(request.subject): \(reason)"))
+      }
       throw .staleLayout(about: request.subject)
     }
   }

@@ -8,6 +8,7 @@ extension Story {
   static let ofRefills = [
     Story("last-copies-first", with: [.readme]) { try await $0.refillLastCopiesFirst() },
     Story("dead-amid-fill", with: [.disks]) { try await $0.replaceDiskThatIsBeingFilled() },
+    Story("failed-before-change", with: [.readme]) { try await $0.changeBesideFailedDisk() },
     Story("refused-amid-refill", with: [.disks], diskCount: 1) { try await $0.writeBesideReplacedAndRefusingDisk() },
     Story("read-only-copies", with: [.readme]) { try await $0.refillFromReadOnlyDisks() },
     Story("read-only-beside-replaced", with: [.disks]) { try await $0.keepReadOnlySourceDuringRefill() },
@@ -42,6 +43,24 @@ extension NodeWorld {
 
   func limitMoves(bytesPerSecond: Int) {
     for host in hosts { host.take { $0.moveRate = .limited(bytesPerSecond: bytesPerSecond) } }
+  }
+
+  /// The disk is still in service, and cannot follow the layout. The times are those of the simulated clock.
+  fileprivate func changeBesideFailedDisk() async throws {
+    let keys = try await storeKeys(count: 24, value: 1)
+    network.steady()
+    let (failed, version) = (hosts[1].bay.disks[0], await client.status(of: 0)?.layout)
+    failed.defects.errorShare = 1
+    _ = try await addDisk(to: hosts[0])
+    try await reach("a change begins", pauseSeconds: 0.1) { await client.status(of: 0)?.layout != version }
+    for key in keys {
+      let start = driver.seconds
+      try await ask("PUT", key, Values.bytes(of: 1), at: 1)
+      guard driver.seconds - start < 2 else { throw Violation("a write waits for a failed disk") }
+    }
+    _ = hosts[1].bay.pull(failed)
+    try await followStatus()
+    try await checkAndDelete(keys, value: 1)
   }
 
   fileprivate func refillLastCopiesFirst() async throws {
