@@ -89,6 +89,10 @@ package final class Coordinator: Sendable {
           return Result(round)
         }
         effects = round.step(event)
+        // That owner would refuse the ACCEPT too, and the write would have to wait for the slowest of the others.
+        if effects.isEmpty, purpose.write != nil, talk.isAtFirstPrepare, talk.wasOutbid {
+          effects = round.step(.timedOut)
+        }
         continue
       }
       switch effects.removeFirst() {

@@ -19,6 +19,8 @@ struct RoundTalk {
   private var spread: SpreadWait?
   private var call = QuorumCall<News>()
   private var hasAsked = false
+  /// Whether nothing but the first PREPARE has been sent.
+  private(set) var isAtFirstPrepare = false
   /// The last ACCEPT, if it is about what was there.
   private var confirmation: RegisterRequest?
   /// What the owners are being asked to accept.
@@ -43,6 +45,7 @@ struct RoundTalk {
   ) {
     guard case .prepare = request, !hasAsked else {
       call.spareOthers()
+      isAtFirstPrepare = false
       if layout.hasMajorityInOnePlace, case .accept = request, request != spread?.request {
         spread = SpreadWait(request, key, layout, coordinator)
       }
@@ -54,7 +57,7 @@ struct RoundTalk {
       if !spared.isEmpty { ask(request, spared, Coordinator.Bytes(source: nil, content: bytes.content)) }
       return ask(request, order.first.filter { !spared.contains($0) }, bytes)
     }
-    hasAsked = true
+    (hasAsked, isAtFirstPrepare) = (true, true)
     let own = coordinator.acceptors.layouts.current.value.topology.ownMember
     let (first, others) = layout.view(of: key.slot).firstAsked(by: own, avoiding: slow)
     ask(request, first, then: others, bytes)
