@@ -7,6 +7,7 @@
 #include <openssl/x509.h>
 #include <openssl/x509v3.h>
 #include <stdint.h>
+#include <string.h>
 #include <sys/socket.h>
 
 // What OpenSSL has as macros, which Swift does not see.
@@ -39,11 +40,41 @@ static inline long ccrypto_set_server_name(SSL *session, const char *name) {
 
 static inline void ccrypto_free(void *bytes) { OPENSSL_free(bytes); }
 
+// Room for records that are to share one send(2).
+typedef struct {
+  unsigned char *bytes;
+  size_t count, capacity;
+} CCryptoRecords;
+
+// Has the session write its records there, or with NULL to its socket again. Without room it waits as for a full socket.
+static inline void ccrypto_collect_records(SSL *session, CCryptoRecords *records) {
+  // The BIO has no callback, and its application data are in use for reading.
+  BIO_set_callback_arg(SSL_get_rbio(session), (char *)records);
+}
+
+static inline int ccrypto_append_record(BIO *bio, CCryptoRecords *records, const char *bytes, int count) {
+  if ((size_t)count > records->capacity - records->count) {
+    BIO_set_retry_write(bio);
+    return -1;
+  }
+  memcpy(records->bytes + records->count, bytes, (size_t)count);
+  records->count += (size_t)count;
+  return count;
+}
+
+// Keeps the session from writing, so that no record overtakes collected ones.
+static inline void ccrypto_hold_records(SSL *session) {
+  static CCryptoRecords without_room;
+  ccrypto_collect_records(session, &without_room);
+}
+
 // OpenSSL's way to a socket, but for the signal that write(2) sends where the other side has gone.
 static inline int ccrypto_socket_write(BIO *bio, const char *bytes, int count) {
   int socket = -1;
   BIO_get_fd(bio, &socket);
   BIO_clear_retry_flags(bio);
+  CCryptoRecords *records = (CCryptoRecords *)BIO_get_callback_arg(bio);
+  if (records) return ccrypto_append_record(bio, records, bytes, count);
   int sent = (int)send(socket, bytes, (size_t)count, MSG_NOSIGNAL);
   if (sent < 0 && BIO_sock_should_retry(sent)) BIO_set_retry_write(bio);
   return sent;

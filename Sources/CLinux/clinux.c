@@ -7,6 +7,7 @@
 #include <linux/fsmap.h>
 #include <linux/magic.h>
 #include <linux/openat2.h>
+#include <linux/sock_diag.h>
 #include <malloc.h>
 #include <sched.h>
 #include <signal.h>
@@ -263,3 +264,12 @@ int clinux_processor_count(void) {
 }
 
 void clinux_trim_heap(void) { malloc_trim(0); }
+
+long clinux_send_room(int socket) {
+  uint32_t info[SK_MEMINFO_VARS] = {0};
+  socklen_t size = sizeof info;
+  if (getsockopt(socket, SOL_SOCKET, SO_MEMINFO, info, &size) < 0) return 0;
+  // TCP counts in the first of them, other sockets in the second.
+  uint32_t queued = info[SK_MEMINFO_WMEM_QUEUED], allocated = info[SK_MEMINFO_WMEM_ALLOC];
+  return (long)info[SK_MEMINFO_SNDBUF] - (long)(queued > allocated ? queued : allocated);
+}

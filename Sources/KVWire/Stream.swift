@@ -141,10 +141,14 @@ import KVLinux
   package func sendNow(_ head: [UInt8], _ body: RawSpan) throws(StreamError) -> TransferResult {
     if let encryption {
       let sent = head.isEmpty ? .moved(0) : try sendNow(head[...])
-      guard sent == .moved(head.count), body.byteCount > 0, case .moved(let count) = try encryption.sendNow(body) else {
-        return sent
+      guard sent == .moved(head.count) else { return sent }
+      var offset = 0
+      while offset < body.byteCount,
+        case .moved(let count) = try encryption.sendNow(body.extracting(droppingFirst: offset))
+      {
+        offset += count
       }
-      return .moved(head.count + count)
+      return .moved(head.count + offset)
     }
     do throws(SystemError) {
       return try head.withBytes { head throws(SystemError) in try socket.send(head, body) }

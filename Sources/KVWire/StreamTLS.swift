@@ -109,9 +109,6 @@ extension Stream {
 }
 
 extension TLSSession {
-  /// How much of a file is encrypted at a time: what the kernel does not take of it is read once more.
-  private static let pieceBytes = 128 << 10
-
   func sendNow(_ bytes: RawSpan) throws(StreamError) -> TransferResult {
     do throws(TLSError) { return try send(bytes) } catch { throw StreamError(error) }
   }
@@ -122,7 +119,7 @@ extension TLSSession {
     try ThreadBuffer.withBytes { bytes throws(StreamError) in
       let count: Int
       do throws(SystemError) {
-        count = try file.read(into: &bytes, at: offset, bytesMax: min(bytesMax, Self.pieceBytes))
+        count = try file.read(into: &bytes, at: offset, bytesMax: min(bytesMax, sendableBytes))
       } catch {
         throw .failed(error)
       }

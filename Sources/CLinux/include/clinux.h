@@ -32,6 +32,8 @@ int clinux_set_pipe_size(int pipe, int bytes);
 int clinux_duplicate(int descriptor);
 int clinux_set_nonblocking(int descriptor);
 ssize_t clinux_send_two(int socket, const void *head, size_t head_bytes, const void *body, size_t body_bytes);
+// About how many more bytes the socket takes now; 0 or less if it is full, or does not tell.
+long clinux_send_room(int socket);
 ssize_t clinux_splice(int from, int to, size_t bytes, int more);
 ssize_t clinux_tee(int from, int to, size_t bytes);
 // Begins to write out what the range has, and waits for the end of that if so said; 0 bytes stand for all from the offset on.

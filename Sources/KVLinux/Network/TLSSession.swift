@@ -14,7 +14,7 @@ package final class TLSSession: @unchecked Sendable {
   }
 
   /// How much of what has arrived one call takes from the socket.
-  private static let arrivedBytesMax: CInt = 128 << 10
+  private static let arrivedBytesMax: CInt = 256 << 10
 
   private let session: OpaquePointer
   /// What the session calls while it lives.
@@ -32,6 +32,9 @@ package final class TLSSession: @unchecked Sendable {
   private var hasFailed = false
   /// Whether the kernel has the keys for what is sent.
   private var isSentByKernel = false
+  private lazy var batch = TLSRecordBatch(of: session)
+  /// How many plain bytes of the batch have not been reported as sent. One is held back, so that the caller comes again.
+  private var unreportedBytes = 0
 
   /// Whether the socket takes plain bytes, which the kernel encrypts. All of them must go that way then: OpenSSL would change
   /// its keys when it writes, if the other side has asked for that, and the kernel's would stay.
@@ -141,8 +144,8 @@ package final class TLSSession: @unchecked Sendable {
     return try bytes.withUnsafeMutableBytes { buffer throws(TLSError) in
       let wanted = min(buffer.count, bytesMax)
       var received = 0
+      ERR_clear_error()
       while received < wanted {
-        ERR_clear_error()
         var count = 0
         let result = SSL_read_ex(session, buffer.baseAddress?.advanced(by: received), wanted - received, &count)
         received += count
@@ -162,16 +165,43 @@ package final class TLSSession: @unchecked Sendable {
     }
   }
 
-  /// Encrypts bytes and gives them to the kernel, as far as it takes them. Where it takes none, the same bytes must come
+  /// Encrypts bytes and gives them to the kernel, as far as it takes them. The bytes that it does not take must come
   /// again, or more that begin with them.
   package func send(_ bytes: RawSpan) throws(TLSError) -> TransferResult {
     // A change of keys that has come in part is read to its end first, and what is behind it may come along.
     begin()
     defer { if ccrypto_has_read(session, Self.arrivedBytesMax) == 1 { mayHoldMore = true } }
-    return try bytes.withUnsafeBytes { buffer throws(TLSError) in
+    guard batch.isEmpty else { return try flushBatch() }
+    guard bytes.byteCount > TLSRecordBatch.recordBytes, !isSentByKernel else { return try encrypt(bytes) }
+    let piece = bytes.extracting(first: batch.plainBytesMax)
+    var outcome = Result<TransferResult, TLSError>.success(.wouldBlock)
+    batch = TLSRecordBatch(of: session, plainBytes: piece.byteCount) {
+      do throws(TLSError) { outcome = .success(try encrypt(piece)) } catch { outcome = .failure(error) }
+    }
+    let result = try outcome.get()
+    if case .moved(let count) = result { unreportedBytes = count }
+    let flushed = try flushBatch()
+    return result == .end ? .end : flushed
+  }
+
+  /// How many bytes the next `send` takes at most.
+  package var sendableBytes: Int { batch.isEmpty ? batch.plainBytesMax : 1 }
+
+  private func flushBatch() throws(TLSError) -> TransferResult {
+    do throws(SystemError) { try batch.flush() } catch {
+      (hasFailed, mayHoldMore) = (true, true)
+      throw TLSError(error)
+    }
+    let count = batch.isEmpty ? unreportedBytes : max(unreportedBytes - 1, 0)
+    unreportedBytes -= count
+    return count > 0 ? .moved(count) : .wouldBlock
+  }
+
+  private func encrypt(_ bytes: RawSpan) throws(TLSError) -> TransferResult {
+    try bytes.withUnsafeBytes { buffer throws(TLSError) in
       var sent = 0
+      ERR_clear_error()
       while sent < buffer.count {
-        ERR_clear_error()
         var count = 0
         let result = SSL_write_ex(session, buffer.baseAddress?.advanced(by: sent), buffer.count - sent, &count)
         sent += count
@@ -201,7 +231,8 @@ package final class TLSSession: @unchecked Sendable {
 
   /// Says that nothing more will be sent (close_notify); false if that must be said again once the socket is writable.
   package func announceEnd() -> Bool {
-    guard !hasFailed else { return true }
+    // A message that was given up halfway gets no clean end.
+    guard !hasFailed, batch.isEmpty else { return true }
     ERR_clear_error()
     let result = SSL_shutdown(session)
     defer { ERR_clear_error() }
