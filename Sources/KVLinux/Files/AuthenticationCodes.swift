@@ -3,10 +3,13 @@ import KVCore
 
 /// SHA-256 (FIPS 180-4; libcrypto).
 package enum SHA256 {
+  /// Looked up once, which takes longer than a short digest. Nothing changes it, so all threads may use it.
+  private nonisolated(unsafe) static let algorithm = EVP_MD_fetch(nil, "SHA256", nil)
+
   /// The 32 bytes of the digest.
   package static func digest(_ bytes: [UInt8]) -> [UInt8] {
     var digest = [UInt8](repeating: 0, count: 32)
-    let result = EVP_Digest(bytes, bytes.count, &digest, nil, EVP_sha256(), nil)
+    let result = EVP_Digest(bytes, bytes.count, &digest, nil, algorithm, nil)
     precondition(result == 1, "libcrypto has no sha-256, or no memory")
     return digest
   }
