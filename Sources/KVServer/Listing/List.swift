@@ -39,7 +39,7 @@ struct Listing: Sendable {
     _ request: ListRequest, askingEachFor share: ListRequest, _ cluster: Cluster
   ) async throws(ExchangeError) -> ListPage {
     if let layout = cluster.topology.layout, layout.hasCopies, !request.isStranded, !request.isOwnOnly {
-      return try await ReplicatedListing(listing: self, cluster: cluster, layout: layout).page(
+      return try await ReplicatedListing(listing: self, cluster: cluster, layout: layout, slot: request.slot).page(
         request, askingEachFor: share)
     }
     var gathering = ListGathering(limit: request.limit)
@@ -67,7 +67,11 @@ struct Listing: Sendable {
     let others =
       cluster.topology.isAlone
       ? [] : cluster.topology.otherStores.filter { !request.isOwnOnly || $0.host == cluster.topology.hostName }
-    return await ([nil] + others.map { $0 }).concurrentMap(on: network) { peer in
+    var asked: [Peer?] = [nil] + others
+    if let slot = request.slot, cluster.topology.layout != nil, let owner = cluster.topology.owner(of: slot) {
+      asked.removeAll { $0?.name ?? cluster.configuration.nodeName != owner.name }
+    }
+    return await asked.concurrentMap(on: network) { peer in
       let part = await Result(of: { () async throws(ExchangeError) in
         guard let peer else {
           return request.isOwnOnly ? try await ownPage(request, cluster) : try await self.part(request, cluster)

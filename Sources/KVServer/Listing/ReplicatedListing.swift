@@ -20,7 +20,18 @@ struct ReplicatedListing: Sendable {
 
   let listing: Listing
   let cluster: Cluster
+  private let view: View?
+  /// The disks that may own a key of the listing.
+  private let owners: [LayoutMember]
   let layout: Layout
+
+  /// With a `slot`, all keys of the listing lie there.
+  init(listing: Listing, cluster: Cluster, layout: Layout, slot: Slot?) {
+    let view = slot.map(layout.view)
+    let members = Set(view?.voters ?? layout.lists.flatMap { $0.members.filter(\.storesValues).map(\.member) })
+    (self.listing, self.cluster, self.layout, self.view) = (listing, cluster, layout, view)
+    owners = layout.members.filter { members.contains($0.member) }
+  }
 
   /// The page that is asked for.
   func page(_ request: ListRequest, askingEachFor share: ListRequest) async throws(ExchangeError) -> ListPage {
@@ -57,7 +68,7 @@ struct ReplicatedListing: Sendable {
 
   /// The hosts whose disks count, each once.
   private var hosts: Set<String> {
-    Set(layout.members.filter { !layout.lost.contains($0.member) }.map(\.name))
+    Set(owners.filter { !layout.lost.contains($0.member) }.map(\.name))
   }
 
   /// What they answer, by name. Slow hosts are asked only if another one fails, or takes its time.
@@ -126,7 +137,7 @@ struct ReplicatedListing: Sendable {
   }
 
   private func missing(_ parts: [String: Part]) -> Set<Member> {
-    Set(layout.members.map(\.member)).subtracting(pages(parts).keys)
+    Set(owners.map(\.member)).subtracting(pages(parts).keys)
   }
 
   private func missingNames(_ parts: [String: Part]) -> [String] {
@@ -134,7 +145,11 @@ struct ReplicatedListing: Sendable {
     return Set(layout.members.filter { missing.contains($0.member) }.map(\.name)).sorted()
   }
 
-  private func isWhole(_ parts: [String: Part]) -> Bool { layout.hasMajorities(without: missing(parts)) }
+  private func isWhole(_ parts: [String: Part]) -> Bool {
+    let missing = missing(parts)
+    guard let view, !missing.isEmpty else { return layout.hasMajorities(without: missing) }
+    return view.isQuorum(view.voters.filter { !missing.contains($0) })
+  }
 
   /// What to say where too few have answered. A stale layout comes first, since a retry mends that.
   private func failure(_ parts: [String: Part]) -> ExchangeError {
