@@ -111,9 +111,6 @@ package final class Metrics: Sendable {
   /// Another node was asked how it fares.
   package func recordAnswer(of peer: String, _ answers: Bool) { state.withLock { $0.answeringPeers[peer] = answers } }
 
-  /// Whether another node gave no answer when it was last asked.
-  package func hasFailedToAnswer(_ peer: String) -> Bool { state.withLock { $0.answeringPeers[peer] == false } }
-
   /// A client encrypts a connection, and perhaps goes on with an earlier session.
   package func countHandshake(isResumed: Bool) { state.withLock { $0.handshakes[isResumed, default: 0] += 1 } }
 

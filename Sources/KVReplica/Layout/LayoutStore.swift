@@ -190,7 +190,7 @@ package final class LayoutStore: Sendable {
   }
 
   /// The hosts that gave no answer when all were asked last.
-  var silent: Set<String> { Set(state.withLock { $0.asked?.silent ?? [] }) }
+  var silent: Set<String> { watch.silentNames }
 
   /// A host that was heard of within this time is not given up.
   static let signOfLife = Duration.seconds(LayoutReport.signOfLifeSeconds)
@@ -207,6 +207,7 @@ package final class LayoutStore: Sendable {
   /// Takes note that all nodes of the list have been asked, and which gave no answer. Those that run 0.1.0 are among these.
   package func asked(_ cluster: Cluster, silent: [String], outdated: [String] = []) {
     let wish = DesiredMembers(cluster.configuration)
+    watch.silentNames = Set(silent)
     let hasChanged = state.withLock { state in
       defer { state.asked = (cluster.configuration.peers, silent, outdated) }
       state.compared = wish

@@ -60,10 +60,10 @@ struct Heartbeat: Worker {
       greeting.all.map(\.process) == last.greeting.all.map(\.process),
       known.next != nil || !greeting.isNews(after: last.greeting)
     else { return await tellAll(greeting) }
-    let well = Set(layouts.heard.lately(within: GreetingTurns.reportAgeMax).map(\.name)).subtracting(layouts.silent)
-    let metrics = peerRequests.acceptors.peers.metrics
+    let well = Set(layouts.heard.lately(within: GreetingTurns.reportAgeMax).map(\.name))
+    let health = peerRequests.acceptors.peers.health
     let (due, spared) = turns.next(of: cluster.topology.otherStoringPeers) {
-      well.contains($0.name) && !metrics.hasFailedToAnswer($0.name)
+      well.contains($0.name) && health.state(of: $0) < .failing
     }
     if spared.isEmpty { return await tellAll(greeting) }
     note(await tell(due, orAlso: spared, cluster), to: greeting, cluster)

@@ -47,15 +47,17 @@ struct SpeedWatch: Worker {
       // This host then leaves its rounds to the same owner as the others do, which it would otherwise outbid.
       state.names = names.union(isOwnSlow ? [cluster.configuration.nodeName] : []).union(
         state.ownDisks.filter { $1.isSlow(at: now) }.keys)
+      state.names.formUnion(cluster.topology.layout?.diskNames(ofHostsAmong: state.names) ?? [])
       state.trends = state.trends.filter { $0.value.isRecent(at: now) }
-      state.nextOffers = state.nextOffers.filter { names.contains($0.key) }
+      state.nextOffers = state.nextOffers.filter { [slow = state.names] in slow.contains($0.key) }
       return (before, names)
     }
     for name in names.symmetricDifference(before).sorted() where answering.contains(name) {
       let news = names.contains(name) ? "is much slower than the other hosts, and is asked last" : "is no longer slow"
       acceptors.layouts.logger.info("\(name) \(news)", metadata: ["peer": "\(name)"])
     }
-    for peer in names.sorted().compactMap(cluster.topology.peer(named:)) {
+    let told = names.union(cluster.topology.layout?.diskNames(ofHostsAmong: names) ?? [])
+    for peer in told.sorted().compactMap(cluster.topology.peer(named:)) {
       _ = acceptors.peers.backgroundTasks.take(about: nil) { [self] in await tell(peer, cluster) }
     }
   }
@@ -74,5 +76,14 @@ struct SpeedWatch: Worker {
     case .answer, .silence: return
     }
     slow.state.withLock { [count] in $0.trends[peer.name, default: BacklogTrend()].take(count, at: .now) }
+  }
+}
+
+extension Layout {
+  /// The disks that are slow because their host is. If a data directory has values, its name may stand for that disk alone.
+  fileprivate func diskNames(ofHostsAmong names: Set<String>) -> [String] {
+    if names.isEmpty { return [] }
+    let hosts = Set(members.filter { !$0.storesValues && names.contains($0.name) }.map(\.name))
+    return members.filter { hosts.contains($0.host) }.map(\.name)
   }
 }

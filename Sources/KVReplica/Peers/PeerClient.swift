@@ -61,8 +61,10 @@ package final class PeerClient: Sendable {
       ownName: name, beside: self)
   }
 
+  package var health: PeerHealth { PeerHealth(watch: watch, slow: slow, ownName: ownName) }
+
   /// Whether it is a disk of this host.
-  func isLocal(_ peer: Peer) -> Bool { peer.host == MemberName.host(of: ownName()) }
+  package func isLocal(_ peer: Peer) -> Bool { peer.host == MemberName.host(of: ownName()) }
 
   /// Forgets everything, because the peer list has changed.
   package func clear() {

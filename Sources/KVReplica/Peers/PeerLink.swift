@@ -128,6 +128,7 @@ package struct PeerLink: Sendable {
 
   /// Counts what the node made of a request.
   package func count(_ failure: PeerFailure) {
+    if !failure.isAnswer { peers.watch.failed(peer) }
     if isLook {
       peers.metrics.recordAnswer(of: peer.name, failure.isAnswer)
     } else {

@@ -24,7 +24,14 @@ package final class PeerWatch: Sendable {
     var outages: [PeerAddress: (since: Instant, reason: String)] = [:]
     /// By each host's last greeting.
     var levels: [PeerAddress: ProtocolLevel] = [:]
+    /// When a request has had no answer, if there has been none since.
+    var failures: [Disk: Instant] = [:]
+    /// The hosts and disks that were missing in the last round of greetings.
+    var silentNames: Set<String> = []
   }
+
+  /// For how long one failure counts. A peer that is asked last may get no request that could clear it.
+  private static let failureMemory = Duration.seconds(5)
 
   private let state = Mutex(State())
   private let logger: Logger
@@ -69,6 +76,23 @@ package final class PeerWatch: Sendable {
     }
   }
 
+  /// Nil if nothing speaks against the peer.
+  func fault(of peer: Peer) -> PeerHealth.State? {
+    state.withLock { state in
+      if state.silentNames.contains(peer.name) { return .silent }
+      let failedAt = state.failures[Disk(peer)] ?? state.failures[Disk(hostOf: peer)]
+      return failedAt.flatMap { Instant.now.since($0) < Self.failureMemory ? .failing : nil }
+    }
+  }
+
+  var silentNames: Set<String> {
+    get { state.withLock { $0.silentNames } }
+    set { state.withLock { $0.silentNames = newValue } }
+  }
+
+  /// A request has had no answer.
+  func failed(_ peer: Peer) { state.withLock { $0.failures[Disk(peer)] = .now } }
+
   /// Whether the node has kept several requests waiting, and has not reacted since.
   func isSuspect(_ peer: Peer) -> Bool { state.withLock { $0.suspicions[Disk(peer)]?.standing != nil } }
 
@@ -79,6 +103,7 @@ package final class PeerWatch: Sendable {
   func reacted(_ peer: Peer) {
     let change = state.withLock { state in
       state.heardAt[peer.address] = .now
+      if !state.failures.isEmpty { state.failures[Disk(peer)] = nil }
       return state.suspicions[Disk(peer)]?.reacted()
     }
     guard case .cleared = change else { return }
@@ -121,5 +146,5 @@ package final class PeerWatch: Sendable {
   }
 
   /// Forgets how the nodes have fared, because the peer list has changed.
-  package func clear() { state.withLock { $0 = State(levels: $0.levels) } }
+  package func clear() { state.withLock { $0 = State(levels: $0.levels, silentNames: $0.silentNames) } }
 }

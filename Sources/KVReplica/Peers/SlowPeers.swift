@@ -75,7 +75,7 @@ package final class SlowPeers: Sendable {
     }
   }
 
-  package func isSlow(_ name: String) -> Bool { state.withLock { $0.names.contains(name) } }
+  func isSlow(_ name: String) -> Bool { state.withLock { $0.names.contains(name) } }
 
   func beginAccept(at member: Member) { state.withLock { $0.unanswered.begin(at: member) } }
 
@@ -89,13 +89,9 @@ package final class SlowPeers: Sendable {
     return names.isEmpty ? [] : layout.members.filter { names.contains($0.name) }.map(\.member)
   }
 
-  /// The same peers with the slow ones last. Now and then the first keeps its place, to show whether it has recovered.
-  package func slowLast(_ peers: [Peer], for measure: SpeedMeasure) -> [Peer] {
-    state.withLock { state in
-      guard !state.names.isEmpty, let first = peers.first, !state.speeds.takeTrial(measure, of: first.name, at: .now)
-      else { return peers }
-      return peers.filter { !state.names.contains($0.name) } + peers.filter { state.names.contains($0.name) }
-    }
+  /// Whether the next such request to a slow peer is to be made as if it were healthy.
+  func takeTrial(_ measure: SpeedMeasure, of peer: Peer) -> Bool {
+    state.withLock { $0.speeds.takeTrial(measure, of: peer.name, at: .now) }
   }
 
   /// How long a host is waited for once a majority is done, which took so long.

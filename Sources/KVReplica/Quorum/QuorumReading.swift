@@ -11,7 +11,8 @@ extension Coordinator {
     let view = layout.view(of: key.slot)
     var reading = Reading(view)
     let own = cluster.topology.ownMember
-    let (asked, others) = view.firstAsked(by: own, avoiding: acceptors.peers.slow.members(of: layout))
+    let (asked, others) = view.firstAsked(
+      by: own, avoiding: acceptors.peers.health.unhealthy(among: view.voters, cluster.topology))
     // This node's own disk mostly answers without a wait, while the questions to others are on their way.
     let ownLast = asked.filter { $0 != own } + asked.filter { $0 == own }
     var call = QuorumCall<Reply>()
@@ -65,18 +66,18 @@ extension Coordinator {
 }
 
 extension View {
-  /// The owners that a coordinator asks first: its own disk and those after it, as many as make a quorum. Slow ones come last.
-  func firstAsked(by own: Member?, avoiding slow: [Member]) -> (asked: [Member], others: [Member]) {
+  /// The owners that a coordinator asks first: its own disk and those after it, as many as make a quorum. Unhealthy ones come last.
+  func firstAsked(by own: Member?, avoiding unhealthy: [Member]) -> (asked: [Member], others: [Member]) {
     let voters = voters
     guard !isMoving, let own, let index = voters.firstIndex(of: own) else { return (voters, []) }
-    let inTurn = Array(voters[index...] + voters[..<index]).putting(last: slow)
+    let inTurn = Array(voters[index...] + voters[..<index]).putting(last: unhealthy)
     return (Array(inTurn.prefix(quorumCount)), Array(inTurn.dropFirst(quorumCount)))
   }
 }
 
 extension [Member] {
   func putting(last others: [Member]) -> [Member] {
-    others.isEmpty ? self : filter { !others.contains($0) } + filter(others.contains)
+    others.isEmpty ? self : filter { !others.contains($0) } + others.filter(contains)
   }
 }
 

@@ -58,8 +58,9 @@ struct RoundTalk {
       return ask(request, order.first.filter { !spared.contains($0) }, bytes)
     }
     (hasAsked, isAtFirstPrepare) = (true, true)
-    let own = coordinator.acceptors.layouts.current.value.topology.ownMember
-    let (first, others) = layout.view(of: key.slot).firstAsked(by: own, avoiding: slow)
+    let topology = coordinator.acceptors.layouts.current.value.topology
+    let (first, others) = layout.view(of: key.slot).firstAsked(
+      by: topology.ownMember, avoiding: coordinator.acceptors.peers.health.unhealthy(among: members, topology))
     ask(request, first, then: others, bytes)
   }
 

@@ -52,12 +52,12 @@ extension ValueService {
     guard missing.isEmpty || isOwnOnly else { throw .refused(.unlisted(by: missing.sorted())) }
   }
 
-  /// The first owner of a slot that is not slow; nil if this host is an owner.
+  /// The owner of a slot to ask first; nil if this host is an owner.
   func preferredOwner(of slot: Slot, _ cluster: Cluster) -> Peer? {
     guard case .peer(let first, let others) = cluster.topology.route(slot, relayedBy: nil, about: "") else {
       return nil
     }
-    return ([first] + others).first { !relay.peers.slow.isSlow($0.name) } ?? first
+    return relay.peers.health.order([first] + others).first
   }
 
   /// Deletes keys of one slot. Their first owner is sent them in batches.

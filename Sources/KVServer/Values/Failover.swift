@@ -32,7 +32,7 @@ struct Failover: Sendable {
     let isNeeded = crawler == nil
     // An owner that is only slow is waited for when all have been asked.
     for timeout in isNeeded ? [cluster.limits.connectTimeout, cluster.limits.idleTimeout] : [RelayAttempts.stallMax] {
-      for owner in isNeeded ? owners + crawlers : owners.filter({ !peers.slow.isSlow($0.name) }) {
+      for owner in isNeeded ? owners + crawlers : owners.filter({ peers.health.state(of: $0) == .healthy }) {
         do throws(ExchangeError) {
           let connection = try await connection(to: owner, offsets, within: timeout)
           owners.removeAll { $0 == owner }
@@ -54,7 +54,7 @@ struct Failover: Sendable {
   /// Whether the rest should come from another owner, after this piece from the present one. A host that is not known to be slow
   /// gets some time first: its disk may have to seek.
   func isCrawling(_ piece: WaitMeter.Sample, _ meter: WaitMeter, at source: Peer) -> Bool {
-    isToBeHad && (meter.total >= RelayAttempts.stallMax || peers.slow.isSlow(source.name))
+    isToBeHad && (meter.total >= RelayAttempts.stallMax || peers.health.state(of: source) != .healthy)
       && peers.slow.isCrawling(piece, beside: owners)
   }
 

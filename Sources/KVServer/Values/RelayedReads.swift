@@ -32,7 +32,7 @@ extension ValueService {
     _ request: ValueRequest, at first: Peer, or others: [Peer], _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     let (reads, key) = (relayedReads, request.key)
-    let fit = others.filter { !relay.peers.metrics.hasFailedToAnswer($0.name) && !relay.peers.slow.isSlow($0.name) }
+    let fit = others.filter { relay.peers.health.state(of: $0) == .healthy }
     let owner = reads.begin(key, at: first, or: fit)
     var isStreaming = false
     defer { if !isStreaming { reads.end(key, at: owner) } }

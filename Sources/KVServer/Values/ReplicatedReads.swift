@@ -81,7 +81,7 @@ extension ReplicatedValues {
   func ask(
     _ owners: [Peer], _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer? {
-    let owners = relay.peers.slow.slowLast(owners, for: request.speedMeasure)
+    let owners = relay.peers.health.order(owners, tryingFor: request.speedMeasure)
     guard let first = owners.first else { return nil }
     return try await relay.serve(request, at: first, or: Array(owners.dropFirst()), cluster, &body)
   }
@@ -125,9 +125,9 @@ extension ReplicatedValues {
   /// The words and `node2, node3` in brackets, or nothing if all owners of the key seem to be up. A host that is off has failed a
   /// request; one that hangs has stopped reporting.
   func silentOwners(of request: ValueRequest, after words: String = "") -> String {
-    let names = otherOwners(of: request, current.value).map(\.name).filter {
-      relay.peers.metrics.hasFailedToAnswer($0) || !writes.layouts.heard.hasReportedLately($0)
-    }
+    let names = otherOwners(of: request, current.value).filter {
+      relay.peers.health.state(of: $0) >= .failing || !writes.layouts.heard.hasReportedLately($0.name)
+    }.map(\.name)
     return names.isEmpty ? "" : " (\(words)\(names.sorted().joined(separator: ", ")))"
   }
 }

@@ -37,7 +37,7 @@ final class UploadCopies: Sendable {
     (self.push, self.request, self.isEnough) = (push, request, isEnough)
     for peer in push.owners {
       let others = push.owners.filter {
-        $0 != peer && !push.peers.slow.isSlow($0.name) && !push.peers.metrics.hasFailedToAnswer($0.name)
+        $0 != peer && push.peers.health.state(of: $0) == .healthy
       }
       guard let offer = push.peers.slow.offer(to: peer, isNeeded: !isEnough(Set(others))) else {
         note(peer, isMade: false)

@@ -62,7 +62,8 @@ struct UploadFanout: Sendable {
         let sink = Fan.Sink(stream, pipes: pipes, meter: meter, holdMax: offer.holdMax)
         // A slow one is waited for last, so only the time that it alone costs is held against it.
         receivers.insert(
-          Receiver(offer: offer, meter: meter, sink: sink), at: peers.slow.isSlow(offer.peer.name) ? receivers.count : 0
+          Receiver(offer: offer, meter: meter, sink: sink),
+          at: peers.health.state(of: offer.peer) == .healthy ? 0 : receivers.count
         )
       case .full: fullCount += 1
       case .absent: continue

@@ -178,14 +178,13 @@ final class ValueService: Sendable {
       case .shared(let received): return .done(try await shared.finishPut(request, received, telling: body))
       }
     case .peer(let owner, let others):
-      let owners = relay.peers.slow.slowLast([owner] + others, for: request.speedMeasure)
+      let owners = relay.peers.health.order([owner] + others, tryingFor: request.speedMeasure)
       let (first, others) = (owners[0], Array(owners.dropFirst()))
-      if request.operation.isRead, cluster.configuration.hasCache, !request.options.isInternal,
-        first.host != cluster.topology.hostName
-      {
+      let isRemote = first.host != cluster.topology.hostName
+      if isRemote, request.operation.isRead, cluster.configuration.hasCache, !request.options.isInternal {
         return .done(try await cached.read(request, of: owners, cluster, &body))
       }
-      if request.operation == .get, !others.isEmpty {
+      if isRemote, request.operation == .get, !others.isEmpty {
         return .done(try await relaySpreading(request, at: first, or: others, cluster, &body))
       }
       return .done(try await relay.serve(request, at: first, or: others, cluster, &body))
