@@ -9,6 +9,7 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import NoReturn
 
 BENCH = Path(__file__).resolve().parent
 KIB, MIB = 1 << 10, 1 << 20
@@ -17,6 +18,7 @@ ACCESS_KEY, SECRET_KEY = "GK" + "b0" * 12, "c1" * 32
 # A further address of the private loopback: the hosts of a MinIO cluster refuse 127.0.0.0/8 in a container.
 EXTRA_ADDRESS = "192.0.2.1"
 CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000
+DISK_SIZE = "8G"
 
 Table = list[list[str]]
 
@@ -56,17 +58,22 @@ class Outcome:
 
 
 class Client:
-    """The program in s3-load/."""
+    """The program in s3-load/. With an authority, it uses TLS."""
 
-    def __init__(self, workspace: Workspace) -> None:
-        self.program = workspace.compile("s3-load", *BENCH.glob("s3-load/*.c"), "-pthread", "-lcrypto")
+    def __init__(self, workspace: Workspace, authority: Path | None = None) -> None:
+        self.program = workspace.compile("s3-load", *BENCH.glob("s3-load/*.c"), "-pthread", "-lssl", "-lcrypto")
         os.environ.update(AWS_ACCESS_KEY_ID=ACCESS_KEY, AWS_SECRET_ACCESS_KEY=SECRET_KEY)
+        if authority:
+            os.environ["S3_LOAD_AUTHORITY"] = str(authority)
 
     def command(self, job: Job, endpoints: Sequence[str], seconds: float = 0) -> list[str]:
         return [str(word) for word in (self.program, job.operation, job.prefix, job.size, job.keys, job.clients, seconds, *endpoints)]
 
-    def run(self, job: Job, endpoints: Sequence[str], seconds: float = 0) -> Outcome:
-        done = subprocess.run(self.command(job, endpoints, seconds), capture_output=True, text=True, errors="replace", check=False)
+    def run(self, job: Job, endpoints: Sequence[str], seconds: float = 0, times: Path | None = None) -> Outcome:
+        """The file `times` gets a line for each success, with the seconds since the start."""
+        environment = os.environ | ({"S3_LOAD_TIMES": str(times)} if times else {})
+        done = subprocess.run(
+            self.command(job, endpoints, seconds), capture_output=True, text=True, errors="replace", check=False, env=environment)
         if not done.stdout:
             sys.exit(f"{job.name}: the client ended with status {done.returncode}: {done.stderr}")
         succeeded, failed, duration = done.stdout.split()
@@ -105,6 +112,30 @@ def isolated_workspace(disk: Path | None) -> Iterator[Workspace]:
             run("mount", "-t", "tmpfs", "-o", "size=75%", "tmpfs", data)
             cleanup.callback(run, "umount", "--lazy", data)
         yield Workspace(Path(files), Path(data).resolve())
+
+
+@contextlib.contextmanager
+def mounted_disks(directory: Path, count: int) -> Iterator[list[Path]]:
+    """Yields fresh file systems in a directory: each a tmpfs if the directory is in memory, or else ext4 in a sparse file."""
+    points = [directory / f"disk{number}" for number in range(count)]
+    with contextlib.ExitStack() as cleanup:
+        for point in points:
+            point.mkdir(parents=True, exist_ok=True)
+            if run("stat", "--file-system", "--format=%T", point).strip() == "tmpfs":
+                run("mount", "-t", "tmpfs", "-o", f"size={DISK_SIZE}", "tmpfs", point)
+            else:
+                with tempfile.NamedTemporaryFile(dir=directory) as image:
+                    # Lazy initialization would write during the measurement.
+                    run("mkfs.ext4", "-q", "-F", "-m", "0", "-E", "lazy_itable_init=0", image.name, DISK_SIZE)
+                    run("mount", "-o", "loop", image.name, point)
+            cleanup.callback(run, "umount", "--lazy", point)
+        yield points
+
+
+def refuse(reason: str) -> NoReturn:
+    """Ends with argparse's status for bad options, but without its lines of usage."""
+    print(f"{Path(sys.argv[0]).name}: {reason}", file=sys.stderr)
+    sys.exit(2)
 
 
 def show_table(title: str, name: str, table: Table, results: Path | None) -> None:

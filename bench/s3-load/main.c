@@ -1,7 +1,9 @@
 // The client of bench/rivals and bench/requests: a thread and a connection for each client, cheap enough to leave the processors
 // to the stores. The access key is in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+// If S3_LOAD_AUTHORITY names a PEM file, it uses TLS and trusts that authority.
 //
 // Prints the operations that succeeded, those that failed, and the seconds until the last one ended.
+// If S3_LOAD_TIMES names a file, it writes a line there for each success, with the seconds since the start.
 #define _GNU_SOURCE
 #include <ctype.h>
 #include <err.h>
@@ -31,7 +33,8 @@ static struct {
   const struct operation *operation;
   const char *prefix;
   size_t bytes, keys;
-  double deadline;
+  double start, deadline;
+  FILE *times;
 } job;
 static atomic_size_t started, succeeded, failed;
 static _Atomic uint64_t next_serial;
@@ -131,6 +134,7 @@ static bool put_multipart(struct connection *connection, const char *path) {
 static const struct operation OPERATIONS[] = {
     {"bucket", make_bucket, .covers_keys = true},
     {"put", put, .is_timed = true, .covers_keys = true},
+    {"put-timed", put, .is_timed = true},
     {"put-signed", put_signed, .is_timed = true, .covers_keys = true},
     {"put-multipart", put_multipart, .is_timed = true, .covers_keys = true},
     {"get", get, .is_timed = true},
@@ -163,6 +167,7 @@ static void *run_client(void *host) {
     snprintf(path, sizeof path, BUCKET "/%s%08zu", job.prefix, number % job.keys);
     if (job.operation->run(connection, path)) {
       succeeded++;
+      if (job.times) fprintf(job.times, "%.6f\n", now() - job.start);
     } else if (failed++ == 0) {
       const struct response *response = &connection->response;
       warnx("%s %s: status %d, %zu bytes: %.300s", job.operation->name, path, response->status, response->length, response->text);
@@ -183,14 +188,17 @@ int main(int count, char **arguments) {
   char **hosts = arguments + 7;
   if (job.keys == 0 || clients < 1 || clients > CLIENTS_MAX) errx(EX_USAGE, USAGE);
   prepare_noise();
+  const char *authority = getenv("S3_LOAD_AUTHORITY"), *times = getenv("S3_LOAD_TIMES");
+  if (authority) prepare_tls(authority);
+  if (times && !(job.times = fopen(times, "w"))) err(EX_CANTCREAT, "%s", times);
 
   pthread_t threads[CLIENTS_MAX];
-  double start = now();
-  job.deadline = start + atof(arguments[6]);
+  job.start = now();
+  job.deadline = job.start + atof(arguments[6]);
   for (int index = 0; index < clients; index++) {
     if (pthread_create(&threads[index], NULL, run_client, hosts[index % host_count])) errx(EX_OSERR, "cannot start a thread");
   }
   for (int index = 0; index < clients; index++) pthread_join(threads[index], NULL);
-  printf("%zu %zu %.6f\n", (size_t)succeeded, (size_t)failed, now() - start);
+  printf("%zu %zu %.6f\n", (size_t)succeeded, (size_t)failed, now() - job.start);
   return failed > 0;
 }

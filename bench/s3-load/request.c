@@ -3,22 +3,51 @@
 #include "request.h"
 
 #include <arpa/inet.h>
+#include <err.h>
 #include <netinet/tcp.h>
+#include <openssl/err.h>
 #include <openssl/evp.h>
 #include <openssl/rand.h>
+#include <openssl/ssl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sysexits.h>
 #include <unistd.h>
 
-enum { TIMEOUT_SECONDS = 60 };
+enum { TIMEOUT_SECONDS = 60, TLS_BUFFER_BYTES = 128 << 10 };
 
 // A consumer of a body's bytes. `more` says that the next ones follow at once.
 typedef bool sink(void *context, const void *bytes, size_t length, bool more);
 
 static unsigned char noise[PIECE_BYTES];
+static SSL_CTX *tls_context;
 
 void prepare_noise(void) { RAND_bytes(noise, sizeof noise); }
+
+void prepare_tls(const char *authority) {
+  tls_context = SSL_CTX_new(TLS_client_method());
+  if (!tls_context || !SSL_CTX_load_verify_file(tls_context, authority)) errx(EX_NOINPUT, "cannot read a certificate from %s", authority);
+  SSL_CTX_set_verify(tls_context, SSL_VERIFY_PEER, NULL);
+  SSL_CTX_set_read_ahead(tls_context, 1);
+  SSL_CTX_set_default_read_buffer_len(tls_context, TLS_BUFFER_BYTES);
+  // OpenSSL writes without MSG_NOSIGNAL.
+  signal(SIGPIPE, SIG_IGN);
+}
+
+static bool start_tls(struct connection *connection, const char *address) {
+  // Without the buffer, each record would cost a system call and a packet.
+  BIO *buffer = BIO_new(BIO_f_buffer());
+  BIO *input = BIO_new_socket(connection->socket, BIO_NOCLOSE), *output = BIO_new_socket(connection->socket, BIO_NOCLOSE);
+  SSL *tls = connection->tls = SSL_new(tls_context);
+  if (!buffer || !input || !output || !tls || BIO_set_write_buffer_size(buffer, TLS_BUFFER_BYTES) != 1) errx(EX_OSERR, "out of memory");
+  SSL_set_bio(tls, input, BIO_push(buffer, output));
+  ERR_clear_error();
+  if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(tls), address) && SSL_connect(tls) == 1) return true;
+  ERR_error_string_n(ERR_get_error(), connection->response.text, sizeof connection->response.text);
+  return false;
+}
 
 static size_t smaller(size_t one, size_t other) { return one < other ? one : other; }
 
@@ -34,16 +63,23 @@ static bool open_socket(struct connection *connection) {
   setsockopt(connection->socket, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
   setsockopt(connection->socket, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
   setsockopt(connection->socket, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
-  return connect(connection->socket, (struct sockaddr *)&address, sizeof address) == 0;
+  if (connect(connection->socket, (struct sockaddr *)&address, sizeof address) != 0) return false;
+  return !tls_context || start_tls(connection, name);
 }
 
 static void close_socket(struct connection *connection) {
+  SSL_free(connection->tls);
+  connection->tls = NULL;
   if (connection->socket >= 0) close(connection->socket);
   connection->socket = -1;
 }
 
 static bool send_bytes(void *context, const void *bytes, size_t length, bool more) {
   const struct connection *connection = context;
+  if (connection->tls) {
+    if (length > 0 && SSL_write(connection->tls, bytes, length) <= 0) return false;
+    return more || BIO_flush(SSL_get_wbio(connection->tls)) == 1;
+  }
   for (size_t sent = 0; sent < length;) {
     ssize_t count = send(connection->socket, (const char *)bytes + sent, length - sent, MSG_NOSIGNAL | (more ? MSG_MORE : 0));
     if (count <= 0) return false;
@@ -96,7 +132,9 @@ static bool receive_more(struct connection *connection) {
   connection->end -= connection->start;
   memmove(connection->buffer, connection->buffer + connection->start, connection->end);
   connection->start = 0;
-  ssize_t count = recv(connection->socket, connection->buffer + connection->end, PIECE_BYTES - connection->end, 0);
+  char *target = connection->buffer + connection->end;
+  size_t room = PIECE_BYTES - connection->end;
+  ssize_t count = connection->tls ? SSL_read(connection->tls, target, room) : recv(connection->socket, target, room, 0);
   if (count > 0) connection->end += count;
   return count > 0;
 }

@@ -1,5 +1,6 @@
 // S3 requests over a connection that is kept.
 #pragma once
+#include <openssl/types.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -33,6 +34,8 @@ struct connection {
   const char *host;
   // -1 while not connected.
   int socket;
+  // NULL in clear text.
+  SSL *tls;
   struct response response;
   // The bytes from start to end are received but not consumed.
   size_t start, end;
@@ -41,6 +44,9 @@ struct connection {
 
 // Must be called before the first request.
 void prepare_noise(void);
+
+// Makes all connections use TLS, and trust the authority in this PEM file.
+void prepare_tls(const char *authority);
 
 // Sends the request, fills connection->response and returns its status.
 int perform(struct connection *connection, struct request request);
