@@ -29,7 +29,7 @@ let package = Package(
     .systemLibrary(name: "CXXHash", pkgConfig: "libxxhash", providers: [.apt(["libxxhash-dev"])]),
     .systemLibrary(name: "CMD", pkgConfig: "libmd", providers: [.apt(["libmd-dev"])]),
     .systemLibrary(name: "CCrypto", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
-    .systemLibrary(name: "CZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
+    .systemLibrary(name: "CISAL", pkgConfig: "libisal", providers: [.apt(["libisal-dev"])]),
     .systemLibrary(name: "CZstd", pkgConfig: "libzstd", providers: [.apt(["libzstd-dev"])]),
     .systemLibrary(name: "CLMDB", pkgConfig: "lmdb", providers: [.apt(["liblmdb-dev"])]),
     .systemLibrary(name: "CExpat", pkgConfig: "expat", providers: [.apt(["libexpat1-dev"])]),
@@ -44,7 +44,7 @@ let package = Package(
     .target(
       name: "KVLinux",
       dependencies: [
-        "KVCore", "KVHTTP", "CLinux", "CXXHash", "CMD", "CCrypto", "CZlib", "CZstd", "CLMDB", "CExpat", "CSystemd",
+        "KVCore", "KVHTTP", "CLinux", "CXXHash", "CMD", "CCrypto", "CISAL", "CZstd", "CLMDB", "CExpat", "CSystemd",
         collections, heap,
       ],
       swiftSettings: strict),

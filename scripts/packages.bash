@@ -4,7 +4,7 @@
 # What building kvnode needs beside a Swift toolchain.
 # shellcheck disable=SC2034 # Used by whoever sources this file.
 readonly BUILD_PACKAGES=(
-  libexpat1-dev liblmdb-dev libmd-dev libssl-dev libsystemd-dev libxxhash-dev libzstd-dev pkg-config zlib1g-dev
+  libexpat1-dev libisal-dev liblmdb-dev libmd-dev libssl-dev libsystemd-dev libxxhash-dev libzstd-dev pkg-config
 )
 
 # What building the Debian package needs besides.

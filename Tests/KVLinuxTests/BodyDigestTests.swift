@@ -49,10 +49,10 @@ import Testing
     ] as [([UInt8], [UInt8])])
   func crc32c(bytes: [UInt8], sum: [UInt8]) {
     for split in 0...bytes.count {
-      var crc = CyclicCheck.crc32c
+      let crc = BodyDigest(.crc32c)
       Array(bytes[..<split]).withBytes { crc.update($0) }
       Array(bytes[split...]).withBytes { crc.update($0) }
-      #expect(crc.bytes == sum)
+      #expect(crc.finish() == sum)
     }
   }
 

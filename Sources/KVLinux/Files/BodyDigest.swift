@@ -1,7 +1,7 @@
 import CCrypto
+import CISAL
 import CLinux
 import CXXHash
-import CZlib
 import KVCore
 import KVHTTP
 
@@ -67,7 +67,8 @@ final class BodyDigest {
   private enum Method {
     case digest(OpaquePointer)
     case md5(OpaquePointer)
-    case zlib(UInt)
+    case crc32(UInt32)
+    case crc32c(UInt32)
     case sum(CyclicCheck)
     case xxh64(OpaquePointer)
     case xxh3(OpaquePointer)
@@ -85,8 +86,8 @@ final class BodyDigest {
       case .sha512: Self.digest(EVP_sha512())
       case .md5: Self.md5()
       case .sha: Self.digest(EVP_sha1())
-      case .crc32: .zlib(0)
-      case .crc32c: .sum(.crc32c)
+      case .crc32: .crc32(0)
+      case .crc32c: .crc32c(0)
       case .crc64nvme: .sum(.crc64nvme)
       case .xxhash64: Self.xxh64()
       case .xxhash3, .xxhash128: Self.xxh3()
@@ -138,7 +139,7 @@ final class BodyDigest {
     case .md5(let context): clinux_md5_free(context)
     case .xxh64(let state): XXH64_freeState(state)
     case .xxh3(let state): XXH3_freeState(state)
-    case .zlib, .sum: break
+    case .crc32, .crc32c, .sum: break
     }
   }
 
@@ -148,10 +149,12 @@ final class BodyDigest {
     case .digest(let context):
       bytes.withUnsafeBytes { _ = EVP_DigestUpdate(context, $0.baseAddress, $0.count) }
     case .md5(let context): bytes.withUnsafeBytes { clinux_md5_update(context, $0.baseAddress, $0.count) }
-    case .zlib(let sum):
-      // Without bytes there may be no address, for which zlib begins anew.
-      guard !bytes.isEmpty else { return }
-      method = .zlib(bytes.withUnsafeBytes { crc32_z(sum, $0.baseAddress, $0.count) })
+    case .crc32(let sum):
+      method = .crc32(bytes.withUnsafeBytes { crc32_gzip_refl(sum, $0.baseAddress, UInt64($0.count)) })
+    case .crc32c(let sum):
+      // This function leaves the inversions to its caller. It only reads the bytes.
+      method = .crc32c(
+        ~bytes.withUnsafeBytes { crc32_iscsi(UnsafeMutableRawPointer(mutating: $0.baseAddress), CInt($0.count), ~sum) })
     case .sum(var sum):
       sum.update(bytes)
       method = .sum(sum)
@@ -171,7 +174,7 @@ final class BodyDigest {
       var bytes = [UInt8](repeating: 0, count: algorithm.byteCount)
       clinux_md5_finish(context, &bytes)
       return bytes
-    case .zlib(let sum): return (0..<4).map { UInt8(truncatingIfNeeded: sum >> (24 - 8 * UInt($0))) }
+    case .crc32(let sum), .crc32c(let sum): return Self.bigEndian(UInt64(sum)).suffix(4)
     case .sum(let sum): return sum.bytes
     case .xxh64(let state): return Self.bigEndian(XXH64_digest(state))
     case .xxh3(let state):
@@ -187,20 +190,17 @@ final class BodyDigest {
   private static func bigEndian(_ word: UInt64) -> [UInt8] { BigEndian.bytes(Int64(bitPattern: word)) }
 }
 
-/// A cyclic redundancy check of 32 or 64 bits whose bits are reflected, as they mostly are, eight bytes at a step.
+/// A reflected cyclic redundancy check of 64 bits, eight bytes at a step. ISA-L 2.30 lacks this polynomial.
 package struct CyclicCheck {
-  /// CRC-32C (RFC 3720 appendix B.4).
-  package static let crc32c = CyclicCheck(polynomial: 0x82F6_3B78, bitCount: 32)
   /// CRC-64/NVME (NVM Express NVM Command Set Specification, section 5.2.1.3.4).
-  package static let crc64nvme = CyclicCheck(polynomial: 0x9A6C_9329_AC4B_C9B5, bitCount: 64)
+  package static let crc64nvme = CyclicCheck(polynomial: 0x9A6C_9329_AC4B_C9B5)
 
   /// At `256 * n + byte` stands what the byte does to the sum when n further bytes follow it.
   private let table: [UInt64]
-  private let bitCount: Int
   private var state: UInt64
 
   /// The sum of nothing yet.
-  private init(polynomial: UInt64, bitCount: Int) {
+  private init(polynomial: UInt64) {
     var table: [UInt64] = []
     for byte in UInt64(0)..<256 {
       var sum = byte
@@ -211,7 +211,7 @@ package struct CyclicCheck {
       let before = table[index - 256]
       table.append((before >> 8) ^ table[Int(before & 0xFF)])
     }
-    (self.table, self.bitCount, state) = (table, bitCount, .max >> UInt64(64 - bitCount))
+    (self.table, state) = (table, .max)
   }
 
   /// Takes further bytes in.
@@ -237,6 +237,6 @@ package struct CyclicCheck {
 
   /// The sum of all bytes so far, most significant byte first.
   package var bytes: [UInt8] {
-    stride(from: bitCount - 8, through: 0, by: -8).map { UInt8(truncatingIfNeeded: ~state >> UInt64($0)) }
+    stride(from: 56, through: 0, by: -8).map { UInt8(truncatingIfNeeded: ~state >> UInt64($0)) }
   }
 }
