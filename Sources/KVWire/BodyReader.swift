@@ -66,10 +66,12 @@ package struct BodyReader: Sendable {
 
   /// Waits until there is more of the body, by default within the stream's idle limit.
   nonisolated(nonsending) package mutating func wait(
-    in stream: inout Stream, until deadline: Instant? = nil
+    in stream: inout Stream, until deadline: Instant? = nil, by interrupter: Interrupter? = nil
   ) async throws(BodyError) {
     guard case .supplied(let supplier) = state else {
-      do throws(StreamError) { return try await stream.wait(.readable, until: deadline, urgency: .bulk) } catch {
+      do throws(StreamError) {
+        return try await stream.wait(.readable, until: deadline, urgency: .bulk, by: interrupter)
+      } catch {
         throw .stream(error)
       }
     }

@@ -1,4 +1,5 @@
 import KVCore
+import KVLinux
 import KVStore
 import KVWire
 
@@ -24,9 +25,10 @@ extension StagedValue {
 extension BodyReader {
   /// Waits until more of a body has arrived.
   package mutating func wait(
-    in stream: inout Stream, about subject: @autoclosure () -> String, within timeout: Duration? = nil
+    in stream: inout Stream, about subject: @autoclosure () -> String, within timeout: Duration? = nil,
+    by interrupter: Interrupter? = nil
   ) async throws(ExchangeError) {
-    do throws(BodyError) { try await wait(in: &stream, until: timeout.map { .after($0) }) } catch {
+    do throws(BodyError) { try await wait(in: &stream, until: timeout.map { .after($0) }, by: interrupter) } catch {
       throw ExchangeError(error, receiving: subject())
     }
   }

@@ -49,10 +49,15 @@ package final class BackgroundTasks: Sendable {
       await errand()
       self.end(about: member)
     }
-    let line = lines.first { $0.threads.isCurrent } ?? lines[0]
-    if case .enqueued = line.entry.yield(counted) { return true }
+    if spawn(counted) { return true }
     end(about: member)
     return false
+  }
+
+  /// Starts a task for a caller that limits their number itself. False if the node is stopping.
+  package func spawn(_ errand: @escaping Errand) -> Bool {
+    let line = lines.first { $0.threads.isCurrent } ?? lines[0]
+    return if case .enqueued = line.entry.yield(errand) { true } else { false }
   }
 
   /// Finds the missing answers, each by an errand that gets its index. Those that take longer stay missing, and their errands go on.

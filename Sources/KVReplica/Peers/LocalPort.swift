@@ -2,10 +2,8 @@ import KVCore
 import KVLinux
 import KVWire
 
-/// The way from one disk of this host to another: a pair of sockets inside the process, with no port, handshake or signature.
-///
-/// A call would be cheaper, but could not be given up if the other disk hangs. This way every timeout and failover that holds
-/// between hosts holds between disks.
+/// The way for streams from one disk of this host to another: a pair of sockets inside the process, with no port, handshake or
+/// signature. Copies and moves use it, with the same timeouts and failover as between hosts. Other requests are `LocalCalls`.
 package final class LocalPort: Sendable {
   /// The other ends, to be served. Each has a task that waits for it, which bounds them.
   package let arrivals: AsyncStream<Handoff<Socket>>

@@ -9,6 +9,7 @@ import KVWire
 package final class PeerClient: Sendable {
   package let pool: PeerPool
   package let local: LocalPort
+  package let calls: LocalCalls
   package let watch: PeerWatch
   package let slow: SlowPeers
   /// The `MemberName` of the disk that asks.
@@ -37,11 +38,13 @@ package final class PeerClient: Sendable {
     watch: PeerWatch, names: PeerNames, metrics: Metrics, backgroundTasks: BackgroundTasks,
     secret: @escaping @Sendable () -> ClusterSecret? = { nil },
     tls: @escaping @Sendable () -> TLSContext? = { nil }, dial: @escaping Dialer = Stream.connect,
-    ownName: @escaping @Sendable () -> String = { "" }, beside host: PeerClient? = nil
+    ownName: @escaping @Sendable () -> String = { "" }, localHandlers: @escaping LocalCalls.Handlers = { _ in nil },
+    beside host: PeerClient? = nil
   ) {
     (pool, local, slow, self.ownName) = (
       host?.pool ?? PeerPool(), host?.local ?? LocalPort(), host?.slow ?? SlowPeers(), ownName
     )
+    calls = host?.calls ?? LocalCalls(backgroundTasks, handlers: localHandlers)
     (self.secret, self.tls, self.dial) = (secret, tls, dial)
     self.watch = watch
     self.names = names

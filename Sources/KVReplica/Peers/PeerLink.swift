@@ -14,7 +14,7 @@ package struct PeerLink: Sendable {
   package let subject: String
   /// Whether nothing is asked for a client: then a failure tells how the node fares, and is none of a request.
   package var isLook = false
-  private let isLocal: Bool
+  package let isLocal: Bool
 
   /// A way to the node for one request.
   package init(peers: PeerClient, peer: Peer, limits: Limits, subject: String, isLook: Bool = false) {
@@ -27,15 +27,27 @@ package struct PeerLink: Sendable {
   /// A connection to the node, from the pool if there is one and the request may be repeated should it turn out to be
   /// dead. A node that has been silent is not waited for again.
   nonisolated(nonsending) package func connect(isRepeatable: Bool) async throws(ExchangeError) -> PeerConnection {
-    if let obstacle = peers.watch.obstacle(to: peer, isLook: isLook) {
-      throw failed(.suspect, Failure(.unavailable, "\(subject): \(obstacle)"))
-    }
+    try checkReacts()
     if isRepeatable, var stream = pool.take(peer.address, tls: isLocal ? nil : peers.tls()) {
       // It may have been opened for a question with less time, or more.
       stream.idleTimeout = limits.idleTimeout
       return connection(stream, isReused: true)
     }
     return try await connectAnew()
+  }
+
+  func checkReacts() throws(ExchangeError) {
+    if let obstacle = peers.watch.obstacle(to: peer, isLook: isLook) {
+      throw failed(.suspect, Failure(.unavailable, "\(subject): \(obstacle)"))
+    }
+  }
+
+  func noteSilence(after timeout: Duration?) {
+    // It was given little time because others can be asked, which says nothing of how it fares.
+    if let timeout, timeout < limits.connectTimeout { return }
+    peers.watch.keptWaiting(peer, reason: "no answer to \(subject)")
+    // Others in the pool lead to the same silence, and each would cost a request the same wait.
+    pool.clear(peer.address)
   }
 
   /// Sends a request's head and reads the answer's.
@@ -128,7 +140,8 @@ package struct PeerLink: Sendable {
 
   /// Counts what the node made of a request.
   package func count(_ failure: PeerFailure) {
-    if !failure.isAnswer { peers.watch.failed(peer) }
+    // A listing cancels the requests that it no longer needs.
+    if !failure.isAnswer, !Task.isCancelled { peers.watch.failed(peer) }
     if isLook {
       peers.metrics.recordAnswer(of: peer.name, failure.isAnswer)
     } else {
@@ -151,14 +164,8 @@ package struct PeerLink: Sendable {
       peers.watch.reacted(peer)
       return answer
     } catch {
-      if error.isSilence, connection.answerTimeout.map({ $0 < limits.connectTimeout }) ?? false {
-        // It was given little time because others can be asked, which says nothing of how it fares.
-        throw error
-      }
       if error.isSilence {
-        peers.watch.keptWaiting(peer, reason: "no answer to \(subject)")
-        // Others in the pool lead to the same silence, and each would cost a request the same wait.
-        pool.clear(peer.address)
+        noteSilence(after: connection.answerTimeout)
       } else if error.isReaction {
         peers.watch.reacted(peer)
       }

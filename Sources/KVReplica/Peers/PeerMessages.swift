@@ -40,16 +40,35 @@ extension PeerClient {
   }
 
   nonisolated(nonsending) func reply(to question: NodeQuestion, of peer: Peer, _ cluster: Cluster) async -> NodeReply {
-    let body = question.bytes
-    let head = messageHead(body, to: peer, cluster)
     let link = PeerLink(peers: self, peer: peer, limits: cluster.limits, subject: "MESSAGE", isLook: true)
     let began = Instant.now
+    let reply =
+      link.isLocal && question.isForReplica
+      ? await call(question, link, within: question.timeout(cluster.limits)) : await send(question, link, cluster)
+    if case .answer(let answer) = reply, let measure = question.measure(of: answer) {
+      slow.note(measure, of: peer, waited: Instant.now.since(began))
+    }
+    return reply
+  }
+
+  nonisolated(nonsending) private func call(_ question: NodeQuestion, _ link: PeerLink, within timeout: Duration?) async
+    -> NodeReply
+  {
+    guard let handler = calls.handler(link.peer.diskNumber),
+      let answer = try? await link.call(within: timeout, { await handler.take(question) })
+    else { return .silence }
+    return .answer(answer)
+  }
+
+  nonisolated(nonsending) private func send(_ question: NodeQuestion, _ link: PeerLink, _ cluster: Cluster) async
+    -> NodeReply
+  {
+    let (body, peer) = (question.bytes, link.peer)
+    let head = messageHead(body, to: peer, cluster)
     let answer: [UInt8]
     do throws(ExchangeError) {
       var connection = try await link.connect(isRepeatable: true)
-      if !question.mayTakeLong { connection.answerTimeout = cluster.limits.connectTimeout }
-      // A caller that wants them can ask in another way.
-      if case .values = question { connection.answerTimeout = min(Self.hearingTimeout, cluster.limits.connectTimeout) }
+      connection.answerTimeout = question.timeout(cluster.limits)
       answer = try await link.text(head, body, bytesMax: NodeAnswer.writtenBytesMax, over: connection)
       metrics.recordAnswer(of: peer.name, true)
       watch.answered(peer, refusal: nil)
@@ -61,11 +80,7 @@ extension PeerClient {
       if question.hello != nil { watch.greeted(peer, failure: failure.reason(about: link.subject)) }
       return .silence
     }
-    do throws(ByteReader.Malformed) {
-      let answer = try NodeAnswer(answer)
-      if let measure = question.measure(of: answer) { slow.note(measure, of: peer, waited: Instant.now.since(began)) }
-      return .answer(answer)
-    } catch {
+    do throws(ByteReader.Malformed) { return .answer(try NodeAnswer(answer)) } catch {
       link.count(.malformed)
       return .silence
     }
@@ -76,22 +91,32 @@ extension PeerClient {
   nonisolated(nonsending) package func order(_ order: WriteOrder, by version: UInt64, of peer: Peer, _ cluster: Cluster)
     async -> OrderReply
   {
-    let body = NodeQuestion.write(order).bytes
-    let head = messageHead(body, to: peer, cluster, asksFirst: true)
     let link = PeerLink(peers: self, peer: peer, limits: cluster.limits, subject: "PUT \(order.key)", isLook: true)
-    guard var connection = await hearing(head, link, cluster) else { return .notAsked }
     // The owners may have to fetch what does not come along.
     let isFetched = order.content == nil && order.descriptor.kind == .value
-    connection.answerTimeout = isFetched ? nil : cluster.limits.connectTimeout * 2
-    let answer: [UInt8]
-    do throws(PeerError) {
-      answer = try await connection.exchange(body, head, bytesMax: NodeAnswer.writtenBytesMax)
-    } catch {
-      link.count(error.kind)
-      return .silence
+    let timeout = isFetched ? nil : cluster.limits.connectTimeout * 2
+    let answer: NodeAnswer?
+    if link.isLocal {
+      let answers = Mailbox<NodeAnswer?>()
+      guard let writes = calls.handler(peer.diskNumber)?.writes,
+        (try? link.startCall { answers.put(await writes.take(order)) }) != nil
+      else { return .notAsked }
+      answer = try? await link.next(of: answers, within: timeout)
+    } else {
+      let body = NodeQuestion.write(order).bytes
+      let head = messageHead(body, to: peer, cluster, asksFirst: true)
+      guard var connection = await hearing(head, link, cluster) else { return .notAsked }
+      connection.answerTimeout = timeout
+      do throws(PeerError) {
+        let bytes = try await connection.exchange(body, head, bytesMax: NodeAnswer.writtenBytesMax)
+        answer = try? NodeAnswer(bytes)
+      } catch {
+        link.count(error.kind)
+        return .silence
+      }
+      link.release(connection)
     }
-    link.release(connection)
-    switch try? NodeAnswer(answer) {
+    switch answer {
     case .written(let report)?: return .report(report)
     case .otherLayout(let other)?:
       return other > version ? .report(.moved(mayBeWritten: order.mayBeWritten)) : .notAsked
@@ -117,7 +142,7 @@ extension PeerClient {
   }
 
   /// How long a node may take to say that it hears.
-  private static let hearingTimeout = Duration.seconds(1)
+  fileprivate static let hearingTimeout = Duration.seconds(1)
 }
 
 extension NodeQuestion {
@@ -150,8 +175,18 @@ extension NodeQuestion {
     }
   }
 
+  /// Whether `PeerRequestHandler.take` answers it.
+  fileprivate var isForReplica: Bool { if case .delete = self { false } else { !isAboutSettings } }
+
+  /// How long the answer may take; nil for all of `IdleTimeout=`.
+  fileprivate func timeout(_ limits: Limits) -> Duration? {
+    // A caller that wants them can ask in another way.
+    if case .values = self { return min(PeerClient.hearingTimeout, limits.connectTimeout) }
+    return mayTakeLong ? nil : limits.connectTimeout
+  }
+
   /// Whether the node that is asked may have to fetch a value, or go through many, before it answers.
-  fileprivate var mayTakeLong: Bool {
+  private var mayTakeLong: Bool {
     switch self {
     case .register(let question): question.request.descriptor != nil
     case .registers(let questions): questions.contains { $0.request.descriptor != nil }

@@ -17,6 +17,8 @@ struct RequestBody: ~Copyable {
   var awaitsContinue = false
   /// Whether the client knows what to make of being told that its answer takes a while.
   var hearsProgress = false
+  /// Reports the same to a caller in this process.
+  var reportProgress: (@Sendable () -> Void)?
   /// Whether the handler has asked for the bytes. Until then another may take its place.
   var isInvited = false
   /// The limit of one file, if the length is unknown and the handler can store the value in parts.
@@ -50,12 +52,13 @@ struct RequestBody: ~Copyable {
 
   /// Tells a client that its answer will take a while.
   nonisolated(nonsending) func sendProgress() async throws(StreamError) {
+    reportProgress?()
     if hearsProgress { try await stream.send(HTTPDialect.progressHead) }
   }
 
   /// `sendProgress` for exchanges.
   nonisolated(nonsending) func tellProgress() async throws(ExchangeError) {
-    if hearsProgress { try await sendInterim(HTTPDialect.progressHead) }
+    do throws(StreamError) { try await sendProgress() } catch { throw .broken(reason: "\(error)") }
   }
 
   /// Reads a body that must turn out to be empty: some proxies announce one with every request.
@@ -122,7 +125,8 @@ struct RequestBody: ~Copyable {
 
   /// Waits for the next piece of a value, by default within the idle limit; at its end that may be empty.
   mutating func receivePiece(
-    about request: ValueRequest, bytesMax: Int = .max, within timeout: Duration? = nil
+    about request: ValueRequest, bytesMax: Int = .max, within timeout: Duration? = nil,
+    by interrupter: Interrupter? = nil
   ) async throws(ExchangeError) -> [UInt8] {
     while true {
       var piece: [UInt8] = []
@@ -133,7 +137,7 @@ struct RequestBody: ~Copyable {
       } catch {
         throw ExchangeError(error, receiving: request.subject)
       }
-      try await reader.wait(in: &stream, about: request.subject, within: timeout)
+      try await reader.wait(in: &stream, about: request.subject, within: timeout, by: interrupter)
     }
   }
 

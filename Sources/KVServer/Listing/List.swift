@@ -16,6 +16,7 @@ struct Listing: Sendable {
   let network: IOExecutor
   let decisions: any KeyDecisions
   var incomplete = IncompleteValues()
+  var local: LocalDisks?
 
   /// The page that is asked for.
   func page(_ request: ListRequest, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
@@ -140,6 +141,7 @@ struct Listing: Sendable {
   func page(
     _ request: ListRequest, of peer: Peer, _ cluster: Cluster
   ) async throws(ExchangeError) -> ListPage {
+    if let local, peer.host == cluster.topology.hostName { return try await local.page(request, of: peer, cluster) }
     let question = PeerQuestion(
       subject: "LIST", head: request.head(to: peer, mark: cluster.topology.relayMark),
       answerBytesMax: ListPage.writtenBytesMax)

@@ -160,24 +160,15 @@ final class ConnectionServer: Sendable {
     let arrival = Client.Arrival.request(request)
     await record.exchange(RequestLabels(arrival, .own(.alone), .nobody), of: &client) { client throws(ExchangeError) in
       _ = try await admit(request, from: .nobody, host, &client)
-      guard let node = disks[number] else {
-        let name = MemberName.of(host.configuration.nodeName, disk: number)
-        var failure = Failure(
-          .unavailable, "\(request.subject): the disk \(name) is out of service", outcome: WriteOutcome.none)
-        failure.isLogged = true
-        throw .refused(failure)
-      }
-      node.requestCount.add(1, ordering: .relaxed)
-      defer { node.requestCount.subtract(1, ordering: .relaxed) }
-      let (disk, cluster, signature) = (node.requests, node.parts.current.value, client.shown?.signature)
+      let visit = try DiskVisit(to: number, of: disks, host, about: request.subject)
+      defer { withExtendedLifetime(visit) {} }
+      let (disk, cluster, signature) = (visit.disk, visit.disk.current.value, client.shown?.signature)
       do throws(ExchangeError) {
         let answer = try await disk.answer(
           request, RequestHandler.route(arrival, cluster.topology), cluster, signature, &client.body)
         return try await disk.sender.send(answer, to: &client)
       } catch {
-        guard case .refused(var failure) = error, [.storeFailed, .diskFull].contains(failure.kind) else { throw error }
-        failure.message += " (at \(cluster.configuration.nodeName))"
-        throw .refused(failure)
+        throw visit.naming(error)
       }
     }
   }

@@ -17,7 +17,7 @@ package final class Node: Sendable {
   private let admin: AdminConnection
   private let selfCheck: SelfCheck
   private let statusLine: StatusLine
-  private let disks = DiskSet()
+  private var disks: DiskSet { parts.disks }
   /// As `prepare` has left it.
   private let diskKeeper: Mutex<DiskKeeper?>
   var current: CurrentCluster { parts.current }
@@ -51,14 +51,16 @@ package final class Node: Sendable {
       stateDirectory: stateDirectory,
       executors ?? Executors(), dial: dial)
     self.parts = parts
+    let disks = parts.disks
     let (files, notices) = (parts.makeValueService(), parts.makeNotices())
-    let info = parts.makeInfo(notices, disks)
+    let info = parts.makeInfo(notices)
     let values = LargeValues(singleFiles: files, hosts: info.all)
     let requests = RequestHandler(current: parts.current, values: values, node: info, peerRequests: files.peerRequests)
+    disks.setDataDirectory(requests)
     (server, localServer) = (
-      parts.makeServer(requests, disks, isLocal: false), parts.makeServer(requests, disks, isLocal: true)
+      parts.makeServer(requests, isLocal: false), parts.makeServer(requests, isLocal: true)
     )
-    admin = parts.makeAdmin(info, notices, disks, openFilesMax: openFilesMax, droppedLogLines: droppedLogLines)
+    admin = parts.makeAdmin(info, notices, openFilesMax: openFilesMax, droppedLogLines: droppedLogLines)
     let statusLine = StatusLine(current: parts.current, status: info.own)
     self.statusLine = statusLine
     selfCheck = parts.makeSelfCheck(lanes: parts.executors.lanes, metrics: parts.metrics) {

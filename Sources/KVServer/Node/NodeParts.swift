@@ -17,6 +17,7 @@ struct NodeParts: Sendable {
   let current: CurrentCluster
   let certificate: ServerCertificate
   let peers: PeerClient
+  let disks: DiskSet
   let replica: Replica
   /// Where the store was opened; a reload does not change that.
   let dataPath: String
@@ -51,12 +52,13 @@ struct NodeParts: Sendable {
     let needsLayout = !configuration.diskPatterns.isEmpty || store.mayHaveVersions
     let current = CurrentCluster(Cluster(needsLayout ? configuration.listingItself : configuration))
     let certificate = try ServerCertificate(configuration.tls, logger)
-    (self.current, self.certificate) = (current, certificate)
+    let disks = DiskSet()
+    (self.current, self.certificate, self.disks) = (current, certificate, disks)
     peers = PeerClient(
       watch: PeerWatch(logger: logger), names: PeerNames(threads: executors.outside), metrics: metrics,
       backgroundTasks: BackgroundTasks(on: [executors.network] + executors.connections.executors),
       secret: { current.value.configuration.cluster.secret }, tls: { certificate.peerContext }, dial: dial,
-      ownName: { current.value.configuration.nodeName })
+      ownName: { current.value.configuration.nodeName }, localHandlers: { disks[$0]?.peerRequests })
     replica = try Replica(store, current, stranded, joining, peers, metrics, executors, logger)
     access = AccessControl(settings: replica.layouts.settings)
     lastCheck = LastCheck(stateDirectory: stateDirectory, storeCreatedAtSeconds: store.dataDirectory.createdAtSeconds)
@@ -88,7 +90,7 @@ struct NodeParts: Sendable {
       backgroundTasks: BackgroundTasks(on: [executors.network] + executors.connections.executors))
     replica = try Replica(
       store, current, stranded, joining, peers, metrics, executors, logger, beside: host.replica.peerRequests.host)
-    (access, ruleNotices) = (host.access, host.ruleNotices)
+    (access, ruleNotices, disks) = (host.access, host.ruleNotices, host.disks)
     incomplete = IncompleteValues(logger: logger)
   }
 
@@ -108,7 +110,8 @@ struct NodeParts: Sendable {
 
   func makeValueService() -> ValueService {
     let coordinator = replica.coordinator
-    let relay = Relay(peers: peers, pipes: pipes, lanes: executors.relays)
+    let local = LocalDisks(disks, peers, logger)
+    let relay = Relay(peers: peers, local: local, pipes: pipes, lanes: executors.relays)
     let own = LocalValues(
       store: store, transfers: executors.transfers, digestThreads: executors.digests,
       awaitFirstLayout: { [layouts = replica.layouts] in await layouts.awaitFounding() },
@@ -119,12 +122,13 @@ struct NodeParts: Sendable {
         own: own, coordinator: coordinator, writes: replica.writes, current: current, relay: relay),
       relay: relay, cached: CachedValues(coordinator: coordinator, relay: relay, health: health, logger: logger),
       listing: Listing(
-        store: store, peers: peers, network: executors.network, decisions: coordinator, incomplete: incomplete),
+        store: store, peers: peers, network: executors.network, decisions: coordinator, incomplete: incomplete,
+        local: local),
       peerRequests: replica.peerRequests)
   }
 
   /// What this host's disks ask each other is neither counted nor in the access log: the client's request is.
-  func makeServer(_ requests: RequestHandler, _ disks: DiskSet, isLocal: Bool) -> ConnectionServer {
+  func makeServer(_ requests: RequestHandler, isLocal: Bool) -> ConnectionServer {
     var logger = logger
     if isLocal { logger.logLevel = .warning }
     let log = RequestLog(metrics: isLocal ? Metrics() : metrics, current: current, logger: logger, load: metrics.load)
@@ -170,9 +174,9 @@ struct NodeParts: Sendable {
       backups: backups)
   }
 
-  func makeInfo(_ notices: Notices, _ disks: DiskSet) -> NodeInfo {
+  func makeInfo(_ notices: Notices) -> NodeInfo {
     var status = makeStatus(notices)
-    status.disks = { disks.reports }
+    status.disks = { [disks] in disks.reports }
     status.outage = { [peers] in peers.watch.outage(of: $0) }
     return NodeInfo(
       own: status, all: ClusterStatus(own: status, peers: peers, network: executors.network, host: current),
@@ -181,7 +185,7 @@ struct NodeParts: Sendable {
   }
 
   func makeAdmin(
-    _ info: NodeInfo, _ notices: Notices, _ disks: DiskSet, openFilesMax: Int,
+    _ info: NodeInfo, _ notices: Notices, openFilesMax: Int,
     droppedLogLines: @escaping @Sendable () -> Int
   ) -> AdminConnection {
     let page = MetricsPage(
@@ -190,7 +194,7 @@ struct NodeParts: Sendable {
       health: health,
       lastCheck: lastCheck, notices: notices, status: info.own,
       droppedLogLines: droppedLogLines, certificateEnd: { [certificate] in certificate.expiresAtSeconds })
-    let take: @Sendable (Order) async throws(Failure) -> String = { [replica] order throws(Failure) in
+    let take: @Sendable (Order) async throws(Failure) -> String = { [replica, disks] order throws(Failure) in
       switch order {
       case .disk(let order): return try await disks.take(order)
       case .layout(let name, let lost):

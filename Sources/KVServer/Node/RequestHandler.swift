@@ -5,6 +5,7 @@ import KVHTTP
 import KVLinux
 import KVReplica
 import KVWire
+import Synchronization
 
 /// Has each kind of request carried out by the part of the node that can. Shared, as `ValueService` is.
 final class RequestHandler: Sendable {
@@ -14,6 +15,8 @@ final class RequestHandler: Sendable {
   let sender: AnswerSender
   let node: NodeInfo
   let peerRequests: PeerRequestHandler
+  /// How many `DiskVisit`s there are.
+  let visitCount = Atomic(0)
 
   init(current: CurrentCluster, values: LargeValues, node: NodeInfo, peerRequests: PeerRequestHandler) {
     (self.current, self.values, self.node, self.peerRequests) = (current, values, node, peerRequests)

@@ -35,6 +35,8 @@ enum ValueSource: Sendable {
   case bytes([UInt8])
   /// Those of a file here.
   case file(Handoff<StoredValue>, Range<Int>)
+  /// Those of a file on another disk of this host.
+  case disk(DiskValue)
   /// Another node, which has begun to send them.
   case peer(RelayedValue)
   /// The cache, which may still be getting them.

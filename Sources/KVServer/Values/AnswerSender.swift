@@ -37,6 +37,10 @@ struct AnswerSender: Sendable {
         try await own.send(value, offsets, to: stream)
       }
       return offsets.count
+    case .disk(let value):
+      let rest = try await own.transfers.run { () async throws(ExchangeError) in try await value.send(to: stream) }
+      if let rest { try await relay.pass(rest, to: stream) }
+      return value.offsets.count
     case .peer(let value):
       try await relay.pass(value, to: stream)
       return value.offsets.count

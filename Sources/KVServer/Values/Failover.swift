@@ -45,9 +45,9 @@ struct Failover: Sendable {
   }
 
   /// The same as a value to pass on.
-  func relayed(_ offsets: Range<Int>) async -> RelayedValue? {
+  func relayed(_ offsets: Range<Int>, crawler: Peer? = nil) async -> RelayedValue? {
     var rest = self
-    guard let (connection, link) = await rest.next(offsets) else { return nil }
+    guard let (connection, link) = await rest.next(offsets, crawler: crawler) else { return nil }
     return RelayedValue(connection.take(), offsets, rest, link, peers.slow.meter(.download, of: link.peer))
   }
 

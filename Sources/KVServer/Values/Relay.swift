@@ -9,6 +9,7 @@ import KVWire
 /// Serves requests by asking the owner of the key, and passes the bytes through as they come. Nothing is stored.
 struct Relay: Sendable {
   let peers: PeerClient
+  let local: LocalDisks
   let pipes: PipePool
   /// The threads for large values, on which no small request waits.
   let lanes: Lanes
@@ -50,6 +51,7 @@ struct Relay: Sendable {
   ) async throws(ExchangeError) -> Answer {
     let owner = attempts.owner
     let link = PeerLink(peers: peers, peer: owner, limits: cluster.limits, subject: request.subject)
+    if link.isLocal { return try await call(request, link, attempts, cluster, &body, &progress) }
     var connection = try await link.connect(isRepeatable: request.operation != .delete)
     progress = request.operation == .delete ? .ordered : .asked
     connection.answerTimeout = attempts.answerTimeout
@@ -70,8 +72,7 @@ struct Relay: Sendable {
       let sentAt = Instant.now
       defer { meter?.waited(Instant.now.since(sentAt)) }
       answer = try await link.receiveAnswer(&connection) { () async throws(ExchangeError) in
-        // Some clients of HTTP/1.1 take an answer of 102 for the last one; those that have a value composed expect it.
-        if request.relayed != nil || request.options.isComposed { try await body.tellProgress() }
+        if request.expectsProgress { try await body.tellProgress() }
       }
     }
     if sentBytes == nil { connection.spoil() }
@@ -86,7 +87,7 @@ struct Relay: Sendable {
   }
 
   /// Nil if the owner's time depends on more than the bytes that pass here.
-  private func meter(for request: ValueRequest, at owner: Peer) -> WaitMeter? {
+  func meter(for request: ValueRequest, at owner: Peer) -> WaitMeter? {
     request.options.isComposed ? nil : peers.slow.meter(request.speedMeasure, of: owner)
   }
 
@@ -155,6 +156,9 @@ struct Relay: Sendable {
 }
 
 extension ValueRequest {
+  /// Some clients of HTTP/1.1 take an answer of 102 for the last one; nodes expect it, and clients that have a value composed.
+  var expectsProgress: Bool { relayed != nil || options.isComposed }
+
   /// What its time at an owner says of that host.
   var speedMeasure: SpeedMeasure { operation.isRead ? .download : .relayedWrite }
 }

@@ -102,6 +102,7 @@ private final class SourcePieces {
   private var bytes: ArraySlice<UInt8> = []
   private var file: Handoff<StoredValue>?
   private var reader: PlainReader?
+  private var disk: DiskValue?
   private var peer: (connection: Handoff<PeerConnection>, rest: Failover, link: PeerLink?)?
 
   init(_ source: ValueSource, _ store: Store) {
@@ -109,6 +110,7 @@ private final class SourcePieces {
     switch source {
     case .bytes(let all): bytes = all[...]
     case .file(let opened, _): file = opened
+    case .disk(let value): disk = value
     case .peer(let value): peer = (value.connection, value.rest, value.link)
     // Only clients are answered with these.
     case .cache, .parts: break
@@ -118,6 +120,15 @@ private final class SourcePieces {
   /// The first of those bytes, at least one. `rest` are all that the source has yet to give.
   func next(_ offsets: Range<Int>, of rest: Range<Int>) async throws(Failure) -> ArraySlice<UInt8> {
     if let file { return try await read(offsets.prefix(Self.fileBytesMax), of: file) }
+    if let value = disk.take() {
+      switch try? await value.piece(offsets.prefix(Self.fileBytesMax), of: rest) {
+      case .done(let piece)?:
+        disk = value
+        return piece[...]
+      case .goesOn(let relayed)?: peer = (relayed.connection, relayed.rest, relayed.link)
+      case nil: throw .brokenOff
+      }
+    }
     if peer != nil { return try await receive(min(offsets.count, Self.peerBytesMax), of: rest) }
     guard bytes.count >= offsets.count else { throw .brokenOff }
     defer { bytes = bytes.dropFirst(offsets.count) }
@@ -126,7 +137,7 @@ private final class SourcePieces {
 
   func close() async {
     if let file = file.take() { await store.close(file) }
-    peer = nil
+    (disk, peer) = (nil, nil)
   }
 
   private func read(_ offsets: Range<Int>, of opened: Handoff<StoredValue>) async throws(Failure) -> ArraySlice<UInt8> {

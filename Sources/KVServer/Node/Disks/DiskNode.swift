@@ -7,13 +7,11 @@ import KVWire
 import Synchronization
 
 /// One of the disks of `Disks=` at work. It is a whole node without a port: it has a store, votes, moves and repairs, and answers
-/// what hosts and other disks ask of it. Clients are served by the host, which relays to it.
+/// what hosts and other disks ask of it. Clients are served by the host, which calls it.
 final class DiskNode: Sendable {
   let parts: NodeParts
   let requests: RequestHandler
   let status: OwnStatus
-  /// How many requests it is at work on.
-  let requestCount = Atomic(0)
   fileprivate let selfCheck: SelfCheck
 
   /// Opens the store, on one of the disk's threads.
@@ -30,7 +28,7 @@ final class DiskNode: Sendable {
 
   /// Whether it is in its own layout, serves a request, or has values that it has not handed over.
   var isBusy: Bool {
-    if parts.current.value.topology.ownMember != nil || requestCount.load(ordering: .relaxed) > 0 { return true }
+    if parts.current.value.topology.ownMember != nil || requests.visitCount.load(ordering: .relaxed) > 0 { return true }
     // It cannot remove what it has handed over.
     if parts.store.isOpenedReadOnly { return false }
     return !parts.replica.layouts.isSwept || !parts.store.usage.isCounted

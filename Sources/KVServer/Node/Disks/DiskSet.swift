@@ -16,6 +16,9 @@ final class DiskSet: Sendable {
 
   typealias Request = (order: DiskOrder, reply: Mailbox<Result<String, Failure>>)
 
+  /// The data directory's handler holds this set.
+  private struct Host { weak var requests: RequestHandler? }
+
   private static let requestsMax = 32
   /// Less than kvctl waits.
   private static let orderTimeout = Duration.seconds(50)
@@ -24,12 +27,18 @@ final class DiskSet: Sendable {
   let news = Event()
   private let findings = Mutex(Findings())
   private let requests = Mutex<[Request]>([])
+  private let host = Mutex(Host())
   private let isReloaded = Atomic(false)
 
   var reports: DiskReports { findings.withLock { $0.reports } }
   var serving: [DiskNode] { findings.withLock { $0.serving }.sorted { $0.key < $1.key }.map(\.value) }
 
-  subscript(number: Int) -> DiskNode? { findings.withLock { $0.serving[number] } }
+  /// The handler of a disk that takes requests. The data directory has the number 0.
+  subscript(number: Int) -> RequestHandler? {
+    number == 0 ? host.withLock { $0.requests } : findings.withLock { $0.serving[number]?.requests }
+  }
+
+  func setDataDirectory(_ requests: RequestHandler) { host.withLock { $0.requests = requests } }
 
   /// A store that is let go of closes its files, so the old findings end outside the lock.
   func publish(_ new: Findings) { _ = findings.withLock { exchange(&$0, with: new) } }

@@ -1,0 +1,71 @@
+import KVCore
+import KVLinux
+import Synchronization
+
+/// The calls to this host's disks. A system call on a disk that hangs cannot be cancelled, so each call is a task of its own, and the
+/// caller waits for it only until a deadline.
+package final class LocalCalls: Sendable {
+  /// The handler of a disk's messages, by the disk's number; nil while it is out of service.
+  package typealias Handlers = @Sendable (Int) -> PeerRequestHandler?
+
+  /// The host's: calls must outlive a disk that is taken out of service.
+  package let backgroundTasks: BackgroundTasks
+  let handler: Handlers
+  /// By disk, with those that no caller waits for any more.
+  private let counts = Mutex([Int](repeating: 0, count: MemberName.diskNumbers.upperBound + 1))
+
+  init(_ backgroundTasks: BackgroundTasks, handlers: @escaping Handlers) {
+    (self.backgroundTasks, handler) = (backgroundTasks, handlers)
+  }
+
+  /// Starts a call. False if the disk has too many, or the node is stopping.
+  package func start(atDisk number: Int, _ limits: Limits, _ call: @escaping @Sendable () async -> Void) -> Bool {
+    // A client's request may lead to a vote and to a listing at the same disk.
+    let countMax = 3 * max(limits.connectionsMax, 256)
+    let hasRoom = counts.withLock { counts in
+      guard counts[number] < countMax else { return false }
+      counts[number] += 1
+      return true
+    }
+    return hasRoom
+      && backgroundTasks.spawn { [self] in
+        await call()
+        counts.withLock { $0[number] -= 1 }
+      }
+  }
+}
+
+/// A disk of this host is judged by its calls as another host is by its connections.
+extension PeerLink {
+  /// Starts a call to the disk, unless it has kept earlier ones waiting.
+  package func startCall(_ call: @escaping @Sendable () async -> Void) throws(ExchangeError) {
+    try checkReacts()
+    guard peers.calls.start(atDisk: peer.diskNumber, limits, call) else {
+      throw failed(.turnedAway(reason: "too many requests wait for it"))
+    }
+  }
+
+  /// The next message of a call, by default within `IdleTimeout=`.
+  nonisolated(nonsending) package func next<Message>(of messages: Mailbox<Message>, within timeout: Duration? = nil)
+    async throws(ExchangeError) -> Message
+  {
+    switch await messages.next(until: .after(timeout ?? limits.idleTimeout)) {
+    case .message(let message):
+      peers.watch.reacted(peer)
+      return message
+    case .timedOut:
+      noteSilence(after: timeout)
+      throw failed(.stream(.timedOut))
+    case .cancelled: throw failed(.stream(.stopped))
+    }
+  }
+
+  /// Makes a call that has one result.
+  nonisolated(nonsending) package func call<Outcome: Sendable>(
+    within timeout: Duration? = nil, _ call: @escaping @Sendable () async -> Outcome
+  ) async throws(ExchangeError) -> Outcome {
+    let outcome = Mailbox<Outcome>()
+    try startCall { outcome.put(await call()) }
+    return try await next(of: outcome, within: timeout)
+  }
+}

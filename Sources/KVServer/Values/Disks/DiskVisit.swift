@@ -1,0 +1,33 @@
+import KVCore
+import KVReplica
+import Synchronization
+
+/// A request at one of this host's disks. The disk is not let go of while there is one.
+final class DiskVisit: Sendable {
+  let disk: RequestHandler
+  /// How many the disk had when this one began, itself included.
+  let concurrentCount: Int
+
+  /// Fails if the disk is out of service.
+  init(to number: Int, of disks: DiskSet, _ cluster: Cluster, about subject: @autoclosure () -> String)
+    throws(ExchangeError)
+  {
+    guard let disk = disks[number] else {
+      let name = MemberName.of(cluster.topology.hostName, disk: number)
+      var failure = Failure(
+        .unavailable, "\(subject()): the disk \(name) is out of service", outcome: WriteOutcome.none)
+      failure.isLogged = true
+      throw .refused(failure)
+    }
+    (self.disk, concurrentCount) = (disk, disk.visitCount.add(1, ordering: .relaxed).newValue)
+  }
+
+  deinit { disk.visitCount.subtract(1, ordering: .relaxed) }
+
+  /// The error with the disk's name, if the disk is at fault.
+  func naming(_ error: ExchangeError) -> ExchangeError {
+    guard case .refused(var failure) = error, [.storeFailed, .diskFull].contains(failure.kind) else { return error }
+    failure.message += " (at \(disk.current.value.configuration.nodeName))"
+    return .refused(failure)
+  }
+}

@@ -1,0 +1,46 @@
+import KVCore
+import KVReplica
+import Logging
+
+/// This host's disks as owners of values. They get the requests that other hosts would get, as calls.
+final class LocalDisks: Sendable {
+  private let disks: DiskSet
+  private let peers: PeerClient
+  private let logger: Logger
+
+  init(_ disks: DiskSet, _ peers: PeerClient, _ logger: Logger) {
+    (self.disks, self.peers, self.logger) = (disks, peers, logger)
+  }
+
+  func visit(_ link: PeerLink, _ cluster: Cluster) throws(ExchangeError) -> DiskVisit {
+    try DiskVisit(to: link.peer.diskNumber, of: disks, cluster, about: link.subject)
+  }
+
+  /// One disk's part of a listing.
+  func page(_ request: ListRequest, of peer: Peer, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
+    var request = request
+    (request.relayed, request.isPartial) = (cluster.topology.relayMark, false)
+    let link = PeerLink(peers: peers, peer: peer, limits: cluster.limits, subject: "LIST")
+    let visit = try visit(link, cluster)
+    let outcome = try await link.call { [request] in
+      await Result(of: { () async throws(ExchangeError) in
+        try await visit.disk.values.list(request, visit.disk.current.value)
+      })
+    }
+    return try outcome.mapError { failed(visit.naming($0), link) }.get()
+  }
+
+  /// Records a disk's error, which the client may never see: another owner is asked next.
+  func failed(_ error: ExchangeError, _ link: PeerLink) -> ExchangeError {
+    switch error {
+    case .broken: return link.failed(.closed)
+    case .refused(let failure), .staleLayout(let failure):
+      if failure.isOurs { link.count(.refused) }
+      // A new disk declines its predecessor's keys until it is filled.
+      if failure.isOurs, failure.kind != .misdirected, !failure.isLogged {
+        logger.warning("refused: \(Token.masked(failure.message))", metadata: ["disk": "\(link.peer.name)"])
+      }
+      return .refused(failure)
+    }
+  }
+}

@@ -1,0 +1,48 @@
+import KVCore
+import KVLinux
+import KVReplica
+import KVWire
+
+extension Relay {
+  /// Asks an owner that is a disk of this host.
+  nonisolated(nonsending) func call(
+    _ request: ValueRequest, _ link: PeerLink, _ attempts: RelayAttempts, _ cluster: Cluster, _ body: inout RequestBody,
+    _ progress: inout RelayAttempts.Progress
+  ) async throws(ExchangeError) -> Answer {
+    let (meter, rest) = (meter(for: request, at: link.peer), Failover(peers, cluster, request.key, attempts.others))
+    let call = try DiskCall(request, try local.visit(link, cluster), link, meter, or: rest, cluster)
+    defer { call.leave() }
+    progress = request.operation == .delete ? .ordered : .asked
+    var (event, receivedBytes) = (try await call.next(within: attempts.answerTimeout), 0)
+    progress = max(progress, .answered)
+    while true {
+      switch event {
+      case .wantsBytes where progress < .begun:
+        progress = .begun
+        try await body.invite()
+        let byteCount = try await lanes.move(request.valueBytes) { () async throws(ExchangeError) in
+          try await call.forward(&body, of: request, ValueSize(of: request, limits: cluster.limits))
+        }
+        if let byteCount { (progress, receivedBytes) = (.ordered, byteCount) }
+      case .wantsBytes: break
+      case .goesOn: if request.expectsProgress { try await body.tellProgress() }
+      case .ended(.failure(let error)): throw local.failed(error, link)
+      case .ended(.success(let answer)):
+        if case .disk = answer.value {} else { meter?.finish() }
+        return passedOn(answer, to: request, from: link.peer, receivedBytes: receivedBytes)
+      }
+      event = try await call.next()
+    }
+  }
+
+  private func passedOn(_ answer: Answer, to request: ValueRequest, from disk: Peer, receivedBytes: Int) -> Answer {
+    var (response, traffic) = (answer.response, Traffic(receivedBytes: receivedBytes))
+    if case .value(var head) = response {
+      if request.operation == .get { traffic.sentBytes = head.offsets.count }
+      if !request.isOfNode { head.upload = nil }
+      response = .value(head)
+    }
+    peers.metrics.load.add(traffic, toDisk: disk.diskNumber)
+    return Answer(response, answer.value, receivedBytes: receivedBytes)
+  }
+}
