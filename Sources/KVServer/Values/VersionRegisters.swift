@@ -21,16 +21,9 @@ extension ValueService {
   }
 
   /// A page of the old versions and current markers of keys, under their reserved names. Fails if it may lack one.
-  func oldVersions(_ request: ListRequest, of key: Key?) async throws(ExchangeError) -> ListPage {
-    var request = request
-    // The versions of one key need only its owners.
-    request.isPartial = key != nil
+  func oldVersions(_ request: ListRequest) async throws(ExchangeError) -> ListPage {
     let page = try await list(request, current.value)
-    let owners = key.map { current.value.topology.ownerNames(of: $0.slot) }
-    let missing = page.missing.filter { name in
-      owners?.contains { $0 == name || MemberName.host(of: $0) == name } ?? true
-    }
-    guard missing.isEmpty else { throw .refused(.unlisted(by: missing)) }
+    guard page.missing.isEmpty else { throw .refused(.unlisted(by: page.missing)) }
     return page
   }
 
@@ -44,7 +37,7 @@ extension ValueService {
     (request.from, request.limit) = (start.bytes, pageSize)
     while true {
       guard !Task.isCancelled else { throw .broken(reason: "the node stops") }
-      let page = try await oldVersions(request, of: key)
+      let page = try await oldVersions(request)
       for case .value(let value) in page.entries where value.key != start.bytes {
         if let old = try? Key(value.key), let result = try await look(old, value) { return result }
       }

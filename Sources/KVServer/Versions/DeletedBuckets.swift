@@ -59,7 +59,7 @@ struct DeletedBuckets: Sendable {
   private func hasOldVersions(_ name: [UInt8]) async throws(ExchangeError) -> Bool {
     var request = ListRequest(prefix: Key.oldVersionsPrefix(below: name + [HTTPByte.slash]))
     request.limit = 1
-    let page = try await values.oldVersions(request, of: nil)
+    let page = try await values.oldVersions(request)
     return !page.entries.isEmpty || page.next != nil
   }
 

@@ -72,7 +72,7 @@ extension VersionedValues {
       guard currents.missing.isEmpty else { throw .refused(.unlisted(by: currents.missing)) }
     }
     if ofOlds.prefix.count <= Key.bytesMax {
-      olds = try await singleFiles.oldVersions(ofOlds, of: oneKey).withWholeValues
+      olds = try await singleFiles.oldVersions(ofOlds).withWholeValues
     }
     let end = [currents.next.map(VersionPlace.start), olds.next.map(VersionPlace.init(oldVersionsName:))]
       .compactMap(\.self).min()
