@@ -70,6 +70,9 @@ extension NodeAnswer {
     case .settings(let note):
       writer.write(UInt8(17))
       note.write(to: &writer)
+    case .disks(let answers):
+      writer.write(UInt8(19))
+      DiskAnswer.write(answers, to: &writer)
     case .tokenUses(let uses):
       writer.write(UInt8(18))
       uses.write(to: &writer)
@@ -126,6 +129,7 @@ extension NodeAnswer {
       self = .sharedDigests(
         try reader.list(max: Slot.groupCount) { reader throws(ByteReader.Malformed) in try reader.integer64() })
     case 17: self = .settings(try SettingsNote(reading: &reader))
+    case 19: self = .disks(try DiskAnswer.list(reading: &reader))
     case 18: self = .tokenUses(try TokenUses(reading: &reader))
     case let other: throw ByteReader.Malformed("the answer \(other)")
     }

@@ -46,6 +46,8 @@ package enum NodeQuestion: Hashable, Sendable {
   case settings(SettingsNote)
   /// When were tokens last used at your host?
   case tokenUses
+  /// Have these disks of yours vote.
+  case disks([DiskQuestion])
 }
 
 /// A question about what is held of a key, which changes nothing: such are put together.
@@ -178,6 +180,8 @@ package enum NodeAnswer: Hashable, Sendable {
   /// What the caller has sent is durable here.
   case settings(SettingsNote)
   case tokenUses(TokenUses)
+  /// In the order of the questions.
+  case disks([DiskAnswer])
   /// The peer uses another layout, of that version.
   case otherLayout(UInt64)
 }

@@ -77,6 +77,9 @@ extension NodeQuestion {
     case .settings(let note):
       writer.write(UInt8(23))
       note.write(to: &writer)
+    case .disks(let questions):
+      writer.write(UInt8(25))
+      DiskQuestion.write(questions, to: &writer)
     case .tokenUses: writer.write(UInt8(24))
     case .values(let questions):
       writer.write(UInt8(12))
@@ -123,6 +126,7 @@ extension NodeQuestion {
         version: try reader.integer64(), of: Member(try reader.integer16()), with: Member(try reader.integer16()))
     case 23: self = .settings(try SettingsNote(reading: &reader))
     case 24: self = .tokenUses
+    case 25: self = .disks(try DiskQuestion.list(reading: &reader))
     case let other: throw ByteReader.Malformed("the question \(other)")
     }
     try reader.end()
@@ -149,8 +153,10 @@ extension ReadQuestion {
   }
 
   static func list(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> [ReadQuestion] {
-    try reader.list(max: countMax) { reader throws(ByteReader.Malformed) in
-      ReadQuestion(epoch: try reader.integer64(), key: try reader.key())
-    }
+    try reader.list(max: countMax, ReadQuestion.init(reading:))
+  }
+
+  init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
+    self.init(epoch: try reader.integer64(), key: try reader.key())
   }
 }

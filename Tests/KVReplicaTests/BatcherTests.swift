@@ -9,7 +9,7 @@ import Testing
 
 /// Questions to the same owner go together, and each is answered once.
 @Suite struct BatcherTests {
-  private let route = Batcher<ReadQuestion, ReadAnswer>.Route(to: Member(2), from: Wire.executor)
+  private let route = Batcher<ReadQuestion, ReadAnswer>.Route(to: "node2", from: Wire.executor)
   private let backgroundTasks = BackgroundTasks(on: [Wire.executor])
   private let batches: Batcher<ReadQuestion, ReadAnswer>
 

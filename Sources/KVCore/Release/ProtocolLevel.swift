@@ -1,6 +1,6 @@
 /// What a host can do for other hosts, as a number in its greetings and its status. It rises if a release adds a `Feature`.
 package struct ProtocolLevel: Hashable, Sendable {
-  package static let current = ProtocolLevel(7)
+  package static let current = ProtocolLevel(8)
 
   /// Something that not all releases can do. docs/protocol.md has the same table.
   package enum Feature: Sendable {
@@ -10,6 +10,7 @@ package struct ProtocolLevel: Hashable, Sendable {
     case expiryPause
     case unreadableKeys
     case newGoals
+    case hostBatches
 
     /// The first level that has it.
     package var level: ProtocolLevel {
@@ -20,6 +21,7 @@ package struct ProtocolLevel: Hashable, Sendable {
       case .expiryPause: ProtocolLevel(5)
       case .unreadableKeys: ProtocolLevel(6)
       case .newGoals: ProtocolLevel(7)
+      case .hostBatches: ProtocolLevel(8)
       }
     }
   }

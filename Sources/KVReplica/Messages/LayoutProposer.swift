@@ -126,21 +126,51 @@ struct LayoutProposer: Sendable {
     }
   }
 
-  package func ask(_ question: NodeQuestion, _ names: [String], to group: inout TaskGroup<LayoutRound.Event>) {
+  package func ask(_ vote: DiskQuestion.Vote, _ names: [String], to group: inout TaskGroup<LayoutRound.Event>) {
     let cluster = layouts.current.value
-    for name in names {
+    let heard = Set(layouts.heard.lately().map(\.name))
+    let batched = askByHost(vote, names.filter(heard.contains), to: &group, cluster)
+    var seen: Set<String> = []
+    for name in names where seen.insert(name).inserted {
       group.addTask(executorPreference: network) {
         // A host that has not been heard of may have to be told first that it has gone back.
-        if name != cluster.configuration.nodeName, !layouts.heard.hasReportedLately(name) {
+        if name != cluster.configuration.nodeName, !heard.contains(name) {
           await peerRequests.catchUp(with: name, cluster)
         }
+        var given = DiskAnswer.Vote.late
+        if let answers = batched[name] {
+          guard case .message(let answer) = await answers.next(until: .after(Self.answerTimeout)) else {
+            return .timedOut
+          }
+          given = answer
+        }
+        if given == .late { given = DiskAnswer.Vote(await answer(to: vote.alone, of: name, cluster)) }
         // What a disk says that has forgotten votes, and may not know it yet, does not count.
-        guard case .layout(let answer, let disk)? = await answer(to: question, of: name, cluster),
-          !layouts.heard.hasForgotten(disk)
+        guard case .layout(let answer, let disk) = given, !layouts.heard.hasForgotten(disk)
         else { return await Self.silence() }
         return .answer(answer, from: disk)
       }
     }
+  }
+
+  /// Sends one message to each host with several of these disks. Returns where their votes will arrive, by name.
+  private func askByHost(
+    _ vote: DiskQuestion.Vote, _ names: [String], to group: inout TaskGroup<LayoutRound.Event>, _ cluster: Cluster
+  ) -> [String: Mailbox<DiskAnswer.Vote>] {
+    let sharing = Set(names).sorted().compactMap(cluster.topology.peer(named:)).filter(peers.sharesMessages)
+    let hosts = Dictionary(grouping: sharing, by: \.host).sorted { $0.key < $1.key }.map(\.value).filter {
+      $0.count > 1
+    }
+    let mailboxes = Dictionary(uniqueKeysWithValues: hosts.joined().map { ($0.name, Mailbox<DiskAnswer.Vote>()) })
+    for disks in hosts {
+      group.addTask(executorPreference: network) {
+        let questions = disks.map { DiskQuestion(vote, ofDisk: $0.diskNumber) }
+        let votes = await peers.votes(on: questions, at: disks[0].disk(0), cluster)
+        for (index, disk) in disks.enumerated() { mailboxes[disk.name]?.put(votes?[index] ?? .absent) }
+        return await Self.silence()
+      }
+    }
+    return mailboxes
   }
 
   /// A silent host is waited for as long as the rest: the others may be enough.

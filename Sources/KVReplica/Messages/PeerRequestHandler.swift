@@ -81,6 +81,8 @@ package struct PeerRequestHandler: Sendable {
       return await acceptors.takeFromOther(question)
     case .registers(let questions):
       return .reads(await acceptors.takeFromOther(questions))
+    case .disks(let questions):
+      return .disks(await acceptors.peers.calls.votes(on: questions, layouts.current.value.limits))
     case .held(let question):
       return await held(question)
     case .write(let order):

@@ -5,27 +5,14 @@ import Synchronization
 
 /// Reads that share their messages with concurrent ones.
 extension PeerClient {
-  /// Asks another owner what it holds of a key.
-  func read(
-    _ question: ReadQuestion, of member: Member, _ cluster: Cluster,
-    _ listener: @escaping Batcher<ReadQuestion, ReadAnswer>.Listener
-  ) {
-    let send: Batcher<ReadQuestion, ReadAnswer>.Sender = { questions in
-      guard case .reads(let answers)? = await self.ask(.reads(questions), of: member, cluster) else { return nil }
-      return answers
-    }
-    stateReads.ask(question, .init(to: member, from: .current), by: send, listener)
-  }
-
   /// A small value from the memory of its only owner; nil if a relayed GET has to ask for it.
   nonisolated(nonsending) package func smallValue(of key: Key, at owner: Peer, _ cluster: Cluster) async -> SmallValue?
   {
-    guard forecast.expectsSmall(from: owner.name), let epoch = cluster.topology.epoch(ofOneOwned: key.slot),
-      let member = cluster.topology.layout?.coordinator(of: key.slot).member
+    guard forecast.expectsSmall(from: owner.name), let epoch = cluster.topology.epoch(ofOneOwned: key.slot)
     else { return nil }
     let answer = await withCheckedContinuation { continuation in
       valueReads.ask(
-        ReadQuestion(epoch: epoch, key: key), .init(to: member, from: .current),
+        ReadQuestion(epoch: epoch, key: key), .init(to: owner.name, from: .current),
         by: { await self.values($0, at: owner, cluster) }, { continuation.resume(returning: $0) })
     }
     guard case .value(let value)? = answer else { return nil }

@@ -3,22 +3,35 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// The batches in which rounds about different keys ask one owner for its votes.
+/// The batches in which all disks of this host ask other owners for their votes about different keys.
 final class VoteBatches: Sendable {
-  typealias Votes = Batcher<RegisterQuestion, ReadAnswer>
+  typealias Votes = Batcher<DiskQuestion, DiskAnswer.Vote>
+  /// Called once, with nil if there is no answer.
+  typealias Listener = @Sendable (ReadAnswer?) -> Void
 
   /// A full batch of values of this size fits in a message.
   private static let contentBytesMax = 16 << 10
-  /// How many votes of one member may be outstanding. The others make a majority without a slow one, so nothing else limits them.
+  /// How many votes of one member may be in batches. The others make a majority without a slow one, so nothing else limits them.
   private static let outstandingMax = 1024
 
-  /// Promises mostly take no disk, and must not wait for the syncs of acceptances.
+  /// Reads and promises mostly take no disk, and must not wait for the syncs of acceptances.
+  fileprivate let reads: Votes
   private let promises: Votes
   private let acceptances: Votes
   private let outstanding = Mutex<[Member: Int]>([:])
+  /// For votes that go alone, each of which takes a connection.
+  fileprivate let alone: TaskQueues<Lane>
+
+  /// The votes of one member that may wait for each other.
+  fileprivate struct Lane: Hashable {
+    let member: Member
+    let isStoring: Bool
+  }
 
   init(_ backgroundTasks: BackgroundTasks) {
+    reads = Votes(backgroundTasks: backgroundTasks)
     (promises, acceptances) = (Votes(backgroundTasks: backgroundTasks), Votes(backgroundTasks: backgroundTasks))
+    alone = TaskQueues(runningMax: 32, waitingMax: 1024, backgroundTasks)
   }
 
   /// Nil if the question goes alone. A batch waits for its slowest vote, so none in it may have to fetch a value.
@@ -45,44 +58,90 @@ final class VoteBatches: Sendable {
 }
 
 extension PeerClient {
-  /// Asks another owner for its vote, if possible in one message with concurrent questions. The listener gets nil for no answer.
+  /// Asks another owner what it holds of a key.
+  func read(_ question: ReadQuestion, of member: Member, _ cluster: Cluster, _ listener: @escaping VoteBatches.Listener)
+  {
+    guard let peer = cluster.topology.peer(of: member) else { return listener(nil) }
+    ask(.read(question), of: peer, in: votes.reads, cluster, listener)
+  }
+
+  /// Asks another owner for its vote, if possible in one message with concurrent questions.
   func vote(
-    _ question: RegisterQuestion, of member: Member, _ cluster: Cluster,
-    _ listener: @escaping VoteBatches.Votes.Listener
+    _ question: RegisterQuestion, of member: Member, _ cluster: Cluster, _ listener: @escaping VoteBatches.Listener
   ) {
-    guard let batcher = votes.batcher(for: question), let peer = cluster.topology.peer(of: member),
-      !watch.lacks(.voteBatches, peer)
-    else {
-      return voteAlone(question, of: member, cluster, listener)
+    guard let peer = cluster.topology.peer(of: member) else { return listener(nil) }
+    guard let batcher = votes.batcher(for: question), !watch.lacks(.voteBatches, peer) else {
+      return voteAlone(question, of: member, peer, cluster, listener)
     }
     guard votes.begin(at: member) else { return listener(nil) }
-    batcher.ask(question, .init(to: member, from: .current)) {
-      await self.send($0, to: member, cluster)
-    } _: { answer in
+    ask(.register(question), of: peer, in: batcher, cluster) { answer in
       self.votes.end(at: member)
       // Any vote may be asked for twice.
-      if answer == .busy { self.voteAlone(question, of: member, cluster, listener) } else { listener(answer) }
+      if answer == .busy { self.voteAlone(question, of: member, peer, cluster, listener) } else { listener(answer) }
+    }
+  }
+
+  /// Whether the disk's votes may be in one message with those of its host's other disks. An unhealthy one would hold them up.
+  func sharesMessages(_ peer: Peer) -> Bool {
+    watch.has(.hostBatches, peer) && !isLocal(peer) && health.state(of: peer) == .healthy && !watch.isSuspect(peer)
+  }
+
+  /// Asks disks of one host in one message; nil if it gives no answer.
+  func votes(on questions: [DiskQuestion], at host: Peer, _ cluster: Cluster) async -> [DiskAnswer.Vote]? {
+    let began = Instant.now
+    let reply = await reply(to: .disks(questions), of: host, cluster)
+    if case .notUnderstood = reply { return questions.map { _ in .late } }
+    guard case .answer(.disks(let answers)) = reply, answers.count == questions.count else { return nil }
+    let transit = max(Instant.now.since(began) - .microseconds(answers.lazy.map(\.microseconds).max() ?? 0), .zero)
+    slow.note(.answer, of: host, waited: transit)
+    for (question, answer) in zip(questions, answers) {
+      guard case .key(let vote) = answer.vote else { continue }
+      let disk = host.disk(question.diskNumber)
+      if vote != .busy { watch.reacted(disk) }
+      let isStoring = if case .register(let asked) = question.vote { asked.request.descriptor != nil } else { false }
+      slow.note(isStoring ? .acceptance : .answer, of: disk, waited: transit + .microseconds(answer.microseconds))
+    }
+    return answers.map(\.vote)
+  }
+
+  private func ask(
+    _ vote: DiskQuestion.Vote, of peer: Peer, in batcher: VoteBatches.Votes, _ cluster: Cluster,
+    _ listener: @escaping VoteBatches.Listener
+  ) {
+    let isShared = peer.diskNumber > 0 && sharesMessages(peer)
+    let route = VoteBatches.Votes.Route(to: isShared ? peer.host : peer.name, isOfAllDisks: isShared, from: .current)
+    batcher.ask(DiskQuestion(vote, ofDisk: peer.diskNumber), route) { questions in
+      isShared
+        ? await self.votes(on: questions, at: peer.disk(0), cluster)
+        : await self.votes(on: questions.map(\.vote), ofOne: peer, cluster)
+    } _: { vote in
+      if case .key(let answer)? = vote { listener(answer) } else { listener(nil) }
+    }
+  }
+
+  /// The questions are all reads, or none is.
+  private func votes(on votes: [DiskQuestion.Vote], ofOne disk: Peer, _ cluster: Cluster) async -> [DiskAnswer.Vote]? {
+    if votes.count == 1 { return [DiskAnswer.Vote(await ask(votes[0].alone, of: disk, cluster))] }
+    let reads = votes.compactMap { if case .read(let question) = $0 { question } else { nil } }
+    let others = votes.compactMap { if case .register(let question) = $0 { question } else { nil } }
+    switch await reply(to: others.isEmpty ? .reads(reads) : .registers(others), of: disk, cluster) {
+    case .answer(.reads(let answers)): return answers.map { .key($0) }
+    case .answer, .silence: return nil
+    case .notUnderstood: return votes.map { _ in .late }
     }
   }
 
   private func voteAlone(
-    _ question: RegisterQuestion, of member: Member, _ cluster: Cluster,
-    _ listener: @escaping VoteBatches.Votes.Listener
+    _ question: RegisterQuestion, of member: Member, _ peer: Peer, _ cluster: Cluster,
+    _ listener: @escaping VoteBatches.Listener
   ) {
-    let isTaken = backgroundTasks.take(about: member) {
-      listener(ReadAnswer(await self.ask(.register(question), of: member, cluster)))
-    }
+    let send: BackgroundTasks.Errand = { listener(ReadAnswer(await self.ask(.register(question), of: peer, cluster))) }
+    // A request to a suspect fails at once, and must not wait behind those that hang.
+    let isTaken =
+      watch.isSuspect(peer)
+      ? backgroundTasks.take(about: member, send)
+      : votes.alone.add(to: .init(member: member, isStoring: question.request.descriptor != nil), send)
     if !isTaken { listener(nil) }
-  }
-
-  private func send(_ questions: [RegisterQuestion], to member: Member, _ cluster: Cluster) async -> [ReadAnswer]? {
-    guard let peer = cluster.topology.peer(of: member) else { return nil }
-    if questions.count == 1 { return ReadAnswer(await ask(.register(questions[0]), of: peer, cluster)).map { [$0] } }
-    switch await reply(to: .registers(questions), of: peer, cluster) {
-    case .answer(.reads(let answers)): return answers
-    case .answer, .silence: return nil
-    case .notUnderstood: return questions.map { _ in .busy }
-    }
   }
 }
 

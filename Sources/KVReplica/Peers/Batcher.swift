@@ -16,11 +16,13 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
 
   /// The questions that may share a message. Each executor has its own: to wake another thread costs more than a batch saves.
   struct Route: Hashable {
-    let member: Member
+    private let name: String
+    private let isOfAllDisks: Bool
     private let executor: ObjectIdentifier
 
-    init(to member: Member, from executor: IOExecutor) {
-      (self.member, self.executor) = (member, ObjectIdentifier(executor))
+    /// The route to the disk of that name, or to all disks of that host.
+    init(to name: String, isOfAllDisks: Bool = false, from executor: IOExecutor) {
+      (self.name, self.isOfAllDisks, self.executor) = (name, isOfAllDisks, ObjectIdentifier(executor))
     }
   }
 
@@ -117,7 +119,7 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
   /// Sends what still waits once the messages before it have become slow. No further question may come to do that.
   private func watch(_ route: Route) {
     guard watched.withLock({ $0.insert(route).inserted }) else { return }
-    let isStarted = backgroundTasks.take(about: route.member) { [self] in
+    let isStarted = backgroundTasks.spawn { [self] in
       let wakeup = await IOExecutor.current.wait(until: .after(patience))
       _ = watched.withLock { $0.remove(route) }
       guard wakeup == .timedOut, queues.withLock({ $0[route]?.isHeldUp }) == true else { return }
@@ -131,14 +133,14 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
   }
 
   private func start(_ task: Int, _ route: Route) {
-    let isStarted = backgroundTasks.take(about: route.member) {
+    let isStarted = backgroundTasks.spawn {
       // Requests that have arrived by now may add their questions.
       await IOExecutor.yield()
       while let batch = self.next(route, for: task) {
         batch.deliver(batch.readerCount < self.readersMin ? nil : await batch.send(batch.questions))
       }
     }
-    // Too many requests to the peer are in flight, or the node stops.
+    // The node stops.
     if !isStarted { while let batch = next(route, for: task) { batch.deliver(nil) } }
   }
 

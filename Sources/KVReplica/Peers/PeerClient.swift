@@ -24,7 +24,6 @@ package final class PeerClient: Sendable {
   let dial: Dialer
   /// Runs batches, and requests that outlive their callers.
   let backgroundTasks: BackgroundTasks
-  let stateReads: Batcher<ReadQuestion, ReadAnswer>
   let valueReads: Batcher<ReadQuestion, ValueAnswer>
   let votes: VoteBatches
   package let forecast = SizeForecast()
@@ -50,8 +49,7 @@ package final class PeerClient: Sendable {
     self.names = names
     self.metrics = metrics
     self.backgroundTasks = backgroundTasks
-    votes = VoteBatches(backgroundTasks)
-    stateReads = Batcher(backgroundTasks: backgroundTasks)
+    votes = host?.votes ?? VoteBatches(backgroundTasks)
     // For one client a relayed GET is as fast, and never asks in vain.
     valueReads = Batcher(backgroundTasks: backgroundTasks, readersMin: 2)
   }

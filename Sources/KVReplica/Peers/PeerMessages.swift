@@ -151,6 +151,7 @@ extension NodeQuestion {
     switch self {
     case .uploads: .stagingQuestions
     case .registers: .voteBatches
+    case .disks: .hostBatches
     case .slow: .slownessNotes
     case .greeting: .disks
     case .settings, .tokenUses: .settings
@@ -190,6 +191,7 @@ extension NodeQuestion {
     switch self {
     case .register(let question): question.request.descriptor != nil
     case .registers(let questions): questions.contains { $0.request.descriptor != nil }
+    case .disks(let questions): questions.contains { $0.vote.alone.mayTakeLong }
     case .held, .digests, .sharedDigests, .states, .delete: true
     default: false
     }

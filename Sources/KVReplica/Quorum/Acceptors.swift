@@ -83,8 +83,8 @@ package struct Acceptors: Sendable {
   }
 
   /// How long a slow key may hold up the other votes of its batch. It is then asked about alone.
-  private static let promisePatience = Duration.milliseconds(50)
-  private static let acceptancePatience = Duration.milliseconds(500)
+  static let promisePatience = Duration.milliseconds(50)
+  static let acceptancePatience = Duration.milliseconds(500)
 
   /// Nil if the answer takes the disk, or is a refusal.
   func voteAtOnce(_ question: RegisterQuestion) -> NodeAnswer? {

@@ -72,7 +72,7 @@ extension Coordinator {
     var question = RegisterQuestion(request, key, layout, source: bytes.source, content: bytes.content)
     question.mayLackBytes = bytes.mayLackBytes
     let cluster = acceptors.layouts.current.value
-    let listener: VoteBatches.Votes.Listener = { tell(.init($0, of: member, layout)) }
+    let listener: VoteBatches.Listener = { tell(.init($0, of: member, layout)) }
     guard member == cluster.topology.ownMember else {
       return acceptors.peers.vote(question, of: member, cluster, listener)
     }

@@ -245,6 +245,8 @@ extension NodeQuestion {
       switch self {
       case .register(let question): [question]
       case .registers(let questions): questions
+      case .disks(let questions):
+        questions.compactMap { if case .register(let question) = $0.vote { question } else { nil } }
       default: []
       }
     return questions.contains { if case .accept = $0.request { $0.key == key } else { false } }

@@ -1,0 +1,58 @@
+import KVCluster
+import KVCore
+import KVLinux
+
+extension LocalCalls {
+  /// The votes of several disks of this host. A disk that hangs holds up the others only for a moment.
+  nonisolated(nonsending) func votes(on questions: [DiskQuestion], _ limits: Limits) async -> [DiskAnswer] {
+    let (began, found) = (Instant.now, Mailbox<(Int, DiskAnswer)>())
+    let patience = questions.first?.vote.patience ?? .zero
+    var awaitedCount = 0
+    var answers = questions.enumerated().map { index, question in
+      guard let disk = handler(question.diskNumber) else { return DiskAnswer(.absent) }
+      if let answer = disk.acceptors.answerAtOnce(question.vote) { return DiskAnswer(.key(answer)) }
+      let isStarted = start(atDisk: question.diskNumber, limits) {
+        let vote = DiskAnswer.Vote(await disk.take(question.vote.alone))
+        found.put((index, DiskAnswer(vote, after: Instant.now.since(began))))
+      }
+      if isStarted { awaitedCount += 1 }
+      return isStarted ? DiskAnswer(.late, after: patience) : DiskAnswer(.absent)
+    }
+    for _ in 0..<awaitedCount {
+      guard case .message(let (index, answer)) = await found.next(until: began.advanced(by: patience)) else { break }
+      answers[index] = answer
+    }
+    return answers
+  }
+}
+
+extension Acceptors {
+  fileprivate func answerAtOnce(_ vote: DiskQuestion.Vote) -> ReadAnswer? {
+    switch vote {
+    case .read(let question): answerAtOnce(question)
+    case .register(let question): ReadAnswer(voteAtOnce(question))
+    case .prepareLayout, .acceptLayout: nil
+    }
+  }
+}
+
+extension DiskQuestion.Vote {
+  fileprivate var patience: Duration {
+    switch self {
+    case .read: Acceptors.promisePatience
+    case .register(let question) where question.request.descriptor == nil: Acceptors.promisePatience
+    case .register, .prepareLayout, .acceptLayout: Acceptors.acceptancePatience
+    }
+  }
+}
+
+extension DiskAnswer.Vote {
+  /// The answer to a question that was asked alone.
+  init(_ answer: NodeAnswer?) {
+    switch answer {
+    case .layout(let vote, let disk)?: self = .layout(vote, disk)
+    case .reads(let answers)?: self = answers.first.map(Self.key) ?? .absent
+    default: self = ReadAnswer(answer).map(Self.key) ?? .absent
+    }
+  }
+}
