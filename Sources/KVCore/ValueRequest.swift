@@ -54,22 +54,18 @@ package struct RequestOptions: Equatable, Sendable {
   package var digests: [StatedDigest] = []
   /// By which algorithms digests of a value to be stored are computed and kept.
   package var wantedDigests: [StatedDigest.Algorithm] = []
-  /// Whether the node that brings an upload computes those, and sends them after the bytes.
-  package var hasDigestTrailer = false
   /// By what a value that is stored is recognised when it comes once more.
   package var idempotencyKey: IdempotencyKey?
   /// The Range field as it was sent.
   package var range: String?
-  /// The upload whose bytes another node wants, wherever they lie here; or which it brings, or takes back.
-  package var upload: VersionID?
+  /// Set if another node asks about the bytes of one write, and not about the key.
+  package var blob: BlobRequest?
   /// When the value was first stored, in nanoseconds since 1970; nil if that is now. Only nodes say it.
   package var storedAtNanoseconds: Int64?
   /// How much room the owners must have, if that is more than the length or the length is not known. None of it is reserved.
   package var roomBytes: Int?
   /// Whether the node reads for itself: no cache answers, and the answer names the value's version.
   package var isInternal = false
-  /// Whether a reader has received wrong bytes of the version that `upload` names, so that this host is to verify its copy.
-  package var isSuspect = false
   /// What a write says about versions.
   package var versionTerms = VersionTerms()
   /// Whether the client counts on a lock for the new version. It stays at the node that was asked.

@@ -66,9 +66,7 @@ package enum HTTPDialect {
     }
     request.relayed = try PeerProtocol.mark(head.fields)
     // Most requests have no options, and it takes a while to find out that there are none.
-    if let upload = try PeerProtocol.upload(head.fields, of: request) {
-      (request.options.upload, request.options.isSuspect) = (upload, head.fields[PeerProtocol.verifyField] == "yes")
-    }
+    if let blob = try BlobRequest(head.fields, of: request) { request.options.blob = blob }
     if operation == .get, let range = head.fields["Range"] { request.options.range = range }
     request.consistency = try PeerProtocol.consistency(head.fields, of: request)
     do throws(HTTPSyntaxError) {
@@ -114,7 +112,6 @@ package enum HTTPDialect {
     options.fields = try ValueFields(fields, digests: options.wantedDigests)
     options.digests = try StatedDigest.parse(fields)
     options.idempotencyKey = try IdempotencyKey(fields)
-    options.hasDigestTrailer = options.upload != nil && fields[PeerProtocol.digestsField] == "trailer"
     options.isComposed = try PeerProtocol.isComposed(fields)
     options.storedAtNanoseconds = try PeerProtocol.number(PeerProtocol.storedAtField, fields).map(Int64.init)
     options.roomBytes = try PeerProtocol.number(PeerProtocol.roomField, fields)

@@ -13,10 +13,6 @@ package enum PeerProtocol {
   package static let diskField = "Kvnode-Disk"
   /// The upload whose bytes are asked for: a member's number and a counter.
   package static let uploadField = "Kvnode-Upload"
-  /// `yes` if the host is to verify its copy of that upload.
-  package static let verifyField = "Kvnode-Verify"
-  /// `trailer` if the digests that are wanted of an upload follow its last chunk.
-  package static let digestsField = "Kvnode-Digests"
   /// The length that a classic client stated for a value sent in chunks: the owner reserves space by it.
   package static let valueBytesField = "Kvnode-Value-Length"
   /// `yes` where the body of a PUT is the list of what the value is to be made of.
@@ -39,8 +35,7 @@ package enum PeerProtocol {
     request.preconditions.append(to: &fields)
     if let range = request.options.range { fields.append("Range", range) }
     if request.consistency == .any { fields.append(ReadConsistency.fieldName, ReadConsistency.any.rawValue) }
-    if let upload = request.options.upload { fields.append(uploadField, upload.text) }
-    if request.options.isSuspect { fields.append(verifyField, "yes") }
+    request.options.blob?.append(to: &fields)
     if !request.operation.isRead { request.options.versionTerms.append(to: &fields) }
     if request.operation == .put { appendBody(of: request, to: &fields) }
     return HTTPRequestHead(
@@ -76,15 +71,6 @@ package enum PeerProtocol {
     return mark
   }
 
-  /// The upload whose bytes another node asks for, brings, or takes back.
-  static func upload(_ fields: HTTPFields, of request: ValueRequest) throws(Failure) -> VersionID? {
-    guard let text = fields[uploadField] else { return nil }
-    guard request.relayed != nil, let upload = VersionID(text) else {
-      throw Failure(.badRequest, "\(request.subject): \(uploadField) is for nodes that move a value")
-    }
-    return upload
-  }
-
   /// What a client or another node says of a read's consistency.
   static func consistency(_ fields: HTTPFields, of request: ValueRequest) throws(Failure) -> ReadConsistency? {
     guard let text = fields[ReadConsistency.fieldName] else { return nil }
@@ -115,7 +101,6 @@ package enum PeerProtocol {
 
   private static func appendBody(of request: ValueRequest, to fields: inout HTTPFields) {
     if request.options.isComposed { fields.append(composeField, "yes") }
-    if request.options.hasDigestTrailer { fields.append(digestsField, "trailer") }
     if case .length(let byteCount) = bodyFraming(request) {
       fields.append("Content-Length", "\(byteCount)")
     } else {
@@ -141,7 +126,7 @@ package enum PeerProtocol {
   /// once the owner has agreed: until then nothing can have been stored, and the request may be repeated.
   package static func bodyFraming(_ request: ValueRequest) -> BodyFraming {
     switch request.body {
-    case .length(let byteCount) where byteCount > 0 && !request.options.hasDigestTrailer: request.body
+    case .length(let byteCount) where byteCount > 0 && request.staging?.needsChunks != true: request.body
     case .length, .none, .chunked, .untilEnd, .exactly: .chunked
     }
   }

@@ -28,8 +28,7 @@ extension Acceptors {
     _ descriptor: ValueVersion, of key: Key, storedAs stored: Key, from peer: Peer, _ cluster: Cluster,
     _ pace: MovePace?
   ) async throws(ExchangeError) {
-    var request = ValueRequest(.get, stored)
-    request.options.upload = descriptor.upload
+    let request = ValueRequest(.read, blob: descriptor.upload, of: stored)
     // First, so that a full disk does not have its source begin the value again and again.
     var staged = try mappingStoreErrors(request) { () throws(StoreError) in
       try store.stage(key, byteCount: descriptor.valueBytes)
@@ -66,8 +65,7 @@ extension Acceptors {
 
   /// Has the source verify its copy. If it misses this, its next check finds the damage.
   private func reportDamage(of descriptor: ValueVersion, _ key: Key, over link: PeerLink, _ cluster: Cluster) async {
-    var request = ValueRequest(.head, key)
-    (request.options.upload, request.options.isSuspect) = (descriptor.upload, true)
+    let request = ValueRequest(.verify, blob: descriptor.upload, of: key)
     _ = try? await link.text(
       PeerProtocol.head(request, to: link.peer, mark: cluster.topology.relayMark), bytesMax: 0)
   }

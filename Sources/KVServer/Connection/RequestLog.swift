@@ -127,7 +127,7 @@ struct RequestLabels: Sendable {
   /// Whether a client waits for it, and not another node for itself.
   var isForeground: Bool {
     switch request {
-    case .value(let request): request.options.upload == nil
+    case .value(let request): request.options.blob == nil
     case .upload, .list, .versions: true
     case .node, .settings, .message, nil: false
     }
@@ -135,7 +135,7 @@ struct RequestLabels: Sendable {
 
   /// The disk on which it takes the time of moves; nil if it is a move itself, or about no value.
   var loadedDisk: Int? {
-    guard case .value(let request) = request, request.options.upload == nil || request.operation == .put else {
+    guard case .value(let request) = request, request.options.blob == nil || request.operation == .put else {
       return nil
     }
     return request.relayed?.diskNumber ?? 0

@@ -25,7 +25,7 @@ final class RequestHandler: Sendable {
 
   /// Where a request about a value goes; all else is this node's own affair.
   static func route(_ arrival: Client.Arrival, _ topology: Topology) -> Topology.Route {
-    guard case .request(.value(let request)) = arrival, request.options.upload == nil else { return .own(.alone) }
+    guard case .request(.value(let request)) = arrival, request.options.blob == nil else { return .own(.alone) }
     return topology.route(request.key.slot, relayedBy: request.relayed, about: request.subject)
   }
 

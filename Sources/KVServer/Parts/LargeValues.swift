@@ -44,7 +44,7 @@ final class LargeValues: ValueAnswering {
       return request.operation == .delete && request.relayed == nil && !request.preconditions.isEmpty
     }
     let options = request.options
-    guard request.relayed == nil else { return request.valueBytes == nil && options.upload == nil }
+    guard request.relayed == nil else { return request.valueBytes == nil && options.blob == nil }
     let isSmall =
       request.valueBytes ?? .max <= min(cluster.configuration.cluster.splitAboveBytes, PartSize.splitBytesMin)
     return !isSmall || !request.preconditions.isEmpty || options.isComposed || options.roomBytes != nil

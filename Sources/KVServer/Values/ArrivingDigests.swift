@@ -21,7 +21,7 @@ struct ArrivingDigests: ~Copyable {
   init(_ request: ValueRequest, of file: SharedFile?, on threads: DigestThreads) {
     self.request = request
     let algorithms = request.digestAlgorithms
-    if algorithms.isEmpty || request.options.hasDigestTrailer { return }
+    if algorithms.isEmpty || request.staging?.hasDigestTrailer == true { return }
     if let file, request.valueBytes ?? .max > SmallContent.bytesMax {
       beside = FileDigests(algorithms, of: file, on: threads)
     } else {
@@ -55,7 +55,7 @@ struct ArrivingDigests: ~Copyable {
 
   /// What cannot be read counts as missing, and fails the check.
   private func trailer(of body: BodyReader) -> [StatedDigest] {
-    guard request.options.hasDigestTrailer else { return [] }
+    guard request.staging?.hasDigestTrailer == true else { return [] }
     return (try? StatedDigest.parse(HTTPFields.parse(section: body.trailerLines))) ?? []
   }
 }

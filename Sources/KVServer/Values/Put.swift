@@ -81,8 +81,9 @@ extension LocalValues {
     }
     let size = try checkHead(of: request, limits)
     var value = try await stage(request, 0)
-    var offered = request
-    offered.options.hasDigestTrailer = !request.options.wantedDigests.isEmpty
+    var (offered, staging) = (request, BlobRequest.Staging())
+    staging.hasDigestTrailer = !request.options.wantedDigests.isEmpty
+    offered.options.blob = BlobRequest(.stage(staging), upload)
     let receivers = try await push?.begin(offered) ?? []
     guard let push, !receivers.isEmpty else {
       let fields = try await receive(&value, request, size, &body)

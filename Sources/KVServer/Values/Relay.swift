@@ -37,7 +37,7 @@ struct Relay: Sendable {
   private func answerFromBatch(
     _ request: ValueRequest, at owner: Peer, _ cluster: Cluster
   ) async throws(ExchangeError) -> Answer? {
-    guard request.options.upload == nil, let value = await peers.smallValue(of: request.key, at: owner, cluster) else {
+    guard request.options.blob == nil, let value = await peers.smallValue(of: request.key, at: owner, cluster) else {
       return nil
     }
     let (response, offsets) = try ReadOutcome.answer(to: request, value.head)
@@ -137,7 +137,7 @@ struct Relay: Sendable {
       return Answer(response, receivedBytes: receivedBytes)
     }
     var rest = rest
-    rest.upload = head.upload ?? request.options.upload
+    rest.upload = head.upload ?? request.options.blob?.id
     if !request.isOfNode { head.upload = nil }
     guard request.operation == .get else {
       link.release(connection)

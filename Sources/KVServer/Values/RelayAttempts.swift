@@ -76,7 +76,7 @@ struct RelayAttempts {
     case .unavailable, .storeFailed, .diskFull: true
     // A host that has lost its disk is another until it has its values again, under the same name.
     case .misdirected: true
-    case .notFound: request.options.upload != nil
+    case .notFound: request.options.blob != nil
     default: false
     }
   }

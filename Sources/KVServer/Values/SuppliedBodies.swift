@@ -89,10 +89,9 @@ extension ValueService {
   /// its next check. Returns the value's version.
   @discardableResult
   private func reportDamage(of key: Key) async -> VersionID? {
-    var request = ValueRequest(.head, key)
     guard let version = try? await head(key)?.upload else { return nil }
-    (request.options.upload, request.options.isSuspect) = (version, true)
-    _ = await current.value.topology.ownerNames(of: key.slot).requestEach { [request] owner throws(ExchangeError) in
+    let request = ValueRequest(.verify, blob: version, of: key)
+    _ = await current.value.topology.ownerNames(of: key.slot).requestEach { owner throws(ExchangeError) in
       try await self.answer(request, at: owner)
     }
     return version

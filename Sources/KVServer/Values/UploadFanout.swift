@@ -104,10 +104,9 @@ struct UploadFanout: Sendable {
     var connection = try await link.connect(isRepeatable: true)
     connection.answerTimeout = cluster.limits.connectTimeout
     var options = RequestOptions()
-    options.upload = upload
+    options.blob = BlobRequest(.stage(request.staging ?? .init()), upload)
     (options.fields, options.wantedDigests) = (request.options.fields, request.options.wantedDigests)
     (options.isComposed, options.roomBytes) = (request.options.isComposed, request.options.roomBytes)
-    options.hasDigestTrailer = request.options.hasDigestTrailer
     var asked = ValueRequest(.put, request.key)
     (asked.body, asked.valueBytes, asked.options) = (request.body, request.valueBytes, options)
     let answer = try await link.ask(
@@ -206,8 +205,7 @@ struct UploadFanout: Sendable {
   }
 
   func takeBack(_ request: ValueRequest, from peer: Peer) async {
-    var asked = ValueRequest(.delete, request.key)
-    asked.options.upload = upload
+    let asked = ValueRequest(.discard, blob: upload, of: request.key)
     let link = PeerLink(peers: peers, peer: peer, limits: cluster.limits, subject: request.subject, isLook: true)
     let head = PeerProtocol.head(asked, to: peer, mark: cluster.topology.relayMark)
     do throws(ExchangeError) { _ = try await link.text(head, bytesMax: 0) } catch { return }

@@ -7,11 +7,12 @@ import KVStore
 extension LocalValues {
   /// Answers what is asked about an upload.
   func serve(
-    _ upload: VersionID, _ request: ValueRequest, _ limits: Limits, _ body: inout RequestBody
+    _ blob: BlobRequest, _ request: ValueRequest, _ limits: Limits, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
-    switch request.operation {
-    case .get, .head: return try await answer(upload, request)
-    case .put:
+    let upload = blob.id
+    switch blob.action {
+    case .read, .verify: return try await answer(upload, request)
+    case .stage:
       let descriptor = try await store.receiving(from: request.origin) { () async throws(ExchangeError) in
         try await receiveToSeal(request, limits, as: upload, nil, &body).descriptor
       }
@@ -21,7 +22,7 @@ extension LocalValues {
       }
       return Answer(
         .stored(request.key, checksum: descriptor.checksum, created: true), receivedBytes: descriptor.valueBytes)
-    case .delete:
+    case .discard:
       await store.dropUpload(upload, of: request.key)
       return Answer(.deleted(request.key, existed: true))
     }

@@ -45,7 +45,7 @@ final class ValueService: Sendable {
   nonisolated(nonsending) func outcome(
     of request: ValueRequest, _ route: Topology.Route, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> FileOutcome {
-    if let upload = request.options.upload { return .done(try await answer(upload, request, cluster, &body)) }
+    if let blob = request.options.blob { return .done(try await answer(blob, request, cluster, &body)) }
     var request = request
     if request.operation.isRead, request.consistency == nil, request.relayed == nil {
       // The node that was asked uses its own setting, whichever owner answers for it.
@@ -56,10 +56,10 @@ final class ValueService: Sendable {
 
   /// Answers another node about one version, whether that counts or not.
   private func answer(
-    _ upload: VersionID, _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
+    _ blob: BlobRequest, _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
-    if request.options.isSuspect { suspects.verify(upload, of: request.key) }
-    do throws(ExchangeError) { return try await own.serve(upload, request, cluster.limits, &body) } catch {
+    if blob.action == .verify { suspects.verify(blob.id, of: request.key) }
+    do throws(ExchangeError) { return try await own.serve(blob, request, cluster.limits, &body) } catch {
       guard request.operation.isRead, !request.options.isInternal,
         let answer = try await cached.answerWithPresent(request, .majority, cluster)
       else { throw error }

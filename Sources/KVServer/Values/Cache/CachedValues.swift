@@ -60,7 +60,7 @@ final class CachedValues: Sendable {
     _ request: ValueRequest, _ consistency: ReadConsistency, _ cluster: Cluster
   ) async throws(ExchangeError) -> Answer? {
     guard health.verdict == .healthy, let descriptor = store.cache.descriptor(of: request.key),
-      consistency == .any || descriptor.upload == request.options.upload,
+      consistency == .any || descriptor.upload == request.options.blob?.id,
       let (value, duty) = store.cache.claim(descriptor, of: request.key, mayFetch: false)
     else { return nil }
     if duty == .verify { fill(value, [], cluster).startVerifying() }

@@ -113,7 +113,7 @@ final class DiskCall: Sendable {
       body.reportProgress = { [events] in events.put(.goesOn) }
     }
     let cluster = visit.disk.current.value
-    let route = request.options.upload == nil ? cluster.route(request) : .own(.alone)
+    let route = request.options.blob == nil ? cluster.route(request) : .own(.alone)
     return try await visit.disk.values.answer(request, route, cluster, &body)
   }
 
@@ -133,7 +133,7 @@ final class DiskCall: Sendable {
       return answer
     }
     var rest = rest
-    rest.upload = head.upload ?? request.options.upload
+    rest.upload = head.upload ?? request.options.blob?.id
     let opened = DiskFile(file.take(), visit, link.peers.calls.backgroundTasks)
     return Answer(answer.response, .disk(DiskValue(opened, offsets, rest, link, meter)))
   }

@@ -1,0 +1,40 @@
+import KVCore
+import KVHTTP
+
+/// How requests about blobs are written. docs/protocol.md specifies it.
+extension BlobRequest {
+  private static let verifyField = "Kvnode-Verify"
+  private static let digestsField = "Kvnode-Digests"
+
+  /// Nil if the request is about its key's value.
+  init?(_ fields: HTTPFields, of request: ValueRequest) throws(Failure) {
+    guard let text = fields[PeerProtocol.uploadField] else { return nil }
+    guard request.relayed != nil, let id = VersionID(text) else {
+      throw Failure(.badRequest, "\(request.subject): \(PeerProtocol.uploadField) is for nodes that move a value")
+    }
+    switch request.operation {
+    case .get: self.init(.read, id)
+    case .head: self.init(fields[Self.verifyField] == "yes" ? .verify : .read, id)
+    case .delete: self.init(.discard, id)
+    case .put:
+      var staging = Staging()
+      staging.hasDigestTrailer = fields[Self.digestsField] == "trailer"
+      self.init(.stage(staging), id)
+    }
+  }
+
+  func append(to fields: inout HTTPFields) {
+    fields.append(PeerProtocol.uploadField, id.text)
+    switch action {
+    case .read, .discard: break
+    case .verify: fields.append(Self.verifyField, "yes")
+    case .stage(let staging):
+      if staging.hasDigestTrailer { fields.append(Self.digestsField, "trailer") }
+    }
+  }
+}
+
+extension BlobRequest.Staging {
+  /// Whether the body has more than the blob's bytes.
+  var needsChunks: Bool { hasDigestTrailer }
+}
