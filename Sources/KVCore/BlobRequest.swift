@@ -2,6 +2,8 @@
 package struct BlobRequest: Equatable, Sendable {
   package enum Action: Equatable, Sendable {
     case read
+    /// Reads from an offset to the end, also while the blob is still arriving.
+    case follow(from: Int)
     /// A reader has received wrong bytes, so the copy is to be checked.
     case verify
     case stage(Staging)
@@ -12,6 +14,8 @@ package struct BlobRequest: Equatable, Sendable {
   package struct Staging: Equatable, Sendable {
     /// Whether the sender computes the wanted digests, and sends them after the bytes.
     package var hasDigestTrailer = false
+    /// Whether the body begins with `ChainOrder`s, and other owners may follow this copy.
+    package var isChained = false
 
     package init() {}
   }
@@ -26,7 +30,7 @@ extension ValueRequest {
   /// A request about a blob of that key.
   package init(_ action: BlobRequest.Action, blob id: VersionID, of key: Key) {
     switch action {
-    case .read: self.init(.get, key)
+    case .read, .follow: self.init(.get, key)
     case .verify: self.init(.head, key)
     case .stage: self.init(.put, key)
     case .discard: self.init(.delete, key)

@@ -15,6 +15,9 @@ package enum Geometry {
   /// The least size of each part of a multipart upload but the last, as S3 demands.
   package static var partBytesMin: Int { isSmall ? 5 << 10 : 5 << 20 }
 
+  /// From this size on, a value's copies flow along a chain. For a smaller one the further request costs more than it saves.
+  package static var chainedBytesMin: Int { isSmall ? 64 << 10 : 1 << 20 }
+
   /// How many hosts a node greets each second even if they have just reported.
   package static var greetingsPerRound: Int { isSmall ? 2 : 4 }
 

@@ -5,6 +5,8 @@ import KVHTTP
 extension BlobRequest {
   private static let verifyField = "Kvnode-Verify"
   private static let digestsField = "Kvnode-Digests"
+  private static let followField = "Kvnode-Follow"
+  private static let chainField = "Kvnode-Chain"
 
   /// Nil if the request is about its key's value.
   init?(_ fields: HTTPFields, of request: ValueRequest) throws(Failure) {
@@ -13,12 +15,18 @@ extension BlobRequest {
       throw Failure(.badRequest, "\(request.subject): \(PeerProtocol.uploadField) is for nodes that move a value")
     }
     switch request.operation {
-    case .get: self.init(.read, id)
+    case .get:
+      let offset: Int?
+      do throws(HTTPSyntaxError) { offset = try PeerProtocol.number(Self.followField, fields) } catch {
+        throw Failure(error)
+      }
+      self.init(offset.map { .follow(from: $0) } ?? .read, id)
     case .head: self.init(fields[Self.verifyField] == "yes" ? .verify : .read, id)
     case .delete: self.init(.discard, id)
     case .put:
       var staging = Staging()
       staging.hasDigestTrailer = fields[Self.digestsField] == "trailer"
+      staging.isChained = fields[Self.chainField] == "yes"
       self.init(.stage(staging), id)
     }
   }
@@ -27,14 +35,16 @@ extension BlobRequest {
     fields.append(PeerProtocol.uploadField, id.text)
     switch action {
     case .read, .discard: break
+    case .follow(let offset): fields.append(Self.followField, "\(offset)")
     case .verify: fields.append(Self.verifyField, "yes")
     case .stage(let staging):
       if staging.hasDigestTrailer { fields.append(Self.digestsField, "trailer") }
+      if staging.isChained { fields.append(Self.chainField, "yes") }
     }
   }
 }
 
 extension BlobRequest.Staging {
   /// Whether the body has more than the blob's bytes.
-  var needsChunks: Bool { hasDigestTrailer }
+  var needsChunks: Bool { hasDigestTrailer || isChained }
 }

@@ -77,9 +77,7 @@ package struct Fan {
 
   /// Sends the last chunk of a body of so many bytes, if it goes out in chunks.
   package func end(after byteCount: Int, trailers: HTTPFields = [:]) async throws(Failure) {
-    guard framesChunks else { return }
-    let ending = (byteCount == 0 ? [] : ChunkHead.chunkEnd) + ChunkHead.lastChunk(with: trailers)
-    ending.withBytes { bytes in for sink in sinks { sink.send([], bytes) } }
+    for sink in sinks { sink.sendEnd(trailers: trailers, isChunked: framesChunks) }
     try await flush(byteCount)
   }
 
@@ -104,7 +102,7 @@ package struct Fan {
       result = try source.pass(bytesMax: min(bytesMax, Self.copiedBytesMax), at: offset) { bytes in
         goesOn = tap(bytes)
         guard goesOn else { return }
-        for sink in sinks { sink.send(framing(bytes.byteCount, isFirst: offset == 0), bytes) }
+        for (sink, framing) in framings(ofPiece: bytes.byteCount, at: offset) { sink.send(framing, bytes) }
       }
     } catch {
       throw .source(.stream(error))
@@ -124,12 +122,11 @@ package struct Fan {
     do {
       let result = try source.fill(&pipe, bytesMax: bytesMax)
       guard case .moved(let count) = result else { return .success(result) }
-      let framing = framing(count, isFirst: offset == 0)
-      let others = sinks.filter { !$0.send(framing, sharing: pipe) }
+      let others = framings(ofPiece: count, at: offset).filter { !$0.send($1, sharing: pipe) }
       let goesOn = try ThreadBuffer.withBytes(at: offset) { buffer throws(StreamError) in
         let filled = try pipe.emptied(into: &buffer)
         let bytes = buffer.bytes.extracting(first: filled)
-        for sink in others { sink.send(framing, bytes) }
+        for (sink, framing) in others { sink.send(framing, bytes) }
         return tap(bytes)
       }
       return goesOn ? .success(result) : .failure(.stopped)
@@ -138,16 +135,18 @@ package struct Fan {
     }
   }
 
-  private func framing(_ byteCount: Int, isFirst: Bool) -> [UInt8] {
-    guard framesChunks else { return [] }
-    if let bodyBytes { return isFirst ? ChunkHead.encoded(byteCount: bodyBytes) : [] }
-    return (isFirst ? [] : ChunkHead.chunkEnd) + ChunkHead.encoded(byteCount: byteCount)
+  /// The sinks that get a piece, each with what goes out ahead of it.
+  private func framings(ofPiece byteCount: Int, at offset: Int) -> [(Sink, [UInt8])] {
+    sinks.filter { !$0.isWaiting }.map {
+      ($0, $0.framing(ofPiece: byteCount, restBytes: bodyBytes.map { $0 - offset }, isChunked: framesChunks))
+    }
   }
 
   private var countLeft: Int { sinks.count { !$0.isLeftOut } }
 
   private func flush(_ byteCount: Int) async throws(Failure) {
-    let behindCount = sinks.count { $0.isBehind }
+    // A sink that gets nothing does not show that this host's own link is fast.
+    let behindCount = sinks.count { $0.isBehind || $0.isWaiting }
     for sink in sinks where sink.isBehind {
       let patience = countLeft > countMin ? lagMax : nil
       await sink.flush(

@@ -1,4 +1,5 @@
 import KVCore
+import KVHTTP
 import KVLinux
 
 extension Fan {
@@ -11,16 +12,40 @@ extension Fan {
     private let holdMax: (Duration) -> Duration?
     /// Whether it was left out.
     package private(set) var isLeftOut = false
+    /// Whether it gets no bytes yet. It counts among those that remain all the same.
+    package private(set) var isWaiting: Bool
+    /// Whether its body is in chunks even if those of the others are not.
+    private let joinsLate: Bool
+    /// Framing that goes out ahead of the next chunk.
+    private var lead: [UInt8] = []
+    /// How many bytes of the current chunk are still to come.
+    private var chunkRestBytes = 0
 
     /// A connection that waits for the body. If it has a meter, `holdMax` may limit for how long it holds up the others in all,
-    /// given the time that they have needed so far.
+    /// given the time that they have needed so far. One that `joinsLate` gets nothing before `join`.
     package init(
-      _ stream: consuming Stream, pipes: PipePool?, meter: WaitMeter? = nil,
+      _ stream: consuming Stream, pipes: PipePool?, meter: WaitMeter? = nil, joinsLate: Bool = false,
       holdMax: @escaping (Duration) -> Duration? = { _ in nil }
     ) {
-      (self.meter, self.holdMax) = (meter, holdMax)
+      (self.meter, self.holdMax, self.joinsLate, isWaiting) = (meter, holdMax, joinsLate, joinsLate)
       self.stream = consume stream
       outbox = Outbox(pipes: pipes)
+    }
+
+    /// Has it get all bytes from now on, after these whole chunks.
+    package func join(after chunks: [UInt8]) { (isWaiting, lead) = (false, chunks) }
+
+    /// What goes out ahead of a piece. If it is known how many bytes are left, one chunk holds them all.
+    func framing(ofPiece byteCount: Int, restBytes: Int?, isChunked: Bool) -> [UInt8] {
+      guard isChunked || joinsLate else { return [] }
+      defer { chunkRestBytes -= byteCount }
+      guard chunkRestBytes == 0 else { return [] }
+      chunkRestBytes = restBytes ?? byteCount
+      return exchange(&lead, with: ChunkHead.chunkEnd) + ChunkHead.encoded(byteCount: chunkRestBytes)
+    }
+
+    func sendEnd(trailers: HTTPFields, isChunked: Bool) {
+      if isChunked || joinsLate { (lead + ChunkHead.lastChunk(with: trailers)).withBytes { send([], $0) } }
     }
 
     /// Gives the stream back.

@@ -7,12 +7,14 @@ package final class WaitMeter: Sendable {
   package struct Sample: Equatable, Sendable {
     package var waited = Duration.zero
     package var byteCount = 0
+
+    package init(waited: Duration = .zero, byteCount: Int = 0) { (self.waited, self.byteCount) = (waited, byteCount) }
   }
 
   /// After so much waiting a piece is reported.
   package static let pieceWait = Duration.milliseconds(250)
 
-  private let state = Mutex((piece: Sample(), total: Duration.zero))
+  private let state = Mutex((piece: Sample(), total: Duration.zero, isHeld: false))
   private let report: @Sendable (Sample) -> Void
 
   package init(report: @escaping @Sendable (Sample) -> Void) { self.report = report }
@@ -27,11 +29,14 @@ package final class WaitMeter: Sendable {
     let piece: Sample? = state.withLock { state in
       state.total += duration
       state.piece.waited += duration
-      return state.piece.waited < Self.pieceWait ? nil : exchange(&state.piece, with: Sample())
+      return state.isHeld || state.piece.waited < Self.pieceWait ? nil : exchange(&state.piece, with: Sample())
     }
     if let piece { report(piece) }
     return piece
   }
+
+  /// Reports nothing before `finish`, or from now on in pieces again. What has not been reported is forgotten.
+  package func holdReports(_ isHeld: Bool) { state.withLock { ($0.isHeld, $0.piece) = (isHeld, Sample()) } }
 
   /// Reports the rest of a transfer that is complete.
   package func finish() {

@@ -66,11 +66,13 @@ package struct PeerSpeeds: Sendable {
     return series.nextTrial != nil
   }
 
-  /// Whether a read that has waited so long for so many bytes would be much faster at one of these hosts.
-  package func isCrawling(waited: Duration, byteCount: Int, beside names: [String]) -> Bool {
+  /// Whether a transfer that has waited so long for so many bytes would be much faster at one of these hosts.
+  package func isCrawling(_ measure: SpeedMeasure = .download, waited: Duration, byteCount: Int, beside names: [String])
+    -> Bool
+  {
     let others = names.filter { !slowNames.contains($0) }
-    let usual = median(\.usualCost, .download, of: others.contains).map {
-      max(Self.slowFactor * $0, SpeedMeasure.download.costMin)
+    let usual = median(\.usualCost, measure, of: others.contains).map {
+      max(Self.slowFactor * $0, measure.costMin)
     }
     return !others.isEmpty && SpeedSeries.cost(of: waited, byteCount: byteCount) > usual ?? Self.crawlCost
   }

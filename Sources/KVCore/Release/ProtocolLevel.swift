@@ -10,7 +10,7 @@ package struct ProtocolLevel: Hashable, Sendable {
     case expiryPause
     case unreadableKeys
     case newGoals
-    case hostBatches
+    case hostBatches, chains
 
     /// The first level that has it.
     package var level: ProtocolLevel {
@@ -21,7 +21,7 @@ package struct ProtocolLevel: Hashable, Sendable {
       case .expiryPause: ProtocolLevel(5)
       case .unreadableKeys: ProtocolLevel(6)
       case .newGoals: ProtocolLevel(7)
-      case .hostBatches: ProtocolLevel(8)
+      case .hostBatches, .chains: ProtocolLevel(8)
       }
     }
   }

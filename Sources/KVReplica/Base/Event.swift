@@ -14,6 +14,19 @@ package final class Event: Sendable {
     for waiter in waiters.withLock({ exchange(&$0, with: []) }) { waiter.interrupt() }
   }
 
+  /// Waits until a condition holds that this event is about. False if it does not in time.
+  nonisolated(nonsending) package func wait(until deadline: Instant, for holds: () -> Bool) async -> Bool {
+    while !holds() {
+      let subscription = Subscription(to: [self])
+      if holds() {
+        subscription.cancel()
+        break
+      }
+      guard await subscription.wait(until: deadline) == .ready else { return false }
+    }
+    return true
+  }
+
   /// One wait for any of several events. It begins before the task looks at the state, so a change in between is not lost.
   struct Subscription {
     private let events: [Event]

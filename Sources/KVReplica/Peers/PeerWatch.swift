@@ -64,7 +64,7 @@ package final class PeerWatch: Sendable {
   }
 
   /// Whether it has shown that it has one.
-  func has(_ feature: ProtocolLevel.Feature, _ peer: Peer) -> Bool {
+  package func has(_ feature: ProtocolLevel.Feature, _ peer: Peer) -> Bool {
     state.withLock { $0.levels[peer.address]?.has(feature) == true }
   }
 

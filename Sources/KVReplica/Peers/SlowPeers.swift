@@ -65,14 +65,12 @@ package final class SlowPeers: Sendable {
 
   init() {}
 
-  package func note(_ measure: SpeedMeasure, of peer: Peer, waited: Duration) {
-    state.withLock { $0.speeds.note(measure, of: peer.name, waited: waited) }
+  package func note(_ measure: SpeedMeasure, of peer: Peer, waited: Duration, byteCount: Int = 0) {
+    state.withLock { $0.speeds.note(measure, of: peer.name, waited: waited, byteCount: byteCount) }
   }
 
   package func meter(_ measure: SpeedMeasure, of peer: Peer) -> WaitMeter {
-    WaitMeter { [self] sample in
-      state.withLock { $0.speeds.note(measure, of: peer.name, waited: sample.waited, byteCount: sample.byteCount) }
-    }
+    WaitMeter { [self] in note(measure, of: peer, waited: $0.waited, byteCount: $0.byteCount) }
   }
 
   func isSlow(_ name: String) -> Bool { state.withLock { $0.names.contains(name) } }
@@ -126,10 +124,10 @@ package final class SlowPeers: Sendable {
     return isTrial.map { Offer(self, peer, isTrial: $0) }
   }
 
-  /// Whether a read should go on at one of these owners.
-  package func isCrawling(_ sample: WaitMeter.Sample, beside owners: [Peer]) -> Bool {
+  /// Whether a transfer would be much faster with one of these owners.
+  package func isCrawling(_ measure: SpeedMeasure, _ sample: WaitMeter.Sample, beside owners: [Peer]) -> Bool {
     state.withLock {
-      $0.speeds.isCrawling(waited: sample.waited, byteCount: sample.byteCount, beside: owners.map(\.name))
+      $0.speeds.isCrawling(measure, waited: sample.waited, byteCount: sample.byteCount, beside: owners.map(\.name))
     }
   }
 

@@ -37,6 +37,8 @@ enum ValueSource: Sendable {
   case file(Handoff<StoredValue>, Range<Int>)
   /// Those of a file on another disk of this host.
   case disk(DiskValue)
+  /// A blob that is still arriving here, in chunks.
+  case growing(Handoff<GrowingBlob>, from: Int)
   /// Another node, which has begun to send them.
   case peer(RelayedValue)
   /// The cache, which may still be getting them.

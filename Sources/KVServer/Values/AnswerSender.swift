@@ -41,6 +41,10 @@ struct AnswerSender: Sendable {
       let rest = try await own.transfers.run { () async throws(ExchangeError) in try await value.send(to: stream) }
       if let rest { try await relay.pass(rest, to: stream) }
       return value.offsets.count
+    case .growing(let blob, let offset):
+      return try await own.store.using(blob) { blob async throws(ExchangeError) in
+        try await blob.send(from: offset, to: stream)
+      }
     case .peer(let value):
       try await relay.pass(value, to: stream)
       return value.offsets.count

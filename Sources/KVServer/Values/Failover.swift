@@ -55,7 +55,7 @@ struct Failover: Sendable {
   /// gets some time first: its disk may have to seek.
   func isCrawling(_ piece: WaitMeter.Sample, _ meter: WaitMeter, at source: Peer) -> Bool {
     isToBeHad && (meter.total >= RelayAttempts.stallMax || peers.health.state(of: source) != .healthy)
-      && peers.slow.isCrawling(piece, beside: owners)
+      && peers.slow.isCrawling(.download, piece, beside: owners)
   }
 
   func link(to peer: Peer) -> PeerLink {

@@ -33,6 +33,7 @@ struct LocalValues: Sendable {
   let awaitFirstLayout: @Sendable () async -> Bool
   /// The host's rules that keep versions, as they are now.
   let versionRules: @Sendable () -> [PrefixRule]
+  let growing = GrowingBlobs()
 
   /// Does what is asked, if this node has decided about the key alone since the layout of that version.
   nonisolated(nonsending) func serve(

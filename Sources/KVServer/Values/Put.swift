@@ -81,25 +81,25 @@ extension LocalValues {
     }
     let size = try checkHead(of: request, limits)
     var value = try await stage(request, 0)
-    var (offered, staging) = (request, BlobRequest.Staging())
-    staging.hasDigestTrailer = !request.options.wantedDigests.isEmpty
-    offered.options.blob = BlobRequest(.stage(staging), upload)
-    let receivers = try await push?.begin(offered) ?? []
-    guard let push, !receivers.isEmpty else {
+    let blob = push.map { _ in growing.add(upload, in: value.shared) }
+    defer { if blob != nil { growing.remove(upload) } }
+    guard var transfer = try await push?.begin(request) else {
       let fields = try await receive(&value, request, size, &body)
       return try await seal(&value, fields, request, as: upload)
     }
     try await body.invite()
     let digests = ArrivingDigests(request, of: value.shared, on: digestThreads)
     var fields = Result<ValueFields, ExchangeError>.failure(.broken(reason: "the value has not ended"))
-    try await push.run(&body.reader, from: &body.stream, to: receivers, offered) { bytes in
+    try await transfer.run(&body.reader, from: &body.stream) { bytes in
       digests.update(bytes)
       do throws(StoreError) { try value.append(bytes) } catch { return error.failure(.put, request.key) }
       do throws(Failure) { try size.check(value.byteCount) } catch { return error }
       return nil
     } pace: {
+      await blob?.grow(to: $0)
       await digests.advance(to: $0)
     } digests: { body in
+      blob?.end(isComplete: true)
       fields = await digests.fields(after: value.byteCount, of: body, size)
       return try? fields.get().digests
     }
@@ -110,7 +110,7 @@ extension LocalValues {
       received = .failure(error)
     }
     // Also where no round wants the bytes: an owner that was told so before it has kept them would keep them for long.
-    await push.finish(receivers, request)
+    await transfer.finish()
     return try received.get()
   }
 
@@ -136,7 +136,7 @@ extension LocalValues {
   }
 
   /// Refuses a value before its first byte if its stated length or its fields are too large. Returns the check for its bytes.
-  private func checkHead(of request: ValueRequest, _ limits: Limits) throws(ExchangeError) -> ValueSize {
+  func checkHead(of request: ValueRequest, _ limits: Limits) throws(ExchangeError) -> ValueSize {
     let size = ValueSize(of: request, limits: limits)
     try mappingFailures { () throws(Failure) in try size.checkStated() }
     let options = request.options
@@ -160,10 +160,12 @@ extension LocalValues {
     }
   }
 
-  private func receive(
-    _ value: inout StagedValue, _ request: ValueRequest, _ size: ValueSize, _ body: inout RequestBody
+  /// Receives the rest of a value.
+  func receive(
+    _ value: inout StagedValue, _ request: ValueRequest, _ size: ValueSize, _ body: inout RequestBody,
+    growing blob: GrowingBlob? = nil
   ) async throws(ExchangeError) -> ValueFields {
-    try await receive(request, size, &body, into: value.shared) { bytes in
+    try await receive(request, size, &body, into: value.shared, from: value.byteCount, blob) { bytes in
       do throws(StoreError) { try value.append(bytes) } catch { return error.failure(.put, request.key) }
       return nil
     }
@@ -173,12 +175,12 @@ extension LocalValues {
   /// be kept beside it.
   private func receive(
     _ request: ValueRequest, _ size: ValueSize, _ body: inout RequestBody, into file: SharedFile? = nil,
-    store: (RawSpan) -> Failure?
+    from offset: Int = 0, _ blob: GrowingBlob? = nil, store: (RawSpan) -> Failure?
   ) async throws(ExchangeError) -> ValueFields {
     try await body.invite()
     let digests = ArrivingDigests(request, of: file, on: digestThreads)
     var turn = TimeSlice()
-    var byteCount = 0
+    var byteCount = offset
     while !body.reader.isComplete {
       var failure: Failure?
       let moved: Int?
@@ -197,6 +199,7 @@ extension LocalValues {
       }
       byteCount += count
       try mappingFailures { () throws(Failure) in try size.check(byteCount) }
+      await blob?.grow(to: byteCount)
       await digests.advance(to: byteCount)
       await turn.moved(count)
     }

@@ -12,8 +12,8 @@ import KVWire
 /// from here or from the next owner that has it; if that breaks off, another owner sends the rest (`Failover`).
 ///
 /// A PUT:
-/// 1. The bytes go to all owners while they come, under an upload id (`UploadFanout`): from the client's socket into a pipe, of which each
-///    other owner's connection gets a duplicate (tee(2)). They wait in `staging/`. Small values go along with the votes instead.
+/// 1. The bytes go to all owners while they come, under an upload id (`UploadFanout`), mostly along a `Chain`. They wait in `staging/`.
+///    Small values go along with the votes instead.
 /// 2. If the key has got other owners meanwhile, these are sent the bytes too (`UploadSupply`).
 /// 3. The first owner that answers has the owners vote (`Writes`). One that still lacks the bytes fetches them (`UploadFetches`) while the
 ///    key is read and written.

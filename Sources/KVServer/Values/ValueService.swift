@@ -59,8 +59,8 @@ final class ValueService: Sendable {
     _ blob: BlobRequest, _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     if blob.action == .verify { suspects.verify(blob.id, of: request.key) }
-    do throws(ExchangeError) { return try await own.serve(blob, request, cluster.limits, &body) } catch {
-      guard request.operation.isRead, !request.options.isInternal,
+    do throws(ExchangeError) { return try await own.serve(blob, request, relay.peers, cluster, &body) } catch {
+      guard blob.action == .read, !request.options.isInternal,
         let answer = try await cached.answerWithPresent(request, .majority, cluster)
       else { throw error }
       return answer

@@ -112,8 +112,8 @@ private final class SourcePieces {
     case .file(let opened, _): file = opened
     case .disk(let value): disk = value
     case .peer(let value): peer = (value.connection, value.rest, value.link)
-    // Only clients are answered with these.
-    case .cache, .parts: break
+    // The node never asks for these itself.
+    case .cache, .parts, .growing: break
     }
   }
 

@@ -1,4 +1,5 @@
 import KVCore
+import KVHTTP
 import KVLinux
 import KVReplica
 import KVStore
@@ -7,14 +8,16 @@ import KVStore
 extension LocalValues {
   /// Answers what is asked about an upload.
   func serve(
-    _ blob: BlobRequest, _ request: ValueRequest, _ limits: Limits, _ body: inout RequestBody
+    _ blob: BlobRequest, _ request: ValueRequest, _ peers: PeerClient, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     let upload = blob.id
     switch blob.action {
     case .read, .verify: return try await answer(upload, request)
-    case .stage:
+    case .follow(let offset): return try await answer(upload, request, from: offset)
+    case .stage(let staging):
       let descriptor = try await store.receiving(from: request.origin) { () async throws(ExchangeError) in
-        try await receiveToSeal(request, limits, as: upload, nil, &body).descriptor
+        if staging.isChained { return try await receiveInChain(request, as: upload, peers, cluster, &body).descriptor }
+        return try await receiveToSeal(request, cluster.limits, as: upload, nil, &body).descriptor
       }
       // An owner that was slow to make a value may have been asked to accept it meanwhile, and have fetched it.
       if request.options.isComposed, await store.hasAccepted(upload, of: request.key) {
@@ -28,11 +31,46 @@ extension LocalValues {
     }
   }
 
+  private func receiveInChain(
+    _ request: ValueRequest, as upload: VersionID, _ peers: PeerClient, _ cluster: Cluster, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> ReceivedValue {
+    let size = try checkHead(of: request, cluster.limits)
+    var value = try await stage(request, 0)
+    let blob = growing.add(upload, in: value.shared)
+    defer { growing.remove(upload) }
+    try await body.invite()
+    var follower = ChainFollower(request, upload, blob, peers, cluster)
+    try await follower.run(into: &value, &body)
+    let fields = try await receive(&value, request, size, &body, growing: blob)
+    blob.end(isComplete: true)
+    return try await seal(&value, fields, request, as: upload)
+  }
+
   private func answer(_ upload: VersionID, _ request: ValueRequest) async throws(ExchangeError) -> Answer {
+    try await store.using(try await open(upload, request)) { value throws(ExchangeError) in
+      try answer(value, to: request)
+    }
+  }
+
+  /// The bytes from an offset on, with nothing of their description.
+  private func answer(_ upload: VersionID, _ request: ValueRequest, from offset: Int) async throws(ExchangeError)
+    -> Answer
+  {
+    if let blob = growing[upload] {
+      let head = HTTPResponseHead(status: 200, fields: ["Transfer-Encoding": "chunked"])
+      return Answer(.written(head, []), .growing(Handoff(blob), from: offset))
+    }
+    let value = try await open(upload, request).take()
+    let offsets = (0..<value.head.byteCount).dropFirst(offset)
+    let head = HTTPResponseHead(status: 200, fields: ["Content-Length": "\(offsets.count)"])
+    return Answer(.written(head, []), .file(Handoff(value), offsets))
+  }
+
+  private func open(_ upload: VersionID, _ request: ValueRequest) async throws(ExchangeError) -> Handoff<StoredValue> {
     let file = try await mappingStoreErrors(request) { () async throws(StoreError) in
       try await store.openUpload(upload, of: request.key)
     }
     guard let file else { throw .refused(.absent(request.operation, request.key)) }
-    return try await store.using(file) { value throws(ExchangeError) in try answer(value, to: request) }
+    return file
   }
 }

@@ -1,0 +1,137 @@
+import KVCore
+import KVDialect
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVWire
+
+/// A client's bytes on their way to the other owners that have agreed to take them.
+struct BlobTransfer {
+  struct Receiver {
+    let offer: SlowPeers.Offer
+    let meter: WaitMeter
+    let sink: Fan.Sink
+  }
+
+  /// How long an owner that takes nothing holds up the others.
+  private static let lagMax = SlowPeers.patienceMin
+
+  private let push: UploadFanout
+  private let request: ValueRequest
+  private let receivers: [Receiver]
+  private var chain: Chain
+  private let began = Instant.now
+
+  /// Those of the owners that are `chained` learn their places.
+  init(
+    _ push: UploadFanout, _ request: ValueRequest, to owners: [(SlowPeers.Offer, Handoff<PeerConnection>)],
+    _ chained: [Peer]
+  ) async {
+    let chained = chained.filter { peer in owners.contains { $0.0.peer == peer } }
+    var receivers: [Receiver] = []
+    for (offer, connection) in owners {
+      let stream = connection.take().release()
+      // It may be slow to take the bytes, and a closed window counts as silence too.
+      stream.setAcknowledgementTimeout(stream.idleTimeout)
+      let place = chained.firstIndex(of: offer.peer)
+      if let place, place > 0 {
+        let sources = chained[..<place].reversed().map(\.name) + [push.cluster.topology.nodeName]
+        // The fan finds out if the connection has failed.
+        try? await stream.send(ChainOrder.follow(sources).chunk)
+      }
+      let meter = push.peers.slow.meter(.upload, of: offer.peer)
+      let sink = Fan.Sink(stream, pipes: push.pipes, meter: meter, joinsLate: place != nil, holdMax: offer.holdMax)
+      // A slow one is waited for last, so only the time that it alone costs is held against it.
+      let isHealthy = push.peers.health.state(of: offer.peer) == .healthy
+      receivers.insert(Receiver(offer: offer, meter: meter, sink: sink), at: isHealthy ? 0 : receivers.count)
+    }
+    (self.push, self.request, self.receivers) = (push, request, receivers)
+    chain = Chain(chained.compactMap { peer in receivers.first { $0.offer.peer == peer } }, push.peers.slow)
+  }
+
+  /// Moves the client's value to the receivers and, by `store`, to this node's disk. `pace` is that of a fan. `digests` is called
+  /// after the last byte, and returns those that the receivers are to keep.
+  mutating func run(
+    _ body: inout BodyReader, from stream: inout Stream, store: (RawSpan) -> Failure?, pace: (Int) async -> Void,
+    digests: (BodyReader) async -> String?
+  ) async throws(ExchangeError) {
+    var failure: Failure?
+    var fan = Fan(
+      to: receivers.map(\.sink), pipes: push.pipes, framesChunks: PeerProtocol.bodyFraming(request) == .chunked,
+      countMin: min(push.countMin, receivers.count), lagMax: Self.lagMax)
+    if case .length(let byteCount) = request.body { fan.bodyBytes = byteCount }
+    do throws(Fan.Failure) {
+      let byteCount = try await fan.run(&body, from: &stream) { bytes in
+        failure = store(bytes)
+        return failure == nil
+      } pace: {
+        chain.review(at: $0)
+        await pace($0)
+      }
+      chain.end(at: byteCount)
+      try await fan.end(after: byteCount, trailers: await digests(body).map { [ValueFields.digestName: $0] } ?? [:])
+    } catch {
+      switch error {
+      case .source(let error): throw ExchangeError(error, receiving: request.subject)
+      case .stopped: throw .refused(failure ?? Failure(.storeFailed, "\(request.subject): the store takes no more"))
+      case .tooFew:
+        let taking = receivers.filter { !$0.sink.isLeftOut }.map(\.offer.peer)
+        let missing = push.owners.filter { !taking.contains($0) }.map(\.name).sorted().joined(separator: ", ")
+        throw .refused(
+          Failure(
+            .unavailable, "\(request.subject): too few of its owners take the value (not \(missing)); nothing was done",
+            outcome: WriteOutcome.none))
+      }
+    }
+  }
+
+  /// Hears from the receivers that the bytes are all there, from each within so long.
+  func finish() async {
+    var answers = OwnerAnswers<Bool>(push.peers.slow, push.backgroundTasks, since: began)
+    let longestWait = receivers.map(\.meter.total).max() ?? .zero
+    // On a busy link much is still in the sockets, and in a chain it has to pass several of them.
+    let timeout = min(
+      max(Self.lagMax, Instant.now.since(began) / 2), max(Self.lagMax, push.cluster.limits.connectTimeout))
+    for receiver in receivers {
+      let (offer, meter) = (receiver.offer, receiver.meter)
+      guard !receiver.sink.isLeftOut else {
+        offer.noteLeftOut()
+        continue
+      }
+      // One that has gone at another's pace has not shown its own.
+      let place = chain.links.firstIndex { $0.sink === receiver.sink }
+      let isHeldBack = place ?? 0 > 0 || longestWait - meter.total > WaitMeter.pieceWait
+      let stream = Handoff(receiver.sink.release())
+      answers.ask(offer.peer) { [link = push.link(to: offer.peer, request), request] in
+        let began = Instant.now
+        let isStored = await Self.isStored(request.key, stream.take(), link, within: timeout)
+        meter.waited(Instant.now.since(began))
+        if !isStored { offer.noteLeftOut() }
+        if isStored || place == 0, !isHeldBack { meter.finish() }
+        return isStored
+      }
+    }
+    _ = await answers.gather(push.countMin) { $0 }
+  }
+
+  /// An owner that does not say so in time is asked to accept the value all the same, and says then what it lacks.
+  private static func isStored(_ key: Key, _ stream: consuming Stream, _ link: PeerLink, within timeout: Duration) async
+    -> Bool
+  {
+    var connection = PeerConnection(
+      stream, isReused: true, acknowledgementTimeout: link.limits.connectTimeout, signing: nil)
+    connection.bePatient()
+    connection.answerTimeout = timeout
+    do throws(PeerError) {
+      let head = try await connection.receiveHead()
+      guard case .stored = try await connection.response(head, to: ValueRequest(.put, key), link.peer) else {
+        return false
+      }
+    } catch {
+      link.count(error.kind)
+      return false
+    }
+    link.release(connection)
+    return true
+  }
+}
