@@ -7,8 +7,9 @@ import KVCore
 /// OpenSSL counts its owners and locks what they share, its stores of authorities too, and nothing here changes it once it has
 /// been made: so it may be used on all threads.
 package final class TLSContext: @unchecked Sendable {
-  /// How much of what has arrived is read at a time, so that several records cost one call.
-  private static let readBytes = 64 << 10
+  /// How much of what has arrived is read at a time, so that several records cost one call: four whole ones of TLS 1.3, and
+  /// room for alignment. More would cost more, since OpenSSL moves the rest forward after each record.
+  private static let readBytes = 4 * (TLSRecordBatch.recordBytes + 22) + 8
   /// What is spoken here, as ALPN (RFC 7301) writes it, each with its length before it.
   private static let http: StaticString = "\u{08}http/1.1\u{08}http/1.0"
   /// HTTP too, by a name under which the clients that have a certificate to show are asked for it, and others are not: a browser

@@ -155,7 +155,8 @@ package final class TLSSession: @unchecked Sendable {
           do throws(TLSError) { _ = try after(result, isRead: true) } catch { failure = error }
           return .moved(received)
         }
-        if SSL_has_pending(session) == 0 {
+        // After a short message another recv(2) would be in vain. Amid a value, only OpenSSL's buffer has ended.
+        if received < TLSRecordBatch.recordBytes, SSL_has_pending(session) == 0 {
           mayHoldMore = false
           return .moved(received)
         }
