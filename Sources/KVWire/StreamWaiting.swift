@@ -41,12 +41,12 @@ extension Stream {
 
   /// Waits until something can be read here or from the other stream.
   nonisolated(nonsending) package func waitReadable(
-    or other: borrowing Stream, urgency: IOExecutor.Urgency = .prompt
+    or other: borrowing Stream, until deadline: Instant? = nil, urgency: IOExecutor.Urgency = .prompt
   ) async throws(StreamError) {
     if session?.mayHoldMore == true || other.session?.mayHoldMore == true { return }
     let wakeup = await IOExecutor.current.wait(
       for: socket.interest(session?.isCrossed == true ? .writable : .readable), or: other.socket.interest(.readable),
-      until: silenceEnd ?? .after(idleTimeout),
+      until: silenceEnd ?? deadline ?? .after(idleTimeout),
       urgency: urgency)
     if silenceEnd == nil || wakeup != .timedOut { try wakeup.check() }
   }

@@ -46,7 +46,7 @@ struct BlobTransfer {
       receivers.insert(Receiver(offer: offer, meter: meter, sink: sink), at: isHealthy ? 0 : receivers.count)
     }
     (self.push, self.request, self.receivers) = (push, request, receivers)
-    chain = Chain(chained.compactMap { peer in receivers.first { $0.offer.peer == peer } }, push.peers.slow)
+    chain = Chain(chained.compactMap { peer in receivers.first { $0.offer.peer == peer } }, push.peers)
   }
 
   /// Moves the client's value to the receivers and, by `store`, to this node's disk. `pace` is that of a fan. `digests` is called
@@ -100,11 +100,18 @@ struct BlobTransfer {
       }
       // One that has gone at another's pace has not shown its own.
       let place = chain.links.firstIndex { $0.sink === receiver.sink }
-      let isHeldBack = place ?? 0 > 0 || longestWait - meter.total > WaitMeter.pieceWait
+      let isFollower = place ?? 0 > 0
+      let isHeldBack = isFollower || longestWait - meter.total > WaitMeter.pieceWait
       let stream = Handoff(receiver.sink.release())
       answers.ask(offer.peer) { [link = push.link(to: offer.peer, request), request] in
         let began = Instant.now
-        let isStored = await Self.isStored(request.key, stream.take(), link, within: timeout)
+        var isStored = false
+        do throws(PeerError) {
+          isStored = try await Self.isStored(request.key, stream.take(), link, within: timeout)
+        } catch {
+          // A follower may only be waiting for its source.
+          if !isFollower || error.kind != .silent { link.count(error.kind) }
+        }
         meter.waited(Instant.now.since(began))
         if !isStored { offer.noteLeftOut() }
         if isStored || place == 0, !isHeldBack { meter.finish() }
@@ -115,20 +122,15 @@ struct BlobTransfer {
   }
 
   /// An owner that does not say so in time is asked to accept the value all the same, and says then what it lacks.
-  private static func isStored(_ key: Key, _ stream: consuming Stream, _ link: PeerLink, within timeout: Duration) async
-    -> Bool
+  private static func isStored(_ key: Key, _ stream: consuming Stream, _ link: PeerLink, within timeout: Duration)
+    async throws(PeerError) -> Bool
   {
     var connection = PeerConnection(
       stream, isReused: true, acknowledgementTimeout: link.limits.connectTimeout, signing: nil)
     connection.bePatient()
     connection.answerTimeout = timeout
-    do throws(PeerError) {
-      let head = try await connection.receiveHead()
-      guard case .stored = try await connection.response(head, to: ValueRequest(.put, key), link.peer) else {
-        return false
-      }
-    } catch {
-      link.count(error.kind)
+    let head = try await connection.receiveHead()
+    guard case .stored = try await connection.response(head, to: ValueRequest(.put, key), link.peer) else {
       return false
     }
     link.release(connection)

@@ -108,10 +108,13 @@ struct ChainFollower {
   /// How long a source may be silent although it has the bytes; nil for the last one.
   private var stallMax: Duration? { sources.count > 1 ? RelayAttempts.stallMax : nil }
 
-  /// False if the source is to be given up. Before the last order it may be waiting for the client.
+  /// False if the source is to be given up.
   private func wait(for source: borrowing Stream, or orders: borrowing Stream) async -> Bool {
-    if end == nil { return (try? await source.waitReadable(or: orders, urgency: .bulk)) != nil }
-    return (try? await source.wait(.readable, until: stallMax.map { .after($0) }, urgency: .bulk)) != nil
+    let deadline = stallMax.map { Instant.after($0) }
+    guard end == nil else { return (try? await source.wait(.readable, until: deadline, urgency: .bulk)) != nil }
+    // The first owner may be waiting for the client. The sender notices if it hangs.
+    return (try? await source.waitReadable(or: orders, until: sources.count > 2 ? deadline : nil, urgency: .bulk))
+      != nil
   }
 
   /// The reader of the bytes from that offset on; nil if the member does not send them.

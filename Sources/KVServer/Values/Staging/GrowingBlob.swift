@@ -15,8 +15,9 @@ final class GrowingBlob: Sendable {
     var reader: (offset: Int, movedAt: Instant)?
   }
 
-  /// How far the writer may run ahead of a reader, which would otherwise end long after the others.
-  private static let leadBytesMax = 4 << 20
+  /// How far the writer may run ahead of a reader, which would otherwise end long after the others. With much less, the
+  /// sender would hold a slow reader's time against this owner before it has dissolved the chain.
+  private static let leadBytesMax = 32 << 20
   /// How long one piece waits for it. The sender must find the chain slow, and not this owner silent.
   private static let pieceWaitMax = Duration.milliseconds(100)
   /// A reader that has taken nothing for so long is not waited for.
