@@ -47,6 +47,7 @@ extension LocalValues {
         while sending.findsNextCached(in: file) { try await sending.sendNext(of: file, to: stream) }
       }
     }
+    // Each look for what is cached can begin a read of its own, so nothing looks again once something was not.
     var readAhead = ReadAhead()
     while !sending.isComplete {
       readAhead.advance(in: file, to: sending.offset..<offsets.upperBound)
@@ -66,8 +67,6 @@ struct ValueSending {
   private(set) var failure: StreamError?
   /// Up to where the page cache was found to have the value.
   private var cachedTo: Int
-  /// Each look at the page cache can begin a read of its own, so there is none once something was missing.
-  private var isCold = false
   private var readBehind: ReadBehind
   private var turn = TimeSlice()
 
@@ -83,14 +82,10 @@ struct ValueSending {
     if isComplete { return false }
     if offset < cachedTo { return true }
     let next = offset..<min(offset + Self.bytesMax, offsets.upperBound)
-    if isCold { return false }
-    isCold = !file.isMostlyCached(next)
-    if !isCold { cachedTo = next.upperBound }
-    return !isCold
+    guard file.isMostlyCached(next) else { return false }
+    cachedTo = next.upperBound
+    return true
   }
-
-  /// Says that so many of the next bytes have just been read.
-  mutating func noteLoaded(_ byteCount: Int) { cachedTo = offset + byteCount }
 
   /// Sends as much as the kernel takes, or waits until it takes more: of what is cached, where anything is known to be.
   mutating func sendNext(of file: borrowing File, to stream: borrowing Stream) async throws(ExchangeError) {
