@@ -25,7 +25,7 @@ final class VoteBatches: Sendable {
   /// The votes of one member that may wait for each other.
   fileprivate struct Lane: Hashable {
     let member: Member
-    let isStoring: Bool
+    let mayFetch: Bool
   }
 
   init(_ backgroundTasks: BackgroundTasks) {
@@ -140,7 +140,9 @@ extension PeerClient {
     let isTaken =
       watch.isSuspect(peer)
       ? backgroundTasks.take(about: member, send)
-      : votes.alone.add(to: .init(member: member, isStoring: question.request.descriptor != nil), send)
+      : votes.alone.add(
+        to: .init(member: member, mayFetch: question.request.descriptor?.kind == .value && question.content == nil),
+        send)
     if !isTaken { listener(nil) }
   }
 }

@@ -30,7 +30,7 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
   private static var promptMax: Int { 2 }
   private static var inFlightMax: Int { 16 }
   /// How many questions of a route may wait. Further ones get no answer.
-  static var waitingMax: Int { 512 }
+  static var waitingMax: Int { 2048 }
 
   private struct Batch {
     let questions: [Question]
