@@ -9,6 +9,9 @@ import Synchronization
 /// the process stalls.
 struct SpeedWatch: Worker {
   private static let stallPace = Duration.milliseconds(50)
+  /// For how long a host is probed after it has kept a request waiting, and how often in each period.
+  private static let probingSpan = Duration.seconds(2)
+  private static let probeCount = 3
 
   private let acceptors: Acceptors
   private let host: HostMembers
@@ -28,6 +31,7 @@ struct SpeedWatch: Worker {
     }
     if now >= nextJudgement || wanted == PeerSpeeds.period {
       judge(isOwnSlow: isSlow, at: now)
+      probeStalledHosts(at: now)
       nextJudgement = now.advanced(by: PeerSpeeds.period)
     }
     (pace, pausedAt) = (isSlow ? Self.stallPace : PeerSpeeds.period, .now)
@@ -59,6 +63,25 @@ struct SpeedWatch: Worker {
     let told = names.union(cluster.topology.layout?.diskNames(ofHostsAmong: names) ?? [])
     for peer in told.sorted().compactMap(cluster.topology.peer(named:)) {
       _ = acceptors.peers.backgroundTasks.take(about: nil) { [self] in await tell(peer, cluster) }
+    }
+  }
+
+  /// A single client meets each stall once, and at another disk each time: too seldom for a judgement. Probes need no disk, and so time
+  /// the host itself.
+  private func probeStalledHosts(at now: Instant) {
+    let (cluster, peers) = (acceptors.layouts.current.value, acceptors.peers)
+    let names = slow.state.withLock { state in
+      state.stalls = state.stalls.filter { now.since($0.value) < Self.probingSpan }
+      return state.stalls.keys.sorted()
+    }
+    for host in names.compactMap(cluster.topology.peer(named:))
+    where !peers.isLocal(host) && peers.health.state(of: host) < .silent {
+      _ = peers.backgroundTasks.take(about: nil) {
+        for number in 1...Self.probeCount where Instant.now.since(now) < PeerSpeeds.period {
+          guard await peers.ask(.reads([]), of: host, cluster) != nil else { return }
+          _ = await IOExecutor.current.wait(until: now.advanced(by: PeerSpeeds.period * number / Self.probeCount))
+        }
+      }
     }
   }
 

@@ -95,6 +95,8 @@ extension PeerClient {
     // The owners may have to fetch what does not come along.
     let isFetched = order.content == nil && order.descriptor.kind == .value
     let timeout = isFetched ? nil : cluster.limits.connectTimeout * 2
+    let began = Instant.now
+    defer { slow.noteWait(Instant.now.since(began), for: peer) }
     let answer: NodeAnswer?
     if link.isLocal {
       let answers = Mailbox<NodeAnswer?>()
@@ -131,9 +133,6 @@ extension PeerClient {
     do throws(ExchangeError) {
       var connection = try await link.connect(isRepeatable: true)
       connection.answerTimeout = min(Self.hearingTimeout, cluster.limits.connectTimeout)
-      // A single writer meets a host that stalls here, and in hardly any other message. No disk has a part in this answer.
-      let began = Instant.now
-      defer { slow.note(.answer, of: link.peer.disk(0), waited: Instant.now.since(began)) }
       guard try await link.ask(head, &connection).status == 100 else { return nil }
       return connection
     } catch {

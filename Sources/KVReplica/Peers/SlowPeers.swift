@@ -16,6 +16,7 @@ package final class SlowPeers: Sendable {
   /// A slow host is sent so many values at a time, and none for a while after it was left out. More would only queue.
   private static let offersMax = 2
   private static let offerPause = Duration.seconds(1)
+  private static let stallMin = Duration.milliseconds(250)
 
   struct State {
     var speeds = PeerSpeeds()
@@ -28,6 +29,8 @@ package final class SlowPeers: Sendable {
     var names: Set<String> = []
     fileprivate var offerCounts: [String: Int] = [:]
     var nextOffers: [String: Instant] = [:]
+    /// When each host last kept a small request waiting for long.
+    var stalls: [String: Instant] = [:]
     var unanswered = UnansweredAccepts()
 
     fileprivate func isAwaited(_ name: String) -> Bool { names.contains(name) && trends[name]?.slowsWriters == true }
@@ -67,6 +70,12 @@ package final class SlowPeers: Sendable {
 
   package func note(_ measure: SpeedMeasure, of peer: Peer, waited: Duration, byteCount: Int = 0) {
     state.withLock { $0.speeds.note(measure, of: peer.name, waited: waited, byteCount: byteCount) }
+    if byteCount == 0 { noteWait(waited, for: peer) }
+  }
+
+  /// Records a wait for which the peer may not be to blame. After a long one, `SpeedWatch` probes its host.
+  func noteWait(_ waited: Duration, for peer: Peer) {
+    if waited >= Self.stallMin { state.withLock { $0.stalls[peer.host] = .now } }
   }
 
   package func meter(_ measure: SpeedMeasure, of peer: Peer) -> WaitMeter {
