@@ -45,11 +45,7 @@ package struct Replica: Sendable {
     let coordinator = Coordinator(
       acceptors: acceptors, store: store, network: executors.network, backgroundTasks: backgroundTasks)
     writes = Writes(layouts: layouts, coordinator: coordinator)
-    let peerRequests = PeerRequestHandler(
-      layouts: layouts, acceptors: acceptors, writes: writes, backgroundTasks: backgroundTasks,
-      network: executors.network,
-      transfers: TransferTracker(layouts), host: host ?? HostMembers(layouts, backgroundTasks, acceptors.missed),
-      sharedDigests: SharedDigests(store))
+    let peerRequests = PeerRequestHandler(writes, beside: host)
     (self.layouts, self.coordinator, self.peerRequests, self.executors) = (
       layouts, coordinator, peerRequests, executors
     )

@@ -22,7 +22,7 @@ extension PeerRequestHandler {
       hearSettings(in: greeting, of: peer, askedAt: nil)
       // It has no vote before it has been found, and counts for nothing here until it is.
       if greeting.all.count(where: layouts.heard.noteCall) > 0, greeting.host.disk != layouts.ownDisk {
-        _ = backgroundTasks.take(about: nil) { await exchange(with: peer, cluster) }
+        _ = backgroundTasks.take(about: nil) { await self.exchange(with: peer, cluster) }
       }
     }
     return host.take(greeting, by: .call)
@@ -94,7 +94,7 @@ extension PeerRequestHandler {
   @discardableResult
   func exchangeWithAll(_ cluster: Cluster) async -> [(name: String, Exchanged)] {
     await cluster.topology.otherStoringPeers.concurrentMap(on: network) { peer in
-      (peer.name, await exchange(with: peer, cluster))
+      (peer.name, await self.exchange(with: peer, cluster))
     }
   }
 }

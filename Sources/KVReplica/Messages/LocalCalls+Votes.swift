@@ -10,7 +10,7 @@ extension LocalCalls {
     var awaitedCount = 0
     var answers = questions.enumerated().map { index, question in
       guard let disk = handler(question.diskNumber) else { return DiskAnswer(.absent) }
-      if let answer = disk.acceptors.answerAtOnce(question.vote) { return DiskAnswer(.key(answer)) }
+      if let answer = disk.answerAtOnce(question.vote) { return DiskAnswer(.key(answer)) }
       let isStarted = start(atDisk: question.diskNumber, limits) {
         let vote = DiskAnswer.Vote(await disk.take(question.vote.alone))
         found.put((index, DiskAnswer(vote, after: Instant.now.since(began))))
@@ -26,11 +26,11 @@ extension LocalCalls {
   }
 }
 
-extension Acceptors {
-  fileprivate func answerAtOnce(_ vote: DiskQuestion.Vote) -> ReadAnswer? {
+extension PeerRequestHandler {
+  package func answerAtOnce(_ vote: DiskQuestion.Vote) -> ReadAnswer? {
     switch vote {
-    case .read(let question): answerAtOnce(question)
-    case .register(let question): ReadAnswer(voteAtOnce(question))
+    case .read(let question): acceptors.answerAtOnce(question)
+    case .register(let question): ReadAnswer(acceptors.voteAtOnce(question))
     case .prepareLayout, .acceptLayout: nil
     }
   }
@@ -42,17 +42,6 @@ extension DiskQuestion.Vote {
     case .read: Acceptors.promisePatience
     case .register(let question) where question.request.descriptor == nil: Acceptors.promisePatience
     case .register, .prepareLayout, .acceptLayout: Acceptors.acceptancePatience
-    }
-  }
-}
-
-extension DiskAnswer.Vote {
-  /// The answer to a question that was asked alone.
-  init(_ answer: NodeAnswer?) {
-    switch answer {
-    case .layout(let vote, let disk)?: self = .layout(vote, disk)
-    case .reads(let answers)?: self = answers.first.map(Self.key) ?? .absent
-    default: self = ReadAnswer(answer).map(Self.key) ?? .absent
     }
   }
 }

@@ -5,7 +5,7 @@ import KVLinux
 import KVStore
 
 /// Answers what only nodes ask each other.
-package struct PeerRequestHandler: Sendable {
+package final class PeerRequestHandler: LocalMember {
   package let layouts: LayoutStore
   package let acceptors: Acceptors
   package let writes: Writes
@@ -14,6 +14,15 @@ package struct PeerRequestHandler: Sendable {
   let transfers: TransferTracker
   package let host: HostMembers
   let sharedDigests: SharedDigests
+
+  /// `host` is nil for the data directory.
+  init(_ writes: Writes, beside host: HostMembers?) {
+    let coordinator = writes.coordinator
+    (self.writes, layouts, acceptors) = (writes, writes.layouts, coordinator.acceptors)
+    (backgroundTasks, network) = (coordinator.backgroundTasks, coordinator.network)
+    (transfers, sharedDigests) = (TransferTracker(writes.layouts), SharedDigests(coordinator.store))
+    self.host = host ?? HostMembers(writes.layouts, coordinator.backgroundTasks, coordinator.missed)
+  }
 
   /// The answer to a message of the node of that mark. A host that was a node and is none any more is told the layout, and what
   /// it says of itself counts for nothing. `delete` deletes keys as clients do.

@@ -157,3 +157,14 @@ extension ReadAnswer {
     }
   }
 }
+
+extension DiskAnswer.Vote {
+  /// The answer to a question that was asked alone.
+  init(_ answer: NodeAnswer?) {
+    switch answer {
+    case .layout(let vote, let disk)?: self = .layout(vote, disk)
+    case .reads(let answers)?: self = answers.first.map(Self.key) ?? .absent
+    default: self = ReadAnswer(answer).map(Self.key) ?? .absent
+    }
+  }
+}

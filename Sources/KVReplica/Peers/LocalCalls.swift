@@ -1,12 +1,21 @@
+import KVCluster
 import KVCore
 import KVLinux
 import Synchronization
+
+/// A disk of this host, as the target of messages.
+package protocol LocalMember: AnyObject, Sendable {
+  /// Nil if the disk cannot answer.
+  nonisolated(nonsending) func take(_ question: NodeQuestion) async -> NodeAnswer?
+  /// Nil if the vote would have to wait for the disk.
+  func answerAtOnce(_ vote: DiskQuestion.Vote) -> ReadAnswer?
+}
 
 /// The calls to this host's disks. A system call on a disk that hangs cannot be cancelled, so each call is a task of its own, and the
 /// caller waits for it only until a deadline.
 package final class LocalCalls: Sendable {
   /// The handler of a disk's messages, by the disk's number; nil while it is out of service.
-  package typealias Handlers = @Sendable (Int) -> PeerRequestHandler?
+  package typealias Handlers = @Sendable (Int) -> (any LocalMember)?
 
   /// The host's: calls must outlive a disk that is taken out of service.
   package let backgroundTasks: BackgroundTasks

@@ -100,8 +100,8 @@ extension PeerClient {
     let answer: NodeAnswer?
     if link.isLocal {
       let answers = Mailbox<NodeAnswer?>()
-      guard let writes = calls.handler(peer.diskNumber)?.writes,
-        (try? link.startCall { answers.put(await writes.take(order)) }) != nil
+      guard let disk = calls.handler(peer.diskNumber),
+        (try? link.startCall { answers.put(await disk.take(.write(order))) }) != nil
       else { return .notAsked }
       answer = try? await link.next(of: answers, within: timeout)
     } else {
@@ -175,7 +175,7 @@ extension NodeQuestion {
     }
   }
 
-  /// Whether `PeerRequestHandler.take` answers it.
+  /// Whether a `LocalMember` answers it.
   fileprivate var isForReplica: Bool { if case .delete = self { false } else { !isAboutSettings } }
 
   /// How long the answer may take; nil for all of `IdleTimeout=`.

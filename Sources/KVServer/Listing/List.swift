@@ -6,6 +6,11 @@ import KVLinux
 import KVReplica
 import KVStore
 
+/// The other disks of this host, as sources of a listing's parts.
+protocol DiskListing: Sendable {
+  func page(_ request: ListRequest, of disk: Peer, _ cluster: Cluster) async throws(ExchangeError) -> ListPage
+}
+
 /// Lists keys: this node's own from its store, and for a client the other nodes' too, merged.
 ///
 /// A node that does not answer makes the listing fail, unless it was said that it need not: a page must never be silently
@@ -16,7 +21,7 @@ struct Listing: Sendable {
   let network: IOExecutor
   let decisions: any KeyDecisions
   var incomplete = IncompleteValues()
-  var local: LocalDisks?
+  var local: (any DiskListing)?
 
   /// The page that is asked for.
   func page(_ request: ListRequest, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {

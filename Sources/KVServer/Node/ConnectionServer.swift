@@ -160,13 +160,13 @@ final class ConnectionServer: Sendable {
     let arrival = Client.Arrival.request(request)
     await record.exchange(RequestLabels(arrival, .own(.alone), .nobody), of: &client) { client throws(ExchangeError) in
       _ = try await admit(request, from: .nobody, host, &client)
-      let visit = try DiskVisit(to: number, of: disks, host, about: request.subject)
+      let visit = try DiskVisit(to: disks[number], number: number, host, about: request.subject)
       defer { withExtendedLifetime(visit) {} }
-      let (disk, cluster, signature) = (visit.disk, visit.disk.current.value, client.shown?.signature)
+      let (disk, cluster, signature) = (visit.disk, visit.disk.files.current.value, client.shown?.signature)
       do throws(ExchangeError) {
         let answer = try await disk.answer(
           request, RequestHandler.route(arrival, cluster.topology), cluster, signature, &client.body)
-        return try await disk.sender.send(answer, to: &client)
+        return try await disk.files.sender.send(answer, to: &client)
       } catch {
         throw visit.naming(error)
       }

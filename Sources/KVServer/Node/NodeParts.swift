@@ -110,7 +110,7 @@ struct NodeParts: Sendable {
 
   func makeValueService() -> ValueService {
     let coordinator = replica.coordinator
-    let local = LocalDisks(disks, peers, logger)
+    let local = LocalDisks(peers, logger) { [disks] in disks[$0] }
     let relay = Relay(peers: peers, local: local, pipes: pipes, lanes: executors.relays)
     let own = LocalValues(
       store: store, transfers: executors.transfers, digestThreads: executors.digests,

@@ -5,23 +5,22 @@ import KVHTTP
 import KVLinux
 import KVReplica
 import KVWire
-import Synchronization
 
 /// Has each kind of request carried out by the part of the node that can. Shared, as `ValueService` is.
-final class RequestHandler: Sendable {
+final class RequestHandler: DiskService {
   let current: CurrentCluster
   let values: LargeValues
   let uploads: ResumableUploads
   let sender: AnswerSender
   let node: NodeInfo
   let peerRequests: PeerRequestHandler
-  /// How many `DiskVisit`s there are.
-  let visitCount = Atomic(0)
 
   init(current: CurrentCluster, values: LargeValues, node: NodeInfo, peerRequests: PeerRequestHandler) {
     (self.current, self.values, self.node, self.peerRequests) = (current, values, node, peerRequests)
     (uploads, sender) = (ResumableUploads(values), values.singleFiles.sender)
   }
+
+  var files: ValueService { values.singleFiles }
 
   /// Where a request about a value goes; all else is this node's own affair.
   static func route(_ arrival: Client.Arrival, _ topology: Topology) -> Topology.Route {

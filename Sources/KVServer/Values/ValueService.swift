@@ -3,6 +3,7 @@ import KVCore
 import KVLinux
 import KVReplica
 import KVStore
+import Synchronization
 
 /// Everything that can be done to values. Each dialect asks it, and knows nothing of where values are: in the store here, with
 /// several owners, or on another node.
@@ -19,6 +20,8 @@ final class ValueService: Sendable {
   let peerRequests: PeerRequestHandler
   let relayedReads = RelayedReads()
   let verifiedBlocks = VerifiedBlocks()
+  /// How many `DiskVisit`s there are.
+  let visitCount = Atomic(0)
   private let suspects: Suspects
 
   init(

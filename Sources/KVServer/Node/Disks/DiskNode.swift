@@ -28,7 +28,9 @@ final class DiskNode: Sendable {
 
   /// Whether it is in its own layout, serves a request, or has values that it has not handed over.
   var isBusy: Bool {
-    if parts.current.value.topology.ownMember != nil || requests.visitCount.load(ordering: .relaxed) > 0 { return true }
+    if parts.current.value.topology.ownMember != nil || requests.files.visitCount.load(ordering: .relaxed) > 0 {
+      return true
+    }
     // It cannot remove what it has handed over.
     if parts.store.isOpenedReadOnly { return false }
     return !parts.replica.layouts.isSwept || !parts.store.usage.isCounted

@@ -112,9 +112,9 @@ final class DiskCall: Sendable {
       body.reader = BodyReader(suppliedBy: nextPiece)
       body.reportProgress = { [events] in events.put(.goesOn) }
     }
-    let cluster = visit.disk.current.value
+    let cluster = visit.disk.files.current.value
     let route = request.options.blob == nil ? cluster.route(request) : .own(.alone)
-    return try await visit.disk.values.answer(request, route, cluster, &body)
+    return try await visit.disk.answer(.value(request), route, cluster, nil, &body)
   }
 
   private func nextPiece() async -> BodyReader.Supply {

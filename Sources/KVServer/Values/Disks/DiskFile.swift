@@ -30,7 +30,7 @@ final class DiskFile: @unchecked Sendable {
     _ = backgroundTasks.spawn { await store.close(file) }
   }
 
-  private var store: Store { visit.disk.sender.own.store }
+  private var store: Store { visit.disk.files.own.store }
 
   /// Sends the first of those bytes by sendfile(2), as far as the page cache has them. Returns how many.
   func sendCached(_ offsets: Range<Int>, to stream: borrowing Stream) async throws(ExchangeError) -> Int {

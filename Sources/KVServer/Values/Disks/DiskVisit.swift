@@ -1,33 +1,45 @@
+import KVCluster
 import KVCore
+import KVDialect
 import KVReplica
 import Synchronization
 
+/// A disk of this host, as the target of requests.
+protocol DiskService: AnyObject, Sendable {
+  var files: ValueService { get }
+
+  nonisolated(nonsending) func answer(
+    _ request: Request, _ route: Topology.Route, _ cluster: Cluster, _ signature: PeerSignature?,
+    _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer
+}
+
 /// A request at one of this host's disks. The disk is not let go of while there is one.
 final class DiskVisit: Sendable {
-  let disk: RequestHandler
+  let disk: any DiskService
   /// How many the disk had when this one began, itself included.
   let concurrentCount: Int
 
   /// Fails if the disk is out of service.
-  init(to number: Int, of disks: DiskSet, _ cluster: Cluster, about subject: @autoclosure () -> String)
+  init(to disk: (any DiskService)?, number: Int, _ cluster: Cluster, about subject: @autoclosure () -> String)
     throws(ExchangeError)
   {
-    guard let disk = disks[number] else {
+    guard let disk else {
       let name = MemberName.of(cluster.topology.hostName, disk: number)
       var failure = Failure(
         .unavailable, "\(subject()): the disk \(name) is out of service", outcome: WriteOutcome.none)
       failure.isLogged = true
       throw .refused(failure)
     }
-    (self.disk, concurrentCount) = (disk, disk.visitCount.add(1, ordering: .relaxed).newValue)
+    (self.disk, concurrentCount) = (disk, disk.files.visitCount.add(1, ordering: .relaxed).newValue)
   }
 
-  deinit { disk.visitCount.subtract(1, ordering: .relaxed) }
+  deinit { disk.files.visitCount.subtract(1, ordering: .relaxed) }
 
   /// The error with the disk's name, if the disk is at fault.
   func naming(_ error: ExchangeError) -> ExchangeError {
     guard case .refused(var failure) = error, [.storeFailed, .diskFull].contains(failure.kind) else { return error }
-    failure.message += " (at \(disk.current.value.configuration.nodeName))"
+    failure.message += " (at \(disk.files.current.value.configuration.nodeName))"
     return .refused(failure)
   }
 }

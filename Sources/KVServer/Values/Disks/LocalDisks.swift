@@ -3,17 +3,18 @@ import KVReplica
 import Logging
 
 /// This host's disks as owners of values. They get the requests that other hosts would get, as calls.
-final class LocalDisks: Sendable {
-  private let disks: DiskSet
+final class LocalDisks: DiskListing {
+  /// By number; nil for one that is out of service.
+  private let disks: @Sendable (Int) -> (any DiskService)?
   private let peers: PeerClient
   private let logger: Logger
 
-  init(_ disks: DiskSet, _ peers: PeerClient, _ logger: Logger) {
+  init(_ peers: PeerClient, _ logger: Logger, disks: @escaping @Sendable (Int) -> (any DiskService)?) {
     (self.disks, self.peers, self.logger) = (disks, peers, logger)
   }
 
   func visit(_ link: PeerLink, _ cluster: Cluster) throws(ExchangeError) -> DiskVisit {
-    try DiskVisit(to: link.peer.diskNumber, of: disks, cluster, about: link.subject)
+    try DiskVisit(to: disks(link.peer.diskNumber), number: link.peer.diskNumber, cluster, about: link.subject)
   }
 
   /// One disk's part of a listing.
@@ -24,7 +25,7 @@ final class LocalDisks: Sendable {
     let visit = try visit(link, cluster)
     let outcome = try await link.call { [request] in
       await Result(of: { () async throws(ExchangeError) in
-        try await visit.disk.values.list(request, visit.disk.current.value)
+        try await visit.disk.files.list(request, visit.disk.files.current.value)
       })
     }
     return try outcome.mapError { failed(visit.naming($0), link) }.get()
