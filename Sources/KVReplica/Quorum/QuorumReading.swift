@@ -68,7 +68,8 @@ extension Coordinator {
 extension View {
   /// The owners that a coordinator asks first: its own disk and those after it, as many as make a quorum. Unhealthy ones come last.
   func firstAsked(by own: Member?, avoiding unhealthy: [Member]) -> (asked: [Member], others: [Member]) {
-    let voters = voters
+    // By number, so that a host asks the same other host about most keys, in larger batches.
+    let voters = isMoving ? voters : voters.sorted()
     guard !isMoving, let own, let index = voters.firstIndex(of: own) else { return (voters, []) }
     let inTurn = Array(voters[index...] + voters[..<index]).putting(last: unhealthy)
     return (Array(inTurn.prefix(quorumCount)), Array(inTurn.dropFirst(quorumCount)))
