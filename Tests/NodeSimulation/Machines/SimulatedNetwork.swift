@@ -16,17 +16,23 @@ final class SimulatedNetwork: Sendable {
   /// One end of a connection, and the number of its socket there.
   private typealias Side = (end: End, descriptor: CInt)
 
+  /// The bytes that a host has exchanged with other hosts.
+  struct Traffic {
+    var (sentBytes, receivedBytes) = (0, 0)
+  }
+
   private struct State {
     var hosts: [Int: SimulatedHost] = [:]
     /// Hosts that no byte of other hosts reaches, nor theirs the others.
     var isolated: Set<Int> = []
-    var slowHost: Int?
+    var slowHosts: Set<Int> = []
     var isSteady = false
     var trap: MessageTrap?
     var wires: [Int: (ends: Set<End>, task: Task<Void, Never>)] = [:]
     /// Wires that deliver nothing any more.
     var severed: Set<Int> = []
     var lastNumber = 0
+    var traffic: [Int: Traffic] = [:]
   }
 
   private static let refused: CInt = 111
@@ -53,7 +59,14 @@ final class SimulatedNetwork: Sendable {
   }
 
   /// Gives one host a slow link, or none.
-  func slowDown(_ host: Int?) { state.withLock { $0.slowHost = host } }
+  func slowDown(_ host: Int?) { slowDown(hosts: host.map { [$0] } ?? []) }
+
+  func slowDown(hosts: Set<Int>) { state.withLock { $0.slowHosts = hosts } }
+
+  /// Since `clearTraffic`.
+  func traffic(of host: Int) -> Traffic { state.withLock { $0.traffic[host] ?? Traffic() } }
+
+  func clearTraffic() { state.withLock { $0.traffic = [:] } }
 
   /// Has no message come late any more.
   func steady() { state.withLock { $0.isSteady = true } }
@@ -113,7 +126,7 @@ final class SimulatedNetwork: Sendable {
   }
 
   private func travel(between ends: [End]) async {
-    let isSlow = state.withLock { $0.slowHost }.map { ends.contains(.host($0)) } ?? false
+    let isSlow = state.withLock { $0.slowHosts }.contains { ends.contains(.host($0)) }
     let lateShare = state.withLock { $0.isSteady } ? 0 : lateShare
     let seconds = driver.draw { random in
       random.chance(lateShare) ? random.ticks(0.05...0.8) : random.ticks(0.0001...0.002)
@@ -171,6 +184,12 @@ final class SimulatedNetwork: Sendable {
       let plaintext = PlaintextTap.take(from: sender.descriptor)
       if let trap = state.withLock({ $0.trap }), case .host(let host) = sender.end, receiver != .client {
         guard await trap.pass(plaintext?[...] ?? source.unread, from: host) else { throw .stopped }
+      }
+      if case .host(let from) = sender.end, case .host(let to) = receiver {
+        state.withLock { [count = source.unread.count] in
+          $0.traffic[from, default: Traffic()].sentBytes += count
+          $0.traffic[to, default: Traffic()].receivedBytes += count
+        }
       }
       try await target.send(source.takeUnread(source.unread.count))
       return true

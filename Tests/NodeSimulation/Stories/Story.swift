@@ -6,7 +6,7 @@ import SimulationSupport
 struct Story: Sendable {
   static let all =
     ofSyncs + ofCounts + ofMoves + ofDamage + ofAbsentOwners + ofLostSettings + ofRestores + ofVersions
-    + ofInterruptions + ofBadFiles + ofFailingDisks + ofRefills + ofNewGoals + ofKeyLogs
+    + ofInterruptions + ofBadFiles + ofFailingDisks + ofRefills + ofNewGoals + ofKeyLogs + ofChains + ofOwnerOrder
 
   let name: String
   let features: Set<Feature>

@@ -1,0 +1,60 @@
+import KVCore
+import SimulationSupport
+
+extension Story {
+  /// Copies flow from owner to owner. An owner fetches a value again that has arrived wrong, so these count the bytes.
+  static let ofChains = [
+    Story("chain", with: [.readme]) { try await $0.storeAlongChain() },
+    Story("broken-chain", with: [.readme]) { try await $0.killFirstOfChain() },
+    Story("crawling-chain") { try await $0.storeOverSlowLinks() },
+  ]
+}
+
+extension NodeWorld {
+  private static let chainedKey = "chained"
+  private static let chainedBytes = Array((1...60).map { Values.bytes(of: 2 * $0) }.joined())
+
+  fileprivate func storeAlongChain() async throws {
+    try await storeChained(copyCount: 3)
+    guard hosts.allSatisfy({ sentShare(of: $0) < 1.2 }) else { throw Violation("a host sends a value twice") }
+  }
+
+  fileprivate func killFirstOfChain() async throws {
+    let findFirst = { self.hosts[1...2].first { self.sentShare(of: $0) > 0.5 } }
+    try await storeChained(copyCount: 2) {
+      try await reach("an owner has passed half on", pauseSeconds: 0.001) { findFirst() != nil }
+      try reach("it is not done", if: sentShare(of: required(findFirst())) < 1)
+      findFirst()?.kill()
+    }
+    try await findFirst()?.start()
+  }
+
+  fileprivate func storeOverSlowLinks() async throws {
+    try await storeChained(copyCount: 3) { network.slowDown(hosts: [1, 2]) }
+    guard sentShare(of: hosts[0]) > 1.1 else { throw Violation("a chain that crawls is kept") }
+  }
+
+  private func sentShare(of host: SimulatedHost) -> Double {
+    Double(network.traffic(of: host.index).sentBytes) / Double(Self.chainedBytes.count)
+  }
+
+  private func storeChained(copyCount count: Int, meanwhile: () async throws -> Void = {}) async throws {
+    await calmNetwork()
+    async let reply = client.asRoot.send("PUT", Self.chainedKey, [], Self.chainedBytes, to: 0)
+    try await meanwhile()
+    guard await reply.outcome == .done else { throw Violation("a chained PUT fails") }
+    network.slowDown(nil)
+    try await reach("the copies are there") { try copyCount(of: Self.chainedKey, Self.chainedBytes) == count }
+    for host in hosts where network.traffic(of: host.index).receivedBytes > Self.chainedBytes.count * 14 / 10 {
+      throw Violation("\(host.name) has received a value again")
+    }
+    try await ask("DELETE", Self.chainedKey)
+  }
+
+  /// Waits until late messages are forgotten, and counts the traffic from then on.
+  func calmNetwork() async {
+    network.steady()
+    await pause(35)
+    network.clearTraffic()
+  }
+}
