@@ -29,7 +29,7 @@ final class ConnectionServer: Sendable {
   ) {
     (self.requests, self.disks, self.isLocal, self.record) = (requests, disks, isLocal, record)
     (self.access, self.certificate, self.s3, self.backgroundTasks) = (access, certificate, s3, backgroundTasks)
-    (settings, exchange) = (SettingsService(record: s3.settings), s3.settings.exchange)
+    (settings, exchange) = (SettingsService(record: s3.buckets.settings), s3.buckets.settings.exchange)
   }
 
   /// Serves one connection until it ends.

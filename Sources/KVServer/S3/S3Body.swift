@@ -36,7 +36,7 @@ extension RequestBody {
 }
 
 /// The bodies that come in chunks of AWS's own.
-extension S3Gateway {
+extension S3Objects {
   /// Takes the chunks apart and gives the node the value that is in them; nothing is stored unless all of it was signed as it
   /// should be, and has the checksum that came behind it.
   func putChunks(

@@ -5,33 +5,15 @@ import KVReplica
 import KVS3
 
 /// Buckets. Each is an empty value under a name of its own; who made it and its tags are kept beside it.
-extension S3Gateway {
+struct S3Buckets: Sendable {
   /// How often a change of a bucket begins again because another client has changed it.
   private static let changeAttemptsMax = 16
 
-  /// What is kept of a bucket that must be there, and its owner's, if the client names one.
-  @discardableResult
-  func bucket(_ exchange: S3Exchange) async throws(ExchangeError) -> S3Properties {
-    S3Properties(try await bucketHead(exchange).fields)
-  }
+  let catalog: S3Catalog
+  let access: AccessControl
 
-  private func bucketHead(_ exchange: S3Exchange) async throws(ExchangeError) -> ValueHead {
-    guard let bucket = try await head(S3Name.bucket(exchange.bucket)) else {
-      throw ExchangeError(S3Error(.noSuchBucket))
-    }
-    if let expected = exchange.request.expectedOwner, expected != S3Properties(bucket.fields).owner {
-      throw ExchangeError(S3Error(.accessDenied, "the bucket belongs to somebody else"))
-    }
-    return bucket
-  }
-
-  /// Fails as `bucket` does, but mostly without asking.
-  nonisolated(nonsending) func checkBucket(_ exchange: S3Exchange) async throws(ExchangeError) {
-    let now = Instant.now
-    if exchange.request.expectedOwner == nil, leases.covers(exchange.bucket, at: now) { return }
-    try await bucket(exchange)
-    leases.grant(exchange.bucket, askedAt: now)
-  }
+  var values: LargeValues { catalog.values }
+  var settings: SettingsRecord { SettingsRecord(values: values.singleFiles) }
 
   func listBuckets(
     _ listing: S3BucketListing, _ exchange: S3Exchange, at client: borrowing Client
@@ -48,7 +30,7 @@ extension S3Gateway {
     let shownMax = listing.max ?? S3BucketListing.unpagedBucketsMax
     // A page may end before its limit, and the caller may be allowed to see none of its buckets.
     while buckets.count <= shownMax {
-      let page = try await page(request, exchange.cluster)
+      let page = try await catalog.page(request, exchange.cluster)
       for case .value(let value) in page.entries {
         let name = String(decoding: value.key.dropFirst(S3Name.buckets.count), as: UTF8.self)
         let need = Need(.list, keys: Array("\(name)/".utf8))
@@ -104,20 +86,20 @@ extension S3Gateway {
     async throws(ExchangeError) -> Bool
   {
     let name = S3Name.bucket(exchange.bucket)
-    guard try await values.head(try Self.key(name), consistency: .majority) == nil else { return false }
+    guard try await values.head(try Key(s3: name), consistency: .majority) == nil else { return false }
     let need = Need(.create, keys: exchange.rules.prefix)
     try await access.check([need], exchange.subject, from: exchange.caller, at: client, exchange.cluster)
-    try checkWithoutRules([need], exchange, at: client)
+    try access.checkWithoutRules([need], exchange, at: client)
     if hasLocks { try await checkMayGetLocks(exchange, at: client) }
     // The deletion of an earlier bucket may have broken off.
     try await removeVersioning(exchange)
     var properties = S3Properties()
     (properties.owner, properties.pendingLocks) = (exchange.owner.id, hasLocks ? Self.newRuleName() : nil)
-    return try await put(name, properties, if: ["If-None-Match": "*"])
+    return try await catalog.put(name, properties, if: ["If-None-Match": "*"])
   }
 
   func headBucket(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    try await bucket(exchange)
+    try await catalog.bucket(exchange)
     let region = exchange.cluster.configuration.s3.reportedRegion
     return .written(HTTPResponseHead(status: 200, fields: ["x-amz-bucket-region": region]), [])
   }
@@ -137,7 +119,7 @@ extension S3Gateway {
 
   private func removeBucket(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError) -> Response
   {
-    let bucket = try await bucketHead(exchange)
+    let bucket = try await catalog.bucketHead(exchange)
     guard try await isEmpty(exchange) else {
       let reason = exchange.versioning == nil ? nil : "The bucket is not empty: remove all versions and delete markers."
       throw ExchangeError(S3Error(.bucketNotEmpty, reason))
@@ -152,7 +134,7 @@ extension S3Gateway {
       try await removeRules(exchange)
     }
     try await DeletedBuckets(values: values.singleFiles).keep(bucket, of: Array(exchange.bucket.utf8))
-    guard try await values.delete(try Self.key(S3Name.bucket(exchange.bucket))) else {
+    guard try await values.delete(try Key(s3: S3Name.bucket(exchange.bucket))) else {
       throw ExchangeError(S3Error(.noSuchBucket))
     }
     // Another request may have set some meanwhile, and have found the bucket still there.
@@ -161,7 +143,7 @@ extension S3Gateway {
   }
 
   func changeBucketTags(_ exchange: S3Exchange, _ document: [UInt8]) async throws(ExchangeError) -> Response {
-    let present = try await bucket(exchange).tags
+    let present = try await catalog.bucket(exchange).tags
     var wanted: [S3Tags.Tag] = []
     switch exchange.request.action {
     case .getBucketTagging:
@@ -180,11 +162,11 @@ extension S3Gateway {
     async throws(ExchangeError)
   {
     for _ in 0..<Self.changeAttemptsMax {
-      let present = try await bucketHead(exchange)
+      let present = try await catalog.bucketHead(exchange)
       var (properties, conditions) = (S3Properties(present.fields), ["If-Match": "*"] as HTTPFields)
       try edit(&properties)
       conditions.demand(present)
-      if try await put(S3Name.bucket(exchange.bucket), properties, if: conditions) { return }
+      if try await catalog.put(S3Name.bucket(exchange.bucket), properties, if: conditions) { return }
     }
     throw ExchangeError(S3Error(.operationAborted, "other clients keep changing the bucket; try again"))
   }

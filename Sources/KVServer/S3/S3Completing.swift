@@ -7,7 +7,7 @@ import KVReplica
 import KVS3
 
 /// The end of a multipart upload: the owners of the object make it out of the parts, which lie beside each other on them.
-extension S3Gateway {
+extension S3Uploads {
   func completeUpload(
     _ id: String, _ exchange: S3Exchange, _ document: [UInt8], _ location: String
   ) async throws(ExchangeError) -> Response {
@@ -23,7 +23,7 @@ extension S3Gateway {
     }
     try mappingFailures { () throws(S3Error) in try wanted.check(object, stated) }
     // The object is stored whatever becomes of this.
-    _ = try? await values.delete(try Self.key(exchange.upload(id).name))
+    _ = try? await values.delete(try Key(s3: exchange.upload(id).name))
     let result = S3CompleteResult(
       location: location, bucket: exchange.bucket,
       key: exchange.objectKey, tag: object.tag, checksum: object.checksum)
@@ -60,7 +60,7 @@ extension S3Gateway {
 
   /// An earlier release recorded its attempt as part 0, with the checksum and the second of what the key held.
   private func earlierAttempt(_ name: S3UploadName) async throws(ExchangeError) -> CompletionAttempts? {
-    guard let record = try await values.head(try Self.key(name.part(0)), consistency: .majority) else { return nil }
+    guard let record = try await values.head(try Key(s3: name.part(0)), consistency: .majority) else { return nil }
     let present = try await values.singleFiles.state(of: name.object)
     let text = present.value.map { "\($0.checksum?.entityTag ?? ""),\($0.modifiedAt.secondsSince1970)" } ?? "nothing"
     let fence = S3Properties(record.fields).replaced == text ? present.fence : nil
@@ -134,7 +134,7 @@ extension S3Gateway {
     var sources: [Composition.Part] = []
     for part in parts where part.byteCount > 0 {
       guard let checksum = part.checksum else { preconditionFailure("a part without a checksum is not chosen") }
-      sources.append(Composition.Part(of: try key(part.key), checksum, 0..<part.byteCount))
+      sources.append(Composition.Part(of: try Key(s3: part.key), checksum, 0..<part.byteCount))
     }
     return Composition(sources)
   }

@@ -5,7 +5,7 @@ import KVReplica
 import KVS3
 
 /// The checksums of a multipart upload at its completion. All that the client states are checked, also if the upload names no algorithm.
-extension S3Gateway {
+extension S3Uploads {
   /// Turns the checksum in the properties of an upload into that of its object. Returns the digests that the owners are to keep
   /// and to check while they read the parts.
   func settleChecksums(

@@ -6,9 +6,9 @@ import KVS3
 
 /// Settings and access lists. Some are the bucket's rules. For the others kvnode reports what holds for all buckets, and accepts a
 /// change only if it asks for what is so already.
-extension S3Gateway {
+extension S3Buckets {
   func answer(_ setting: S3BucketSetting, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    let bucket = try await bucket(exchange)
+    let bucket = try await catalog.bucket(exchange)
     let (rules, settings) = (exchange.rules, exchange.cluster.settings)
     let document = try mappingFailures { () throws(S3Error) -> [UInt8] in
       if setting == .publicAccessBlock, let block = bucket.publicAccessBlock {
@@ -32,7 +32,7 @@ extension S3Gateway {
   func change(
     _ setting: S3BucketSetting, _ exchange: S3Exchange, _ document: [UInt8], at client: borrowing Client
   ) async throws(ExchangeError) -> Response {
-    let bucket = try await bucket(exchange)
+    let bucket = try await catalog.bucket(exchange)
     switch setting {
     case .lifecycle: return try await putLifecycle(exchange, document, at: client)
     case .cors: return try await putCORS(exchange, document, at: client)
@@ -41,7 +41,7 @@ extension S3Gateway {
     case .publicAccessBlock: try await blockPublicAccess(exchange, document, at: client)
     default:
       guard let wanted = try? XMLDocument.s3(document), setting.isInForce(wanted) else {
-        throw Self.notImplemented("changing ?\(setting.rawValue) of a bucket")
+        throw .notImplemented("changing ?\(setting.rawValue) of a bucket")
       }
     }
     return .written(HTTPResponseHead(status: 200), [])
@@ -78,7 +78,7 @@ extension S3Gateway {
   func deleteSetting(
     _ setting: S3BucketSetting?, _ exchange: S3Exchange, at client: borrowing Client
   ) async throws(ExchangeError) -> Response {
-    let (bucket, rules) = (try await bucket(exchange), exchange.rules)
+    let (bucket, rules) = (try await catalog.bucket(exchange), exchange.rules)
     switch setting {
     case .lifecycle:
       try await changeRules(exchange, at: client) { settings throws(S3Error) in
@@ -127,7 +127,7 @@ extension S3Gateway {
   static func acl(named name: String?, _ exchange: S3Exchange) throws(ExchangeError) -> S3BucketACL {
     guard !exchange.head.fields.contains(prefix: "x-amz-grant-"), let acl = name.flatMap(S3BucketACL.init(canned:))
     else {
-      throw notImplemented("an ACL other than private, public-read and public-read-write")
+      throw .notImplemented("an ACL other than private, public-read and public-read-write")
     }
     guard exchange.request.key != nil, acl != .private else { return acl }
     let anonymous = exchange.cluster.access.anonymousGrants(isOwnHost: false)
@@ -143,6 +143,6 @@ extension S3Gateway {
 
   /// What is kept of the bucket. If the request names an object, that must exist too, and the fields name its version.
   private func bucketAndObject(_ exchange: S3Exchange) async throws(ExchangeError) -> (S3Properties, HTTPFields) {
-    (try await bucket(exchange), exchange.request.key == nil ? [:] : try await object(exchange).fields)
+    (try await catalog.bucket(exchange), exchange.request.key == nil ? [:] : try await catalog.object(exchange).fields)
   }
 }

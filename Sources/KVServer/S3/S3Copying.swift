@@ -5,7 +5,7 @@ import KVReplica
 import KVS3
 
 /// Objects and parts made out of other objects: the bytes go from owner to owner, through this node.
-extension S3Gateway {
+extension S3Objects {
   func copyObject(
     _ copy: S3Copy, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> Response {
@@ -19,7 +19,7 @@ extension S3Gateway {
       (try S3Tags(exchange.head).tags, try S3ChecksumRequest(exchange.head)?.algorithm)
     }
     let digests = try mappingFailures { () throws(S3Error) in try S3StatedBody(exchange).objectDigests }
-    try await bucket(exchange)
+    try await catalog.bucket(exchange)
     let write = try exchange.newVersionTerms()
     return try await answer(copy, exchange, isPart: false) { version throws(ExchangeError) in
       let source = version.head
@@ -43,33 +43,12 @@ extension S3Gateway {
     }
   }
 
-  func copyPart(
-    _ copy: S3Copy, _ number: Int, of upload: String, _ exchange: S3Exchange
-  ) async throws(ExchangeError) -> Response {
-    let copy = try await chosen(copy, exchange)
-    let begun = try await self.upload(upload, exchange)
-    return try await answer(copy, exchange, isPart: true) { version throws(ExchangeError) in
-      let source = version.head
-      if let range = copy.range, range.upperBound >= source.byteCount {
-        throw ExchangeError(
-          S3Error(
-            .invalidRange, "the source has \(Counted(source.byteCount, "byte"))",
-            details: [.actualObjectSize: "\(source.byteCount)"]))
-      }
-      var new = S3Transfer(to: try Self.key(exchange.upload(upload).part(number)), S3WriteTerms())
-      (new.range, new.kept) = (copy.range, HTTPFields(ofPartOf: exchange.key))
-      new.checksum = S3Properties(begun.fields).checksum?.algorithm
-      new.digests = try mappingFailures { () throws(S3Error) in try S3StatedBody(exchange).objectDigests }
-      return try await transfer(version.storedKey, source, new, exchange)
-    }
-  }
-
   /// How often a copy begins again because the version that it names has moved to another key.
   private static let copyAttemptsMax = 16
   private static let sourceCondition = "x-amz-copy-source-If-Match"
 
   /// Finds the source, and has `make` copy it.
-  private func answer(
+  func answer(
     _ copy: S3Copy, _ exchange: S3Exchange, isPart: Bool, _ make: (S3Version) async throws(ExchangeError) -> ValueHead
   ) async throws(ExchangeError) -> Response {
     var attempt = 0
@@ -91,7 +70,7 @@ extension S3Gateway {
   }
 
   /// The copy with the key that is there, where a plus in it may be one or a blank. Without versioning, `null` is just the object.
-  private func chosen(_ copy: S3Copy, _ exchange: S3Exchange) async throws(ExchangeError) -> S3Copy {
+  func chosen(_ copy: S3Copy, _ exchange: S3Exchange) async throws(ExchangeError) -> S3Copy {
     var copy = copy
     if let name = copy.version, !exchange.reachesOldVersions {
       guard name == .null else { throw ExchangeError(S3Error(.noSuchVersion, details: [.versionID: name.description])) }
@@ -113,7 +92,7 @@ extension S3Gateway {
       }
       return S3Version(head, at: key, hasVersioning: exchange.cluster.settings.versioning(ofBucket: copy.bucket) != nil)
     }
-    let (version, marker) = try await version(name, of: key)
+    let (version, marker) = try await catalog.version(name, of: key)
     if let version { return version }
     if marker != nil {
       throw ExchangeError(S3Error(.invalidRequest, "the source is a delete marker; name a version with a value"))
@@ -123,7 +102,7 @@ extension S3Gateway {
 
   /// What is to be copied, if it is as the client expects.
   private func source(of copy: S3Copy, _ exchange: S3Exchange) async throws(ExchangeError) -> S3Version {
-    guard let bucket = try await head(S3Name.bucket(copy.bucket)) else {
+    guard let bucket = try await catalog.head(S3Name.bucket(copy.bucket)) else {
       throw ExchangeError(S3Error(.noSuchBucket, details: [.bucketName: copy.bucket]))
     }
     if let expected = copy.expectedOwner, expected != S3Properties(bucket.fields).owner {

@@ -5,9 +5,9 @@ import KVReplica
 import KVS3
 
 /// DELETE of one object or of many.
-extension S3Gateway {
+extension S3Objects {
   func deleteObject(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    try await checkBucket(exchange)
+    try await catalog.checkBucket(exchange)
     let marker = try await delete(exchange.key, exchange.version, if: S3Condition(exchange.head), exchange)
     var fields: HTTPFields = [:]
     if let name = exchange.version ?? marker { fields.append(VersionName.s3Field, name.description) }
@@ -64,7 +64,7 @@ extension S3Gateway {
       if let value = present.value { conditions.demand(value) }
       return try Preconditions(s3: conditions)
     }
-    let head = try await version(name, of: key).0?.head
+    let head = try await catalog.version(name, of: key).0?.head
     _ = try condition.fields(given: CurrentValue(value: head, damage: nil))
     // A number always names the same bytes. The owners know a value in parts by its upload, not by its checksum.
     guard name == .null, let upload = head?.upload else { return Preconditions() }
@@ -99,7 +99,7 @@ extension S3Gateway {
       let mayDelete = access.permits(need, to: exchange.caller, at: client, exchange.cluster.access)
       return mayDelete ? object : object.failing(S3Error(.accessDenied))
     }
-    try await checkBucket(exchange)
+    try await catalog.checkBucket(exchange)
     // Changes of one key would only outbid each other.
     let outcomes = await S3Deletions.turns(objects).requestEach { positions in
       var results: [(Int, S3DeleteResult)] = []

@@ -6,7 +6,9 @@ import KVReplica
 import KVS3
 import KVWire
 
-/// Answers clients of S3. An object is the value of `bucket/key`; all that is done to one is a request that any client could
+/// Checks who asks by S3 and whether they may, and hands each action to `S3Buckets`, `S3Objects` or `S3Uploads`.
+///
+/// An object is the value of `bucket/key`; all that is done to one is a request that any client could
 /// make, so that placement, copies, conditions and repair know nothing of S3.
 final class S3Gateway: Sendable {
   static let hashes = S3Hashes(
@@ -17,12 +19,15 @@ final class S3Gateway: Sendable {
   let sender: AnswerSender
   let access: AccessControl
   let record: RequestLog
-  let leases = BucketLeases()
+  let catalog: S3Catalog
 
-  var settings: SettingsRecord { SettingsRecord(values: values.singleFiles) }
+  var buckets: S3Buckets { S3Buckets(catalog: catalog, access: access) }
+  var objects: S3Objects { S3Objects(catalog: catalog, access: access) }
+  private var uploads: S3Uploads { S3Uploads(objects: objects) }
 
   init(values: LargeValues, sender: AnswerSender, access: AccessControl, record: RequestLog) {
     (self.values, self.sender, self.access, self.record) = (values, sender, access, record)
+    catalog = S3Catalog(values)
   }
 
   /// A client that is admitted and has access is answered, and all is recorded.
@@ -42,7 +47,7 @@ final class S3Gateway: Sendable {
       }
     }
     // On the connection's task, so that MaxConnections= bounds it and a node that stops waits for it.
-    if let completed { await removeParts(of: completed) }
+    if let completed { await uploads.removeParts(of: completed) }
   }
 
   /// A client that guesses at secrets is told no faster than one that guesses at tokens.
@@ -50,19 +55,16 @@ final class S3Gateway: Sendable {
     if [.invalidAccessKeyID, .signatureDoesNotMatch].contains(error.code) { await access.holdBack(client.ipAddress) }
   }
 
-  static func notImplemented(_ what: String, header: String? = nil) -> ExchangeError {
-    ExchangeError(S3Error(.notImplemented, "\(what) is not implemented", details: header.map { [.header: $0] } ?? [:]))
-  }
-
   /// What the caller may do, under the condition that its permissions set; or why it is refused.
   nonisolated(nonsending) func allowed(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError)
     -> S3Exchange
   {
     try checkHost(exchange)
-    let needs = exchange.isAboutRules && mayManage(exchange, at: client) ? [exchange.needToManage] : exchange.needs
+    let needs =
+      exchange.isAboutRules && buckets.mayManage(exchange, at: client) ? [exchange.needToManage] : exchange.needs
     try await access.check(needs, exchange.subject, from: exchange.caller, at: client, exchange.cluster)
     try checkOverrides(exchange, at: client)
-    if !exchange.mayBePublic { try checkWithoutRules(needs, exchange, at: client) }
+    if !exchange.mayBePublic { try access.checkWithoutRules(needs, exchange, at: client) }
     if let need = exchange.needForAnyKey, !mayPurgeAny(exchange, at: client) {
       try access.checkAny(
         need, exchange.subject, from: exchange.caller, at: client, exchange.cluster.access)
@@ -70,7 +72,7 @@ final class S3Gateway: Sendable {
     var exchange = exchange
     for need in needs where access.allowsOnlyCreating(need, to: exchange.caller, at: client, exchange.cluster) {
       exchange = exchange.demandingAbsence()
-      try await checkUploadIsOwn(exchange)
+      try await uploads.checkUploadIsOwn(exchange)
     }
     return exchange
   }
@@ -96,13 +98,6 @@ final class S3Gateway: Sendable {
       .purge, below: exchange.rules.prefix)
   }
 
-  /// Refuses what only a public rule would allow.
-  func checkWithoutRules(_ needs: [Need], _ exchange: S3Exchange, at client: borrowing Client) throws(ExchangeError) {
-    let configured = exchange.cluster.configuration.access
-    guard !needs.allSatisfy({ access.permits($0, to: exchange.caller, at: client, configured) }) else { return }
-    throw ExchangeError(S3Error(.accessDenied, "\(exchange.subject): only the objects of the bucket are public"))
-  }
-
   /// Refuses a request under a name that is not this node's. With `Page=yes` alone, a verified signature passes: a site that has
   /// given its own name this node's address has no secret to sign with.
   private func checkHost(_ exchange: S3Exchange) throws(ExchangeError) {
@@ -116,7 +111,7 @@ final class S3Gateway: Sendable {
     if let reason = exchange.head.fields.unsupportedUpload { throw ExchangeError(S3Error(.notImplemented, reason)) }
     if exchange.request.action == .postObject { return try await postObject(exchange, from: &client) }
     let exchange = try await allowed(exchange, at: client)
-    try checkAccessList(exchange)
+    try buckets.checkAccessList(exchange)
     if exchange.isAboutRules || exchange.request.version != nil, values.singleFiles.peerRequests.layouts.lacksSettings {
       throw .refused(.settingsUnknown(exchange.subject))
     }
@@ -124,11 +119,11 @@ final class S3Gateway: Sendable {
       throw ExchangeError(S3Error(.noSuchVersion))
     }
     switch exchange.request.action {
-    case .getObject(let reading): return try await read(.get, reading, exchange)
-    case .headObject(let reading): return try await read(.head, reading, exchange)
-    case .putObject: return try await putObject(exchange, &client.body)
-    case .uploadPart(let number, let id): return try await putPart(number, of: id, exchange, &client.body)
-    case .notImplemented(let what, let header): throw Self.notImplemented(what, header: header)
+    case .getObject(let reading): return try await objects.read(.get, reading, exchange)
+    case .headObject(let reading): return try await objects.read(.head, reading, exchange)
+    case .putObject: return try await objects.putObject(exchange, &client.body)
+    case .uploadPart(let number, let id): return try await uploads.putPart(number, of: id, exchange, &client.body)
+    case .notImplemented(let what, let header): throw .notImplemented(what, header: header)
     default: break
     }
     let document = try await client.body.receiveDocument(exchange)
@@ -142,9 +137,9 @@ final class S3Gateway: Sendable {
     return Answer(
       try await client.keepInformed { () async throws(ExchangeError) in
         switch exchange.request.action {
-        case .copyObject(let copy): try await self.copyObject(copy, exchange)
-        case .copyPart(let copy, let number, let id): try await self.copyPart(copy, number, of: id, exchange)
-        case .completeUpload(let id): try await self.completeUpload(id, exchange, document, location)
+        case .copyObject(let copy): try await self.objects.copyObject(copy, exchange)
+        case .copyPart(let copy, let number, let id): try await self.uploads.copyPart(copy, number, of: id, exchange)
+        case .completeUpload(let id): try await self.uploads.completeUpload(id, exchange, document, location)
         default: preconditionFailure("nothing else takes long")
         }
       })
@@ -155,28 +150,29 @@ final class S3Gateway: Sendable {
     to exchange: S3Exchange, _ document: [UInt8], at client: borrowing Client
   ) async throws(ExchangeError) -> Response {
     switch exchange.request.action {
-    case .listBuckets(let listing): try await listBuckets(listing, exchange, at: client)
-    case .createBucket: try await createBucket(exchange, document, at: client)
-    case .headBucket: try await headBucket(exchange)
-    case .deleteBucket: try await deleteBucket(exchange, at: client)
-    case .bucketSetting(let setting): try await answer(setting, exchange)
-    case .putBucketSetting(let setting): try await change(setting, exchange, document, at: client)
-    case .deleteBucketSetting(let setting): try await deleteSetting(setting, exchange, at: client)
-    case .getBucketTagging, .putBucketTagging, .deleteBucketTagging: try await changeBucketTags(exchange, document)
-    case .listObjects(let listing) where exchange.reachesOldVersions: try await listVersions(listing, exchange)
-    case .listObjects(let listing): try await listObjects(listing, exchange)
-    case .deleteObjects: try await deleteObjects(exchange, document, at: client)
-    case .deleteObject: try await deleteObject(exchange)
-    case .objectAttributes(let question): try await objectAttributes(question, exchange)
-    case .getObjectTagging, .putObjectTagging, .deleteObjectTagging: try await changeTags(exchange, document)
-    case .getLock(let part): try await lock(part, exchange)
-    case .putLock(let part): try await changeLock(part, exchange, document, at: client)
-    case .createUpload: try await createUpload(exchange)
-    case .listParts(let listing): try await listParts(listing, exchange)
-    case .listUploads(let listing): try await listUploads(listing, exchange)
-    case .abortUpload(let id): try await abortUpload(id, exchange)
-    case .getACL: try await accessList(exchange)
-    case .putACL(let canned): try await changeAccess(to: canned, exchange, document, at: client)
+    case .listBuckets(let listing): try await buckets.listBuckets(listing, exchange, at: client)
+    case .createBucket: try await buckets.createBucket(exchange, document, at: client)
+    case .headBucket: try await buckets.headBucket(exchange)
+    case .deleteBucket: try await buckets.deleteBucket(exchange, at: client)
+    case .bucketSetting(let setting): try await buckets.answer(setting, exchange)
+    case .putBucketSetting(let setting): try await buckets.change(setting, exchange, document, at: client)
+    case .deleteBucketSetting(let setting): try await buckets.deleteSetting(setting, exchange, at: client)
+    case .getBucketTagging, .putBucketTagging, .deleteBucketTagging:
+      try await buckets.changeBucketTags(exchange, document)
+    case .listObjects(let listing) where exchange.reachesOldVersions: try await catalog.listVersions(listing, exchange)
+    case .listObjects(let listing): try await catalog.listObjects(listing, exchange)
+    case .deleteObjects: try await objects.deleteObjects(exchange, document, at: client)
+    case .deleteObject: try await objects.deleteObject(exchange)
+    case .objectAttributes(let question): try await objects.objectAttributes(question, exchange)
+    case .getObjectTagging, .putObjectTagging, .deleteObjectTagging: try await objects.changeTags(exchange, document)
+    case .getLock(let part): try await objects.lock(part, exchange)
+    case .putLock(let part): try await objects.changeLock(part, exchange, document, at: client)
+    case .createUpload: try await uploads.createUpload(exchange)
+    case .listParts(let listing): try await uploads.listParts(listing, exchange)
+    case .listUploads(let listing): try await uploads.listUploads(listing, exchange)
+    case .abortUpload(let id): try await uploads.abortUpload(id, exchange)
+    case .getACL: try await buckets.accessList(exchange)
+    case .putACL(let canned): try await buckets.changeAccess(to: canned, exchange, document, at: client)
     case .getObject, .headObject, .putObject, .postObject, .copyObject, .uploadPart, .copyPart, .completeUpload,
       .notImplemented:
       preconditionFailure("these are served elsewhere")
@@ -228,9 +224,22 @@ extension RequestLabels {
   }
 }
 
+extension AccessControl {
+  /// Refuses what only a public rule would allow.
+  func checkWithoutRules(_ needs: [Need], _ exchange: S3Exchange, at client: borrowing Client) throws(ExchangeError) {
+    let configured = exchange.cluster.configuration.access
+    guard !needs.allSatisfy({ permits($0, to: exchange.caller, at: client, configured) }) else { return }
+    throw ExchangeError(S3Error(.accessDenied, "\(exchange.subject): only the objects of the bucket are public"))
+  }
+}
+
 extension ExchangeError {
   /// What a client of S3 did wrong, or is told.
   init(_ error: S3Error) { self = .refused(Failure(error)) }
+
+  static func notImplemented(_ what: String, header: String? = nil) -> ExchangeError {
+    ExchangeError(S3Error(.notImplemented, "\(what) is not implemented", details: header.map { [.header: $0] } ?? [:]))
+  }
 }
 
 /// Runs a check whose failure is told to the client.

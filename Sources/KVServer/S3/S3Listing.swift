@@ -4,7 +4,7 @@ import KVReplica
 import KVS3
 
 /// Which objects there are.
-extension S3Gateway {
+extension S3Catalog {
   /// What is listed from there on. S3 has no way to say that something is missing, and clients delete what they do not see.
   func page(_ request: ListRequest, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
     let page = try await request.page { request throws(ExchangeError) in

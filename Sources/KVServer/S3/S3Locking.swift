@@ -5,9 +5,9 @@ import KVReplica
 import KVS3
 
 /// The retention and the legal hold of a version. Its owners decide whether a change is allowed.
-extension S3Gateway {
+extension S3Objects {
   func lock(_ part: S3LockPart, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    try await checkBucket(exchange)
+    try await catalog.checkBucket(exchange)
     try exchange.checkHasLocks()
     let found = try await lockable(try await versions.find(exchange.version, of: exchange.key), exchange)
     let lock = found.record?.lock ?? VersionLock()
@@ -17,7 +17,7 @@ extension S3Gateway {
   func changeLock(_ part: S3LockPart, _ exchange: S3Exchange, _ document: [UInt8], at client: borrowing Client)
     async throws(ExchangeError) -> Response
   {
-    try await checkBucket(exchange)
+    try await catalog.checkBucket(exchange)
     try exchange.checkHasLocks()
     let change = try mappingFailures { () throws(S3Error) in
       try VersionLock.Change(of: part, try XMLDocument.s3(document), now: .now)
@@ -34,7 +34,7 @@ extension S3Gateway {
   }
 
   private func lockable(_ found: FoundVersion?, _ exchange: S3Exchange) async throws(ExchangeError) -> FoundVersion {
-    guard let found, !found.isMarker else { throw await absence(found?.record, exchange) }
+    guard let found, !found.isMarker else { throw await catalog.absence(found?.record, exchange) }
     return found
   }
 }

@@ -8,7 +8,7 @@ import KVS3
 ///
 /// All parts have the same owners, so one message asks for many. It needs no vote: a copy with the XXH3 that was listed has the
 /// same bytes, and so the same checksum.
-extension S3Gateway {
+extension S3Uploads {
   /// Those of the listed parts, in their order; nil for a part that was stored without one of that algorithm.
   func checksums(
     of parts: [ListedValue], _ algorithm: S3Checksum.Algorithm, _ cluster: Cluster
@@ -16,7 +16,7 @@ extension S3Gateway {
     var copies: [ValueAnswer] = []
     while copies.count < parts.count {
       let batch = parts[copies.count...].prefix(ReadQuestion.countMax)
-      let keys = try batch.map { part throws(ExchangeError) in try Self.key(part.key) }
+      let keys = try batch.map { part throws(ExchangeError) in try Key(s3: part.key) }
       guard case .values(let answers)? = await askFields(of: keys, cluster), answers.count == keys.count else { break }
       copies += answers
     }
@@ -30,7 +30,7 @@ extension S3Gateway {
         return checksum
       }
       // That owner is down, has missed the part, or is of a release without the message.
-      return try await self.head(part.key).flatMap { $0.checksum == part.checksum ? kept($0) : nil }
+      return try await self.catalog.head(part.key).flatMap { $0.checksum == part.checksum ? kept($0) : nil }
     }
     return try found.map { checksum throws(ExchangeError) in try checksum.get() }
   }
@@ -49,7 +49,7 @@ extension S3Gateway {
   private func readChecksum(
     of part: ListedValue, _ algorithm: S3Checksum.Algorithm
   ) async throws(ExchangeError) -> S3Checksum {
-    var request = ValueRequest(.put, try Self.key(part.key))
+    var request = ValueRequest(.put, try Key(s3: part.key))
     request.options.wantedDigests = [algorithm.digest]
     let files = try await values.sources(0..<part.byteCount, of: request.key, part.checksum, for: request)
     let sums = try await values.singleFiles.sums(of: files, for: request)

@@ -20,20 +20,20 @@ extension S3Gateway {
       throw .refused(error)
     }
     let upload = try await allowed(wanted, at: client)
-    try checkAccessList(upload)
+    try buckets.checkAccessList(upload)
     if case .notImplemented(let what, let header) = upload.request.action {
-      throw Self.notImplemented(what, header: header)
+      throw .notImplemented(what, header: header)
     }
-    try await bucket(exchange)
+    try await catalog.bucket(exchange)
     let conditions = try await S3Condition(upload.head).fields(for: upload.key, values)
     var properties = S3Properties()
     if let tagging = form["tagging"] {
       properties.tags = try mappingFailures { () throws(S3Error) in try S3Tags(try XMLDocument.s3(tagging)).tags }
     }
     var wrapped = S3FormBody(decoder, file, byteCounts)
-    return try await put(upload.key, S3Answer.kept(of: upload.head), properties, conditions, upload) {
+    return try await objects.put(upload.key, S3Answer.kept(of: upload.head), properties, conditions, upload) {
       request, _ throws(ExchangeError) in
-      let response = try await store(request, in: &wrapped, &client.body)
+      let response = try await objects.store(request, in: &wrapped, &client.body)
       try request.checkLock(of: response)
       let object = S3Object(storedBy: request, response)
       return Answer(
@@ -46,10 +46,10 @@ extension S3Gateway {
     _ exchange: S3Exchange, _ file: inout [UInt8], from body: inout RequestBody
   ) async throws(ExchangeError) -> S3FormDecoder {
     guard exchange.payload == .unsigned else {
-      throw Self.notImplemented("a form whose bytes are signed, or come in chunks of AWS's own,")
+      throw .notImplemented("a form whose bytes are signed, or come in chunks of AWS's own,")
     }
     guard !exchange.head.statesDigest else {
-      throw Self.notImplemented("a checksum in the headers of a form, instead of in one of its fields,")
+      throw .notImplemented("a checksum in the headers of a form, instead of in one of its fields,")
     }
     var decoder = try mappingFailures { () throws(S3Error) in try S3FormDecoder(exchange.head) }
     try await body.invite()

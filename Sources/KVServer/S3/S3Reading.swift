@@ -4,7 +4,7 @@ import KVReplica
 import KVS3
 
 /// GET and HEAD of objects.
-extension S3Gateway {
+extension S3Objects {
   nonisolated(nonsending) func read(
     _ operation: Operation, _ reading: S3Reading, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> Answer {
@@ -17,7 +17,7 @@ extension S3Gateway {
       }
       guard let name = exchange.version else { return try await values.answer(request).shownToS3(exchange) }
       let found = try await versions.read(request, name)
-      guard let answer = found?.answer else { throw await absence(found?.version.record, exchange) }
+      guard let answer = found?.answer else { throw await catalog.absence(found?.version.record, exchange) }
       return answer.shownToS3(exchange)
     } catch {
       throw await explained(error, exchange)
@@ -29,7 +29,7 @@ extension S3Gateway {
     ofPart number: Int, _ exchange: S3Exchange, _ range: String?
   ) async throws(ExchangeError) -> String? {
     guard range == nil else { throw ExchangeError(S3Error(.invalidRequest, "both a part and a range are asked for")) }
-    let object = try await object(exchange).head
+    let object = try await catalog.object(exchange).head
     let properties = S3Properties(object.fields)
     let sizes = properties.partSizes
     if properties.partCount == nil, number == 1 { return object.byteCount == 0 ? nil : "bytes=0-" }
@@ -47,14 +47,14 @@ extension S3Gateway {
   /// An error of the store, less exact than what S3 would say: where there is no object, there may be no bucket.
   private func explained(_ error: ExchangeError, _ exchange: S3Exchange) async -> ExchangeError {
     guard case .refused(let failure) = error, failure.kind == .notFound, failure.s3Code == nil else { return error }
-    return await absenceOfCurrent(exchange)
+    return await catalog.absenceOfCurrent(exchange)
   }
 
   /// What is known of an object beside its bytes.
   func objectAttributes(
     _ question: S3AttributesQuestion, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> Response {
-    let version = try await self.object(exchange)
+    let version = try await self.catalog.object(exchange)
     let object = version.head
     let conditions = try Preconditions(s3: S3Conditions.ofObject(exchange.head), ignoresUnreadable: true)
     switch conditions.evaluate(object.stateWithTags, for: .get) {

@@ -17,7 +17,7 @@ struct S3FieldsChange {
 }
 
 /// Changes of what is kept with an object, and not of its bytes: tags, and a copy of the object onto itself.
-extension S3Gateway {
+extension S3Objects {
   /// How often a change of tags begins anew because another client has written the object.
   private static let tagAttemptsMax = 16
 
@@ -26,7 +26,7 @@ extension S3Gateway {
     let wanted: [S3Tags.Tag]
     switch exchange.request.action {
     case .getObjectTagging:
-      let present = try await object(exchange)
+      let present = try await catalog.object(exchange)
       return .xml(
         try mappingFailures { () throws(S3Error) in try S3Tags(S3Properties(present.head.fields).tags).document },
         present.fields)
@@ -44,7 +44,7 @@ extension S3Gateway {
     while true {
       attempt += 1
       do throws(ExchangeError) {
-        let present = try await object(exchange)
+        let present = try await catalog.object(exchange)
         var change = S3FieldsChange(kept: [:], properties: S3Properties(present.head.fields), keepsTime: true)
         present.head.fields.append(to: &change.kept)
         change.properties.tags = tags

@@ -5,7 +5,7 @@ import KVReplica
 import KVS3
 
 /// The calls that set a bucket's rules: lifecycle, CORS, policy and ACL. They change the record that `kvctl rule` changes.
-extension S3Gateway {
+extension S3Buckets {
   /// A change of the rules of one bucket.
   typealias RulesEdit = (inout SharedSettings) throws(S3Error) -> Void
 
@@ -19,7 +19,7 @@ extension S3Gateway {
   {
     let (name, value) = Self.transitionMinimum
     guard exchange.head.fields[name] ?? value == value else {
-      throw Self.notImplemented("another \(name)", header: name)
+      throw .notImplemented("another \(name)", header: name)
     }
     let rules = exchange.rules
     let lifecycle = try mappingFailures { () throws(S3Error) in
@@ -73,7 +73,7 @@ extension S3Gateway {
     async throws(ExchangeError)
   {
     guard try await changeRules(exchange, at: client, isSo: isSo, needsAllHosts: needsAllHosts, edit),
-      try await values.head(try Self.key(S3Name.bucket(exchange.bucket)), consistency: .majority) == nil
+      try await values.head(try Key(s3: S3Name.bucket(exchange.bucket)), consistency: .majority) == nil
     else { return }
     try await removeRules(exchange)
     throw ExchangeError(S3Error(.noSuchBucket))

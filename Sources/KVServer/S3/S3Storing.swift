@@ -4,21 +4,45 @@ import KVLinux
 import KVReplica
 import KVS3
 
-/// What the gateway stores under names of its own, and how requests of S3 become those of the node.
-extension S3Gateway {
-  /// The key of a name. One that a client has made may be too long.
-  static func key(_ name: [UInt8]) throws(ExchangeError) -> Key {
-    do throws(KeyError) { return try Key(name) } catch { throw ExchangeError(S3Error(.keyTooLong)) }
-  }
+/// The buckets, objects, versions and uploads that exist, and the records that stand for them. It checks no permission.
+final class S3Catalog: Sendable {
+  let values: LargeValues
+  private let leases = BucketLeases()
+
+  init(_ values: LargeValues) { self.values = values }
 
   /// What is kept under a name; nil if there is nothing.
-  func head(_ name: [UInt8]) async throws(ExchangeError) -> ValueHead? { try await values.head(try Self.key(name)) }
+  func head(_ name: [UInt8]) async throws(ExchangeError) -> ValueHead? { try await values.head(try Key(s3: name)) }
+
+  /// What is kept of a bucket that must be there, and its owner's, if the client names one.
+  @discardableResult
+  func bucket(_ exchange: S3Exchange) async throws(ExchangeError) -> S3Properties {
+    S3Properties(try await bucketHead(exchange).fields)
+  }
+
+  func bucketHead(_ exchange: S3Exchange) async throws(ExchangeError) -> ValueHead {
+    guard let bucket = try await head(S3Name.bucket(exchange.bucket)) else {
+      throw ExchangeError(S3Error(.noSuchBucket))
+    }
+    if let expected = exchange.request.expectedOwner, expected != S3Properties(bucket.fields).owner {
+      throw ExchangeError(S3Error(.accessDenied, "the bucket belongs to somebody else"))
+    }
+    return bucket
+  }
+
+  /// Fails as `bucket` does, but mostly without asking.
+  nonisolated(nonsending) func checkBucket(_ exchange: S3Exchange) async throws(ExchangeError) {
+    let now = Instant.now
+    if exchange.request.expectedOwner == nil, leases.covers(exchange.bucket, at: now) { return }
+    try await bucket(exchange)
+    leases.grant(exchange.bucket, askedAt: now)
+  }
 
   /// Stores what has no bytes, and stands for something of S3's. False if a condition does not hold.
   func put(
     _ name: [UInt8], _ properties: S3Properties, keeping kept: HTTPFields = [:], if conditions: HTTPFields = [:]
   ) async throws(ExchangeError) -> Bool {
-    let request = try ValueRequest(storing: try Self.key(name), kept, properties, if: conditions)
+    let request = try ValueRequest(storing: try Key(s3: name), kept, properties, if: conditions)
     do throws(ExchangeError) {
       _ = try await values.answer(request)
       return true
@@ -83,5 +107,12 @@ extension XMLDocument {
   /// The outermost element of a document that a client of S3 has sent.
   static func s3(_ bytes: [UInt8]) throws(S3Error) -> XMLElement {
     do throws(XMLError) { return try parse(bytes) } catch { throw S3Error(.malformedXML, "\(error)") }
+  }
+}
+
+extension Key {
+  /// The key of a name. One that a client has made may be too long.
+  init(s3 name: [UInt8]) throws(ExchangeError) {
+    do throws(KeyError) { self = try Key(name) } catch { throw ExchangeError(S3Error(.keyTooLong)) }
   }
 }

@@ -6,7 +6,12 @@ import KVS3
 
 /// Uploads of objects in parts, from their beginning to their end. The record of an upload has the fields that
 /// the object will have.
-extension S3Gateway {
+struct S3Uploads: Sendable {
+  let objects: S3Objects
+
+  var catalog: S3Catalog { objects.catalog }
+  var values: LargeValues { catalog.values }
+
   func createUpload(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
     // By time, so that those of one object are in the order in which they began.
     let milliseconds = values.singleFiles.own.store.clock.nanoseconds / 1_000_000
@@ -24,12 +29,12 @@ extension S3Gateway {
       if !stated.isEmpty { properties.statedDigests = StatedDigest.dictionary(stated) }
       return properties
     }
-    try await checkBucket(exchange)
+    try await catalog.checkBucket(exchange)
     let (kept, write) = (S3Answer.kept(of: exchange.head), try exchange.newVersionTerms())
     // Metadata that the object cannot keep is refused before any part is sent.
     _ = try ValueRequest(storing: exchange.key, kept, properties, write)
     properties.lock = write.terms.lock
-    _ = try await put(name, properties, keeping: kept)
+    _ = try await catalog.put(name, properties, keeping: kept)
     var fields: HTTPFields = ["Content-Type": "application/xml"]
     if let checksum = properties.checksum {
       fields.append("x-amz-checksum-algorithm", checksum.algorithm.rawValue)
@@ -39,19 +44,57 @@ extension S3Gateway {
     return .written(HTTPResponseHead(status: 200, fields: fields), upload.document(bucket: exchange.bucket))
   }
 
+  func putPart(
+    _ number: Int, of upload: String, _ exchange: S3Exchange, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer {
+    let begun = try await self.upload(upload, exchange)
+    let key = try Key(s3: exchange.upload(upload).part(number))
+    let wanted = S3Properties(begun.fields).checksum?.algorithm
+    return try await objects.put(key, HTTPFields(ofPartOf: exchange.key), S3Properties(), [:], exchange, wanted: wanted)
+    {
+      request, checksum throws(ExchangeError) in
+      // The object's length is known only at the end. Judged by the parts so far, one that is too large for its owners goes elsewhere.
+      var request = request
+      let stated = exchange.head.fields["x-amz-decoded-content-length"].flatMap { Int(decimalDigits: $0) }
+      request.options.roomBytes = (stated ?? request.valueBytes).map { min($0, 1 << 40) * number }
+      return try await objects.store(request, checksum, exchange, &body)
+    }
+  }
+
+  func copyPart(
+    _ copy: S3Copy, _ number: Int, of upload: String, _ exchange: S3Exchange
+  ) async throws(ExchangeError) -> Response {
+    let copy = try await objects.chosen(copy, exchange)
+    let begun = try await self.upload(upload, exchange)
+    return try await objects.answer(copy, exchange, isPart: true) { version throws(ExchangeError) in
+      let source = version.head
+      if let range = copy.range, range.upperBound >= source.byteCount {
+        throw ExchangeError(
+          S3Error(
+            .invalidRange, "the source has \(Counted(source.byteCount, "byte"))",
+            details: [.actualObjectSize: "\(source.byteCount)"]))
+      }
+      var new = S3Transfer(to: try Key(s3: exchange.upload(upload).part(number)), S3WriteTerms())
+      (new.range, new.kept) = (copy.range, HTTPFields(ofPartOf: exchange.key))
+      new.checksum = S3Properties(begun.fields).checksum?.algorithm
+      new.digests = try mappingFailures { () throws(S3Error) in try S3StatedBody(exchange).objectDigests }
+      return try await objects.transfer(version.storedKey, source, new, exchange)
+    }
+  }
+
   /// What stands for the checksum of an object that is not complete.
   private static let checksumToCome = "-"
 
   /// What is kept of an upload that has begun and not ended.
   func upload(_ id: String, _ exchange: S3Exchange) async throws(ExchangeError) -> ValueHead {
     let name = exchange.upload(id)
-    if name.isPossible, let upload = try await head(name.name) { return upload }
+    if name.isPossible, let upload = try await catalog.head(name.name) { return upload }
     throw await noSuchUpload(exchange)
   }
 
   /// Why an upload is not found: there may be no bucket.
   func noSuchUpload(_ exchange: S3Exchange) async -> ExchangeError {
-    do throws(ExchangeError) { try await bucket(exchange) } catch { return error }
+    do throws(ExchangeError) { try await catalog.bucket(exchange) } catch { return error }
     return ExchangeError(S3Error(.noSuchUpload))
   }
 
@@ -60,7 +103,7 @@ extension S3Gateway {
     switch exchange.request.action {
     case .uploadPart(_, let id), .copyPart(_, _, let id), .completeUpload(let id), .abortUpload(let id):
       let name = exchange.upload(id)
-      guard name.isPossible, let upload = try await head(name.name) else { return }
+      guard name.isPossible, let upload = try await catalog.head(name.name) else { return }
       guard exchange.owner(S3Properties(upload.fields)).id != exchange.owner.id else { return }
       throw ExchangeError(S3Error(.accessDenied, "another token has begun this upload: changing it needs write"))
     default: return
@@ -68,7 +111,7 @@ extension S3Gateway {
   }
 
   func listUploads(_ listing: S3UploadListing, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    let owner = exchange.owner(try await bucket(exchange))
+    let owner = exchange.owner(try await catalog.bucket(exchange))
     let all = S3UploadName.all(in: exchange.bucket)
     var request = ListRequest(prefix: all + listing.prefix)
     request.delimiter = listing.delimiter ?? []
@@ -79,7 +122,7 @@ extension S3Gateway {
       let after = S3UploadName(listing.afterUpload ?? "", of: key, in: exchange.bucket)
       request.from = listing.afterUpload == nil ? after.behindObject : after.name + [0]
     }
-    let page = try await page(request, exchange.cluster)
+    let page = try await catalog.page(request, exchange.cluster)
     let entries = page.entries.prefix(listing.max)
     let uploads = entries.compactMap { entry -> S3Upload? in
       guard case .value(let value) = entry, let name = S3UploadName(parsing: value.key) else { return nil }
@@ -128,7 +171,7 @@ extension S3Gateway {
     var request = ListRequest(prefix: upload.parts)
     request.from = upload.part(min(number, S3Completion.partsMax) + 1)
     request.limit = Swift.max(max, 1)
-    let page = try await page(request, cluster)
+    let page = try await catalog.page(request, cluster)
     let parts = page.entries.prefix(max).compactMap { entry -> (Int, ListedValue)? in
       guard case .value(let value) = entry, let number = S3UploadName.number(ofPart: value.key) else { return nil }
       return (number, value)
@@ -139,7 +182,7 @@ extension S3Gateway {
   func abortUpload(_ id: String, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
     _ = try await upload(id, exchange)
     // Whatever a completion has made of the record. One that then lacks a part finds that the upload has ended.
-    try await values.delete(try Self.key(exchange.upload(id).name))
+    try await values.delete(try Key(s3: exchange.upload(id).name))
     await removeParts(of: exchange.upload(id))
     return .written(HTTPResponseHead(status: 204), [])
   }

@@ -8,7 +8,7 @@ import KVS3
 ///
 /// The rule is set after the bucket's record and removed after it, so a bucket that was acknowledged with locks never exists without
 /// them. Each rule has a random name, so a slow deletion cannot remove that of a later bucket.
-extension S3Gateway {
+extension S3Buckets {
   static func newRuleName() -> String { Hexadecimal.digits([UInt8].random(count: 8)) }
 
   /// PutBucketVersioning and PutObjectLockConfiguration.
@@ -48,7 +48,7 @@ extension S3Gateway {
   /// Returns once all hosts know that a bucket has the locks that it was created for. Its record says so until then, which lets a
   /// repeated CreateBucket finish the work without `manage`.
   func finishLocks(_ exchange: S3Exchange) async throws(ExchangeError) {
-    guard let record = try await values.head(try Self.key(S3Name.bucket(exchange.bucket)), consistency: .majority)
+    guard let record = try await values.head(try Key(s3: S3Name.bucket(exchange.bucket)), consistency: .majority)
     else {
       throw ExchangeError(S3Error(.operationAborted, "the bucket was deleted meanwhile; try again"))
     }
@@ -67,11 +67,11 @@ extension S3Gateway {
     guard exchange.versioning != nil else {
       var request = ListRequest(prefix: exchange.rules.prefix)
       request.limit = 1
-      return try await page(request, exchange.cluster).entries.isEmpty
+      return try await catalog.page(request, exchange.cluster).entries.isEmpty
     }
     var request = VersionListRequest(prefix: exchange.rules.prefix)
     request.limit = 1
-    return try await shownVersions(request).count == 0
+    return try await catalog.shownVersions(request).count == 0
   }
 
   /// Removes the rule that a bucket had when the request came, now that the bucket is gone. If a write has overlapped the deletion, the

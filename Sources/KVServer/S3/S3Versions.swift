@@ -92,7 +92,7 @@ extension ValueRequest {
 }
 
 /// Finds and lists the versions of objects.
-extension S3Gateway {
+extension S3Catalog {
   var versions: VersionedValues { VersionedValues(values: values, isForS3: true) }
 
   /// The version that a request is about, or why there is none.

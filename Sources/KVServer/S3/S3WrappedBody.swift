@@ -17,7 +17,7 @@ protocol S3WrappedBody: ~Copyable {
   func check() throws(S3Error)
 }
 
-extension S3Gateway {
+extension S3Objects {
   /// Stores the value that is in a body: nothing unless all of the body was right.
   func store<Body: S3WrappedBody & ~Copyable>(
     _ request: ValueRequest, in wrapped: inout Body, _ body: inout RequestBody

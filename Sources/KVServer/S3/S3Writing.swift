@@ -6,10 +6,16 @@ import KVReplica
 import KVS3
 import KVWire
 
-/// PUT of objects and of their parts.
-extension S3Gateway {
+/// The actions on single objects. This file has PUT.
+struct S3Objects: Sendable {
+  let catalog: S3Catalog
+  let access: AccessControl
+
+  var values: LargeValues { catalog.values }
+  var versions: VersionedValues { catalog.versions }
+
   func putObject(_ exchange: S3Exchange, _ body: inout RequestBody) async throws(ExchangeError) -> Answer {
-    try await checkBucket(exchange)
+    try await catalog.checkBucket(exchange)
     let conditions = try await S3Condition(exchange.head).fields(for: exchange.key, values)
     var properties = S3Properties()
     properties.tags = try mappingFailures { () throws(S3Error) in try S3Tags(exchange.head).tags }
@@ -19,24 +25,8 @@ extension S3Gateway {
     }
   }
 
-  func putPart(
-    _ number: Int, of upload: String, _ exchange: S3Exchange, _ body: inout RequestBody
-  ) async throws(ExchangeError) -> Answer {
-    let begun = try await self.upload(upload, exchange)
-    let key = try Self.key(exchange.upload(upload).part(number))
-    let wanted = S3Properties(begun.fields).checksum?.algorithm
-    return try await put(key, HTTPFields(ofPartOf: exchange.key), S3Properties(), [:], exchange, wanted: wanted) {
-      request, checksum throws(ExchangeError) in
-      // The object's length is known only at the end. Judged by the parts so far, one that is too large for its owners goes elsewhere.
-      var request = request
-      let stated = exchange.head.fields["x-amz-decoded-content-length"].flatMap { Int(decimalDigits: $0) }
-      request.options.roomBytes = (stated ?? request.valueBytes).map { min($0, 1 << 40) * number }
-      return try await store(request, checksum, exchange, &body)
-    }
-  }
-
   /// Stores the body. The node does as for any client, except where the body comes in chunks of AWS's own.
-  private func store(
+  func store(
     _ request: ValueRequest, _ checksum: S3ChecksumRequest?, _ exchange: S3Exchange, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     if case .chunks = exchange.payload { return try await putChunks(request, checksum, exchange, &body) }
