@@ -153,6 +153,26 @@ import TestSupport
     }
   }
 
+  /// The socket takes less than one record at a time, so every batch leaves a rest.
+  @Test(arguments: [16_385, 32_768, 300_001]) func batchesOfRecordsPassASmallSocket(byteCount: Int) async throws {
+    try await onExecutor {
+      let pair = try await pair(try connecting(as: nil), try accepting())
+      var near = pair.near.take()
+      let far = pair.far.take()
+      far.socket.shrink(SO_SNDBUF, to: 4096)
+      let (sent, sender) = (Loopback.bytes(byteCount), Handoff(far))
+      async let sending: Void = {
+        let stream = sender.take()
+        for _ in 0..<8 { try await stream.send(sent) }
+        _ = await stream.announceEnd(by: nil)
+      }()
+      var received: [UInt8] = []
+      while try await near.fill(bytesMax: 5000) { received += near.takeUnread(.max) }
+      try await sending
+      #expect(received == Array(repeatElement(sent, count: 8).joined()))
+    }
+  }
+
   private func send(_ bytes: [UInt8], over stream: Handoff<KVWire.Stream>) async throws {
     let stream = stream.take()
     try await stream.send(bytes)

@@ -34,6 +34,28 @@ import Testing
     return writer.bytes
   }
 
+  @Test func votesOfSeveralDisksAreReadAsTheyWereWritten() throws {
+    let (key, ballot) = (try Key(text: "a"), Ballot(counter: 7, member: Member(2)))
+    let votes: [DiskQuestion.Vote] = [
+      .read(ReadQuestion(epoch: 1, key: key)), .prepareLayout(ballot), .prepareLayout(ballot),
+      .register(RegisterQuestion(version: 1, epoch: 1, key: key, request: .prepare(ballot), source: nil)),
+    ]
+    let questions = votes.enumerated().map { DiskQuestion($1, ofDisk: 20 * $0) }
+    try check(NodeQuestion.disks(questions), write: \.bytes) { try NodeQuestion($0) }
+    let layoutVotes = zip([LayoutAnswer.done, .done, .outbid(ballot)], fixture.hellos.values.map(\.disk).sorted())
+    let answers = [.absent, .late, .key(.register(.done, Member(3)))] + layoutVotes.map(DiskAnswer.Vote.layout)
+    try check(NodeAnswer.disks(answers.map { DiskAnswer($0, after: .milliseconds(3)) }), write: \.bytes) {
+      try NodeAnswer($0)
+    }
+  }
+
+  @Test func aLayoutIsSentOnceForAllDisks() throws {
+    let vote = DiskQuestion.Vote.acceptLayout(Ballot(counter: 7, member: Member(2)), try fixture.roughLayout)
+    let question = NodeQuestion.disks((0...24).map { DiskQuestion(vote, ofDisk: $0) })
+    #expect(question.bytes.count < vote.alone.bytes.count + 25 * 3)
+    #expect(try NodeQuestion(question.bytes) == question)
+  }
+
   @Test func messagesAreReadAsTheyWereWritten() throws {
     let greeting = try greeting("h0", ["h0/1", "h0/2"])
     for question in [NodeQuestion.greeting(greeting), .sharedDigests(version: 3, of: Member(1), with: Member(2))] {
