@@ -52,7 +52,7 @@ struct ReplicatedListing: Sendable {
     }
     if let place = merged.place { gathering.end(before: place) }
     var page = gathering.page()
-    if !isWhole { page.missing = missingNames(parts) }
+    if !isWhole { page.missing = missingDisksAndHosts(parts) }
     return page
   }
 
@@ -143,6 +143,13 @@ struct ReplicatedListing: Sendable {
   private func missingNames(_ parts: [String: Part]) -> [String] {
     let missing = missing(parts)
     return Set(layout.members.filter { missing.contains($0.member) }.map(\.name)).sorted()
+  }
+
+  /// Programs look for the name of a host that is down, although its data directory has no values and is not asked.
+  private func missingDisksAndHosts(_ parts: [String: Part]) -> [String] {
+    let missing = missing(parts)
+    let hosts = Dictionary(grouping: owners, by: \.host).filter { $1.allSatisfy { missing.contains($0.member) } }
+    return Set(missingNames(parts)).union(hosts.keys).sorted()
   }
 
   private func isWhole(_ parts: [String: Part]) -> Bool {

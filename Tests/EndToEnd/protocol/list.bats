@@ -310,13 +310,14 @@ is_refused_with() { [[ $(list 1 '?list') == 503 && $(cat body) =~ $1 ]]; }
   fi
   for node in 1 2; do
     assert_equal 503 "$(list "$node" '?list')"
-    assert_matches 'node[34] \(127\.0\.0\.[34]:7776\) cannot be reached' "$(cat body)"
+    assert_matches 'node[34](/1)? \(127\.0\.0\.[34]:7776\) cannot be reached' "$(cat body)"
     # Also where none of the keys that are asked for would be there.
     assert_equal 503 "$(list "$node" '?list&limit=1')"
   done
   # Unless the client accepts a partial list; then it is told which hosts' values may be missing.
   assert_equal 200 "$(list 1 '?list&partial=yes')"
   assert_equal "${down[*]/#/node}" "$(jq -r '.missing | map(split("/")[0]) | unique | join(" ")' body)"
+  assert_equal "${down[*]/#/node}" "$(jq -r '.missing | map(select(contains("/") | not)) | join(" ")' body)"
   if ((COPIES == 1)); then (($(jq '.values | length' body) < 40)); fi
   start_node 3
   eventually 10 listed_again
