@@ -84,6 +84,21 @@ extension Store {
     }
   }
 
+  /// Reads attributes only, so a packed value with a bad first sector can still be replaced.
+  func versionRecord(of key: Key) throws(StoreError) -> VersionRecord? {
+    try notingFailure(of: key) { () throws(StoreError) in
+      guard let file = try openFile(of: key) else { return nil }
+      return try StoreError.reading { () throws(SystemError) in
+        let status = try file.status()
+        guard status.isRegular else { return nil }
+        guard let markedName = try Quarantine.markedName(file, status) else {
+          return try ValueAttribute.read(file, of: key)?.versionRecord
+        }
+        return try heldInQuarantine(markedName, file, status, of: key).descriptor.versionRecord
+      }
+    }
+  }
+
   private func openFile(of key: Key) throws(StoreError) -> File? {
     guard let place = try openPlace(of: key) else { return nil }
     return try StoreError.reading { () throws(SystemError) in

@@ -7,6 +7,7 @@ extension Story {
   static let ofBadFiles = [
     Story("copied-in") { try await $0.copyOldFileIn() },
     Story("bad-sector") { try await $0.repairBadSectors() },
+    Story("bad-sector-in-label", with: [.oneCopy]) { try await $0.replaceBesideBadLabel() },
     Story("lost-by-fsck", with: [.kills]) { try await $0.repairAfterFileSystemCheck() },
     Story("only-copy-lost-by-fsck", with: [.kills, .oneCopy]) { try await $0.reportLossAfterFileSystemCheck() },
     Story("loose-cable", with: [.oneCopy]) { try await $0.moveBesideLooseCable() },
@@ -47,6 +48,25 @@ extension NodeWorld {
         throw Violation("a copy stays damaged after the check")
       }
       _ = try await awaitRest()
+    }
+  }
+
+  /// A store that has had versions looks at a key's file before it replaces it.
+  fileprivate func replaceBesideBadLabel() async throws {
+    let owner = try await storeAtRest()[0]
+    await pack(owner, .pack(storedBeforeNanoseconds: .max))
+    let stores = owner.storePaths
+    await owner.runTool { _ in
+      for path in stores {
+        try Directory(path: path).replaceFile("format", by: "copy", Array("kvnode 3\n".utf8))
+      }
+    }
+    owner.kill()
+    try await startAll()
+    _ = try await awaitRest()
+    try spoil(storyCopies()[0], wholly: false)
+    guard await workload.write(.put, Self.storyKey, at: owner.index, isLarge: true) == .done else {
+      throw Violation("a value with a bad sector cannot be replaced")
     }
   }
 
