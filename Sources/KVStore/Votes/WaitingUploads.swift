@@ -69,8 +69,11 @@ extension Store {
     uploadUses.discarded.withLock { if $0.count < Self.discardedMax { $0.insert(name) } }
   }
 
-  /// Empties the staging area of a store that is no longer used.
-  package func discardAllStaged() { for name in (try? dataDirectory.staging.names()) ?? [] { discardStaged(name) } }
+  /// Empties the staging area of a store that is no longer used. No start would remove what a power cut brings back.
+  package func discardAllStaged() {
+    for name in (try? dataDirectory.staging.names()) ?? [] { discardStaged(name) }
+    try? dataDirectory.staging.sync()
+  }
 
   /// Notes which uploads wait now. A file that cannot be looked at is left for the next time.
   package func look(for waiting: inout WaitingUploads, at now: Instant) throws(SystemError) {

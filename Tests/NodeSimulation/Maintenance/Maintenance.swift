@@ -19,7 +19,7 @@ struct Maintenance {
       quarantineDespiteWriter, pack,
       snapshot, join,
       adopt, killAmidChanges, cutPowerAmidChanges, cutPowerAtRest, cutPowerAfterRest, failSyncAtRest, takeDisk,
-      keepVersion, replaceStore,
+      keepVersion, replaceStore, removeDisk,
     ]
     for (number, course) in courses.enumerated() {
       let disk = SimulatedDisk(path: "disk\(number)", .eachFile, driver, fuse, hasIndex: true)
@@ -131,6 +131,15 @@ extension Maintenance {
 
   private func takeDisk() async throws {
     try await check.expectSafe("the labelling of a disk") { _ = try DiskFiles.label(check.disk.path, as: "node1/1") }
+  }
+
+  private func removeDisk() async throws {
+    let store = try open()
+    try Directory(path: "\(check.disk.path)/data/staging").replaceFile("upload", by: "new", [1])
+    store.discardAllStaged()
+    guard check.disk.journal.synced.inode(at: ["data", "staging", "upload"]) == nil else {
+      throw Violation("a power cut brings a staged file back on a removed disk")
+    }
   }
 
   private func probe() async throws {
