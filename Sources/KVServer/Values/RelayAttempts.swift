@@ -33,6 +33,8 @@ struct RelayAttempts {
   private var waitedFor: Peer?
   /// The owners that have not answered.
   private var silent: Set<String> = []
+  /// Why an owner that is up could not read. It has asked the others, and so knows more than their silence says.
+  private var explanation: String?
 
   init(_ request: ValueRequest, at first: Peer, or others: [Peer], _ limits: Limits) {
     (self.request, owner, self.others, connectTimeout) = (request, first, others, limits.connectTimeout)
@@ -53,6 +55,9 @@ struct RelayAttempts {
     let isUndone = progress <= .answered || isDeclined && request.operation == .delete
     guard isUndone, mayOthersDo(failure.kind) else { throw telling(failure, progress) }
     if progress < .answered { silent.insert(owner.name) }
+    if progress == .answered, request.operation.isRead, failure.kind == .unavailable, !failure.isLogged {
+      explanation = failure.message
+    }
     if !others.isEmpty {
       if progress == .asked, request.operation != .put, passedOver == nil { passedOver = owner }
       owner = others.removeFirst()
@@ -63,8 +68,8 @@ struct RelayAttempts {
       (owner, isSecondChance) = (last, false)
     } else if progress < .answered, silent.count > 1 {
       let names = silent.sorted().joined(separator: ", ")
-      throw telling(
-        Failure(failure.kind, "\(failure.message) (no answer from \(names))", outcome: failure.outcome), progress)
+      let message = explanation ?? "\(failure.message) (no answer from \(names))"
+      throw telling(Failure(failure.kind, message, outcome: failure.outcome), progress)
     } else {
       throw telling(failure, progress)
     }

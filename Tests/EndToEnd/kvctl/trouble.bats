@@ -49,7 +49,7 @@ teardown() { remove_cluster; }
   fi
   run --separate-stderr kvctl ls
   assert_equal 4 "$status"
-  assert_matches "node[34] \\(127.0.0.[34]:7776\\)" "$stderr"
+  assert_matches "node[34](/1)? \\(127.0.0.[34]:7776\\)" "$stderr"
 }
 
 # bats test_tags=only:clusters
