@@ -9,7 +9,7 @@ extension Story {
     Story("hanging-local-disk", with: [.readme]) { try await $0.askBesideHangingDisks() },
     Story("stuttering-host", with: [.readme], diskCount: 4) { try await $0.writeBesideStutter() },
     Story("outbid-beside-slow-disk") { try await $0.writeAfterRestartBesideSlowDisk() },
-    Story("parts-without-strangers", with: [.oneCopy], memberCount: 4) { try await $0.listPartsWithoutStranger() },
+    Story("parts-without-strangers", with: [.oneCopy], memberCount: 4) { try await $0.completeWithoutStrangers() },
   ]
 }
 
@@ -86,19 +86,21 @@ extension NodeWorld {
     hosts[2].syncSecondsMin = 0
   }
 
-  fileprivate func listPartsWithoutStranger() async throws {
+  fileprivate func completeWithoutStrangers() async throws {
     let (s3, object) = ([SimulatedClient.s3], "\(Keys.bucket)/object")
     let upload = try required(await client.send("POST", "\(object)?uploads", s3, to: 0).element("UploadId"))
     let target = "\(object)?uploadId=\(upload)"
     let part = await client.send("PUT", "\(target)&partNumber=1", s3, Values.bytes(of: 1), to: 0)
     try reach("a part is stored", if: part.outcome == .done)
-    let stranger = try required(administrator.members.first { try $0.storedFiles().isEmpty })
-    let asked = try required(administrator.members.first { $0 !== stranger }).index
-    stranger.kill()
-    guard await client.send("GET", target, s3, to: asked).element("PartNumber") == "1" else {
-      throw Violation("a listing of parts needs a host that owns none")
+    let owners = try await ask("GET", "\(object)?owners").text
+    let owner = try required(administrator.members.first { owners.contains("[\"\($0.name)\"") })
+    for host in administrator.members where host !== owner { host.kill() }
+    let tag = await client.send("GET", target, s3, to: owner.index).element("ETag")
+    let parts = "<Part><PartNumber>1</PartNumber><ETag>\(tag ?? "")</ETag></Part>"
+    let document = Array("<CompleteMultipartUpload>\(parts)</CompleteMultipartUpload>".utf8)
+    guard await client.send("POST", target, s3, document, to: owner.index).element("ETag") != nil else {
+      throw Violation("an upload needs a host that owns none of it")
     }
-    try await stranger.start()
-    _ = await client.send("DELETE", target, s3, to: asked)
+    try await startAll()
   }
 }

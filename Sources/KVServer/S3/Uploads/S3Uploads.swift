@@ -13,10 +13,10 @@ struct S3Uploads: Sendable {
   var values: LargeValues { catalog.values }
 
   func createUpload(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    // By time, so that those of one object are in the order in which they began.
     let milliseconds = values.singleFiles.own.store.clock.nanoseconds / 1_000_000
-    let id = Hexadecimal.digits(BigEndian.bytes(milliseconds) + [UInt8].random(count: 8))
-    let name = exchange.upload(id).name
+    let new = await S3UploadName.choose(
+      begunAtMilliseconds: milliseconds, of: exchange.objectKey, in: exchange.bucket, exchange.cluster.topology.layout)
+    let (id, name) = (new.id, new.name)
     guard name.count <= Key.bytesMax else { throw ExchangeError(S3Error(.keyTooLong)) }
     var properties = try mappingFailures { () throws(S3Error) in
       var properties = S3Properties()
