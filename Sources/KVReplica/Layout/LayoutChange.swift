@@ -21,6 +21,7 @@ extension LayoutStore {
       guard acceptor.learn(layout) else { return }
       let isFirst = before.known == nil
       if isFirst, !leaveForCluster(layout, since: before) { return }
+      store.prepareAside()
       let isReady = keepLastCopies(layout, since: before.known) && setAsideMissed(layout, since: before)
       if isReady, let earlier = before.known, earlier.lists != layout.lists { saveFormerLists(upTo: earlier) }
       guard isReady, let file = write(acceptor) ?? (!isFirst && mayForget(layout) ? contents(acceptor) : nil) else {

@@ -93,6 +93,9 @@ extension Store {
     return try await held(key)
   }
 
+  /// Makes `aside/` ahead of its use, if there is room: a disk that is full by then could adopt no layout.
+  package func prepareAside() { _ = try? dataDirectory.root.makeAndOpen(StoreName.aside) }
+
   /// Moves a group's files out of the way, durably: other hosts owned their keys meanwhile, and may have deleted
   /// some. None is lost, and none served. Returns how many there were.
   package func setAside(group: Int, where isMissed: (Slot) -> Bool) throws(SystemError) -> Int {

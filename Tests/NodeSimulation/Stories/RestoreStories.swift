@@ -12,6 +12,7 @@ extension Story {
     },
     Story("restore-of-expired", with: [.readme]) { try await $0.restoreExpiredValues() },
     Story("restore-of-voters", with: [.disks], diskCount: 1) { try await $0.restoreTwoDataDirectories() },
+    Story("restore-to-full-disk") { try await $0.restoreToFullDisk() },
   ]
 }
 
@@ -61,6 +62,24 @@ extension NodeWorld {
     else {
       throw Violation("expiry does not resume")
     }
+  }
+
+  /// The disk has no block for a new directory.
+  fileprivate func restoreToFullDisk() async throws {
+    let host = try await storeAtRest()[2]
+    let image = host.dataDisk.image
+    host.kill()
+    try await startAll()
+    try await storeAtRest()
+    host.replaceDisk(by: image)
+    try await host.start()
+    host.dataDisk.fail(count: .max) { $0.kind == .createDirectory }
+    try reach("the outdated value is in place", if: host.dataDisk.image.storyFile == image.storyFile)
+    guard await comesTrue(withinSeconds: 60, { host.dataDisk.image.storyFile != image.storyFile }) else {
+      throw Violation("a full disk cannot set outdated values aside")
+    }
+    host.dataDisk.fail(count: 0) { _ in false }
+    try await readAtRest()
   }
 
   /// They have no values. But beside a single disk, each decides its host's vote about the layout.
