@@ -84,21 +84,6 @@ extension Store {
     }
   }
 
-  /// Reads attributes only, so a packed value with a bad first sector can still be replaced.
-  func versionRecord(of key: Key) throws(StoreError) -> VersionRecord? {
-    try notingFailure(of: key) { () throws(StoreError) in
-      guard let file = try openFile(of: key) else { return nil }
-      return try StoreError.reading { () throws(SystemError) in
-        let status = try file.status()
-        guard status.isRegular else { return nil }
-        guard let markedName = try Quarantine.markedName(file, status) else {
-          return try ValueAttribute.read(file, of: key)?.versionRecord
-        }
-        return try heldInQuarantine(markedName, file, status, of: key).descriptor.versionRecord
-      }
-    }
-  }
-
   private func openFile(of key: Key) throws(StoreError) -> File? {
     guard let place = try openPlace(of: key) else { return nil }
     return try StoreError.reading { () throws(SystemError) in
@@ -116,7 +101,13 @@ extension Store {
       return .held(try heldInQuarantine(markedName, file, status, of: key))
     }
     guard let attribute = try ValueAttribute.read(file, of: key) else { return .nothing(status) }
-    let label = try PackedLabel.read(file, status, attribute)
+    let label: PackedLabel?
+    do throws(SystemError) { label = try PackedLabel.read(file, status, attribute) } catch {
+      guard error.isDiskFault else { throw error }
+      // As with any other bad sector, the attribute still has the vote, and the value can be replaced.
+      readFailures.note(.failed(error), of: key)
+      return .held(AcceptedVersion(ballot: attribute.ballot, descriptor: ValueVersion(attribute), hasBytes: true))
+    }
     keep(KnownValues.Record(status: status, attribute: attribute, head: nil, label: label))
     return .held(AcceptedVersion(attribute, status, label))
   }

@@ -34,7 +34,8 @@ extension Store {
   /// Fails if a write that this node decides alone would destroy a version.
   func checkHasNoVersions(in place: borrowing Place) throws(StoreError) {
     guard !place.key.isOldVersion else { throw .versioned }
-    if mayHaveVersions, try versionRecord(of: place.key) != nil { throw .versioned }
+    guard mayHaveVersions, case .held(let held?) = try recorded(place.key) else { return }
+    if held.descriptor.versionRecord != nil { throw .versioned }
   }
 
   /// Whether the bytes of a version lie here under its other key.

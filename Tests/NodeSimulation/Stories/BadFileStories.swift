@@ -8,6 +8,7 @@ extension Story {
     Story("copied-in") { try await $0.copyOldFileIn() },
     Story("bad-sector") { try await $0.repairBadSectors() },
     Story("bad-sector-in-label", with: [.oneCopy]) { try await $0.replaceBesideBadLabel() },
+    Story("bad-label-of-version", with: [.oneCopy]) { try await $0.replaceVersionBesideBadLabel() },
     Story("lost-by-fsck", with: [.kills]) { try await $0.repairAfterFileSystemCheck() },
     Story("only-copy-lost-by-fsck", with: [.kills, .oneCopy]) { try await $0.reportLossAfterFileSystemCheck() },
     Story("loose-cable", with: [.oneCopy]) { try await $0.moveBesideLooseCable() },
@@ -68,6 +69,20 @@ extension NodeWorld {
     guard await workload.write(.put, Self.storyKey, at: owner.index, isLarge: true) == .done else {
       throw Violation("a value with a bad sector cannot be replaced")
     }
+  }
+
+  fileprivate func replaceVersionBesideBadLabel() async throws {
+    let key = try Key("docs/a".utf8)
+    try await ask("PUT", "\(Self.keepRule)&keep=20s")
+    try await ask("PUT", "docs/a", Values.bytes(of: 2))
+    for host in administrator.members { await pack(host, .pack(storedBeforeNanoseconds: .max)) }
+    let file = try copies(of: key)[0]
+    try reach("it is packed", if: File.status(ofPath: file.path)?.byteCount != Values.bytes(of: 2).count)
+    try spoil(file, wholly: false)
+    guard await client.send("PUT", "docs/a", [], Values.bytes(of: 4), to: 0).outcome == .done else {
+      throw Violation("a version with a bad sector cannot be replaced")
+    }
+    await pause(2 * Self.sweepSeconds)
   }
 
   private func loseCopyToFileSystemCheck() async throws {
