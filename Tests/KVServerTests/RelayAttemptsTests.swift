@@ -24,6 +24,16 @@ import TestSupport
     #expect(try course(.get, owners: ["a", "b", "c"]) == ["a 1", "b 1", "c 6", "a 6", "c 0"])
   }
 
+  @Test func theReasonOfAnOwnerThatIsUpOutranksTheSilenceOfOthers() throws {
+    let owners = try ["a", "b", "c"].map { Peer(name: $0, address: try PeerAddress(parsing: "127.0.0.1:1")) }
+    var attempts = RelayAttempts(
+      ValueRequest(.get, try Key(text: "k")), at: owners[0], or: Array(owners[1...]), Limits())
+    try attempts.goOn(after: Failure(.unavailable, "too few copies"), .answered)
+    try attempts.goOn(after: silence, .connecting)
+    let failure = #expect(throws: Failure.self) { try attempts.goOn(after: silence, .connecting) }
+    #expect(failure?.message == "too few copies")
+  }
+
   @Test func anOnlyOwnerAndTheLastForAWriteGetAllTheTime() throws {
     #expect(try course(.get, owners: ["a"]) == ["a 0"])
     #expect(try course(.put, owners: ["a", "b", "c"]) == ["a 6", "b 6", "c 0"])
