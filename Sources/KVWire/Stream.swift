@@ -88,7 +88,7 @@ import KVLinux
       return .moved(bytes.count)
     }
     return try ThreadBuffer.withBytes(at: offset) { bytes throws(StreamError) in
-      let result = try receive(into: &bytes, bytesMax: bytesMax)
+      let result = try receive(into: &bytes, bytesMax: min(bytesMax, ThreadBuffer.pieceBytes))
       if case .moved(let count) = result { consume(bytes.bytes.extracting(first: count)) }
       return result
     }

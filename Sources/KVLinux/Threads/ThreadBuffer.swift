@@ -9,6 +9,8 @@ package enum ThreadBuffer {
   /// Large enough that system calls cost little, small enough to stay in a core's cache while the checksum
   /// reads what the socket just wrote.
   package static let byteCount = 1024 * 1024
+  /// How much of it a transfer should use at a time. The threads of disks are many, and pages that they never touch cost nothing.
+  package static var pieceBytes: Int { ThreadLocals.context?.executor.group == nil ? byteCount : byteCount / 4 }
   /// That of the pages that sockets and files keep bytes in.
   fileprivate static let pageByteCount = 4096
 

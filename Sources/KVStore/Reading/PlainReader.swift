@@ -20,7 +20,8 @@ package struct PlainReader {
     return try ThreadBuffer.withBytes { bytes throws(StoreError) in
       let count: Int
       do throws(SystemError) {
-        count = try file.read(into: &bytes, at: offsets.lowerBound, bytesMax: offsets.count)
+        count = try file.read(
+          into: &bytes, at: offsets.lowerBound, bytesMax: min(offsets.count, ThreadBuffer.pieceBytes))
       } catch {
         throw .failed(error)
       }
