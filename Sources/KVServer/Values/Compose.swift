@@ -14,20 +14,20 @@ extension LocalValues {
 
   /// Makes a value of what the client lists, and keeps it ready for what the owners decide. Inside `Store.receiving`.
   func composeToSeal(
-    _ request: ValueRequest, _ limits: Limits, as upload: VersionID, _ push: UploadFanout?, _ find: PartFinder?,
+    _ request: ValueRequest, _ limits: Limits, as upload: VersionID, _ push: BlobPush?, _ find: PartFinder?,
     _ body: inout RequestBody
   ) async throws(ExchangeError) -> ReceivedValue {
     let composition = try await receiveComposition(request, limits, &body)
     // Few bytes go along with the question.
     let isLarge = composition.byteCount > SmallContent.bytesMax
-    let copies = isLarge ? push.map { UploadCopies(composition, request, $0) } : nil
+    var copies = isLarge ? push?.compose(composition, request) : nil
     do throws(ExchangeError) {
       let received = try await seal(composition, request, as: upload, find, body)
       var progress = ProgressNotes()
       try await copies?.wait { () async throws(ExchangeError) in try await progress.tell(body) }
       return received
     } catch {
-      copies?.giveUp()
+      push?.takeBack(request)
       await store.dropUpload(upload, of: request.key)
       // No round has begun, so the caller may send the bytes to the other owners.
       guard case .refused(let failure) = error, failure.kind == .storeFailed else { throw error }

@@ -73,7 +73,7 @@ extension LocalValues {
   /// Receives a value that has other owners too, and keeps it ready for them; `push` brings it to them meanwhile. Inside
   /// `Store.receiving`.
   func receiveToSeal(
-    _ request: ValueRequest, _ limits: Limits, as upload: VersionID, _ push: UploadFanout? = nil,
+    _ request: ValueRequest, _ limits: Limits, as upload: VersionID, _ push: BlobPush? = nil,
     finding find: PartFinder? = nil, _ body: inout RequestBody
   ) async throws(ExchangeError) -> ReceivedValue {
     if request.options.isComposed {

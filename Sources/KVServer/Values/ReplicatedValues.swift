@@ -12,9 +12,9 @@ import KVWire
 /// from here or from the next owner that has it; if that breaks off, another owner sends the rest (`Failover`).
 ///
 /// A PUT:
-/// 1. The bytes go to all owners while they come, under an upload id (`UploadFanout`), mostly along a `Chain`. They wait in `staging/`.
+/// 1. The bytes go to all owners while they come, under an upload id (`BlobPush`), mostly along a `Chain`. They wait in `staging/`.
 ///    Small values go along with the votes instead.
-/// 2. If the key has got other owners meanwhile, these are sent the bytes too (`UploadSupply`).
+/// 2. If the key has got other owners meanwhile, these are sent the bytes too.
 /// 3. The first owner that answers has the owners vote (`Writes`). One that still lacks the bytes fetches them (`UploadFetches`) while the
 ///    key is read and written.
 /// 4. A majority has accepted: the client gets its answer, and slower owners go on (`BackgroundTasks`).
@@ -124,18 +124,15 @@ struct ReplicatedValues: Sendable {
   }
 
   /// How the bytes get to the other owners; nil if there are none, or the bytes are so few that they go along with the question.
-  private func push(of request: ValueRequest, as upload: VersionID, _ cluster: Cluster) -> UploadFanout? {
+  private func push(of request: ValueRequest, as upload: VersionID, _ cluster: Cluster) -> BlobPush? {
     if let byteCount = request.storedBytes, byteCount <= SmallContent.bytesMax { return nil }
     guard let layout = cluster.topology.layout, layout.view(of: request.key.slot).voters.count > 1 else { return nil }
-    return push(
-      as: upload, to: otherOwners(of: request, cluster),
-      countMin: layout.view(of: request.key.slot).owners.count / 2, cluster)
+    let countMin = layout.view(of: request.key.slot).owners.count / 2
+    return push(as: upload, to: otherOwners(of: request, cluster), countMin: countMin)
   }
 
-  func push(as upload: VersionID, to owners: [Peer], countMin: Int, _ cluster: Cluster) -> UploadFanout {
-    UploadFanout(
-      peers: relay.peers, pipes: relay.pipes, backgroundTasks: coordinator.backgroundTasks, cluster: cluster,
-      upload: upload, owners: owners, countMin: countMin)
+  private func push(as upload: VersionID, to owners: [Peer], countMin: Int) -> BlobPush {
+    BlobPush(upload, to: owners, countMin: countMin, relay, coordinator.backgroundTasks, current)
   }
 
   /// Refuses a PUT whose condition fails already, before its bytes are sent.
@@ -154,7 +151,7 @@ struct ReplicatedValues: Sendable {
 
   /// Has the owners decide about a value whose bytes are here, and which `push` has offered to other owners.
   func finishPut(
-    _ request: ValueRequest, _ received: ReceivedValue, _ push: UploadFanout? = nil,
+    _ request: ValueRequest, _ received: ReceivedValue, _ push: BlobPush? = nil,
     telling body: borrowing RequestBody
   ) async throws(ExchangeError) -> Answer {
     own.store.uploadUses.begin(received.descriptor.upload)
@@ -167,33 +164,37 @@ struct ReplicatedValues: Sendable {
 
   nonisolated(nonsending) private func decidePut(
     _ request: ValueRequest, _ received: ReceivedValue, _ content: SmallContent?, isStaged: Bool,
-    _ push: UploadFanout? = nil, telling body: borrowing RequestBody
+    _ push: BlobPush? = nil, telling body: borrowing RequestBody
   ) async throws(ExchangeError) -> Answer {
     let descriptor = received.descriptor
-    var supply = content == nil ? UploadSupply(self, request, descriptor, after: push) : nil
+    let push = push ?? (content == nil ? self.push(as: descriptor.upload, to: [], countMin: 0) : nil)
     let written: Written
     do throws(ExchangeError) {
       written = try await write(descriptor, content, request) { cluster in
-        await supply?.run(cluster, telling: body)
+        guard content == nil, var copies = push?.supply(request, byteCount: descriptor.valueBytes, from: own, cluster)
+        else { return }
+        var progress = ProgressNotes(every: cluster.limits.idleTimeout / 3)
+        // A client that has left does not keep the value from being stored, as after any other PUT.
+        try? await copies.wait { () async throws(ExchangeError) in
+          if request.relayed != nil { try await progress.tell(body) }
+        }
       }
     } catch {
       if case .refused(let failure) = error, failure.outcome == WriteOutcome.none,
         current.value.topology.ownMember == nil
       {
-        supply?.takeBack()
         push?.takeBack(request)
         return try await handOver(descriptor, unstaged: isStaged ? nil : content, of: request, telling: body)
       }
       // Where it is decided, or may be, this disk may still be at it.
       if isStaged, case .refused(let failure) = error, failure.outcome != .unknown {
         await own.store.dropUpload(descriptor.upload, of: request.key)
-        supply?.takeBack()
+        push?.takeBack(request)
       }
       throw error
     }
     if isStaged, !written.isNew {
       await own.store.dropUpload(descriptor.upload, of: request.key)
-      supply?.takeBack()
       push?.takeBack(request)
     }
     let created = written.existed.map { !$0 }

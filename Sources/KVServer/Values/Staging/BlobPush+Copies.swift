@@ -1,120 +1,91 @@
 import KVCluster
 import KVCore
-import KVDialect
-import KVHTTP
 import KVLinux
 import KVReplica
+import KVStore
 import KVWire
 import Synchronization
 
-/// Copies of an upload that other owners of its key get at the same time, other than by a share in the client's bytes. An
-/// owner that gets none fetches the upload when it is asked to accept it.
-final class UploadCopies: Sendable {
-  /// Makes the copy of one owner. False if that cannot be done.
-  typealias Maker = @Sendable (Peer) async -> Bool
+/// Copies that are no share in a client's bytes: each owner makes its own at its own pace.
+extension BlobPush {
+  /// The copies that are being made. An owner that has made its copy is its own answer.
+  struct Copies {
+    fileprivate var answers: OwnerAnswers<Peer?>
+    /// Whether a round can decide once these owners have theirs.
+    fileprivate let isEnough: ([Peer]) -> Bool
 
-  private static let pauseMax = Duration.milliseconds(100)
-
-  private struct State {
-    var answered: Set<Peer> = []
-    var made: Set<Peer> = []
-    var isGivenUp = false
-    /// Ends the wait for the next answer.
-    var news = Interrupter()
-  }
-
-  private let push: UploadFanout
-  private let request: ValueRequest
-  private let isEnough: @Sendable (Set<Peer>) -> Bool
-  private let began = Instant.now
-  private let state = Mutex(State())
-
-  /// Begins all copies. `isEnough` tells whether a round can decide once these owners have theirs.
-  init(
-    _ push: UploadFanout, _ request: ValueRequest, isEnough: @escaping @Sendable (Set<Peer>) -> Bool,
-    make: @escaping Maker
-  ) {
-    (self.push, self.request, self.isEnough) = (push, request, isEnough)
-    for peer in push.owners {
-      let others = push.owners.filter {
-        $0 != peer && push.peers.health.state(of: $0) == .healthy
+    /// Waits until a round need not wait for a fetch, or all have answered. `tell` is called all the time.
+    mutating func wait(_ tell: () async throws(ExchangeError) -> Void) async throws(ExchangeError) {
+      var told = Result<Void, ExchangeError>.success(())
+      _ = await answers.gather { [isEnough] in
+        isEnough($0.compactMap(\.self))
+      } while: {
+        told = await Result(of: tell)
+        return (try? told.get()) != nil
       }
-      guard let offer = push.peers.slow.offer(to: peer, isNeeded: !isEnough(Set(others))) else {
-        note(peer, isMade: false)
-        continue
-      }
-      let isTaken = push.backgroundTasks.take(about: nil) { [self] in
-        let isMade = await make(offer.peer)
-        if !isMade { offer.noteLeftOut() }
-        note(peer, isMade: isMade)
-        // An owner that is at it cannot be stopped, and keeps what it has made.
-        if isMade, isGivenUp { await push.takeBack(request, from: peer) }
-      }
-      if !isTaken { note(peer, isMade: false) }
+      try told.get()
     }
   }
 
-  /// Has the owners throw away what they make: the value is not to be.
-  func giveUp() { state.withLock { $0.isGivenUp = true } }
-
-  /// The same, also for the copies that are complete.
-  func takeBack() {
-    giveUp()
-    push.takeBack(request)
-  }
-
-  private var isGivenUp: Bool { state.withLock { $0.isGivenUp } }
-
-  private func note(_ peer: Peer, isMade: Bool) {
-    state.withLock { state in
-      state.answered.insert(peer)
-      if isMade { state.made.insert(peer) }
-      return exchange(&state.news, with: Interrupter())
-    }.interrupt()
-  }
-
-  /// Waits until so many have it that a round need not wait for a fetch, or all have answered. `tell` is called all the time.
-  func wait(_ tell: () async throws(ExchangeError) -> Void) async throws(ExchangeError) {
-    var enoughAt: Instant?
-    while true {
-      let (answered, made, news) = state.withLock { ($0.answered, $0.made, $0.news) }
-      if answered.count == push.owners.count { return }
-      if enoughAt == nil, isEnough(made) { enoughAt = .now }
-      var due = Instant.after(Self.pauseMax)
-      if let enoughAt {
-        let rest = push.owners.filter { !answered.contains($0) }.map { (name: $0.name, extraPatience: Duration.zero) }
-        let deadline = push.peers.slow.deadline(for: rest, after: began...enoughAt)
-        if Instant.now >= deadline { return }
-        due = min(due, deadline)
-      }
-      let wakeup = await IOExecutor.current.wait(until: due, interruptible: true, by: news)
-      // Without an answer, an interruption means that the node stops.
-      guard wakeup == .timedOut || state.withLock({ $0.answered.count > answered.count }) else { return }
-      try await tell()
-    }
-  }
-}
-
-extension UploadCopies {
-  /// Has the other owners make a value of their own files, which spares the way of the bytes.
-  convenience init(_ composition: Composition, _ request: ValueRequest, _ push: UploadFanout) {
+  /// Has the owners make a value of their own files, which spares the network its bytes.
+  func compose(_ composition: Composition, _ request: ValueRequest) -> Copies {
     let list = composition.written
-    self.init(push, request, isEnough: { $0.count >= push.countMin }) { peer in
-      var asked = request
-      (asked.body, asked.valueBytes) = (.length(list.count), list.count)
-      return await push.store(asked, at: peer) { connection throws(ExchangeError) in
+    var asked = request
+    (asked.body, asked.valueBytes) = (.length(list.count), list.count)
+    return copy(request, to: owners, isEnough: { $0.count >= self.countMin }) { [self, asked] peer in
+      await stage(asked, at: peer) { connection throws(ExchangeError) in
         do throws(StreamError) { try await connection.stream.send(list) } catch {
-          throw push.link(to: peer, request).failed(.stream(error))
+          throw link(to: peer, request).failed(.stream(error))
         }
       }
     }
   }
-}
 
-extension UploadFanout {
-  /// Has one owner store the upload, whose bytes, or what it is to be made of, `send` sends. Waits for as long as anything
-  /// moves. False if the owner cannot.
-  func store(
+  /// Sends the staged bytes to owners that the key has got while they arrived: one that has to fetch a large value keeps its round
+  /// waiting. Nil if a round by this layout needs no further owner.
+  func supply(_ request: ValueRequest, byteCount: Int, from local: LocalValues, _ cluster: Cluster) -> Copies? {
+    guard let layout = cluster.topology.layout, let own = cluster.topology.ownMember else { return nil }
+    let (view, offered) = (layout.view(of: request.key.slot), state.withLock { $0.offered })
+    let others = view.voters.filter { $0 != own }
+    func isEnough(_ supplied: [Peer]) -> Bool {
+      view.isQuorum([own] + others.filter { cluster.topology.peer(of: $0).map((offered + supplied).contains) == true })
+    }
+    let missing = others.compactMap(cluster.topology.peer(of:)).filter { !offered.contains($0) }
+    guard !missing.isEmpty, !isEnough([]) else { return nil }
+    state.withLock { $0.offered += missing }
+    return copy(request, to: missing, isEnough: isEnough) { [self] peer in
+      guard let file = try? await local.store.openUpload(upload, of: request.key) else { return false }
+      return await local.store.using(file) { value in
+        await stage(request.streaming(byteCount), at: peer) { connection throws(ExchangeError) in
+          try await local.send(value, 0..<byteCount, to: connection.stream)
+        }
+      }
+    }
+  }
+
+  private func copy(
+    _ request: ValueRequest, to owners: [Peer], isEnough: @escaping ([Peer]) -> Bool,
+    make: @escaping @Sendable (Peer) async -> Bool
+  ) -> Copies {
+    var answers = OwnerAnswers<Peer?>(peers.slow, backgroundTasks)
+    for peer in owners {
+      let others = owners.filter { $0 != peer && peers.health.state(of: $0) == .healthy }
+      guard let offer = peers.slow.offer(to: peer, isNeeded: !isEnough(others)) else { continue }
+      answers.ask(peer) { [self] in
+        guard await make(peer) else {
+          offer.noteLeftOut()
+          return nil
+        }
+        // An owner that is at it cannot be stopped, and keeps what it has made.
+        if state.withLock({ $0.isTakenBack }) { await takeBack(request, from: peer) }
+        return peer
+      }
+    }
+    return Copies(answers: answers, isEnough: isEnough)
+  }
+
+  /// Has one owner stage the body that `send` sends. Waits for as long as anything moves. False if the owner cannot.
+  private func stage(
     _ request: ValueRequest, at peer: Peer, _ send: (inout PeerConnection) async throws(ExchangeError) -> Void
   ) async -> Bool {
     let link = link(to: peer, request)
@@ -126,8 +97,7 @@ extension UploadFanout {
       let answer = try await link.receiveAnswer(&connection) {}
       let response = try await link.response(answer, to: request, isAllSent: true, &connection)
       link.release(connection)
-      if case .stored = response { return true }
-      return false
+      return if case .stored = response { true } else { false }
     } catch {
       return false
     }

@@ -6,18 +6,39 @@ import KVLinux
 import KVReplica
 import KVStore
 import KVWire
+import Synchronization
 
-/// Brings a value's bytes to the other owners of its key while they come from the client, each once. An owner that cannot take them
-/// is left out, and fetches them later. So is one that takes much longer than a majority (`SlowPeers`).
-struct UploadFanout: Sendable {
+/// The one way in which a coordinator brings the bytes of a write to the other owners of its key, and takes them back.
+///
+/// An owner that cannot take them is left out, and fetches them later. So is one that takes much longer than a majority (`SlowPeers`).
+final class BlobPush: Sendable {
+  struct State {
+    /// The owners that were offered the bytes, whether they have taken them or not.
+    var offered: [Peer]
+    var isTakenBack = false
+  }
+
   let peers: PeerClient
   let pipes: PipePool
   let backgroundTasks: BackgroundTasks
-  let cluster: Cluster
   let upload: VersionID
+  /// The other owners at the time when the bytes arrive.
   let owners: [Peer]
-  /// How many of the others must take them for it to make sense to go on.
+  /// How many of them must take the bytes for it to make sense to go on.
   let countMin: Int
+  let state: Mutex<State>
+  private let current: CurrentCluster
+
+  var cluster: Cluster { current.value }
+
+  init(
+    _ upload: VersionID, to owners: [Peer], countMin: Int, _ relay: Relay, _ backgroundTasks: BackgroundTasks,
+    _ current: CurrentCluster
+  ) {
+    (peers, pipes, self.backgroundTasks, self.current) = (relay.peers, relay.pipes, backgroundTasks, current)
+    (self.upload, self.owners, self.countMin) = (upload, owners, countMin)
+    state = Mutex(State(offered: owners))
+  }
 
   /// What an owner says to being asked.
   private enum Readiness: Sendable {
@@ -80,7 +101,7 @@ struct UploadFanout: Sendable {
     var answers = OwnerAnswers<Readiness>(peers.slow, backgroundTasks)
     for offer in offers {
       let request = staged(request, isChained: chained.contains(offer.peer))
-      answers.ask(offer.peer, extraPatience: offer.extraPatience) {
+      answers.ask(offer.peer, extraPatience: offer.extraPatience) { [self] in
         let began = Instant.now
         defer {
           // An owner that is this late gets no bytes that could be timed. One that is quick has not shown yet how it takes them.
@@ -93,7 +114,7 @@ struct UploadFanout: Sendable {
         }
       }
     }
-    return await answers.gather(countMin, where: \.isWaiting)
+    return await answers.gather { $0.count(where: \.isWaiting) >= countMin }
   }
 
   /// A connection to an owner that waits for the request's body.
@@ -118,9 +139,11 @@ struct UploadFanout: Sendable {
 
   /// Has all owners throw the bytes away, in the background. An owner that does not hear of it does so later by itself.
   func takeBack(_ request: ValueRequest) {
+    let offered = state.withLock { exchange(&$0.isTakenBack, with: true) ? [] : $0.offered }
+    if offered.isEmpty { return }
     _ = backgroundTasks.take(about: nil) {
       await withDiscardingTaskGroup { group in
-        for peer in owners { group.addTask { await takeBack(request, from: peer) } }
+        for peer in offered { group.addTask { await self.takeBack(request, from: peer) } }
       }
     }
   }

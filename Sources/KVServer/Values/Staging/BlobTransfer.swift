@@ -16,7 +16,7 @@ struct BlobTransfer {
   /// How long an owner that takes nothing holds up the others.
   private static let lagMax = SlowPeers.patienceMin
 
-  private let push: UploadFanout
+  private let push: BlobPush
   private let request: ValueRequest
   private let receivers: [Receiver]
   private var chain: Chain
@@ -24,7 +24,7 @@ struct BlobTransfer {
 
   /// Those of the owners that are `chained` learn their places.
   init(
-    _ push: UploadFanout, _ request: ValueRequest, to owners: [(SlowPeers.Offer, Handoff<PeerConnection>)],
+    _ push: BlobPush, _ request: ValueRequest, to owners: [(SlowPeers.Offer, Handoff<PeerConnection>)],
     _ chained: [Peer]
   ) async {
     let chained = chained.filter { peer in owners.contains { $0.0.peer == peer } }
@@ -118,7 +118,7 @@ struct BlobTransfer {
         return isStored
       }
     }
-    _ = await answers.gather(push.countMin) { $0 }
+    _ = await answers.gather { $0.count { $0 } >= push.countMin }
   }
 
   /// An owner that does not say so in time is asked to accept the value all the same, and says then what it lacks.

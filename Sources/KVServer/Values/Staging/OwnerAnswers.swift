@@ -5,8 +5,7 @@ import KVReplica
 /// Requests to the other owners of a key, of which only some must succeed. The rest get a share of the time that these took, and
 /// then go on in the background.
 struct OwnerAnswers<Answer: Sendable> {
-  /// Each request has its own timeouts. This only bounds a wait in which none of them ends.
-  private static var waitMax: Duration { .seconds(3600) }
+  private static var pause: Duration { .milliseconds(250) }
 
   private let slow: SlowPeers
   private let backgroundTasks: BackgroundTasks
@@ -24,18 +23,23 @@ struct OwnerAnswers<Answer: Sendable> {
     if isTaken { awaited.append((peer.name, extraPatience)) }
   }
 
-  /// The answers that come in time, once so many are good.
-  mutating func gather(_ countMin: Int, where isGood: (Answer) -> Bool) async -> [Answer] {
+  /// The answers that come in time, once they are enough. Each request has its own timeouts. `goesOn` is asked several times a second.
+  mutating func gather(until isEnough: ([Answer]) -> Bool, while goesOn: () async -> Bool = { true }) async -> [Answer]
+  {
     var answers: [Answer] = []
     var enoughAt: Instant?
     while !awaited.isEmpty {
-      if enoughAt == nil, answers.count(where: isGood) >= countMin { enoughAt = .now }
-      let deadline = enoughAt.map { slow.deadline(for: awaited, after: began...$0) }
-      guard case .message(let (name, answer)) = await mailbox.next(until: deadline ?? .after(Self.waitMax)) else {
-        break
+      if enoughAt == nil, isEnough(answers) { enoughAt = .now }
+      let (deadline, pauseEnd) = (
+        enoughAt.map { slow.deadline(for: awaited, after: began...$0) }, Instant.after(Self.pause)
+      )
+      switch await mailbox.next(until: min(deadline ?? pauseEnd, pauseEnd)) {
+      case .message(let (name, answer)):
+        awaited.removeAll { $0.name == name }
+        answers.append(answer)
+      case .timedOut: guard deadline.map({ $0 > pauseEnd }) ?? true, await goesOn() else { return answers }
+      case .cancelled: return answers
       }
-      awaited.removeAll { $0.name == name }
-      answers.append(answer)
     }
     return answers
   }
