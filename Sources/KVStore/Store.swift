@@ -7,7 +7,7 @@ import Synchronization
 /// The values that this node keeps, one plain file each. docs/value-format.md specifies the layout.
 ///
 /// A value is staged where no reader sees it and committed by one rename, so that a reader sees the old value
-/// or the new one, whole. `StoreThreads.swift` says where its calls may block.
+/// or the new one, whole. `StoreThreads.swift` says where its calls may block, and `Store+Parts.swift` what is built on it.
 package final class Store: Sendable {
   private struct State {
     var stagedCount: UInt = 0
@@ -30,8 +30,7 @@ package final class Store: Sendable {
   package let clock: StampClock
   /// What there is, in order.
   package let index: ValueIndex
-  /// Why bytes in the staging area are still needed.
-  package let uploadUses = UploadUses()
+  package let staging: StagingArea
   package let readFailures = ReadFailures()
   package let vanishedValues: VanishedValues
   /// Nil if there is no place for it.
@@ -84,6 +83,8 @@ package final class Store: Sendable {
     vanishedValues = VanishedValues(dataPath: path)
     dataDirectory = try DataDirectory.open(
       path: path, stateDirectory: stateDirectory, mayBeReadOnly: readOnlyIndexPath != nil)
+    let lacks = dataDirectory.isReadOnly ? [] : try dataDirectory.tryFileSystem(path)
+    staging = StagingArea(dataDirectory)
     votes = try BallotStore(
       in: dataDirectory.root, path: path, memory: dataDirectory.memory, isReadOnly: dataDirectory.isReadOnly)
     do throws(SystemError) { allowsVersions = Atomic(try DataDirectory.allowsVersions(dataDirectory.root)) } catch {
@@ -103,14 +104,14 @@ package final class Store: Sendable {
       commitsAsynchronously
       ? "\(shown) is mounted with journal_async_commit, so that each value is synced twice: mount it without" : nil
     fileSystemProblems =
-      dataDirectory.lacks.map { Problem(.fileSystemUnfit, "the file system of \(shown) \($0)") }
+      lacks.map { Problem(.fileSystemUnfit, "the file system of \(shown) \($0)") }
       + [try? MountTable().objection(to: path)].compactMap {
         $0.map { Problem(.fileSystemUnfit, "\(shown) \($0)", severity: .note) }
       }
     // What the last process had yet to log has gone with it.
     if index.isOnProbation { keyLog?.postpone(groups: Array(ValuePath.shards.indices)) }
-    lookAtDirectories()
-    recordVanishedValues()
+    indexer.lookAtDirectories()
+    audit.recordVanishedValues()
     if dataDirectory.isReadOnly { return }
     // The last process may have died between a rename and its sync. Where syncs are in order, that of the votes was enough.
     guard durability == .full, !isOrdered else { return }
@@ -146,7 +147,7 @@ package final class Store: Sendable {
 
   /// Leaves the directory in order: the next start finds what it needs. Nothing is stored after this.
   package func close() throws(SystemError) {
-    closeIndex()
+    indexer.closeIndex()
     try votes.close()
   }
 

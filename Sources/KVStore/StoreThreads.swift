@@ -64,7 +64,13 @@ extension Store {
 
   /// Runs work that may block on the disk. A caller that is on one of the store's threads stays there.
   func perform<Outcome, Failure>(_ work: () async throws(Failure) -> Outcome) async throws(Failure) -> Outcome {
-    guard let threads, !threads.isCurrent else { return try await work() }
+    try await threads.perform(work)
+  }
+}
+
+extension StoreThreads? {
+  func perform<Outcome, Failure>(_ work: () async throws(Failure) -> Outcome) async throws(Failure) -> Outcome {
+    guard let threads = self, !threads.isCurrent else { return try await work() }
     return try await withTaskExecutorPreference(threads.disk, operation: work)
   }
 }

@@ -80,7 +80,7 @@ struct ConfigurationCheck {
   private func tellStranded(_ topology: Topology, isDecided: Bool) {
     guard isDecided || !configuration.peers.isEmpty else { return }
     // Their host gives them until there is a layout, and they move then.
-    if !isDecided, Store.isMarkedAlone(dataDirectory: configuration.dataDirectory) { return }
+    if !isDecided, Joining.isMarkedAlone(dataDirectory: configuration.dataDirectory) { return }
     // Values on their way lie where they do not belong yet, and every GET finds them.
     if topology.layout?.next != nil { return }
     do throws(SystemError) {

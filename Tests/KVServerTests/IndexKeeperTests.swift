@@ -17,7 +17,7 @@ import Testing
       #expect(!index.needsBuilding)
       try fixture.damageIndex()
       try await fixture.put(try Key(text: "a"), [1])
-      fixture.store.updateIndex()
+      fixture.store.indexer.update()
       #expect(index.failure != nil)
       await keeper.step()
       #expect(index.failure == nil && !index.needsBuilding)

@@ -37,7 +37,7 @@ import TestSupport
       "node2": Self.lines(["a", "c"]) + "next\tat-65\n", "node3": Self.lines(["b", "d", "f"]) + "end\n",
     ])
     try await Wire.test {
-      try await fixture.store.buildIndex()
+      try await fixture.store.indexer.build()
       let page = try await listing.page(ListRequest(prefix: []), Self.cluster())
       #expect(page.entries.map(\.name).map { String(decoding: $0, as: UTF8.self) } == ["a", "b", "c", "d"])
       #expect(page.next == Array("e".utf8))
@@ -50,7 +50,7 @@ import TestSupport
       "node2": "prefix\ta/\nnext\tat-612f35\n", "node3": "prefix\ta/\nprefix\tb/\nend\n",
     ])
     try await Wire.test {
-      try await fixture.store.buildIndex()
+      try await fixture.store.indexer.build()
       var request = ListRequest(prefix: [])
       request.delimiter = Array("/".utf8)
       let page = try await listing.page(request, Self.cluster())
@@ -63,7 +63,7 @@ import TestSupport
   func aNodeThatDoesNotAnswerAsItShouldFailsTheListing(answers: [String: String]) async throws {
     let listing = listing(answers)
     try await Wire.test {
-      try await fixture.store.buildIndex()
+      try await fixture.store.indexer.build()
       var message = ""
       do throws(ExchangeError) {
         _ = try await listing.page(ListRequest(prefix: []), Self.cluster())
@@ -147,7 +147,7 @@ import TestSupport
         "node2": Self.part(2, [(keys[0], 5), (keys[2], 7), (keys[3], 5)]),
       ], decided)
     try await Wire.test {
-      try await fixture.store.buildIndex()
+      try await fixture.store.indexer.build()
       let page = try await listing.page(ListRequest(prefix: []), Self.copiedCluster())
       #expect(sizes(page) == [keys[0]: 5, keys[2]: 7, keys[3]: 5])
       #expect(page.missing.isEmpty && page.next == nil && page.member == nil)
@@ -162,7 +162,7 @@ import TestSupport
       ["node1": Self.part(1, [(key, 5)]), "node2": Self.part(2, [(key, 9)]), "node3": Self.part(3, [(key, 6)])], decided
     )
     try await Wire.test {
-      try await fixture.store.buildIndex()
+      try await fixture.store.indexer.build()
       let page = try await listing.page(ListRequest(prefix: []), Self.copiedCluster())
       #expect(sizes(page) == [key: 9])
     }
@@ -183,7 +183,7 @@ import TestSupport
   func tooFewNodesFailTheListing(answers: [String: String], message: String) async throws {
     let listing = listing(answers)
     try await Wire.test {
-      try await fixture.store.buildIndex()
+      try await fixture.store.indexer.build()
       let told = await Self.failure { () async throws(ExchangeError) in
         _ = try await listing.page(ListRequest(prefix: []), Self.copiedCluster())
       }
@@ -200,7 +200,7 @@ import TestSupport
     let listing = listing(
       ["node1": Self.part(1, [(key, 5)]), "node2": Self.part(2, [(key, 7)])], Decided(isStale: true))
     try await Wire.test {
-      try await fixture.store.buildIndex()
+      try await fixture.store.indexer.build()
       let told = await Self.failure { () async throws(ExchangeError) in
         let current = CurrentCluster(Self.copiedCluster())
         _ = try await current.retryingIfStale(current.value, for: .zero) { cluster throws(ExchangeError) in
@@ -220,7 +220,7 @@ import TestSupport
         "node2": Self.part(2, [(keys[0], 5), (keys[1], 7), (keys[2], 5)]),
       ], Decided(keys: [keys[1]: decision]))
     try await Wire.test {
-      try await fixture.store.buildIndex()
+      try await fixture.store.indexer.build()
       let page = try await listing.page(ListRequest(prefix: []), Self.copiedCluster())
       #expect(sizes(page).keys.sorted() == keys)
       #expect(page.missing.isEmpty)
@@ -236,7 +236,7 @@ import TestSupport
     let (voter, other) = (listing([:]), listing([:], Decided(mayVote: false)))
     let relayed = request
     try await Wire.test {
-      try await fixture.store.buildIndex()
+      try await fixture.store.indexer.build()
       #expect(try await voter.page(relayed, Self.copiedCluster()).member == Member(4))
       let told = await Self.failure { () async throws(ExchangeError) in
         _ = try await other.page(relayed, Self.copiedCluster())

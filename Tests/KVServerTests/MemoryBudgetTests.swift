@@ -13,7 +13,7 @@ import TestSupport
 
   @Test func aFullBudgetRefusesLargeDocumentsAndAnswersButNoSmallRequests() async throws {
     try await TestNodes.run { nodes in
-      try await nodes.nodes[0].parts.store.buildIndex()
+      try await nodes.nodes[0].parts.store.indexer.build()
       for number in 0..<40 { _ = try await nodes.ask("PUT \(number)\(String(repeating: "k", count: 1000))\n", [1]) }
       _ = try await nodes.ask("PUT small\n", [UInt8](repeating: 1, count: 60_000))
       let budget = nodes.nodes[0].parts.admission.memory

@@ -206,7 +206,7 @@ import Testing
     for shard in ValuePath.shards.indices { try fixture.store.count(shard: shard) }
     #expect(fixture.store.usage.total.count == StoreUsage.Count(values: 0, bytes: 0))
     let store = fixture.store
-    try await withTaskExecutorPreference(Wire.executor) { try await store.buildIndex() }
+    try await withTaskExecutorPreference(Wire.executor) { try await store.indexer.build() }
     #expect(try fixture.store.indexPage(ListRequest(prefix: [])) { _ in true }.entries == [])
     var stranded = Stranded()
     try stranded.add(shard: 0x12, of: fixture.store.dataDirectory.values) { _ in "node2" }

@@ -24,7 +24,7 @@ import Testing
     fields = try ValueFields(["Kvnode-Meta-A": "b"])
     let stored = try await fixture.put(key, bytes)
     let change = FieldsChange(ofValueWith: stored.checksum, byteCount: bytes.count, to: fields)
-    let sealed = try fixture.store.seal(change, of: key, as: VersionID(member: Member(9), counter: 1))
+    let sealed = try fixture.store.blobs.seal(change, of: key, as: VersionID(member: Member(9), counter: 1))
     descriptor = try #require(sealed?.descriptor)
   }
 
@@ -38,7 +38,7 @@ import Testing
   private func presentFields() throws -> ValueFields? { try fixture.store.open(key)?.head.fields }
 
   private func uploadedFields() throws -> ValueFields? {
-    try fixture.store.open(descriptor.upload, of: key)?.head.fields
+    try fixture.store.blobs.open(descriptor.upload, of: key)?.head.fields
   }
 
   @Test func theFileStaysAndChangesOnlyWhenItIsAccepted() async throws {

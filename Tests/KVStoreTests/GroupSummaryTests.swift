@@ -27,7 +27,7 @@ import Testing
     await registers.answer(request, key, isCurrent: { true }, from: Member(9), fetch: fetch)
   }
 
-  private func digest() async throws -> GroupDigest { try await store.summary(of: group).digest }
+  private func digest() async throws -> GroupDigest { try await store.groupFiles.summary(of: group).digest }
 
   private func expected(_ states: KeyState...) -> GroupDigest {
     var digest = GroupDigest()
@@ -43,14 +43,14 @@ import Testing
     let next = try store.votes.ballot(above: stored.ballot)
     #expect(await ask(.accept(next, KVCluster.ValueVersion(stored))) == .done)
     #expect(try await digest() == expected(KeyState(key: key, ballot: next, hasBytes: true)))
-    #expect(try await store.summary(of: group).deletions == [])
+    #expect(try await store.groupFiles.summary(of: group).deletions == [])
     let last = try store.votes.ballot(above: next)
     let deletion = KVCluster.ValueVersion(
       upload: VersionID(member: last.member, counter: last.counter), kind: .deletion, valueBytes: 0,
       committedAtNanoseconds: 1, checksum: ValueChecksum(high: 0, low: 0))
     #expect(await ask(.accept(last, deletion)) == .done)
     #expect(try await digest() == expected(KeyState(key: key, ballot: last, hasBytes: true)))
-    #expect(try await store.summary(of: group).deletions == [key])
+    #expect(try await store.groupFiles.summary(of: group).deletions == [key])
     #expect(await ask(.purge(last)) == .done)
     #expect(try await digest() == GroupDigest())
     #expect(try fixture.valuePaths() == [])
@@ -62,7 +62,7 @@ import Testing
     let before = try await digest()
     try File(writingPath: fixture.directory.path + "/data/values/12/hashme").truncate(byteCount: 1)
     #expect(try await digest() == before)
-    store.noteChange(of: key)
+    store.indexer.noteChange(of: key)
     #expect(try await digest() == expected(KeyState(key: key, ballot: stored.ballot, hasBytes: false)))
   }
 
@@ -81,7 +81,7 @@ import Testing
     var told: [Key] = []
     var isLast = false
     while !isLast {
-      let page = try await store.states(of: group, in: slots, behind: told.last, limit: 2)
+      let page = try await store.groupFiles.states(of: group, in: slots, behind: told.last, limit: 2)
       told += page.page.map(\.key)
       isLast = page.isLast
       try #require(told.count <= keys.count)
@@ -113,12 +113,12 @@ import Testing
   @Test func aDamagedValueThatIsLearntAgainLeavesNothingInQuarantine() async throws {
     let stored = try await fixture.put(key, [1, 2, 3])
     try await quarantine()
-    let held = try #require(try await store.held(key))
+    let held = try #require(try await store.records.held(key))
     #expect(held == AcceptedVersion(ballot: stored.ballot, descriptor: ValueVersion(stored), hasBytes: false))
     #expect(await ask(.learn(held.ballot, held.descriptor)) == .lacksBytes)
     #expect(await ask(.learn(held.ballot, held.descriptor)) { await seal([1, 2, 3], as: $0) != nil } == .done)
     #expect(try fixture.get(key) == [1, 2, 3])
-    #expect(try await store.held(key)?.hasBytes == true)
+    #expect(try await store.records.held(key)?.hasBytes == true)
     #expect(try fixture.directory.files(in: "data/quarantine") == [])
   }
 
@@ -128,7 +128,7 @@ import Testing
     let name = try #require(try fixture.directory.files(in: "data/quarantine").first)
     _ = try Directory(path: fixture.directory.path + "/data/quarantine").removeFile(name)
     let held = AcceptedVersion(ballot: stored.ballot, descriptor: ValueVersion(stored), hasBytes: false)
-    #expect(try await store.held(key) == held)
+    #expect(try await store.records.held(key) == held)
     #expect(await ask(.learn(held.ballot, held.descriptor)) { await seal([1, 2, 3], as: $0) != nil } == .done)
     #expect(try fixture.get(key) == [1, 2, 3])
   }

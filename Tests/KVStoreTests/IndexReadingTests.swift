@@ -16,7 +16,7 @@ import Testing
   }
 
   private func build() async throws {
-    try await withTaskExecutorPreference(Wire.executor) { try await fixture.store.buildIndex() }
+    try await withTaskExecutorPreference(Wire.executor) { try await fixture.store.indexer.build() }
   }
 
   private func listed() throws -> [String] {
@@ -35,10 +35,10 @@ import Testing
     let found = fixture.store.index.unreadable
     #expect(found.named.map(\.path) == [["values", "12", "hashme"]])
     #expect(found.text?.hasPrefix("1 file or directory of values cannot be read: values/12/hashme (openat: ") == true)
-    #expect(!found.hidesKeys && !fixture.store.hasReadable(found))
+    #expect(!found.hidesKeys && !fixture.store.indexer.hasReadable(found))
     #expect(unlink("\(values)/12/hashme") == 0)
-    #expect(fixture.store.hasReadable(found))
-    fixture.store.retryUnreadable()
+    #expect(fixture.store.indexer.hasReadable(found))
+    fixture.store.indexer.retryUnreadable()
     try await build()
     #expect(fixture.store.index.unreadable == UnreadableFiles())
   }
@@ -51,9 +51,9 @@ import Testing
     #expect(try listed() == ["a", "z"])
     let found = fixture.store.index.unreadable
     #expect(found.named.map(\.path) == [["values", "12"]])
-    #expect(found.hidesKeys && !fixture.store.hasReadable(found))
+    #expect(found.hidesKeys && !fixture.store.indexer.hasReadable(found))
     // The next start looks at it again.
-    fixture.store.closeIndex()
+    fixture.store.indexer.closeIndex()
     let next = ValueIndex(in: fixture.store.dataDirectory.root, path: "\(fixture.directory.path)/data")
     #expect(next.state.withLock { state in state.groups.indices.filter { state.groups[$0].needsComparison } } == [0x12])
   }

@@ -30,16 +30,16 @@ import Testing
   /// A store with three bytes for each key.
   private func filled() async throws -> StoreFixture {
     let fixture = try StoreFixture(directory, durability: .relaxed)
-    try await fixture.store.buildIndex()
+    try await fixture.store.indexer.build()
     for key in keys { try await fixture.put(key, [1, 2, 3]) }
-    fixture.store.updateIndex()
+    fixture.store.indexer.update()
     return fixture
   }
 
   private func states(_ store: Store) async throws -> [KeyState] {
     var slots = SlotSet()
     for place in 0..<Slot.countPerGroup { slots.insert(place) }
-    return try await store.states(of: Self.group, in: slots, behind: nil, limit: 100).page
+    return try await store.groupFiles.states(of: Self.group, in: slots, behind: nil, limit: 100).page
   }
 
   private func lacking(_ store: Store) async throws -> Set<Key> {
@@ -78,19 +78,19 @@ import Testing
     let fixture = try StoreFixture(directory, durability: .relaxed)
     let store = fixture.store
     try await fixture.put(keys[1], [1, 2, 3, 4])
-    #expect(!store.index.needsBuilding && store.groupDueForComparison() == nil)
+    #expect(!store.index.needsBuilding && store.indexer.groupDueForComparison() == nil)
     let states = try await states(store)
     #expect(states.count == 4 && states.allSatisfy(\.hasBytes))
     var digest = GroupDigest()
     for state in states { digest.add(state, state.key.slot) }
-    #expect(try await store.summary(of: Self.group).digest == digest)
+    #expect(try await store.groupFiles.summary(of: Self.group).digest == digest)
     try store.count(shard: Self.group)
     #expect(store.usage.total.count == StoreUsage.Count(values: 4, bytes: 13))
     var stranded = Stranded()
     try await stranded.add(shard: Self.group, of: store) { $0 == keys[2].slot ? "node2" : nil }
     #expect(stranded.valueCount == 4 && stranded.countsByOwner == ["node2": 1])
-    #expect(try await store.keys(of: Self.group) { $0 == keys[2].slot } == [keys[2]])
-    #expect(await store.keys(of: Self.group, laggingBehind: states) == [])
+    #expect(try await store.groupFiles.keys(of: Self.group) { $0 == keys[2].slot } == [keys[2]])
+    #expect(await store.groupFiles.keys(of: Self.group, laggingBehind: states) == [])
   }
 
   /// A store that is dropped is not closed.
@@ -115,8 +115,8 @@ import Testing
   @Test func aRebuildReadsTheFieldsOnlyOfWhatWasNotSaved() async throws {
     let fixture = try await filled()
     let young = try await fixture.put(keys[1], [1, 2, 3])
-    fixture.store.updateIndex()
-    await fixture.store.saveListing(of: Self.group, atMicroseconds: young.ballot.counter + 60_000_000)
+    fixture.store.indexer.update()
+    await fixture.store.indexer.saveListing(of: Self.group, atMicroseconds: young.ballot.counter + 60_000_000)
     try await fixture.put(keys[2], [1, 2, 3])
     let fields = try ValueFields(["Content-Type": "text/plain"])
     for key in keys { try File(writingPath: path(of: key)).set(fields) }
@@ -127,16 +127,16 @@ import Testing
         entries.compactMap { if case .value(let value) = $0, value.contentType != nil { value.key } else { nil } })
     }
     fixture.store.index.forget([Self.group])
-    try await fixture.store.buildIndex()
+    try await fixture.store.indexer.build()
     #expect(try typed() == [keys[1].bytes, keys[2].bytes])
-    await fixture.store.compareIndex(of: Self.group)
+    await fixture.store.indexer.compareIndex(of: Self.group)
     #expect(try typed().count == keys.count)
   }
 
   @Test func aVoteThatFindsDamageCorrectsTheIndex() async throws {
     let store = try await filled().store
     for key in keys { try cutShort(key) }
-    #expect(try await store.held(keys[0])?.hasBytes == false)
+    #expect(try await store.records.held(keys[0])?.hasBytes == false)
     #expect(try await lacking(store) == [keys[0]])
   }
 
@@ -145,18 +145,19 @@ import Testing
     let stored = try await fixture.put(keys[0], [1, 2, 3])
     try cutShort(keys[1])
     try File(writingPath: path(of: keys[0])).write(([9] as [UInt8]).span.bytes, at: 0)
-    try await fixture.store.verify(stored.upload, of: keys[0])
+    try await fixture.store.verifier.verify(stored.upload, of: keys[0])
     #expect(try await lacking(fixture.store) == [keys[0]])
-    #expect(!fixture.store.index.needsBuilding && fixture.store.groupDueForComparison() == nil)
+    #expect(!fixture.store.index.needsBuilding && fixture.store.indexer.groupDueForComparison() == nil)
   }
 
   @Test func afterAWeekTheFilesAreComparedAlsoAcrossRestarts() async throws {
     try await filled().store.close()
     let store = try StoreFixture(directory, durability: .relaxed).store
     try cutShort(keys[0])
-    #expect(store.groupDueForComparison(atNanoseconds: Instant.wallNanoseconds + Self.weekNanoseconds / 2) == nil)
-    #expect(store.groupDueForComparison(atNanoseconds: Instant.wallNanoseconds + Self.weekNanoseconds) == 0)
-    await store.compareIndex(of: Self.group, restFactor: 1)
+    #expect(
+      store.indexer.groupDueForComparison(atNanoseconds: Instant.wallNanoseconds + Self.weekNanoseconds / 2) == nil)
+    #expect(store.indexer.groupDueForComparison(atNanoseconds: Instant.wallNanoseconds + Self.weekNanoseconds) == 0)
+    await store.indexer.compareIndex(of: Self.group, restFactor: 1)
     #expect(try await lacking(store) == [keys[0]])
     #expect(store.usage.total.count == StoreUsage.Count(values: 4, bytes: 10))
   }
@@ -174,9 +175,11 @@ import Testing
 
   @Test func theFilesAnswerWhileTheIndexIsBroken() async throws {
     let fixture = try await filled()
-    let (digest, before) = (try await fixture.store.summary(of: Self.group).digest, try await states(fixture.store))
+    let (digest, before) = (
+      try await fixture.store.groupFiles.summary(of: Self.group).digest, try await states(fixture.store)
+    )
     try fixture.damageIndex()
-    #expect(try await fixture.store.summary(of: Self.group).digest == digest)
+    #expect(try await fixture.store.groupFiles.summary(of: Self.group).digest == digest)
     #expect(try await states(fixture.store) == before)
     #expect(fixture.store.index.failure != nil)
     try fixture.store.count(shard: Self.group)
@@ -187,7 +190,7 @@ import Testing
     let fixture = try StoreFixture(directory, durability: .relaxed)
     try File(writingPath: path(of: keys[0])).write(([9] as [UInt8]).span.bytes, at: 0)
     let indexed = try await states(fixture.store)
-    let held = try #require(try await fixture.store.held(keys[0]))
+    let held = try #require(try await fixture.store.records.held(keys[0]))
     #expect(indexed == [KeyState(key: keys[0], ballot: held.ballot, hasBytes: true)])
   }
 
@@ -223,12 +226,12 @@ import Testing
 
   @Test func anAuditThatIsRequestedAmidAnotherFollowsIt() async throws {
     let store = try await filled().store
-    #expect(!store.needsIndexAudit)
+    #expect(!store.audit.isDue)
     for isRequested in [true, false] {
-      try store.beginIndexAudit()
+      try store.audit.begin()
       if isRequested { try IndexPlace.requestAudit(in: store.dataDirectory.root) }
-      try store.endIndexAudit()
-      #expect(store.needsIndexAudit == isRequested)
+      try store.audit.end()
+      #expect(store.audit.isDue == isRequested)
     }
   }
 }

@@ -30,7 +30,7 @@ import Testing
   init() async throws {
     key = try Key(text: "hashme")
     fixture = try StoreFixture()
-    try await fixture.store.buildIndex()
+    try await fixture.store.indexer.build()
     try fixture.store.count(shard: key.slot.group)
     try await fixture.put(key, [1, 2, 3])
   }
@@ -79,7 +79,7 @@ import Testing
   }
 
   @Test func aGroupThatIsSetAsideIsNotCountedAnyMore() throws {
-    let count = try store.setAside(group: key.slot.group) { _ in true }
+    let count = try store.groupFiles.setAside(group: key.slot.group) { _ in true }
     #expect(count == 1)
     #expect(try listedCount() == 0)
     #expect(store.usage.total.count == StoreUsage.Count())

@@ -25,7 +25,7 @@ import Testing
 
   private func storeAll() async throws {
     for key in keys { try await fixture.put(key, [1]) }
-    fixture.store.logNewKeys()
+    fixture.store.keyLogWriter.logNewKeys()
   }
 
   @Test func itAgreesWithASetDespiteTornEntriesAndStaysSmall() throws {
@@ -49,13 +49,13 @@ import Testing
   }
 
   @Test func itIsFilledOnceValuesHaveOneCopy() async throws {
-    try await fixture.store.buildIndex()
+    try await fixture.store.indexer.build()
     fixture.store.hasCopies.store(true, ordering: .relaxed)
     try await storeAll()
-    #expect(fixture.store.takeGroupsWithIncompleteKeyLogs().isEmpty)
+    #expect(fixture.store.keyLogWriter.takeGroupsWithIncompleteKeyLogs().isEmpty)
     #expect(try File.status(ofPath: path) == nil)
     fixture.store.hasCopies.store(false, ordering: .relaxed)
-    fixture.store.takeGroupsWithIncompleteKeyLogs().forEach(fixture.store.completeKeyLog)
+    fixture.store.keyLogWriter.takeGroupsWithIncompleteKeyLogs().forEach(fixture.store.keyLogWriter.completeKeyLog)
     #expect(log.keys(of: Self.group) == Set(keys))
   }
 
@@ -64,9 +64,9 @@ import Testing
     try await storeAll()
     #expect(log.keys(of: Self.group) == Set(keys))
     if areRefused {
-      try fixture.store.refuseValues(of: Set(keys.map(\.slot)))
+      try fixture.store.groupFiles.refuseValues(of: Set(keys.map(\.slot)))
     } else {
-      _ = try fixture.store.leaveForCluster { _ in false }
+      _ = try fixture.store.joining.leaveForCluster { _ in false }
     }
     #expect(log.keys(of: Self.group).isEmpty)
   }

@@ -40,7 +40,7 @@ import Testing
     case .put: try await fixture.put(key, [3, 4])
     case .delete: _ = try await store.delete(key)
     case .vote:
-      let held = try #require(try await store.held(key))
+      let held = try #require(try await store.records.held(key))
       let ballot = try store.votes.ballot(above: held.ballot)
       let answer = await Registers(store).answer(.accept(ballot, held.descriptor), key, isCurrent: { true }, from: nil)
       { _ in
@@ -79,11 +79,11 @@ import Testing
 
   @Test func aVoteKnowsNotEnoughForAReader() async throws {
     try await fixture.put(key, [1])
-    #expect(try await store.held(key)?.hasBytes == true)
-    #expect(store.recordedAtOnce(key) != nil)
+    #expect(try await store.records.held(key)?.hasBytes == true)
+    #expect(store.records.recordedAtOnce(key) != nil)
     #expect(cachedBytes == nil)
     #expect(try fixture.get(key) == [1])
-    #expect(try await store.held(key)?.hasBytes == true)
+    #expect(try await store.records.held(key)?.hasBytes == true)
     #expect(cachedBytes == 1)
   }
 }

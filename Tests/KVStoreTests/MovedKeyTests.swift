@@ -33,7 +33,7 @@ import Testing
   @Test(arguments: [1, 150, Key.bytesMax]) func isKnownOfWhatIsSetAside(length: Int) async throws {
     let key = try Self.key(length)
     try await put(key, [1, 2])
-    #expect(try fixture.store.setAside(group: key.slot.group) { _ in true } == 1)
+    #expect(try fixture.store.groupFiles.setAside(group: key.slot.group) { _ in true } == 1)
     let names = try movedNames("aside")
     let name = try #require(names.first)
     #expect(names.count == 1)
@@ -62,7 +62,7 @@ import Testing
     let key = try Key(text: "hashme")
     let place = "\(fixture.directory.path)/data/values/12"
     #expect(symlink("hashme", "\(place)/hashme") == 0)
-    #expect(try fixture.store.setAside(group: key.slot.group) { _ in true } == 1)
+    #expect(try fixture.store.groupFiles.setAside(group: key.slot.group) { _ in true } == 1)
     #expect(try fixture.valuePaths().isEmpty)
     let name = try #require(try movedNames("aside").first)
     #expect(try MovedKey.read(of: name, in: Directory(path: "\(fixture.directory.path)/data/aside")) == key)

@@ -54,10 +54,10 @@ import TestSupport
   func everyRangeIsReadAsItWasStored(byteCount: Int) async throws {
     let bytes = text(byteCount)
     try await fixture.put(key, bytes)
-    let (head, held) = (try fixture.store.open(key)?.head, try await fixture.store.held(key))
+    let (head, held) = (try fixture.store.open(key)?.head, try await fixture.store.records.held(key))
     #expect(try await run().values == 1)
     #expect(try fixture.store.open(key)?.head == head)
-    #expect(try await fixture.store.held(key) == held)
+    #expect(try await fixture.store.records.held(key) == held)
     let label = try fixture.store.open(key)?.label
     #expect(label != nil)
     let reader = PlainReader(label)
@@ -88,7 +88,7 @@ import TestSupport
     for length in packed.indices.reversed() {
       try File(writingPath: path).truncate(byteCount: length)
       #expect(throws: StoreError.self) { try fixture.get(key) }
-      #expect(try await fixture.store.held(key)?.hasBytes == false)
+      #expect(try await fixture.store.records.held(key)?.hasBytes == false)
     }
   }
 
@@ -105,7 +105,7 @@ import TestSupport
     try await run()
     try File(writingPath: path).removeAttribute(ValueAttribute.name)
     #expect(try fixture.get(key) == text(20_000))
-    let held = try #require(try await fixture.store.held(key))
+    let held = try #require(try await fixture.store.records.held(key))
     #expect(held.hasBytes && held.descriptor.checksum == stored.checksum && held.descriptor.valueBytes == 20_000)
   }
 
@@ -159,8 +159,8 @@ import TestSupport
   @Test func aPackedValueThatWasSetAsideIsTakenBack() async throws {
     let stored = try await fixture.put(key, text(20_000))
     try await run()
-    #expect(try fixture.store.setAside(group: 0x12) { _ in true } == 1)
-    #expect(try await fixture.store.recall(ValueVersion(stored), of: key))
-    #expect(try fixture.store.open(stored.upload, of: key)?.bytes(0..<20_000) == text(20_000))
+    #expect(try fixture.store.groupFiles.setAside(group: 0x12) { _ in true } == 1)
+    #expect(try await fixture.store.groupFiles.recall(ValueVersion(stored), of: key))
+    #expect(try fixture.store.blobs.open(stored.upload, of: key)?.bytes(0..<20_000) == text(20_000))
   }
 }

@@ -68,7 +68,8 @@ import Testing
     #expect(await ask(.accept(try ballot(), descriptor)) == .done)
     let mark = AcceptedVersion(ballot: try ballot(), descriptor: descriptor, hasBytes: false)
     #expect(await registers.salvage(mark, of: key) { true })
-    #expect(try await store.held(key) == AcceptedVersion(ballot: mark.ballot, descriptor: descriptor, hasBytes: true))
+    #expect(
+      try await store.records.held(key) == AcceptedVersion(ballot: mark.ballot, descriptor: descriptor, hasBytes: true))
   }
 
   // MARK: Without the disk
@@ -188,7 +189,7 @@ import Testing
       return true
     }
     #expect(await ask(.accept(ballot, descriptor), isCurrent: isCurrent) == .done)
-    #expect(try await store.held(key)?.ballot == ballot)
+    #expect(try await store.records.held(key)?.ballot == ballot)
   }
 
   @Test func whatBeganUnderThePresentEpochIsDone() async throws {
@@ -211,7 +212,7 @@ import Testing
     #expect(try fixture.get(key) == [1, 2, 3])
     #expect(try fixture.stagedNames() == [])
     let held = AcceptedVersion(ballot: ballot, descriptor: descriptor, hasBytes: true)
-    #expect(try await store.held(key) == held)
+    #expect(try await store.records.held(key) == held)
     // The same once more changes nothing, and a lower one is told what is held.
     #expect(await ask(.accept(ballot, descriptor)) == .done)
     let lower = Ballot(counter: ballot.counter - 1, member: ballot.member)
@@ -222,8 +223,8 @@ import Testing
     var waiting = WaitingUploads()
     let start = Instant.now
     func remove(after seconds: Int) throws -> Int {
-      try store.look(for: &waiting, at: start.advanced(by: .seconds(seconds)))
-      return store.removeExpired(waiting, at: start.advanced(by: .seconds(seconds)))
+      try store.staging.look(for: &waiting, at: start.advanced(by: .seconds(seconds)))
+      return store.staging.removeExpired(waiting, at: start.advanced(by: .seconds(seconds)))
     }
     let descriptor = try await seal([1, 2, 3])
     #expect(try remove(after: 0) == 0)
@@ -232,7 +233,7 @@ import Testing
     var times = [timespec(tv_sec: 0, tv_nsec: 0), timespec(tv_sec: 0, tv_nsec: 0)]
     #expect(utimensat(AT_FDCWD, "\(fixture.directory.path)/data/staging/\(name)", &times, 0) == 0)
     #expect(try remove(after: 59) == 0)
-    #expect(try store.open(descriptor.upload, of: key) != nil)
+    #expect(try store.blobs.open(descriptor.upload, of: key) != nil)
     #expect(try remove(after: 118) == 0)
     #expect(try remove(after: 119) == 1)
     #expect(try fixture.stagedNames() == [])
@@ -250,11 +251,11 @@ import Testing
     #expect(await ask(.accept(try #require(await store.ballot(above: .none)), accepted)) == .done)
     for (seconds, removedCount) in [(0, 0), (59, 0), (60, 1), (7200, 0), (86_400, 1)] {
       let now = start.advanced(by: .seconds(seconds))
-      try store.look(for: &waiting, at: now)
+      try store.staging.look(for: &waiting, at: now)
       if seconds == 59 { #expect(waiting.uploads(seenBefore: now) == [needed.upload, dropped.upload]) }
       waiting.renew([needed.upload], at: now)
-      #expect(store.removeExpired(waiting, at: now) == removedCount, "\(seconds)")
-      if seconds == 7200 { #expect(try store.isStaged(needed, key, trustingTwin: false)) }
+      #expect(store.staging.removeExpired(waiting, at: now) == removedCount, "\(seconds)")
+      if seconds == 7200 { #expect(try store.blobs.isStaged(needed, key, trustingTwin: false)) }
     }
     #expect(try fixture.get(key) == [3])
   }
@@ -262,12 +263,12 @@ import Testing
   @Test func bytesThatWereTakenBackFromAsideOutlastALease() async throws {
     let (descriptor, ballot) = (try await seal([1]), try #require(await store.ballot(above: .none)))
     #expect(await ask(.accept(ballot, descriptor)) == .done)
-    #expect(try await store.setAside(key, holding: ballot) { true })
-    #expect(try await store.findBytes(of: descriptor, key))
+    #expect(try await store.acceptor.setAside(key, holding: ballot) { true })
+    #expect(try await store.blobs.findBytes(of: descriptor, key))
     var waiting = WaitingUploads()
     for now in [Instant.now, .after(.seconds(3600))] {
-      try store.look(for: &waiting, at: now)
-      #expect(store.removeExpired(waiting, at: now) == 0)
+      try store.staging.look(for: &waiting, at: now)
+      #expect(store.staging.removeExpired(waiting, at: now) == 0)
     }
   }
 
@@ -275,26 +276,27 @@ import Testing
     let (first, second) = (try await seal([1]), try await seal([2]))
     let ballot = try ballot()
     #expect(await ask(.accept(ballot, first)) == .done)
-    #expect(await store.hasAccepted(first.upload, of: key))
-    #expect(await !store.hasAccepted(second.upload, of: key))
+    #expect(await store.blobs.hasAccepted(first.upload, of: key))
+    #expect(await !store.blobs.hasAccepted(second.upload, of: key))
   }
 
   @Test func fewBytesAreGivenAlong() async throws {
     let small = try await seal([1, 2, 3])
-    #expect(try await store.smallContent(of: small, key) == SmallContent(bytes: [1, 2, 3], fields: ValueFields()))
+    #expect(
+      try await store.blobs.smallContent(of: small, key) == SmallContent(bytes: [1, 2, 3], fields: ValueFields()))
     let large = try await seal([UInt8](repeating: 7, count: SmallContent.bytesMax + 1))
-    #expect(try await store.smallContent(of: large, key) == nil)
+    #expect(try await store.blobs.smallContent(of: large, key) == nil)
   }
 
   @Test func bytesThatComeAlongAreWrittenOnceAndAreTheValue() async throws {
     let fields = try #require(ValueFields(contentType: "text/plain"))
     let descriptor = try await seal([1, 2, 3])
-    await store.dropUpload(descriptor.upload, of: key)
+    await store.blobs.dropUpload(descriptor.upload, of: key)
     let (first, second) = (try ballot(), try ballot())
     #expect(await ask(.accept(first, descriptor), SmallContent(bytes: [1, 2, 3], fields: fields)) == .done)
     #expect(try fixture.get(key) == [1, 2, 3])
     #expect(try store.open(key)?.head.fields.contentType == "text/plain")
-    #expect(try await store.held(key) == AcceptedVersion(ballot: first, descriptor: descriptor, hasBytes: true))
+    #expect(try await store.records.held(key) == AcceptedVersion(ballot: first, descriptor: descriptor, hasBytes: true))
     #expect(try fixture.stagedNames() == [])
     // It has them, whatever comes along.
     #expect(await ask(.accept(second, descriptor), SmallContent(bytes: [], fields: fields)) == .done)
@@ -314,7 +316,7 @@ import Testing
   /// What a round has not decided about must not get its name, and leaves nothing behind.
   @Test func otherBytesThatComeAlongAreNotTaken() async throws {
     let descriptor = try await seal([1, 2, 3])
-    await store.dropUpload(descriptor.upload, of: key)
+    await store.blobs.dropUpload(descriptor.upload, of: key)
     for bytes: [UInt8] in [[1, 2], [1, 2, 4]] {
       let content = SmallContent(bytes: bytes, fields: ValueFields())
       #expect(await ask(.accept(try ballot(), descriptor), content) == .lacksBytes)
@@ -326,7 +328,7 @@ import Testing
   /// The layout changes at the moment at which the file would get its name.
   @Test func bytesThatComeAlongTooLateAreThrownAway() async throws {
     let descriptor = try await seal([1])
-    await store.dropUpload(descriptor.upload, of: key)
+    await store.blobs.dropUpload(descriptor.upload, of: key)
     let asked = Mutex(0)
     let isCurrent: @Sendable () -> Bool = {
       asked.withLock { count in
@@ -342,10 +344,10 @@ import Testing
 
   @Test func bytesThatAreMissingAreFetched() async throws {
     let descriptor = try await seal([5])
-    await store.dropUpload(descriptor.upload, of: key)
+    await store.blobs.dropUpload(descriptor.upload, of: key)
     let ballot = try ballot()
     #expect(await ask(.accept(ballot, descriptor)) == .lacksBytes)
-    #expect(try await store.held(key) == nil)
+    #expect(try await store.records.held(key) == nil)
     let fetch: (KVCluster.ValueVersion) async -> Bool = { wanted in
       do throws(StoreError) {
         var value = try store.stage(key, byteCount: nil)
@@ -364,7 +366,7 @@ import Testing
   /// Bytes from elsewhere that are not those that were decided on must not get their name.
   @Test func otherBytesAreNotTakenForThem() async throws {
     let descriptor = try await seal([5])
-    await store.dropUpload(descriptor.upload, of: key)
+    await store.blobs.dropUpload(descriptor.upload, of: key)
     var value = try store.stage(key, byteCount: nil)
     try value.append([6])
     do throws(StoreError) {
@@ -381,7 +383,7 @@ import Testing
     let inode = try File(path: fixture.directory.path + "/data/values/12/hashme").status().inode
     let ballot = try ballot()
     #expect(await ask(.accept(ballot, KVCluster.ValueVersion(stored))) == .done)
-    #expect(try await store.held(key)?.ballot == ballot)
+    #expect(try await store.records.held(key)?.ballot == ballot)
     #expect(try File(path: fixture.directory.path + "/data/values/12/hashme").status().inode == inode)
   }
 
@@ -392,7 +394,7 @@ import Testing
     #expect(try fixture.get(key) == nil)
     #expect(try fixture.valuePaths() == ["12/hashme"])
     let floor = store.votes.floor(of: UInt8(group))
-    try await store.forgetDeletions(of: group) { true }
+    try await store.groupFiles.forgetDeletions(of: group) { true }
     #expect(try fixture.valuePaths() == [])
     #expect(store.votes.floor(of: UInt8(group)) > floor)
     #expect(store.votes.floor(of: UInt8(group)) >= ballot)
@@ -404,8 +406,8 @@ import Testing
     let descriptor = try await seal([1])
     let next = try store.votes.ballot(above: ballot)
     _ = await ask(.accept(next, descriptor))
-    try await store.remove(key, holding: ballot) { true }
-    try await store.forgetDeletions(of: group) { true }
+    try await store.acceptor.remove(key, holding: ballot) { true }
+    try await store.groupFiles.forgetDeletions(of: group) { true }
     #expect(try fixture.get(key) == [1])
   }
 
@@ -419,17 +421,17 @@ import Testing
   /// A file that another process put there gets what it lacks before the disk votes about it.
   @Test func aFileWithoutAnAttributeIsDescribed() async throws {
     try fixture.directory.write([1, 2], to: "data/values/12/hashme")
-    let held = try #require(try await store.held(key))
+    let held = try #require(try await store.records.held(key))
     #expect(held.hasBytes)
     #expect(held.descriptor.checksum == Checksum.of([1, 2] as [UInt8]))
-    #expect(try await store.held(key) == held)
+    #expect(try await store.records.held(key) == held)
   }
 
   @Test func aFileThatWasCutVotesButHasNoBytes() async throws {
     let stored = try await fixture.put(key, [1, 2, 3])
     try File(writingPath: fixture.directory.path + "/data/values/12/hashme").truncate(byteCount: 1)
     #expect(
-      try await store.held(key)
+      try await store.records.held(key)
         == AcceptedVersion(ballot: stored.ballot, descriptor: ValueVersion(stored), hasBytes: false))
   }
 
@@ -481,14 +483,14 @@ import Testing
   /// A full disk could not make the directory.
   @Test func settingNothingAsideNeedsNoRoom() async throws {
     try await fixture.put(key, [1, 2])
-    #expect(try store.setAside(group: group) { _ in false } == 0)
+    #expect(try store.groupFiles.setAside(group: group) { _ in false } == 0)
     #expect(try store.dataDirectory.root.status(of: StoreName.aside) == nil)
   }
 
   @Test func whatIsPutAsideIsKeptAndNotServed() async throws {
     try await fixture.put(key, [1, 2])
-    #expect(try store.setAside(group: group) { _ in false } == 0)
-    #expect(try store.setAside(group: group) { _ in true } == 1)
+    #expect(try store.groupFiles.setAside(group: group) { _ in false } == 0)
+    #expect(try store.groupFiles.setAside(group: group) { _ in true } == 1)
     #expect(try fixture.get(key) == nil)
     let names = try fixture.directory.files(in: "data/aside")
     #expect(names.count == 1)
@@ -503,12 +505,12 @@ import Testing
   @Test func whatWasPutAsideIsTakenBackOnceItIsDecided() async throws {
     let stored = try await fixture.put(key, [1, 2])
     let descriptor = ValueVersion(stored)
-    #expect(try await !store.recall(descriptor, of: key))
-    #expect(try store.setAside(group: group) { _ in true } == 1)
+    #expect(try await !store.groupFiles.recall(descriptor, of: key))
+    #expect(try store.groupFiles.setAside(group: group) { _ in true } == 1)
     let other = try Key(text: "other")
-    #expect(try await !store.recall(descriptor, of: other))
-    #expect(try await store.recall(descriptor, of: key))
-    #expect(try await !store.recall(descriptor, of: key))
+    #expect(try await !store.groupFiles.recall(descriptor, of: other))
+    #expect(try await store.groupFiles.recall(descriptor, of: key))
+    #expect(try await !store.groupFiles.recall(descriptor, of: key))
     #expect(try fixture.directory.files(in: "data/aside") == [])
     #expect(try fixture.get(key) == nil)
     open(epoch: 1, isShared: true)
@@ -521,11 +523,11 @@ import Testing
 
   @Test func whatHasRottenAsideIsNotTakenBack() async throws {
     let descriptor = ValueVersion(try await fixture.put(key, [1, 2]))
-    #expect(try store.setAside(group: group) { _ in true } == 1)
+    #expect(try store.groupFiles.setAside(group: group) { _ in true } == 1)
     let name = try #require(try fixture.directory.files(in: "data/aside").first)
     let file = try File(writingPath: "\(fixture.directory.path)/data/aside/\(name)")
     try [UInt8(3)].withBytes { bytes throws(SystemError) in try file.write(bytes, at: 0) }
-    #expect(try await !store.recall(descriptor, of: key))
+    #expect(try await !store.groupFiles.recall(descriptor, of: key))
     #expect(try fixture.directory.files(in: "data/aside") == [name])
   }
 

@@ -254,14 +254,15 @@ import TestSupport
       while try await Scrub(dataDirectory: path, repairs: true).run({ _ in }).quarantined == 0 { await Task.yield() }
     }
     while try directory.files(in: "data/quarantine").isEmpty { await Task.yield() }
-    let held = try #require(try await store.held(key))
+    let held = try #require(try await store.records.held(key))
     let later = try store.votes.ballot(above: held.ballot)
     let answer = await Registers(store).answer(
       .accept(later, held.descriptor), key, isCurrent: { true }, from: Member(9), fetch: { _ in false })
     #expect(answer == .done)
     close(lock)
     try await check.value
-    #expect(try await store.held(key) == AcceptedVersion(ballot: later, descriptor: held.descriptor, hasBytes: false))
+    #expect(
+      try await store.records.held(key) == AcceptedVersion(ballot: later, descriptor: held.descriptor, hasBytes: false))
   }
 
   /// A check beside a key that is stored anew all the time, now and then damaged: only what is damaged goes away.

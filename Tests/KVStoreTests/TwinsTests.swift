@@ -46,14 +46,14 @@ import Testing
   }
 
   @Test func oneFileHasAVoteForEachOfItsNames() async throws {
-    let current = try await store.held(key)?.ballot
+    let current = try await store.records.held(key)?.ballot
     let kept = try await accept(version, for: old)
     #expect(try store.open(key)?.status.inode == store.open(old)?.status.inode)
-    #expect(try await store.held(key)?.ballot == current)
+    #expect(try await store.records.held(key)?.ballot == current)
     let confirmed = try await accept(version, for: key)
-    #expect(try await store.held(old)?.ballot == kept)
+    #expect(try await store.records.held(old)?.ballot == kept)
     try await accept(version, for: old)
-    #expect(try await store.held(key)?.ballot == confirmed)
+    #expect(try await store.records.held(key)?.ballot == confirmed)
     #expect(try fixture.stagedNames().isEmpty)
   }
 
@@ -63,15 +63,15 @@ import Testing
     #expect(try fixture.get(key) == nil)
     try await accept(version, for: key)
     #expect(try fixture.get(key) == [1, 2, 3])
-    #expect(try await store.held(old)?.ballot == kept)
+    #expect(try await store.records.held(old)?.ballot == kept)
   }
 
   @Test func aMarkerIsNoTombstone() async throws {
     let ballot = try await accept(marker(), for: key)
     #expect(await ask(.purge(ballot), key) == .done)
-    try await store.forgetDeletions(of: key.slot.group) { true }
-    #expect(try await store.held(key)?.descriptor == marker())
-    #expect(try await store.summary(of: key.slot.group).deletions.isEmpty)
+    try await store.groupFiles.forgetDeletions(of: key.slot.group) { true }
+    #expect(try await store.records.held(key)?.descriptor == marker())
+    #expect(try await store.groupFiles.summary(of: key.slot.group).deletions.isEmpty)
   }
 
   @Test func aWriteAloneDestroysNoVersion() async throws {

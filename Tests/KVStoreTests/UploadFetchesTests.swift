@@ -39,7 +39,7 @@ import Testing
   /// What is to be accepted and lies on another disk.
   private func missing(_ byte: UInt8) async throws -> KVCluster.ValueVersion {
     let descriptor = try await seal(byte)
-    await store.dropUpload(descriptor.upload, of: key)
+    await store.blobs.dropUpload(descriptor.upload, of: key)
     return descriptor
   }
 

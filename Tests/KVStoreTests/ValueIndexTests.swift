@@ -22,7 +22,7 @@ import Testing
   }
 
   private static func build(_ store: Store) async throws {
-    try await withTaskExecutorPreference(Wire.executor) { try await store.buildIndex() }
+    try await withTaskExecutorPreference(Wire.executor) { try await store.indexer.build() }
   }
 
   private static func breakMap(of store: Store) {
@@ -111,13 +111,13 @@ import Testing
       }
       try await Self.build(fixture.store)
       try await fixture.put(key, [1])
-      fixture.store.closeIndex()
+      fixture.store.indexer.closeIndex()
     }
     do {
       let fixture = try StoreFixture(directory)
       #expect(!fixture.store.index.needsBuilding)
       #expect(try Self.all(fixture.store, ListRequest(prefix: [])).map(\.name) == [key.bytes])
-      fixture.store.closeIndex()
+      fixture.store.indexer.closeIndex()
     }
     // A file that came while no node ran, as from a backup.
     let shard = ValuePath(key: key, slot: key.slot).directories[0]
@@ -134,7 +134,7 @@ import Testing
       #expect(try Self.all(fixture.store, ListRequest(prefix: [])).map(\.name) == [key.bytes])
       // Closed, but after a change that the index has missed.
       fixture.store.index.suspect([key.slot.group])
-      fixture.store.closeIndex()
+      fixture.store.indexer.closeIndex()
     }
     #expect(try StoreFixture(directory).store.index.needsBuilding)
   }
@@ -171,11 +171,11 @@ import Testing
     try await Self.build(fixture.store)
     let keys = ["a", "b", "c"].map { Array($0.utf8) }
     for key in keys.dropLast() { try await fixture.put(try Key(key), key) }
-    fixture.store.updateIndex()
+    fixture.store.indexer.update()
     try fixture.damageIndex()
     // The value is stored all the same.
     try await fixture.put(try Key(keys[2]), keys[2])
-    fixture.store.updateIndex()
+    fixture.store.indexer.update()
     #expect(fixture.store.index.failure != nil)
     #expect(fixture.store.index.needsBuilding)
     #expect(throws: ValueIndex.Unusable.building(shardCount: 0)) {
@@ -191,7 +191,7 @@ import Testing
     }
     try await Self.build(fixture.store)
     #expect(try Self.all(fixture.store, ListRequest(prefix: [])).map(\.name) == keys)
-    fixture.store.closeIndex()
+    fixture.store.indexer.closeIndex()
     #expect(try Directory(path: "\(fixture.directory.path)/data/index").status(of: "clean") != nil)
   }
 

@@ -25,7 +25,7 @@ extension LayoutStore {
     store.hold(true)
     do throws(SystemError) {
       let countBefore = store.usage.total.count.values
-      if try store.leaveForCluster(keeping: isKept) {
+      if try store.joining.leaveForCluster(keeping: isKept) {
         joining.begin(count: max(countBefore - store.usage.total.count.values, 1))
         logger.notice("values that this host stored before it belonged to a cluster are being taken into the cluster")
       }
@@ -44,7 +44,7 @@ extension LayoutStore {
 
   /// The layout has not come into force after all.
   func stayAlone() {
-    do throws(SystemError) { try store.returnFromJoining() } catch {
+    do throws(SystemError) { try store.joining.returnFromJoining() } catch {
       // The next attempt, or start, finds them there.
       logger.error("values cannot be moved back from joining/: \(error)")
     }

@@ -36,7 +36,7 @@ extension LayoutStore {
     if isLone { current.standAlone() }
     guard servesAlone, state.withLock({ !$0.isMarkedAlone }) else { return }
     // Tried again if it fails.
-    do throws(SystemError) { try store.markAlone() } catch { return }
+    do throws(SystemError) { try store.joining.markAlone() } catch { return }
     state.withLock { $0.isMarkedAlone = true }
   }
 
@@ -44,7 +44,7 @@ extension LayoutStore {
   func endStandingAlone() {
     guard state.withLock({ $0.isMarkedAlone }) else { return }
     // The file `layout` counts where both are there.
-    do throws(SystemError) { try store.unmarkAlone() } catch { return }
+    do throws(SystemError) { try store.joining.unmarkAlone() } catch { return }
     state.withLock { $0.isMarkedAlone = false }
   }
 

@@ -21,7 +21,7 @@ extension LayoutStore {
       guard acceptor.learn(layout) else { return }
       let isFirst = before.known == nil
       if isFirst, !leaveForCluster(layout, since: before) { return }
-      store.prepareAside()
+      store.groupFiles.prepareAside()
       let isReady = keepLastCopies(layout, since: before.known) && setAsideMissed(layout, since: before)
       if isReady, let earlier = before.known, earlier.lists != layout.lists { saveFormerLists(upTo: earlier) }
       guard isReady, let file = write(acceptor) ?? (!isFirst && mayForget(layout) ? contents(acceptor) : nil) else {
@@ -97,7 +97,7 @@ extension LayoutStore {
       isGivenUp && isFurtherDisk && earlier.current.copies == 1
       ? Set(layout.groups.indices.flatMap { Slot.all(inGroup: $0) }) : layout.orphanedSlots(at: member, since: earlier)
     if slots.isEmpty { return true }
-    do throws(SystemError) { try store.refuseValues(of: slots) } catch {
+    do throws(SystemError) { try store.groupFiles.refuseValues(of: slots) } catch {
       // A full disk must still adopt the layout. What it does not vote on stays, and counts as stranded.
       guard isGivenUp || slots.contains(where: { layout.view(of: $0).hasVoter(member) }) else { return true }
       note("cannot switch to layout \(layout.version): moving values to refused/ failed: \(error)", as: \.obstacle)
@@ -119,7 +119,7 @@ extension LayoutStore {
       }
       if missed.isEmpty { continue }
       do throws(SystemError) {
-        let count = try store.setAside(group: group, where: Set(missed).contains)
+        let count = try store.groupFiles.setAside(group: group, where: Set(missed).contains)
         guard count > 0 else { continue }
         logSetAside(valueCount: count)
       } catch {

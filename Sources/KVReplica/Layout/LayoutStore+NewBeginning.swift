@@ -18,7 +18,7 @@ extension LayoutStore {
       _ = acceptor.learn(known)
       var count = 0
       do throws(SystemError) {
-        for group in 0..<Slot.groupCount { count += try store.setAside(group: group) { _ in true } }
+        for group in 0..<Slot.groupCount { count += try store.groupFiles.setAside(group: group) { _ in true } }
         guard let file = write(acceptor) else { return }
         try store.votes.beginAnew(as: .random())
         heard.begin(as: ownDisk)

@@ -108,16 +108,16 @@ package final class LayoutStore: Sendable {
       settings.copy.doubtIfEmpty()
     }
     // A first layout that did not come into force before the process ended.
-    if file.record.known == nil { try store.returnFromJoining() }
+    if file.record.known == nil { try store.joining.returnFromJoining() }
     // How many there are is found out later.
-    if try !store.groups(in: StoreName.joining).isEmpty { joining.begin(count: 1) }
-    isFresh = try !store.hasValues()
+    if try !store.shelves.groups(in: StoreName.joining).isEmpty { joining.begin(count: 1) }
+    isFresh = try !store.groupFiles.hasValues()
     heard = PeerReports(
       ownDisk: store.disk, remembered: file.remembered, isWithheld: store.votes.record.isWithheld, beside: host?.heard)
     state = Mutex(
       State(
         file: file, acceptor: LayoutAcceptor(file.record, horizon: store.votes.begunAbove),
-        isMarkedAlone: try store.isMarkedAlone(),
+        isMarkedAlone: try store.joining.isMarkedAlone(),
         unswept: Set(0..<Slot.groupCount),
         formerLists: FormerLists(FormerListsFile(in: store.dataDirectory.root), before: file.record.known)))
     if let layout = file.record.known {

@@ -98,11 +98,11 @@ package final class PeerRequestHandler: LocalMember {
       return await writes.take(order)
     case .digests(let question):
       return await answer(question) { () throws(StoreError) in
-        .digests(try await acceptors.store.summary(of: Int(question.group)).digest)
+        .digests(try await acceptors.store.groupFiles.summary(of: Int(question.group)).digest)
       }
     case .states(let question, let slots, let behind):
       return await answer(question) { () throws(StoreError) in
-        let (page, isLast) = try await acceptors.store.states(
+        let (page, isLast) = try await acceptors.store.groupFiles.states(
           of: Int(question.group), in: slots, behind: behind, limit: NodeAnswer.heldMax)
         return .states(page, isLast: isLast)
       }
@@ -117,7 +117,7 @@ package final class PeerRequestHandler: LocalMember {
     case .fields(let keys):
       return .values(await fields(of: keys))
     case .uploads(let uploads):
-      return .uploads(acceptors.store.uploadUses.inProgress(of: uploads))
+      return .uploads(acceptors.store.staging.inProgress(of: uploads))
     case .transfer(let note):
       return await transfers.take(note)
     case .slow(let note):

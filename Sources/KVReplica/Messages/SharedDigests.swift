@@ -37,7 +37,7 @@ final class SharedDigests: Sendable {
   /// Those of one group, from the index: it also knows what a check has changed.
   func read(_ group: Int, of own: Member, _ layout: Layout) async -> [Member: UInt64]? {
     let stamp = store.usage.changeStamp(shard: group)
-    guard let digest = try? await store.summary(of: group).digest else { return nil }
+    guard let digest = try? await store.groupFiles.summary(of: group).digest else { return nil }
     var numbers: [Member: UInt64] = [:]
     for (place, number) in digest.slots.enumerated() where number != 0 {
       let owners = layout.view(of: Slot(group: group, place: place)).owners

@@ -27,7 +27,7 @@ final class TransferTracker: Sendable {
       }
       return .noted
     }
-    guard let head = await store.head(of: note.upload, note.key) else { return nil }
+    guard let head = await store.blobs.head(of: note.upload, note.key) else { return nil }
     guard head.fields.mayBeCached else { return .noted }
     let others = layout.coordinators(of: note.key.slot).filter {
       $0.name != topology.nodeName && !layouts.isSilent($0.member)

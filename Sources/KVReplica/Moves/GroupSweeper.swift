@@ -102,26 +102,28 @@ struct GroupSweeper: Worker {
     }
     let store = acceptors.store
     let keys: [Key]
-    do throws(SystemError) { keys = try await store.keys(of: group, where: isForeign) } catch {
+    do throws(SystemError) { keys = try await store.groupFiles.keys(of: group, where: isForeign) } catch {
       return Outcome(failure: .failed(error))
     }
     var (outcome, asideCount) = (Outcome(), 0)
     // A sole owner needs no tombstones: no other member votes about the group, and a later owner begins with nothing.
     if !layout.isShared(group) {
-      await outcome.attempt { () async throws(StoreError) in try await store.forgetDeletions(of: group, if: isCurrent) }
+      await outcome.attempt { () async throws(StoreError) in
+        try await store.groupFiles.forgetDeletions(of: group, if: isCurrent)
+      }
     }
     var isAnswered = true
     for key in keys {
       await outcome.attempt { () async throws(StoreError) in
         switch try await word(about: key, layout) {
-        case .taken(let ballot): try await store.remove(key, holding: ballot, if: isCurrent)
+        case .taken(let ballot): try await store.acceptor.remove(key, holding: ballot, if: isCurrent)
         case .lacked(let held) where layouts.hasOwned(key.slot):
           if held.descriptor.kind == .deletion {
-            try await store.remove(key, holding: held.ballot, if: isCurrent)
-          } else if try await store.setAside(key, holding: held.ballot, if: isCurrent) {
+            try await store.acceptor.remove(key, holding: held.ballot, if: isCurrent)
+          } else if try await store.acceptor.setAside(key, holding: held.ballot, if: isCurrent) {
             asideCount += 1
           }
-        case .lost(let ballot): _ = try await store.setAside(key, holding: ballot, if: isCurrent)
+        case .lost(let ballot): _ = try await store.acceptor.setAside(key, holding: ballot, if: isCurrent)
         // It was left behind in another way than by a move, and is for a person to decide about.
         case .lacked, .doubtful: break
         case .silence: isAnswered = false
@@ -136,7 +138,7 @@ struct GroupSweeper: Worker {
   /// What the key's owners say of what lies here. Only that most of them hold the same, or something later, with its
   /// bytes, says that this can be removed.
   private func word(about key: Key, _ layout: Layout) async throws(StoreError) -> Word {
-    guard let held = try await acceptors.store.held(key) else { return .doubtful }
+    guard let held = try await acceptors.store.records.held(key) else { return .doubtful }
     var (taking, silent, unable, damaged) = (0, 0, 0, 0)
     let owners = layout.view(of: key.slot).owners
     // A host that was given up will not answer.

@@ -7,7 +7,7 @@ extension KeySync {
   /// False if the key has to be tried again.
   func salvage(_ finding: GroupSurvey.Finding, _ layout: Layout) async -> Bool {
     let (key, layouts) = (finding.key, acceptors.layouts)
-    do throws(StoreError) { _ = try await store.held(key) } catch {
+    do throws(StoreError) { _ = try await store.records.held(key) } catch {
       // This disk has no vote about the key while its file is bad, and the status says so.
       return error.isDiskFault && store.readFailures.isBad(key) && layout.view(of: key.slot).nextOwners?.count != 1
     }
@@ -19,7 +19,7 @@ extension KeySync {
     let isStored = await acceptors.registers.salvage(version, of: key) {
       layouts.mayVote && layouts.epoch(of: group) == layout.groups[group].epoch
     }
-    if case .fetched = bytes { await store.dropUpload(version.descriptor.upload, of: key) }
+    if case .fetched = bytes { await store.blobs.dropUpload(version.descriptor.upload, of: key) }
     return isStored
   }
 

@@ -40,11 +40,11 @@ struct KeySync: Sendable {
   func bring(_ held: HeldKey, from holders: [Member]) async -> Bytes {
     let cluster = acceptors.layouts.current.value
     do throws(StoreError) {
-      if let own = try await store.held(held.key) {
+      if let own = try await store.records.held(held.key) {
         if own.ballot > held.ballot || own.ballot == held.ballot && own.hasBytes { return .current }
         if own.descriptor.upload == held.descriptor.upload, own.hasBytes { return .present }
       }
-      if try await store.findBytes(of: held.descriptor, held.key) { return .present }
+      if try await store.blobs.findBytes(of: held.descriptor, held.key) { return .present }
     } catch { return .failed(error) }
     guard held.descriptor.kind == .value else { return .present }
     for holder in holders where await acceptors.fetch(held.descriptor, of: held.key, from: holder, cluster, pace: pace)
@@ -112,10 +112,10 @@ extension KeySync {
       // The old owners delete their copies on this word, and a file can be seen before its sync has succeeded.
       guard await isDurable(held.key) else { throw .blocked("this node's store does not take '\(held.key)'") }
       // A later version may be here without its bytes.
-      return (try? await store.held(held.key))?.hasBytes ?? true
+      return (try? await store.records.held(held.key))?.hasBytes ?? true
     }
     let answer = await learn(held, layout, source: bytes.source)
-    await store.dropUpload(held.descriptor.upload, of: held.key)
+    await store.blobs.dropUpload(held.descriptor.upload, of: held.key)
     switch answer {
     case .done?:
       if case .fetched = bytes { acceptors.peers.metrics.countMovedValue() }

@@ -21,10 +21,10 @@ struct UploadSweeper: Worker {
   mutating func step() async {
     let now = Instant.now
     // It is tried again; the store's health reports a disk that fails.
-    guard (try? store.look(for: &waiting, at: now)) != nil else { return }
+    guard (try? store.staging.look(for: &waiting, at: now)) != nil else { return }
     let inProgress = await inProgress(waiting.uploads(seenBefore: now))
     waiting.renew(inProgress, at: now)
-    _ = store.removeExpired(waiting, at: now)
+    _ = store.staging.removeExpired(waiting, at: now)
   }
 
   private func inProgress(_ uploads: Set<VersionID>) async -> Set<VersionID> {
@@ -34,6 +34,6 @@ struct UploadSweeper: Worker {
     let named = await others.sorted { $0.key < $1.key }.concurrentMap(on: network) { member, uploads in
       await peers.inProgress(uploads, of: member, cluster)
     }
-    return Set(named.joined()).union(store.uploadUses.inProgress(of: Array(uploads)))
+    return Set(named.joined()).union(store.staging.inProgress(of: Array(uploads)))
   }
 }

@@ -131,7 +131,7 @@ struct GroupComparison: Sendable {
         summary.isCutShort = true
         return
       }
-      summary.left += await mend(await repair.coordinator.store.keys(of: group, laggingBehind: page), layout)
+      summary.left += await mend(await repair.coordinator.store.groupFiles.keys(of: group, laggingBehind: page), layout)
       guard !isLast, let last = page.last else { return }
       // A page that does not go on is no page of the protocol, and would be asked for again and again.
       guard behind.map({ $0.bytes.lexicographicallyPrecedes(last.key.bytes) }) ?? true else { return }
@@ -144,7 +144,9 @@ struct GroupComparison: Sendable {
   }
 
   /// Nil if the disk does not give it; the store's health tells why.
-  private func contents(of group: Int) async -> GroupSummary? { try? await repair.coordinator.store.summary(of: group) }
+  private func contents(of group: Int) async -> GroupSummary? {
+    try? await repair.coordinator.store.groupFiles.summary(of: group)
+  }
 
   /// Repairs keys, a few at a time; how many are left for later.
   private func mend(_ keys: [Key], _ layout: Layout) async -> Int {

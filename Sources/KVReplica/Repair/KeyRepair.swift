@@ -29,7 +29,7 @@ struct KeyRepair: Sendable {
     // What came is kept until the end: a round may be over before this node's disk has taken part.
     var fetched: Set<VersionID> = []
     let outcome = await repair(key, layout, &fetched)
-    for upload in fetched { await coordinator.store.dropUpload(upload, of: key) }
+    for upload in fetched { await coordinator.store.blobs.dropUpload(upload, of: key) }
     return outcome
   }
 

@@ -7,7 +7,7 @@ struct CacheKeeper: Worker {
   let current: CurrentCluster
   let pace: Duration
 
-  func begin() async { store.loadCache() }
+  func begin() async { store.cacheFiles.load() }
 
-  func step() async { store.trimCache(to: current.value.configuration.cacheSize) }
+  func step() async { store.cacheFiles.trim(to: current.value.configuration.cacheSize) }
 }

@@ -36,7 +36,7 @@ extension Intake {
   /// What the key's owners have recorded of its value. That outlasts the bytes.
   private func recorded(_ key: Key) async -> AcceptedVersion? {
     let (cluster, coordinator) = (current.value, values.singleFiles.shared.coordinator)
-    guard let layout = cluster.topology.layout else { return try? await coordinator.store.held(key) }
+    guard let layout = cluster.topology.layout else { return try? await coordinator.store.records.held(key) }
     guard case .chosen(let held, _, _)? = try? await coordinator.read(key, layout, cluster) else { return nil }
     return held
   }

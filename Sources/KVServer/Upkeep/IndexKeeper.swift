@@ -39,36 +39,36 @@ struct IndexKeeper: Worker {
   mutating func step() async {
     for _ in ValuePath.shards where !Task.isCancelled {
       await keepUp()
-      guard let group = store.groupDueForComparison() else { break }
-      await store.compareIndex(of: group, restFactor: Self.restFactor)
+      guard let group = store.indexer.groupDueForComparison() else { break }
+      await store.indexer.compareIndex(of: group, restFactor: Self.restFactor)
     }
-    store.recordVanishedValues()
+    store.audit.recordVanishedValues()
     await auditIfDue()
     let text = store.index.unreadable.text
     if unreadable.note(text, at: .now), let text { logger.error("\(text)") }
     guard Instant.now >= nextSaving else { return }
-    for group in store.takeGroupsWithIncompleteKeyLogs() where !Task.isCancelled {
+    for group in store.keyLogWriter.takeGroupsWithIncompleteKeyLogs() where !Task.isCancelled {
       let began = Instant.now
-      store.completeKeyLog(of: group)
+      store.keyLogWriter.completeKeyLog(of: group)
       await rest(since: began)
     }
     await saveListings()
-    store.syncIndexAtRest()
+    store.indexer.syncAtRest()
   }
 
   private mutating func auditIfDue() async {
     guard Instant.now >= nextAudit else { return }
     nextAudit = .after(Self.idlePace)
-    guard store.needsIndexAudit else { return }
-    let isBegun = (try? store.beginIndexAudit()) != nil
+    guard store.audit.isDue else { return }
+    let isBegun = (try? store.audit.begin()) != nil
     for group in ValuePath.shards.indices {
       let began = Instant.now
-      do throws(SystemError) { report(vanished: try store.auditIndex(of: group)) } catch {
+      do throws(SystemError) { report(vanished: try store.audit.run(of: group)) } catch {
         store.index.suspect([group])
       }
       guard await rest(since: began) else { return }
     }
-    if !isBegun || (try? store.endIndexAudit()) == nil { nextAudit = .after(Self.unrecordedAuditPause) }
+    if !isBegun || (try? store.audit.end()) == nil { nextAudit = .after(Self.unrecordedAuditPause) }
   }
 
   private func report(vanished keys: [Key]) {
@@ -79,9 +79,9 @@ struct IndexKeeper: Worker {
   }
 
   private mutating func saveListings() async {
-    for group in ValuePath.shards.indices where !Task.isCancelled && store.isDueForSaving(group) {
+    for group in ValuePath.shards.indices where !Task.isCancelled && store.indexer.isDueForSaving(group) {
       let began = Instant.now
-      await store.saveListing(of: group)
+      await store.indexer.saveListing(of: group)
       await rest(since: began)
     }
     nextSaving = .after(Self.retryPause)
@@ -97,19 +97,19 @@ struct IndexKeeper: Worker {
   }
 
   private mutating func keepUp() async {
-    store.updateIndex()
-    store.logNewKeys()
+    store.indexer.update()
+    store.keyLogWriter.logNewKeys()
     if Instant.now >= nextLook {
-      store.retryUnreadable()
+      store.indexer.retryUnreadable()
       unreadableKeys.pass(to: store)
-      store.lookAtDirectories()
+      store.indexer.lookAtDirectories()
       nextLook = .after(Self.retryPause)
     }
     guard store.index.needsBuilding, Instant.now >= notBefore else { return }
     let failure = store.index.failure
     do throws(SystemError) {
       if let failure { logger.warning("the index has failed, and is being rebuilt: \(failure)") }
-      try await store.buildIndex()
+      try await store.indexer.build()
       if failure != nil { notBefore = .after(Self.retryPause) }
     } catch {
       notBefore = .after(Self.retryPause)

@@ -46,7 +46,7 @@ struct Intake: Sendable {
   /// Stores the file's value under the key.
   func take(_ key: Key, _ name: String, in place: Walk.Place, of store: Store) async -> Outcome {
     do throws(StoreError) {
-      guard let value = try store.open(name, in: place) else { return .gone }
+      guard let value = try store.shelves.open(name, in: place) else { return .gone }
       // A host that belongs to no cluster is member 0.
       if let ballot = value.attribute?.ballot, ballot.member != Member(0), !value.isAdopted { return .outdated }
       // The access keys and rules of a host on its own are not the cluster's.

@@ -48,7 +48,7 @@ struct JoiningWorker: Worker {
     do throws(SystemError) {
       try countRefused()
       let beginnings = record.beginnings
-      let groups = try store.groups(in: StoreName.joining)
+      let groups = try store.shelves.groups(in: StoreName.joining)
       guard !groups.isEmpty else {
         countedAt = nil
         return record.end(since: beginnings)
@@ -65,7 +65,7 @@ struct JoiningWorker: Worker {
   /// Has the cluster take a key's value now, if one waits. False if it still waits afterwards.
   func takeFirst(_ key: Key) async -> Bool {
     do throws(SystemError) {
-      guard isReady, let found = try await store.place(of: key, in: StoreName.joining) else { return true }
+      guard isReady, let found = try await store.shelves.place(of: key, in: StoreName.joining) else { return true }
       return await store.receiving(from: .cluster) { await take(key, found.name, in: found.place) }
     } catch {
       // A value may wait.
@@ -89,7 +89,7 @@ struct JoiningWorker: Worker {
       let isDone = try await take(group)
       isWhole = isWhole && isDone
     }
-    try store.pruneJoining()
+    try store.shelves.pruneJoining()
     guard isWhole, !Task.isCancelled else { return notBefore = .after(Self.retryPause) }
     // The time of a group's directory does not show that a long key has come or gone.
     (countedAt, refusedChangeSeen) = (nil, nil)
@@ -102,7 +102,7 @@ struct JoiningWorker: Worker {
 
   /// False if some of the group's values are to be tried again.
   private func take(_ group: Int) async throws(SystemError) -> Bool {
-    guard var walk = try store.walk(group, in: StoreName.joining) else { return true }
+    guard var walk = try store.shelves.walk(group, in: StoreName.joining) else { return true }
     return await withTaskGroup(of: Bool.self) { tasks in
       var (running, obstructed, isWhole) = (0, 0, true)
       while !Task.isCancelled, obstructed < Self.obstructedMax, let entry = walk.next() {
@@ -128,7 +128,7 @@ struct JoiningWorker: Worker {
     switch entry {
     case .value(let key, let place, let name): return (key, place, name)
     case .stray(let place, let name):
-      do throws(SystemError) { try store.putAside(name, in: place) } catch { record.trouble = "\(error)" }
+      do throws(SystemError) { try store.shelves.putAside(name, in: place) } catch { record.trouble = "\(error)" }
     case .unreadable(let path, let error):
       record.trouble = "\(PrintableText.escape(Array(path.joined(separator: "/").utf8))): \(error)"
     }
@@ -143,9 +143,9 @@ struct JoiningWorker: Worker {
       }
       do throws(SystemError) {
         switch outcome {
-        case .taken, .gone: try await store.removeTaken(name, in: place)
-        case .outdated: try store.putAside(name, of: key, in: place)
-        case .refused(let reason): try store.refuse(key, name, in: place, because: reason.rawValue)
+        case .taken, .gone: try await store.shelves.removeTaken(name, in: place)
+        case .outdated: try store.shelves.putAside(name, of: key, in: place)
+        case .refused(let reason): try store.shelves.refuse(key, name, in: place, because: reason.rawValue)
         case .obstructed(let reason):
           record.trouble = reason
           return false
@@ -164,7 +164,7 @@ struct JoiningWorker: Worker {
     if let countedAt, Instant.now.since(countedAt) < Self.countAgeMax { return }
     var count = 0
     for group in groups {
-      count += try store.joiningCount(of: group)
+      count += try store.shelves.joiningCount(of: group)
       await IOExecutor.pause()
     }
     record.counted(count)
@@ -172,9 +172,9 @@ struct JoiningWorker: Worker {
   }
 
   private mutating func countRefused() throws(SystemError) {
-    let changedAt = try store.lastChange(in: StoreName.refused)
+    let changedAt = try store.shelves.lastChange(in: StoreName.refused)
     guard changedAt != refusedChangeSeen else { return }
-    record.refusedCounts = try changedAt == nil ? [:] : store.refusals()
+    record.refusedCounts = try changedAt == nil ? [:] : store.shelves.refusals()
     // A change of the same moment would not be seen.
     let isSettled = changedAt.map { Instant.wallNanoseconds - $0 > Self.settledNanoseconds } ?? true
     refusedChangeSeen = isSettled ? changedAt : nil

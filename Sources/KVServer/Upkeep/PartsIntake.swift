@@ -30,7 +30,7 @@ extension Intake {
     // In the order in which `kvctl adopt` moves it meanwhile.
     for shelf in [StoreName.refused, StoreName.joining] {
       let found: (place: Walk.Place, name: String)?
-      do throws(SystemError) { found = try await store.place(of: part, in: shelf) } catch {
+      do throws(SystemError) { found = try await store.shelves.place(of: part, in: shelf) } catch {
         return .obstructed("\(error)")
       }
       guard let (place, name) = found else { continue }

@@ -67,7 +67,7 @@ struct QuarantineWatch: Worker {
     if let known { tell(files.filter { known[$0.key] != $0.value }.keys.sorted()) }
     known = files
     // An operator who empties quarantine/ may take the marks away too.
-    store.lookAtDirectories()
+    store.indexer.lookAtDirectories()
     await countValues()
   }
 
@@ -97,7 +97,7 @@ struct QuarantineWatch: Worker {
   /// Has the key of a damaged value looked at again. False if the key is not known.
   private func note(_ name: String) -> Bool {
     guard let key = key(of: name) else { return false }
-    store.noteChange(of: key)
+    store.indexer.noteChange(of: key)
     damaged(key)
     if let valueKey = store.noteQuarantined(name) { incomplete.suspect(valueKey) }
     return true
@@ -135,7 +135,7 @@ struct QuarantineWatch: Worker {
     exchangeTimes = store.exchangeTimes
     var failure: SystemError?
     for number in ValuePath.shards.indices where !Task.isCancelled {
-      await store.prepareIndex(of: number)
+      await store.indexer.prepare(of: number)
       if Task.isCancelled { return }
       do throws(SystemError) { try store.count(shard: number) } catch { failure = failure ?? error }
       await IOExecutor.pause()

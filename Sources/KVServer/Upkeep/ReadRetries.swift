@@ -10,6 +10,6 @@ struct ReadRetries: Worker {
   func step() async {
     // While the whole disk fails, an error says nothing about one file.
     guard health.verdict.error == nil || store.isOpenedReadOnly else { return }
-    await store.retryFailedReads()
+    await store.verifier.retryFailedReads()
   }
 }

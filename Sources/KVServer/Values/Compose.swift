@@ -28,7 +28,7 @@ extension LocalValues {
       return received
     } catch {
       push?.takeBack(request)
-      await store.dropUpload(upload, of: request.key)
+      await store.blobs.dropUpload(upload, of: request.key)
       // No round has begun, so the caller may send the bytes to the other owners.
       guard case .refused(let failure) = error, failure.kind == .storeFailed else { throw error }
       throw .refused(failure.withNothingWritten)
@@ -43,7 +43,7 @@ extension LocalValues {
     let mayEditFile = request.options.versionTerms.amends || !request.changesHistory(versionRules())
     if mayEditFile, composition.byteCount > SmallContent.bytesMax, let change = FieldsChange(composition, request),
       let sealed = try mappingStoreErrors(
-        request, { () throws(StoreError) in try store.seal(change, of: request.key, as: upload) })
+        request, { () throws(StoreError) in try store.blobs.seal(change, of: request.key, as: upload) })
     {
       return ReceivedValue(descriptor: sealed.descriptor, digests: sealed.fields.digests)
     }

@@ -45,7 +45,8 @@ extension LocalValues {
   func takeFirstFile(
     _ received: ReceivedValue, of request: ValueRequest, partBytes: Int?
   ) async throws(ExchangeError) -> FirstFile {
-    guard let file = try? await store.takeUpload(received.descriptor.upload, of: request.key), let partBytes else {
+    guard let file = try? await store.blobs.takeUpload(received.descriptor.upload, of: request.key), let partBytes
+    else {
       throw .refused(
         Failure(
           .storeFailed, "\(request.subject): it cannot go on in parts; nothing was done", outcome: WriteOutcome.none))

@@ -18,7 +18,7 @@ extension ReplicatedValues {
         return try await relayToOwners(request, &body)
       }
       let file = try await mappingStoreErrors(request) { () async throws(StoreError) in
-        try await own.store.takeUpload(descriptor.upload, of: request.key)
+        try await own.store.blobs.takeUpload(descriptor.upload, of: request.key)
       }
       guard let file else { throw .refused(.foundingLasts(request.subject)) }
       return try await own.withBody(of: file, about: request.subject) { body throws(ExchangeError) in

@@ -50,8 +50,8 @@ struct ReplicatedValues: Sendable {
       let (received, content) = try await own.receiveToSend(request, cluster.limits, as: upload, &body)
       return .done(try await decidePut(request, received, content, isStaged: false, telling: body))
     }
-    own.store.uploadUses.begin(upload)
-    defer { own.store.uploadUses.end(upload) }
+    own.store.staging.begin(upload)
+    defer { own.store.staging.end(upload) }
     let push = push(of: request, as: upload, cluster)
     do throws(ExchangeError) {
       let (received, first) = try await own.store.receiving(from: request.origin) {
@@ -86,7 +86,7 @@ struct ReplicatedValues: Sendable {
     let (cluster, descriptor) = (current.value, chosen.held.descriptor)
     for holder in chosen.holders {
       guard await coordinator.acceptors.fetch(descriptor, of: part.key, from: holder, cluster) else { continue }
-      if let value = try? await own.store.takeUpload(descriptor.upload, of: part.key) { return value }
+      if let value = try? await own.store.blobs.takeUpload(descriptor.upload, of: part.key) { return value }
     }
     return nil
   }
@@ -154,10 +154,10 @@ struct ReplicatedValues: Sendable {
     _ request: ValueRequest, _ received: ReceivedValue, _ push: BlobPush? = nil,
     telling body: borrowing RequestBody
   ) async throws(ExchangeError) -> Answer {
-    own.store.uploadUses.begin(received.descriptor.upload)
-    defer { own.store.uploadUses.end(received.descriptor.upload) }
+    own.store.staging.begin(received.descriptor.upload)
+    defer { own.store.staging.end(received.descriptor.upload) }
     let content = try await mappingStoreErrors(request) { () async throws(StoreError) in
-      try await own.store.smallContent(of: received.descriptor, request.key)
+      try await own.store.blobs.smallContent(of: received.descriptor, request.key)
     }
     return try await decidePut(request, received, content, isStaged: true, push, telling: body)
   }
@@ -188,13 +188,13 @@ struct ReplicatedValues: Sendable {
       }
       // Where it is decided, or may be, this disk may still be at it.
       if isStaged, case .refused(let failure) = error, failure.outcome != .unknown {
-        await own.store.dropUpload(descriptor.upload, of: request.key)
+        await own.store.blobs.dropUpload(descriptor.upload, of: request.key)
         push?.takeBack(request)
       }
       throw error
     }
     if isStaged, !written.isNew {
-      await own.store.dropUpload(descriptor.upload, of: request.key)
+      await own.store.blobs.dropUpload(descriptor.upload, of: request.key)
       push?.takeBack(request)
     }
     let created = written.existed.map { !$0 }

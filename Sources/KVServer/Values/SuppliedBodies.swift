@@ -112,7 +112,7 @@ final class Suspects: Sendable {
   func verify(_ version: VersionID, of key: Key) {
     // What cannot be verified now is left to the next check.
     _ = backgroundTasks.take(about: nil) { [store, turns] in
-      _ = await turns.withTurn(of: key) { try? await store.verify(version, of: key) }
+      _ = await turns.withTurn(of: key) { try? await store.verifier.verify(version, of: key) }
     }
   }
 }

@@ -4,15 +4,20 @@ import KVLinux
 import Synchronization
 
 /// The files of the cache. None is synced: what an earlier process has left is verified before it is used. On the disk threads.
-extension Store {
+package struct CacheFiles: Sendable {
+  let store: Store
+
+  var dataDirectory: DataDirectory { store.dataDirectory }
+  var cache: ValueCache { store.cache }
+
   /// How many bytes the cache may take now: what is configured, as far as `MinFree=` allows. On any thread.
-  package func cacheCapacity(_ size: DiskAmount) -> Int {
-    guard let space = try? space() else { return 0 }
-    return min(size.bytes(filesystemBytes: space.totalBytes), room(in: space))
+  package func capacity(_ size: DiskAmount) -> Int {
+    guard let space = try? store.space() else { return 0 }
+    return min(size.bytes(filesystemBytes: space.totalBytes), store.room(in: space))
   }
 
   /// Takes in what an earlier process has left, once, and removes what is incomplete.
-  package func loadCache() {
+  package func load() {
     if cache.isLoaded { return }
     cache.changing.withLock { _ in
       if cache.isLoaded { return }
@@ -23,7 +28,7 @@ extension Store {
         if let trailer = CacheTrailer.read(name, in: directory), let status = try? directory.status(of: name) {
           found.append((CachedValue(trailer.key, trailer.descriptor, name: name), status.modifiedAtNanoseconds))
         } else {
-          removeCacheFile(name)
+          removeFile(name)
         }
       }
       cache.load(found.sorted { $0.writtenAtNanoseconds < $1.writtenAtNanoseconds }.map(\.value))
@@ -31,19 +36,19 @@ extension Store {
   }
 
   /// Removes outdated files, and others until the cache has that size. Readers under way go on.
-  package func trimCache(to size: DiskAmount) {
+  package func trim(to size: DiskAmount) {
     cache.changing.withLock { _ in
-      for name in cache.unremoved.withLock({ exchange(&$0, with: []) }) { removeCacheFile(name) }
-      trimCache(toBytes: cacheCapacity(size))
+      for name in cache.unremoved.withLock({ exchange(&$0, with: []) }) { removeFile(name) }
+      trim(toBytes: capacity(size))
     }
   }
 
-  private func trimCache(toBytes bytesMax: Int) {
-    while let value = cache.evict(toBytes: bytesMax, sparingFills: true) { removeCacheFile(value.name) }
+  private func trim(toBytes bytesMax: Int) {
+    while let value = cache.evict(toBytes: bytesMax, sparingFills: true) { removeFile(value.name) }
   }
 
   /// What cannot be removed now is tried again when the cache is next trimmed to its size.
-  private func removeCacheFile(_ name: String) {
+  private func removeFile(_ name: String) {
     do throws(SystemError) { _ = try dataDirectory.root.directory(StoreName.cache)?.removeFile(name) } catch {
       cache.unremoved.withLock { if $0.count < ValueCache.countMax { $0.append(name) } }
     }
@@ -51,26 +56,26 @@ extension Store {
 
   /// Frees the space of one cached value at once, for a value that is to be stored; false if none is left. Its readers go on at an
   /// owner.
-  func shrinkCache() -> Bool {
-    loadCache()
+  func shrink() -> Bool {
+    load()
     return cache.changing.withLock { _ in
       guard let value = cache.evict(toBytes: 0, sparingFills: false) else { return false }
       // A write after the file is emptied would leave zeros for readers to find.
       value.output.withLock { $0 = nil }
       try? dataDirectory.root.directory(StoreName.cache)?.emptyFile(value.name)
-      removeCacheFile(value.name)
+      removeFile(value.name)
       return true
     }
   }
 
   /// Makes room for a value, and its file. False if there is none, or the value is outdated.
-  package func createCacheFile(of value: CachedValue, within size: DiskAmount) throws(SystemError) -> Bool {
+  package func createFile(of value: CachedValue, within size: DiskAmount) throws(SystemError) -> Bool {
     try cache.changing.withLock { _ throws(SystemError) in
-      let othersBytesMax = cacheCapacity(size) - value.descriptor.valueBytes
+      let othersBytesMax = capacity(size) - value.descriptor.valueBytes
       guard othersBytesMax >= cache.fillingBytes else { return false }
-      trimCache(toBytes: othersBytesMax)
+      trim(toBytes: othersBytesMax)
       // Removed files keep their space while they are read.
-      guard cache.counts.bytes <= othersBytesMax, (try? checkSpace(for: value.descriptor.valueBytes)) != nil,
+      guard cache.counts.bytes <= othersBytesMax, (try? store.checkSpace(for: value.descriptor.valueBytes)) != nil,
         cache.addFile(of: value)
       else { return false }
       try value.output.withLock { file throws(SystemError) in
@@ -82,7 +87,7 @@ extension Store {
   }
 
   /// Closes a file that was being written. A whole one gets its trailer, without which it only does not outlast the process.
-  package func closeCacheFile(of value: CachedValue, isWhole: Bool) {
+  package func closeFile(of value: CachedValue, isWhole: Bool) {
     if isWhole, let fields = value.progress.head?.fields {
       let trailer = CacheTrailer(key: value.key, descriptor: value.descriptor, fields: fields).encoded
       try? trailer.withBytes { try value.write($0, at: value.descriptor.valueBytes) }
@@ -91,8 +96,8 @@ extension Store {
   }
 
   /// A value's file for a reader; nil if it is gone or cannot be read.
-  package func openCacheFile(of value: CachedValue) async -> Handoff<File>? {
-    await perform {
+  package func openFile(of value: CachedValue) async -> Handoff<File>? {
+    await store.perform {
       guard let file = cacheFile(of: value) else { return nil }
       return Handoff(file)
     }
@@ -105,7 +110,7 @@ extension Store {
 
   /// Reads a value's file and compares it with its checksum. Readers may begin if it is whole.
   package func verify(_ value: CachedValue) async -> CachedValue.Phase {
-    await perform {
+    await store.perform {
       guard let directory = try? dataDirectory.root.directory(StoreName.cache),
         let trailer = CacheTrailer.read(value.name, in: directory), let file = cacheFile(of: value)
       else { return .abandoned }

@@ -55,7 +55,7 @@ extension Store {
     _ key: Key, in place: borrowing Place, for reason: ChangeReason, decide: () throws(StoreError) -> KeyEdit?
   ) throws(StoreError) -> KeyChange? {
     let group = place.path.shardNumber
-    defer { if index.isBehind { updateIndex() } }
+    defer { if index.isBehind { indexer.update() } }
     return try locks.withLock(for: key) { () throws(StoreError) -> KeyChange? in
       try checkFence(of: key, group: group, for: reason)
       if case .client = reason { try checkHasNoVersions(in: place) }
@@ -66,7 +66,7 @@ extension Store {
       defer { index.cleanMark?.endChange() }
       let entry: Int?
       do throws(SystemError) { entry = try index.changing?.announce(key) } catch { throw .failed(error) }
-      if edit.removesValue { logRemoval(of: key) }
+      if edit.removesValue { keyLogWriter.logRemoval(of: key) }
       var made: KeyChange?
       usage.beginChange(shard: group)
       let pending = reason.isAcknowledged && edit.isVisible ? pendingSyncs.begin(key) : nil
@@ -75,7 +75,7 @@ extension Store {
         // An edit that has failed may have changed the file too.
         index.note(key, made.flatMap { edit.isVisible ? .set($0.listed) : nil } ?? .unchanged, entry: entry)
         let (old, newBytes) = (made?.oldSize, made?.newBytes(after: edit))
-        if made == nil ? edit.removesValue : old == nil && newBytes != nil { logLater(key) }
+        if made == nil ? edit.removesValue : old == nil && newBytes != nil { keyLogWriter.logLater(key) }
         usage.endChange(
           shard: group, from: old?.valueBytes, saving: old?.savedBytes ?? 0, to: newBytes,
           isOldVersion: key.isOldVersion)

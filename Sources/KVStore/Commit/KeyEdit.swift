@@ -56,7 +56,7 @@ extension Store {
       try moveAside(key, from: place, for: reason)
     case .refuse(let source):
       change.oldSize = try? size(of: name, in: place.directory, shard: place.path.shardNumber)
-      try moveToRefused(key, name, from: source)
+      try shelves.moveToRefused(key, name, from: source)
     case .setBallot(let shared, let attribute, let before):
       // A check may have put a mark in its place, which has the same ballot.
       guard try place.directory.status(of: name)?.inode == shared.file.status().inode,

@@ -62,10 +62,10 @@ extension Store {
   func makeSpace(for byteCount: Int) throws(StoreError) {
     while true {
       do throws(StoreError) { return try checkSpace(for: byteCount) } catch {
-        loadCache()
+        cacheFiles.load()
         // Under the lock no file is counted out whose space is not yet free.
         let couldFit = cache.changing.withLock { _ in (try? checkSpace(for: byteCount - cache.counts.bytes)) != nil }
-        guard couldFit || byteCount == 0 || (try? space()).map(lacksInodes) == true, shrinkCache() else {
+        guard couldFit || byteCount == 0 || (try? space()).map(lacksInodes) == true, cacheFiles.shrink() else {
           return try checkSpace(for: byteCount)
         }
       }
@@ -78,7 +78,7 @@ extension Store {
       do throws(SystemError) { return try call() } catch {
         guard error.isDiskFull else { throw error }
         closer?.finish()
-        while shrinkCache() {}
+        while cacheFiles.shrink() {}
         return try call()
       }
     }

@@ -47,7 +47,7 @@ package struct StagedValue: ~Copyable {
   }
 
   deinit {
-    if !isCommitted { store.discardStaged(name) }
+    if !isCommitted { store.staging.discard(name) }
     if let replaced { store.free(replaced) }
   }
 

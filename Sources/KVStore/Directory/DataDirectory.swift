@@ -3,7 +3,7 @@ import KVHTTP
 import KVLinux
 
 /// The directories of an opened data directory.
-package struct DataDirectory: ~Copyable, Sendable {
+package final class DataDirectory: Sendable {
   /// What the file `format` says.
   package static let format = "kvnode 1\n"
   /// What it says while files may be packed: releases that cannot read those refuse the directory.
@@ -21,11 +21,23 @@ package struct DataDirectory: ~Copyable, Sendable {
   /// What the host remembers of the store; nil without a state directory.
   let memory: StoreMemory?
   /// Whether it was opened without any change, because its file system is read-only.
-  var isReadOnly = false
-  /// What its file system cannot do, and the effect.
-  var lacks: [String] = []
+  let isReadOnly: Bool
   /// Whether it is read-only, and not known to be as recent as this host left it. Other hosts cannot find that out.
-  package private(set) var mayBeUnmarkedBackup = false
+  package let mayBeUnmarkedBackup: Bool
+
+  private init(
+    _ root: consuming Directory, _ path: String, _ identifier: StoreIdentifier, _ memory: StoreMemory?,
+    isReadOnly: Bool = false, mayBeUnmarkedBackup: Bool = false
+  ) throws(StoreOpenError) {
+    let values = try Self.subdirectory(StoreName.values, of: root, path)
+    let staging = try Self.subdirectory(StoreName.staging, of: root, path)
+    quarantine = try Self.subdirectory(StoreName.quarantine, of: root, path)
+    self.values = values
+    self.staging = staging
+    self.root = root
+    (self.identifier, self.memory) = (identifier, memory)
+    (self.isReadOnly, self.mayBeUnmarkedBackup) = (isReadOnly, mayBeUnmarkedBackup)
+  }
 
   /// Opens the data directory for this process alone, makes what is missing in it and empties `staging/`.
   ///
@@ -40,9 +52,7 @@ package struct DataDirectory: ~Copyable, Sendable {
     try settleFormat(path, root)
     let isRecent = memory?.vouches(for: root)
     if mayBeReadOnly, let found, root.isOnReadOnlyFileSystem {
-      var dataDirectory = try openReadOnly(root, path, found)
-      dataDirectory.mayBeUnmarkedBackup = isRecent != true
-      return dataDirectory
+      return try DataDirectory(root, path, found, nil, isReadOnly: true, mayBeUnmarkedBackup: isRecent != true)
     }
     try StoreOpenError.naming(path) { () throws(SystemError) in
       // The snapshots of file systems and of 0.2.0 have no mark. The latter also lack `staging/`.
@@ -50,29 +60,9 @@ package struct DataDirectory: ~Copyable, Sendable {
     }
     let identifier = if let found { found } else { try newIdentifier(in: root, path) }
     if let memory { try memory.remember(identifier) }
-    let values = try subdirectory(StoreName.values, of: root, path)
-    let staging = try subdirectory(StoreName.staging, of: root, path)
-    let quarantine = try subdirectory(StoreName.quarantine, of: root, path)
-    var dataDirectory = DataDirectory(
-      root: root, values: values, staging: staging, quarantine: quarantine, identifier: identifier, memory: memory)
+    let dataDirectory = try DataDirectory(root, path, identifier, memory)
     try dataDirectory.prepare(path)
-    dataDirectory.lacks = try dataDirectory.tryFileSystem(path)
     return dataDirectory
-  }
-
-  private static func openReadOnly(_ root: consuming Directory, _ path: String, _ identifier: StoreIdentifier)
-    throws(StoreOpenError) -> DataDirectory
-  {
-    do throws(SystemError) {
-      let values = try root.existing(StoreName.values)
-      let staging = try root.existing(StoreName.staging)
-      let quarantine = try root.existing(StoreName.quarantine)
-      return DataDirectory(
-        root: root, values: values, staging: staging, quarantine: quarantine, identifier: identifier, memory: nil,
-        isReadOnly: true)
-    } catch {
-      throw .unusable(path: path, error)
-    }
   }
 
   /// When the store got its identifier, in seconds since 1970; nil if that cannot be read.
@@ -98,7 +88,7 @@ package struct DataDirectory: ~Copyable, Sendable {
     do throws(SystemError) { return try root.makeAndOpen(name) } catch { throw .unusable(path: path, error) }
   }
 
-  private borrowing func prepare(_ path: String) throws(StoreOpenError) {
+  private func prepare(_ path: String) throws(StoreOpenError) {
     do throws(SystemError) {
       for shard in ValuePath.shards { _ = try values.makeDirectory(shard) }
       try values.sync()
@@ -193,7 +183,7 @@ package struct DataDirectory: ~Copyable, Sendable {
   }
 
   /// Tries what the store needs of its file system. Without attributes it cannot work; other lacks are returned, with their effects.
-  private borrowing func tryFileSystem(_ path: String) throws(StoreOpenError) -> [String] {
+  func tryFileSystem(_ path: String) throws(StoreOpenError) -> [String] {
     let (second, link) = ("\(StoreName.probe)-second", "\(StoreName.probe)-link")
     func lacks(_ call: () throws(SystemError) -> Void) -> Bool {
       do throws(SystemError) { try call() } catch { return error.isUnsupported || error.isRejected }

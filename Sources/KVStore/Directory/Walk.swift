@@ -125,7 +125,7 @@ extension Store {
     // One that changes all the time is counted again and again, but not for ever.
     for _ in 0..<Self.countAttemptsMax {
       let changeStamp = usage.changeStamp(shard: number)
-      let count = if let count = indexedCount(of: number) { count } else { try countFiles(shard: number) }
+      let count = if let count = indexer.indexedCount(of: number) { count } else { try countFiles(shard: number) }
       if usage.record(shard: number, count, since: changeStamp) { return }
     }
   }

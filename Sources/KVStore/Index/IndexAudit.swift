@@ -5,29 +5,35 @@ import Synchronization
 
 /// The audit of the index against the names of the files, and against itself. It finds what no time of change shows: files that fsck has
 /// removed, and entries that a flipped bit hides. Unlike an `IndexComparison` it opens no file that the index knows.
-extension Store {
-  /// Whether the file system was mounted again since the last audit, or a check has asked for one.
-  package var needsIndexAudit: Bool { index.place?.isAudited == false && !index.needsBuilding }
+package struct IndexAudit: Sendable {
+  let store: Store
 
-  package func beginIndexAudit() throws(SystemError) { try index.place?.beginAudit() }
+  var index: ValueIndex { store.index }
+
+  /// Whether the file system was mounted again since the last audit, or a check has asked for one.
+  package var isDue: Bool { index.place?.isAudited == false && !index.needsBuilding }
+
+  package func begin() throws(SystemError) { try index.place?.beginAudit() }
 
   /// Records that all groups were audited, unless another audit was requested meanwhile.
-  package func endIndexAudit() throws(SystemError) { try index.place?.noteAudited() }
+  package func end() throws(SystemError) { try index.place?.noteAudited() }
 
   /// Corrects a group, or fails the map if that contradicts itself. Returns the keys whose files have vanished.
-  package func auditIndex(of group: Int) throws(SystemError) -> [Key] {
-    guard let indexed = query(group, { map, _ throws(SystemError) in try auditedKeys(of: group, in: map) }) else {
+  package func run(of group: Int) throws(SystemError) -> [Key] {
+    guard
+      let indexed = store.indexer.query(group, { map, _ throws(SystemError) in try auditedKeys(of: group, in: map) })
+    else {
       return []
     }
-    let found = Set(try walkKeys(of: group) { _ in true })
+    let found = Set(try store.groupFiles.walkKeys(of: group) { _ in true })
     let differing = indexed.symmetricDifference(found)
     let vanished = differing.filter { indexed.contains($0) && hasVanished($0) }
     for key in vanished { noteVanished(key) }
     // Before the index forgets them.
     recordVanishedValues()
-    compareKeyLog(of: group, with: found, areLost: false)
-    for key in differing { noteChange(of: key) }
-    if !differing.isEmpty { try count(shard: group) }
+    store.keyLogWriter.compareKeyLog(of: group, with: found, areLost: false)
+    for key in differing { store.indexer.noteChange(of: key) }
+    if !differing.isEmpty { try store.count(shard: group) }
     return Array(vanished)
   }
 
@@ -35,23 +41,23 @@ extension Store {
   func noteAbsence(of key: Key) {
     guard isIndexed(key), !awaitsIndexing(key) else { return }
     // At other times, the administrator has removed the file.
-    if needsIndexAudit, hasVanished(key) { noteVanished(key) }
-    noteChange(of: key)
-    usage.noteGuess(shard: key.slot.group)
+    if isDue, hasVanished(key) { noteVanished(key) }
+    store.indexer.noteChange(of: key)
+    store.usage.noteGuess(shard: key.slot.group)
   }
 
   /// Whether the index lists a key without a file, and no change by the node itself explains that.
   func hasVanished(_ key: Key) -> Bool {
     guard isAbsent(key) else { return false }
-    updateIndex()
+    store.indexer.update()
     return isIndexed(key) && isAbsent(key) && !awaitsIndexing(key)
   }
 
   func isAbsent(_ key: Key) -> Bool {
-    locks.withLock(for: key) { if case .held(nil)? = try? recorded(key) { true } else { false } }
+    store.locks.withLock(for: key) { if case .held(nil)? = try? store.records.recorded(key) { true } else { false } }
   }
 
-  func noteVanished(_ key: Key) { if !hasCopies.load(ordering: .relaxed) { vanishedValues.add(key) } }
+  func noteVanished(_ key: Key) { if !store.hasCopies.load(ordering: .relaxed) { store.vanishedValues.add(key) } }
 
   private func awaitsIndexing(_ key: Key) -> Bool { index.state.withLock { $0.changes.keys[key] != nil } }
 

@@ -28,17 +28,17 @@ struct IndexComparison {
 
   /// Returns why the group's directory cannot be read.
   mutating func run() async -> SystemError? {
-    store.lookAtDirectories(of: [group])
+    store.indexer.lookAtDirectories(of: [group])
     let (map, known) = index.state.withLock { ($0.map, $0.groups[group]) }
     guard let map, let place = index.place else { return nil }
     if known.record == nil { saved = SavedListing(group: group, in: place) }
-    let (began, packedAt) = (Instant.wallNanoseconds, store.packedAtNanoseconds)
+    let (began, packedAt) = (Instant.wallNanoseconds, store.indexer.packedAtNanoseconds)
     var failure: SystemError?
     do throws(SystemError) {
       await compareFiles(try Walk(values: store.dataDirectory.values, shard: ValuePath.shards[group]))
       await dropVanished(areLost: !known.isRearranged && !place.isAudited)
       if !Task.isCancelled {
-        store.compareKeyLog(of: group, with: seen, areLost: known.record == nil && !known.isRearranged)
+        store.keyLogWriter.compareKeyLog(of: group, with: seen, areLost: known.record == nil && !known.isRearranged)
       }
     } catch {
       failure = error
@@ -60,7 +60,9 @@ struct IndexComparison {
       switch entry {
       case .value(let key, let place, let name) where key.slot.group == group: batch.append((key, place, name))
       case .value(let key, let place, let name):
-        if let record = store.reading(of: key, name, in: place.directory).indexed.record { misplaced.add(record.count) }
+        if let record = store.indexer.reading(of: key, name, in: place.directory).indexed.record {
+          misplaced.add(record.count)
+        }
       case .stray: continue
       case .unreadable(let path, let error): unreadable.add(path, error, hidesKeys: true)
       }
@@ -81,7 +83,8 @@ struct IndexComparison {
     // Most files agree with the index, and are read without holding up its writers.
     let differing = zip(batch, indexed ?? []).filter { found, indexed in
       guard indexed.record != nil else { return true }
-      return store.reading(of: found.key, found.name, in: found.place.directory, saved: saved).indexed != indexed
+      return store.indexer.reading(of: found.key, found.name, in: found.place.directory, saved: saved).indexed
+        != indexed
     }
     seen.formUnion(batch.map(\.key))
     for (key, reading) in correct(differing.map(\.0.key)) {
@@ -103,7 +106,7 @@ struct IndexComparison {
     }
     for start in stride(from: 0, to: vanished.count, by: Self.batchFilesMax) where !Task.isCancelled {
       let batch = Array(vanished[start...].prefix(Self.batchFilesMax))
-      if areLost { for key in batch where store.hasVanished(key) { store.noteVanished(key) } }
+      if areLost { for key in batch where store.audit.hasVanished(key) { store.audit.noteVanished(key) } }
       _ = correct(batch)
       await rest()
     }
@@ -111,7 +114,7 @@ struct IndexComparison {
 
   private func correct(_ keys: [Key]) -> [(key: Key, reading: FileReading)] {
     guard !keys.isEmpty else { return [] }
-    return index.writing.withLock { _ in store.writeToIndex(keys.map { ($0, .unchanged) }, saved: saved) }
+    return index.writing.withLock { _ in store.indexer.write(keys.map { ($0, .unchanged) }, saved: saved) }
   }
 
   /// Lets the index answer for the group, unless it was doubted or the map replaced meanwhile.

@@ -3,13 +3,13 @@ import KVLinux
 import Synchronization
 
 /// Which groups of the index are compared with their files, and when.
-extension Store {
+extension Indexer {
   /// How long a group goes without a comparison: files may be put in, changed or taken out by hand.
   private static let comparedAgeNanosecondsMax: Int64 = 7 * 24 * 3600 * 1_000_000_000
 
   /// Compares the groups that the index lacks or suspects, at full speed. A file that cannot be read does not keep the others
   /// from being listed.
-  package func buildIndex() async throws(SystemError) {
+  package func build() async throws(SystemError) {
     let hadFailed = index.failure != nil
     try index.mend()
     // A new map that breaks while it is filled is a lasting failure.
@@ -46,17 +46,17 @@ extension Store {
   /// Compares a group with its files, and rests so many times as long as it works.
   package func compareIndex(of group: Int, restFactor: Int = 0) async {
     _ = await index.comparisons.withTurn(of: group) {
-      var comparison = IndexComparison(self, group: group, restFactor: restFactor)
+      var comparison = IndexComparison(store, group: group, restFactor: restFactor)
       return await comparison.run()
     }
   }
 
   /// Makes the index fit to answer for a group, if it can be. Otherwise the caller reads the files.
-  package func prepareIndex(of group: Int) async {
-    await perform {
-      updateIndex()
+  package func prepare(of group: Int) async {
+    await store.perform {
+      update()
       lookAtDirectories(of: [group])
-      // `buildIndex` judges a directory that cannot be read.
+      // `build` judges a directory that cannot be read.
       guard (try? dataDirectory.values.status(of: ValuePath.shards[group])) != nil else { return }
       _ = await compareIfNeeded(group)
     }
@@ -68,7 +68,7 @@ extension Store {
     guard isNeeded() else { return nil }
     return await index.comparisons.withTurn(of: group) { () async -> SystemError? in
       guard isNeeded() else { return nil }
-      var comparison = IndexComparison(self, group: group, restFactor: 0)
+      var comparison = IndexComparison(store, group: group, restFactor: 0)
       return await comparison.run()
     } ?? nil
   }

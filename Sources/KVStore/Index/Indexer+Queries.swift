@@ -5,9 +5,9 @@ import Synchronization
 
 /// What the index says of a group without a look at its files. Each answer is nil if the index cannot vouch for the group: the
 /// caller then reads the files.
-extension Store {
+extension Indexer {
   func query<Answer>(_ group: Int, _ call: (IndexMap, GroupRecord) throws(SystemError) -> Answer) -> Answer? {
-    updateIndex()
+    update()
     let (map, known) = index.state.withLock { ($0.map, $0.groups[group]) }
     guard let map, let record = known.record, !known.isSuspect, known.unreadable.count == 0 else { return nil }
     do throws(SystemError) { return try call(map, record) } catch {

@@ -12,7 +12,7 @@ struct FileReading {
   var isNoFile = false
 }
 
-extension Store {
+extension Indexer {
   func reading(of key: Key, saved: SavedListing) -> FileReading {
     let path = ValuePath(key: key, slot: key.slot)
     do throws(SystemError) {
@@ -56,7 +56,7 @@ extension Store {
     var label: PackedLabel?
     let state: KeyState
     var (isDeletion, version) = (false, VersionRecord?.none)
-    switch try recorded(file, status, of: key, { label = $0.label }) {
+    switch try store.records.recorded(file, status, of: key, { label = $0.label }) {
     case .held(nil): return nil
     case .held(let held?):
       state = KeyState(key: key, ballot: held.ballot, hasBytes: held.hasBytes)
@@ -64,7 +64,7 @@ extension Store {
       version = held.descriptor.versionRecord
     case .nothing:
       // The ballot that the file gets when it is first voted on.
-      let (_, ballot) = versions(ofUnrecorded: status)
+      let (_, ballot) = store.records.versions(ofUnrecorded: status)
       state = KeyState(key: key, ballot: ballot, hasBytes: true)
       label = try PackedLabel.read(file, status, nil)
     }

@@ -50,25 +50,30 @@ extension ValueIndex {
   var isBehind: Bool { state.withLock { $0.changes.count >= IndexChanges.countMax } }
 }
 
-/// How changes get into the index.
-extension Store {
+/// The link between a store's files and its index: it reads changed files in, and says when the index can answer for them.
+package struct Indexer: Sendable {
+  let store: Store
+
+  var dataDirectory: DataDirectory { store.dataDirectory }
+  var index: ValueIndex { store.index }
+
   /// Takes note that another process has changed a key's file.
   package func noteChange(of key: Key) {
-    usage.noteChange(shard: key.slot.group)
+    store.usage.noteChange(shard: key.slot.group)
     index.note(key)
-    if index.isBehind { updateIndex() }
+    if index.isBehind { update() }
   }
 
   /// Reads the files of the changed keys into the index. When this returns, it has all changes that were noted before.
-  package func updateIndex() {
+  package func update() {
     // After a failed sync the disk may not have what the files seem to say.
-    if readOnlyReason != nil { try? index.changing?.abandon() }
+    if store.readOnlyReason != nil { try? index.changing?.abandon() }
     let changed = index.writing.withLock { _ in
       let changes = index.state.withLock { state in
         defer { state.changes = IndexChanges() }
         return state.changes
       }
-      let unreadable = writeToIndex(changes.keys.map { ($0.key, $0.value) }).filter { $0.reading.failure != nil }
+      let unreadable = write(changes.keys.map { ($0.key, $0.value) }).filter { $0.reading.failure != nil }
       index.suspectWhileWriting(unreadable.map(\.key.slot.group))
       index.vouch(after: changes)
       return Set(changes.keys.keys.map(\.slot.group))
@@ -77,7 +82,7 @@ extension Store {
   }
 
   /// Reads files and writes what they say in one transaction. The caller holds `index.writing`.
-  func writeToIndex(_ keys: [(Key, IndexChanges.Listing)], saved: SavedListing = SavedListing()) -> [(
+  func write(_ keys: [(Key, IndexChanges.Listing)], saved: SavedListing = SavedListing()) -> [(
     key: Key, reading: FileReading
   )] {
     guard !keys.isEmpty, index.state.withLock({ $0.map != nil }) else { return [] }
@@ -106,39 +111,39 @@ extension Store {
   package func lookAtDirectories(of groups: [Int] = Array(ValuePath.shards.indices)) {
     index.suspect(
       groups.filter { group in
-        let stamp = usage.changeStamp(shard: group)
+        let stamp = store.usage.changeStamp(shard: group)
         let changedAt = (try? dataDirectory.values.status(of: ValuePath.shards[group]))?.changedAtNanoseconds ?? 0
         let last = index.state.withLock { state in
           defer { state.groups[group].directory = (changedAt, stamp) }
           return state.groups[group].directory
         }
         guard let last, last.changedAtNanoseconds != changedAt else { return false }
-        return usage.isUnchanged(shard: group, since: last.stamp)
+        return store.usage.isUnchanged(shard: group, since: last.stamp)
       })
   }
 
   /// Lets the index outlive a power cut, if nothing has changed since the last call. Under writes that would cost each of them a sync.
-  package func syncIndexAtRest() {
+  package func syncAtRest() {
     // Before the update, which then has all of these changes.
     let changeCount = index.cleanMark?.unmarkedChangeCount
     let map = index.state.withLock { state in
       let isAtRest = exchange(&state.restingChangeCount, with: changeCount) == changeCount
       return isAtRest ? state.map : nil
     }
-    guard let map, let changeCount, !index.isOnProbation, readOnlyReason == nil else { return }
-    updateIndex()
+    guard let map, let changeCount, !index.isOnProbation, store.readOnlyReason == nil else { return }
+    update()
     lookAtDirectories()
-    if !syncs.isWanted {
-      do throws(StoreError) { try syncAll() } catch { return }
+    if !store.syncs.isWanted {
+      do throws(StoreError) { try store.syncAll() } catch { return }
     }
     index.markClean(map, changeCount: changeCount, isStop: false)
   }
 
   /// Leaves the index to the next start. Nothing is stored after this.
   func closeIndex() {
-    logNewKeys()
-    updateIndex()
-    guard readOnlyReason == nil else { return }
+    store.keyLogWriter.logNewKeys()
+    update()
+    guard store.readOnlyReason == nil else { return }
     lookAtDirectories()
     index.close()
   }

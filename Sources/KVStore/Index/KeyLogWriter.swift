@@ -2,10 +2,14 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// What gets into the `KeyLog`, and what follows from it.
-extension Store {
+/// The writer of a store's `KeyLog`. It also reports the losses that the log shows.
+package struct KeyLogWriter: Sendable {
+  let store: Store
+
+  var keyLog: KeyLog? { store.keyLog }
+
   /// Other copies show a loss without it. With `Durability=relaxed`, a power cut may take values anyway.
-  private var logsKeys: Bool { !hasCopies.load(ordering: .relaxed) && syncs.isWanted }
+  private var logsKeys: Bool { !store.hasCopies.load(ordering: .relaxed) && store.syncs.isWanted }
 
   /// Notes a key that has got a value. Its writer does not wait for the log.
   func logLater(_ key: Key) {
@@ -28,13 +32,13 @@ extension Store {
   package func takeGroupsWithIncompleteKeyLogs() -> [Int] {
     if !logsKeys { keyLog?.postpone(groups: Array(ValuePath.shards.indices)) }
     // The rebuild of the index comes first, and reports what is lost.
-    guard let keyLog, logsKeys, canExtendKeyLog, !index.needsBuilding else { return [] }
+    guard let keyLog, logsKeys, canExtendKeyLog, !store.index.needsBuilding else { return [] }
     return keyLog.takePostponedGroups().sorted()
   }
 
   /// A group that cannot be read is compared once it can.
   package func completeKeyLog(of group: Int) {
-    if let found = try? walkKeys(of: group, where: { _ in true }) {
+    if let found = try? store.groupFiles.walkKeys(of: group, where: { _ in true }) {
       compareKeyLog(of: group, with: Set(found), areLost: false)
     }
   }
@@ -45,32 +49,38 @@ extension Store {
     guard logsKeys else { return keyLog.discard(group) }
     let logged = keyLog.keys(of: group)
     log(found.subtracting(logged))
-    let absent = logged.subtracting(found).filter(isAbsent)
+    let absent = logged.subtracting(found).filter(store.audit.isAbsent)
     guard !absent.isEmpty else { return }
     // What the node itself has removed meanwhile is no longer in the log.
-    if areLost { keyLog.keys(of: group).intersection(absent).filter(isAbsent).forEach(noteVanished) }
-    guard recordVanishedValues() else { return keyLog.postpone(groups: [group]) }
+    if areLost {
+      keyLog.keys(of: group).intersection(absent).filter(store.audit.isAbsent).forEach(store.audit.noteVanished)
+    }
+    guard store.audit.recordVanishedValues() else { return keyLog.postpone(groups: [group]) }
     // That takes one sync, however many are absent.
     keyLog.discard(group)
     log(found)
   }
 
   /// The reserve is for deletions and votes.
-  private var canExtendKeyLog: Bool { readOnlyReason == nil && (try? checkSpace(for: 0)) != nil }
+  private var canExtendKeyLog: Bool { store.readOnlyReason == nil && (try? store.checkSpace(for: 0)) != nil }
 
   private func log(_ keys: Set<Key>) {
     guard let keyLog, logsKeys, !keys.isEmpty else { return }
     guard canExtendKeyLog else { return keyLog.postpone(groups: keys.map(\.slot.group)) }
     for key in keys {
-      locks.withLock(for: key) {
-        if pendingSyncs.contains(key) { logLater(key) } else if (try? hasValueFile(key)) == true { keyLog.add(key) }
+      store.locks.withLock(for: key) {
+        if store.pendingSyncs.contains(key) {
+          logLater(key)
+        } else if (try? hasValueFile(key)) == true {
+          keyLog.add(key)
+        }
       }
     }
   }
 
   private func hasValueFile(_ key: Key) throws(SystemError) -> Bool {
     let path = ValuePath(key: key, slot: key.slot)
-    guard let directory = try dataDirectory.directory(at: path.directories[...]),
+    guard let directory = try store.dataDirectory.directory(at: path.directories[...]),
       let status = try directory.status(of: path.fileName)
     else { return false }
     return try !directory.isDeletion(path.fileName, status)

@@ -48,7 +48,7 @@ package struct UnreadableFiles: Equatable, Sendable {
   }
 }
 
-extension Store {
+extension Indexer {
   /// Whether one of the files and directories that could not be read can be read by now, or is gone.
   func hasReadable(_ files: UnreadableFiles) -> Bool {
     files.named.contains { entry in

@@ -54,7 +54,7 @@ package final class ValueIndex: Sendable {
     var changing: ChangingKeys?
     /// From when on `changing` is to vouch for the map; nil once it does.
     var probationEnd: Instant? = .now
-    /// How many changes there had been when `Store.syncIndexAtRest` was last called.
+    /// How many changes there had been when `Indexer.syncAtRest` was last called.
     var restingChangeCount: Int?
 
     var map: IndexMap? { if case .open(let map) = condition { map } else { nil } }
@@ -108,7 +108,7 @@ package final class ValueIndex: Sendable {
     if isPresent { changing?.withdraw() }
   }
 
-  /// Whether listings have to wait for `Store.buildIndex`.
+  /// Whether listings have to wait for `Indexer.build`.
   package var needsBuilding: Bool { place != nil && state.withLock { $0.listedGroupCount < $0.groups.count } }
 
   /// Whether a listing should wait for that. If the index has been incomplete for long, it may stay so for hours: a listing then

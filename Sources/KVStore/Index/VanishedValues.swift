@@ -53,10 +53,12 @@ package final class VanishedValues: Sendable {
   }
 }
 
-extension Store {
+extension IndexAudit {
   /// Brings the file `vanished` and the status in line. False if that fails.
   @discardableResult
   package func recordVanishedValues() -> Bool {
-    vanishedValues.recording.withLock { _ in (try? vanishedValues.record(in: dataDirectory.root)) != nil }
+    store.vanishedValues.recording.withLock { _ in
+      (try? store.vanishedValues.record(in: store.dataDirectory.root)) != nil
+    }
   }
 }

@@ -77,7 +77,7 @@ package struct Adoption: ~Copyable, Sendable {
   }
 
   private static func reason(_ file: borrowing File) throws(SystemError) -> String {
-    let reason = try file.attribute(StoreName.refusalAttribute, bytesMax: Store.refusalBytesMax)
+    let reason = try file.attribute(StoreName.refusalAttribute, bytesMax: Shelves.refusalBytesMax)
     return reason.map { PrintableText.escape($0) } ?? "unknown reason"
   }
 
@@ -101,7 +101,7 @@ package struct Adoption: ~Copyable, Sendable {
     } else {
       try file.removeAttribute(StoreName.replacedAttribute)
       // A power cut may have taken the reason, by which the node tells an adopted value from an outdated one.
-      if try file.attribute(StoreName.refusalAttribute, bytesMax: Store.refusalBytesMax) == nil {
+      if try file.attribute(StoreName.refusalAttribute, bytesMax: Shelves.refusalBytesMax) == nil {
         try? file.setAttribute(StoreName.refusalAttribute, Array("unknown reason".utf8))
       }
     }

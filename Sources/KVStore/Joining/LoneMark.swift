@@ -2,7 +2,7 @@ import KVLinux
 
 /// The file `alone` in the data directory: it says that the node has stored values while it served on its own. A later
 /// process knows by it that no other host answers for any of them, whatever its peer list says.
-extension Store {
+extension Joining {
   private static let loneText = Array("kvnode alone 1\n".utf8)
 
   /// Whether the mark is there.

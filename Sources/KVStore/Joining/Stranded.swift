@@ -38,8 +38,8 @@ package struct Stranded: Equatable, Sendable {
   package mutating func add(
     shard number: Int, of store: Store, otherOwner: (Slot) -> String?
   ) async throws(SystemError) {
-    await store.prepareIndex(of: number)
-    guard let slots = store.indexedSlots(of: number) else {
+    await store.indexer.prepare(of: number)
+    guard let slots = store.indexer.indexedSlots(of: number) else {
       return try add(shard: number, of: store.dataDirectory.values, otherOwner: otherOwner)
     }
     for (slot, sums) in slots where sums.count.values > 0 { add(sums.count.values, owner: otherOwner(slot)) }

@@ -16,6 +16,16 @@ extension Store {
     return value
   }
 
+  /// Runs a call that reads a key's file, and records its error in `readFailures`.
+  package func notingFailure<Result: ~Copyable>(of key: Key?, _ read: () throws(StoreError) -> Result)
+    throws(StoreError) -> Result
+  {
+    do throws(StoreError) { return try read() } catch {
+      readFailures.note(error, of: key)
+      throw error
+    }
+  }
+
   /// What is known of the keys' values; nil for one that is absent or cannot be read.
   package func heads(of keys: [Key]) async -> [ValueHead?] {
     await perform { keys.map { key in try? open(key)?.head } }
@@ -33,14 +43,14 @@ extension Store {
 
   /// The same on this thread.
   func indexPage(_ request: ListRequest, isOwn: (Key) -> Bool) throws(ValueIndex.Unusable) -> ListPage {
-    updateIndex()
+    indexer.update()
     return try index.page(request, isOwn: isOwn)
   }
 
   /// `open` that waits until what it finds is durable. Inside a transfer.
   package func openDurable(_ key: Key) async throws(StoreError) -> StoredValue? {
     let value = try open(key)
-    if value == nil { noteAbsence(of: key) }
+    if value == nil { audit.noteAbsence(of: key) }
     try await pendingSyncs.wait(for: key)
     return value
   }

@@ -2,28 +2,28 @@ import KVCluster
 import KVCore
 import KVLinux
 
-extension Store {
+extension AcceptorFiles {
   /// Stores a version without a vote, durably, unless the disk has a later one. The caller has the key's turn.
   func putSalvaged(_ version: AcceptedVersion, of key: Key, for reason: ChangeReason) async throws(StoreError) -> Bool {
-    let own = try await held(key)
-    try await pendingSyncs.wait(for: key)
-    try checkWritable()
+    let own = try await store.records.held(key)
+    try await store.pendingSyncs.wait(for: key)
+    try store.checkWritable()
     if let own, own.ballot >= version.ballot {
       if own.hasBytes || !version.hasBytes { return true }
       if own.ballot > version.ballot { return false }
     }
-    try StoreError.writing { () throws(SystemError) in try votes.reach(version.ballot.counter) }
+    try StoreError.writing { () throws(SystemError) in try store.votes.reach(version.ballot.counter) }
     let isInPlace = AcceptorState(held: own, floor: .none).hasBytes(of: version.descriptor)
     if isInPlace || version.descriptor.kind == .deletion {
       let intact = AcceptedVersion(ballot: version.ballot, descriptor: version.descriptor, hasBytes: true)
       return try await put(intact, of: key, from: .place, over: own?.ballot, for: reason)
     }
     guard version.hasBytes else {
-      let attribute = try allowed(ValueAttribute(version))
-      let name = try freeingSpace { () throws(SystemError) in try quarantinePlaceholder(attribute, of: key) }
+      let attribute = try store.allowed(ValueAttribute(version))
+      let name = try store.freeingSpace { () throws(SystemError) in try quarantinePlaceholder(attribute, of: key) }
       return try await putMark(attribute, of: key, naming: Array(name.utf8), over: own?.ballot, for: reason)
     }
-    guard try isStaged(version.descriptor, key, trustingTwin: false) else { return false }
+    guard try store.blobs.isStaged(version.descriptor, key, trustingTwin: false) else { return false }
     return try await put(version, of: key, from: .staging, over: own?.ballot, for: reason)
   }
 

@@ -35,7 +35,7 @@ struct FieldsUpload {
   }
 
   /// Sets the fields of a value that has the upload's version, after a crash.
-  func complete(in dataDirectory: borrowing DataDirectory) throws(SystemError) {
+  func complete(in dataDirectory: DataDirectory) throws(SystemError) {
     let path = ValuePath(key: key, slot: key.slot)
     guard let directory = try dataDirectory.directory(at: path.directories[...]) else { return }
     // The packer, another process, must not exchange the file meanwhile.
@@ -49,20 +49,20 @@ struct FieldsUpload {
   }
 }
 
-extension Store {
+extension StagedBlobs {
   /// Keeps a change of fields ready for what the key's owners decide. Nil if the value must be written anew for it.
   package func seal(
     _ change: FieldsChange, of key: Key, as upload: VersionID
   ) throws(StoreError) -> (descriptor: ValueVersion, fields: ValueFields)? {
-    try checkWritable()
+    try store.checkWritable()
     guard !key.isOldVersion, let value = try valueWith(change.checksum, change.byteCount, of: key),
       value.status.linkCount == 1,
       var attribute = value.attribute, let fields = change.fields(replacing: value.head.fields)
     else { return nil }
-    attribute.committedAtNanoseconds = change.storedAt(replacing: attribute, clock)
+    attribute.committedAtNanoseconds = change.storedAt(replacing: attribute, store.clock)
     (attribute.upload, attribute.request, attribute.versionRecord) = (upload, nil, nil)
     let sealed = FieldsUpload(key: key, attribute: attribute, fields: fields)
-    try freeingSpace { () throws(SystemError) in
+    try store.freeingSpace { () throws(SystemError) in
       _ = try sealed.write(FieldsUpload.name(upload, of: key), in: dataDirectory.staging)
     }
     return (ValueVersion(attribute), fields)
@@ -80,18 +80,36 @@ extension Store {
     return value
   }
 
+  /// The key's value if it has these bytes and is not known to be damaged.
+  private func valueWith(_ checksum: ValueChecksum, _ byteCount: Int, of key: Key) throws(StoreError) -> StoredValue? {
+    do throws(StoreError) {
+      guard let value = try store.open(key), value.attribute?.checksum == checksum, value.head.byteCount == byteCount
+      else {
+        return nil
+      }
+      return value
+    } catch {
+      guard case .damaged = error else { throw error }
+      return nil
+    }
+  }
+}
+
+extension AcceptorFiles {
   /// Accepts such an upload, durably. False if it is gone, or the key's file is no longer the one of the ballot before.
   func acceptFields(
     _ attribute: ValueAttribute, of key: Key, over before: Ballot?, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
-    guard let value = try openFieldsUpload(attribute.upload, of: key), let place = try openPlace(of: key) else {
+    guard let value = try store.blobs.openFieldsUpload(attribute.upload, of: key),
+      let place = try store.openPlace(of: key)
+    else {
       return false
     }
     let accepted = FieldsUpload(key: key, attribute: attribute, fields: value.head.fields)
     let name = FieldsUpload.acceptedPrefix + StoreName.upload(attribute.upload, of: key)
-    uploadUses.discarded.withLock { _ = $0.remove(name) }
+    store.staging.discarded.withLock { _ = $0.remove(name) }
     // After a failure of the disk, the next start may need it.
-    defer { if readOnlyReason == nil { discardStaged(name) } }
+    defer { if store.readOnlyReason == nil { store.staging.discard(name) } }
     do throws(SystemError) {
       let file = try accepted.write(name, in: dataDirectory.staging)
       try await syncs.sync(file)
@@ -100,26 +118,13 @@ extension Store {
       throw StoreError(writing: error)
     }
     let shared = SharedFile(value.file)
-    let made = try change(key, in: place, for: reason) {
+    let made = try store.change(key, in: place, for: reason) {
       .setFields(shared) { present, _ in
-        present.ballot == before ? ChangedFields(attribute: attribute, fields: accepted.fields) : nil
+        present.ballot == before ? Store.ChangedFields(attribute: attribute, fields: accepted.fields) : nil
       }
     }
     guard let made else { return false }
-    try await makeDurable(made, in: place)
+    try await store.makeDurable(made, in: place)
     return true
-  }
-
-  /// The key's value if it has these bytes and is not known to be damaged.
-  private func valueWith(_ checksum: ValueChecksum, _ byteCount: Int, of key: Key) throws(StoreError) -> StoredValue? {
-    do throws(StoreError) {
-      guard let value = try open(key), value.attribute?.checksum == checksum, value.head.byteCount == byteCount else {
-        return nil
-      }
-      return value
-    } catch {
-      guard case .damaged = error else { throw error }
-      return nil
-    }
   }
 }

@@ -2,12 +2,12 @@ import KVCore
 import KVLinux
 
 /// Values of a disk that was given up. They may be wanted or outdated, so the administrator decides.
-extension Store {
+extension GroupFiles {
   /// Moves the values of these slots to `refused/`, durably. Deletions are dropped.
   package func refuseValues(of slots: Set<Slot>) throws(SystemError) {
     let groups = Set(slots.map(\.group))
     var changed: Set<Int> = []
-    for group in groups.sorted() where try hasFiles(dataDirectory.values, group) {
+    for group in groups.sorted() where try store.joining.hasFiles(dataDirectory.values, group) {
       var walk = try Walk(values: dataDirectory.values, shard: ValuePath.shards[group])
       while let entry = walk.next() {
         guard case .value(let key, let place, _) = entry, key.slot.group == group, slots.contains(key.slot) else {
@@ -16,27 +16,14 @@ extension Store {
         // Not earlier: a full disk has no room for the directories.
         if changed.insert(group).inserted {
           // That saves a sync for each key.
-          keyLog?.discard(group)
+          store.keyLog?.discard(group)
           _ = try dataDirectory.root.makeDurably(StoreName.refused).makeDurably(ValuePath.shards[group])
         }
         try change(outdated: key, by: .refuse(from: place))
       }
     }
     // An earlier call may have moved them, and then failed.
-    changed.formUnion(try groups.intersection(self.groups(in: StoreName.refused)))
-    if !changed.isEmpty, !isOpenedReadOnly { try dataDirectory.root.syncFileSystem() }
-  }
-
-  /// Only for `apply`, under the key's lock. A file that cannot be read may be a value.
-  func moveToRefused(_ key: Key, _ name: String, from place: Walk.Place) throws(SystemError) {
-    if let file = try? place.directory.openFile(name) {
-      if let attribute = try? ValueAttribute.read(file, of: key),
-        attribute.isDeletion || attribute.versionRecord?.isMarker == true
-      {
-        return _ = try place.directory.removeFile(name)
-      }
-      try? file.setAttribute(StoreName.refusalAttribute, Array("its disk was given up".utf8))
-    }
-    _ = try move(key, name, from: place, to: dataDirectory.root.existing(StoreName.refused))
+    changed.formUnion(try groups.intersection(store.shelves.groups(in: StoreName.refused)))
+    if !changed.isEmpty, !store.isOpenedReadOnly { try dataDirectory.root.syncFileSystem() }
   }
 }

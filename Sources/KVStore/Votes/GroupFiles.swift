@@ -2,8 +2,12 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// What a disk holds of a whole group of keys, for the hosts that move it.
-extension Store {
+/// The files of whole groups of keys, for the hosts that move or compare them.
+package struct GroupFiles: Sendable {
+  let store: Store
+
+  var dataDirectory: DataDirectory { store.dataDirectory }
+
   /// Whether there is any value. Fails if none is found and not all directories can be read.
   package func hasValues() throws(SystemError) -> Bool {
     var failure: SystemError?
@@ -25,9 +29,9 @@ extension Store {
 
   /// The keys of a group that have a file here, in order of their bytes. It may lack a file that was put in by hand.
   package func keys(of group: Int, where isWanted: (Slot) -> Bool) async throws(SystemError) -> [Key] {
-    try await perform { () async throws(SystemError) in
-      await prepareIndex(of: group)
-      if let states = indexedStates(of: group, where: isWanted) { return states.map(\.key) }
+    try await store.perform { () async throws(SystemError) in
+      await store.indexer.prepare(of: group)
+      if let states = store.indexer.indexedStates(of: group, where: isWanted) { return states.map(\.key) }
       return try walkKeys(of: group, where: isWanted)
     }
   }
@@ -70,19 +74,21 @@ extension Store {
 
   /// Removes the tombstones of a group.
   package func forgetDeletions(of group: Int, if isCurrent: @escaping () -> Bool) async throws(StoreError) {
-    try await perform { () async throws(StoreError) in
+    try await store.perform { () async throws(StoreError) in
       let keys =
-        if let keys = indexedDeletions(of: group) { keys[...] } else { try keys(of: group, behind: nil) { _ in true } }
+        if let keys = store.indexer.indexedDeletions(of: group) { keys[...] } else {
+          try keys(of: group, behind: nil) { _ in true }
+        }
       for key in keys {
         guard let held = try await deletion(of: key), held.descriptor.isTombstone else { continue }
-        try await remove(key, holding: held.ballot, if: isCurrent)
+        try await store.acceptor.remove(key, holding: held.ballot, if: isCurrent)
       }
     }
   }
 
   /// What is held of a key that has a file of no bytes.
   private func deletion(of key: Key) async throws(StoreError) -> AcceptedVersion? {
-    guard let place = try openPlace(of: key) else { return nil }
+    guard let place = try store.openPlace(of: key) else { return nil }
     do throws(SystemError) {
       guard let status = try place.directory.status(of: place.path.fileName),
         try place.directory.isDeletion(place.path.fileName, status)
@@ -90,7 +96,7 @@ extension Store {
     } catch {
       throw .failed(error)
     }
-    return try await held(key)
+    return try await store.records.held(key)
   }
 
   /// Makes `aside/` ahead of its use, if there is room: a disk that is full by then could adopt no layout.
@@ -115,7 +121,7 @@ extension Store {
       case .unreadable(let path, let error): throw error.naming(path)
       }
     }
-    if isOpenedReadOnly { return count }
+    if store.isOpenedReadOnly { return count }
     // Also if there were none: an earlier call may have moved them, and then failed.
     if let aside = try dataDirectory.root.directory(StoreName.aside) { try aside.sync() }
     if let shard = try dataDirectory.values.directory(ValuePath.shards[group]) { try shard.sync() }
@@ -124,8 +130,8 @@ extension Store {
 
   func change(outdated key: Key, by edit: KeyEdit) throws(SystemError) {
     do throws(StoreError) {
-      guard let place = try openPlace(of: key) else { throw .failed(.absent(call: "openat")) }
-      _ = try change(key, in: place, for: .outdated) { edit }
+      guard let place = try store.openPlace(of: key) else { throw .failed(.absent(call: "openat")) }
+      _ = try store.change(key, in: place, for: .outdated) { edit }
     } catch {
       guard case .failed(let error) = error else { preconditionFailure("this change has no fence and takes no lock") }
       throw error
@@ -150,7 +156,7 @@ extension Store {
       try file.removeAttribute(StoreName.quarantinedKeyAttribute)
       let stagedName = StoreName.upload(descriptor.upload, of: key)
       try aside.rename(name, to: stagedName, in: dataDirectory.staging)
-      uploadUses.recalled.withLock { _ = $0.insert(stagedName) }
+      store.staging.recalled.withLock { _ = $0.insert(stagedName) }
       return true
     } catch {
       throw .failed(error)

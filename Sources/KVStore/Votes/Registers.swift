@@ -54,7 +54,7 @@ package final class Registers: Sendable {
   {
     await store.perform {
       await turns.withTurn(of: key) {
-        (try? await self.store.putSalvaged(version, of: key, for: .owners(isCurrent: isCurrent))) == true
+        (try? await self.store.acceptor.putSalvaged(version, of: key, for: .owners(isCurrent: isCurrent))) == true
       } ?? false
     }
   }
@@ -62,7 +62,7 @@ package final class Registers: Sendable {
   /// An answer that takes no disk; nil if it does, or another request is at the key, or the layout has changed. On any thread.
   package func answerAtOnce(_ request: RegisterRequest, _ key: Key, isCurrent: () -> Bool) -> RegisterAnswer? {
     switch request {
-    case .read, .prepare: look(request, key, isCurrent) { store.recordedAtOnce($0) }
+    case .read, .prepare: look(request, key, isCurrent) { store.records.recordedAtOnce($0) }
     case .accept, .learn, .purge: nil
     }
   }
@@ -75,7 +75,7 @@ package final class Registers: Sendable {
   /// What is held of a key, where that is to be had at once. Nil if another request is at the key, its value has yet to be read
   /// for what it lacks, or the layout has changed.
   func readNow(_ key: Key, isCurrent: () -> Bool) -> RegisterAnswer? {
-    look(.read, key, isCurrent) { key throws(StoreError) in try store.recorded(key) }
+    look(.read, key, isCurrent) { key throws(StoreError) in try store.records.recorded(key) }
   }
 
   /// The same of several keys, on few threads at a time: other requests want the disk too. `isCurrent` gets a key's index.
@@ -103,7 +103,7 @@ package final class Registers: Sendable {
   ) async throws(StoreError) -> (page: [HeldKey], isLast: Bool) {
     try await store.perform { () async throws(StoreError) in
       var page: [HeldKey] = []
-      for key in try store.keys(of: group, behind: last, where: isWanted) {
+      for key in try store.groupFiles.keys(of: group, behind: last, where: isWanted) {
         guard page.count < limit else { return (try certain(page), false) }
         // It may have been removed since. Until the page is full others take its place: an empty one would say of no key
         // that it is not here.
@@ -137,7 +137,9 @@ package final class Registers: Sendable {
   private func heldInTurn(_ key: Key) async throws(StoreError) -> AcceptedVersion? {
     let held = await turns.withTurn(of: key) { () async -> Result<AcceptedVersion?, StoreError> in
       do throws(StoreError) {
-        let held = try await self.store.naming(key) { () async throws(StoreError) in try await self.store.held(key) }
+        let held = try await self.store.groupFiles.naming(key) { () async throws(StoreError) in
+          try await self.store.records.held(key)
+        }
         // This node may have stored something alone, just before others got a vote.
         try await self.store.pendingSyncs.wait(for: key)
         return .success(held)
@@ -150,7 +152,7 @@ package final class Registers: Sendable {
   /// An answer that changes nothing on the disk, from what is recorded of the key.
   private func look(
     _ request: RegisterRequest, _ key: Key, _ isCurrent: () -> Bool,
-    _ recorded: (Key) throws(StoreError) -> Store.Recorded?
+    _ recorded: (Key) throws(StoreError) -> KeyRecords.Recorded?
   ) -> RegisterAnswer? {
     noticeFailedSync()
     return turns.withLook(at: key) { () -> RegisterAnswer? in
@@ -177,12 +179,12 @@ package final class Registers: Sendable {
     for _ in 1...Self.attemptsMax {
       do throws(StoreError) {
         guard isCurrent() else { return nil }
-        let held = try await store.held(key)
+        let held = try await store.records.held(key)
         // This node may have stored something alone, just before others got a vote.
         try await store.pendingSyncs.wait(for: key)
         noticeFailedSync()
         // They may be here already, where a client has sent them.
-        let isStaged = try store.isStaged(request.descriptor, key, trustingTwin: !request.isRepair(of: held))
+        let isStaged = try store.blobs.isStaged(request.descriptor, key, trustingTwin: !request.isRepair(of: held))
         let content = isStaged ? nil : content
         let effects = store.votes.step(
           request, key, group: group, held, isStaged: isStaged || content != nil, mayLackBytes: mayLackBytes)
@@ -208,14 +210,16 @@ package final class Registers: Sendable {
       case .raiseHorizon(let horizon):
         do throws(SystemError) { try store.votes.reach(horizon) } catch { throw StoreError(writing: error) }
       case .store(let held, from: .staging) where content != nil:
-        guard let content, try await store.put(held, of: key, content, over: before, for: reason) else { return nil }
+        guard let content, try await store.acceptor.put(held, of: key, content, over: before, for: reason) else {
+          return nil
+        }
       case .store(let held, from: let source):
-        guard try await store.put(held, of: key, from: source, over: before, for: reason) else { return nil }
+        guard try await store.acceptor.put(held, of: key, from: source, over: before, for: reason) else { return nil }
       // It is kept in memory: a later process takes the horizon for the floor of all.
       case .raiseFloor: store.votes.forget(group: UInt8(key.slot.group))
       case .remove:
         guard let before else { continue }
-        try await store.remove(key, holding: before, if: isCurrent)
+        try await store.acceptor.remove(key, holding: before, if: isCurrent)
       case .answer(let answer): return answer
       }
     }

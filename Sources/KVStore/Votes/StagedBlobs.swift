@@ -20,14 +20,18 @@ extension StoreName {
   }
 }
 
-/// Bytes that wait in the staging area until the owners of their key have decided about them.
-extension Store {
+/// The bytes that wait in the staging area until the owners of their key have decided about them.
+package struct StagedBlobs: Sendable {
+  let store: Store
+
+  var dataDirectory: DataDirectory { store.dataDirectory }
+
   /// Whether the bytes of a descriptor wait to be accepted, if need be after verified ones were taken from its other key or `aside/`.
   package func findBytes(of descriptor: ValueVersion, _ key: Key) async throws(StoreError) -> Bool {
-    try await perform { () async throws(StoreError) in
+    try await store.perform { () async throws(StoreError) in
       if try isStaged(descriptor, key, trustingTwin: false) { return true }
       if (try? await stageVerifiedTwin(descriptor, of: key)) == true { return true }
-      return (try? await recall(descriptor, of: key)) == true
+      return (try? await store.groupFiles.recall(descriptor, of: key)) == true
     }
   }
 
@@ -52,23 +56,19 @@ extension Store {
   }
 
   /// Removes the bytes of an upload that no round has accepted.
-  package func dropUpload(_ upload: VersionID, of key: Key) async { await perform { unlink(upload, of: key) } }
-
-  func unlink(_ upload: VersionID, of key: Key) {
-    // What cannot be removed now is removed when its lease ends (`WaitingUploads`).
-    _ = try? dataDirectory.staging.removeFile(StoreName.upload(upload, of: key))
-    _ = try? dataDirectory.staging.removeFile(FieldsUpload.name(upload, of: key))
+  package func dropUpload(_ upload: VersionID, of key: Key) async {
+    await store.perform { store.staging.unlink(upload, of: key) }
   }
 
   /// Whether an upload is the key's value already. False if that cannot be told.
   package func hasAccepted(_ upload: VersionID, of key: Key) async -> Bool {
-    await perform { (try? open(key))?.attribute?.upload == upload }
+    await store.perform { (try? store.open(key))?.attribute?.upload == upload }
   }
 
   /// The bytes of an upload that waits to be accepted, where they are few.
   package func smallContent(of descriptor: ValueVersion, _ key: Key) async throws(StoreError) -> SmallContent? {
     guard descriptor.valueBytes <= SmallContent.bytesMax else { return nil }
-    return try await perform { () throws(StoreError) in try readContent(of: descriptor, key) }
+    return try await store.perform { () throws(StoreError) in try readContent(of: descriptor, key) }
   }
 
   private func readContent(of descriptor: ValueVersion, _ key: Key) throws(StoreError) -> SmallContent? {
@@ -94,7 +94,7 @@ extension Store {
 
   /// Opens the bytes of an upload, whether they wait to be accepted or are the key's value.
   package func openUpload(_ upload: VersionID, of key: Key) async throws(StoreError) -> Handoff<StoredValue>? {
-    try await perform { () throws(StoreError) in
+    try await store.perform { () throws(StoreError) in
       guard let value = try open(upload, of: key) else { return nil }
       return Handoff(value)
     }
@@ -102,15 +102,15 @@ extension Store {
 
   /// Opens an upload that no round is to decide about, and takes it out of the staging area. What is open stays readable.
   package func takeUpload(_ upload: VersionID, of key: Key) async throws(StoreError) -> Handoff<StoredValue>? {
-    try await perform { () async throws(StoreError) in
-      defer { unlink(upload, of: key) }
+    try await store.perform { () async throws(StoreError) in
+      defer { store.staging.unlink(upload, of: key) }
       return try await openUpload(upload, of: key)
     }
   }
 
   /// What is known of an upload; nil if its bytes are not here or cannot be read.
   package func head(of upload: VersionID, _ key: Key) async -> ValueHead? {
-    await perform { try? open(upload, of: key)?.head }
+    await store.perform { try? open(upload, of: key)?.head }
   }
 
   func open(_ upload: VersionID, of key: Key) throws(StoreError) -> StoredValue? {
@@ -122,9 +122,10 @@ extension Store {
       return try StoredValue.read(file, status)
     }
     if let value = try openFieldsUpload(upload, of: key) { return value }
-    guard let value = try open(key) else { return nil }
+    guard let value = try store.open(key) else { return nil }
     // A read-only disk cannot give a file its attribute.
-    let found = value.attribute?.upload ?? (isOpenedReadOnly ? versions(ofUnrecorded: value.status).0 : nil)
+    let found =
+      value.attribute?.upload ?? (store.isOpenedReadOnly ? store.records.versions(ofUnrecorded: value.status).0 : nil)
     guard found == upload else { return nil }
     return value
   }

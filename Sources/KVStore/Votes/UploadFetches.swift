@@ -77,7 +77,7 @@ final class UploadFetches: Sendable {
       return interest.requestCount == 0 && interest.isFetched
     }
     // What was accepted is no longer in the staging area.
-    if isLeftOver { store.unlink(upload.id, of: upload.key) }
+    if isLeftOver { store.staging.unlink(upload.id, of: upload.key) }
   }
 
   private func failureCount(of upload: Upload, _ source: Member) -> Int {

@@ -128,7 +128,7 @@ struct Check: ParsableCommand {
     let layout = found?.contents.record.known
     let name = configuration?.nodeName ?? ""
     let peers = configuration?.peers ?? []
-    guard layout != nil || peers.contains(where: { $0.name == name }) && !Store.isMarkedAlone(dataDirectory: path),
+    guard layout != nil || peers.contains(where: { $0.name == name }) && !Joining.isMarkedAlone(dataDirectory: path),
       // Values on their way lie where they do not belong yet.
       layout?.next == nil
     else { return nil }

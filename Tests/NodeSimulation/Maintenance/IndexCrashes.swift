@@ -27,7 +27,7 @@ extension Maintenance {
   /// Even a relaxed store keeps its index, but only once within the hour.
   func cutPowerAtRest() async throws {
     let store = try open(.relaxed)
-    try await store.buildIndex()
+    try await store.indexer.build()
     try await check.expectDurable("a rest") {
       for key in keys { try await put(key, in: store) }
       rest(store)
@@ -45,7 +45,7 @@ extension Maintenance {
   /// After a failed sync the next one reports success, although the values are lost.
   func failSyncAtRest() async throws {
     let store = try open(.relaxed)
-    try await store.buildIndex()
+    try await store.indexer.build()
     try await put(keys[0], in: store)
     check.disk.before(.syncAll) { throw Unsettled("the disk fails") }
     for _ in 0..<2 { rest(store) }
@@ -58,10 +58,10 @@ extension Maintenance {
   func cutPowerAfterRest() async throws {
     let store = try open()
     let stored = try await put(keys[0], in: store)
-    try await store.buildIndex()
+    try await store.indexer.build()
     rest(store)
     try await check.expectSafe("a comparison at rest", marker: ("data/index/clean", "data/index/")) {
-      await store.compareIndex(of: 0)
+      await store.indexer.compareIndex(of: 0)
     }
     // This change comes while the map is being synced.
     check.disk.before(.sync) { store.index.suspect([0]) }
@@ -69,7 +69,7 @@ extension Maintenance {
     if DiskTree(check.disk.image).files["data/index/clean"] != nil {
       throw Violation("a changed index counts as synced")
     }
-    try await store.buildIndex()
+    try await store.indexer.build()
     check.disk.replace(by: check.disk.image)
     rest(store)
     try await changeFields(of: stored, in: store)
@@ -78,8 +78,8 @@ extension Maintenance {
 
   /// Does what the node does in two minutes without a change.
   private func rest(_ store: Store) {
-    store.updateIndex()
-    for _ in 0..<2 { store.syncIndexAtRest() }
+    store.indexer.update()
+    for _ in 0..<2 { store.indexer.syncAtRest() }
   }
 
   private func changeFields(of stored: ValueAttribute, in store: Store) async throws {
@@ -100,15 +100,15 @@ extension Maintenance {
   /// A write, a change of fields in place and a deletion, before and after the index is written.
   private func momentsOfChanges() async throws -> [DiskJournal] {
     let store = try await openFilled()
-    try await store.buildIndex()
-    for key in keys { await store.saveListing(of: key.slot.group, atMicroseconds: .max) }
+    try await store.indexer.build()
+    for key in keys { await store.indexer.saveListing(of: key.slot.group, atMicroseconds: .max) }
     check.disk.replace(by: check.disk.image)
     let stored = try await put(keys[0], in: store)
-    store.updateIndex()
+    store.indexer.update()
     try await changeFields(of: stored, in: store)
     _ = try await store.delete(keys[1])
-    store.updateIndex()
-    await store.saveListing(of: keys[0].slot.group, atMicroseconds: .max)
+    store.indexer.update()
+    await store.indexer.saveListing(of: keys[0].slot.group, atMicroseconds: .max)
     return check.disk.journal.moments
   }
 
@@ -122,7 +122,7 @@ extension Maintenance {
 
   private func expectTrueIndex(of store: Store, after crash: String) async throws {
     check.driver.note("maintenance operations", "a start after \(crash)")
-    try await store.buildIndex()
+    try await store.indexer.build()
     if let difference = try await IndexCheck(store: store).differenceWithListing() {
       throw Violation("after \(crash) \(difference)")
     }

@@ -12,7 +12,7 @@ extension Maintenance {
       try check.retrying(after: .rename, store.allowVersions)
     }
     for key in keys {
-      let stored = try await required(store.held(key)).descriptor
+      let stored = try await required(store.records.held(key)).descriptor
       let record = VersionRecord(number: VersionNumber(try store.votes.ballot(above: .none)), storedAtMilliseconds: 1)
       let version = ValueVersion(
         upload: stored.upload, kind: .value, valueBytes: stored.valueBytes,

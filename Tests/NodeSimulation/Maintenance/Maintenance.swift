@@ -76,10 +76,10 @@ extension Maintenance {
     let cleanMark = ("data/index/clean", "data/index/")
     do {
       let store = try open()
-      try await store.buildIndex()
+      try await store.indexer.build()
       try await check.expectSafe("a write") { try await put(keys[1], in: store) }
       try write(place(of: keys[0]).name, in: place(of: keys[0]).directory)
-      try await check.expectSafe("the description of a plain file") { _ = try await store.held(keys[0]) }
+      try await check.expectSafe("the description of a plain file") { _ = try await store.records.held(keys[0]) }
       try await check.expectSafe("a stop", marker: cleanMark, discards: true) {
         try await put(keys[0], in: store)
         try store.close()
@@ -108,7 +108,7 @@ extension Maintenance {
     let stored = try await put(keys[0], in: store)
     let fields = try ValueFields(["Kvnode-Meta-A": "b"])
     let change = FieldsChange(ofValueWith: stored.checksum, byteCount: stored.valueBytes, to: fields)
-    let sealed = try required(store.seal(change, of: keys[0], as: VersionID(member: Member(9), counter: 1)))
+    let sealed = try required(store.blobs.seal(change, of: keys[0], as: VersionID(member: Member(9), counter: 1)))
     store.set(ValuePath.shards.map { _ in GroupOwnership(epoch: 1, isShared: true) })
     let request = RegisterRequest.accept(try store.votes.ballot(above: .none), sealed.descriptor)
     check.disk.replace(by: check.disk.image)
@@ -136,7 +136,7 @@ extension Maintenance {
   private func removeDisk() async throws {
     let store = try open()
     try Directory(path: "\(check.disk.path)/data/staging").replaceFile("upload", by: "new", [1])
-    store.discardAllStaged()
+    store.staging.discardAll()
     guard check.disk.journal.synced.inode(at: ["data", "staging", "upload"]) == nil else {
       throw Violation("a power cut brings a staged file back on a removed disk")
     }

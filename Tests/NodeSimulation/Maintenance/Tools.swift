@@ -9,7 +9,7 @@ extension Maintenance {
     let store = try open()
     for key in keys {
       let version = try await putDamaged(key, in: store).upload
-      try await check.expectSafe("a reader's quarantine") { try await store.verify(version, of: key) }
+      try await check.expectSafe("a reader's quarantine") { try await store.verifier.verify(version, of: key) }
       _ = try await putDamaged(key, in: store)
       try await check.expectSafe("a check") {
         _ = try await Scrub(dataDirectory: path, repairs: true, bytesPerSecondMax: 1 << 20).run { _ in }
@@ -25,7 +25,7 @@ extension Maintenance {
       try file(of: key).setAttribute(ValueAttribute.name, voted.encoded)
       try file(of: key).sync()
     }
-    try await check.expectSafe("a quarantine beside a vote") { try await store.verify(voted.upload, of: key) }
+    try await check.expectSafe("a quarantine beside a vote") { try await store.verifier.verify(voted.upload, of: key) }
 
     let version = try await putDamaged(key, in: store).upload
     let (directory, name) = place(of: key)
@@ -36,7 +36,7 @@ extension Maintenance {
       check.disk.before(.rename) { try Directory(path: "\(path)/quarantine").sync() }
     }
     try await check.expectSafe("a quarantine beside an administrator", discards: true) {
-      try await store.verify(version, of: key)
+      try await store.verifier.verify(version, of: key)
     }
   }
 

@@ -11,7 +11,7 @@ struct IndexCheck {
   /// What differs; nil if nothing does.
   func difference() async throws -> String? {
     for group in ValuePath.shards.indices {
-      let digest = try await store.summary(of: group).digest
+      let digest = try await store.groupFiles.summary(of: group).digest
       // The index knows of a label that has rotted only if the file has been read since.
       guard try digest == digestOfFiles(group) || digest == digestOfFiles(group, readsLabels: true) else {
         return "the digest of group \(group) is not that of the files"
@@ -26,7 +26,7 @@ struct IndexCheck {
     var expected: [ListedValue] = []
     for group in ValuePath.shards.indices {
       try forEachFile(group) { key, place, name in
-        guard let value = try store.open(name, in: place) else { return }
+        guard let value = try store.shelves.open(name, in: place) else { return }
         expected.append(ListedValue(key: key.bytes, value.head))
       }
     }

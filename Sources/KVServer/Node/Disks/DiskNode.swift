@@ -119,7 +119,7 @@ final class DiskRun: Sendable {
     defer { node.parts.store.discardTemporaryIndex() }
     switch state.withLock({ $0.ending }) {
     case .abrupt: break
-    case .emptied: node.parts.store.discardAllStaged()
+    case .emptied: node.parts.store.staging.discardAll()
     case .closed: await node.parts.close()
     }
   }

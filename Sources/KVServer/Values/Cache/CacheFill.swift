@@ -31,7 +31,7 @@ struct CacheFill: Sendable {
   /// Verifies a file that is here already.
   func startVerifying() {
     start {
-      let phase = await store.verify(value)
+      let phase = await store.cacheFiles.verify(value)
       if phase == .damaged {
         logger.warning("a value in the cache is damaged, and is thrown away", metadata: ["key": "\(value.key)"])
       }
@@ -65,13 +65,13 @@ struct CacheFill: Sendable {
   private func fetch(from source: TransferSource, _ report: TransferReport) async -> CachedValue.Phase {
     var (source, phase) = (source, CachedValue.Phase.abandoned)
     do throws(SystemError) {
-      if try store.createCacheFile(of: value, within: cluster.configuration.cacheSize) {
+      if try store.cacheFiles.createFile(of: value, within: cluster.configuration.cacheSize) {
         phase = try await receive(from: &source, report)
       }
     } catch {
       if !error.isDiskFull { logger.warning("cannot write to cache/: \(error)", metadata: ["key": "\(value.key)"]) }
     }
-    store.closeCacheFile(of: value, isWhole: phase == .complete)
+    store.cacheFiles.closeFile(of: value, isWhole: phase == .complete)
     report.send(phase == .complete ? .kept : phase == .damaged ? .damaged : .abandoned)
     guard phase == .damaged else { return phase }
     logger.error(

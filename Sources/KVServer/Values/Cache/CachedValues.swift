@@ -82,7 +82,7 @@ final class CachedValues: Sendable {
     }
     let mayFetch =
       request.needsBytes(of: descriptor)
-      && descriptor.valueBytes <= store.cacheCapacity(cluster.configuration.cacheSize)
+      && descriptor.valueBytes <= store.cacheFiles.capacity(cluster.configuration.cacheSize)
     // A request that has waited for the very first one, which is only relayed, is the second.
     for _ in 0..<2 {
       guard let (value, duty) = store.cache.claim(descriptor, of: request.key, mayFetch: mayFetch) else { break }
@@ -120,7 +120,7 @@ final class CachedValues: Sendable {
     let (response, offsets) = try ReadOutcome.answer(to: request, head)
     guard let offsets else { return Answer(response) }
     guard offsets.lowerBound - progress.readableBytes <= Self.aheadBytesMax else { return nil }
-    guard let opened = await store.openCacheFile(of: value) else {
+    guard let opened = await store.cacheFiles.openFile(of: value) else {
       store.cache.distrust(request.key)
       return nil
     }

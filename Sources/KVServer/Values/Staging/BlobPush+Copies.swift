@@ -54,7 +54,7 @@ extension BlobPush {
     guard !missing.isEmpty, !isEnough([]) else { return nil }
     state.withLock { $0.offered += missing }
     return copy(request, to: missing, isEnough: isEnough) { [self] peer in
-      guard let file = try? await local.store.openUpload(upload, of: request.key) else { return false }
+      guard let file = try? await local.store.blobs.openUpload(upload, of: request.key) else { return false }
       return await local.store.using(file) { value in
         await stage(request.streaming(byteCount), at: peer) { connection throws(ExchangeError) in
           try await local.send(value, 0..<byteCount, to: connection.stream)

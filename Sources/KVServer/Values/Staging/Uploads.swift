@@ -20,13 +20,13 @@ extension LocalValues {
         return try await receiveToSeal(request, cluster.limits, as: upload, nil, &body).descriptor
       }
       // An owner that was slow to make a value may have been asked to accept it meanwhile, and have fetched it.
-      if request.options.isComposed, await store.hasAccepted(upload, of: request.key) {
-        await store.dropUpload(upload, of: request.key)
+      if request.options.isComposed, await store.blobs.hasAccepted(upload, of: request.key) {
+        await store.blobs.dropUpload(upload, of: request.key)
       }
       return Answer(
         .stored(request.key, checksum: descriptor.checksum, created: true), receivedBytes: descriptor.valueBytes)
     case .discard:
-      await store.dropUpload(upload, of: request.key)
+      await store.blobs.dropUpload(upload, of: request.key)
       return Answer(.deleted(request.key, existed: true))
     }
   }
@@ -68,7 +68,7 @@ extension LocalValues {
 
   private func open(_ upload: VersionID, _ request: ValueRequest) async throws(ExchangeError) -> Handoff<StoredValue> {
     let file = try await mappingStoreErrors(request) { () async throws(StoreError) in
-      try await store.openUpload(upload, of: request.key)
+      try await store.blobs.openUpload(upload, of: request.key)
     }
     guard let file else { throw .refused(.absent(request.operation, request.key)) }
     return file
