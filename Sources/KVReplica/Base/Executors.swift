@@ -78,11 +78,11 @@ package struct Executors: Sendable {
 
   /// The same for a further disk: with threads of its own for all that the disk may hold up. They are fewer, as disks are many.
   package func forDisk() throws(SystemError) -> Executors {
-    let group = ThreadGroup()
+    let (group, processors) = (ThreadGroup(), min(max(2, Process.processorCount), 4))
     var executors = self
     executors.disk = try IOExecutor(name: "disk", threadCount: 6, in: group)
-    executors.arrivals = try Lanes(name: "arrival", count: 4, in: group)
-    executors.digests = try DigestThreads(processorCount: 2, in: group)
+    executors.arrivals = try Lanes(name: "arrival", count: processors, in: group)
+    executors.digests = try DigestThreads(processorCount: processors / 2, in: group)
     executors.sync = try IOExecutor(name: "sync", threadCount: 8, in: group)
     executors.closer = try FileCloser()
     executors.probe = try IOExecutor(name: "probe", threadCount: 1, in: group)
