@@ -27,7 +27,7 @@ import TestSupport
     return configuration
   }
 
-  private var progress: LayoutProgress? { node.parts.replica.layouts.progress }
+  private var progress: LayoutProgress? { node.parts.replica.layouts.status.progress }
 
   @Test func aDifferenceIsToldOnceTheOtherHostsHaveBeenAsked() {
     let asking = LayoutProgress(text: "the other hosts are being asked for their lists")
@@ -50,6 +50,6 @@ import TestSupport
     layouts.asked(node.current.value, silent: ["node2"], outdated: ["node2"])
     #expect(progress?.text == line)
     #expect(progress?.problem?.code == .changeBlocked)
-    #expect(layouts.reasonNotServing == line)
+    #expect(layouts.status.reasonNotServing == line)
   }
 }

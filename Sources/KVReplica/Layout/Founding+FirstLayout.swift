@@ -4,19 +4,19 @@ import KVLinux
 import KVStore
 
 /// The first layout that a host learns of: what its disk has by then was stored while no other host knew of it.
-extension LayoutStore {
+extension Founding {
   /// Moves the values to `joining/` that this host does not simply keep as the one owner of their slots. False if that
   /// fails; then everything is as before.
   func leaveForCluster(_ layout: Layout, since record: LayoutAcceptor.Record) -> Bool {
     let agreed = record.layout.flatMap { $0.version == 1 && $0.cluster == layout.cluster ? $0 : nil }
     let first = layout.version == 1 ? layout : agreed
-    let own = first?.member(of: ownDisk)
+    let own = first?.member(of: layouts.ownDisk)
     // Rules that were made for this host's values must not delete, or publish, those that another host brings.
     let isOnlyFounder = own != nil && first?.members.allSatisfy { $0.host == current.value.topology.hostName } == true
     // Settings that were not made alone come from the cluster that this data directory was copied from.
     let isCopy = !current.value.topology.isAlone && own != nil
-    let dropsSettings = !isFurtherDisk && !isOnlyFounder && !isCopy
-    let droppedSlot = dropsSettings && settings.copy.version != .none ? SettingsVersion.key.slot : nil
+    let dropsSettings = !layouts.isFurtherDisk && !isOnlyFounder && !isCopy
+    let droppedSlot = dropsSettings && layouts.settings.copy.version != .none ? SettingsVersion.key.slot : nil
     let isKept = { (slot: Slot) -> Bool in
       guard let first, let own, slot != droppedSlot else { return false }
       return first.view(of: slot).owners == [own]
@@ -26,17 +26,22 @@ extension LayoutStore {
     do throws(SystemError) {
       let countBefore = store.usage.total.count.values
       if try store.joining.leaveForCluster(keeping: isKept) {
-        joining.begin(count: max(countBefore - store.usage.total.count.values, 1))
-        logger.notice("values that this host stored before it belonged to a cluster are being taken into the cluster")
+        layouts.joining.begin(count: max(countBefore - store.usage.total.count.values, 1))
+        layouts.logger.notice(
+          "values that this host stored before it belonged to a cluster are being taken into the cluster")
       }
       // A new cluster has no record, unless it is made of copies.
-      if own != nil, !isFurtherDisk, !settings.copy.hasSeenVersions { settings.copy.noteKnown() }
-      if !dropsSettings || settings.copy.forget() { return true }
-      note("cannot switch to layout \(layout.version): the file 'settings' cannot be written", as: \.obstacle)
+      if own != nil, !layouts.isFurtherDisk, !layouts.settings.copy.hasSeenVersions {
+        layouts.settings.copy.noteKnown()
+      }
+      if !dropsSettings || layouts.settings.copy.forget() { return true }
+      layouts.note(
+        "cannot switch to layout \(layout.version): the file 'settings' cannot be written", as: \.obstacle)
       stayAlone()
       return false
     } catch {
-      note("cannot switch to layout \(layout.version): moving values to joining/ failed: \(error)", as: \.obstacle)
+      layouts.note(
+        "cannot switch to layout \(layout.version): moving values to joining/ failed: \(error)", as: \.obstacle)
       stayAlone()
       return false
     }
@@ -46,9 +51,9 @@ extension LayoutStore {
   func stayAlone() {
     do throws(SystemError) { try store.joining.returnFromJoining() } catch {
       // The next attempt, or start, finds them there.
-      logger.error("values cannot be moved back from joining/: \(error)")
+      layouts.logger.error("values cannot be moved back from joining/: \(error)")
     }
-    joining.end(since: joining.beginnings)
+    layouts.joining.end(since: layouts.joining.beginnings)
     updateHold()
   }
 }

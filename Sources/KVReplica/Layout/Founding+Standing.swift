@@ -7,13 +7,13 @@ import KVStore
 ///
 /// A host that has stored values on its own goes on serving them until a layout has its disk. Any other host that lists others
 /// answers for no key.
-extension LayoutStore {
+extension Founding {
   /// Whether this host has stored values on its own. It then goes on doing so until a layout has its disk, whether or not
   /// the other listed hosts answer: no other host can know of its keys. A disk without values may be a new one of a host
   /// that had many, so it proves nothing.
   var servesAlone: Bool {
     guard current.value.topology.isAlone else { return false }
-    return state.withLock { $0.isMarkedAlone } || !isFresh || store.usage.total.count.values > 0
+    return layouts.foundingState.withLock { $0.isMarkedAlone } || !layouts.isFresh || store.usage.total.count.values > 0
   }
 
   /// Whether there is something to settle about it.
@@ -21,44 +21,45 @@ extension LayoutStore {
     let topology = current.value.topology
     guard topology.layout == nil else { return false }
     guard topology.isAlone else { return isLone }
-    return servesAlone && state.withLock { !$0.isMarkedAlone }
+    return servesAlone && layouts.foundingState.withLock { !$0.isMarkedAlone }
   }
 
   /// Takes note of how this host serves.
   func settleStanding() async {
     await store.changingLayout { takeStanding() }
-    changes.signal()
+    layouts.changes.signal()
   }
 
   /// The same within a change of the layout, or before any.
   func takeStanding() {
     guard known == nil else { return }
     if isLone { current.standAlone() }
-    guard servesAlone, state.withLock({ !$0.isMarkedAlone }) else { return }
+    guard servesAlone, layouts.foundingState.withLock({ !$0.isMarkedAlone }) else { return }
     // Tried again if it fails.
     do throws(SystemError) { try store.joining.markAlone() } catch { return }
-    state.withLock { $0.isMarkedAlone = true }
+    layouts.foundingState.withLock { $0.isMarkedAlone = true }
   }
 
   /// The host has a layout from now on. Called while the layout is changed.
   func endStandingAlone() {
-    guard state.withLock({ $0.isMarkedAlone }) else { return }
+    guard layouts.foundingState.withLock({ $0.isMarkedAlone }) else { return }
     // The file `layout` counts where both are there.
     do throws(SystemError) { try store.joining.unmarkAlone() } catch { return }
-    state.withLock { $0.isMarkedAlone = false }
+    layouts.foundingState.withLock { $0.isMarkedAlone = false }
   }
 
   /// Whether the list names no other host, and the data directory is the place for values.
   var isLone: Bool {
     let configuration = current.value.configuration
-    return configuration.peers.count <= 1 && !isFurtherDisk && (configuration.diskPatterns.isEmpty || !isFresh)
+    return configuration.peers.count <= 1 && !layouts.isFurtherDisk
+      && (configuration.diskPatterns.isEmpty || !layouts.isFresh)
   }
 
   /// Whether a host with disks and without `[Peers]` holds its first layout back. Until it is used it can still join others, which
   /// it cannot once it is a cluster of its own.
   var defersFounding: Bool {
     current.value.configuration.isListImplied && store.usage.total.count.values == 0
-      && state.withLock { !$0.isLayoutWanted && $0.file.record.layout == nil && $0.file.record.known == nil }
+      && layouts.foundingState.withLock { !$0.isLayoutWanted } && layouts.record.layout == nil && known == nil
   }
 
   /// Ends that, and waits a moment for the layout. Returns the cluster as it is then.
@@ -79,14 +80,11 @@ extension LayoutStore {
   }
 
   private func awaitOwnLayout() async -> Cluster {
-    state.withLock { $0.isLayoutWanted = true }
-    changes.signal()
+    layouts.foundingState.withLock { $0.isLayoutWanted = true }
+    layouts.changes.signal()
     _ = try? await current.retryingIfStale(current.value, for: .seconds(5)) { cluster throws(ExchangeError) in
       if cluster.topology.layoutVersion == nil { throw .staleLayout(about: "") }
     }
     return current.value
   }
-
-  /// Whether this is one of the disks of `Disks=`.
-  var isFurtherDisk: Bool { MemberName.disk(of: current.value.configuration.nodeName) > 0 }
 }

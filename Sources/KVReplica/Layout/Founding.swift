@@ -3,8 +3,19 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// Holding changes back while the hosts decide on their first layout, as `FoundingHold` says.
-extension LayoutStore {
+/// A host's way to its first layout. While the hosts decide on that, it holds changes back, as `FoundingHold` says.
+package struct Founding: Sendable {
+  struct State {
+    /// Whether the disk says that its values were stored by a host on its own.
+    var isMarkedAlone: Bool
+    /// Whether changes wait for the first layout, since when, and when they last went on without one.
+    var hold = FoundingHold()
+    var heldAt = Instant.now
+    var revokedAt: Instant?
+    /// Whether a client has needed the first layout.
+    var isLayoutWanted = false
+  }
+
   /// For how long a promise alone holds changes back. The host that asked for it has given up by then.
   private static let promiseMax = Duration.seconds(5)
   /// For how long this host then lets its clients go on, and promises nothing.
@@ -14,16 +25,22 @@ extension LayoutStore {
   /// How often a waiting client checks whether the promise has expired.
   private static let expiryPace = Duration.milliseconds(250)
 
+  let layouts: LayoutStore
+
+  var store: Store { layouts.store }
+  var current: CurrentCluster { layouts.current }
+  var known: Layout? { layouts.known }
+
   /// Whether a round about the first layout may hold this host's changes back now. Rounds that fail again and again must not
   /// keep it from serving.
   var mayHoldChanges: Bool {
-    state.withLock { state in state.revokedAt.map { Instant.now.since($0) > Self.respite } ?? true }
+    layouts.foundingState.withLock { state in state.revokedAt.map { Instant.now.since($0) > Self.respite } ?? true }
   }
 
   /// The disk has promised a ballot for the first layout. When this returns, nothing is under way that would be stored
   /// without one. Called while the vote is changed.
   func holdChanges() {
-    state.withLock { state in
+    layouts.foundingState.withLock { state in
       if !state.hold.isOn { state.heldAt = .now }
       state.hold.promise()
     }
@@ -32,8 +49,8 @@ extension LayoutStore {
 
   /// The disk has accepted a layout without knowing of any. Called while the vote is changed.
   func holdChanges(until layout: Layout) {
-    let hasValues = store.usage.isCounted ? store.usage.total.count.values > 0 : !isFresh
-    state.withLock { $0.hold.accept(layout, at: ownDisk, hasValues: hasValues) }
+    let hasValues = store.usage.isCounted ? store.usage.total.count.values > 0 : !layouts.isFresh
+    layouts.foundingState.withLock { $0.hold.accept(layout, at: layouts.ownDisk, hasValues: hasValues) }
     updateHold()
   }
 
@@ -42,7 +59,7 @@ extension LayoutStore {
     let deadline = Instant.after(Self.patience)
     while store.isHeld {
       if isPromiseOld { await revokePromise() }
-      let subscription = Event.Subscription(to: [holdChanged])
+      let subscription = Event.Subscription(to: [layouts.holdChanged])
       guard store.isHeld, Instant.now < deadline else {
         subscription.cancel()
         return !store.isHeld
@@ -54,15 +71,15 @@ extension LayoutStore {
   }
 
   private var isPromiseOld: Bool {
-    state.withLock { $0.hold.isRevocable && Instant.now.since($0.heldAt) > Self.promiseMax }
+    layouts.foundingState.withLock { $0.hold.isRevocable && Instant.now.since($0.heldAt) > Self.promiseMax }
   }
 
   /// Votes for nothing any more that this host has promised, and stores again.
   private func revokePromise() async {
     await store.changingLayout {
       guard isPromiseOld else { return }
-      state.withLock { state in
-        state.acceptor.revokePromise()
+      layouts.state.withLock { $0.acceptor.revokePromise() }
+      layouts.foundingState.withLock { state in
         state.hold.revoke()
         state.revokedAt = .now
       }
@@ -71,7 +88,7 @@ extension LayoutStore {
   }
 
   func updateHold() {
-    store.hold(state.withLock { $0.hold.isOn && $0.file.record.known == nil })
-    holdChanged.signal()
+    store.hold(layouts.foundingState.withLock { $0.hold.isOn } && known == nil)
+    layouts.holdChanged.signal()
   }
 }

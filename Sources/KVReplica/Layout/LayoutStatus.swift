@@ -6,30 +6,36 @@ import KVStore
 import Logging
 import Synchronization
 
-/// What administrators and clients are told of the layout.
-extension LayoutStore {
+/// The reports about the layout that administrators and clients get.
+package struct LayoutStatus: Sendable {
+  let layouts: LayoutStore
+
+  var current: CurrentCluster { layouts.current }
+  var known: Layout? { layouts.known }
+  var heard: PeerReports { layouts.heard }
+
   /// What is told of the layout.
   package var report: LayoutReport {
     let now = Instant.now
-    let (known, book) = state.withLock { ($0.file.record.known, $0.file.addresses) }
+    let (known, book) = layouts.state.withLock { ($0.file.record.known, $0.file.addresses) }
     let others = heard.all.sorted { ($0.hello.name, $0.at) < ($1.hello.name, $1.at) }.map { heard in
       LayoutReport.Host(heard.hello, ageSeconds: UInt32(clamping: now.since(heard.at).components.seconds))
     }
     return LayoutReport(
       node: current.value.configuration.nodeName, layout: known,
       addresses: book.map { HostAddress(name: $0.name, address: "\($0.address)") },
-      hosts: [LayoutReport.Host(hello, ageSeconds: 0)] + others, progress: progress?.text)
+      hosts: [LayoutReport.Host(layouts.hello, ageSeconds: 0)] + others, progress: progress?.text)
   }
 
   /// What goes on, or is waited for; nil if all is as wished.
   package var progress: LayoutProgress? {
-    switch reasonNotVoting {
+    switch layouts.reasonNotVoting {
     case .twin(let name):
       return LayoutProgress(
         text: "\(name) has a copy of this host's data directory: stop one of them", cause: .changeBlocked)
-    case _ where !isFound && Instant.now < introductionEnd:
+    case _ where !layouts.isFound && Instant.now < layouts.introductionEnd:
       return LayoutProgress(text: "the other hosts have not reached this one yet")
-    case _ where !isFound:
+    case _ where !layouts.isFound:
       return LayoutProgress(
         text:
           "the other hosts do not reach this one at the address that they have for it, so they ignore it: is this a copy "
@@ -44,22 +50,22 @@ extension LayoutStore {
           + "kvctl status on \(MemberName.host(of: name)) shows what it waits for",
         cause: .changeBlocked)
     }
-    if let obstacle = state.withLock({ $0.obstacle.text }) {
+    if let obstacle = layouts.state.withLock({ $0.obstacle.text }) {
       return LayoutProgress(text: obstacle, cause: .changeBlocked)
     }
     if known == nil, current.value.configuration.onlyRelays(current.value.configuration.nodeName) {
       return LayoutProgress(founding: "the hosts that store values have not reported one")
     }
-    guard !isLone || known != nil, var progress = plan.progress else {
+    guard !layouts.founding.isLone || known != nil, var progress = layouts.plan.progress else {
       guard needsComparison else { return nil }
       let name = current.value.configuration.nodeName
       return LayoutProgress(text: "\(name) was restored from a backup and compares its copies")
     }
-    if !progress.isWaiting, defersFounding { return nil }
+    if !progress.isWaiting, layouts.founding.defersFounding { return nil }
     guard !progress.isWaiting || isCompared else {
       return LayoutProgress(text: "the other hosts are being asked for their lists")
     }
-    let (trouble, estimate) = state.withLock { ($0.troubles.min { $0.key < $1.key }, $0.estimate) }
+    let (trouble, estimate) = (layouts.moves.firstTrouble, layouts.moves.estimate)
     if let known, trouble == nil, !progress.isWaiting, let seconds = estimate?.secondsLeft(known, at: .now) {
       progress.secondsLeft = seconds
       progress.text += ", \(MoveEstimate.words(secondsLeft: seconds))"
@@ -70,15 +76,15 @@ extension LayoutStore {
 
   /// The same if it is about this very disk. Of the rest, one disk of a host says as much as any.
   package var ownProgress: LayoutProgress? {
-    let hasTrouble = state.withLock { $0.obstacle.text != nil || !$0.troubles.isEmpty }
-    return hasTrouble || reasonNotVoting != nil || needsComparison ? progress : nil
+    let hasTrouble = layouts.state.withLock { $0.obstacle.text != nil } || layouts.moves.firstTrouble != nil
+    return hasTrouble || layouts.reasonNotVoting != nil || needsComparison ? progress : nil
   }
 
   /// The members that answer this host, and those of them that take values.
   package func reachedMembers(of layout: Layout) -> (answering: Set<Member>, writable: Set<Member>) {
     // A host that hangs delays the greetings to all others.
-    let hellos = heard.lately(within: PeerReports.freshness + current.value.limits.connectTimeout * 2) + [hello]
-    let (reports, silent) = (Dictionary(hellos.map { ($0.disk, $0) }) { $1 }, silentMembers(of: layout))
+    let hellos = heard.lately(within: PeerReports.freshness + current.value.limits.connectTimeout * 2) + [layouts.hello]
+    let (reports, silent) = (Dictionary(hellos.map { ($0.disk, $0) }) { $1 }, layouts.silentMembers(of: layout))
     let answering = layout.members.filter { reports[$0.disk] != nil && !silent.contains($0.member) }
     let writable = answering.filter { reports[$0.disk].map { !$0.isUnwritable && $0.space?.roomBytes != 0 } == true }
     return (Set(answering.map(\.member)), Set(writable.map(\.member)))
@@ -86,25 +92,27 @@ extension LayoutStore {
 
   /// The members that answer, but were restored from a backup and have no vote yet.
   package func restoredMembers(of layout: Layout) -> Set<Member> {
-    Set(layout.members.filter { $0.disk == ownDisk ? isRestored : heard.hasForgotten($0.disk) }.map(\.member))
+    Set(
+      layout.members.filter { $0.disk == layouts.ownDisk ? layouts.isRestored : heard.hasForgotten($0.disk) }.map(
+        \.member))
   }
 
   /// The members that are silent, or under whose names a replacement answers.
   package func absentMembers(of layout: Layout) -> Set<Member> {
-    let disks = Dictionary(grouping: hellos, by: \.name).mapValues { $0.map(\.disk) }
+    let disks = Dictionary(grouping: layouts.hellos, by: \.name).mapValues { $0.map(\.disk) }
     let replaced = layout.members.filter { member in
       disks[member.name, default: []].contains {
         $0 != member.disk && layout.member(of: $0).map { $0 > member.member } ?? true
       }
     }
-    return silentMembers(of: layout).union(replaced.map(\.member))
+    return layouts.silentMembers(of: layout).union(replaced.map(\.member))
   }
 
   /// Whether some values would lack a quorum of working disks without the disk of that name.
   package func dependsOnDisk(named name: String) -> Bool {
     guard let known else { return false }
     if known.current.copies == 1 { return true }
-    let others = absentMembers(of: known).union(plan.readOnlyDisks(of: known))
+    let others = absentMembers(of: known).union(layouts.plan.readOnlyDisks(of: known))
     return known.members.contains { $0.name == name && !known.canSpare($0.member, along: others) }
   }
 
@@ -114,18 +122,18 @@ extension LayoutStore {
     let hosts = known.hostsWithoutNewCopies(
       beside: current.value.topology.hostName, writable: reachedMembers(of: known).writable)
     if !hosts.isEmpty { return Problem(.copiesInOnePlace, "new values get no copy on \(hosts.listed)") }
-    guard let (host, end) = state.withLock({ $0.missedSpread }), Instant.now < end else { return nil }
+    guard let (host, end) = layouts.state.withLock({ $0.missedSpread }), Instant.now < end else { return nil }
     return Problem(.copiesInOnePlace, "new values are acknowledged before \(host) has stored its copy")
   }
 
   /// Has the status report for a while that a host has answered, but not stored its copy of a write in time.
   func noteMissedSpread(to name: String) {
-    (host ?? self).state.withLock { $0.missedSpread = (name, .after(.seconds(10))) }
+    (layouts.host ?? layouts).state.withLock { $0.missedSpread = (name, .after(.seconds(10))) }
   }
 
   /// What to say of the listed hosts that run 0.1.0; nil if there is none.
   private var outdatedHosts: LayoutProgress? {
-    guard let names = state.withLock({ $0.asked?.outdated }), !names.isEmpty else { return nil }
+    guard let names = layouts.state.withLock({ $0.asked?.outdated }), !names.isEmpty else { return nil }
     let text = PeerWatch.outdated(names)
     return known == nil ? LayoutProgress(founding: text) : LayoutProgress(text: text, cause: .changeBlocked)
   }
@@ -133,7 +141,7 @@ extension LayoutStore {
   /// The silent hosts without whose answers a restored disk does not get its vote.
   var missingAfterRestore: [String] {
     guard let known else { return [] }
-    let (lostVotes, hellos) = (heard.lostVotes, hellos)
+    let (lostVotes, hellos) = (heard.lostVotes, layouts.hellos)
     let missing = known.members.filter { member in
       !hellos.contains { $0.disk == member.disk } && !lostVotes.isGone(member, of: known, heard: hellos)
     }
@@ -151,14 +159,15 @@ extension LayoutStore {
 
   /// Whether this disk has copies from a backup that it has not compared with the other owners' yet.
   package var needsComparison: Bool {
-    state.withLock { $0.needsComparison } && known.map { $0.hasCopies && $0.member(of: ownDisk) != nil } == true
+    layouts.state.withLock { $0.needsComparison }
+      && known.map { $0.hasCopies && $0.member(of: layouts.ownDisk) != nil } == true
   }
 
   /// Whether the other hosts have been asked since this one started or its list changed. Until then their lists only seem to
   /// differ.
   private var isCompared: Bool {
     let wish = DesiredMembers(current.value.configuration)
-    return state.withLock { $0.compared == wish }
+    return layouts.state.withLock { $0.compared == wish }
   }
 
   /// Why this node does not know the owners of keys yet, although it has a peer list; nil if it does.
@@ -167,9 +176,9 @@ extension LayoutStore {
       return "\(twin) has a copy of the data directory of \(current.value.configuration.nodeName)"
     }
     let peers = current.value.configuration.peers
-    guard !isLone else { return nil }
-    let (isKnown, asked) = state.withLock { ($0.file.record.known != nil, $0.asked) }
-    if isKnown || servesAlone { return nil }
+    guard !layouts.founding.isLone else { return nil }
+    let (isKnown, asked) = layouts.state.withLock { ($0.file.record.known != nil, $0.asked) }
+    if isKnown || layouts.founding.servesAlone { return nil }
     guard let asked, asked.peers == peers else { return "the other nodes are being asked who answers for it" }
     guard !asked.silent.isEmpty, asked.outdated.isEmpty else { return progress?.text ?? "there is no layout yet" }
     return "no node answers for keys yet: \(asked.silent.sorted().joined(separator: ", ")) gave no answer"

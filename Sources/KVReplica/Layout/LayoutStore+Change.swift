@@ -20,17 +20,19 @@ extension LayoutStore {
       let layout = layout.tabulated(like: before.known)
       guard acceptor.learn(layout) else { return }
       let isFirst = before.known == nil
-      if isFirst, !leaveForCluster(layout, since: before) { return }
+      if isFirst, !founding.leaveForCluster(layout, since: before) { return }
       store.groupFiles.prepareAside()
       let isReady = keepLastCopies(layout, since: before.known) && setAsideMissed(layout, since: before)
       if isReady, let earlier = before.known, earlier.lists != layout.lists { saveFormerLists(upTo: earlier) }
-      guard isReady, let file = write(acceptor) ?? (!isFirst && mayForget(layout) ? contents(acceptor) : nil) else {
-        if isFirst { stayAlone() }
+      guard isReady,
+        let file = voter.write(acceptor) ?? (!isFirst && mayForget(layout) ? voter.contents(acceptor) : nil)
+      else {
+        if isFirst { founding.stayAlone() }
         return
       }
       note(nil, as: \.obstacle)
       enforce(layout, file, acceptor)
-      endStandingAlone()
+      founding.endStandingAlone()
       log(layout, since: before.known)
     }
   }
@@ -58,15 +60,16 @@ extension LayoutStore {
     let configuration = current.value.configuration
     let names = configuration.peers.map(\.name)
     guard layout.members.contains(where: { names.contains($0.name) }) else { return false }
-    return layout.member(of: ownDisk) != nil || !servesAlone || configuration.onlyRelays(configuration.nodeName)
+    return layout.member(of: ownDisk) != nil || !founding.servesAlone
+      || configuration.onlyRelays(configuration.nodeName)
   }
 
   /// A new configuration may have new addresses.
   package func reloaded() async {
     await store.changingLayout {
-      takeStanding()
+      founding.takeStanding()
       let acceptor = state.withLock { $0.acceptor }
-      guard let known, let file = write(acceptor) else { return }
+      guard let known, let file = voter.write(acceptor) else { return }
       enforce(known, file, acceptor)
     }
     changes.signal()
@@ -83,7 +86,19 @@ extension LayoutStore {
   package func saveHistories() async {
     await store.changingLayout {
       let (acceptor, isKnown) = state.withLock { ($0.acceptor, $0.file.record.known != nil) }
-      if isKnown, let file = write(acceptor) { state.withLock { $0.file.remembered = file.remembered } }
+      if isKnown, let file = voter.write(acceptor) { state.withLock { $0.file.remembered = file.remembered } }
+    }
+  }
+
+  /// Keeps the lists so far for the next process, which may have to finish the sweep. A full disk must not keep the next layout from
+  /// coming into force, since that may free it.
+  private func saveFormerLists(upTo layout: Layout) {
+    let file = FormerListsFile(sweeps.formerLists.lists, upTo: layout)
+    do {
+      try file.write(in: store.dataDirectory.root)
+      note(nil, as: \.unsavedLists)
+    } catch {
+      note("the data directory's file 'former' cannot be written: \(error)", as: \.unsavedLists)
     }
   }
 
@@ -159,19 +174,9 @@ extension LayoutStore {
     current.take(layout, disk: ownDisk, known: file.addresses)
     state.withLock { state in
       (state.acceptor, state.file) = (acceptor, file)
-      state.troubles = state.troubles.filter { layout.groups[$0.key].phase == .moving }
-      if state.estimate?.isAbout(layout) != true { state.estimate = MoveEstimate(layout, at: .now) }
-      state.estimate?.follow(layout, at: .now)
-      state.synced = state.synced.filter { layout.groups[Int($0.group)].epoch == $0.epoch }
-      state.shortage.follow(layout, after: state.answering)
-      state.formerLists.follow(layout)
-      // What has arrived of a group that is set back takes the room that others need.
-      state.unswept.formUnion(
-        layout.groups.indices.filter { state.answering?.groups[$0].phase == .moving && layout.groups[$0].phase == .old }
-      )
-      state.unswept.formUnion(
-        layout.groups.indices.filter { layout.groups[$0].phase == .new || layout.isAtSupersededGoal($0) })
-      if layout.next == nil { state.unswept = Set(0..<Slot.groupCount) }
+      // Under the lock, so that no greeting has this layout beside the progress of the one before.
+      moves.follow(layout)
+      sweeps.follow(layout)
     }
     store.passCommits()
     state.withLock { $0.answering = layout }

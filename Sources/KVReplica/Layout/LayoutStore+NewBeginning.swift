@@ -19,10 +19,10 @@ extension LayoutStore {
       var count = 0
       do throws(SystemError) {
         for group in 0..<Slot.groupCount { count += try store.groupFiles.setAside(group: group) { _ in true } }
-        guard let file = write(acceptor) else { return }
+        guard let file = voter.write(acceptor) else { return }
         try store.votes.beginAnew(as: .random())
         heard.begin(as: ownDisk)
-        state.withLock { ($0.synced, $0.shortage) = ([], RoomShortage()) }
+        moves.forgetArrivals()
         enforce(known, file, acceptor)
       } catch {
         return logger.error("what is on a disk that was put back cannot be put aside, and is tried again: \(error)")

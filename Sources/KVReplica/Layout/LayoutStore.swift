@@ -17,8 +17,6 @@ package final class LayoutStore: Sendable {
     /// The layout by which others are answered. It is the last to change: nothing is under way any more by then that began
     /// under the one before.
     var answering: Layout?
-    var synced: Set<SyncedGroup> = []
-    var shortage = RoomShortage()
     /// Why this host cannot switch to the newest layout.
     var obstacle = RepeatedError()
     /// Why the file `layout` cannot be written.
@@ -27,32 +25,14 @@ package final class LayoutStore: Sendable {
     var unsavedLists = RepeatedError()
     /// Why others cannot be told what the disk holds of a group.
     package var unreadable = RepeatedError()
-    /// Why a group cannot be moved here now.
-    var troubles: [Int: String] = [:]
-    var stalls: [String] = []
     /// The last host that a write has waited for in vain, and until when that is reported.
     var missedSpread: (host: String, end: Instant)?
     /// The peer list whose nodes have all been asked, those of them that gave no answer, and which of these run 0.1.0.
     package var asked: (peers: [Peer], silent: [String], outdated: [String])?
     /// What this host's list asked for when all other hosts were asked for theirs.
     var compared: DesiredMembers?
-    /// Whether the disk says that its values were stored by a host on its own.
-    var isMarkedAlone: Bool
-    /// Whether changes wait for the first layout, since when, and when they last went on without one.
-    var hold = FoundingHold()
-    var heldAt = Instant.now
-    var revokedAt: Instant?
-    /// How a change gets on, while there is one.
-    var estimate: MoveEstimate?
-    /// Groups whose files may have become others'.
-    var unswept: Set<Int> = []
-    /// Those of them that are being looked at.
-    var sweeping: Set<Int> = []
-    var formerLists = FormerLists()
     /// Whether the disk has kept the values of a backup, and has not compared them with the other owners' yet.
     var needsComparison = false
-    /// Whether a client has needed the first layout.
-    var isLayoutWanted = false
     /// What greetings say of the disk's size, and of the host's other disks.
     package var space = DiskSpace(mebibytes: 1)
     /// Whether the last self-check has met an error.
@@ -77,6 +57,9 @@ package final class LayoutStore: Sendable {
   /// Whether there was nothing on the disk at the start.
   package let isFresh: Bool
   package let state: Mutex<State>
+  let foundingState: Mutex<Founding.State>
+  package let moves: MoveTracker
+  package let sweeps: SweepQueue
   /// Others that hang do not keep it from voting for longer.
   let introductionEnd = Instant.after(.seconds(10))
   package let heard: PeerReports
@@ -114,23 +97,31 @@ package final class LayoutStore: Sendable {
     isFresh = try !store.groupFiles.hasValues()
     heard = PeerReports(
       ownDisk: store.disk, remembered: file.remembered, isWithheld: store.votes.record.isWithheld, beside: host?.heard)
-    state = Mutex(
-      State(
-        file: file, acceptor: LayoutAcceptor(file.record, horizon: store.votes.begunAbove),
-        isMarkedAlone: try store.joining.isMarkedAlone(),
-        unswept: Set(0..<Slot.groupCount),
-        formerLists: FormerLists(FormerListsFile(in: store.dataDirectory.root), before: file.record.known)))
+    state = Mutex(State(file: file, acceptor: LayoutAcceptor(file.record, horizon: store.votes.begunAbove)))
+    foundingState = Mutex(Founding.State(isMarkedAlone: try store.joining.isMarkedAlone()))
+    moves = MoveTracker(news: heard.news, logger: logger)
+    sweeps = SweepQueue(FormerLists(FormerListsFile(in: store.dataDirectory.root), before: file.record.known))
     if let layout = file.record.known {
       enforce(layout, file, state.withLock { $0.acceptor })
-    } else if state.withLock({ $0.isMarkedAlone }) {
+    } else if foundingState.withLock({ $0.isMarkedAlone }) {
       current.standAlone()
     }
-    takeStanding()
-    if file.record.known == nil, let layout = file.record.layout { holdChanges(until: layout) }
+    founding.takeStanding()
+    if file.record.known == nil, let layout = file.record.layout { founding.holdChanges(until: layout) }
   }
+
+  package var founding: Founding { Founding(layouts: self) }
+  package var status: LayoutStatus { LayoutStatus(layouts: self) }
+  package var voter: LayoutVoter { LayoutVoter(layouts: self) }
 
   /// The layout in force.
   package var known: Layout? { state.withLock { $0.file.record.known } }
+
+  /// What this disk knows of the layout, decided or not.
+  package var record: LayoutAcceptor.Record { state.withLock { $0.file.record } }
+
+  /// Whether this is one of the disks of `Disks=`.
+  var isFurtherDisk: Bool { MemberName.disk(of: current.value.configuration.nodeName) > 0 }
 
   /// The epoch of a group; nil while that changes.
   package func epoch(of group: Int) -> UInt64? {
@@ -147,7 +138,7 @@ package final class LayoutStore: Sendable {
       let addresses =
         state.writtenAddresses ?? state.file.addresses.map { HostAddress(name: $0.name, address: "\($0.address)") }
       state.writtenAddresses = addresses
-      return (state.file.record, state.synced, addresses)
+      return (state.file.record, moves.synced, addresses)
     }
     let known = record.known
     let total = store.usage.total
@@ -161,8 +152,8 @@ package final class LayoutStore: Sendable {
       valueCount: known != nil || isAlone || stranded.last != nil ? valueCount : nil,
       // What a host has stored on its own may belong to any.
       strandedCount: isAlone ? valueCount ?? 0 : UInt64(stranded.last?.total ?? 0), synced: Array(synced),
-      isSwept: isSwept, addresses: addresses)
-    hello.withoutRoom = state.withLock { $0.shortage.groups }.subtracting(synced).sorted { $0.group < $1.group }
+      isSwept: sweeps.isEmpty, addresses: addresses)
+    hello.withoutRoom = moves.withoutRoom.subtracting(synced).sorted { $0.group < $1.group }
     (hello.space, hello.leaving, hello.overdue) = state.withLock { ($0.space, $0.leaving, $0.overdue) }
     hello.isUnwritable = isUnwritable
     return hello

@@ -6,13 +6,19 @@ import KVStore
 import Logging
 import Synchronization
 
-/// Voting about it.
-extension LayoutStore {
+/// This disk's votes about the next layout, and the file `layout` that records them.
+package struct LayoutVoter: Sendable {
+  let layouts: LayoutStore
+
+  var store: Store { layouts.store }
+  var known: Layout? { layouts.known }
+  var heard: PeerReports { layouts.heard }
+
   package func prepare(_ ballot: Ballot) async -> LayoutAnswer? {
     await store.changingLayout {
-      guard mayVote, known != nil || mayHoldChanges, reach(ballot) else { return nil }
-      let answer = state.withLock { $0.acceptor.prepare(ballot) }
-      if case .promised = answer, known == nil { holdChanges() }
+      guard layouts.mayVote, known != nil || layouts.founding.mayHoldChanges, reach(ballot) else { return nil }
+      let answer = layouts.state.withLock { $0.acceptor.prepare(ballot) }
+      if case .promised = answer, known == nil { layouts.founding.holdChanges() }
       return answer
     }
   }
@@ -20,44 +26,43 @@ extension LayoutStore {
   /// A restored disk's promise to another one; nil from any other disk.
   func prepare(for question: RenewalQuestion) async -> LayoutAnswer? {
     await store.changingLayout {
-      guard isRestored, isFound, heard.withLostVotes({ $0.take(question) }), reach(question.ballot) else { return nil }
-      return state.withLock { $0.acceptor.prepare(question.ballot) }
+      guard layouts.isRestored, layouts.isFound, heard.withLostVotes({ $0.take(question) }), reach(question.ballot)
+      else { return nil }
+      return layouts.state.withLock { $0.acceptor.prepare(question.ballot) }
     }
   }
 
   package func accept(_ ballot: Ballot, _ layout: Layout) async -> LayoutAnswer? {
     await store.changingLayout {
-      guard mayVote, reach(ballot), known.map({ $0.cluster == layout.cluster }) ?? true,
+      guard layouts.mayVote, reach(ballot), known.map({ $0.cluster == layout.cluster }) ?? true,
         !givesUpTheLiving(layout)
       else { return nil }
       // Nothing counts before it is on the disk.
-      var acceptor = state.withLock { $0.acceptor }
+      var acceptor = layouts.state.withLock { $0.acceptor }
       let answer = acceptor.accept(ballot, layout)
       guard answer == .done else { return answer }
       guard let file = write(acceptor) else { return nil }
-      state.withLock { ($0.acceptor, $0.file) = (acceptor, file) }
-      if file.record.known == nil { holdChanges(until: layout) }
+      layouts.state.withLock { ($0.acceptor, $0.file) = (acceptor, file) }
+      if file.record.known == nil { layouts.founding.holdChanges(until: layout) }
       return answer
     }
   }
-
-  /// What this disk knows of the layout, decided or not.
-  package var record: LayoutAcceptor.Record { state.withLock { $0.file.record } }
 
   /// The disk votes again, with the values of its backup: others have promised the ballot and said what it may have accepted.
   /// If it has promised a higher ballot meanwhile, or cannot write, it does not, and asks again.
   func renew(at ballot: Ballot, accepted: Ballot, _ layout: Layout?) async {
     await store.changingLayout {
-      var acceptor = state.withLock { $0.acceptor }
-      guard case .putBack(let remembered)? = reasonNotVoting, acceptor.renew(at: ballot, accepted: accepted, layout),
+      var acceptor = layouts.state.withLock { $0.acceptor }
+      guard case .putBack(let remembered)? = layouts.reasonNotVoting,
+        acceptor.renew(at: ballot, accepted: accepted, layout),
         let file = write(acceptor)
       else { return }
-      state.withLock { ($0.acceptor, $0.file) = (acceptor, file) }
+      layouts.state.withLock { ($0.acceptor, $0.file) = (acceptor, file) }
       guard (try? store.votes.renew(after: remembered)) != nil else { return }
-      state.withLock { $0.needsComparison = true }
+      layouts.state.withLock { $0.needsComparison = true }
       heard.noteRenewed()
-      changes.signal()
-      logger.warning(
+      layouts.changes.signal()
+      layouts.logger.warning(
         "the data directory was restored from a backup; the cluster needs its values, so it votes with them")
     }
   }
@@ -65,7 +70,7 @@ extension LayoutStore {
   /// Whether a layout gives up a host or disk that is alive and can vote.
   private func givesUpTheLiving(_ layout: Layout) -> Bool {
     let given = layout.lost.subtracting(known?.lost ?? [])
-    let living = heard.lately(within: Self.signOfLife).filter { !$0.isReadOnly }.map(\.disk) + [ownDisk]
+    let living = heard.lately(within: LayoutStore.signOfLife).filter { !$0.isReadOnly }.map(\.disk) + [layouts.ownDisk]
     return layout.members.contains { given.contains($0.member) && living.contains($0.disk) }
   }
 
@@ -82,13 +87,13 @@ extension LayoutStore {
   package func write(_ acceptor: LayoutAcceptor) -> LayoutFile.Contents? {
     let disks = [acceptor.record.known, acceptor.record.layout].flatMap { $0?.members.map(\.disk) ?? [] }
     // A further disk may be behind the others of its host.
-    if !isFurtherDisk { heard.forgetAll(but: Set(disks)) }
+    if !layouts.isFurtherDisk { heard.forgetAll(but: Set(disks)) }
     let contents = contents(acceptor)
     do throws(SystemError) {
       try LayoutFile.write(contents, in: store.dataDirectory.root)
-      note(nil, as: \.unwritable)
+      layouts.note(nil, as: \.unwritable)
     } catch {
-      note(
+      layouts.note(
         "the data directory's file 'layout' cannot be written, so this node does not vote: \(error)", as: \.unwritable)
       return nil
     }
@@ -104,11 +109,11 @@ extension LayoutStore {
 
   /// Where the hosts of the layout are to be found: the peer list decides, and what it does not name stays as it was.
   private func addresses(_ record: LayoutAcceptor.Record) -> [Peer] {
-    let listed = current.value.configuration.peers
-    let earlier = state.withLock { $0.file.addresses }
+    let listed = layouts.current.value.configuration.peers
+    let earlier = layouts.state.withLock { $0.file.addresses }
     let names = Set(((record.known?.members ?? []) + (record.layout?.members ?? [])).map(\.host))
     var known: Set<String> = []
-    let told = toldAddresses(of: names.subtracting((listed + earlier).map(\.name)))
+    let told = layouts.toldAddresses(of: names.subtracting((listed + earlier).map(\.name)))
     return (listed + earlier + told).filter { names.contains($0.name) && known.insert($0.name).inserted }
   }
 }

@@ -5,20 +5,61 @@ import KVStore
 import Logging
 import Synchronization
 
-/// How the groups that move to this node get on.
-extension LayoutStore {
-  /// Takes note that this node has all of a group.
-  func synced(_ group: SyncedGroup) {
+/// The progress of the groups that move to this disk.
+package final class MoveTracker: Sendable {
+  private struct State {
+    var layout: Layout?
+    var synced: Set<SyncedGroup> = []
+    var shortage = RoomShortage()
+    /// Why a group cannot be moved here now.
+    var troubles: [Int: String] = [:]
+    var stalls: [String] = []
+    var estimate: MoveEstimate?
+  }
+
+  private let state = Mutex(State())
+  /// The other hosts are to be told something.
+  private let news: Event
+  private let logger: Logger
+
+  init(news: Event, logger: Logger) { (self.news, self.logger) = (news, logger) }
+
+  /// Forgets what a layout that comes into force makes obsolete.
+  func follow(_ layout: Layout) {
+    state.withLock { state in
+      state.troubles = state.troubles.filter { layout.groups[$0.key].phase == .moving }
+      if state.estimate?.isAbout(layout) != true { state.estimate = MoveEstimate(layout, at: .now) }
+      state.estimate?.follow(layout, at: .now)
+      state.synced = state.synced.filter { layout.groups[Int($0.group)].epoch == $0.epoch }
+      state.shortage.follow(layout, after: state.layout)
+      state.layout = layout
+    }
+  }
+
+  /// The disk has been emptied.
+  func forgetArrivals() { state.withLock { ($0.synced, $0.shortage) = ([], RoomShortage()) } }
+
+  /// Records that this disk has all of a group.
+  func noteArrival(of group: SyncedGroup) {
     state.withLock { state in
       state.synced.insert(group)
       state.shortage.remove(group)
     }
-    heard.news.signal()
+    news.signal()
+  }
+
+  var synced: Set<SyncedGroup> { state.withLock { $0.synced } }
+  var withoutRoom: Set<SyncedGroup> { state.withLock { $0.shortage.groups } }
+  var lacksRoom: Bool { !withoutRoom.isEmpty }
+  /// Nil unless a change is under way.
+  var estimate: MoveEstimate? { state.withLock { $0.estimate } }
+  var firstTrouble: (group: Int, reason: String)? {
+    state.withLock { $0.troubles.min { $0.key < $1.key }.map { ($0, $1) } }
   }
 
   /// The groups that move and have not arrived here.
   func awaitedGroups(_ layout: Layout) -> [SyncedGroup] {
-    let synced = state.withLock { $0.synced }
+    let synced = synced
     return layout.groups.indices.filter { layout.groups[$0].phase == .moving }
       .map { SyncedGroup(group: UInt8($0), epoch: layout.groups[$0].epoch) }.filter { !synced.contains($0) }
   }
@@ -26,37 +67,31 @@ extension LayoutStore {
   /// The findings of the `StallWatch`.
   package var stalls: [Problem] { state.withLock { $0.stalls }.map { Problem(.stalled, $0) } }
 
-  /// Takes note of why a group cannot be moved here now, or that it can.
-  package func note(trouble: String?, group: Int) {
-    let isNew = state.withLock { state in
-      defer { state.troubles[group] = trouble }
-      return trouble != nil && state.troubles[group] != trouble
-    }
-    if let trouble, isNew { log(trouble, group: group) }
+  func note(stalls: [String]) { state.withLock { $0.stalls = stalls } }
+
+  /// Records why a group cannot be moved here now, or that it can.
+  func note(trouble: String?, group: Int) {
+    let earlier = state.withLock { exchange(&$0.troubles[group], with: trouble) }
+    if let trouble, trouble != earlier { log(trouble, group: group) }
   }
 
-  /// Takes note that a group does not fit. The plan moves others first, and reports it if that does not help.
+  /// Records that a group does not fit. The plan moves others first, and reports it if that does not help.
   func noteLackOfRoom(_ reason: String, for goal: SyncedGroup, roomBytes: Int, began: Instant) {
     let group = Int(goal.group)
     let isFirst = state.withLock { state in
-      guard state.file.record.known?.groups[group].epoch == goal.epoch else { return false }
+      guard state.layout?.groups[group].epoch == goal.epoch else { return false }
       state.troubles[group] = nil
       defer { state.shortage.add(goal, roomBytes: roomBytes, began: began, at: .now) }
       return state.shortage.groups.isEmpty
     }
     if isFirst { log(reason, group: group) }
-    heard.news.signal()
+    news.signal()
   }
 
-  var lacksRoom: Bool { state.withLock { !$0.shortage.groups.isEmpty } }
-
   /// Lets groups move here again if they may fit. True if the other hosts are to be told so.
-  func reviewShortage() async -> Bool {
-    guard lacksRoom else { return false }
-    // What is left of a group when it moves again would go to aside/, and take room there.
-    let roomBytes = hellos.allSatisfy(\.isSwept) ? await store.roomBytes() ?? 0 : 0
+  func reviewShortage(roomBytes: Int) -> Bool {
     guard state.withLock({ $0.shortage.review(roomBytes: roomBytes, at: .now) }) else { return false }
-    heard.news.signal()
+    news.signal()
     return true
   }
 

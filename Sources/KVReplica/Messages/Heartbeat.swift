@@ -26,7 +26,7 @@ struct Heartbeat: Worker {
 
   var pace: Duration {
     let hostCount = layouts.current.value.configuration.peers.count
-    guard hostCount > 0, !layouts.defersFounding else { return Self.steadyPace }
+    guard hostCount > 0, !layouts.founding.defersFounding else { return Self.steadyPace }
     if let known = layouts.known { return known.next == nil ? Self.steadyPace : Self.quickPace }
     // Before the first layout each round greets all.
     return min(Self.quickPace * max(hostCount / Geometry.greetingsPerRound, 1), Self.steadyPace)
@@ -48,7 +48,7 @@ struct Heartbeat: Worker {
       await layouts.saveHistories()
       nextSaving = .after(Self.savingInterval)
     }
-    if layouts.isStandingOpen { await layouts.settleStanding() }
+    if layouts.founding.isStandingOpen { await layouts.founding.settleStanding() }
     if layouts.lacksAddress { await layouts.reloaded() }
   }
 

@@ -39,7 +39,7 @@ struct LayoutWorker: Worker {
     if isSpare { return }
     let plan = layouts.plan
     guard let known = layouts.known else {
-      isPending = !layouts.current.value.configuration.peers.isEmpty && !layouts.defersFounding
+      isPending = !layouts.current.value.configuration.peers.isEmpty && !layouts.founding.defersFounding
       if isPending, let list = plan.founding { highest = max(highest, await proposer.found(list, above: highest)) }
       return
     }

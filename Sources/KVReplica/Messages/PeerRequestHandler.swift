@@ -78,11 +78,11 @@ package final class PeerRequestHandler: LocalMember {
     case .hello(let hello):
       return answer(to: question, from: hello, remembered: takeCall(HostGreeting(hello, level: .withPlainHello)))
     case .prepareLayout(let ballot):
-      return await layouts.prepare(ballot).map { .layout($0, layouts.hello.disk) }
+      return await layouts.voter.prepare(ballot).map { .layout($0, layouts.hello.disk) }
     case .renewLayout(let question):
-      return await layouts.prepare(for: question).map { .layout($0, layouts.hello.disk) }
+      return await layouts.voter.prepare(for: question).map { .layout($0, layouts.hello.disk) }
     case .acceptLayout(let ballot, let layout):
-      return await layouts.accept(ballot, layout).map { .layout($0, layouts.hello.disk) }
+      return await layouts.voter.accept(ballot, layout).map { .layout($0, layouts.hello.disk) }
     case .learnLayout(let layout):
       await host.learn(layout, at: layouts)
       return .noted

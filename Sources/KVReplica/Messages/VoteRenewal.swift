@@ -11,7 +11,8 @@ extension LayoutProposer {
   func renew(above highest: Ballot) async -> Ballot {
     let record = layouts.record
     // A disk that knows of no layout has nothing to vote about.
-    guard let known = record.known, layouts.missingAfterRestore.isEmpty, let ballot = await store.ballot(above: highest)
+    guard let known = record.known, layouts.status.missingAfterRestore.isEmpty,
+      let ballot = await store.ballot(above: highest)
     else {
       return highest
     }
@@ -32,7 +33,7 @@ extension LayoutProposer {
         if layouts.heard.lostVotes.canSpare(question.disk, in: layouts.known ?? known, heard: heard) {
           await layouts.beginAnew()
         } else {
-          await layouts.renew(at: ballot, accepted: accepted, layout)
+          await layouts.voter.renew(at: ballot, accepted: accepted, layout)
         }
         return ballot
       case .failed(let above): return max(above, ballot)

@@ -34,7 +34,7 @@ struct GroupMover: Worker {
   /// Brings one group after another, of those that move by the layout of the moment: a large value in one of them does not
   /// keep the nodes from letting further ones move.
   mutating func step() async {
-    var (hasNews, now) = (await layouts.reviewShortage(), Instant.now)
+    var (hasNews, now) = (await reviewShortage(), Instant.now)
     while !Task.isCancelled, let layout = layouts.known, layout.next != nil,
       let member = layouts.current.value.topology.ownMember,
       let goal = claims.take(from: goals(layout), at: now)
@@ -42,17 +42,24 @@ struct GroupMover: Worker {
       let attempt = await attempt(goal, member, layout)
       now = .now
       claims.finish(goal, attempt, at: now)
-      hasNews = hasNews || attempt == .arrived || layouts.lacksRoom
+      hasNews = hasNews || attempt == .arrived || layouts.moves.lacksRoom
     }
     // The host that decides what follows need not wait until every host is told anyway.
     if hasNews, !Task.isCancelled { await peerRequests.exchangeWithProposer() }
     pace = claims.nextRetry(after: now).map { max($0.since(.now), .zero) } ?? Self.idlePace
-    if layouts.lacksRoom { pace = min(pace, Self.shortagePace) }
+    if layouts.moves.lacksRoom { pace = min(pace, Self.shortagePace) }
+  }
+
+  private func reviewShortage() async -> Bool {
+    guard layouts.moves.lacksRoom else { return false }
+    // What is left of a group when it moves again would go to aside/, and take room there.
+    let roomBytes = layouts.hellos.allSatisfy(\.isSwept) ? await layouts.store.roomBytes() ?? 0 : 0
+    return layouts.moves.reviewShortage(roomBytes: roomBytes)
   }
 
   /// The last copies of all groups come before any other value.
   private func goals(_ layout: Layout) -> [SyncedGroup] {
-    let awaited = layouts.awaitedGroups(layout)
+    let awaited = layouts.moves.awaitedGroups(layout)
     return awaited.filter { !claims.isRescued($0) } + awaited.filter(claims.isRescued)
   }
 
@@ -61,14 +68,15 @@ struct GroupMover: Worker {
     let (group, began, roomBytes) = (Int(goal.group), Instant.now, await layouts.store.roomBytes() ?? 0)
     do throws(MoveObstacle) {
       try await bring(group, to: member, layout)
-      layouts.synced(goal)
-      layouts.note(trouble: nil, group: group)
+      layouts.moves.noteArrival(of: goal)
+      layouts.moves.note(trouble: nil, group: group)
       return .arrived
     } catch {
       switch error {
       case .staleLayout: return .staleLayout
-      case .noRoom(let text): layouts.noteLackOfRoom(text, for: goal, roomBytes: roomBytes, began: began)
-      case .blocked(let text): if layouts.known?.version == layout.version { layouts.note(trouble: text, group: group) }
+      case .noRoom(let text): layouts.moves.noteLackOfRoom(text, for: goal, roomBytes: roomBytes, began: began)
+      case .blocked(let text):
+        if layouts.known?.version == layout.version { layouts.moves.note(trouble: text, group: group) }
       }
       return .obstructed
     }
@@ -91,7 +99,7 @@ struct GroupMover: Worker {
   ) async throws(MoveObstacle) {
     var survey = GroupSurvey(of: group, for: member, layout) { $0.slot }
     var isOutdated = false
-    let answering = layouts.reachedMembers(of: layout).answering
+    let answering = layouts.status.reachedMembers(of: layout).answering
     let lacksCopies =
       layout.hasCopies
       && layout.source(of: group).members.contains { $0.storesValues && !answering.contains($0.member) }

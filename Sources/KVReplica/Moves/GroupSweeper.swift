@@ -65,21 +65,22 @@ struct GroupSweeper: Worker {
     let retried = Instant.now >= failures.due ? failures.groups : []
     failures.groups.subtract(retried)
     if !retried.isEmpty { failures.pause = min(failures.pause * 2, Self.failurePauseMax) }
-    let groups = layouts.beginSweep().union(retried)
+    let groups = layouts.sweeps.begin().union(retried)
     guard !groups.isEmpty else { return }
     for group in groups.sorted() {
       guard !Task.isCancelled, layouts.known?.version == layout.version else {
-        layouts.sweepAgain(group)
+        layouts.sweeps.add(group)
         continue
       }
       let outcome = await sweep(group, layout)
       if let failure = outcome.failure { note(failure, in: group) }
       if outcome.isAnswered { continue }
-      layouts.sweepAgain(group)
+      layouts.sweeps.add(group)
       (pace, delay) = (Self.retryPause, Self.retryPause)
     }
     if !retried.isEmpty { stranded.countAgain() }
-    layouts.endSweep()
+    layouts.sweeps.end()
+    layouts.heard.news.signal()
     if failures.groups.isEmpty { failures = Failures() }
   }
 
@@ -117,7 +118,7 @@ struct GroupSweeper: Worker {
       await outcome.attempt { () async throws(StoreError) in
         switch try await word(about: key, layout) {
         case .taken(let ballot): try await store.acceptor.remove(key, holding: ballot, if: isCurrent)
-        case .lacked(let held) where layouts.hasOwned(key.slot):
+        case .lacked(let held) where layouts.sweeps.formerLists.hasOwned(key.slot, layouts.ownDisk):
           if held.descriptor.kind == .deletion {
             try await store.acceptor.remove(key, holding: held.ballot, if: isCurrent)
           } else if try await store.acceptor.setAside(key, holding: held.ballot, if: isCurrent) {

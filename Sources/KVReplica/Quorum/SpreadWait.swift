@@ -56,13 +56,13 @@ struct SpreadWait {
     guard let member = awaited(beside: holders, layout).first,
       let host = layout.members.first(where: { $0.member == member })?.host
     else { return }
-    layouts.noteMissedSpread(to: host)
+    layouts.status.noteMissedSpread(to: host)
   }
 
   /// Returns whether the awaited owner gives votes; nil if there is nothing to wait for.
   nonisolated(nonsending) private func askForRepair(_ layout: Layout, _ isConfirmed: inout Bool) async -> Bool? {
     guard case .accept(let ballot, _) = request else { return nil }
-    let reached = layouts.reachedMembers(of: layout)
+    let reached = layouts.status.reachedMembers(of: layout)
     let voters = layout.view(of: key.slot).voters.filter(reached.answering.contains)
     var (holders, behind, isStale) = ([Member](), [Member](), false)
     for (member, reply) in await coordinator.answers(to: .read, key, of: voters, layout) {

@@ -32,7 +32,7 @@ struct ComparisonWorker: Worker {
     // The return of the vote is not always an event.
     guard layouts.mayVote else { return pace = RepairLoop.shortestPause }
     await compareIfDue(layout)
-    let awaitsRestore = layouts.needsComparison && layout.next == nil
+    let awaitsRestore = layouts.status.needsComparison && layout.next == nil
     pace = RepairLoop.pause(until: awaitsRestore ? min(due, dueAfterRestore) : due)
   }
 
@@ -41,7 +41,7 @@ struct ComparisonWorker: Worker {
     let returned = silentBefore.subtracting(silent)
     silentBefore = silent
     let isNew = layout.version != version && layout.next == nil
-    let isAfterRestore = layouts.needsComparison && layout.next == nil && Instant.now >= dueAfterRestore
+    let isAfterRestore = layouts.status.needsComparison && layout.next == nil && Instant.now >= dueAfterRestore
     let isDue = isNew || isAfterRestore || Instant.now >= due
     guard isDue || !returned.isEmpty else { return }
     if layout.next == nil { version = layout.version }

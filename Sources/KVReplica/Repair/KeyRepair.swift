@@ -60,7 +60,7 @@ struct KeyRepair: Sendable {
           toldOthers = true
         }
       // Restored owners get their votes one after the other, and the last one may have the newest value.
-      case .unsettled where !reading.silent.isEmpty && acceptors.layouts.needsComparison:
+      case .unsettled where !reading.silent.isEmpty && acceptors.layouts.status.needsComparison:
         return .waiting(for: reading.silent)
       case .unsettled:
         if let failure = await settle(key, layout, own, reading, isFirst: attempt == 1, &fetched) { trouble = failure }

@@ -24,12 +24,12 @@ struct StallWatch: Worker {
     var found = [stalledArrival(layout)]
     // A read-only disk can neither remove nor repair anything, and the status reports it anyway.
     if !layouts.store.isOpenedReadOnly { found += [stalledSweep(layout), stalledDecision(layout), stalledRepair()] }
-    layouts.state.withLock { $0.stalls = found.compactMap(\.self) }
+    layouts.moves.note(stalls: found.compactMap(\.self))
   }
 
   private mutating func stalledArrival(_ layout: Layout) -> String? {
     let groups =
-      layouts.current.value.topology.ownMember == nil ? [] : layouts.awaitedGroups(layout).map { Int($0.group) }
+      layouts.current.value.topology.ownMember == nil ? [] : layouts.moves.awaitedGroups(layout).map { Int($0.group) }
     guard arrival.observe(groups.isEmpty ? nil : groups + mover.progress, at: .now) else { return nil }
     if layouts.store.isOpenedReadOnly { return stalledByReadOnlyDisk(layout) }
     return "a move waits for values from their present owners\(silence)"
@@ -37,7 +37,7 @@ struct StallWatch: Worker {
 
   /// Nil if the other next owners are enough.
   private func stalledByReadOnlyDisk(_ layout: Layout) -> String? {
-    let idle = layouts.plan.readOnlyDisks(of: layout).union(layouts.absentMembers(of: layout))
+    let idle = layouts.plan.readOnlyDisks(of: layout).union(layouts.status.absentMembers(of: layout))
     guard layout.next?.keepsMajorities(without: idle) == false,
       let command = layout.forceCommand(reported: layout.members.filter { !idle.contains($0.member) }.map(\.disk))
     else { return nil }
@@ -45,7 +45,7 @@ struct StallWatch: Worker {
   }
 
   private mutating func stalledSweep(_ layout: Layout) -> String? {
-    let isAwaited = layout.movedGroupCount == layout.groups.count && !layouts.isSwept
+    let isAwaited = layout.movedGroupCount == layout.groups.count && !layouts.sweeps.isEmpty
     guard sweep.observe(isAwaited ? [layouts.store.usage.total.count.values] : nil, at: .now) else { return nil }
     return "the end of a move waits for the new owners to confirm their copies\(silence)"
   }

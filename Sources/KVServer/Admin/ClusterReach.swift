@@ -20,11 +20,11 @@ final class ClusterReach: Sendable {
 
   /// Why the host does not reach as much; nil if it does.
   func shortfall(of reach: NodeRequest.Reach) async -> String? {
-    if let reason = layouts.reasonNotServing { return reason }
+    if let reason = layouts.status.reasonNotServing { return reason }
     guard let layout = layouts.known else { return reach == .writeAll ? health.verdict.reason : health.verdict.error }
-    let reached = layouts.reachedMembers(of: layout)
+    let reached = layouts.status.reachedMembers(of: layout)
     // An only copy is served without a vote.
-    let restored = layout.hasCopies ? layouts.restoredMembers(of: layout) : []
+    let restored = layout.hasCopies ? layouts.status.restoredMembers(of: layout) : []
     let (answering, writable) = (reached.answering.subtracting(restored), reached.writable.subtracting(restored))
     let slots = await availability(layout, Situation(version: layout.version, answering: answering, writable: writable))
     switch reach {

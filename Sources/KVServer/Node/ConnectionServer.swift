@@ -103,7 +103,7 @@ final class ConnectionServer: Sendable {
   nonisolated(nonsending) private func serve(_ arrival: Client.Arrival, of client: inout Client) async {
     let first = requests.current.value
     let mustFound = first.topology.layoutVersion == nil && first.configuration.isListImplied && arrival.isAboutValues
-    var cluster = mustFound ? await requests.peerRequests.layouts.foundAlone() : first
+    var cluster = mustFound ? await requests.peerRequests.layouts.founding.foundAlone() : first
     if arrival.isAnsweredBySettings(cluster), requests.peerRequests.layouts.lacksSettings {
       _ = await requests.peerRequests.layouts.awaitSettings()
       cluster = requests.current.value

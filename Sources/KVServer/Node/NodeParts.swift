@@ -78,7 +78,7 @@ struct NodeParts: Sendable {
     (dataPath, stateDirectory) = (configuration.dataDirectory, host.stateDirectory.map { "\($0)/disk-\(diskID)" })
     store = try Self.store(
       configuration, stateDirectory, executors, host.store.clock, keptOpenMax: budget.keptOpenMax / 8,
-      readOnlyIndexPath: host.replica.layouts.dependsOnDisk(named: configuration.nodeName)
+      readOnlyIndexPath: host.replica.layouts.status.dependsOnDisk(named: configuration.nodeName)
         ? stateDirectory ?? "\(host.dataPath)/disk-\(diskID)" : nil)
     if store.dataDirectory.mayBeUnmarkedBackup, host.replica.layouts.known?.current.copies != 1 {
       throw StoreRefusal(description: "it is read-only, and may be older than this host left it: mount it for writing")
@@ -114,7 +114,7 @@ struct NodeParts: Sendable {
     let relay = Relay(peers: peers, local: local, pipes: pipes, lanes: executors.relays)
     let own = LocalValues(
       store: store, transfers: executors.transfers, digestThreads: executors.digests,
-      awaitFirstLayout: { [layouts = replica.layouts] in await layouts.awaitFounding() },
+      awaitFirstLayout: { [layouts = replica.layouts] in await layouts.founding.awaitFounding() },
       versionRules: { [host = replica.layouts.settings.copy.current] in host.value.versionRules })
     return ValueService(
       current: current, own: own,
@@ -148,9 +148,11 @@ struct NodeParts: Sendable {
           peers.watch.refusal(by: peer).map { (host: peer.name, reason: $0) }
         }
       },
-      progress: { [layouts = replica.layouts] in layouts.progress },
+      progress: { [layouts = replica.layouts] in layouts.status.progress },
       slowness: { [peers, store] in peers.slow.problems(syncMicroseconds: store.syncs.usualMicroseconds) },
-      recovery: { [layouts = replica.layouts] in layouts.stalls + [layouts.spreadProblem].compactMap(\.self) },
+      recovery: { [layouts = replica.layouts] in
+        layouts.moves.stalls + [layouts.status.spreadProblem].compactMap(\.self)
+      },
       rules: ruleNotices, ignoredLines: { [current] in current.value.configuration.ignoredLines })
   }
 
@@ -159,18 +161,18 @@ struct NodeParts: Sendable {
     Notices(
       configuration: configurationRecord, store: store, stranded: stranded, joining: joining, incomplete: incomplete,
       isHealthy: { [health] in health.verdict == .healthy },
-      progress: { [layouts = replica.layouts] in layouts.ownProgress },
+      progress: { [layouts = replica.layouts] in layouts.status.ownProgress },
       slowness: { [peers, store, current] in
         peers.slow.problem(
           ofDisk: current.value.configuration.nodeName, syncMicroseconds: store.syncs.usualMicroseconds
         ).map { [$0] } ?? []
-      }, recovery: { [layouts = replica.layouts] in layouts.stalls })
+      }, recovery: { [layouts = replica.layouts] in layouts.moves.stalls })
   }
 
   func makeStatus(_ notices: Notices) -> OwnStatus {
     OwnStatus(
       version: version, startedAt: startedAt, store: store, health: health, admission: admission, notices: notices,
-      layout: { [layouts = replica.layouts] in layouts.report }, repair: replica.repair.record, growth: growth,
+      layout: { [layouts = replica.layouts] in layouts.status.report }, repair: replica.repair.record, growth: growth,
       backups: backups)
   }
 

@@ -108,7 +108,7 @@ struct SettingsRecord: Sendable {
       throw .refused(Failure(.unavailable, "\(subject): \(reason)", outcome: outcome))
     }
     try check(await exchange.absentHosts(for: .versions), .none)
-    guard await values.peerRequests.layouts.prepareForVersions() else {
+    guard await values.peerRequests.layouts.founding.prepareForVersions() else {
       let reason = "versions need the hosts to have agreed on a list (kvctl status); then repeat the request"
       throw .refused(Failure(.unavailable, "\(subject): \(reason)", outcome: WriteOutcome.none))
     }

@@ -154,7 +154,7 @@ struct ExpiryWorker: Worker {
   private func safeTime() async -> HTTPDate? {
     if !exchange.isConfirmed { await exchange.confirm() }
     // After a restore, a majority may have an older state than the latest backup.
-    guard exchange.allowsExpiry, !values.peerRequests.layouts.needsComparison else { return nil }
+    guard exchange.allowsExpiry, !values.peerRequests.layouts.status.needsComparison else { return nil }
     return exchange.passedTime
   }
 

@@ -58,7 +58,7 @@ struct PartListCheck: Worker {
     let hasChanged = now != checkedIn && (layout?.next == nil || checkedIn == nil)
     let isDue = hasChanged || retryAt.map { $0 <= .now } == true
     // After a restore, a read may confirm an older list than the latest backup has.
-    guard isRequested || isDue && Instant.now >= earliestPass && !layouts.needsComparison else { return }
+    guard isRequested || isDue && Instant.now >= earliestPass && !layouts.status.needsComparison else { return }
     if hasChanged { (checkedIn, retryPause) = (now, Self.retryPauses.lowerBound) }
     guard let report = await pass(since: start), isRequested else { return }
     do throws(SystemError) { try await store.publish(report) } catch {

@@ -31,7 +31,7 @@ struct StrandedWatch: Worker {
   mutating func step() async {
     let topology = current.value.topology
     // While values move, what lies where it does not belong is on its way, and every GET finds it.
-    guard topology.layout?.next == nil, layouts.isSwept else {
+    guard topology.layout?.next == nil, layouts.sweeps.isEmpty else {
       (countedFor, stranded.last) = (nil, nil)
       return
     }

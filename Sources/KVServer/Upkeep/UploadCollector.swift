@@ -35,7 +35,7 @@ struct UploadCollector: Worker {
 
   mutating func step() async {
     // After a restore, a majority may have an older state than the latest backup.
-    guard !values.singleFiles.peerRequests.layouts.needsComparison else { return }
+    guard !values.singleFiles.peerRequests.layouts.status.needsComparison else { return }
     await sweepRecords()
     if let partsSweptAt, Instant.now.since(partsSweptAt) < partPause { return }
     partsSweptAt = .now

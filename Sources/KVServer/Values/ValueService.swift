@@ -96,7 +96,7 @@ final class ValueService: Sendable {
   /// Without a layout, a host does not know which disks it would have to ask.
   private func checkKnowsDisks(_ request: ListRequest, _ cluster: Cluster) throws(ExchangeError) {
     guard cluster.topology.layoutVersion == nil, !request.isOfOneDisk, !cluster.configuration.diskPatterns.isEmpty,
-      let reason = peerRequests.layouts.reasonNotServing
+      let reason = peerRequests.layouts.status.reasonNotServing
     else { return }
     throw .staleLayout(Failure(.unavailable, "LIST: \(reason)"))
   }
@@ -133,7 +133,7 @@ final class ValueService: Sendable {
     let layouts = peerRequests.layouts
     let mayBeUnknown =
       layouts.heard.twinName != nil || cluster.topology.layoutVersion == nil && !cluster.configuration.peers.isEmpty
-    if mayBeUnknown, let reason = layouts.reasonNotServing {
+    if mayBeUnknown, let reason = layouts.status.reasonNotServing {
       throw .staleLayout(Failure(.unavailable, "\(request.subject): \(reason)"))
     }
     if isRetry, own.store.isHeld, await !own.awaitFirstLayout() { throw .refused(.foundingLasts(request.subject)) }

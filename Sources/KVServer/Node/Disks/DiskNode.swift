@@ -33,7 +33,7 @@ final class DiskNode: Sendable {
     }
     // It cannot remove what it has handed over.
     if parts.store.isOpenedReadOnly { return false }
-    return !parts.replica.layouts.isSwept || !parts.store.usage.isCounted
+    return !parts.replica.layouts.sweeps.isEmpty || !parts.store.usage.isCounted
       || parts.store.usage.total.count.values > 0
   }
 

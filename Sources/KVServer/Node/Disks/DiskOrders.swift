@@ -58,7 +58,7 @@ extension DiskKeeper {
   /// Tries a failed disk again if its values are needed. True if it is open for reading only.
   private mutating func openAsSource(_ number: Int) async -> Bool {
     guard let entry = table.entries[number], entry.role != .removed,
-      host.replica.layouts.dependsOnDisk(named: name(number))
+      host.replica.layouts.status.dependsOnDisk(named: name(number))
     else { return false }
     if runs[number]?.node?.parts.store.isOpenedReadOnly != true {
       await reopen(matching.filter { $0.path == entry.path && $0.source == entry.device }.map(\.device))
@@ -107,7 +107,7 @@ extension DiskKeeper {
   /// A disk that cannot be read may go only if nothing goes with it.
   private func checkCopies(of number: Int) throws(Failure) {
     guard let layout = members.newest else { return }
-    let silent = host.replica.layouts.absentMembers(of: layout)
+    let silent = host.replica.layouts.status.absentMembers(of: layout)
     let isNeeded = layout.members.contains { member in
       member.name == name(number) && !layout.lost.contains(member.member)
         && !layout.canSpare(member.member, along: silent)

@@ -71,7 +71,7 @@ extension DiskKeeper {
     note(Outage(state: .failed, reason: reason), of: number)
     // Without other copies, what it can still read is worth more than that it can be unmounted.
     guard members.newest?.current.copies != 1 else { return }
-    if node.parts.store.isOpenedReadOnly, host.replica.layouts.dependsOnDisk(named: name(number)) { return }
+    if node.parts.store.isOpenedReadOnly, host.replica.layouts.status.dependsOnDisk(named: name(number)) { return }
     run.stop()
     idle[run.device] = Idle(retryAt: .after(Self.retryPause))
   }
