@@ -265,6 +265,8 @@ int clinux_processor_count(void) {
 
 void clinux_trim_heap(void) { malloc_trim(0); }
 
+void clinux_limit_heaps(int count) { mallopt(M_ARENA_MAX, count); }
+
 long clinux_send_room(int socket) {
   uint32_t info[SK_MEMINFO_VARS] = {0};
   socklen_t size = sizeof info;

@@ -26,7 +26,9 @@ enum Kvnode {
     case .checkConfiguration:
       ConfigurationCheck(load(files, asForReload: true).configuration).run(isQuiet: options.isQuiet)
     case .listDisks: listDisks(files)
-    case .run: run(load(files, asForReload: false), files, stateDirectory: options.stateDirectory)
+    case .run:
+      Process.limitHeaps()
+      run(load(files, asForReload: false), files, stateDirectory: options.stateDirectory)
     }
   }
 

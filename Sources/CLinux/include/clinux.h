@@ -99,3 +99,6 @@ bool clinux_bus_flag_is_raised(const struct CLinuxBusFlag *flag);
 
 // malloc_trim(3).
 void clinux_trim_heap(void);
+
+// M_ARENA_MAX of mallopt(3).
+void clinux_limit_heaps(int count);

@@ -23,4 +23,7 @@ package final class ThreadGroup: Sendable {
 extension Process {
   /// Gives the memory back to the kernel that was freed amid memory in use.
   package static func trimHeap() { clinux_trim_heap() }
+
+  /// Allows one heap for each processor, not eight: each keeps what was freed in it. To be called before threads are started.
+  package static func limitHeaps() { clinux_limit_heaps(CInt(max(2, processorCount))) }
 }
