@@ -28,7 +28,7 @@ struct Heartbeat: Worker {
     let hostCount = layouts.current.value.configuration.peers.count
     guard hostCount > 0, !layouts.founding.defersFounding else { return Self.steadyPace }
     if let known = layouts.known { return known.next == nil ? Self.steadyPace : Self.quickPace }
-    // Before the first layout each round greets all.
+    // Before the first layout most rounds have news for all.
     return min(Self.quickPace * max(hostCount / Geometry.greetingsPerRound, 1), Self.steadyPace)
   }
 
@@ -56,9 +56,9 @@ struct Heartbeat: Worker {
   private mutating func tellInTurn() async {
     let (cluster, greeting) = (layouts.current.value, peerRequests.host.exchange())
     let peers = cluster.configuration.peers
-    guard let last = exchange(&lastRound, with: (greeting, peers)), last.peers == peers, let known = layouts.known,
+    guard let last = exchange(&lastRound, with: (greeting, peers)), last.peers == peers,
       greeting.all.map(\.process) == last.greeting.all.map(\.process),
-      known.next != nil || !greeting.isNews(after: last.greeting)
+      layouts.known?.next != nil || !greeting.isNews(after: last.greeting)
     else { return await tellAll(greeting) }
     let well = Set(layouts.heard.lately(within: GreetingTurns.reportAgeMax).map(\.name))
     let health = peerRequests.acceptors.peers.health

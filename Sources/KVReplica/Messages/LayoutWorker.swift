@@ -21,9 +21,12 @@ struct LayoutWorker: Worker {
 
   private var layouts: LayoutStore { proposer.layouts }
 
-  var pace: Duration { isSpare ? Self.idlePace : isPending ? Self.pendingPace : Self.settledPace }
+  var pace: Duration { isSpare ? Self.idlePace : isPending ? max(Self.pendingPace, delay) : Self.settledPace }
   var events: [Event] { isSpare ? [layouts.changes] : [layouts.changes, layouts.heard.news] }
-  var delay: Duration { .milliseconds(10) }
+  /// Before the first layout every host has news, and each step reads the reports of all.
+  var delay: Duration {
+    .milliseconds(10) * (layouts.known == nil ? max(layouts.current.value.configuration.peers.count, 1) : 1)
+  }
 
   mutating func begin() async { await step() }
 

@@ -32,14 +32,18 @@ package final class StoreUsage: Sendable {
   /// The bytes of the parts that old versions have, as last surveyed. A part does not say whose it is.
   package let oldPartBytes = Atomic(0)
   private let shards = Mutex([Int: Shard]())
+  /// The last `total`, until a count changes. Every greeting has that of each disk. Used only under the lock of `shards`.
+  private let knownTotal = Mutex<(Count, Int)?>(nil)
   private let guessed = Mutex<Set<Int>>([])
 
   /// The sum over the shards counted so far, and how many those are.
   package var total: (count: Count, shardCount: Int) {
     shards.withLock { shards in
+      if let known = knownTotal.withLock({ $0 }) { return known }
       var total = Count()
       let counts = shards.values.compactMap(\.count)
       for count in counts { total.add(count) }
+      knownTotal.withLock { $0 = (total, counts.count) }
       return (total, counts.count)
     }
   }
@@ -69,6 +73,7 @@ package final class StoreUsage: Sendable {
       }
       count.savedBytes = max(count.savedBytes - savedBytes, 0)
       shards[shard]?.count = count
+      knownTotal.withLock { $0 = nil }
     }
   }
 
@@ -108,6 +113,7 @@ package final class StoreUsage: Sendable {
         return false
       }
       shards[shard, default: Shard()].count = count
+      knownTotal.withLock { $0 = nil }
       return true
     }
   }
