@@ -46,8 +46,8 @@ struct BacklogWorker: Worker {
 
   /// A key that waits for a silent host is not tried, so no attempt gives the reason.
   private func noteSilentHosts() {
-    guard let layout = layouts.known, record.obstacle == nil,
-      let reason = obstacle(.waiting(for: Array(layouts.silentMembers(of: layout))), layout), record.behindCount > 0
+    guard let layout = layouts.known, record.obstacle == nil, record.behindCount > 0,
+      let reason = obstacle(.waiting(for: Array(layouts.silentMembers(of: layout))), layout)
     else { return }
     record.obstacle = reason
   }
@@ -57,6 +57,7 @@ struct BacklogWorker: Worker {
     case .done, .notBefore: return nil
     case .failed(let reason), .lacksRoom(_, let reason): return reason
     case .waiting(let members):
+      let members = Set(members)
       let names = layout.members.filter { members.contains($0.member) }.map(\.name)
       return names.isEmpty ? nil : "no answer from \(names.joined(separator: ", "))"
     }
