@@ -3,12 +3,18 @@ import KVCore
 /// The first layout, and what stands against it.
 extension LayoutPlan {
   /// The first list, where it is this host's turn to propose it and nothing stands against it.
-  package var founding: MemberList? {
+  package var founding: MemberList? { founding(reusing: nil) }
+
+  /// Returns the earlier list if that is still right: to weigh a thousand disks takes longer than a round may.
+  package func founding(reusing earlier: MemberList?) -> MemberList? {
     guard known == nil, foundingObstacle == nil, own.wish.names.first == own.name else { return nil }
     let hellos = own.wish.names.compactMap(hello)
     // Values that were stored on one host before it had others are in its charge, and move from there.
     let holders = hellos.filter { $0.valueCount != 0 }
-    if holders.isEmpty { return (try? foundingDraft()).map { list(of: $0, after: nil) } }
+    if holders.isEmpty {
+      guard let draft = try? foundingDraft() else { return nil }
+      return earlier.map(draft.describes) == true ? earlier : list(of: draft, after: nil)
+    }
     let founders = holders.count == 1 && holders[0].strandedCount > 0 ? holders : hellos
     // By ranges and once, as values were stored before there was a layout; what else is wished is the first change.
     return MemberList(

@@ -175,6 +175,9 @@ package final class PeerReports: Sendable {
     shared.state.withLock { $0.heard.values.filter { $0.hello.process != process }.sorted { $0.at > $1.at } }
   }
 
+  /// How many disks were ever heard of.
+  var diskCount: Int { shared.state.withLock { $0.heard.count } }
+
   /// The processes that were heard of last. They change if a host restarts.
   package var processes: Set<UInt64> { shared.state.withLock { Set($0.heard.values.map(\.hello.process)) } }
 

@@ -5,8 +5,6 @@ import KVStore
 
 /// The runner of rounds about the layout: the first one, the next one, and an administrator's orders.
 struct LayoutProposer: Sendable {
-  private static let answerTimeout = Duration.seconds(5)
-
   package let layouts: LayoutStore
   package let store: Store
   package let peers: PeerClient
@@ -14,6 +12,9 @@ struct LayoutProposer: Sendable {
   package let network: IOExecutor
 
   private static let orderTimeout = Duration.seconds(20)
+
+  /// How long a round may take. Each disk writes a file that names all others.
+  private var roundTimeout: Duration { .seconds(5 + layouts.heard.diskCount / 50) }
 
   /// Has the nodes decide what an administrator orders, whether or not it is this node's turn. False if too few of them
   /// agree in time.
@@ -75,7 +76,7 @@ struct LayoutProposer: Sendable {
     ) { effect, group in
       switch effect {
       case .count:
-        group.addTask(executorPreference: network) { .counted(await count(hosts, cluster, ballot)) }
+        group.addTask(executorPreference: network) { .counted(await count(hosts, list, cluster, ballot)) }
       case .accept(let layout): ask(.acceptLayout(ballot, layout), hosts.map(\.name), to: &group)
       case .decided(let layout):
         await tell(layout)
@@ -88,11 +89,11 @@ struct LayoutProposer: Sendable {
 
   /// Asks all hosts again what they hold. The layout that follows from that; nil if one of them does not answer, or another
   /// is in its place.
-  private func count(_ hosts: [Hello], _ cluster: ClusterID, _ ballot: Ballot) async -> Layout? {
+  private func count(_ hosts: [Hello], _ earlier: MemberList, _ cluster: ClusterID, _ ballot: Ballot) async -> Layout? {
     let replies = await peerRequests.exchangeWithAll(layouts.current.value)
     let plan = layouts.plan
     guard replies.allSatisfy({ $0.1 == .heard }), plan.foundingHosts.map(\.disk) == hosts.map(\.disk),
-      let list = plan.founding
+      let list = plan.founding(reusing: earlier)
     else { return nil }
     return Layout(first: list, of: cluster, proposal: ballot)
   }
@@ -121,7 +122,7 @@ struct LayoutProposer: Sendable {
 
   private func addTimeout(to group: inout TaskGroup<LayoutRound.Event>) {
     group.addTask(executorPreference: network) {
-      _ = await IOExecutor.current.wait(until: .after(Self.answerTimeout))
+      _ = await IOExecutor.current.wait(until: .after(roundTimeout))
       return .timedOut
     }
   }
@@ -139,7 +140,7 @@ struct LayoutProposer: Sendable {
         }
         var given = DiskAnswer.Vote.late
         if let answers = batched[name] {
-          guard case .message(let answer) = await answers.next(until: .after(Self.answerTimeout)) else {
+          guard case .message(let answer) = await answers.next(until: .after(roundTimeout)) else {
             return .timedOut
           }
           given = answer
@@ -147,7 +148,7 @@ struct LayoutProposer: Sendable {
         if given == .late { given = DiskAnswer.Vote(await answer(to: vote.alone, of: name, cluster)) }
         // What a disk says that has forgotten votes, and may not know it yet, does not count.
         guard case .layout(let answer, let disk) = given, !layouts.heard.hasForgotten(disk)
-        else { return await Self.silence() }
+        else { return await silence() }
         return .answer(answer, from: disk)
       }
     }
@@ -167,15 +168,15 @@ struct LayoutProposer: Sendable {
         let questions = disks.map { DiskQuestion(vote, ofDisk: $0.diskNumber) }
         let votes = await peers.votes(on: questions, at: disks[0].disk(0), cluster)
         for (index, disk) in disks.enumerated() { mailboxes[disk.name]?.put(votes?[index] ?? .absent) }
-        return await Self.silence()
+        return await silence()
       }
     }
     return mailboxes
   }
 
   /// A silent host is waited for as long as the rest: the others may be enough.
-  private static func silence() async -> LayoutRound.Event {
-    _ = await IOExecutor.current.wait(until: .after(answerTimeout))
+  private func silence() async -> LayoutRound.Event {
+    _ = await IOExecutor.current.wait(until: .after(roundTimeout))
     return .timedOut
   }
 

@@ -16,6 +16,7 @@ struct LayoutWorker: Worker {
   private var hasSkippedBallots = false
   private var isPending = true
   private var isSpare = false
+  private var firstList: MemberList?
 
   init(_ proposer: LayoutProposer) { self.proposer = proposer }
 
@@ -43,7 +44,9 @@ struct LayoutWorker: Worker {
     let plan = layouts.plan
     guard let known = layouts.known else {
       isPending = !layouts.current.value.configuration.peers.isEmpty && !layouts.founding.defersFounding
-      if isPending, let list = plan.founding { highest = max(highest, await proposer.found(list, above: highest)) }
+      guard isPending, let list = plan.founding(reusing: firstList) else { return }
+      firstList = list
+      highest = max(highest, await proposer.found(list, above: highest))
       return
     }
     guard plan.isProposer, plan.following(known, .none) != nil else { return isPending = known.next != nil }

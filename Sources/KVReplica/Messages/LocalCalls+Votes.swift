@@ -41,6 +41,8 @@ extension DiskQuestion.Vote {
     switch self {
     case .read: Acceptors.promisePatience
     case .register(let question) where question.request.descriptor == nil: Acceptors.promisePatience
+    // The first layout needs all disks, so none holds up the others.
+    case .acceptLayout(_, let layout) where layout.version == 1: .seconds(30)
     case .register, .prepareLayout, .acceptLayout: Acceptors.acceptancePatience
     }
   }

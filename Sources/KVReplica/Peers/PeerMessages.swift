@@ -192,6 +192,8 @@ extension NodeQuestion {
     case .registers(let questions): questions.contains { $0.request.descriptor != nil }
     case .disks(let questions): questions.contains { $0.vote.alone.mayTakeLong }
     case .held, .digests, .sharedDigests, .states, .delete: true
+    // The round has a limit of its own.
+    case .acceptLayout: true
     default: false
     }
   }

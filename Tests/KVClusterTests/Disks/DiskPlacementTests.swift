@@ -32,6 +32,15 @@ import Testing
     }
   }
 
+  @Test func aFirstListIsWeighedAgainOnlyForOtherDisks() throws {
+    let fixture = DiskFixture([[1000, 4000]], copies: 1)
+    let rough = try fixture.roughLayout.current
+    try #require(fixture.plan().founding != rough)
+    #expect(fixture.plan().founding(reusing: rough) == rough)
+    let other = DiskFixture([[1000, 2000]], copies: 1).plan()
+    #expect(other.founding(reusing: rough) == other.founding)
+  }
+
   @Test func aNewDiskTakesItsShareFromItsOwnHostAndRangesStay() throws {
     let owners = { (counts: [Int]) in
       try #require(DiskFixture(Self.equalDisks(counts), copies: 1, rule: .ranges).plan().founding)
