@@ -109,7 +109,7 @@ class Store(abc.ABC):
         return path
 
     def mount_disks(self, host: int) -> list[Path]:
-        return self.mounts.enter_context(mounted_disks(self.data / f"mounts{host}", self.topology.disks))
+        return self.mounts.enter_context(mounted_disks(self.data / f"mounts{host}", self.topology.disks, self.topology.file_system))
 
     def processor_seconds(self) -> float:
         return sum(time.clock_gettime(processor_clock(process.pid)) for process in self.processes)

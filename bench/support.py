@@ -19,6 +19,8 @@ ACCESS_KEY, SECRET_KEY = "GK" + "b0" * 12, "c1" * 32
 EXTRA_ADDRESS = "192.0.2.1"
 CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000
 DISK_SIZE = "8G"
+# Lazy initialization would write during the measurement.
+MKFS_OPTIONS = {"ext4": ["-F", "-m", "0", "-E", "lazy_itable_init=0"], "xfs": []}
 
 Table = list[list[str]]
 
@@ -115,8 +117,8 @@ def isolated_workspace(disk: Path | None) -> Iterator[Workspace]:
 
 
 @contextlib.contextmanager
-def mounted_disks(directory: Path, count: int) -> Iterator[list[Path]]:
-    """Yields fresh file systems in a directory: each a tmpfs if the directory is in memory, or else ext4 in a sparse file."""
+def mounted_disks(directory: Path, count: int, file_system: str = "ext4") -> Iterator[list[Path]]:
+    """Yields fresh file systems in a directory: each a tmpfs if the directory is in memory, or else in a sparse file."""
     points = [directory / f"disk{number}" for number in range(count)]
     with contextlib.ExitStack() as cleanup:
         for point in points:
@@ -125,8 +127,8 @@ def mounted_disks(directory: Path, count: int) -> Iterator[list[Path]]:
                 run("mount", "-t", "tmpfs", "-o", f"size={DISK_SIZE}", "tmpfs", point)
             else:
                 with tempfile.NamedTemporaryFile(dir=directory) as image:
-                    # Lazy initialization would write during the measurement.
-                    run("mkfs.ext4", "-q", "-F", "-m", "0", "-E", "lazy_itable_init=0", image.name, DISK_SIZE)
+                    run("truncate", "--size", DISK_SIZE, image.name)
+                    run(f"mkfs.{file_system}", "-q", *MKFS_OPTIONS[file_system], image.name)
                     run("mount", "-o", "loop", image.name, point)
             cleanup.callback(run, "umount", "--lazy", point)
         yield points
