@@ -114,7 +114,11 @@ extension Store {
     else { return nil }
     try file.setAttribute(ValueAttribute.name, changed.attribute.encoded)
     do throws(SystemError) { try file.set(changed.fields) } catch {
-      do throws(SystemError) { try file.setAttribute(ValueAttribute.name, present.encoded) } catch {
+      do throws(SystemError) {
+        try file.setAttribute(ValueAttribute.name, present.encoded)
+        // Otherwise a power cut could keep the new version alone, which nothing would complete.
+        try file.sync()
+      } catch {
         throw syncs.failed(error)
       }
       throw error

@@ -15,7 +15,7 @@ struct Maintenance {
   /// `fuse` is that of the calling task, so that the disks take its calls for a node's.
   static func run(_ driver: Driver, _ fuse: Fuse) async throws {
     let courses = [
-      startAndStop, startAfterKill, completeTags, probe, leaveRelaxedMode, setAside, quarantine,
+      startAndStop, startAfterKill, completeTags, undoTags, probe, leaveRelaxedMode, setAside, quarantine,
       quarantineDespiteWriter, pack,
       snapshot, join,
       adopt, killAmidChanges, cutPowerAmidChanges, cutPowerAtRest, cutPowerAfterRest, failSyncAtRest, takeDisk,
@@ -102,8 +102,8 @@ extension Maintenance {
     }
   }
 
-  /// Cuts the power when a value has a new version and still its old tags. Of all that was not synced, only that version is kept.
-  private func completeTags() async throws {
+  /// Stores a value durably, and returns the vote that gives it other tags.
+  private func stageTags() async throws -> () async -> RegisterAnswer? {
     let store = try open()
     let stored = try await put(keys[0], in: store)
     let fields = try ValueFields(["Kvnode-Meta-A": "b"])
@@ -112,7 +112,28 @@ extension Maintenance {
     store.set(ValuePath.shards.map { _ in GroupOwnership(epoch: 1, isShared: true) })
     let request = RegisterRequest.accept(try store.votes.ballot(above: .none), sealed.descriptor)
     check.disk.replace(by: check.disk.image)
-    let answer = await Registers(store).answer(request, keys[0], isCurrent: { true }, from: nil, fetch: { _ in false })
+    return { await Registers(store).answer(request, keys[0], isCurrent: { true }, from: nil, fetch: { _ in false }) }
+  }
+
+  /// The disk takes the new version and refuses its tags. A power cut then keeps any one of the changes that were not synced.
+  private func undoTags() async throws {
+    let vote = try await stageTags()
+    let before = check.disk.image
+    let file = try required(before.inode(at: ["data"] + DiskImage.path(of: keys[0])))
+    check.disk.fail(after: 1) { $0.changesAttribute && $0.inode == file }
+    guard await vote() == .unable else { throw Violation("tags that the disk has refused are accepted") }
+    for kept in check.disk.journal.moments.indices {
+      var numbers = (0...).makeIterator()
+      let left = check.disk.journal.afterPowerCut { numbers.next() == kept }
+      guard left.inodes[file].attributes == before.inodes[file].attributes else {
+        throw Violation("a version that was taken back returns with the old tags")
+      }
+    }
+  }
+
+  /// Cuts the power when a value has a new version and still its old tags. Of all that was not synced, only that version is kept.
+  private func completeTags() async throws {
+    let answer = try await stageTags()()
     guard answer == .done else { throw Violation("new tags are not accepted: \(answer.debugDescription)") }
     let (moments, complete) = (check.disk.journal.moments, check.disk.image)
     let values = { DiskTree($0).files(below: "data/values/") }
