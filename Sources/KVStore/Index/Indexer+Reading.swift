@@ -38,6 +38,11 @@ extension Indexer {
       if let listed = saved.listed(record.state), listed.byteCount == record.valueBytes {
         return FileReading(indexed: IndexedKey(record: record, listed: listed))
       }
+      // A packed value is listed as a plain one is, without a look at its bytes.
+      if record.savedBytes != 0, record.state.hasBytes, let attribute = try ValueAttribute.read(file, of: key) {
+        let listed = ListedValue(key, attribute, try ValueFields.read(file) ?? ValueFields())
+        return FileReading(indexed: IndexedKey(record: record, listed: listed))
+      }
       return FileReading(indexed: IndexedKey(record: record, listed: try listed(key, file, status, version)))
     } catch {
       guard let status = try? directory.status(of: name) else { return FileReading(failure: error) }
@@ -55,6 +60,7 @@ extension Indexer {
   )? {
     var label: PackedLabel?
     let state: KeyState
+    var valueBytes = status.byteCount
     var (isDeletion, version) = (false, VersionRecord?.none)
     switch try store.records.recorded(file, status, of: key, { label = $0.label }) {
     case .held(nil): return nil
@@ -62,16 +68,17 @@ extension Indexer {
       state = KeyState(key: key, ballot: held.ballot, hasBytes: held.hasBytes)
       isDeletion = held.descriptor.kind == .deletion && status.byteCount == 0
       version = held.descriptor.versionRecord
+      if held.hasBytes { valueBytes = held.descriptor.valueBytes }
     case .nothing:
       // The ballot that the file gets when it is first voted on.
       let (_, ballot) = store.records.versions(ofUnrecorded: status)
       state = KeyState(key: key, ballot: ballot, hasBytes: true)
       label = try PackedLabel.read(file, status, nil)
     }
-    let valueBytes = label?.valueBytes ?? status.byteCount
+    valueBytes = label?.valueBytes ?? valueBytes
     let record = KeyRecord(
       state: state, isDeletion: isDeletion, valueBytes: valueBytes,
-      savedBytes: valueBytes - (label?.fileBytes ?? valueBytes))
+      savedBytes: valueBytes - (label?.fileBytes ?? status.byteCount))
     return (record, version)
   }
 
