@@ -23,6 +23,14 @@ package final class StoreUsage: Sendable {
     var changesEnded = 0
   }
 
+  private struct State {
+    var shards: [Int: Shard] = [:]
+    /// The last `total`, until a count changes. Every greeting has that of each disk.
+    var total: (count: Count, shardCount: Int)?
+
+    mutating func set(_ count: Count, shard: Int) { (shards[shard, default: Shard()].count, total) = (count, nil) }
+  }
+
   /// A look at a shard that is about to be counted.
   package struct ChangeStamp: Equatable, Sendable {
     fileprivate let changesBegun: Int
@@ -31,19 +39,17 @@ package final class StoreUsage: Sendable {
 
   /// The bytes of the parts that old versions have, as last surveyed. A part does not say whose it is.
   package let oldPartBytes = Atomic(0)
-  private let shards = Mutex([Int: Shard]())
-  /// The last `total`, until a count changes. Every greeting has that of each disk. Used only under the lock of `shards`.
-  private let knownTotal = Mutex<(Count, Int)?>(nil)
+  private let state = Mutex(State())
   private let guessed = Mutex<Set<Int>>([])
 
   /// The sum over the shards counted so far, and how many those are.
   package var total: (count: Count, shardCount: Int) {
-    shards.withLock { shards in
-      if let known = knownTotal.withLock({ $0 }) { return known }
+    state.withLock { state in
+      if let known = state.total { return known }
       var total = Count()
-      let counts = shards.values.compactMap(\.count)
+      let counts = state.shards.values.compactMap(\.count)
       for count in counts { total.add(count) }
-      knownTotal.withLock { $0 = (total, counts.count) }
+      state.total = (total, counts.count)
       return (total, counts.count)
     }
   }
@@ -55,15 +61,15 @@ package final class StoreUsage: Sendable {
   package var isCounted: Bool { uncountedCount == 0 }
 
   /// A value of the shard is about to be added, removed or replaced, or what is recorded beside it changed.
-  package func beginChange(shard: Int) { shards.withLock { $0[shard, default: Shard()].changesBegun += 1 } }
+  package func beginChange(shard: Int) { state.withLock { $0.shards[shard, default: Shard()].changesBegun += 1 } }
 
   /// It has been, or the attempt has failed; nil stands for no value.
   package func endChange(
     shard: Int, from oldBytes: Int?, saving savedBytes: Int = 0, to newBytes: Int?, isOldVersion: Bool = false
   ) {
-    shards.withLock { shards in
-      shards[shard, default: Shard()].changesEnded += 1
-      guard var count = shards[shard]?.count else { return }
+    state.withLock { state in
+      state.shards[shard, default: Shard()].changesEnded += 1
+      guard var count = state.shards[shard]?.count else { return }
       // A file that was put into place by hand is not in the count until a walk has seen it, and may be removed before.
       let (values, bytes) = ((newBytes == nil ? 0 : 1) - (oldBytes == nil ? 0 : 1), (newBytes ?? 0) - (oldBytes ?? 0))
       (count.values, count.bytes) = (max(count.values + values, 0), max(count.bytes + bytes, 0))
@@ -72,15 +78,14 @@ package final class StoreUsage: Sendable {
         count.oldVersionBytes = max(count.oldVersionBytes + bytes, 0)
       }
       count.savedBytes = max(count.savedBytes - savedBytes, 0)
-      shards[shard]?.count = count
-      knownTotal.withLock { $0 = nil }
+      state.set(count, shard: shard)
     }
   }
 
   /// To be taken before a shard is counted.
   package func changeStamp(shard: Int) -> ChangeStamp {
-    shards.withLock { shards in
-      let shard = shards[shard] ?? Shard()
+    state.withLock { state in
+      let shard = state.shards[shard] ?? Shard()
       return ChangeStamp(changesBegun: shard.changesBegun, changesEnded: shard.changesEnded)
     }
   }
@@ -107,13 +112,12 @@ package final class StoreUsage: Sendable {
   /// Takes in a count, unless the shard was changing when it began or has changed since: then false, and it must be
   /// counted again.
   package func record(shard: Int, _ count: Count, since changeStamp: ChangeStamp) -> Bool {
-    shards.withLock { shards in
-      let now = shards[shard] ?? Shard()
+    state.withLock { state in
+      let now = state.shards[shard] ?? Shard()
       guard changeStamp.changesBegun == changeStamp.changesEnded, now.changesBegun == changeStamp.changesBegun else {
         return false
       }
-      shards[shard, default: Shard()].count = count
-      knownTotal.withLock { $0 = nil }
+      state.set(count, shard: shard)
       return true
     }
   }
