@@ -29,7 +29,8 @@ extension Indexer {
     do throws(SystemError) {
       guard let file = try directory.openFile(name) else { return FileReading() }
       let status = try file.status()
-      guard case (var record, let version)? = try self.record(of: key, file, status) else { return FileReading() }
+      guard case (var record, let held)? = try self.record(of: key, file, status) else { return FileReading() }
+      let version = held?.descriptor.versionRecord
       if record.isDeletion {
         record.isMarker = version != nil
         let marker = version.map { ListedValue(marker: $0, named: key.oldVersionsStem) }
@@ -39,8 +40,8 @@ extension Indexer {
         return FileReading(indexed: IndexedKey(record: record, listed: listed))
       }
       // A packed value is listed as a plain one is, without a look at its bytes.
-      if record.savedBytes != 0, record.state.hasBytes, let attribute = try ValueAttribute.read(file, of: key) {
-        let listed = ListedValue(key, attribute, try ValueFields.read(file) ?? ValueFields())
+      if record.savedBytes != 0, let held, held.hasBytes {
+        let listed = ListedValue(key, ValueAttribute(held), try ValueFields.read(file) ?? ValueFields())
         return FileReading(indexed: IndexedKey(record: record, listed: listed))
       }
       return FileReading(indexed: IndexedKey(record: record, listed: try listed(key, file, status, version)))
@@ -56,18 +57,18 @@ extension Indexer {
 
   /// Nil if it is no regular file.
   private func record(of key: Key, _ file: borrowing File, _ status: File.Status) throws(SystemError) -> (
-    KeyRecord, VersionRecord?
+    KeyRecord, AcceptedVersion?
   )? {
     var label: PackedLabel?
     let state: KeyState
     var valueBytes = status.byteCount
-    var (isDeletion, version) = (false, VersionRecord?.none)
+    var (isDeletion, accepted) = (false, AcceptedVersion?.none)
     switch try store.records.recorded(file, status, of: key, { label = $0.label }) {
     case .held(nil): return nil
     case .held(let held?):
       state = KeyState(key: key, ballot: held.ballot, hasBytes: held.hasBytes)
       isDeletion = held.descriptor.kind == .deletion && status.byteCount == 0
-      version = held.descriptor.versionRecord
+      accepted = held
       if held.hasBytes { valueBytes = held.descriptor.valueBytes }
     case .nothing:
       // The ballot that the file gets when it is first voted on.
@@ -79,7 +80,7 @@ extension Indexer {
     let record = KeyRecord(
       state: state, isDeletion: isDeletion, valueBytes: valueBytes,
       savedBytes: valueBytes - (label?.fileBytes ?? status.byteCount))
-    return (record, version)
+    return (record, accepted)
   }
 
   /// A damaged value is listed too, by what little can be said of it.
