@@ -107,7 +107,7 @@ struct LayoutProposer: Sendable {
   ) async -> Ballot {
     await withTaskGroup(of: LayoutRound.Event.self) { group in
       defer { group.cancelAll() }
-      addTimeout(to: &group)
+      group.addTask(executorPreference: network) { await silence() }
       var effects = begin(&group)
       while true {
         guard !effects.isEmpty else {
@@ -117,13 +117,6 @@ struct LayoutProposer: Sendable {
         }
         if let highest = await perform(effects.removeFirst(), &group) { return highest }
       }
-    }
-  }
-
-  private func addTimeout(to group: inout TaskGroup<LayoutRound.Event>) {
-    group.addTask(executorPreference: network) {
-      _ = await IOExecutor.current.wait(until: .after(roundTimeout))
-      return .timedOut
     }
   }
 

@@ -6,7 +6,7 @@ extension LocalCalls {
   /// The votes of several disks of this host. A disk that hangs holds up the others only for a moment.
   nonisolated(nonsending) func votes(on questions: [DiskQuestion], _ limits: Limits) async -> [DiskAnswer] {
     let (began, found) = (Instant.now, Mailbox<(Int, DiskAnswer)>())
-    let patience = questions.first?.vote.patience ?? .zero
+    let patience = questions.first?.vote.patience(limits) ?? .zero
     var awaitedCount = 0
     var answers = questions.enumerated().map { index, question in
       guard let disk = handler(question.diskNumber) else { return DiskAnswer(.absent) }
@@ -37,12 +37,12 @@ extension PeerRequestHandler {
 }
 
 extension DiskQuestion.Vote {
-  fileprivate var patience: Duration {
+  fileprivate func patience(_ limits: Limits) -> Duration {
     switch self {
     case .read: Acceptors.promisePatience
     case .register(let question) where question.request.descriptor == nil: Acceptors.promisePatience
-    // The first layout needs all disks, so none holds up the others.
-    case .acceptLayout(_, let layout) where layout.version == 1: .seconds(30)
+    // The first layout needs all disks, so none holds up the others. Its round has a limit of its own.
+    case .acceptLayout(_, let layout) where layout.version == 1: limits.idleTimeout
     case .register, .prepareLayout, .acceptLayout: Acceptors.acceptancePatience
     }
   }
