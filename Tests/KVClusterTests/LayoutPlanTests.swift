@@ -44,8 +44,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
   @Test func theFirstOfTheListProposesItWhenAllAreThere() {
     let hellos = "abc".map { Hosts.hello($0, wishes: "abc") }
-    #expect(plan(hellos[0], Array(hellos[1...])).founding == Hosts.list("abc"))
-    #expect(plan(hellos[1], [hellos[0], hellos[2]]).founding == nil)
+    #expect(plan(hellos[0], Array(hellos[1...])).founding() == Hosts.list("abc"))
+    #expect(plan(hellos[1], [hellos[0], hellos[2]]).founding() == nil)
     #expect(plan(hellos[0], Array(hellos[1...])).foundingHosts.map(\.name) == ["a", "b", "c"])
   }
 
@@ -72,7 +72,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     ])
   func whateverStandsAgainstItIsSaid(others: [Hello], expected: String) {
     let plan = plan(Hosts.hello("a", wishes: "abc"), others)
-    #expect(plan.founding == nil)
+    #expect(plan.founding() == nil)
     #expect(plan.progress?.text == expected)
     #expect(plan.progress?.problem?.isFounding == true)
     #expect(plan.progress?.problem?.code == expectedCause(of: expected))
@@ -82,7 +82,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     var twin = Hosts.hello("c", wishes: "abc")
     twin = Hello(name: "c", disk: Hosts.disk("b"), wish: twin.wish)
     let plan = plan(Hosts.hello("a", wishes: "abc"), [Hosts.hello("b", wishes: "abc"), twin])
-    #expect(plan.founding == nil)
+    #expect(plan.founding() == nil)
     #expect(plan.progress?.text == "no layout yet: b and c have copies of one data directory")
   }
 
@@ -90,13 +90,13 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   @Test func aHostWithValuesBeginsAlone() {
     let plan = plan(
       Hosts.hello("a", wishes: "ab", values: 5, stranded: 3), [Hosts.hello("b", wishes: "ab", values: 0)])
-    #expect(plan.founding?.members.map(\.name) == ["a"])
+    #expect(plan.founding()?.members.map(\.name) == ["a"])
     #expect(plan.foundingHosts.map(\.name) == ["a", "b"])
   }
 
   @Test func hostsWhoseValuesLieWhereTheListPutsThemBeginTogether() {
     let plan = plan(Hosts.hello("a", wishes: "ab", values: 5), [Hosts.hello("b", wishes: "ab", values: 7)])
-    #expect(plan.founding == Hosts.list("ab"))
+    #expect(plan.founding() == Hosts.list("ab"))
   }
 }
 
@@ -115,7 +115,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   func valuesThatAreThereBeginWithOneCopy(values: UInt64, copies: Int) {
     let plan = LayoutPlan(
       known: nil, own: hello("a", values: values), heard: [hello("b"), hello("c")], digest: MD5.digest)
-    #expect(plan.founding?.copies == copies)
+    #expect(plan.founding()?.copies == copies)
   }
 
   @Test func aHostThatIsBackWithAnotherDiskIsAChange() {

@@ -58,7 +58,7 @@ final class DiskWorld {
   }
 
   func run() -> String? {
-    guard let list = plan(of: voters[0]).founding else { return "there is no first layout" }
+    guard let list = plan(of: voters[0]).founding() else { return "there is no first layout" }
     note(Layout(first: list, proposal: .none))
     settle()
     for _ in 0..<3 where problem == nil {

@@ -237,7 +237,7 @@ final class PlanDriver: Government {
         let round = LayoutRound(at: ballot, from: known, rules: rules) { plan.following($0, $1) }
         LayoutRun(host, round, ballot) { [self] in end(host, $0, $1) }.start()
       }
-    } else if let list = plan.founding {
+    } else if let list = plan.founding() {
       let founders = plan.foundingHosts
       lastCluster += 1
       let cluster = ClusterID(high: 1, low: lastCluster)
@@ -265,7 +265,7 @@ final class PlanDriver: Government {
     var missing = Set(targets).subtracting([host.index])
     let end = { [self] in
       guard missing.isEmpty else { return }
-      take(plan(host).founding.map { Layout(first: $0, of: layout.cluster, proposal: layout.proposal) })
+      take(plan(host).founding().map { Layout(first: $0, of: layout.cluster, proposal: layout.proposal) })
     }
     for target in missing {
       world.send(from: host, to: target) { [self] other in

@@ -3,10 +3,8 @@ import KVCore
 /// The first layout, and what stands against it.
 extension LayoutPlan {
   /// The first list, where it is this host's turn to propose it and nothing stands against it.
-  package var founding: MemberList? { founding(reusing: nil) }
-
   /// Returns the earlier list if that is still right: to weigh a thousand disks takes longer than a round may.
-  package func founding(reusing earlier: MemberList?) -> MemberList? {
+  package func founding(reusing earlier: MemberList? = nil) -> MemberList? {
     guard known == nil, foundingObstacle == nil, own.wish.names.first == own.name else { return nil }
     let hellos = own.wish.names.compactMap(hello)
     // Values that were stored on one host before it had others are in its charge, and move from there.
