@@ -21,7 +21,6 @@ extension LayoutStore {
       guard acceptor.learn(layout) else { return }
       let isFirst = before.known == nil
       if isFirst, !founding.leaveForCluster(layout, since: before) { return }
-      store.groupFiles.prepareAside()
       let isReady = keepLastCopies(layout, since: before.known) && setAsideMissed(layout, since: before)
       if isReady, let earlier = before.known, earlier.lists != layout.lists { saveFormerLists(upTo: earlier) }
       guard isReady,
@@ -162,6 +161,7 @@ extension LayoutStore {
   /// Adopts a layout that is on the disk. First no write begins alone in a group that now has other owners; then what
   /// is asked under the one before is refused; and when nothing of that is under way any more, others are answered by it.
   func enforce(_ layout: Layout, _ file: LayoutFile.Contents, _ acceptor: LayoutAcceptor) {
+    store.groupFiles.prepareAside()
     store.votes.become(layout.member(of: ownDisk) ?? Member(0))
     // A host that is given up stores nothing alone any more.
     let isLost = layout.member(of: ownDisk).map(layout.lost.contains) ?? false

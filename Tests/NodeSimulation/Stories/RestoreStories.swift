@@ -1,4 +1,5 @@
 import KVCore
+import KVStore
 import SimulationSupport
 
 extension Story {
@@ -64,10 +65,11 @@ extension NodeWorld {
     }
   }
 
-  /// The disk has no block for a new directory.
+  /// The disk has no block for a new directory, and the backup lacks `aside/`, as one of 0.4.0 does.
   fileprivate func restoreToFullDisk() async throws {
     let host = try await storeAtRest()[2]
-    let image = host.dataDisk.image
+    var image = host.dataDisk.image
+    image.apply(.names([(DiskImage.Entry(StoreName.aside, in: DiskImage.root), nil)]))
     host.kill()
     try await startAll()
     try await storeAtRest()
