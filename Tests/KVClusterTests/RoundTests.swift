@@ -249,6 +249,38 @@ private func askToAccept(_ counter: UInt64, _ descriptor: ValueVersion) -> [Roun
     #expect(play.round.mayBeWritten)
   }
 
+  @Test(
+    arguments: [
+      (old, old, 0, true), (old, held(7, value(1)), 0, true), (nil, nil, 4, true),
+      // Each of these may have replaced the write.
+      (old, held(7, value(3)), 0, false), (nil, held(7, value(3)), 0, false), (nil, nil, 7, false),
+      (old, nil, 7, false),
+    ] as [(AcceptedVersion?, AcceptedVersion?, UInt64, Bool)])
+  func aTriedWriteIsProposedAgainOnlyIfTheKeyIsAsItWas(
+    before: AcceptedVersion?, after: AcceptedVersion?, floor: UInt64, isProposed: Bool
+  ) {
+    var play = Play(write(2))
+    play.begin(5)
+    play.promise(1, before)
+    play.promise(2, before)
+    play.timeOut()
+    play.begin(9)
+    play.promise(1, after)
+    play.promise(2, after, floor: floor)
+    #expect(play.last == (isProposed ? askToAccept(9, value(2)) : [.finish(.unknown)]))
+  }
+
+  @Test func aFloorIsComparedWithTheFirstProposal() {
+    var play = Play(write(2))
+    for (counter, floor) in [(5, 0), (9, 0), (12, 7)] as [(UInt64, UInt64)] {
+      play.timeOut()
+      play.begin(counter)
+      play.promise(1, nil, floor: floor)
+      play.promise(2, nil, floor: floor)
+    }
+    #expect(play.last == [.finish(.unknown)])
+  }
+
   // Rule 6: agreement is on the ballot.
   @Test func theSameUploadAtTwoBallotsIsProposedAgain() {
     var play = Play(.certainty)

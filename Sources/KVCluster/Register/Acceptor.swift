@@ -148,7 +148,7 @@ package struct Acceptor: Hashable, Sendable {
     let highest = promised(key, group, testimony)
     guard ballot >= highest, ballot > testimony.ballot else {
       // Where nothing is, what was taken may have been forgotten since: that proves no more than the floor does.
-      return [.answer(.outbid(highest: highest, accepted: testimony.held?.ballot ?? testimony.floor))]
+      return [.answer(.outbid(highest: highest, accepted: testimony.ballotOrFloor))]
     }
     guard let store else { return [.answer(.lacksBytes)] }
     promise(ballot, key, group)
@@ -186,7 +186,7 @@ package struct Acceptor: Hashable, Sendable {
   /// Below this, no round gets anything for the key.
   private func promised(_ key: Key, _ group: UInt8, _ testimony: AcceptorState) -> Ballot {
     let own = promises[key]?.ballot ?? groupFloors[group] ?? .none
-    return max(own, testimony.held?.ballot ?? testimony.floor, startFloor)
+    return max(own, testimony.ballotOrFloor, startFloor)
   }
 
   private mutating func promise(_ ballot: Ballot, _ key: Key, _ group: UInt8) {

@@ -4,8 +4,8 @@ import KVCore
 /// Rystsov 2018, section 2.2). It knows neither clock nor network: the driver that runs it tells it what happened, and does what it
 /// answers.
 ///
-/// After an ACCEPT that may have been taken somewhere the write is never simply made again. From then on the round ends in
-/// success, which is certain, or in doubt.
+/// After an ACCEPT that may have been taken somewhere the write is proposed again only if a quorum shows that it was not chosen.
+/// From then on the round ends in success, which is certain, or in doubt.
 package struct Round: Sendable {
   fileprivate enum State: Hashable {
     case waiting
@@ -41,6 +41,7 @@ package struct Round: Sendable {
     fileprivate let highest: Ballot
     fileprivate let attempt: Int
     fileprivate let mayBeWritten: Bool
+    fileprivate let proposal: Proposal?
   }
 
   /// How often it begins anew before it gives up.
@@ -53,6 +54,10 @@ package struct Round: Sendable {
   private var state = State.waiting
   private var highest: Ballot
   private var attempt = 1
+  /// Nil if another round has tried the write first.
+  private var proposal: Proposal?
+  /// The highest ballot or floor among the last quorum of promises.
+  private(set) package var foundBallot = Ballot.none
   /// The owner that has promised and holds, with its bytes, what the round found.
   private(set) package var holder: Member?
   /// The owners that were asked to accept the last proposal without its bytes.
@@ -84,7 +89,7 @@ package struct Round: Sendable {
 
   /// How far it has come.
   package var progress: Progress {
-    Progress(state: state, highest: highest, attempt: attempt, mayBeWritten: mayBeWritten)
+    Progress(state: state, highest: highest, attempt: attempt, mayBeWritten: mayBeWritten, proposal: proposal)
   }
 
   package mutating func step(_ event: Event) -> [Effect] {
@@ -179,6 +184,7 @@ package struct Round: Sendable {
   /// A quorum has promised: what it holds decides what goes on.
   private mutating func decide(_ ballot: Ballot, _ promises: Tally<AcceptorState>) -> [Effect] {
     let current = promises.highest?.held
+    foundBallot = promises.entries.lazy.map(\.vote.ballotOrFloor).max() ?? .none
     holder = current.flatMap { current in promises.members { $0.hasBytes(of: current.descriptor) }.first }
     let isChosen = promises.entries.allSatisfy { $0.vote.ballot == current?.ballot ?? .none }
     guard let write = purpose.write else {
@@ -190,6 +196,7 @@ package struct Round: Sendable {
     let isStored = isChosen && promises.isQuorum(of: view) { $0.held?.hasBytes == true }
     let isRepeat = current.map { write.repeats($0.descriptor) } == true && rules.contains(.recognisesRepeats)
     if mayBeWritten, rules.contains(.triesOnce), !isRepeat || rules.contains(.recognisesOnlyUntried) {
+      if proposal?.isUndecided(beside: current, foundBallot) == true { return propose(write, at: ballot) }
       guard current?.descriptor.upload == write.upload else { return finish(.unknown) }
       return isStored ? finish(.chosen(current)) : confirm(current, at: ballot)
     }
@@ -197,7 +204,10 @@ package struct Round: Sendable {
       return recognise(current, as: write, current.descriptor.hasContent(of: write) ? isStored : isChosen, at: ballot)
     }
     let visible = current?.descriptor.kind == .value ? current?.descriptor : nil
-    if purpose.condition(visible) { return propose(write, at: ballot) }
+    if purpose.condition(visible) {
+      proposal = Proposal(ballot: ballot, replaced: current?.descriptor)
+      return propose(write, at: ballot)
+    }
     if isChosen || !rules.contains(.refusesOnlyOnChosen) { return finish(.refused(current)) }
     return confirm(current, at: ballot, mayLackBytes: true, then: Outcome.refused)
   }

@@ -13,7 +13,7 @@ package struct Rules: OptionSet, Hashable, Sendable {
   package static let refusesOnlyOnChosen = Rules(rawValue: 1 << 1)
   /// Agreement is on the ballot, not on the upload.
   package static let agreesOnBallots = Rules(rawValue: 1 << 2)
-  /// A write that may have been accepted somewhere is never applied again.
+  /// A write that may have been chosen is never applied again.
   package static let triesOnce = Rules(rawValue: 1 << 3)
   /// A refusal proves that a write was not taken only if it says what is held instead, and a repeated ACCEPT is answered
   /// as the first was.

@@ -102,6 +102,9 @@ package struct AcceptorState: Hashable, Sendable {
   /// The ballot of what is held.
   package var ballot: Ballot { held?.ballot ?? .none }
 
+  /// The highest ballot that the disk may have accepted for the key, also if that has been purged.
+  var ballotOrFloor: Ballot { held?.ballot ?? floor }
+
   /// Whether the disk has the bytes of that version, at any ballot.
   package func hasBytes(of version: ValueVersion) -> Bool {
     held.map { $0.hasBytes && $0.descriptor.hasBytes(of: version) } ?? false

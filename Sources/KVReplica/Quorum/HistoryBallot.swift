@@ -43,10 +43,16 @@ struct HistoryBallot {
 
   /// What is chosen, once a quorum has promised the ballot. What only some owners hold is made certain first.
   nonisolated(nonsending) func chosen(_ key: Key) async throws(Interruption) -> Found? {
+    try await prepare(key).found
+  }
+
+  /// The same, with the ballot at which it was chosen, or the floor if the key is absent.
+  nonisolated(nonsending) func prepare(_ key: Key) async throws(Interruption) -> (found: Found?, ballot: Ballot) {
     var round = Round(.certainty, layout.view(of: key.slot))
     let first = round.step(.begin(ballot))
     switch try await run(&round, first, key, .none) {
-    case .finish(.chosen(let held)): return held.map { Found(descriptor: $0.descriptor, holder: round.holder) }
+    case .finish(.chosen(let held)):
+      return (held.map { Found(descriptor: $0.descriptor, holder: round.holder) }, round.foundBallot)
     case .send(.accept(_, let descriptor), _):
       try await accept(descriptor, for: key, Found(descriptor: descriptor, holder: round.holder).bytes, isNew: false)
       throw .spent

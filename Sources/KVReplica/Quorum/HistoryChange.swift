@@ -28,6 +28,8 @@ struct HistoryChange {
   /// A time that has certainly come, by the clocks of most hosts.
   let passedTime: () -> HTTPDate?
   var mayBeWritten: Bool
+  /// The ballot of the first attempt that an owner may have accepted; nil if another coordinator has tried first.
+  var triedBallot: Ballot?
   /// The keys that have got a tombstone in this attempt.
   var deleted: [Key] = []
 
@@ -47,7 +49,7 @@ struct HistoryChange {
         for key in deleted { await registers.forget(key) }
         return report
       } catch {
-        mayBeWritten = mayBeWritten || error.isTried
+        if error.isTried, !mayBeWritten { (mayBeWritten, triedBallot) = (true, ballot) }
         switch error {
         case .failed(let above, _, let isAside): (highest, failedCount, hasAside) = (above, failedCount + 1, isAside)
         case .moved: return .moved(mayBeWritten: mayBeWritten)
@@ -64,12 +66,14 @@ struct HistoryChange {
   nonisolated(nonsending) private mutating func attempt(_ registers: HistoryBallot) async throws(Interruption)
     -> WriteReport
   {
-    let current = try await registers.chosen(key)
+    let (current, foundBallot) = try await registers.prepare(key)
+    // The same version proves nothing here: it comes back if its successor is removed.
+    let isUndecided = triedBallot.map { foundBallot < $0 } ?? false
     let report =
       switch order.change ?? .write(VersionTerms()) {
       case .write(let terms) where terms.amends: try await amend(current, registers)
       case .write where order.key != key: WriteReport.declined(.absent)
-      case .write(let terms): try await write(terms, over: current, registers)
+      case .write(let terms): try await write(terms, over: current, isUndecided: isUndecided, registers)
       case .remove(let removal): try await remove(removal, current, registers)
       case .lock(let number, let change, let bypasses): try await lock(number, change, bypasses, current, registers)
       }
@@ -103,10 +107,11 @@ struct HistoryChange {
 
 /// PUT and DELETE.
 extension HistoryChange {
+  /// `isUndecided` says that an earlier attempt has certainly not been chosen.
   nonisolated(nonsending) private mutating func write(
-    _ terms: VersionTerms, over current: Found?, _ registers: HistoryBallot
+    _ terms: VersionTerms, over current: Found?, isUndecided: Bool, _ registers: HistoryBallot
   ) async throws(Interruption) -> WriteReport {
-    if let report = try await earlierOutcome(current, of: key, registers) { return report }
+    if !isUndecided, let report = try await earlierOutcome(current, of: key, registers) { return report }
     let isRepeat = current.map { order.descriptor.repeats($0.descriptor) } == true
     if !isRepeat, let refusal = refusal(terms, current) { return refusal }
     let (number, previous, isDeletion) = (VersionNumber(registers.ballot), current?.record, order.isDeletion)

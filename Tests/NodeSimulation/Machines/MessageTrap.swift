@@ -3,7 +3,7 @@ import Synchronization
 /// A hold on the messages between hosts that a story has chosen.
 final class MessageTrap: Sendable {
   private let isChosen: @Sendable ([UInt8]) -> Bool
-  private let state = Mutex<(sender: Int?, isReleased: Bool)>((nil, false))
+  private let state = Mutex<(sender: Int?, isReleased: Bool, isLost: Bool)>((nil, false, false))
 
   /// `isChosen` gets the body of a request or response.
   init(_ isChosen: @escaping @Sendable ([UInt8]) -> Bool) { self.isChosen = isChosen }
@@ -14,6 +14,9 @@ final class MessageTrap: Sendable {
   /// Lets the messages arrive, unless their sender or receiver has died.
   func release() { state.withLock { $0.isReleased = true } }
 
+  /// Breaks the connections of the messages instead.
+  func lose() { state.withLock { ($0.isReleased, $0.isLost) = (true, true) } }
+
   /// Waits while these bytes are held. False if their connection has ended.
   func pass(_ bytes: ArraySlice<UInt8>, from host: Int) async -> Bool {
     let blankLine = "\r\n\r\n".utf8
@@ -21,6 +24,6 @@ final class MessageTrap: Sendable {
     guard isChosen(Array(headEnd.map { bytes[($0 + blankLine.count)...] } ?? bytes)) else { return true }
     state.withLock { $0.sender = $0.sender ?? host }
     while !state.withLock({ $0.isReleased }) { guard await pause(0.1) else { return false } }
-    return true
+    return state.withLock { !$0.isLost }
   }
 }

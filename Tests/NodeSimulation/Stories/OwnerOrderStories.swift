@@ -69,19 +69,14 @@ extension NodeWorld {
   /// A host that was killed refuses the ballots that it may have promised.
   fileprivate func writeAfterRestartBesideSlowDisk() async throws {
     await calmNetwork()
-    var keys: [String] = []
-    for key in (0..<60).map({ "key\($0)" })
-    where try await ask("GET", "\(key)?owners").text.contains("[\"node1\",\"node2\"") {
-      keys.append(key)
-    }
-    try reach("a key has the restarted host as its second owner", if: !keys.isEmpty)
-    try await ask("PUT", keys[0], Values.bytes(of: 1))
+    let key = try await keyOfFirstTwoHosts()
+    try await ask("PUT", key, Values.bytes(of: 1))
     hosts[1].kill()
     try await hosts[1].start()
     await pause(2)
     hosts[2].syncSecondsMin = 4
     let began = driver.seconds
-    try await ask("PUT", keys[0], Values.bytes(of: 3))
+    try await ask("PUT", key, Values.bytes(of: 3))
     guard driver.seconds < began + 2 else { throw Violation("a write waits for a slow disk after it was outbid") }
     hosts[2].syncSecondsMin = 0
   }

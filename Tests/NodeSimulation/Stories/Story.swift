@@ -7,6 +7,7 @@ struct Story: Sendable {
   static let all =
     ofSyncs + ofCounts + ofMoves + ofDamage + ofAbsentOwners + ofLostSettings + ofRestores + ofVersions
     + ofInterruptions + ofBadFiles + ofFailingDisks + ofRefills + ofNewGoals + ofKeyLogs + ofChains + ofOwnerOrder
+    + ofRetries
 
   let name: String
   let features: Set<Feature>
@@ -61,6 +62,15 @@ extension NodeWorld {
     try await reach("a value is stored") { await workload.write(.put, Self.storyKey, at: 0, isLarge: true) == .done }
     _ = try await awaitRest()
     return hosts.filter { $0.dataDisk.image.storyFile != nil }
+  }
+
+  /// A key whose first owners are node1 and node2.
+  func keyOfFirstTwoHosts(below prefix: String = "key") async throws -> String {
+    for key in (0..<60).map({ "\(prefix)\($0)" })
+    where try await ask("GET", "\(key)?owners").text.contains("[\"node1\",\"node2\"") {
+      return key
+    }
+    throw Violation("the story has not reached its case: a key of node1 and node2")
   }
 
   @discardableResult

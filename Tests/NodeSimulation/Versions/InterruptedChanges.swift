@@ -220,7 +220,7 @@ extension NodeWorld {
   func interruptChange(
     of register: Key, through receiver: SimulatedHost, _ change: @Sendable (Int) async throws -> Void
   ) async throws -> SimulatedHost? {
-    let trap = network.hold { (try? NodeQuestion($0))?.proposes(for: register) == true }
+    let trap = network.hold { (try? NodeQuestion($0))?.proposedBallot(for: register) != nil }
     async let operation: Void = change(receiver.index)
     let deadline = driver.seconds + 5
     while trap.sender == nil, driver.seconds < deadline { await pause(0.05) }
@@ -240,7 +240,7 @@ extension NodeWorld {
 }
 
 extension NodeQuestion {
-  fileprivate func proposes(for key: Key) -> Bool {
+  func proposedBallot(for key: Key) -> Ballot? {
     let questions: [RegisterQuestion] =
       switch self {
       case .register(let question): [question]
@@ -249,6 +249,9 @@ extension NodeQuestion {
         questions.compactMap { if case .register(let question) = $0.vote { question } else { nil } }
       default: []
       }
-    return questions.contains { if case .accept = $0.request { $0.key == key } else { false } }
+    for question in questions where question.key == key {
+      if case .accept(let ballot, _) = question.request { return ballot }
+    }
+    return nil
   }
 }
