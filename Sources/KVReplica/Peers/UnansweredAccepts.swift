@@ -1,8 +1,8 @@
 import KVCluster
 import KVCore
 
-/// The ACCEPTs that are on their way to each member. On an overloaded disk they queue until their timeout, and so show neither in the times
-/// of its answers nor in its backlog.
+/// The ACCEPTs that are on their way to each member. On an overloaded disk they queue until their timeout, and so do not show in the
+/// times of its answers.
 struct UnansweredAccepts {
   private struct Queue {
     var count = 0
@@ -12,7 +12,7 @@ struct UnansweredAccepts {
 
   private var queues: [Member: Queue] = [:]
 
-  func count(at members: Set<Member>) -> Int { members.reduce(0) { $0 + (queues[$1]?.count ?? 0) } }
+  func count(at member: Member) -> Int { queues[member]?.count ?? 0 }
 
   mutating func begin(at member: Member) { queues[member, default: Queue()].count += 1 }
 

@@ -18,8 +18,8 @@ struct QuorumCall<Answer: Sendable> {
   /// Asks one of them, and hands over the answer once.
   typealias Question = (Member, @escaping Listener) -> Void
 
-  /// How long the owners that are asked first may take before the others are asked as well.
-  private static var patience: Duration { .milliseconds(20) }
+  /// How long the owners that are asked first may take by default before the others are asked as well.
+  static var patience: Duration { .milliseconds(20) }
 
   private let answers = Mailbox<Answer>()
   private var deadline = Instant.after(.zero)
@@ -28,11 +28,12 @@ struct QuorumCall<Answer: Sendable> {
 
   /// Asks members, and others later if that turns out to be needed.
   mutating func ask(
-    _ members: [Member], then others: [Member] = [], within timeout: Duration, _ question: @escaping Question
+    _ members: [Member], then others: [Member] = [], after patience: Duration = patience, within timeout: Duration,
+    _ question: @escaping Question
   ) {
     self.others = others.isEmpty ? nil : (others, timeout, question)
     for member in members { question(member) { [answers] in answers.put($0) } }
-    deadline = .after(others.isEmpty ? timeout : Self.patience)
+    deadline = .after(others.isEmpty ? timeout : patience)
   }
 
   /// Asks the owners that have not been asked yet.

@@ -54,14 +54,26 @@ struct RoundTalk {
       let order = AcceptOrder(members, by: layout.view(of: key.slot))
       let spared = acceptance == nil ? dispensable(among: order.first) : []
       (acceptance, unanswered) = ((request, bytes, order), members.filter(slow.contains))
-      if !spared.isEmpty { ask(request, spared, Coordinator.Bytes(source: nil, content: bytes.content)) }
-      return ask(request, order.first.filter { !spared.contains($0) }, bytes)
+      return propose(request, to: order.first, sparing: spared, bytes)
     }
     (hasAsked, isAtFirstPrepare) = (true, true)
     let topology = coordinator.acceptors.layouts.current.value.topology
     let (first, others) = layout.view(of: key.slot).firstAsked(
       by: topology.ownMember, avoiding: coordinator.acceptors.peers.health.unhealthy(among: members, topology))
     ask(request, first, then: others, bytes)
+  }
+
+  /// A small value travels with its ACCEPT, and these would queue on a slow owner's link until its greetings fail. So an owner that
+  /// has enough of them is asked only if another fails or hangs. Repair brings it the value otherwise.
+  private mutating func propose(
+    _ request: RegisterRequest, to members: [Member], sparing spared: [Member], _ bytes: Coordinator.Bytes
+  ) {
+    guard !spared.isEmpty else { return ask(request, members, bytes) }
+    let mayWait = bytes.content != nil && !layout.view(of: key.slot).isMoving
+    let busy = mayWait ? coordinator.acceptors.peers.slow.busy(among: spared, of: layout) : []
+    for member in busy { coordinator.missed.note(key, at: member) }
+    ask(request, spared.filter { !busy.contains($0) }, Coordinator.Bytes(source: nil, content: bytes.content))
+    ask(request, members.filter { !spared.contains($0) }, then: busy, after: SlowPeers.patienceMin, bytes)
   }
 
   /// The slow owners, if a quorum of others answers. They are not told where to fetch the bytes: a fetch for each write would
@@ -112,9 +124,12 @@ struct RoundTalk {
     case .answer(let (event, isAside)):
       hasAside = hasAside || isAside
       spread?.note(event, isAside: isAside)
-      if case .answer(.promised, _, _, _) = event { return event }
       if case .answer(.outbid, _, _, _) = event { wasOutbid = true }
-      call.askOthers()
+      switch event {
+      case .answer(.promised, _, _, _): return event
+      case .answer(.done, _, _, _): break
+      default: call.askOthers()
+      }
       // An answer to an earlier ACCEPT may be late.
       if case .answer(let answer, to: let request, let asked, let member) = event, request == acceptance?.request {
         unanswered.removeAll { $0 == asked }
@@ -142,9 +157,11 @@ struct RoundTalk {
   }
 
   private mutating func ask(
-    _ request: RegisterRequest, _ members: [Member], then others: [Member] = [], _ bytes: Coordinator.Bytes
+    _ request: RegisterRequest, _ members: [Member], then others: [Member] = [],
+    after patience: Duration = QuorumCall<News>.patience, _ bytes: Coordinator.Bytes
   ) {
-    call.ask(members, then: others, within: timeout(of: request)) { [coordinator, key, layout, slow] member, tell in
+    call.ask(members, then: others, after: patience, within: timeout(of: request)) {
+      [coordinator, key, layout, slow] member, tell in
       // A healthy owner may take long to fetch a large value.
       let isWatched = request.descriptor != nil && (bytes.content != nil || slow.contains(member))
       let peers = isWatched ? coordinator.acceptors.peers.slow : nil
