@@ -92,6 +92,7 @@ struct SpeedWatch: Worker {
       syncMicroseconds: UInt32(clamping: acceptors.store.syncs.usualMicroseconds))
     let members = Set(cluster.topology.layout?.members.filter { $0.name == peer.name }.map(\.member) ?? [])
     var count = host.pendingRepairCount(besideSlow: members)
+    count += slow.state.withLock { $0.unanswered.count(at: members) }
     switch await acceptors.peers.reply(to: .slow(note), of: peer, cluster) {
     case .answer(.backlog(let theirs)): count += Int(theirs)
     case .notUnderstood: break

@@ -16,8 +16,8 @@ package final class SlowPeers: Sendable {
   /// A slow host is sent so many values at a time, and none for a while after it was left out. More would only queue.
   private static let offersMax = 2
   private static let offerPause = Duration.seconds(1)
-  /// How many small values one of its disks is sent at a time.
-  private static let acceptsMax = 16
+  /// How many bytes of small values one of its disks is sent at a time.
+  private static let acceptBytesMax = 64 << 10
   private static let stallMin = Duration.milliseconds(250)
 
   struct State {
@@ -86,18 +86,17 @@ package final class SlowPeers: Sendable {
 
   func isSlow(_ name: String) -> Bool { state.withLock { $0.names.contains(name) } }
 
-  func beginAccept(at member: Member) { state.withLock { $0.unanswered.begin(at: member) } }
-
-  func endAccept(at member: Member, isAnswered: Bool) {
-    state.withLock { $0.unanswered.end(at: member, isAnswered: isAnswered) }
+  func beginAccept(at member: Member, byteCount: Int) {
+    state.withLock { $0.unanswered.begin(at: member, byteCount: byteCount) }
   }
 
-  /// Those of these slow members that have enough ACCEPTs to answer, unless writers wait for them.
-  func busy(among members: [Member], of layout: Layout) -> [Member] {
-    let slow = layout.members.filter { members.contains($0.member) }
-    return state.withLock { state in
-      slow.filter { state.unanswered.count(at: $0.member) >= Self.acceptsMax && !state.isAwaited($0.name) }
-    }.map(\.member)
+  func endAccept(at member: Member, byteCount: Int, isAnswered: Bool) {
+    state.withLock { $0.unanswered.end(at: member, byteCount: byteCount, isAnswered: isAnswered) }
+  }
+
+  /// Whether a slow member has enough small values to accept.
+  func isBusy(_ member: Member) -> Bool {
+    state.withLock { $0.unanswered.byteCount(at: member) >= Self.acceptBytesMax }
   }
 
   /// The members on slow hosts. Nearly always there is none.

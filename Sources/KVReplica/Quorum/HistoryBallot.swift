@@ -46,7 +46,7 @@ struct HistoryBallot {
     try await prepare(key).found
   }
 
-  /// The same, with the ballot at which it was chosen, or the floor if the key is absent.
+  /// What is chosen, and at which ballot. For an absent key that is the quorum's highest floor.
   nonisolated(nonsending) func prepare(_ key: Key) async throws(Interruption) -> (found: Found?, ballot: Ballot) {
     var round = Round(.certainty, layout.view(of: key.slot))
     let first = round.step(.begin(ballot))

@@ -15,6 +15,8 @@ struct RoundTalk {
   private let began = Instant.now
   /// The slow owners that have not answered the write's ACCEPT.
   private var unanswered: [Member] = []
+  /// The slow owners that were not sent it, until repair knows of that.
+  private var busy: [Member] = []
   /// The answers to the last ACCEPT, if a quorum may lie on one host or in one zone.
   private var spread: SpreadWait?
   private var call = QuorumCall<News>()
@@ -70,8 +72,7 @@ struct RoundTalk {
   ) {
     guard !spared.isEmpty else { return ask(request, members, bytes) }
     let mayWait = bytes.content != nil && !layout.view(of: key.slot).isMoving
-    let busy = mayWait ? coordinator.acceptors.peers.slow.busy(among: spared, of: layout) : []
-    for member in busy { coordinator.missed.note(key, at: member) }
+    busy = mayWait ? spared.filter(coordinator.acceptors.peers.slow.isBusy) : []
     ask(request, spared.filter { !busy.contains($0) }, Coordinator.Bytes(source: nil, content: bytes.content))
     ask(request, members.filter { !spared.contains($0) }, then: busy, after: SlowPeers.patienceMin, bytes)
   }
@@ -127,7 +128,8 @@ struct RoundTalk {
       if case .answer(.outbid, _, _, _) = event { wasOutbid = true }
       switch event {
       case .answer(.promised, _, _, _): return event
-      case .answer(.done, _, _, _): break
+      // Repair finds a difference only once an owner has the write.
+      case .answer(.done, _, _, _): for member in exchange(&busy, with: []) { coordinator.missed.note(key, at: member) }
       default: call.askOthers()
       }
       // An answer to an earlier ACCEPT may be late.
@@ -165,9 +167,10 @@ struct RoundTalk {
       // A healthy owner may take long to fetch a large value.
       let isWatched = request.descriptor != nil && (bytes.content != nil || slow.contains(member))
       let peers = isWatched ? coordinator.acceptors.peers.slow : nil
-      peers?.beginAccept(at: member)
+      let byteCount = bytes.content?.bytes.count ?? 0
+      peers?.beginAccept(at: member, byteCount: byteCount)
       coordinator.ask(request, key, of: member, layout, bytes) { reply in
-        peers?.endAccept(at: member, isAnswered: !reply.isSilence)
+        peers?.endAccept(at: member, byteCount: byteCount, isAnswered: !reply.isSilence)
         if case .accept = request, !reply.isDone { coordinator.missed.note(key, at: member) }
         tell(Self.news(reply, request, member))
       }

@@ -9,7 +9,6 @@ extension Story {
     Story("hanging-local-disk", with: [.readme]) { try await $0.askBesideHangingDisks() },
     Story("stuttering-host", with: [.readme], diskCount: 4) { try await $0.writeBesideStutter() },
     Story("outbid-beside-slow-disk") { try await $0.writeAfterRestartBesideSlowDisk() },
-    Story("small-values-beside-slow-disk") { try await $0.writeManyBesideSlowDisk() },
     Story("parts-without-strangers", with: [.oneCopy], memberCount: 4) { try await $0.completeWithoutStrangers() },
   ]
 }
@@ -80,44 +79,6 @@ extension NodeWorld {
     try await ask("PUT", key, Values.bytes(of: 3))
     guard driver.seconds < began + 2 else { throw Violation("a write waits for a slow disk after it was outbid") }
     hosts[2].syncSecondsMin = 0
-  }
-
-  /// Small values travel with their votes, and would queue on the slow host's link until its greetings fail.
-  fileprivate func writeManyBesideSlowDisk() async throws {
-    await calmNetwork()
-    let (value, count) = ([UInt8](repeating: 7, count: 4096), 120)
-    hosts[2].syncSecondsMin = 2
-    try await reach("the disk is found slow") {
-      try await ask("PUT", "probe", value)
-      return await client.status(of: 2)?.problems.contains(where: \.isAboutSpeed) == true
-    }
-    network.clearTraffic()
-    for number in 0..<count { try await ask("PUT", "small\(number)", value) }
-    await pause(1)
-    guard network.traffic(of: 2).receivedBytes < count * value.count * 3 / 4 else {
-      throw Violation("a slow host is sent every small value")
-    }
-    try await writeWhileSlowOwnerIsNeeded(value)
-    hosts[2].syncSecondsMin = 0
-    try await reach("it has fetched the rest") {
-      try hosts[2].storedFiles().count { $0.content?.bytes == value } == count + 1
-    }
-    for key in ["probe"] + (0..<count).map({ "small\($0)" }) { try await ask("DELETE", key) }
-  }
-
-  /// The disk of the other healthy owner hangs while the slow one still has a queue.
-  private func writeWhileSlowOwnerIsNeeded(_ value: [UInt8]) async throws {
-    let key = try await keyOfFirstTwoHosts()
-    for _ in 0..<40 { try await ask("PUT", "probe", value) }
-    hosts[2].syncSecondsMin = 0
-    let began = driver.seconds
-    hosts[1].syncSecondsMin = 40
-    let written = await client.send("PUT", key, [], Values.bytes(of: 1), to: 0)
-    hosts[1].syncSecondsMin = 0
-    guard written.outcome == .done, driver.seconds < began + 30 else {
-      throw Violation("a slow owner is spared although its vote is needed")
-    }
-    try await ask("DELETE", key)
   }
 
   fileprivate func completeWithoutStrangers() async throws {

@@ -1,0 +1,66 @@
+import KVCore
+import KVLinux
+import SimulationSupport
+
+extension Story {
+  /// Small values travel with their ACCEPTs, and queue at a slow owner. The times are those of the simulated clock.
+  static let ofSlowOwners = [
+    Story("small-values-beside-slow-disk") { try await $0.writeSmallValuesBesideSlowDisk() },
+    Story("tiny-values-beside-slow-disk") { try await $0.writeTinyValuesBesideSlowDisk() },
+  ]
+}
+
+extension NodeWorld {
+  private static let smallValue = [UInt8](repeating: 7, count: 4096)
+
+  fileprivate func writeSmallValuesBesideSlowDisk() async throws {
+    await calmNetwork()
+    let (value, keys) = (Self.smallValue, (0..<120).map { "small\($0)" })
+    hosts[2].syncSecondsMin = 2
+    try await reach("the disk is found slow") {
+      try await ask("PUT", keys[0], value)
+      return await client.status(of: 2)?.problems.contains(where: \.isAboutSpeed) == true
+    }
+    network.clearTraffic()
+    for key in keys { try await ask("PUT", key, value) }
+    await pause(1)
+    guard network.traffic(of: 2).receivedBytes < keys.count * value.count * 3 / 4 else {
+      throw Violation("a slow host is sent every small value")
+    }
+    try await writeWhileSlowOwnerIsNeeded()
+    let isRepaired = try await comesTrue(withinSeconds: 10) {
+      try hosts[2].storedFiles().count { $0.content?.bytes == value } == keys.count
+    }
+    guard isRepaired else { throw Violation("a slow owner lacks what it was spared") }
+    for key in keys { try await ask("DELETE", key) }
+  }
+
+  /// The slow disk recovers while it still has a queue, and the disk of the other healthy owner hangs.
+  private func writeWhileSlowOwnerIsNeeded() async throws {
+    let key = try await keyOfFirstTwoHosts()
+    for _ in 0..<20 { try await ask("PUT", key, Self.smallValue) }
+    (hosts[1].syncSecondsMin, hosts[2].syncSecondsMin) = (10, 0)
+    let began = driver.seconds
+    let written = await client.send("PUT", key, [], Values.bytes(of: 1), to: 0)
+    hosts[1].syncSecondsMin = 0
+    guard written.outcome == .done, driver.seconds < began + 10 else {
+      throw Violation("a slow owner is spared although its vote is needed")
+    }
+    try await ask("DELETE", key)
+  }
+
+  /// They have too few bytes to be left to repair, so only their ACCEPTs show that the disk falls behind.
+  fileprivate func writeTinyValuesBesideSlowDisk() async throws {
+    await calmNetwork()
+    var keys: [String] = []
+    hosts[2].syncSecondsMin = 4
+    let isSlowed = try await comesTrue(withinSeconds: 55, pauseSeconds: 0.2) {
+      keys.append("tiny\(keys.count)")
+      try await ask("PUT", keys[keys.count - 1], Values.bytes(of: 1))
+      return await client.status(of: 0)?.problems.contains { $0.code == .writesSlowed } == true
+    }
+    guard isSlowed else { throw Violation("a slow disk falls behind without limit") }
+    hosts[2].syncSecondsMin = 0
+    for key in keys { try await ask("DELETE", key) }
+  }
+}
