@@ -5,7 +5,7 @@ import SimulationSupport
 extension Story {
   /// Small values travel with their ACCEPTs, and queue at a slow owner. The times are those of the simulated clock.
   static let ofSlowOwners = [
-    Story("small-values-beside-slow-disk") { try await $0.writeSmallValuesBesideSlowDisk() },
+    Story("small-values-beside-slow-host") { try await $0.writeSmallValuesBesideSlowHost() },
     Story("tiny-values-beside-slow-disk") { try await $0.writeTinyValuesBesideSlowDisk() },
   ]
 }
@@ -13,21 +13,25 @@ extension Story {
 extension NodeWorld {
   private static let smallValue = [UInt8](repeating: 7, count: 4096)
 
-  fileprivate func writeSmallValuesBesideSlowDisk() async throws {
+  fileprivate func writeSmallValuesBesideSlowHost() async throws {
     await calmNetwork()
+    // The comparison of each minute would also find what the slow owner lacks.
+    await pause(30)
     let (value, keys) = (Self.smallValue, (0..<120).map { "small\($0)" })
-    hosts[2].syncSecondsMin = 2
-    try await reach("the disk is found slow") {
-      try await ask("PUT", keys[0], value)
-      return await client.status(of: 2)?.problems.contains(where: \.isAboutSpeed) == true
+    network.slowDown(2)
+    try await reach("the host is found slow") {
+      await client.status(of: 2)?.problems.contains(where: \.isAboutSpeed) == true
     }
+    // The simulated link has only a delay, so the disk has to build the queue.
+    hosts[2].syncSecondsMin = 2
     network.clearTraffic()
     for key in keys { try await ask("PUT", key, value) }
-    await pause(1)
+    await pause(0.3)
     guard network.traffic(of: 2).receivedBytes < keys.count * value.count * 3 / 4 else {
       throw Violation("a slow host is sent every small value")
     }
     try await writeWhileSlowOwnerIsNeeded()
+    network.slowDown(nil)
     let isRepaired = try await comesTrue(withinSeconds: 10) {
       try hosts[2].storedFiles().count { $0.content?.bytes == value } == keys.count
     }
