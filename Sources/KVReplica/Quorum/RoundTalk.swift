@@ -7,6 +7,9 @@ import KVLinux
 /// A promise is asked of as many as are enough, and of the others where one of these does not give it, or takes its time, or
 /// where that has led to nothing before. What is written goes to all at once, or in the order that `AcceptOrder` says.
 struct RoundTalk {
+  /// How long slow owners are waited for once a healthy one has outbid a request.
+  private static let outbidPatience = Duration.milliseconds(250)
+
   private let coordinator: Coordinator
   private let key: Key
   private let layout: Layout
@@ -20,7 +23,7 @@ struct RoundTalk {
   /// The answers to the last ACCEPT, if a quorum may lie on one host or in one zone.
   private var spread: SpreadWait?
   private var call = QuorumCall<News>()
-  private var hasAsked = false
+  private var lastRequest: RegisterRequest?
   /// Whether nothing but the first PREPARE has been sent.
   private(set) var isAtFirstPrepare = false
   /// The last ACCEPT, if it is about what was there.
@@ -45,7 +48,8 @@ struct RoundTalk {
   mutating func send(
     _ request: RegisterRequest, to members: [Member], _ bytes: Coordinator.Bytes, isWrite: Bool
   ) {
-    guard case .prepare = request, !hasAsked else {
+    let isFirst = exchange(&lastRequest, with: request) == nil
+    guard case .prepare = request, isFirst else {
       call.spareOthers()
       isAtFirstPrepare = false
       if layout.hasMajorityInOnePlace, case .accept = request, request != spread?.request {
@@ -58,7 +62,7 @@ struct RoundTalk {
       (acceptance, unanswered) = ((request, bytes, order), members.filter(slow.contains))
       return propose(request, to: order.first, sparing: spared, bytes)
     }
-    (hasAsked, isAtFirstPrepare) = (true, true)
+    isAtFirstPrepare = true
     let topology = coordinator.acceptors.layouts.current.value.topology
     let (first, others) = layout.view(of: key.slot).firstAsked(
       by: topology.ownMember, avoiding: coordinator.acceptors.peers.health.unhealthy(among: members, topology))
@@ -131,6 +135,12 @@ struct RoundTalk {
       // Repair finds a difference only once an owner has the write.
       case .answer(.done, _, _, _): for member in exchange(&busy, with: []) { coordinator.missed.note(key, at: member) }
       default: call.askOthers()
+      }
+      // A higher ballot is quicker than a slow owner. Meanwhile the round holds up the key's writes, whose senders give up on it.
+      if case .answer(.outbid, lastRequest, let asked, _) = event, !slow.contains(asked),
+        layout.view(of: key.slot).voters.contains(where: slow.contains)
+      {
+        call.end(after: Self.outbidPatience)
       }
       // An answer to an earlier ACCEPT may be late.
       if case .answer(let answer, to: let request, let asked, let member) = event, request == acceptance?.request {

@@ -8,6 +8,7 @@ extension Story {
   /// A write whose attempt has failed is proposed again if it was not chosen, and only then.
   static let ofRetries = [
     Story("write-outbid-by-read") { try await $0.writeWhileReadSettles() },
+    Story("outbid-beside-slow-host") { try await $0.writeOutbidBesideSlowHost() },
     Story("lost-accepts") { try await $0.withAndWithoutVersions($0.writeWithLostAccepts) },
     Story("lost-votes") { try await $0.withAndWithoutVersions($0.writeWithLostVotes) },
   ]
@@ -36,6 +37,29 @@ extension NodeWorld {
     await pause(10)
     trap.release()
     try await check(written, stored: new, under: key)
+  }
+
+  /// One owner has promised a higher ballot, and the slow one does not answer the ACCEPT.
+  fileprivate func writeOutbidBesideSlowHost() async throws {
+    await calmNetwork()
+    let (key, value) = (try await keyOfFirstTwoHosts(), Values.bytes(of: 1))
+    try await slowDownLastHost()
+    let trap = try holdAccepts(of: key)
+    async let written = client.send("PUT", key, [], value, to: 0)
+    try await reach("the write is proposed", pauseSeconds: 0.05) { trap.sender == 0 }
+    network.isolate(0, true)
+    try await ask("DELETE", key, at: 1, on: [404])
+    network.isolate(0, false)
+    await pause(10)
+    let end = driver.seconds + 20
+    async let stall: Void = hosts[2].stall(for: 20)
+    await pause(0.5)
+    trap.release()
+    let reply = await written
+    guard driver.seconds < end else { throw Violation("an outbid write waits for a slow host") }
+    await stall
+    network.slowDown(nil)
+    try await check(reply, stored: value, under: key)
   }
 
   /// The coordinator's disk fails once, and the ACCEPTs to the others are lost. The key is new at first, and then has a value.

@@ -6,6 +6,7 @@ extension Story {
   /// Small values travel with their ACCEPTs, and queue at a slow owner. The times are those of the simulated clock.
   static let ofSlowOwners = [
     Story("small-values-beside-slow-host") { try await $0.writeSmallValuesBesideSlowHost() },
+    Story("slow-decider", with: [.disks]) { try await $0.writeThroughSlowDecider() },
     Story("tiny-values-beside-slow-disk") { try await $0.writeTinyValuesBesideSlowDisk() },
   ]
 }
@@ -13,15 +14,43 @@ extension Story {
 extension NodeWorld {
   private static let smallValue = [UInt8](repeating: 7, count: 4096)
 
+  /// Gives node3 a slow link, and waits until the others avoid it.
+  func slowDownLastHost() async throws {
+    network.slowDown(2)
+    try await reach("the host is found slow") {
+      await client.status(of: 2)?.problems.contains(where: \.isAboutSpeed) == true
+    }
+  }
+
+  /// Until it is avoided, the slow host decides the writes of one of host 0's disks.
+  fileprivate func writeThroughSlowDecider() async throws {
+    await calmNetwork()
+    var keys: [String: String] = [:]
+    for key in (0..<40).map({ "key\($0)" }) {
+      let owners = try await ask("GET", "\(key)?owners").text
+      let (disk, isDecider) = (owners.contains("\"node1/1\"") ? "first" : "other", owners.contains("[\"node3"))
+      if isDecider == (disk == "first") { keys[disk] = key }
+    }
+    let (delayed, prompt) = (try required(keys["first"]), try required(keys["other"]))
+    network.slowDown(2)
+    // A host that avoids its own disk relays the value to another host.
+    let (value, end) = (Values.bytes(of: 1), driver.seconds + 6)
+    let trap = network.hold { $0 == value }
+    trap.release()
+    while driver.seconds < end {
+      for key in [delayed, prompt] { try await ask("PUT", key, value) }
+    }
+    network.disarm()
+    network.slowDown(nil)
+    guard trap.sender == nil else { throw Violation("a healthy disk is blamed for a slow host") }
+  }
+
   fileprivate func writeSmallValuesBesideSlowHost() async throws {
     await calmNetwork()
     // The comparison of each minute would also find what the slow owner lacks.
     await pause(30)
     let (value, keys) = (Self.smallValue, (0..<120).map { "small\($0)" })
-    network.slowDown(2)
-    try await reach("the host is found slow") {
-      await client.status(of: 2)?.problems.contains(where: \.isAboutSpeed) == true
-    }
+    try await slowDownLastHost()
     // The simulated link has only a delay, so the disk has to build the queue.
     hosts[2].syncSecondsMin = 2
     network.clearTraffic()
