@@ -18,7 +18,7 @@ private struct Clockwork {
         for wait in waits { speeds.note(measure, of: name, waited: .milliseconds(wait), byteCount: mebibytes << 20) }
       }
       seconds += 1
-      speeds.judge(at: time(seconds)) { _ in true }
+      speeds.judge(at: time(seconds), on: "own") { _ in true }
     }
   }
 }
@@ -77,6 +77,27 @@ private struct Clockwork {
     }
   }
 
+  @Test func norDoesItBesideItsOwnDisksOrOldSamples() {
+    var clock = Clockwork()
+    clock.run(5, of: .answer, ["a/1": [1], "a/2": [1], "b/1": [1], "b/2": [1]])
+    for _ in 0..<10 {
+      clock.run(1, of: .answer, ["a": [300], "b": [500], "own/1": [1], "own/2": [1], "own/3": [1]])
+      #expect(clock.speeds.slowNames.isEmpty)
+    }
+  }
+
+  @Test func aSlowHostDoesNotHideAmongItsDisks() {
+    var clock = Clockwork()
+    clock.run(3, of: .answer, ["a": [1], "b": [300], "b/1": [300], "b/2": [300]])
+    #expect(clock.speeds.slowNames == ["b", "b/1", "b/2"])
+  }
+
+  @Test func withTwoHostsADiskIsComparedWithItsNeighbours() {
+    var clock = Clockwork()
+    clock.run(3, ["a/1": [1], "a/2": [300]])
+    #expect(clock.speeds.slowNames == ["a/2"])
+  }
+
   @Test func aSlowHostIsTriedNowAndThenAndForgottenWithoutSamples() {
     var clock = Clockwork()
     clock.run(3, of: .download, ["a": [2], "b": [100]])
@@ -90,7 +111,7 @@ private struct Clockwork {
   @Test func aHostThatIsDownIsNotSlow() {
     var clock = Clockwork()
     clock.run(3, ["a": [2], "b": [100]])
-    clock.speeds.judge(at: time(4)) { $0 == "a" }
+    clock.speeds.judge(at: time(4), on: "own") { $0 == "a" }
     #expect(clock.speeds.slowNames.isEmpty)
   }
 

@@ -26,13 +26,13 @@ package struct PeerSpeeds: Sendable {
   }
 
   /// Ends a period. Hosts that do not `answer` at all are forgotten: they are down, not slow.
-  package mutating func judge(at now: Instant, answers: (String) -> Bool) {
+  package mutating func judge(at now: Instant, on ownHost: String, answers: (String) -> Bool) {
     hosts = hosts.filter { answers($0.key) }
-    for measure in SpeedMeasure.allCases { judge(measure, at: now) }
+    for measure in SpeedMeasure.allCases { judge(measure, at: now, on: ownHost) }
     slowNames = Set(hosts.filter { $0.value.values.contains(where: \.isSlow) }.keys)
   }
 
-  private mutating func judge(_ measure: SpeedMeasure, at now: Instant) {
+  private mutating func judge(_ measure: SpeedMeasure, at now: Instant, on ownHost: String) {
     var costs: [(name: String, cost: Double)] = []
     for name in Array(hosts.keys) {
       if let cost = hosts[name]?[measure]?.endPeriod(at: now) { costs.append((name, cost)) }
@@ -42,10 +42,23 @@ package struct PeerSpeeds: Sendable {
       // An upload goes to all owners in step, so a slow one hides how fast the others are.
       let isBad =
         cost > measure.costMin
-        && median(\.yardstick, measure) { $0 != name }.map { cost > Self.slowFactor * $0 }
+        && yardstick(for: name, measure, at: now, on: ownHost).map { cost > Self.slowFactor * $0 }
           ?? (measure == .upload && hosts.count > 1)
       hosts[name]?[measure]?.judge(isBad: isBad, at: now)
     }
+  }
+
+  /// The cost that a member is compared with. If this host's own link is slow, its disks and older samples of others still seem fast.
+  /// And beside its own disks, a slow host would not stand out.
+  private func yardstick(for name: String, _ measure: SpeedMeasure, at now: Instant, on ownHost: String) -> Double? {
+    let host = MemberName.host(of: name)
+    func cost(of isMeant: (String) -> Bool) -> Double? {
+      median({ $0.isFresh(at: now) ? $0.yardstick : nil }, measure, of: isMeant)
+        ?? median(\.yardstick, measure, of: isMeant)
+    }
+    if host == ownHost { return cost { $0 != name } }
+    return cost { ![host, ownHost].contains(MemberName.host(of: $0)) }
+      ?? cost { $0 != name && MemberName.host(of: $0) == host }
   }
 
   /// The median of some hosts, or the lower of two.

@@ -32,6 +32,8 @@ struct SpeedSeries: Sendable {
   private static let clearedScore = 1
   /// How much a period changes the usual cost.
   private static let smoothing = 0.3
+  /// For how long a sample shows how things are now. A crowded link holds answers up for seconds.
+  private static let freshSpan = Duration.seconds(3)
   /// For how long periods must have been bad before the administrator is told.
   private static let lastingMin = Duration.seconds(10)
   /// A host that is avoided has little to do, and may seem cured. If it is slow again within this time, it stays so for as long.
@@ -59,6 +61,8 @@ struct SpeedSeries: Sendable {
 
   /// What other hosts are measured against. If this host's own link turns slow, the usual costs of all are too low for a while.
   var yardstick: Double? { usualCost.map { max($0, lastCost ?? 0) } }
+
+  func isFresh(at now: Instant) -> Bool { lastSampleAt.map { now.since($0) < Self.freshSpan } ?? false }
 
   mutating func note(_ waited: Duration, byteCount: Int) {
     let weight = max(waited.inSeconds, 1e-6)

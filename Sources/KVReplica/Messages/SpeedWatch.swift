@@ -46,7 +46,7 @@ struct SpeedWatch: Worker {
       for peer in state.unanswered.endPeriod().compactMap(cluster.topology.peer(of:)) {
         state.speeds.note(.acceptance, of: peer.name, waited: PeerSpeeds.period)
       }
-      state.speeds.judge(at: now) { answering.contains($0) }
+      state.speeds.judge(at: now, on: cluster.topology.hostName) { answering.contains($0) }
       let names = state.speeds.slowNames
       // This host then leaves its rounds to the same owner as the others do, which it would otherwise outbid.
       state.names = names.union(isOwnSlow ? [cluster.configuration.nodeName] : []).union(

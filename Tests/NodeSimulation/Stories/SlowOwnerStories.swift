@@ -7,6 +7,7 @@ extension Story {
   static let ofSlowOwners = [
     Story("small-values-beside-slow-host") { try await $0.writeSmallValuesBesideSlowHost() },
     Story("slow-decider", with: [.disks]) { try await $0.writeThroughSlowDecider() },
+    Story("slow-link-with-disks", with: [.readme], diskCount: 4) { try await $0.slowLinkAfterWrites() },
     Story("tiny-values-beside-slow-disk") { try await $0.writeTinyValuesBesideSlowDisk() },
   ]
 }
@@ -43,6 +44,19 @@ extension NodeWorld {
     network.disarm()
     network.slowDown(nil)
     guard trap.sender == nil else { throw Violation("a healthy disk is blamed for a slow host") }
+  }
+
+  /// A host has timed the disks of the others. Then its link turns slow, and it only greets their hosts.
+  fileprivate func slowLinkAfterWrites() async throws {
+    await calmNetwork()
+    for number in 0..<60 { try await ask("PUT", "key\(number % 30)", Values.bytes(of: 1), at: 2) }
+    network.slowDown(2)
+    await pause(20)
+    for host in hosts.prefix(3) {
+      let isNamed = await client.status(of: host.index)?.problems.contains(where: \.isAboutSpeed) == true
+      guard isNamed == (host.index == 2) else { throw Violation("the wrong host is blamed for a slow link") }
+    }
+    network.slowDown(nil)
   }
 
   fileprivate func writeSmallValuesBesideSlowHost() async throws {
