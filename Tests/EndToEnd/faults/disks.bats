@@ -522,6 +522,8 @@ EOF
   mount_disk 64M
   start_both
   assert_equal "$key" "$(put 1 "$key" value)"
+  # An index that is still being built would fail as a whole, and name no directory.
+  eventually 60 has_keys 2 "$key"
   between_probes rm -rf "$DISK/data"
   put_fails 'openat: No such file or directory'
   assert_equal "ERROR: GET $key: openat: No such file or directory" "$(get 1 "$key")"
