@@ -33,6 +33,9 @@ readonly PROMPT_SUITES=(protocol/errors faults/failures kvctl/hung faults/networ
 # What is done again with encrypted connections, where that is another way for bytes or errors.
 readonly ENCRYPTED_SUITES=(protocol/errors protocol/both-dialects ${KVNODE_LONG:+protocol/values protocol/keys protocol/concurrency faults/failures cluster/copies})
 
+# The compiler knows sources by their paths and times, which are new in each clone. So if the caller names a directory that keeps
+# builds, the unit tests are built from a copy in it. Otherwise they share .build with `swift test`.
+readonly UNIT_COPY=${KVNODE_SCRATCH_PATH:+$KVNODE_SCRATCH_PATH/unit}
 export KVNODE_SCRATCH_PATH=${KVNODE_SCRATCH_PATH:-$PWD/.build-package}
 
 passed=0 failed=0 skipped=0 all_passed=0
@@ -63,7 +66,7 @@ main() {
   build_package >"$results/package-build.log" 2>&1 &
   packager=$!
   if is_whole; then
-    step "build" nice swift build --build-tests -debug-info-format none
+    step "build" build_unit_tests
     run_unit_tests
   fi
   if [[ $earlier ]]; then step "earlier release" build_earlier; fi
@@ -184,6 +187,14 @@ unpack_package() {
     mv "$results"/installed/usr/{sbin/kvnode,bin/kvctl} "$results/programs"
 }
 
+build_unit_tests() {
+  if [[ $UNIT_COPY ]]; then
+    # A file that has the same bytes keeps its time, and any other gets the present one.
+    rsync --recursive --links --checksum --delete --mkpath Package.{swift,resolved} Sources Tests "$UNIT_COPY/" || return
+  fi
+  nice swift build --package-path "${UNIT_COPY:-.}" --build-tests -debug-info-format none
+}
+
 run_unit_tests() {
   local status=0 report log=$results/unit.log verdict=ok start=$SECONDS
   announce "unit tests"
@@ -191,7 +202,7 @@ run_unit_tests() {
   # A test that blocks a thread for good is beyond the limit that it has inside.
   # If all began at once, those that compute would keep the others from their threads until their sockets time out.
   SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=$((2 * $(nproc))) \
-    timeout 1800 swift test --skip-build --xunit-output "$results/unit.xml" >"$log" 2>&1 || status=$?
+    timeout 1800 swift test --package-path "${UNIT_COPY:-.}" --skip-build --xunit-output "$results/unit.xml" >"$log" 2>&1 || status=$?
   for report in "$results"/unit*.xml; do
     if [[ -e $report ]]; then count_report "$report"; fi
   done

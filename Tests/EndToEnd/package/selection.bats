@@ -105,6 +105,7 @@ installed_for() {
 
 # integrate NUMBER QUICK TURN [LINT]: runs .ci/run in a repository whose scripts run these commands.
 integrate() {
+  export KVNODE_SCRATCH_PATH=$PWD/kept
   mkdir -p .ci scripts
   cp "$REPOSITORY/.ci/run" .ci
   printf '#!/bin/sh\nif [ -z "$*$KVNODE_SETUP" ]; then %s; else echo "got $*$KVNODE_SETUP"; %s; fi\n' "$2" "$3" >test.sh
@@ -127,20 +128,24 @@ integrate() {
   local number
   integrate 0 true true
   for number in {0..65}; do KVNODE_SETUP='' bash .ci/run "$number" | sed -n 's/^got //p' | xargs; done | sort -u >turns
-  printf '%s\n' '--sixth '{1..6} lone by-hand '--share '{1..6}/6 '--upgrade '{e1af79b,ab8b73a0} | sort | diff - turns
+  printf '%s\n' '--sixth '{1..6} lone by-hand "--scratch $(pwd -P)/kept/mutants --share "{1..6}/6 \
+    '--upgrade '{e1af79b,ab8b73a0} | sort | diff - turns
 }
 
 # shellcheck disable=SC2016 # For the scripts.
-@test "an upgrade's turn gets the release that was built beside the tests, unless that build has failed" {
+@test "an upgrade's turn gets the release that was built beside the tests or in an earlier run, unless that build has failed" {
   local turn='echo "built: ${KVNODE_AB8B73A0-}."'
   unset KVNODE_AB8B73A0
   mkdir -p scripts
-  install <(printf '#!/bin/sh\nmkdir "$2"\n') scripts/build-commit
-  run -0 integrate 8 true "$turn"
-  assert_matches 'built: /.*/earlier/kvnode\.' "$output"
-  echo false >>scripts/build-commit
+  install <(printf '#!/bin/sh\nmkdir -p "$2"\necho "$1" >>builds\ntest -e works\n') scripts/build-commit
   run -0 integrate 8 true "$turn"
   assert_matches 'built: \.' "$output"
+  touch works
+  for _ in new kept; do
+    run -0 integrate 8 true "$turn"
+    assert_matches 'built: /.*/earlier/ab8b73a0/kvnode\.' "$output"
+  done
+  assert_equal 'ab8b73a0 ab8b73a0' "$(xargs <builds)"
 }
 
 @test "continuous integration fails if any part does" {
