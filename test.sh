@@ -190,7 +190,7 @@ unpack_package() {
 build_unit_tests() {
   if [[ $UNIT_COPY ]]; then
     # A file that has the same bytes keeps its time, and any other gets the present one.
-    rsync --recursive --links --checksum --delete --mkpath Package.{swift,resolved} Sources Tests "$UNIT_COPY/" || return
+    rsync --recursive --links --checksum --delete --mkpath Package.* Sources Tests "$UNIT_COPY/" || return
   fi
   nice swift build --package-path "${UNIT_COPY:-.}" --build-tests -debug-info-format none
 }
