@@ -7,6 +7,8 @@
 here=$BATS_TEST_DIRNAME
 nodes=(node1 node2 node3 node4)
 
+source "$here/../helpers/lib/watchdog.bash"
+
 rig() {
   "$here/rig" "$@"
 }

@@ -9,6 +9,7 @@ HELPERS=$REPOSITORY/Tests/EndToEnd/helpers
 KVNODE=${KVNODE:-$REPOSITORY/.build/debug/kvnode}
 # A test that hangs fails instead. bats reads it before each test.
 export BATS_TEST_TIMEOUT=${BATS_TEST_TIMEOUT:-900}
+source "$HELPERS/lib/watchdog.bash"
 
 # The secret of the access key main, which may do everything.
 MAIN_SECRET=wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY
