@@ -260,7 +260,7 @@ import KVLinux
         case .moved(let count):
           takenBytes += count
           await turn.moved(count)
-        case .wouldBlock: try await wait(.readable, urgency: .bulk, by: interrupter)
+        case .wouldBlock: try await wait(.readable, urgency: Linger.urgency(afterBytes: takenBytes), by: interrupter)
         }
       } catch {
         return
