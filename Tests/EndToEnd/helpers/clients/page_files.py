@@ -45,6 +45,8 @@ def links():
         page.until("the same rows", lambda: page.run("return scrollY") == 1500)
         page.driver.refresh()
         page.until("the same rows again", lambda: page.run("return scrollY") == 1500)
+        # The page holds only the rows near the view.
+        page.run("scrollTo(0, 0)")
         page.click(".folder a", "2026/")
         page.click(".name", "summer.txt")
         page.click("#details-link")
