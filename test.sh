@@ -188,10 +188,7 @@ unpack_package() {
 }
 
 build_unit_tests() {
-  if [[ $UNIT_COPY ]]; then
-    # A file that has the same bytes keeps its time, and any other gets the present one.
-    rsync --recursive --links --checksum --delete --mkpath Package.* Sources Tests "$UNIT_COPY/" || return
-  fi
+  if [[ $UNIT_COPY ]]; then scripts/mirror-sources . "$UNIT_COPY" || return; fi
   nice swift build --package-path "${UNIT_COPY:-.}" --build-tests -debug-info-format none
 }
 

@@ -9,7 +9,7 @@
 #
 # Environment:
 #   KVNODE_SCRATCH_PATH   directory for Swift's build products; kept, so that the next build, also of another clone,
-#                         compiles only what differs.
+#                         compiles only what differs. Needs rsync.
 #                         Default: a temporary one.
 set -euo pipefail
 
@@ -84,19 +84,11 @@ export_sources() {
   cp -aL "$stage/source/packaging/debian" "$stage/source/debian"
 }
 
-# The compiler tells changed files by their times, which are new in each clone. So a file gets its time of the last build back if it has
-# the same bytes, and the present time otherwise.
+# Gives unchanged sources their times of the last build back.
 date_sources() {
-  local file kept=${KVNODE_SCRATCH_PATH-}/sources
   [ -n "${KVNODE_SCRATCH_PATH-}" ] || return 0
-  if [ -d "$kept" ]; then
-    while IFS= read -r -d '' file; do
-      if cmp --silent "$file" "$kept/$file"; then touch --reference "$kept/$file" "$file"; else touch "$file"; fi
-    done < <(find Package.swift Sources Tests -type f -print0)
-  fi
-  rm -rf "$kept"
-  mkdir -p "$kept"
-  cp -a Package.swift Sources Tests "$kept"
+  scripts/mirror-sources . "$KVNODE_SCRATCH_PATH/sources"
+  cp -a "$KVNODE_SCRATCH_PATH"/sources/{Package.swift,Sources,Tests} .
 }
 
 check_tools() {

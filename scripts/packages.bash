@@ -9,7 +9,7 @@ readonly BUILD_PACKAGES=(
 
 # What building the Debian package needs besides.
 # shellcheck disable=SC2034 # Used by whoever sources this file.
-readonly PACKAGE_BUILD_PACKAGES=(build-essential debhelper dpkg-dev fakeroot)
+readonly PACKAGE_BUILD_PACKAGES=(build-essential debhelper dpkg-dev fakeroot rsync)
 
 # require_packages PACKAGE...: installs those that are missing, quietly.
 require_packages() {
