@@ -119,6 +119,9 @@ package struct RegisterQuestion: Hashable, Sendable {
     (self.source, self.content) = (source, content)
   }
 
+  /// Whether it is about a value whose bytes do not come with it. The owner has them staged, or must fetch them.
+  package var lacksContent: Bool { request.descriptor?.kind == .value && content == nil }
+
   /// The content would take long, and tell no more.
   package func hash(into hasher: inout Hasher) { hasher.combine(key) }
 }

@@ -6,6 +6,8 @@ package enum SpeedMeasure: CaseIterable, Sendable {
   case answer
   /// An ACCEPT, which does.
   case acceptance
+  /// One of a value that has come by itself, and whose sync takes the longer the larger it is.
+  case largeAcceptance
   /// A copy of a value, until it is on the host's disk.
   case upload
   /// A relayed read.
@@ -19,7 +21,7 @@ package enum SpeedMeasure: CaseIterable, Sendable {
     case .answer: 0.05
     case .acceptance: 0.005
     case .download: 0.01
-    case .upload, .relayedWrite: 0.02
+    case .largeAcceptance, .upload, .relayedWrite: 0.02
     }
   }
 }

@@ -140,9 +140,7 @@ extension PeerClient {
     let isTaken =
       watch.isSuspect(peer)
       ? backgroundTasks.take(about: member, send)
-      : votes.alone.add(
-        to: .init(member: member, mayFetch: question.request.descriptor?.kind == .value && question.content == nil),
-        send)
+      : votes.alone.add(to: .init(member: member, mayFetch: question.lacksContent), send)
     if !isTaken { listener(nil) }
   }
 }

@@ -45,8 +45,8 @@ extension PeerClient {
     let reply =
       link.isLocal && question.isForReplica
       ? await call(question, link, within: question.timeout(cluster.limits)) : await send(question, link, cluster)
-    if case .answer(let answer) = reply, let measure = question.measure(of: answer) {
-      slow.note(measure, of: peer, waited: Instant.now.since(began))
+    if case .answer(let answer) = reply, let (measure, byteCount) = question.measure(of: answer) {
+      slow.note(measure, of: peer, waited: Instant.now.since(began), byteCount: byteCount)
     }
     return reply
   }
@@ -158,19 +158,20 @@ extension NodeQuestion {
     }
   }
 
-  /// What the time until this answer says of the host; nil if it depends on too much else.
-  fileprivate func measure(of answer: NodeAnswer) -> SpeedMeasure? {
-    let request: RegisterRequest?
+  /// What the time until this answer says of the host, and for how many bytes; nil if it depends on too much else.
+  fileprivate func measure(of answer: NodeAnswer) -> (SpeedMeasure, byteCount: Int)? {
+    let vote: RegisterQuestion?
     switch (self, answer) {
-    case (.hello, _), (.greeting, _), (.reads, _): return .answer
+    case (.hello, _), (.greeting, _), (.reads, _): return (.answer, 0)
     case (.register, .register(.lacksBytes, _)), (.register, .register(.unable, _)): return nil
-    case (.register(let question), .register): request = question.request
-    case (.registers(let questions), _): request = questions.first?.request
+    case (.register(let question), .register): vote = question
+    case (.registers(let questions), _): vote = questions.first
     default: return nil
     }
-    switch request {
-    case .prepare: return .answer
-    case .accept: return .acceptance
+    switch vote?.request {
+    case .prepare: return (.answer, 0)
+    case .accept(_, let descriptor):
+      return vote?.lacksContent == true ? (.largeAcceptance, descriptor.valueBytes) : (.acceptance, 0)
     default: return nil
     }
   }

@@ -8,6 +8,7 @@ extension Story {
     Story("small-values-beside-slow-host") { try await $0.writeSmallValuesBesideSlowHost() },
     Story("slow-decider", with: [.disks]) { try await $0.writeThroughSlowDecider() },
     Story("slow-link-with-disks", with: [.readme], diskCount: 4) { try await $0.slowLinkAfterWrites() },
+    Story("large-values-on-one-disk", with: [.readme], diskCount: 4) { try await $0.writeLargeValuesToOneDisk() },
     Story("tiny-values-beside-slow-disk") { try await $0.writeTinyValuesBesideSlowDisk() },
   ]
 }
@@ -53,10 +54,32 @@ extension NodeWorld {
     network.slowDown(2)
     await pause(20)
     for host in hosts.prefix(3) {
-      let isNamed = await client.status(of: host.index)?.problems.contains(where: \.isAboutSpeed) == true
+      let isNamed = try await !speedProblems(of: host.index).isEmpty
       guard isNamed == (host.index == 2) else { throw Violation("the wrong host is blamed for a slow link") }
     }
     network.slowDown(nil)
+  }
+
+  /// One disk of each host gets large values, which take long to sync. The others get only small ones.
+  fileprivate func writeLargeValuesToOneDisk() async throws {
+    await calmNetwork()
+    let (keys, end) = ((0..<8).map { "key\($0)" }, driver.seconds + 16)
+    while driver.seconds < end {
+      for host in hosts { host.slowSeconds = 0.3 }
+      try await ask("PUT", "large", Values.bytes(of: 2))
+      for host in hosts { host.slowSeconds = 0 }
+      for key in keys { try await ask("PUT", key, Values.bytes(of: 1)) }
+    }
+    for host in hosts.prefix(3) {
+      guard try await speedProblems(of: host.index).isEmpty else {
+        throw Violation("a disk is blamed for large values")
+      }
+    }
+    for key in keys + ["large"] { try await ask("DELETE", key) }
+  }
+
+  private func speedProblems(of host: Int) async throws -> [Problem.Code] {
+    try required(await client.status(of: host)).problems.filter(\.isAboutSpeed).map(\.code)
   }
 
   fileprivate func writeSmallValuesBesideSlowHost() async throws {
