@@ -6,13 +6,13 @@ package enum SpeedMeasure: CaseIterable, Sendable {
   case answer
   /// An ACCEPT, which does.
   case acceptance
-  /// One of a value that has come by itself, and whose sync takes the longer the larger it is.
+  /// One of a value whose bytes do not come with it. It takes the longer the more of them there are.
   case largeAcceptance
   /// A copy of a value, until it is on the host's disk.
   case upload
   /// A relayed read.
   case download
-  /// A relayed write.
+  /// A relayed write, or a disk's own share of one that this host coordinates.
   case relayedWrite
 
   /// A host that costs less is fast enough, whatever the others do. In seconds, for each MiB of a larger value.

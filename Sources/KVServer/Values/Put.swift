@@ -90,8 +90,11 @@ extension LocalValues {
     try await body.invite()
     let digests = ArrivingDigests(request, of: value.shared, on: digestThreads)
     var fields = Result<ValueFields, ExchangeError>.failure(.broken(reason: "the value has not ended"))
+    let meter = push?.ownMeter()
     try await transfer.run(&body.reader, from: &body.stream) { bytes in
       digests.update(bytes)
+      let began = Instant.now
+      defer { meter?.waited(Instant.now.since(began)) }
       do throws(StoreError) { try value.append(bytes) } catch { return error.failure(.put, request.key) }
       do throws(Failure) { try size.check(value.byteCount) } catch { return error }
       return nil
@@ -105,7 +108,11 @@ extension LocalValues {
     }
     let received: Result<ReceivedValue, ExchangeError>
     do throws(ExchangeError) {
+      let began = Instant.now
       received = .success(try await seal(&value, try fields.get(), request, as: upload))
+      meter?.waited(Instant.now.since(began))
+      meter?.moved(value.byteCount)
+      meter?.finish()
     } catch {
       received = .failure(error)
     }

@@ -10,8 +10,8 @@ extension Relay {
     _ request: ValueRequest, _ link: PeerLink, _ attempts: RelayAttempts, _ cluster: Cluster, _ body: inout RequestBody,
     _ progress: inout RelayAttempts.Progress
   ) async throws(ExchangeError) -> Answer {
-    // The disk would be blamed for a slow host among the other owners. These time its votes by themselves.
-    let waitsForOwners = request.isSmallWrite && attempts.others.contains { !peers.isLocal($0) }
+    // The disk would be blamed for a slow host among the other owners. These time its votes, and `BlobPush.ownMeter` its files.
+    let waitsForOwners = !request.operation.isRead && attempts.others.contains { !peers.isLocal($0) }
     let meter = waitsForOwners ? nil : meter(for: request, at: link.peer)
     let rest = Failover(peers, cluster, request.key, attempts.others)
     let call = try DiskCall(request, try local.visit(link, cluster), link, meter, or: rest, cluster)
@@ -48,12 +48,5 @@ extension Relay {
     }
     peers.metrics.load.add(traffic, toDisk: disk.diskNumber)
     return Answer(response, answer.value, receivedBytes: receivedBytes)
-  }
-}
-
-extension ValueRequest {
-  /// Whether it is a write whose time is that of its votes.
-  fileprivate var isSmallWrite: Bool {
-    operation == .delete || operation == .put && storedBytes ?? .max <= SmallContent.bytesMax
   }
 }

@@ -40,6 +40,16 @@ final class BlobPush: Sendable {
     state = Mutex(State(offered: owners))
   }
 
+  /// Times the coordinator's own copy, if it lies on one of `Disks=`. No other host does, as long as clients ask only this one.
+  func ownMeter() -> WaitMeter? {
+    let topology = cluster.topology
+    guard let disk = topology.peer(named: topology.nodeName), disk.diskNumber > 0 else { return nil }
+    let meter = peers.slow.meter(.relayedWrite, of: disk)
+    // The sync at the end is for all of the bytes.
+    meter.holdReports(true)
+    return meter
+  }
+
   /// What an owner says to being asked.
   private enum Readiness: Sendable {
     case waiting(SlowPeers.Offer, Handoff<PeerConnection>)
