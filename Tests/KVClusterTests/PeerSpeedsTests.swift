@@ -152,11 +152,35 @@ private struct Clockwork {
     arguments: [(50, 1500, .slowLink), (50, 20_000, .slowDisk), (900, 20_000, .slowHost)] as [(Int, Int, Problem.Code)])
   func theCauseIsFoundOnTheSlowHost(sleptMilliseconds: Int, syncMicroseconds: Int, code: Problem.Code) {
     var own = OwnSlowness()
-    own.take(SlownessNote(isLasting: false, syncMicroseconds: 400), at: time(0))
+    own.complain(about: "a", isLasting: false, syncMicroseconds: syncMicroseconds, at: 0)
     own.slept(.milliseconds(sleptMilliseconds), inPlaceOf: .milliseconds(50))
-    #expect(own.isSlow(at: time(1)) && own.problem(syncMicroseconds: syncMicroseconds, at: time(1)) == nil)
-    own.take(SlownessNote(isLasting: true, syncMicroseconds: 400), at: time(1))
-    #expect(own.problem(syncMicroseconds: syncMicroseconds, at: time(2))?.code == code)
-    #expect(own.problem(syncMicroseconds: syncMicroseconds, at: time(6)) == nil)
+    #expect(own.isSlow(at: time(1)) && own.problem(at: time(1)) == nil)
+    own.complain(about: "a", syncMicroseconds: syncMicroseconds, at: 1)
+    #expect(own.problem(at: time(2))?.code == code)
+    #expect(own.problem(at: time(6)) == nil)
+  }
+
+  /// How many disks the host has, the syncs of those that are found slow, and which of these are blamed in place of the link.
+  @Test(
+    arguments: [
+      (4, [500, 500], []), (4, [500, 500, 20_000], [3]), (4, [500], [1]), (1, [500], [1]), (24, [500, 500], [1, 2]),
+      (2, [20_000, 20_000], [1, 2]),
+    ] as [(Int, [Int], [Int])])
+  func severalSlowDisksWithFastSyncsShowASlowLink(diskCount: Int, syncs: [Int], blamed: [Int]) {
+    var own = OwnSlowness()
+    own.diskCount = diskCount
+    for (number, sync) in zip(1..., syncs) { own.complain(about: "a/\(number)", syncMicroseconds: sync, at: 0) }
+    #expect((1...diskCount).filter { own.problem(ofDisk: "a/\($0)", at: time(1))?.code == .slowDisk } == blamed)
+    #expect(own.problem(at: time(1))?.code == (blamed.count < syncs.count ? .slowLink : nil))
+    #expect(!own.isSlow(at: time(1)) && own.slowDiskNames(at: time(1)).count == syncs.count)
+    #expect(own.problem(at: time(5)) == nil && own.slowDiskNames(at: time(5)).isEmpty)
+  }
+}
+
+extension OwnSlowness {
+  fileprivate mutating func complain(about name: String, isLasting: Bool = true, syncMicroseconds: Int, at seconds: Int)
+  {
+    let note = SlownessNote(isLasting: isLasting, syncMicroseconds: 400)
+    take(note, about: name, syncMicroseconds: syncMicroseconds, at: time(seconds))
   }
 }

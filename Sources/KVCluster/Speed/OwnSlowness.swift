@@ -4,7 +4,7 @@ import KVCore
 package struct SlownessNote: Hashable, Sendable {
   /// Whether the administrator should know.
   package let isLasting: Bool
-  /// How long a sync takes on the sender's disk.
+  /// How long a sync takes on the sender's disks.
   package let syncMicroseconds: UInt32
 
   package init(isLasting: Bool, syncMicroseconds: UInt32) {
@@ -12,28 +12,55 @@ package struct SlownessNote: Hashable, Sendable {
   }
 }
 
-/// Whether other hosts find this one slow, and why it is. They see only that it is; the cause can be measured only here.
+/// Whether other hosts find this one or its disks slow, and why they are. The others see only that; the cause can be measured only here.
 package struct OwnSlowness: Sendable {
   /// For how long a note counts. Those to a host that stalls come late.
   private static let memory = Duration.seconds(5)
   /// A host stalls if it oversleeps for this share of the time.
   private static let stallShareMin = 0.3
-  /// Its disk is to blame if a sync takes so many times as long as elsewhere, and at least so long.
+  /// A disk is to blame if a sync takes so many times as long as elsewhere, and at least so long.
   private static let syncFactor = 3
   private static let syncMicrosecondsMin = 2000
 
-  private var notedAt: Instant?
-  private var lasting: (note: SlownessNote, at: Instant)?
+  /// What the notes about the host, or about one disk, have said.
+  private struct Complaint {
+    var notedAt: Instant?
+    var lastingAt: Instant?
+    /// Nil if the syncs were fast at the last note.
+    var slowSyncs: Problem?
+
+    func isCurrent(at now: Instant) -> Bool { notedAt.map { now.since($0) < memory } ?? false }
+
+    func isLasting(at now: Instant) -> Bool { lastingAt.map { now.since($0) < memory } ?? false }
+  }
+
+  private var host = Complaint()
+  /// By their `MemberName`.
+  private var disks: [String: Complaint] = [:]
   private var (lateSeconds, watchedSeconds) = (0.0, 0.0)
+  /// How many further disks of this host work.
+  package var diskCount = 0
 
   package init() {}
 
-  package func isSlow(at now: Instant) -> Bool { notedAt.map { now.since($0) < Self.memory } ?? false }
+  /// Whether the whole host is.
+  package func isSlow(at now: Instant) -> Bool { host.isCurrent(at: now) }
 
-  package mutating func take(_ note: SlownessNote, at now: Instant) {
+  package func slowDiskNames(at now: Instant) -> [String] { disks.filter { $1.isCurrent(at: now) }.map(\.key) }
+
+  /// Takes a note about this host or one of its disks, where a sync takes so long.
+  package mutating func take(_ note: SlownessNote, about name: String, syncMicroseconds: Int, at now: Instant) {
+    let usual = Int(note.syncMicroseconds)
+    func enter(in complaint: inout Complaint) {
+      complaint.notedAt = now
+      if note.isLasting { complaint.lastingAt = now }
+      complaint.slowSyncs =
+        syncMicroseconds < max(Self.syncFactor * usual, Self.syncMicrosecondsMin)
+        ? nil : Problem(.slowDisk, figures: ["sync_us": syncMicroseconds, "usual_us": usual])
+    }
+    guard MemberName.disk(of: name) == 0 else { return enter(in: &disks[name, default: Complaint()]) }
     if !isSlow(at: now) { (lateSeconds, watchedSeconds) = (0, 0) }
-    notedAt = now
-    if note.isLasting { lasting = (note, now) }
+    enter(in: &host)
   }
 
   /// Takes note of a pause that should have taken less long. About the last five seconds count.
@@ -43,18 +70,29 @@ package struct OwnSlowness: Sendable {
     watchedSeconds = watchedSeconds * kept + duration.inSeconds
   }
 
-  /// What to report, if a sync takes so long here. A process that stalls finds its syncs slow too, so that is looked at first.
-  /// `isDisk` is for one of the disks of a host that is not slow itself, so that neither its link nor its processors are to blame.
-  package func problem(syncMicroseconds: Int, isDisk: Bool = false, at now: Instant) -> Problem? {
-    guard let lasting, now.since(lasting.at) < Self.memory else { return nil }
+  /// What the host reports. A process that stalls finds its syncs slow too, so that is looked at first.
+  package func problem(at now: Instant) -> Problem? {
+    guard host.isLasting(at: now) else {
+      return disksBehindSlowLink(at: now).contains { $0.isLasting(at: now) } ? Problem(.slowLink) : nil
+    }
     if lateSeconds > Self.stallShareMin * watchedSeconds {
       return Problem(.slowHost, figures: ["percent": Int(100 * lateSeconds / watchedSeconds)])
     }
-    let usual = Int(lasting.note.syncMicroseconds)
-    guard syncMicroseconds >= max(Self.syncFactor * usual, Self.syncMicrosecondsMin) else {
-      return isDisk
-        ? Problem(.slowDisk, "requests wait for it, although most of its syncs are fast") : Problem(.slowLink)
-    }
-    return Problem(.slowDisk, figures: ["sync_us": syncMicroseconds, "usual_us": usual])
+    return host.slowSyncs ?? Problem(.slowLink)
+  }
+
+  /// What one of its further disks reports; nothing if the cause is the host's.
+  package func problem(ofDisk name: String, at now: Instant) -> Problem? {
+    guard let disk = disks[name], disk.isLasting(at: now), !isSlow(at: now) else { return nil }
+    if let problem = disk.slowSyncs { return problem }
+    guard disksBehindSlowLink(at: now).isEmpty else { return nil }
+    return Problem(
+      .slowDisk, "requests wait for it, although most of its syncs are fast: it stalls, or its host's link is slow")
+  }
+
+  /// A narrow link lets the host's greetings pass in time, so only its disks are found slow. Several at once, with fast syncs, show it.
+  private func disksBehindSlowLink(at now: Instant) -> [Complaint] {
+    let waiting = disks.values.filter { $0.isCurrent(at: now) && $0.slowSyncs == nil }
+    return waiting.count >= max(2, (diskCount + 1) / 2) ? waiting : []
   }
 }

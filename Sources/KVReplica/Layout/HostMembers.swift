@@ -34,6 +34,15 @@ package final class HostMembers: Sendable {
 
   private var all: [Entry] { [first] + state.withLock { $0.disks } }
 
+  var diskCount: Int { state.withLock { $0.disks.count } }
+
+  /// The median of the disks that have the values. Beside them the data directory is idle, and often on a faster device.
+  var usualSyncMicroseconds: Int {
+    let disks = state.withLock { $0.disks }
+    let times = (disks.isEmpty ? [first] : disks).map(\.layouts.store.syncs.usualMicroseconds).sorted()
+    return times[times.count / 2]
+  }
+
   /// The latest layout that one of them has.
   package var newest: Layout? {
     let known = all.compactMap(\.layouts.known)

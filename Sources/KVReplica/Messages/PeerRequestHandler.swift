@@ -121,7 +121,9 @@ package final class PeerRequestHandler: LocalMember {
     case .transfer(let note):
       return await transfers.take(note)
     case .slow(let note):
-      acceptors.peers.slow.take(note, about: layouts.current.value.configuration.nodeName)
+      acceptors.peers.slow.take(
+        note, about: layouts.current.value.configuration.nodeName,
+        syncMicroseconds: acceptors.store.syncs.usualMicroseconds)
       let own = Set([layouts.current.value.topology.ownMember].compactMap(\.self))
       return .backlog(UInt32(acceptors.missed.withBacklog { $0.pendingCount(besideSlow: own) }))
     case .delete, .settings, .tokenUses:

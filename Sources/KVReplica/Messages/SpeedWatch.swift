@@ -41,7 +41,9 @@ struct SpeedWatch: Worker {
     let cluster = acceptors.layouts.current.value
     // A very slow host misses a greeting now and then, and must not count as healthy afterwards.
     let answering = Set(acceptors.layouts.heard.lately().map(\.name))
+    let diskCount = host.diskCount
     let (before, names) = slow.state.withLock { state in
+      state.own.diskCount = diskCount
       let before = state.speeds.slowNames
       for peer in state.unanswered.endPeriod().compactMap(cluster.topology.peer(of:)) {
         state.speeds.note(.acceptance, of: peer.name, waited: PeerSpeeds.period)
@@ -50,7 +52,7 @@ struct SpeedWatch: Worker {
       let names = state.speeds.slowNames
       // This host then leaves its rounds to the same owner as the others do, which it would otherwise outbid.
       state.names = names.union(isOwnSlow ? [cluster.configuration.nodeName] : []).union(
-        state.ownDisks.filter { $1.isSlow(at: now) }.keys)
+        state.own.slowDiskNames(at: now))
       state.names.formUnion(cluster.topology.layout?.diskNames(ofHostsAmong: state.names) ?? [])
       state.trends = state.trends.filter { $0.value.isRecent(at: now) }
       state.nextOffers = state.nextOffers.filter { [slow = state.names] in slow.contains($0.key) }
@@ -89,7 +91,7 @@ struct SpeedWatch: Worker {
   private func tell(_ peer: Peer, _ cluster: Cluster) async {
     let note = SlownessNote(
       isLasting: slow.state.withLock { $0.speeds.isLasting(peer.name) },
-      syncMicroseconds: UInt32(clamping: acceptors.store.syncs.usualMicroseconds))
+      syncMicroseconds: UInt32(clamping: host.usualSyncMicroseconds))
     let members = Set(cluster.topology.layout?.members.filter { $0.name == peer.name }.map(\.member) ?? [])
     var count = host.pendingRepairCount(besideSlow: members)
     count += slow.state.withLock { $0.unanswered.count(at: members) }

@@ -23,8 +23,6 @@ package final class SlowPeers: Sendable {
   struct State {
     var speeds = PeerSpeeds()
     var own = OwnSlowness()
-    /// The same of this host's further disks, by name.
-    var ownDisks: [String: OwnSlowness] = [:]
     /// Of the hosts that are slow, or were lately.
     var trends: [String: BacklogTrend] = [:]
     /// The slow hosts, by the last judgement.
@@ -149,28 +147,22 @@ package final class SlowPeers: Sendable {
     }
   }
 
-  /// Takes note that another host finds this one slow, or one of its disks.
-  func take(_ note: SlownessNote, about name: String) {
-    state.withLock { state in
-      if MemberName.disk(of: name) == 0 { return state.own.take(note, at: .now) }
-      state.ownDisks[name, default: OwnSlowness()].take(note, at: .now)
-    }
+  /// Takes note that another host finds this one slow, or one of its disks. A sync takes so long there.
+  func take(_ note: SlownessNote, about name: String, syncMicroseconds: Int) {
+    state.withLock { $0.own.take(note, about: name, syncMicroseconds: syncMicroseconds, at: .now) }
   }
 
-  /// What the status says of one of this host's further disks. If the whole host is slow, it says that.
-  package func problem(ofDisk name: String, syncMicroseconds: Int) -> Problem? {
-    state.withLock {
-      $0.own.isSlow(at: .now)
-        ? nil : $0.ownDisks[name]?.problem(syncMicroseconds: syncMicroseconds, isDisk: true, at: .now)
-    }
+  /// What the status says of one of this host's further disks.
+  package func problems(ofDisk name: String) -> [Problem] {
+    state.withLock { [$0.own.problem(ofDisk: name, at: .now)].compactMap(\.self) }
   }
 
-  /// What the status says, if a sync takes so long here.
-  package func problems(syncMicroseconds: Int) -> [Problem] {
+  /// What the status says of this host.
+  package var problems: [Problem] {
     let (own, awaited) = state.withLock { state in
       (state.own, state.trends.filter { [state] in state.isAwaited($0.key) }.sorted { $0.key < $1.key })
     }
-    return [own.problem(syncMicroseconds: syncMicroseconds, at: .now)].compactMap(\.self)
+    return [own.problem(at: .now)].compactMap(\.self)
       + awaited.map { Problem(.writesSlowed, $0.key, figures: ["count": $0.value.count]) }
   }
 }

@@ -149,7 +149,7 @@ struct NodeParts: Sendable {
         }
       },
       progress: { [layouts = replica.layouts] in layouts.status.progress },
-      slowness: { [peers, store] in peers.slow.problems(syncMicroseconds: store.syncs.usualMicroseconds) },
+      slowness: { [peers] in peers.slow.problems },
       recovery: { [layouts = replica.layouts] in
         layouts.moves.stalls + [layouts.status.spreadProblem].compactMap(\.self)
       },
@@ -162,11 +162,8 @@ struct NodeParts: Sendable {
       configuration: configurationRecord, store: store, stranded: stranded, joining: joining, incomplete: incomplete,
       isHealthy: { [health] in health.verdict == .healthy },
       progress: { [layouts = replica.layouts] in layouts.status.ownProgress },
-      slowness: { [peers, store, current] in
-        peers.slow.problem(
-          ofDisk: current.value.configuration.nodeName, syncMicroseconds: store.syncs.usualMicroseconds
-        ).map { [$0] } ?? []
-      }, recovery: { [layouts = replica.layouts] in layouts.moves.stalls })
+      slowness: { [peers, current] in peers.slow.problems(ofDisk: current.value.configuration.nodeName) },
+      recovery: { [layouts = replica.layouts] in layouts.moves.stalls })
   }
 
   func makeStatus(_ notices: Notices) -> OwnStatus {

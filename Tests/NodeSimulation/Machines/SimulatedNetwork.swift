@@ -26,6 +26,7 @@ final class SimulatedNetwork: Sendable {
     /// Hosts that no byte of other hosts reaches, nor theirs the others.
     var isolated: Set<Int> = []
     var slowHosts: Set<Int> = []
+    var narrowHost: Int?
     var isSteady = false
     var trap: MessageTrap?
     var wires: [Int: (ends: Set<End>, task: Task<Void, Never>)] = [:]
@@ -37,6 +38,7 @@ final class SimulatedNetwork: Sendable {
 
   private static let refused: CInt = 111
   private static let slowLinkSeconds = 0.1
+  private static let narrowBytesPerSecond = 300_000.0
   private static let patience = Duration.seconds(1_000_000)
 
   private let driver: Driver
@@ -62,6 +64,9 @@ final class SimulatedNetwork: Sendable {
   func slowDown(_ host: Int?) { slowDown(hosts: host.map { [$0] } ?? []) }
 
   func slowDown(hosts: Set<Int>) { state.withLock { $0.slowHosts = hosts } }
+
+  /// Gives one host a link on which only large messages are slow, or none.
+  func narrow(_ host: Int?) { state.withLock { $0.narrowHost = host } }
 
   /// Since `clearTraffic`.
   func traffic(of host: Int) -> Traffic { state.withLock { $0.traffic[host] ?? Traffic() } }
@@ -189,6 +194,9 @@ final class SimulatedNetwork: Sendable {
         state.withLock { [count = source.unread.count] in
           $0.traffic[from, default: Traffic()].sentBytes += count
           $0.traffic[to, default: Traffic()].receivedBytes += count
+        }
+        if [from, to].contains(state.withLock { $0.narrowHost }) {
+          await pause(Double(source.unread.count) / Self.narrowBytesPerSecond)
         }
       }
       try await target.send(source.takeUnread(source.unread.count))

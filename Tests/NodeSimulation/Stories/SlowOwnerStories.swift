@@ -9,6 +9,7 @@ extension Story {
     Story("slow-decider", with: [.disks]) { try await $0.writeThroughSlowDecider() },
     Story("slow-link-with-disks", with: [.readme], diskCount: 4) { try await $0.slowLinkAfterWrites() },
     Story("large-values-on-one-disk", with: [.readme], diskCount: 4) { try await $0.writeLargeValuesToOneDisk() },
+    Story("narrow-link-with-disks", with: [.readme]) { try await $0.writeOverNarrowLink() },
     Story("tiny-values-beside-slow-disk") { try await $0.writeTinyValuesBesideSlowDisk() },
   ]
 }
@@ -76,6 +77,21 @@ extension NodeWorld {
       }
     }
     for key in keys + ["large"] { try await ask("DELETE", key) }
+  }
+
+  /// The others find each disk of the host slow, but not the host itself.
+  fileprivate func writeOverNarrowLink() async throws {
+    await calmNetwork()
+    let keys = (0..<8).map { "key\($0)" }
+    network.narrow(2)
+    try await reach("the narrow link is named") {
+      for key in keys { try await ask("PUT", key, Array(Values.bytes(of: 2).prefix(30_000))) }
+      let codes = try await speedProblems(of: 2)
+      guard !codes.contains(.slowDisk) else { throw Violation("a disk is blamed for a narrow link") }
+      return codes == [.slowLink]
+    }
+    network.narrow(nil)
+    for key in keys { try await ask("DELETE", key) }
   }
 
   private func speedProblems(of host: Int) async throws -> [Problem.Code] {
