@@ -117,7 +117,7 @@ extension LocalValues {
       received = .failure(error)
     }
     // Also where no round wants the bytes: an owner that was told so before it has kept them would keep them for long.
-    await transfer.finish()
+    await transfer.finish(byteCount: value.byteCount)
     return try received.get()
   }
 

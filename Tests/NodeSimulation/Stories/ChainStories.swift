@@ -7,6 +7,7 @@ extension Story {
     Story("chain", with: [.readme]) { try await $0.storeAlongChain() },
     Story("broken-chain", with: [.readme]) { try await $0.killFirstOfChain() },
     Story("crawling-chain") { try await $0.storeOverSlowLinks() },
+    Story("slow-follower") { try await $0.storeBesideSlowDisk() },
   ]
 }
 
@@ -32,6 +33,25 @@ extension NodeWorld {
   fileprivate func storeOverSlowLinks() async throws {
     try await storeChained(copyCount: 3) { network.slowDown(hosts: [1, 2]) }
     guard sentShare(of: hosts[0]) > 1.1 else { throw Violation("a chain that crawls is kept") }
+  }
+
+  /// Node2 decides the writes, so their sender times only the copies. The slow owner is the first of the chain only by chance.
+  fileprivate func storeBesideSlowDisk() async throws {
+    await calmNetwork()
+    var keys: [String] = []
+    for key in (0..<60).map({ "key\($0)" }) where keys.count < 5 {
+      if try await ask("GET", "\(key)?owners").text.contains("[\"node2\"") { keys.append(key) }
+    }
+    hosts[2].syncSecondsMin = 1.2
+    var seconds = 0.0
+    for key in keys {
+      let began = driver.seconds
+      try await ask("PUT", key, Values.bytes(of: 2))
+      seconds = driver.seconds - began
+    }
+    guard seconds < 1 else { throw Violation("a slow follower is not noticed") }
+    hosts[2].syncSecondsMin = 0
+    for key in keys { try await ask("DELETE", key) }
   }
 
   private func sentShare(of host: SimulatedHost) -> Double {

@@ -88,7 +88,7 @@ final class BlobPush: Sendable {
   /// The owners that are to form a `Chain`, in its order. A slow owner would hold it up, and a disk of this host takes none of its link.
   private func chainedOwners(of request: ValueRequest) -> [Peer] {
     guard request.valueBytes ?? .max >= Geometry.chainedBytesMin else { return [] }
-    // Only the first is timed, so they take turns.
+    // Only the first is timed throughout, so they take turns.
     let fit = owners.filter {
       !peers.isLocal($0) && peers.watch.has(.chains, $0) && peers.health.state(of: $0) == .healthy
     }

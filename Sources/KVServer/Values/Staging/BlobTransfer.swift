@@ -85,8 +85,9 @@ struct BlobTransfer {
     }
   }
 
-  /// Hears from the receivers that the bytes are all there, from each within so long.
-  func finish() async {
+  /// Hears from the receivers that so many bytes are all there.
+  func finish(byteCount: Int) async {
+    let ends = chain.links.first.map { ChainEnds(first: $0.meter) }
     var answers = OwnerAnswers<Bool>(push.peers.slow, push.backgroundTasks, since: began)
     let longestWait = receivers.map(\.meter.total).max() ?? .zero
     // On a busy link much is still in the sockets, and in a chain it has to pass several of them.
@@ -103,7 +104,7 @@ struct BlobTransfer {
       let isFollower = place ?? 0 > 0
       let isHeldBack = isFollower || longestWait - meter.total > WaitMeter.pieceWait
       let stream = Handoff(receiver.sink.release())
-      answers.ask(offer.peer) { [link = push.link(to: offer.peer, request), request] in
+      answers.ask(offer.peer) { [link = push.link(to: offer.peer, request), request, slow = push.peers.slow] in
         let began = Instant.now
         var isStored = false
         do throws(PeerError) {
@@ -115,6 +116,9 @@ struct BlobTransfer {
         meter.waited(Instant.now.since(began))
         if !isStored { offer.noteLeftOut() }
         if isStored || place == 0, !isHeldBack { meter.finish() }
+        if let place, let lag = ends?.lag(at: place, isStored: isStored) {
+          slow.note(.upload, of: offer.peer, waited: lag, byteCount: byteCount)
+        }
         return isStored
       }
     }
