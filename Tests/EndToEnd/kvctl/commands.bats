@@ -40,6 +40,8 @@ stop_faucet() {
   wait "$faucet" || true
 }
 
+shows_only_hosts() { ends_with 0 kvctl status && assert_equal '' "$(tail -n +6 <<<"$output")"; }
+
 @test "put and get: files, on every node" {
   local node
   kvctl put files value
@@ -642,9 +644,8 @@ locked_twice() { [[ $(grep -cs 'LOCK_EX.* = 0' trace) == 2 ]]; }
 @test "status: all is well" {
   # What earlier tests have damaged counts as a problem until an operator clears the quarantine.
   rm -f "$CLUSTER"/node*/quarantine/*
-  tells_of_no_damage() { [[ $(kvctl status) != *quarantine* ]]; }
-  eventually 30 tells_of_no_damage
-  ends_with 0 kvctl status
+  # Healthy hosts also compare their copies from time to time, and the status has a line for each meanwhile.
+  eventually 30 shows_only_hosts
   assert_equal 5 "${#lines[@]}"
   assert_matches "^NODE +ADDRESS +UP" "${lines[0]}"
   assert_matches "^node3 +127.0.0.3:7776 +yes .* $(fingerprint 1) +ok$" "${lines[3]}"

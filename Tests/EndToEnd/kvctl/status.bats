@@ -26,17 +26,19 @@ teardown() { remove_cluster; }
 # is_narrow: no line of the output has more than 80 characters.
 is_narrow() { ! LC_ALL=C.UTF-8 grep -E '.{81}' <<<"$output"; }
 
+# begins_with LINE: the status on a terminal does.
+begins_with() { on_terminal "$KVCTL" status --node 127.0.0.2 && assert_equal "$1" "${output%%$'\n'*}"; }
+
 # bats test_tags=only:clusters
 @test "a terminal shows whether all is well in one line, and trouble first, with its effect and what to do" {
-  on_terminal "$KVCTL" status --node 127.0.0.2
+  # Healthy hosts compare their copies from time to time, and the first line says so meanwhile.
+  eventually 30 begins_with "3 copies of every value, all 4 hosts answer"
   assert_equal 0 "$status"
-  assert_equal "3 copies of every value, all 4 hosts answer" "${output%%$'\n'*}"
   assert_equal 4 "$(grep -Ec '^node[1-4] +ok' <<<"$output")"
   is_narrow
   kill_node 3
-  on_terminal "$KVCTL" status --node 127.0.0.2
+  begins_with "node3 is down. All values can still be read and written."
   assert_equal 4 "$status"
-  assert_equal "node3 is down. All values can still be read and written." "${output%%$'\n'*}"
   assert_matches "systemctl status kvnode" "$output"
   # Hosts in trouble come before the others.
   assert_matches $'\nHOST[^\n]*\nnode3 +down' "$output"
