@@ -38,10 +38,7 @@ extension NodeWorld {
   /// Node2 decides the writes, so their sender times only the copies. The slow owner is the first of the chain only by chance.
   fileprivate func storeBesideSlowDisk() async throws {
     await calmNetwork()
-    var keys: [String] = []
-    for key in (0..<60).map({ "key\($0)" }) where keys.count < 5 {
-      if try await ask("GET", "\(key)?owners").text.contains("[\"node2\"") { keys.append(key) }
-    }
+    let keys = try await findKeys(count: 5, firstOwners: ["node2"])
     hosts[2].syncSecondsMin = 1.2
     var seconds = 0.0
     for key in keys {

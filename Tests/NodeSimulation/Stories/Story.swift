@@ -66,11 +66,18 @@ extension NodeWorld {
 
   /// A key whose first owners are node1 and node2.
   func keyOfFirstTwoHosts(below prefix: String = "key") async throws -> String {
-    for key in (0..<60).map({ "\(prefix)\($0)" })
-    where try await ask("GET", "\(key)?owners").text.contains("[\"node1\",\"node2\"") {
-      return key
+    try await findKeys(count: 1, firstOwners: ["node1", "node2"], below: prefix)[0]
+  }
+
+  /// Exactly so many keys whose owners begin with these hosts.
+  func findKeys(count: Int, firstOwners: [String], below prefix: String = "key") async throws -> [String] {
+    let listStart = "[" + firstOwners.map { "\"\($0)\"" }.joined(separator: ",")
+    var keys: [String] = []
+    for key in (0..<60).map({ "\(prefix)\($0)" }) where try await ask("GET", "\(key)?owners").text.contains(listStart) {
+      keys.append(key)
+      if keys.count == count { return keys }
     }
-    throw Violation("the story has not reached its case: a key of node1 and node2")
+    throw Violation("the story has not reached its case: \(keys.count) of \(count) keys of \(firstOwners)")
   }
 
   @discardableResult
