@@ -39,7 +39,8 @@ package struct Replica: Sendable {
     let layouts = try LayoutStore(
       store, current, stranded, joining, settings, peers.watch, logger: logger, beside: host?.layouts)
     let acceptors = Acceptors(
-      layouts: layouts, registers: Registers(store), store: store, peers: peers,
+      layouts: layouts, registers: Registers(store.acceptor, store.groupFiles, store.records, store.votes),
+      store: store, peers: peers,
       missed: RepairQueue { layouts.known?.hasCopies == true })
     let backgroundTasks = peers.backgroundTasks
     let coordinator = Coordinator(

@@ -36,7 +36,7 @@ import TestSupport
   }
 
   private func count() throws {
-    for number in ValuePath.shards.indices { try fixture.store.count(shard: number) }
+    for number in ValuePath.shards.indices { try fixture.store.indexer.count(shard: number) }
   }
 
   @Test func valuesThatAreStillBeingCountedAreNotTold() async throws {

@@ -171,7 +171,7 @@ import Testing
     let after = try fixture.store.votes.stamp()
     #expect(before < stored.ballot && stored.ballot < after)
     #expect(stored.upload == VersionID(member: stored.ballot.member, counter: stored.ballot.counter))
-    guard let value = try fixture.store.open(key) else { return #expect(Bool(false), "the value is gone") }
+    guard let value = try fixture.store.files.open(key) else { return #expect(Bool(false), "the value is gone") }
     let recorded = value.attribute
     #expect(recorded == stored)
   }
@@ -195,7 +195,7 @@ import Testing
   @Test func readersFindNothing() throws {
     #expect(try fixture.get(key) == nil)
     let isCached =
-      switch fixture.store.openCached(key) {
+      switch fixture.store.files.openCached(key) {
       case .some: true
       case .none: false
       }
@@ -203,7 +203,7 @@ import Testing
   }
 
   @Test func itIsCountedAndListedAsNothing() async throws {
-    for shard in ValuePath.shards.indices { try fixture.store.count(shard: shard) }
+    for shard in ValuePath.shards.indices { try fixture.store.indexer.count(shard: shard) }
     #expect(fixture.store.usage.total.count == StoreUsage.Count(values: 0, bytes: 0))
     let store = fixture.store
     try await withTaskExecutorPreference(Wire.executor) { try await store.indexer.build() }
@@ -221,7 +221,7 @@ import Testing
   }
 
   @Test func aValueTakesItsPlaceAndIsNew() async throws {
-    var value = try fixture.store.stage(key, byteCount: nil)
+    var value = try fixture.store.writer.stage(key, byteCount: nil)
     try value.append([7])
     #expect(try await value.commit(if: WriteCondition(Preconditions(), for: .put)).created == true)
     #expect(try fixture.get(key) == [7])

@@ -21,7 +21,7 @@ import TestSupport
 
   /// Stores `content` with a type and the digest of other bytes, which shows whether the store has computed it anew.
   private func put() async throws -> ValueAttribute {
-    var value = try fixture.store.stage(key, byteCount: nil)
+    var value = try fixture.store.writer.stage(key, byteCount: nil)
     try value.append(Array("content".utf8))
     let digest = StatedDigest(field: "Repr-Digest", algorithm: .crc32, bytes: [1, 2, 3, 4])
     return try await value.commit(fields: ValueFields(["Content-Type": "a/b"]).with([digest])).attribute
@@ -35,13 +35,13 @@ import TestSupport
       storedAtNanoseconds: storedAt)
   }
 
-  private func fields() throws -> ValueFields? { try fixture.store.open(key)?.head.fields }
+  private func fields() throws -> ValueFields? { try fixture.store.files.open(key)?.head.fields }
 
   @Test func theFileStaysAndHasAnotherVersion() async throws {
     let before = try await put()
     let inode = try File.status(ofPath: path)?.inode
     let wanted = try change(of: before, to: ["Kvnode-Meta-A": "b"], digests: [.crc32])
-    let made = try #require(try await fixture.store.change(wanted, of: key))
+    let made = try #require(try await fixture.store.writer.change(wanted, of: key))
     #expect(try File.status(ofPath: path)?.inode == inode)
     #expect(try fixture.get(key) == Array("content".utf8))
     #expect(made.attribute.checksum == before.checksum)
@@ -54,7 +54,7 @@ import TestSupport
 
   @Test func aValueWithoutFieldsHasNoAttributeForThem() async throws {
     let before = try await put()
-    #expect(try await fixture.store.change(try change(of: before, to: [:]), of: key) != nil)
+    #expect(try await fixture.store.writer.change(try change(of: before, to: [:]), of: key) != nil)
     #expect(try File(path: path).attribute(ValueFields.attributeName, bytesMax: 4000) == nil)
   }
 
@@ -62,7 +62,7 @@ import TestSupport
     let before = try await put()
     let second = before.committedAtNanoseconds / 1_000_000_000 * 1_000_000_000
     for (wanted, expected) in [(second, before.committedAtNanoseconds), (1_000_000_000, 1_000_000_000)] {
-      let made = try await fixture.store.change(try change(of: before, to: [:], storedAt: wanted), of: key)
+      let made = try await fixture.store.writer.change(try change(of: before, to: [:], storedAt: wanted), of: key)
       #expect(made?.attribute.committedAtNanoseconds == expected)
     }
   }
@@ -72,17 +72,17 @@ import TestSupport
     let kept = try fields()
     var other = before
     other.checksum = ValueChecksum(high: 1, low: 2)
-    #expect(try await fixture.store.change(try change(of: other, to: [:]), of: key) == nil)
+    #expect(try await fixture.store.writer.change(try change(of: other, to: [:]), of: key) == nil)
     other = before
     other.valueBytes = 6
-    #expect(try await fixture.store.change(try change(of: other, to: [:]), of: key) == nil)
-    #expect(try await fixture.store.change(try change(of: before, to: [:], digests: [.md5]), of: key) == nil)
+    #expect(try await fixture.store.writer.change(try change(of: other, to: [:]), of: key) == nil)
+    #expect(try await fixture.store.writer.change(try change(of: before, to: [:], digests: [.md5]), of: key) == nil)
     // An operator may keep backups as hard links, which must not change.
     #expect(link(path, fixture.directory.path + "/backup") == 0)
-    #expect(try await fixture.store.change(try change(of: before, to: [:]), of: key) == nil)
+    #expect(try await fixture.store.writer.change(try change(of: before, to: [:]), of: key) == nil)
     #expect(try fields() == kept)
-    #expect(try await fixture.store.delete(key))
-    #expect(try await fixture.store.change(try change(of: before, to: [:]), of: key) == nil)
+    #expect(try await fixture.store.writer.delete(key))
+    #expect(try await fixture.store.writer.change(try change(of: before, to: [:]), of: key) == nil)
   }
 
   @Test func aConditionThatFailsChangesNothing() async throws {
@@ -90,7 +90,7 @@ import TestSupport
     let kept = try fields()
     let condition = WriteCondition(try Preconditions(["If-Match": "\"another\""], now: .now), for: .put)
     await #expect(throws: StoreError.preconditionFailed) {
-      try await fixture.store.change(try change(of: before, to: [:]), of: key, if: condition)
+      try await fixture.store.writer.change(try change(of: before, to: [:]), of: key, if: condition)
     }
     #expect(try fields() == kept)
   }
@@ -100,7 +100,7 @@ import TestSupport
     fixture.store.set(
       [GroupOwnership](repeating: GroupOwnership(epoch: 1, isShared: true), count: ValuePath.shards.count))
     await #expect(throws: StoreError.shared) {
-      try await fixture.store.change(try change(of: before, to: [:]), of: key)
+      try await fixture.store.writer.change(try change(of: before, to: [:]), of: key)
     }
   }
 
@@ -111,7 +111,7 @@ import TestSupport
     try File(path: path).setAttribute("user.other", [UInt8](repeating: 1, count: 3000))
     let long = try change(of: before, to: ["Kvnode-Meta-A": String(repeating: "b", count: 3000)])
     do throws(StoreError) {
-      #expect(try await fixture.store.change(long, of: key) != nil)
+      #expect(try await fixture.store.writer.change(long, of: key) != nil)
     } catch {
       guard case .full = error else { throw error }
       #expect(try fields() == kept)
@@ -128,18 +128,18 @@ import TestSupport
     // Without syncs there is more time for races.
     let fixture = try StoreFixture(durability: .relaxed)
     try await fixture.put(key, Array("content".utf8))
-    _ = try await fixture.store.change(changes[0], of: key)
+    _ = try await fixture.store.writer.change(changes[0], of: key)
     try await withThrowingDiscardingTaskGroup { group in
       group.addTask(executorPreference: Wire.executor) {
         for change in changes {
-          let made = try await fixture.store.change(change, of: key)
+          let made = try await fixture.store.writer.change(change, of: key)
           #expect(made != nil)
         }
       }
       for _ in 0..<2 {
         group.addTask(executorPreference: Wire.executor) {
           for _ in 0...rounds {
-            let head = try #require(try fixture.store.open(key)?.head)
+            let head = try #require(try fixture.store.files.open(key)?.head)
             #expect(head.fields.others["Kvnode-Meta-A"] == "\(head.modifiedAt.secondsSince1970)")
           }
         }

@@ -16,7 +16,7 @@ import Testing
     #expect(throws: StoreError.fieldsTooLarge(byteCount: bytesMax + 1, bytesMax: bytesMax)) {
       try fixture.store.checkFields(byteCount: bytesMax + 1)
     }
-    var value = try fixture.store.stage(Key(text: "a"), byteCount: nil)
+    var value = try fixture.store.writer.stage(Key(text: "a"), byteCount: nil)
     let fields = try ValueFields(["Kvnode-Meta-A": String(repeating: "x", count: bytesMax - 19)])
     #expect(fields.encoded.count == bytesMax)
     _ = try await value.commit(fields: fields)

@@ -31,11 +31,12 @@ import Testing
   private func accept() async throws -> RegisterAnswer? {
     fixture.store.set((0..<256).map { _ in GroupOwnership(epoch: 1, isShared: true) })
     let ballot = try fixture.store.votes.ballot(above: .none)
-    return await Registers(fixture.store).answer(
-      .accept(ballot, descriptor), key, isCurrent: { true }, from: nil, fetch: { _ in false })
+    return await Registers(fixture.store.acceptor, fixture.store.groupFiles, fixture.store.records, fixture.store.votes)
+      .answer(
+        .accept(ballot, descriptor), key, isCurrent: { true }, from: nil, fetch: { _ in false })
   }
 
-  private func presentFields() throws -> ValueFields? { try fixture.store.open(key)?.head.fields }
+  private func presentFields() throws -> ValueFields? { try fixture.store.files.open(key)?.head.fields }
 
   private func uploadedFields() throws -> ValueFields? {
     try fixture.store.blobs.open(descriptor.upload, of: key)?.head.fields

@@ -18,7 +18,7 @@ import TestSupport
     let key = try Key(text: "large")
     try await fixture.put(key, [UInt8](repeating: 1, count: 1 << 20))
     if isDeleted {
-      _ = try await fixture.store.delete(key)
+      _ = try await fixture.store.writer.delete(key)
     } else {
       try await fixture.put(key, [UInt8](repeating: 2, count: 1 << 20))
     }

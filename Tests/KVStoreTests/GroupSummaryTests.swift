@@ -15,7 +15,7 @@ import Testing
 
   init() throws {
     fixture = try StoreFixture()
-    registers = Registers(fixture.store)
+    registers = Registers(fixture.store.acceptor, fixture.store.groupFiles, fixture.store.records, fixture.store.votes)
     key = try Key(text: "hashme")
   }
 
@@ -101,7 +101,7 @@ import Testing
 
   private func seal(_ bytes: [UInt8], as wanted: KVCluster.ValueVersion?) async -> KVCluster.ValueVersion? {
     do throws(StoreError) {
-      var value = try store.stage(key, byteCount: nil)
+      var value = try store.writer.stage(key, byteCount: nil)
       try value.append(bytes)
       if let wanted { return try await value.seal(ValueFields(), expected: wanted) }
       return try await value.seal(ValueFields())

@@ -60,7 +60,7 @@ import Testing
     let fixture = try await filled()
     let type = "\(PartListLabel.mediaType); length=9; checksum=\(ValueChecksum(high: 1, low: 2).entityTag)"
     for key in keys.prefix(3) {
-      var value = try fixture.store.stage(key, byteCount: nil)
+      var value = try fixture.store.writer.stage(key, byteCount: nil)
       try value.append([1])
       _ = try await value.commit(fields: ValueFields(["Content-Type": type]))
     }
@@ -68,7 +68,7 @@ import Testing
     request.isOfPartLists = true
     #expect(try await fixture.store.page(request) { _ in true }.entries.count == 3)
     try await fixture.put(keys[0], [1])
-    _ = try await fixture.store.delete(keys[1])
+    _ = try await fixture.store.writer.delete(keys[1])
     #expect(try await fixture.store.page(request) { _ in true }.entries.map(\.name) == [keys[2].bytes])
   }
 
@@ -84,7 +84,7 @@ import Testing
     var digest = GroupDigest()
     for state in states { digest.add(state, state.key.slot) }
     #expect(try await store.groupFiles.summary(of: Self.group).digest == digest)
-    try store.count(shard: Self.group)
+    try store.indexer.count(shard: Self.group)
     #expect(store.usage.total.count == StoreUsage.Count(values: 4, bytes: 13))
     var stranded = Stranded()
     try await stranded.add(shard: Self.group, of: store) { $0 == keys[2].slot ? "node2" : nil }
@@ -105,7 +105,7 @@ import Testing
     do {
       let store = try StoreFixture(directory, durability: .relaxed).store
       #expect(!store.index.needsBuilding)
-      try store.count(shard: Self.group)
+      try store.indexer.count(shard: Self.group)
       #expect(store.usage.total.count == StoreUsage.Count(values: 4, bytes: 13))
     }
     #expect(try StoreFixture(directory, durability: .relaxed).store.index.needsBuilding)
@@ -182,7 +182,7 @@ import Testing
     #expect(try await fixture.store.groupFiles.summary(of: Self.group).digest == digest)
     #expect(try await states(fixture.store) == before)
     #expect(fixture.store.index.failure != nil)
-    try fixture.store.count(shard: Self.group)
+    try fixture.store.indexer.count(shard: Self.group)
     #expect(fixture.store.usage.total.count == StoreUsage.Count(values: 4, bytes: 12))
   }
 

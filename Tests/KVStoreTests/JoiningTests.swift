@@ -41,7 +41,7 @@ import TestSupport
     #expect(try waiting(fixture.store) == expected)
     for key in left { #expect(try fixture.get(key) == nil) }
     #expect(try fixture.get(together[1]) == together[1].bytes)
-    for shard in ValuePath.shards.indices { try fixture.store.count(shard: shard) }
+    for shard in ValuePath.shards.indices { try fixture.store.indexer.count(shard: shard) }
     #expect(fixture.store.usage.total.count.values == 1)
 
     try fixture.store.joining.returnFromJoining()

@@ -31,7 +31,7 @@ import Testing
     key = try Key(text: "hashme")
     fixture = try StoreFixture()
     try await fixture.store.indexer.build()
-    try fixture.store.count(shard: key.slot.group)
+    try fixture.store.indexer.count(shard: key.slot.group)
     try await fixture.put(key, [1, 2, 3])
   }
 
@@ -41,27 +41,27 @@ import Testing
     #expect(try fixture.get(key) == [1, 2, 3])
     #expect(try listedCount() == 1)
     #expect(store.usage.total.count == StoreUsage.Count(values: 1, bytes: 3))
-    #expect(!store.pendingSyncs.contains(key))
+    #expect(!store.files.pendingSyncs.contains(key))
   }
 
   @Test(arguments: Reason.allCases) func allThatIsKnownOfAKeyFollowsItsRemoval(reason: Reason) async throws {
     try expectUnchanged()
-    #expect(store.knownValues.contains(key))
-    let place = try await store.makePlace(of: key)
-    let made = try store.change(key, in: place, for: reason.made()) { .remove }
-    #expect(!store.knownValues.contains(key))
+    #expect(store.files.knownValues.contains(key))
+    let place = try await store.files.makePlace(of: key)
+    let made = try store.writer.changes.change(key, in: place, for: reason.made()) { .remove }
+    #expect(!store.files.knownValues.contains(key))
     #expect(try listedCount() == 0)
     #expect(store.usage.total.count == StoreUsage.Count())
-    #expect(store.pendingSyncs.contains(key) == reason.isAcknowledged)
-    try await store.makeDurable(try #require(made), in: place)
-    #expect(!store.pendingSyncs.contains(key))
+    #expect(store.files.pendingSyncs.contains(key) == reason.isAcknowledged)
+    try await store.writer.changes.makeDurable(try #require(made), in: place)
+    #expect(!store.files.pendingSyncs.contains(key))
   }
 
   @Test(arguments: [Reason.client, .owners]) func aChangeByAnotherLayoutIsFencedOff(reason: Reason) async throws {
-    let place = try await store.makePlace(of: key)
+    let place = try await store.files.makePlace(of: key)
     var failure: StoreError?
     do throws(StoreError) {
-      _ = try store.change(key, in: place, for: reason.made(isCurrent: false)) { .remove }
+      _ = try store.writer.changes.change(key, in: place, for: reason.made(isCurrent: false)) { .remove }
     } catch {
       failure = error
     }
@@ -70,8 +70,10 @@ import Testing
   }
 
   @Test(arguments: Reason.allCases) func anEditThatFailsLeavesNoTrace(reason: Reason) async throws {
-    let place = try await store.makePlace(of: key)
-    let made = try? store.change(key, in: place, for: reason.made()) { .replace(staged: "missing", listed: nil) }
+    let place = try await store.files.makePlace(of: key)
+    let made = try? store.writer.changes.change(key, in: place, for: reason.made()) {
+      .replace(staged: "missing", listed: nil)
+    }
     #expect(made == nil)
     try expectUnchanged()
     let group = key.slot.group

@@ -15,7 +15,7 @@ import Testing
 
   init() throws {
     fixture = try StoreFixture()
-    log = try #require(fixture.store.keyLog)
+    log = try #require(fixture.store.keyLogWriter.keyLog)
     let padding = String(repeating: "-", count: 300)
     keys = Array(
       try (0..<3000).map { try Key(Array("%\n\($0)\(padding)".utf8)) }.filter { $0.slot.group == Self.group }.prefix(4))
@@ -50,11 +50,11 @@ import Testing
 
   @Test func itIsFilledOnceValuesHaveOneCopy() async throws {
     try await fixture.store.indexer.build()
-    fixture.store.hasCopies.store(true, ordering: .relaxed)
+    fixture.store.features.hasCopies = true
     try await storeAll()
     #expect(fixture.store.keyLogWriter.takeGroupsWithIncompleteKeyLogs().isEmpty)
     #expect(try File.status(ofPath: path) == nil)
-    fixture.store.hasCopies.store(false, ordering: .relaxed)
+    fixture.store.features.hasCopies = false
     fixture.store.keyLogWriter.takeGroupsWithIncompleteKeyLogs().forEach(fixture.store.keyLogWriter.completeKeyLog)
     #expect(log.keys(of: Self.group) == Set(keys))
   }

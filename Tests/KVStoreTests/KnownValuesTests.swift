@@ -21,14 +21,14 @@ import Testing
 
   private var store: Store { fixture.store }
   /// How many bytes the value has that is found without the disk.
-  private var cachedBytes: Int? { store.openCached(key)?.head.byteCount }
+  private var cachedBytes: Int? { store.files.openCached(key)?.head.byteCount }
 
   @Test func whatWasReadOnceIsKnown() async throws {
     try await fixture.put(key, [1, 2])
     #expect(cachedBytes == nil)
     #expect(try fixture.get(key) == [1, 2])
     #expect(cachedBytes == 2)
-    #expect(store.openCached(key)?.attribute?.valueBytes == 2)
+    #expect(store.files.openCached(key)?.attribute?.valueBytes == 2)
   }
 
   enum Change: CaseIterable { case put, delete, vote, writtenByHand, replacedByHand }
@@ -38,12 +38,13 @@ import Testing
     #expect(try fixture.get(key) == [1, 2])
     switch change {
     case .put: try await fixture.put(key, [3, 4])
-    case .delete: _ = try await store.delete(key)
+    case .delete: _ = try await store.writer.delete(key)
     case .vote:
       let held = try #require(try await store.records.held(key))
       let ballot = try store.votes.ballot(above: held.ballot)
-      let answer = await Registers(store).answer(.accept(ballot, held.descriptor), key, isCurrent: { true }, from: nil)
-      { _ in
+      let answer = await Registers(store.acceptor, store.groupFiles, store.records, store.votes).answer(
+        .accept(ballot, held.descriptor), key, isCurrent: { true }, from: nil
+      ) { _ in
         false
       }
       #expect(answer == .done)
@@ -59,7 +60,7 @@ import Testing
   @Test func whatWasReadBesideAChangeIsNotKept() async throws {
     try await fixture.put(key, [1])
     let records = KnownValues(openCountMax: 1)
-    guard let value = try store.open(key) else {
+    guard let value = try store.files.open(key) else {
       Issue.record("it is not there")
       return
     }

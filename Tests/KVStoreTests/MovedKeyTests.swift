@@ -21,7 +21,7 @@ import Testing
   /// Stores a value with as many fields as are kept.
   private func put(_ key: Key, _ bytes: [UInt8]) async throws {
     let room = ValueFields.attributeBytesMax - "\r\nKvnode-Meta-A: \r\n".utf8.count
-    var value = try fixture.store.stage(key, byteCount: nil)
+    var value = try fixture.store.writer.stage(key, byteCount: nil)
     try value.append(bytes)
     _ = try await value.commit(fields: ValueFields(["Kvnode-Meta-A": String(repeating: "x", count: room)]))
   }

@@ -67,7 +67,7 @@ import TestSupport
     try awaitNextTime()
     switch change {
     case .put: try await fixture.put(key, Array("CONTENT".utf8))
-    case .delete: _ = try await fixture.store.delete(key)
+    case .delete: _ = try await fixture.store.writer.delete(key)
     case .writtenByHand:
       try Array("C".utf8).withBytes { bytes throws(SystemError) in try File(writingPath: path).write(bytes, at: 0) }
     case .checked: try File(writingPath: path).setAttribute("user.kvnode.checked", [1])
@@ -164,8 +164,8 @@ import TestSupport
 extension Store {
   /// What `openCached` gives of a value that was read before.
   fileprivate func openRead(_ key: Key) -> StoredValue? {
-    _ = try? open(key)
-    return openCached(key)
+    _ = try? files.open(key)
+    return files.openCached(key)
   }
 }
 

@@ -54,11 +54,11 @@ import TestSupport
   func everyRangeIsReadAsItWasStored(byteCount: Int) async throws {
     let bytes = text(byteCount)
     try await fixture.put(key, bytes)
-    let (head, held) = (try fixture.store.open(key)?.head, try await fixture.store.records.held(key))
+    let (head, held) = (try fixture.store.files.open(key)?.head, try await fixture.store.records.held(key))
     #expect(try await run().values == 1)
-    #expect(try fixture.store.open(key)?.head == head)
+    #expect(try fixture.store.files.open(key)?.head == head)
     #expect(try await fixture.store.records.held(key) == held)
-    let label = try fixture.store.open(key)?.label
+    let label = try fixture.store.files.open(key)?.label
     #expect(label != nil)
     let reader = PlainReader(label)
     let opened = try File(path: path)
@@ -127,7 +127,7 @@ import TestSupport
     attribute.ballot = Ballot(counter: attribute.ballot.counter + 1, member: Member(7))
     let encoded = attribute.encoded
     #expect(try await run { try? File(writingPath: path).setAttribute(ValueAttribute.name, encoded) }.values == 1)
-    #expect(try fixture.store.open(key)?.attribute == attribute)
+    #expect(try fixture.store.files.open(key)?.attribute == attribute)
   }
 
   @Test func aDamagedValueIsNotPacked() async throws {
@@ -150,7 +150,7 @@ import TestSupport
   @Test func countsGoByPlainBytes() async throws {
     try await fixture.put(key, text(20_000))
     let savedBytes = 20_000 - (try await run().packedBytes)
-    try fixture.store.count(shard: 0x12)
+    try fixture.store.indexer.count(shard: 0x12)
     #expect(fixture.store.usage.total.count == StoreUsage.Count(values: 1, bytes: 20_000, savedBytes: savedBytes))
     try await fixture.put(key, [1])
     #expect(fixture.store.usage.total.count == StoreUsage.Count(values: 1, bytes: 1))
@@ -160,7 +160,7 @@ import TestSupport
     let stored = try await fixture.put(key, text(20_000))
     try await run()
     #expect(try fixture.store.groupFiles.setAside(group: 0x12) { _ in true } == 1)
-    #expect(try await fixture.store.groupFiles.recall(ValueVersion(stored), of: key))
+    #expect(try await fixture.store.blobs.recall(ValueVersion(stored), of: key))
     #expect(try fixture.store.blobs.open(stored.upload, of: key)?.bytes(0..<20_000) == text(20_000))
   }
 }

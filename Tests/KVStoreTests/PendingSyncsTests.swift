@@ -18,7 +18,7 @@ import Testing
   }
 
   private var store: Store { fixture.store }
-  private var pending: PendingSyncs { store.pendingSyncs }
+  private var pending: PendingSyncs { store.files.pendingSyncs }
 
   /// Starts a reader and returns once it waits.
   private func reading<Result: Sendable>(
@@ -35,7 +35,7 @@ import Testing
   @Test func whatWasStoredOrDeletedIsPendingNoMore() async throws {
     try await fixture.put(key, [1])
     #expect(!pending.contains(key))
-    #expect(try await store.delete(key))
+    #expect(try await store.writer.delete(key))
     #expect(!pending.contains(key))
   }
 
@@ -93,9 +93,9 @@ import Testing
       try Preconditions(["If-None-Match": "*"], now: HTTPDate(secondsSince1970: 0)), for: .put)
     for isDurable in [true, false] {
       let change = pending.begin(key)
-      let early = await reading { [self] in try await store.check(absent, key) }
+      let early = await reading { [self] in try await store.writer.check(absent, key) }
       let writer = await reading { [self] in
-        var value = try store.stage(key, byteCount: nil)
+        var value = try store.writer.stage(key, byteCount: nil)
         _ = try await value.commit(if: absent)
       }
       if isDurable { pending.end(change) } else { pending.fail(change, reason: "fsync") }
@@ -106,7 +106,7 @@ import Testing
   }
 
   @Test func noVoteTellsOfIt() async throws {
-    let registers = Registers(store)
+    let registers = Registers(store.acceptor, store.groupFiles, store.records, store.votes)
     try await fixture.put(key, [1])
     let change = pending.begin(key)
     #expect(registers.readNow(key) { true } == nil)
@@ -125,8 +125,8 @@ import Testing
     try await fixture.put(key, [1])
     #expect(try fixture.get(key) == [1])
     let change = pending.begin(key)
-    #expect(store.readCached(key, bytesMax: 10) == nil)
+    #expect(store.files.readCached(key, bytesMax: 10) == nil)
     pending.end(change)
-    #expect(store.readCached(key, bytesMax: 10)?.bytes == [1])
+    #expect(store.files.readCached(key, bytesMax: 10)?.bytes == [1])
   }
 }

@@ -17,7 +17,7 @@ import Testing
 
   init() throws {
     fixture = try StoreFixture()
-    registers = Registers(fixture.store)
+    registers = Registers(fixture.store.acceptor, fixture.store.groupFiles, fixture.store.records, fixture.store.votes)
     key = try Key(text: "hashme")
   }
 
@@ -37,7 +37,7 @@ import Testing
   private func ballot() throws -> Ballot { try store.votes.ballot(above: .none) }
 
   private func seal(_ bytes: [UInt8]) async throws -> KVCluster.ValueVersion {
-    var value = try store.stage(key, byteCount: nil)
+    var value = try store.writer.stage(key, byteCount: nil)
     try value.append(bytes)
     return try await value.seal(ValueFields())
   }
@@ -56,7 +56,9 @@ import Testing
     #expect(relaxed.store.progress == before)
     relaxed.store.set((0..<256).map { _ in GroupOwnership(epoch: 1, isShared: true) })
     let ballot = try relaxed.store.votes.ballot(above: .none)
-    let answer = await Registers(relaxed.store).answer(
+    let answer = await Registers(
+      relaxed.store.acceptor, relaxed.store.groupFiles, relaxed.store.records, relaxed.store.votes
+    ).answer(
       .accept(ballot, deletion(ballot)), key, isCurrent: { true }, from: nil, fetch: { _ in false })
     #expect(answer == .done)
     #expect(relaxed.store.progress > before)
@@ -144,12 +146,12 @@ import Testing
   @Test(arguments: [(1, false), (0, true), (1, true)] as [(UInt64, Bool)])
   func whatBeganAloneIsNotDoneOnceOthersHaveASay(epoch: UInt64, isShared: Bool) async throws {
     try await fixture.put(key, [1])
-    var value = try store.stage(key, byteCount: nil)
+    var value = try store.writer.stage(key, byteCount: nil)
     try value.append([2])
     open(epoch: epoch, isShared: isShared)
-    await #expect(throws: StoreError.shared) { _ = try await store.delete(key) }
+    await #expect(throws: StoreError.shared) { _ = try await store.writer.delete(key) }
     let absent = try Key(text: "absent")
-    await #expect(throws: StoreError.shared) { _ = try await store.delete(absent) }
+    await #expect(throws: StoreError.shared) { _ = try await store.writer.delete(absent) }
     do throws(StoreError) {
       _ = try await value.commit()
       Issue.record("it was committed")
@@ -194,10 +196,10 @@ import Testing
 
   @Test func whatBeganUnderThePresentEpochIsDone() async throws {
     open(epoch: 7, isShared: false)
-    var value = try store.stage(key, byteCount: nil, epoch: 7)
+    var value = try store.writer.stage(key, byteCount: nil, epoch: 7)
     try value.append([2])
     #expect(try await value.commit().created == true)
-    #expect(try await store.delete(key, epoch: 7))
+    #expect(try await store.writer.delete(key, epoch: 7))
   }
 
   // MARK: Votes
@@ -238,7 +240,7 @@ import Testing
     #expect(try remove(after: 119) == 1)
     #expect(try fixture.stagedNames() == [])
     // A value on its way in has another name.
-    let value = try store.stage(key, byteCount: nil)
+    let value = try store.writer.stage(key, byteCount: nil)
     #expect(try remove(after: 200) == 0)
     #expect(try remove(after: 300) == 0)
     _ = consume value
@@ -295,7 +297,7 @@ import Testing
     let (first, second) = (try ballot(), try ballot())
     #expect(await ask(.accept(first, descriptor), SmallContent(bytes: [1, 2, 3], fields: fields)) == .done)
     #expect(try fixture.get(key) == [1, 2, 3])
-    #expect(try store.open(key)?.head.fields.contentType == "text/plain")
+    #expect(try store.files.open(key)?.head.fields.contentType == "text/plain")
     #expect(try await store.records.held(key) == AcceptedVersion(ballot: first, descriptor: descriptor, hasBytes: true))
     #expect(try fixture.stagedNames() == [])
     // It has them, whatever comes along.
@@ -350,7 +352,7 @@ import Testing
     #expect(try await store.records.held(key) == nil)
     let fetch: (KVCluster.ValueVersion) async -> Bool = { wanted in
       do throws(StoreError) {
-        var value = try store.stage(key, byteCount: nil)
+        var value = try store.writer.stage(key, byteCount: nil)
         try value.append([5])
         _ = try await value.seal(ValueFields(), expected: wanted)
         return true
@@ -367,7 +369,7 @@ import Testing
   @Test func otherBytesAreNotTakenForThem() async throws {
     let descriptor = try await seal([5])
     await store.blobs.dropUpload(descriptor.upload, of: key)
-    var value = try store.stage(key, byteCount: nil)
+    var value = try store.writer.stage(key, byteCount: nil)
     try value.append([6])
     do throws(StoreError) {
       _ = try await value.seal(ValueFields(), expected: descriptor)
@@ -505,12 +507,12 @@ import Testing
   @Test func whatWasPutAsideIsTakenBackOnceItIsDecided() async throws {
     let stored = try await fixture.put(key, [1, 2])
     let descriptor = ValueVersion(stored)
-    #expect(try await !store.groupFiles.recall(descriptor, of: key))
+    #expect(try await !store.blobs.recall(descriptor, of: key))
     #expect(try store.groupFiles.setAside(group: group) { _ in true } == 1)
     let other = try Key(text: "other")
-    #expect(try await !store.groupFiles.recall(descriptor, of: other))
-    #expect(try await store.groupFiles.recall(descriptor, of: key))
-    #expect(try await !store.groupFiles.recall(descriptor, of: key))
+    #expect(try await !store.blobs.recall(descriptor, of: other))
+    #expect(try await store.blobs.recall(descriptor, of: key))
+    #expect(try await !store.blobs.recall(descriptor, of: key))
     #expect(try fixture.directory.files(in: "data/aside") == [])
     #expect(try fixture.get(key) == nil)
     open(epoch: 1, isShared: true)
@@ -527,7 +529,7 @@ import Testing
     let name = try #require(try fixture.directory.files(in: "data/aside").first)
     let file = try File(writingPath: "\(fixture.directory.path)/data/aside/\(name)")
     try [UInt8(3)].withBytes { bytes throws(SystemError) in try file.write(bytes, at: 0) }
-    #expect(try await !store.groupFiles.recall(descriptor, of: key))
+    #expect(try await !store.blobs.recall(descriptor, of: key))
     #expect(try fixture.directory.files(in: "data/aside") == [name])
   }
 

@@ -21,7 +21,7 @@ import TestSupport
   }
 
   private func put(_ key: Key, _ bytes: [UInt8]) async throws {
-    var value = try store.stage(key, byteCount: bytes.count)
+    var value = try store.writer.stage(key, byteCount: bytes.count)
     try value.append(bytes.span.bytes)
     _ = try await value.commit()
   }
@@ -121,7 +121,7 @@ import TestSupport
 
   private func isDamaged(_ key: Key) async throws -> Bool {
     do throws(StoreError) {
-      _ = try store.open(key)
+      _ = try store.files.open(key)
       return false
     } catch .damaged(let detail) {
       return detail.contains("it lies in quarantine/hashme.")
@@ -138,13 +138,13 @@ import TestSupport
     #expect(summary.values == 0)
     #expect(findings == [])
     try await put(key, [4])
-    #expect(try store.open(key)?.head.byteCount == 1)
+    #expect(try store.files.open(key)?.head.byteCount == 1)
     #expect(try await scrub().0.lost == 0)
     try await flip("values/12/hashme", byte: 0)
     _ = try await scrub(repairs: true)
     #expect(try await isDamaged(key))
-    #expect(try await store.delete(key))
-    #expect(try store.open(key) == nil)
+    #expect(try await store.writer.delete(key))
+    #expect(try store.files.open(key) == nil)
     #expect(try directory.files(in: "data/quarantine").count == 2)
   }
 
@@ -222,7 +222,7 @@ import TestSupport
     try await put(key, [1])
     var times = [timespec(tv_sec: 1 << 34, tv_nsec: 0), timespec(tv_sec: 1 << 34, tv_nsec: 0)]
     #expect(utimensat(AT_FDCWD, "\(dataDirectory)/values/12/hashme", &times, 0) == 0)
-    #expect(try store.open(key)?.head.byteCount == 1)
+    #expect(try store.files.open(key)?.head.byteCount == 1)
   }
 
   @Test func refusesADirectoryThatIsNoStore() async throws {
@@ -256,7 +256,7 @@ import TestSupport
     while try directory.files(in: "data/quarantine").isEmpty { await Task.yield() }
     let held = try #require(try await store.records.held(key))
     let later = try store.votes.ballot(above: held.ballot)
-    let answer = await Registers(store).answer(
+    let answer = await Registers(store.acceptor, store.groupFiles, store.records, store.votes).answer(
       .accept(later, held.descriptor), key, isCurrent: { true }, from: Member(9), fetch: { _ in false })
     #expect(answer == .done)
     close(lock)
@@ -326,12 +326,12 @@ import TestSupport
     #expect(try other.lock())
     // The first waits, and the others need not.
     for _ in 0..<50 { await #expect(throws: StoreError.locked(directory: "values/12")) { try await put(key, [2]) } }
-    await #expect(throws: StoreError.locked(directory: "values/12")) { try await store.delete(key) }
+    await #expect(throws: StoreError.locked(directory: "values/12")) { try await store.writer.delete(key) }
     #expect(try directory.read("data/values/12/hashme") == [1])
     #expect(try directory.files(in: "data/staging") == [])
     try await put(try Key("elsewhere".utf8), [3])
     _ = consume other
     try await put(key, [2])
-    #expect(try await store.delete(key))
+    #expect(try await store.writer.delete(key))
   }
 }

@@ -16,7 +16,7 @@ import TestSupport
     let fixture = try StoreFixture(durability: durability)
     var generator = SeededGenerator(round: 0, 1)
     let payload = Payload(byteCount: 3_000_001, &generator)
-    var value = try fixture.store.stage(key, byteCount: statesLength ? payload.byteCount : nil)
+    var value = try fixture.store.writer.stage(key, byteCount: statesLength ? payload.byteCount : nil)
     var offset = 0
     for piece in generator.pieces(of: payload.byteCount) {
       try value.append(payload.bytes(at: offset, count: piece))
@@ -65,7 +65,7 @@ import TestSupport
     let fixture = try StoreFixture(durability: .relaxed)
     try await fixture.put(key, [UInt8](repeating: 1, count: byteCount))
     try await {
-      var value = try fixture.store.stage(key, byteCount: 1)
+      var value = try fixture.store.writer.stage(key, byteCount: 1)
       try value.append([2])
       #expect(try await value.commit().created == false)
       #expect(try await nameless(in: fixture.directory.path).count == openCount)
@@ -78,7 +78,7 @@ import TestSupport
     let fixture = try StoreFixture()
     try await fixture.put(key, [1])
     try {
-      var value = try fixture.store.stage(key, byteCount: 1000)
+      var value = try fixture.store.writer.stage(key, byteCount: 1000)
       try value.append([2, 3])
       #expect(try fixture.stagedNames().count == 1)
     }()
@@ -90,7 +90,7 @@ import TestSupport
     let fixture = try StoreFixture()
     let byteCount = 3 << 20
     var status = stat()
-    let value = try fixture.store.stage(key, byteCount: byteCount)
+    let value = try fixture.store.writer.stage(key, byteCount: byteCount)
     let name = try #require(try fixture.stagedNames().first)
     #expect(stat(fixture.directory.path + "/data/staging/" + name, &status) == 0)
     #expect(Int(status.st_blocks) * 512 >= byteCount)
@@ -108,7 +108,7 @@ import TestSupport
     let fixture = try StoreFixture()
     // A length that no file system has room for, and one that no file can have.
     for byteCount in [1 << 50, Int.max] {
-      let error = #expect(throws: StoreError.self) { _ = try fixture.store.stage(key, byteCount: byteCount) }
+      let error = #expect(throws: StoreError.self) { _ = try fixture.store.writer.stage(key, byteCount: byteCount) }
       guard case .full = error else {
         Issue.record("not refused as full: \(String(describing: error))")
         continue
@@ -119,8 +119,8 @@ import TestSupport
 
   @Test func twoValuesOfOneKeyAreStagedApart() async throws {
     let fixture = try StoreFixture()
-    var first = try fixture.store.stage(key, byteCount: nil)
-    var second = try fixture.store.stage(key, byteCount: nil)
+    var first = try fixture.store.writer.stage(key, byteCount: nil)
+    var second = try fixture.store.writer.stage(key, byteCount: nil)
     try first.append([1])
     try second.append([2])
     try first.append([1])

@@ -27,7 +27,7 @@ import TestSupport
         group.addTask(executorPreference: Wire.executor) {
           for round in 0..<rounds {
             let bytes = Self.value(writer: writer, round: round)
-            var value = try fixture.store.stage(key, byteCount: round.isMultiple(of: 2) ? bytes.count : nil)
+            var value = try fixture.store.writer.stage(key, byteCount: round.isMultiple(of: 2) ? bytes.count : nil)
             try value.append(Array(bytes[..<500]))
             await Task.yield()
             try value.append(Array(bytes[500...]))
@@ -38,7 +38,7 @@ import TestSupport
       for _ in 0..<2 {
         group.addTask(executorPreference: Wire.executor) {
           for _ in 0..<(4 * rounds) {
-            guard let value = try fixture.store.open(key) else {
+            guard let value = try fixture.store.files.open(key) else {
               Issue.record("a key that is only overwritten was absent")
               continue
             }
@@ -69,7 +69,7 @@ import TestSupport
             let bytes = Self.value(writer: key.bytes[1023], round: round % 10)
             try await fixture.put(key, bytes)
             #expect(try fixture.get(key) == bytes)
-            #expect(try await fixture.store.delete(key))
+            #expect(try await fixture.store.writer.delete(key))
             #expect(try fixture.get(key) == nil)
             if round.isMultiple(of: 7) { await Task.yield() }
           }
@@ -88,9 +88,9 @@ import TestSupport
     let shard = fixture.directory.path + "/data/values/" + path.directories[0]
     for key in keys { try await fixture.put(key, [1]) }
     #expect(try Directory(path: shard).names() == [path.directories[1]])
-    #expect(try await fixture.store.delete(keys[0]))
+    #expect(try await fixture.store.writer.delete(keys[0]))
     #expect(try fixture.get(keys[1]) == [1])
-    #expect(try await fixture.store.delete(keys[1]))
+    #expect(try await fixture.store.writer.delete(keys[1]))
     #expect(try Directory(path: shard).names() == [])
     #expect(try Directory(path: fixture.directory.path + "/data/values").names().count == 256)
   }

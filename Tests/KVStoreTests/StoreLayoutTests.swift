@@ -60,7 +60,7 @@ import TestSupport
     let path = fixture.directory.path + "/data"
     #expect(error(fixture.directory) == "data directory \(path): another kvnode is using it")
     // The loser must not have emptied the winner's staging, nor taken its lock away.
-    var value = try fixture.store.stage(try Key(text: "k"), byteCount: nil)
+    var value = try fixture.store.writer.stage(try Key(text: "k"), byteCount: nil)
     #expect(error(fixture.directory) != nil)
     try value.append([1])
     _ = try await value.commit()

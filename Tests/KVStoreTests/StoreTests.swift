@@ -25,7 +25,7 @@ import TestSupport
     #expect(paths.first?.hasSuffix(ending) == true)
     #expect(paths.first?.utf8.count == ending.utf8.count + (ending.contains("/") ? 0 : 3))
     #expect(try fixture.get(key) == Array(text.utf8))
-    #expect(try await fixture.store.delete(key))
+    #expect(try await fixture.store.writer.delete(key))
     #expect(try fixture.valuePaths() == [])
   }
 
@@ -39,7 +39,7 @@ import TestSupport
     }
     for key in keys { try await fixture.put(key, key.bytes) }
     for key in keys { #expect(try fixture.get(key) == key.bytes) }
-    for key in keys { #expect(try await fixture.store.delete(key)) }
+    for key in keys { #expect(try await fixture.store.writer.delete(key)) }
     #expect(try fixture.valuePaths() == [])
   }
 
@@ -54,7 +54,7 @@ import TestSupport
   private func put(
     _ bytes: [UInt8], repeating token: RequestToken?, if condition: WriteCondition = .none, _ fixture: StoreFixture
   ) async throws -> StagedValue.Commit {
-    var value = try fixture.store.stage(key, byteCount: nil)
+    var value = try fixture.store.writer.stage(key, byteCount: nil)
     value.request = token
     try value.append(bytes)
     return try await value.commit(if: condition)
@@ -68,7 +68,7 @@ import TestSupport
     let first = try await put([1], repeating: token, if: absent, fixture)
     #expect(first.created == true)
     #expect(first.attribute.request == token)
-    try await fixture.store.check(absent, key)
+    try await fixture.store.writer.check(absent, key)
     let second = try await put([1], repeating: token, if: absent, fixture)
     #expect(second == StagedValue.Commit(attribute: first.attribute, created: nil))
     await #expect(throws: StoreError.repeatedOtherwise) { try await put([2], repeating: token, fixture) }
@@ -84,26 +84,26 @@ import TestSupport
 
   @Test func deletesOnce() async throws {
     let fixture = try StoreFixture()
-    #expect(try await fixture.store.delete(key) == false)
+    #expect(try await fixture.store.writer.delete(key) == false)
     try await fixture.put(key, [1])
-    #expect(try await fixture.store.delete(key))
-    #expect(try await fixture.store.delete(key) == false)
+    #expect(try await fixture.store.writer.delete(key))
+    #expect(try await fixture.store.writer.delete(key) == false)
     #expect(try fixture.get(key) == nil)
   }
 
   @Test func readersFinishWhatTheyHaveOpened() async throws {
     let fixture = try StoreFixture()
     try await fixture.put(key, [1, 2, 3])
-    guard let first = try fixture.store.open(key) else {
+    guard let first = try fixture.store.files.open(key) else {
       Issue.record("absent")
       return
     }
     try await fixture.put(key, [4])
-    guard let second = try fixture.store.open(key) else {
+    guard let second = try fixture.store.files.open(key) else {
       Issue.record("absent")
       return
     }
-    #expect(try await fixture.store.delete(key))
+    #expect(try await fixture.store.writer.delete(key))
     #expect(try first.file.contents(bytesMax: first.head.byteCount) == [1, 2, 3])
     #expect(try second.file.contents(bytesMax: second.head.byteCount) == [4])
     #expect(try fixture.get(key) == nil)
@@ -114,7 +114,7 @@ import TestSupport
     try await StoreFixture(directory).put(key, [1])
     let fixture = try StoreFixture(directory, minimumFree: .bytes(1 << 60))
     for byteCount in [nil, 0, 1] as [Int?] {
-      let error = #expect(throws: StoreError.self) { _ = try fixture.store.stage(key, byteCount: byteCount) }
+      let error = #expect(throws: StoreError.self) { _ = try fixture.store.writer.stage(key, byteCount: byteCount) }
       guard case .full(let detail) = error else {
         Issue.record("not refused as full: \(String(describing: error))")
         continue
@@ -123,7 +123,7 @@ import TestSupport
       #expect(detail.contains("1 more are needed") == (byteCount == 1))
     }
     #expect(try fixture.get(key) == [1])
-    #expect(try await fixture.store.delete(key))
+    #expect(try await fixture.store.writer.delete(key))
     #expect(try fixture.stagedNames() == [])
   }
 
@@ -131,7 +131,7 @@ import TestSupport
     let fixture = try StoreFixture(durability: .relaxed, minimumFree: .bytes(1 << 60))
     let chunk = [UInt8](repeating: 5, count: 1 << 20)
     // As if there had been room when it began. Others fill and empty the same disk, so no reserve is just out of reach.
-    var value = try StagedValue(key: key, name: "1", epoch: 0, store: fixture.store)
+    var value = try StagedValue(key: key, name: "1", epoch: 0, writer: fixture.store.writer)
     let error = #expect(throws: StoreError.self) {
       for _ in 0..<1024 { try value.append(chunk) }
     }
@@ -146,15 +146,15 @@ import TestSupport
   @Test func turnsReadOnlyWhenASyncFails() async throws {
     let fixture = try StoreFixture()
     try await fixture.put(key, [1])
-    var staged = try fixture.store.stage(key, byteCount: nil)
+    var staged = try fixture.store.writer.stage(key, byteCount: nil)
     try staged.append([2])
     let failure = SystemError(call: "fsync", code: EIO)
     #expect(fixture.store.syncs.failed(failure) == failure)
     #expect(fixture.store.readOnlyReason == "fsync: Input/output error")
     let readOnly = StoreError.readOnly(reason: "fsync: Input/output error")
-    #expect(throws: readOnly) { _ = try fixture.store.stage(key, byteCount: nil) }
+    #expect(throws: readOnly) { _ = try fixture.store.writer.stage(key, byteCount: nil) }
     await #expect(throws: readOnly) { _ = try await staged.commit() }
-    await #expect(throws: readOnly) { _ = try await fixture.store.delete(key) }
+    await #expect(throws: readOnly) { _ = try await fixture.store.writer.delete(key) }
     #expect(throws: readOnly) { try fixture.store.probe() }
     #expect(try fixture.get(key) == [1])
     // A later sync that succeeds proves nothing about what the first one lost.

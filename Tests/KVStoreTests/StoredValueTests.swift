@@ -19,7 +19,7 @@ import TestSupport
 
   private func error() -> StoreError? {
     do throws(StoreError) {
-      _ = try fixture.store.open(key)
+      _ = try fixture.store.files.open(key)
       return nil
     } catch {
       return error
@@ -27,7 +27,7 @@ import TestSupport
   }
 
   private func facts() async throws -> (byteCount: Int, checksum: ValueChecksum?)? {
-    guard let value = try fixture.store.open(key) else { return nil }
+    guard let value = try fixture.store.files.open(key) else { return nil }
     return (value.head.byteCount, value.head.checksum)
   }
 
@@ -65,7 +65,7 @@ import TestSupport
     try await fixture.put(key, [3])
     #expect(try fixture.get(key) == [3])
     #expect(truncate(path, 0) == 0)
-    #expect(try await fixture.store.delete(key))
+    #expect(try await fixture.store.writer.delete(key))
     #expect(try fixture.get(key) == nil)
   }
 
@@ -111,7 +111,7 @@ import TestSupport
     let link = fixture.directory.path + "/data/values/\(shard)/" + String(repeating: "a", count: 240) + "+"
     #expect(symlink(fixture.directory.path + "/elsewhere", link) == 0)
     await #expect(throws: StoreError.self) { try await fixture.put(long, [1]) }
-    #expect(throws: StoreError.self) { _ = try fixture.store.open(long) }
+    #expect(throws: StoreError.self) { _ = try fixture.store.files.open(long) }
     #expect(try fixture.directory.files(in: "elsewhere") == [])
     #expect(try fixture.stagedNames() == [])
   }

@@ -27,7 +27,8 @@ import Testing
   private var store: Store { fixture.store }
 
   private func ask(_ request: RegisterRequest, _ key: Key) async -> RegisterAnswer? {
-    await Registers(store).answer(request, key, isCurrent: { true }, from: nil, fetch: { _ in false })
+    await Registers(store.acceptor, store.groupFiles, store.records, store.votes).answer(
+      request, key, isCurrent: { true }, from: nil, fetch: { _ in false })
   }
 
   @discardableResult
@@ -48,7 +49,7 @@ import Testing
   @Test func oneFileHasAVoteForEachOfItsNames() async throws {
     let current = try await store.records.held(key)?.ballot
     let kept = try await accept(version, for: old)
-    #expect(try store.open(key)?.status.inode == store.open(old)?.status.inode)
+    #expect(try store.files.open(key)?.status.inode == store.files.open(old)?.status.inode)
     #expect(try await store.records.held(key)?.ballot == current)
     let confirmed = try await accept(version, for: key)
     #expect(try await store.records.held(old)?.ballot == kept)
@@ -78,7 +79,7 @@ import Testing
     try await accept(version, for: old)
     for key in [key, old] {
       await #expect(throws: StoreError.versioned) { try await fixture.put(key, [4]) }
-      await #expect(throws: StoreError.versioned) { try await store.delete(key) }
+      await #expect(throws: StoreError.versioned) { try await store.writer.delete(key) }
       #expect(try fixture.get(key) == [1, 2, 3])
     }
   }

@@ -14,7 +14,7 @@ import Testing
 
   init() throws {
     fixture = try StoreFixture()
-    registers = Registers(fixture.store)
+    registers = Registers(fixture.store.acceptor, fixture.store.groupFiles, fixture.store.records, fixture.store.votes)
     key = try Key(text: "hashme")
     fixture.store.set((0..<256).map { _ in GroupOwnership(epoch: 1, isShared: true) })
   }
@@ -30,7 +30,7 @@ import Testing
   private func ballot() throws -> Ballot { try store.votes.ballot(above: .none) }
 
   private func seal(_ byte: UInt8, expected: KVCluster.ValueVersion? = nil) async throws -> KVCluster.ValueVersion {
-    var value = try store.stage(key, byteCount: nil)
+    var value = try store.writer.stage(key, byteCount: nil)
     try value.append([byte])
     guard let expected else { return try await value.seal(ValueFields()) }
     return try await value.seal(ValueFields(), expected: expected)

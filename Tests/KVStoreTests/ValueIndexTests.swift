@@ -63,7 +63,7 @@ import Testing
     var keys = Self.keys(&generator, count: 90)
     for key in keys { try await fixture.put(try Key(key), key) }
     for key in Array(keys).prefix(30) {
-      _ = try await fixture.store.delete(try Key(key))
+      _ = try await fixture.store.writer.delete(try Key(key))
       keys.remove(key)
     }
     for round in 0..<60 {
@@ -87,7 +87,7 @@ import Testing
     let fixture = try StoreFixture()
     try await Self.build(fixture.store)
     let key = try Key(text: "a")
-    var value = try fixture.store.stage(key, byteCount: nil)
+    var value = try fixture.store.writer.stage(key, byteCount: nil)
     try value.append(Array("hello".utf8))
     let fields = try ValueFields(["Content-Type": "text/plain", "Kvnode-S3": "etag=b-2"])
     let commit = try await value.commit(fields: fields)
@@ -156,7 +156,7 @@ import Testing
           try await fixture.put(try Key(key), key)
           keys.insert(key)
         } else {
-          _ = try await fixture.store.delete(try Key(key))
+          _ = try await fixture.store.writer.delete(try Key(key))
           keys.remove(key)
         }
       }

@@ -32,7 +32,7 @@ package struct StoreFixture: Sendable {
   /// Stores a value.
   @discardableResult
   package func put(_ key: Key, _ bytes: [UInt8], states: Bool = false) async throws -> ValueAttribute {
-    var value = try store.stage(key, byteCount: states ? bytes.count : nil)
+    var value = try store.writer.stage(key, byteCount: states ? bytes.count : nil)
     try value.append(bytes)
     return try await value.commit().attribute
   }
@@ -60,7 +60,7 @@ package struct StoreFixture: Sendable {
 
   /// A value's bytes, or nil where there is none.
   package func get(_ key: Key) throws -> [UInt8]? {
-    guard let value = try store.open(key) else { return nil }
+    guard let value = try store.files.open(key) else { return nil }
     return try value.bytes(0..<value.head.byteCount)
   }
 }

@@ -73,7 +73,7 @@ extension Founding {
     guard known == nil else { return true }
     if current.value.configuration.peers.isEmpty {
       // The format tells the next start to list this host again.
-      guard await store.changingLayout({ (try? store.allowVersions()) != nil }) else { return false }
+      guard await store.changingLayout({ (try? store.features.allowVersions()) != nil }) else { return false }
       _ = current.replace(by: current.value.configuration.listingItself)
     }
     return await awaitOwnLayout().topology.layout != nil

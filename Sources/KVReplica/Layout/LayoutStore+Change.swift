@@ -169,7 +169,7 @@ extension LayoutStore {
       layout.groups.indices.map { group in
         GroupOwnership(epoch: layout.groups[group].epoch, isShared: isLost || layout.isShared(group))
       })
-    store.hasCopies.store(layout.current.copies > 1, ordering: .relaxed)
+    store.features.hasCopies = layout.current.copies > 1
     store.hold(false)
     current.take(layout, disk: ownDisk, known: file.addresses)
     state.withLock { state in

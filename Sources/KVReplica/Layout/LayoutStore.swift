@@ -85,7 +85,7 @@ package final class LayoutStore: Sendable {
     (self.current, self.watch) = (current, watch)
     (self.stranded, self.joining, self.settings) = (stranded, joining, settings)
     self.logger = logger
-    if store.mayHaveVersions { settings.copy.noteVersions() }
+    if store.features.mayHaveVersions { settings.copy.noteVersions() }
     // The disks may be older than the data directory, as after a new system.
     if host == nil, file.record.known == nil, !current.value.configuration.diskPatterns.isEmpty {
       settings.copy.doubtIfEmpty()

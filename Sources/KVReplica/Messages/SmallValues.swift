@@ -15,7 +15,7 @@ extension PeerRequestHandler {
       let slot = question.key.slot
       guard layouts.epoch(of: slot.group) == question.epoch, topology.epoch(ofOneOwned: slot) == question.epoch,
         topology.owns(slot),
-        let (head, bytes) = acceptors.store.readCached(question.key, bytesMax: SizeForecast.smallBytesMax),
+        let (head, bytes) = acceptors.store.files.readCached(question.key, bytesMax: SizeForecast.smallBytesMax),
         head.versionRecord == nil
       else { return .alone }
       return .value(SmallValue(head, bytes))
@@ -24,7 +24,7 @@ extension PeerRequestHandler {
 
   /// The checksums and fields of the copies on this disk, whether they are current or not.
   func fields(of keys: [Key]) async -> [ValueAnswer] {
-    await acceptors.store.heads(of: keys).map { head in head.map { .value(SmallValue($0, [])) } ?? .alone }
+    await acceptors.store.files.heads(of: keys).map { head in head.map { .value(SmallValue($0, [])) } ?? .alone }
   }
 }
 

@@ -53,7 +53,7 @@ struct GroupMover: Worker {
   private func reviewShortage() async -> Bool {
     guard layouts.moves.lacksRoom else { return false }
     // What is left of a group when it moves again would go to aside/, and take room there.
-    let roomBytes = layouts.hellos.allSatisfy(\.isSwept) ? await layouts.store.roomBytes() ?? 0 : 0
+    let roomBytes = layouts.hellos.allSatisfy(\.isSwept) ? await layouts.store.freeSpace.roomBytes() ?? 0 : 0
     return layouts.moves.reviewShortage(roomBytes: roomBytes)
   }
 
@@ -65,7 +65,7 @@ struct GroupMover: Worker {
 
   private func attempt(_ goal: SyncedGroup, _ member: Member, _ layout: Layout) async -> GroupClaims.Attempt {
     if layout.hasLastCopies, !claims.isRescued(goal) { return await rescue(Int(goal.group), to: member, layout) }
-    let (group, began, roomBytes) = (Int(goal.group), Instant.now, await layouts.store.roomBytes() ?? 0)
+    let (group, began, roomBytes) = (Int(goal.group), Instant.now, await layouts.store.freeSpace.roomBytes() ?? 0)
     do throws(MoveObstacle) {
       try await bring(group, to: member, layout)
       layouts.moves.noteArrival(of: goal)

@@ -9,7 +9,8 @@ extension KeySync {
     let (key, layouts) = (finding.key, acceptors.layouts)
     do throws(StoreError) { _ = try await store.records.held(key) } catch {
       // This disk has no vote about the key while its file is bad, and the status says so.
-      return error.isDiskFault && store.readFailures.isBad(key) && layout.view(of: key.slot).nextOwners?.count != 1
+      return error.isDiskFault && store.files.readFailures.isBad(key)
+        && layout.view(of: key.slot).nextOwners?.count != 1
     }
     guard let salvage = await selectSalvage(finding, layout) else { return false }
     var version = salvage.version ?? .unknown

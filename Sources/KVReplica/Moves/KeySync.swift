@@ -94,7 +94,7 @@ extension KeySync {
     for _ in 0..<Self.attemptsMax {
       guard let (held, holders) = chosen else { return }
       if try await take(held, from: holders, layout) { return }
-      if let reason = await store.lackOfRoom(for: held.descriptor.valueBytes),
+      if let reason = await store.freeSpace.lackOfRoom(for: held.descriptor.valueBytes),
         try await stayWithoutBytes(held, layout, reason)
       {
         return
@@ -173,7 +173,7 @@ extension KeySync {
       case .moved: throw .staleLayout
       case .refused, .notWritten, .unknown:
         let byteCount = acceptors.layouts.current.value.topology.ownMember.flatMap { result.unsupplied[$0] }
-        if attempt == Self.attemptsMax, let byteCount, let reason = await store.lackOfRoom(for: byteCount) {
+        if attempt == Self.attemptsMax, let byteCount, let reason = await store.freeSpace.lackOfRoom(for: byteCount) {
           throw .noRoom(reason)
         }
       }

@@ -85,7 +85,7 @@ struct HistoryChange {
 
   /// Whether the owners have failed because of a value that was stored before its key had versions.
   nonisolated(nonsending) private func hasNoRoomForRecord() async -> Bool {
-    guard let head = await coordinator.store.heads(of: [key])[0] else { return false }
+    guard let head = await coordinator.store.files.heads(of: [key])[0] else { return false }
     return head.fields.encoded.count > coordinator.store.versionFieldsBytesMax
   }
 

@@ -31,7 +31,7 @@ extension Acceptors {
     let request = ValueRequest(.read, blob: descriptor.upload, of: stored)
     // First, so that a full disk does not have its source begin the value again and again.
     var staged = try mappingStoreErrors(request) { () throws(StoreError) in
-      try store.stage(key, byteCount: descriptor.valueBytes)
+      try store.writer.stage(key, byteCount: descriptor.valueBytes)
     }
     let link = PeerLink(peers: peers, peer: peer, limits: cluster.limits, subject: request.subject)
     let head = PeerProtocol.head(request, to: peer, mark: cluster.topology.relayMark)

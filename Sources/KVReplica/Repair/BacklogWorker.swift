@@ -30,7 +30,7 @@ struct BacklogWorker: Worker {
   }
 
   private func retryIfRoom() async {
-    guard record.lackingRoomCount > 0, let roomBytes = await layouts.store.roomBytes() else { return }
+    guard record.lackingRoomCount > 0, let roomBytes = await layouts.store.freeSpace.roomBytes() else { return }
     record.queue.withBacklog { $0.haveRoom(for: roomBytes, at: .now) }
   }
 

@@ -71,7 +71,8 @@ struct KeyRepair: Sendable {
   }
 
   private func outcome(failing reason: String, _ version: ValueVersion) async -> Outcome {
-    guard version.kind == .value, let lack = await coordinator.store.lackOfRoom(for: version.valueBytes) else {
+    guard version.kind == .value, let lack = await coordinator.store.freeSpace.lackOfRoom(for: version.valueBytes)
+    else {
       return .failed(reason)
     }
     return .lacksRoom(byteCount: version.valueBytes, lack)

@@ -150,7 +150,7 @@ package final class SettingsCopy: Sendable {
       return state.wanted
     }
     do throws(SystemError) {
-      if !file.version.settings.versionRules.isEmpty { try store.allowVersions() }
+      if !file.version.settings.versionRules.isEmpty { try store.features.allowVersions() }
       try file.write(in: store.dataDirectory.root)
     } catch {
       let reason = "the data directory's file 'settings' cannot be written: \(error)"

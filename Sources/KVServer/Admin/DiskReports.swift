@@ -65,7 +65,7 @@ extension DiskStatus {
   fileprivate mutating func take(_ status: NodeStatus, _ problems: [Problem], _ store: Store) {
     (values, bytes, freeBytes, totalBytes) = (status.values, status.bytes, status.freeBytes, status.totalBytes)
     syncMicroseconds = store.syncs.usualMicroseconds
-    errorCount += store.damagedCount
+    errorCount += store.files.damagedCount
     state = state.considering(problems.map(\.code))
   }
 }

@@ -166,7 +166,7 @@ struct MetricsPage: Sendable {
       stores.allSatisfy { $0.store.readOnlyReason == nil } ? 0 : 1)
     text.single(
       "kvnode_damaged_values_total", .counter, "Times that a stored value was found damaged.",
-      Double(stores.reduce(0) { $0 + $1.store.damagedCount }))
+      Double(stores.reduce(0) { $0 + $1.store.files.damagedCount }))
     text.single(
       "kvnode_quarantined_files", .gauge, "Damaged values in quarantine/.",
       Double(now.quarantined))

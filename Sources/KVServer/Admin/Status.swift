@@ -53,8 +53,10 @@ struct OwnStatus: Sendable {
     status.progress = notices.progress()?.text
     status.behind = repair.behindCount
     status.repair = repair.text
-    status.fullInDays = growth.value.days(untilUsed: store.room(in: space))
-    if space.totalBytes > 0 { status.roomBytes = share.valueBytes(filling: store.room(in: space), cluster.topology) }
+    status.fullInDays = growth.value.days(untilUsed: store.reserve.room(in: space))
+    if space.totalBytes > 0 {
+      status.roomBytes = share.valueBytes(filling: store.reserve.room(in: space), cluster.topology)
+    }
     status.backupAgeSeconds = backups.ageSeconds
     status.access = cluster.configuration.access.rule
     status.settings = AgreedSettings(cluster.configuration, digest: SHA256.digest)
@@ -70,7 +72,7 @@ struct OwnStatus: Sendable {
 
   private func problems(of verdict: Health.Verdict, _ space: Directory.Space) -> [Problem] {
     guard case .unhealthy(let reason, let code) = verdict else { return [] }
-    let reserved = store.minimumFree.bytes(filesystemBytes: space.totalBytes)
+    let reserved = store.reserve.minimumFree.bytes(filesystemBytes: space.totalBytes)
     guard code == .diskFull else { return [Problem(code, reason)] }
     var figures = ["free": space.freeBytes, "reserved": reserved]
     let count = repair.lackingRoomCount

@@ -64,7 +64,7 @@ struct Notices: Sendable {
       (isHealthy() ? store.index.lastingFailure : nil).map { Problem(.indexFailed, "the index cannot be made: \($0)") },
       store.vanishedValues.problem,
       Self.counting(.quarantined, store.quarantinedCount),
-      (store.index.unreadable.text ?? store.readFailures.text).map { Problem(.unreadableFiles, $0) },
+      (store.index.unreadable.text ?? store.files.readFailures.text).map { Problem(.unreadableFiles, $0) },
     ]
     let stranded = stranded.last.flatMap { Self.counting(.stranded, $0.total, $0.description) }
     return found.compactMap(\.self) + joining.problems + [stranded].compactMap(\.self)

@@ -14,7 +14,9 @@ protocol CheckedStore: Sendable {
   var progress: Int { get }
 }
 
-extension Store: CheckedStore {}
+extension Store: CheckedStore {
+  func space() throws(SystemError) -> Directory.Space { try reserve.space() }
+}
 
 /// Checks this node at a steady pace, and tells the service manager that it lives.
 ///

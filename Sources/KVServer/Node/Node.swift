@@ -262,7 +262,8 @@ package final class Node: Sendable {
 
   private func adopt(_ configuration: Configuration) {
     let hasDisks = !configuration.diskPatterns.isEmpty || !disks.reports.disks.isEmpty
-    let old = current.replace(by: hasDisks || parts.store.mayHaveVersions ? configuration.listingItself : configuration)
+    let old = current.replace(
+      by: hasDisks || parts.store.features.mayHaveVersions ? configuration.listingItself : configuration)
     disks.noteReload()
     let cluster = current.value
     parts.peers.clear()

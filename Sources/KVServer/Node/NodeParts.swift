@@ -49,7 +49,7 @@ struct NodeParts: Sendable {
       configuration.dataDirectory, stateDirectory, Metrics(), PipePool()
     )
     store = try Self.store(configuration, stateDirectory, executors, StampClock(), keptOpenMax: budget.keptOpenMax)
-    let needsLayout = !configuration.diskPatterns.isEmpty || store.mayHaveVersions
+    let needsLayout = !configuration.diskPatterns.isEmpty || store.features.mayHaveVersions
     let current = CurrentCluster(Cluster(needsLayout ? configuration.listingItself : configuration))
     let certificate = try ServerCertificate(configuration.tls, logger)
     let disks = DiskSet()

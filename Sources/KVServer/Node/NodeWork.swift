@@ -32,7 +32,7 @@ extension NodeParts {
         // Half a block of each file is empty. Until values are counted, all that is on the disk must pass for them.
         let usedBytes = store.usage.isCounted ? usage.bytes + usage.values * 2048 : space.totalBytes - space.freeBytes
         let told = DiskSpace(
-          mebibytes: space.totalBytes >> 20, usedBytes: usedBytes, roomBytes: store.room(in: space))
+          mebibytes: space.totalBytes >> 20, usedBytes: usedBytes, roomBytes: store.reserve.room(in: space))
         if space.totalBytes > 0 { layouts.state.withLock { $0.space = told } }
         layouts.state.withLock { $0.isFailing = verdict.error != nil }
         tell(verdict)

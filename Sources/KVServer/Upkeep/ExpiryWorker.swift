@@ -68,7 +68,8 @@ struct ExpiryWorker: Worker {
 
   private mutating func followRules() {
     let cluster = values.current.value
-    let hasVersions = exchange.copy.hasSeenVersions || values.own.store.mayHaveVersions || !cluster.versionRules.isEmpty
+    let hasVersions =
+      exchange.copy.hasSeenVersions || values.own.store.features.mayHaveVersions || !cluster.versionRules.isEmpty
     let basis = (cluster.settings.rules, cluster.settings.releasedPrefixes, hasVersions)
     if let planned, planned == basis { return }
     planned = basis

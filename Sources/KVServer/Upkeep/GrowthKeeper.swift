@@ -16,7 +16,7 @@ struct GrowthKeeper: Worker {
   }
 
   mutating func step() async {
-    guard let space = try? store.space() else { return }
+    guard let space = try? store.reserve.space() else { return }
     var growth = record.value
     let seconds = Int(Instant.wallNanoseconds / 1_000_000_000)
     guard growth.take(usedBytes: space.totalBytes - space.freeBytes, at: seconds) else { return }

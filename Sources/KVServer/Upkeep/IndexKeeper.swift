@@ -42,7 +42,7 @@ struct IndexKeeper: Worker {
       guard let group = store.indexer.groupDueForComparison() else { break }
       await store.indexer.compareIndex(of: group, restFactor: Self.restFactor)
     }
-    store.audit.recordVanishedValues()
+    store.vanishedValues.record()
     await auditIfDue()
     let text = store.index.unreadable.text
     if unreadable.note(text, at: .now), let text { logger.error("\(text)") }

@@ -41,7 +41,7 @@ struct LostParts: Worker {
     // Records lie among the keys that name their slot, as S3's parts do.
     for prefix in [PartName.prefix, S3UploadName.allParts] {
       try? await values.forEach(below: prefix, isOwnOnly: true) { value in
-        guard let key = try? Key(value.key), await store.isQuarantined(key) else { return }
+        guard let key = try? Key(value.key), await store.verifier.isQuarantined(key) else { return }
         if await !remove(key) { isUnfinished = true }
       }
     }

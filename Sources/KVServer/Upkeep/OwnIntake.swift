@@ -19,8 +19,8 @@ extension Intake {
     else { return false }
     let condition = WriteCondition(isFree, for: .put)
     do throws(StoreError) {
-      try await store.check(condition, key)
-      var staged = try store.stage(key, byteCount: nil, epoch: ownership.epoch)
+      try await store.writer.check(condition, key)
+      var staged = try store.writer.stage(key, byteCount: nil, epoch: ownership.epoch)
       staged.storedAtNanoseconds = value.storedAtNanoseconds
       guard try await copy(value, of: key, to: &staged) else { return false }
       return (try? await singleFiles.own.commit(&staged, value.head.fields, condition, request, ownership.epoch)) != nil

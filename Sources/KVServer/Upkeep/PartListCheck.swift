@@ -50,7 +50,7 @@ struct PartListCheck: Worker {
     await forgetReplaced()
     let (start, isRequested) = (Instant.now, await store.isPartsReportRequested())
     // Once a check has ended, listings show what it has moved to quarantine.
-    let quarantined = isRequested ? await store.noteAllQuarantined() : []
+    let quarantined = isRequested ? await store.verifier.noteAllQuarantined() : []
     for key in incomplete.takeSuspects().union(quarantined) { await examine(key) }
     let layout = values.current.value.topology.layout
     let now = Circumstances(layoutVersion: layout?.version, processes: layouts.heard.processes)
@@ -141,7 +141,7 @@ struct PartListCheck: Worker {
     let keys = Array(unreviewed.suffix(Self.reviewedMax))
     guard !keys.isEmpty else { return }
     unreviewed.removeLast(keys.count)
-    for (key, head) in zip(keys, await store.heads(of: keys)) {
+    for (key, head) in zip(keys, await store.files.heads(of: keys)) {
       guard let finding = incomplete.finding(of: key), head == nil || head?.checksum != finding.list else { continue }
       incomplete.remove(key)
       // It may be the same list, of which a checksum has been recorded since.

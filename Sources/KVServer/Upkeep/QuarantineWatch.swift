@@ -99,7 +99,7 @@ struct QuarantineWatch: Worker {
     guard let key = key(of: name) else { return false }
     store.indexer.noteChange(of: key)
     damaged(key)
-    if let valueKey = store.noteQuarantined(name) { incomplete.suspect(valueKey) }
+    if let valueKey = store.verifier.noteQuarantined(name) { incomplete.suspect(valueKey) }
     return true
   }
 
@@ -125,7 +125,7 @@ struct QuarantineWatch: Worker {
   /// Counts one shard again in which a read has failed. The error may last, so this is done seldom.
   private mutating func correctGuess() {
     guard .now >= nextCorrection, let shard = store.usage.takeGuessedShard() else { return }
-    if (try? store.count(shard: shard)) == nil { store.usage.noteGuess(shard: shard) }
+    if (try? store.indexer.count(shard: shard)) == nil { store.usage.noteGuess(shard: shard) }
     nextCorrection = .after(Self.recountPause)
   }
 
@@ -137,7 +137,7 @@ struct QuarantineWatch: Worker {
     for number in ValuePath.shards.indices where !Task.isCancelled {
       await store.indexer.prepare(of: number)
       if Task.isCancelled { return }
-      do throws(SystemError) { try store.count(shard: number) } catch { failure = failure ?? error }
+      do throws(SystemError) { try store.indexer.count(shard: number) } catch { failure = failure ?? error }
       await IOExecutor.pause()
     }
     recount = failure == nil ? nil : .after(Self.recountPause)

@@ -47,7 +47,8 @@ extension LocalValues {
     {
       return ReceivedValue(descriptor: sealed.descriptor, digests: sealed.fields.digests)
     }
-    var value = try mappingStoreErrors(request) { () throws(StoreError) in try store.stage(request.key, byteCount: nil)
+    var value = try mappingStoreErrors(request) { () throws(StoreError) in
+      try store.writer.stage(request.key, byteCount: nil)
     }
     value.request = request.token
     value.storedAtNanoseconds = request.options.storedAtNanoseconds
@@ -72,9 +73,9 @@ extension LocalValues {
     _ request: ValueRequest, _ composition: Composition, _ condition: WriteCondition, _ epoch: UInt64
   ) async throws(ExchangeError) -> Answer? {
     guard let change = FieldsChange(composition, request) else { return nil }
-    let changed: Store.ChangedFields?
+    let changed: ChangedFields?
     do throws(StoreError) {
-      changed = try await store.change(change, of: request.key, if: condition, epoch: epoch)
+      changed = try await store.writer.change(change, of: request.key, if: condition, epoch: epoch)
     } catch {
       // The others will decide about a value that is made the long way.
       if error == .shared || error == .versioned { return nil }

@@ -20,7 +20,7 @@ extension LocalValues {
     while !rest.isEmpty {
       let piece: ArraySlice<UInt8>
       do throws(StoreError) { piece = try unpacker.piece(of: value.file, rest) } catch {
-        store.readFailures.note(error, of: value.key)
+        store.files.readFailures.note(error, of: value.key)
         throw .broken(reason: error.reason)
       }
       guard !piece.isEmpty else { throw .broken(reason: "the stored value ends at \(rest.lowerBound) bytes") }
@@ -41,7 +41,7 @@ extension LocalValues {
     stream.setFillsPackets(true)
     defer { stream.setFillsPackets(false) }
     var sending = ValueSending(offsets, cachedTo: file.isInMemory ? offsets.upperBound : offsets.lowerBound)
-    defer { if case .failed(let error)? = sending.failure { store.readFailures.note(.failed(error), of: key) } }
+    defer { if case .failed(let error)? = sending.failure { store.files.readFailures.note(.failed(error), of: key) } }
     if sending.findsNextCached(in: file) {
       try await transfers.run { () async throws(ExchangeError) in
         while sending.findsNextCached(in: file) { try await sending.sendNext(of: file, to: stream) }

@@ -34,9 +34,9 @@ extension ValueService {
 extension LocalValues {
   /// Pauses the body after as many bytes as one file may have here, if the caller can store the rest in parts. Returns their size.
   func limitToOneFile(_ body: inout RequestBody) -> Int? {
-    guard let splitAboveBytes = body.splitAboveBytes, let space = try? store.space() else { return nil }
+    guard let splitAboveBytes = body.splitAboveBytes, let space = try? store.reserve.space() else { return nil }
     let (bytes, partBytes) = PartSize.firstFile(
-      splitAboveBytes: splitAboveBytes, roomBytes: store.room(in: space), diskBytes: space.totalBytes)
+      splitAboveBytes: splitAboveBytes, roomBytes: store.reserve.room(in: space), diskBytes: space.totalBytes)
     body.reader.pause(after: bytes)
     return partBytes
   }

@@ -46,7 +46,9 @@ extension LocalValues {
   ) async throws(ExchangeError) -> Answer? {
     if let answer = try answerAgain(request, claim) { return answer }
     let openedAtNanoseconds = Instant.wallNanoseconds
-    guard let opened = store.openCached(request.key) else { return try await answerFromDisk(nil, to: request, claim) }
+    guard let opened = store.files.openCached(request.key) else {
+      return try await answerFromDisk(nil, to: request, claim)
+    }
     guard let answer = try Self.answerAtOnce(to: request, opened, nil, claim) else {
       if claim.admits(opened), request.options.range == nil, opened.head.byteCount > Self.cachedBytesMax {
         // Nothing is read before it is sent.
@@ -54,14 +56,14 @@ extension LocalValues {
       }
       return try await answerFromDisk(opened, to: request, claim)
     }
-    store.keepOpen(opened, of: request.key, openedAt: openedAtNanoseconds)
+    store.files.keepOpen(opened, of: request.key, openedAt: openedAtNanoseconds)
     return answer
   }
 
   /// The answer with a value that was read again and again. Nothing of it is held when this returns: the last to close a file
   /// that was deleted waits for the disk, and a client may take long.
   private func answerAgain(_ request: ValueRequest, _ claim: Claim) throws(ExchangeError) -> Answer? {
-    guard let kept = store.openAgain(request.key) else { return nil }
+    guard let kept = store.files.openAgain(request.key) else { return nil }
     return try Self.answerAtOnce(to: request, kept.value, kept.prepared, claim)
   }
 
@@ -93,7 +95,7 @@ extension LocalValues {
   ) async throws(ExchangeError) -> StoredValue? {
     if let value = consume opened { return value }
     guard claim.mayBePending else {
-      return try mappingStoreErrors(request) { () throws(StoreError) in try store.open(request.key) }
+      return try mappingStoreErrors(request) { () throws(StoreError) in try store.files.open(request.key) }
     }
     return try await mappingStoreErrors(request) { () async throws(StoreError) in
       try await store.openDurable(request.key)
@@ -108,7 +110,7 @@ extension LocalValues {
     guard let offsets else { return Answer(response) }
     guard offsets.count <= Self.cachedBytesMax else { return Answer(response, .file(Handoff(value), offsets)) }
     let bytes = try mappingStoreErrors(request) { () throws(StoreError) in
-      try store.notingFailure(of: request.key) { () throws(StoreError) in try value.bytes(offsets) }
+      try store.files.notingFailure(of: request.key) { () throws(StoreError) in try value.bytes(offsets) }
     }
     return Answer(response, .bytes(bytes))
   }

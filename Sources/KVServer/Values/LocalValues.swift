@@ -59,7 +59,7 @@ struct LocalValues: Sendable {
     let condition = WriteCondition(request.preconditions, for: .delete)
     let existed: Bool
     do throws(StoreError) {
-      existed = try await store.delete(request.key, if: condition, epoch: epoch)
+      existed = try await store.writer.delete(request.key, if: condition, epoch: epoch)
     } catch {
       if case .versioned = error { return .versioned }
       if case .shared = error { throw .staleLayout(about: request.subject) }

@@ -13,7 +13,7 @@ extension LocalValues {
   ) async throws(ExchangeError) -> LocalOutcome {
     let size = try checkHead(of: request, limits)
     let condition = WriteCondition(request.preconditions, for: .put, repeating: request.token)
-    do throws(StoreError) { try await store.check(condition, request.key) } catch {
+    do throws(StoreError) { try await store.writer.check(condition, request.key) } catch {
       // What is here may be out of date, and nothing has been received yet.
       if case .preconditionFailed = error, !store.isAlone(request.key, since: epoch) {
         throw .staleLayout(about: request.subject)
@@ -33,8 +33,8 @@ extension LocalValues {
   /// Begins a value. This node may commit it alone if it has decided about the key since that epoch.
   func stage(_ request: ValueRequest, _ epoch: UInt64) async throws(ExchangeError) -> StagedValue {
     var value = try await mappingStoreErrors(request) { () async throws(StoreError) in
-      if let roomBytes = request.options.roomBytes { try await store.checkRoom(for: roomBytes) }
-      return try store.stage(request.key, byteCount: request.storedBytes, epoch: epoch)
+      if let roomBytes = request.options.roomBytes { try await store.freeSpace.checkRoom(for: roomBytes) }
+      return try store.writer.stage(request.key, byteCount: request.storedBytes, epoch: epoch)
     }
     value.request = request.token
     value.storedAtNanoseconds = request.options.storedAtNanoseconds

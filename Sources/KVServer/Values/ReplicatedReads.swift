@@ -102,7 +102,7 @@ extension ReplicatedValues {
     if case .unsettled = decision {
       // Damage is a reason that says more than that nothing can be decided.
       try await mappingStoreErrors(request) { () async throws(StoreError) in
-        try await own.store.checkReadable(request.key)
+        try await own.store.files.checkReadable(request.key)
       }
     }
     throw .refused(unavailable(request))

@@ -96,7 +96,8 @@ struct ReplicatedValues: Sendable {
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer? {
     do throws(StoreError) {
-      try await own.store.checkRoom(for: max(request.storedBytes ?? 0, request.options.roomBytes ?? 0), of: request.key)
+      try await own.store.freeSpace.checkRoom(
+        for: max(request.storedBytes ?? 0, request.options.roomBytes ?? 0), of: request.key)
       return nil
     } catch {
       // The node that relayed it goes to the next owner by itself.

@@ -146,7 +146,7 @@ private final class SourcePieces {
       let reader = reader ?? PlainReader(value.label)
       let piece: Result<[UInt8], StoreError>
       do throws(StoreError) { piece = .success(try reader.bytes(value.file, offsets)) } catch {
-        store.readFailures.note(error, of: value.key)
+        store.files.readFailures.note(error, of: value.key)
         piece = .failure(error)
       }
       (self.reader, file) = (reader, Handoff(value))

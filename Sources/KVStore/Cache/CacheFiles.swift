@@ -4,16 +4,21 @@ import KVLinux
 import Synchronization
 
 /// The files of the cache. None is synced: what an earlier process has left is verified before it is used. On the disk threads.
-package struct CacheFiles: Sendable {
-  let store: Store
+package final class CacheFiles: Sendable {
+  private let dataDirectory: DataDirectory
+  let cache: ValueCache
+  private let reserve: Reserve
+  private let threads: StoreThreads?
 
-  var dataDirectory: DataDirectory { store.dataDirectory }
-  var cache: ValueCache { store.cache }
+  init(_ dataDirectory: DataDirectory, _ cache: ValueCache, _ reserve: Reserve, threads: StoreThreads?) {
+    (self.dataDirectory, self.cache, self.reserve) = (dataDirectory, cache, reserve)
+    self.threads = threads
+  }
 
   /// How many bytes the cache may take now: what is configured, as far as `MinFree=` allows. On any thread.
   package func capacity(_ size: DiskAmount) -> Int {
-    guard let space = try? store.space() else { return 0 }
-    return min(size.bytes(filesystemBytes: space.totalBytes), store.room(in: space))
+    guard let space = try? reserve.space() else { return 0 }
+    return min(size.bytes(filesystemBytes: space.totalBytes), reserve.room(in: space))
   }
 
   /// Takes in what an earlier process has left, once, and removes what is incomplete.
@@ -75,7 +80,7 @@ package struct CacheFiles: Sendable {
       guard othersBytesMax >= cache.fillingBytes else { return false }
       trim(toBytes: othersBytesMax)
       // Removed files keep their space while they are read.
-      guard cache.counts.bytes <= othersBytesMax, (try? store.checkSpace(for: value.descriptor.valueBytes)) != nil,
+      guard cache.counts.bytes <= othersBytesMax, (try? reserve.checkSpace(for: value.descriptor.valueBytes)) != nil,
         cache.addFile(of: value)
       else { return false }
       try value.output.withLock { file throws(SystemError) in
@@ -97,7 +102,7 @@ package struct CacheFiles: Sendable {
 
   /// A value's file for a reader; nil if it is gone or cannot be read.
   package func openFile(of value: CachedValue) async -> Handoff<File>? {
-    await store.perform {
+    await threads.perform {
       guard let file = cacheFile(of: value) else { return nil }
       return Handoff(file)
     }
@@ -110,7 +115,7 @@ package struct CacheFiles: Sendable {
 
   /// Reads a value's file and compares it with its checksum. Readers may begin if it is whole.
   package func verify(_ value: CachedValue) async -> CachedValue.Phase {
-    await store.perform {
+    await threads.perform {
       guard let directory = try? dataDirectory.root.directory(StoreName.cache),
         let trailer = CacheTrailer.read(value.name, in: directory), let file = cacheFile(of: value)
       else { return .abandoned }

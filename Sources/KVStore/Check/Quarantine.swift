@@ -131,16 +131,16 @@ package struct Quarantine: ~Copyable, Sendable {
   }
 }
 
-extension Store {
+extension Verifier {
   /// Whether a mark is in the place of a key's value.
   package func isQuarantined(_ key: Key) async -> Bool {
-    await perform {
-      guard let place = try? openPlace(of: key) else { return false }
+    await files.perform {
+      guard let place = try? files.openPlace(of: key) else { return false }
       return mark(in: place) != nil
     }
   }
 
-  private func mark(in place: borrowing Place) -> File.Status? {
+  private func mark(in place: borrowing ValueFiles.Place) -> File.Status? {
     guard let file = try? place.directory.openFile(place.path.fileName), let status = try? file.status(),
       (try? Quarantine.markedName(file, status)) != nil
     else { return nil }
@@ -149,8 +149,8 @@ extension Store {
 
   /// Takes note that a key's value has gone to quarantine, unless the key has been written since.
   func noteMark(of key: Key) {
-    guard let place = try? openPlace(of: key) else { return }
-    _ = try? change(key, in: place, for: .damage) {
+    guard let place = try? files.openPlace(of: key) else { return }
+    _ = try? changes.change(key, in: place, for: .damage) {
       guard let mark = mark(in: place) else { return nil }
       let modifiedAt = HTTPDate(nanosecondsSince1970: mark.modifiedAtNanoseconds)
       return .noteMark(ListedValue(damaged: key.bytes, byteCount: 0, modifiedAt: modifiedAt))
@@ -160,16 +160,17 @@ extension Store {
   /// Has listings show the value of a file in quarantine as damaged, without waiting until the index is rebuilt. If the file is a
   /// part, returns the key of its value.
   package func noteQuarantined(_ name: String) -> Key? {
-    guard let key = try? MovedKey.read(of: name, in: dataDirectory.quarantine) else { return nil }
+    guard let key = try? MovedKey.read(of: name, in: files.dataDirectory.quarantine) else { return nil }
     noteMark(of: key)
-    guard key.isPart, let file = try? dataDirectory.quarantine.openFile(name) else { return nil }
+    guard key.isPart, let file = try? files.dataDirectory.quarantine.openFile(name) else { return nil }
     return try? ValueFields.read(file)?.valueKey
   }
 
   /// The same for all files in quarantine.
   package func noteAllQuarantined() async -> [Key] {
-    await perform {
-      ((try? dataDirectory.quarantine.names()) ?? []).filter { !MovedKey.isOwnFile($0) }.compactMap(noteQuarantined)
+    await files.perform {
+      ((try? files.dataDirectory.quarantine.names()) ?? []).filter { !MovedKey.isOwnFile($0) }.compactMap(
+        noteQuarantined)
     }
   }
 }

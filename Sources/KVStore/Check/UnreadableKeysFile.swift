@@ -28,7 +28,7 @@ package struct UnreadableKeysFile: Sendable {
       (try? store.index.place?.directory.contents(of: Self.name, bytesMax: Self.countMax * 4 * Key.bytesMax)) ?? []
     guard exchange(&lastRead, with: bytes) != bytes else { return }
     for line in PercentLines.decode(bytes) {
-      store.readFailures.note(.failed(.damaged(call: "read")), of: try? Key(line))
+      store.files.readFailures.note(.failed(.damaged(call: "read")), of: try? Key(line))
     }
   }
 }

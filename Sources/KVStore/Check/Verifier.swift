@@ -1,17 +1,22 @@
 import KVCore
 import KVLinux
-import Synchronization
 
 /// The check of a value of which a reader has received wrong bytes or an error. It does not wait for the next check of all values.
-package struct Verifier: Sendable {
-  let store: Store
+package final class Verifier: Sendable {
+  let changes: KeyChanges
+  private let features: StoreFeatures
 
-  var readFailures: ReadFailures { store.readFailures }
+  init(_ changes: KeyChanges, _ features: StoreFeatures) {
+    (self.changes, self.features) = (changes, features)
+  }
+
+  var files: ValueFiles { changes.files }
+  private var readFailures: ReadFailures { files.readFailures }
 
   /// Reads a version of a key's value from the disk, and moves it to `quarantine/` if it is damaged.
   package func verify(_ version: VersionID, of key: Key) async throws(StoreError) {
-    try await store.perform { () async throws(StoreError) in
-      guard let place = try store.openPlace(of: key), let value = try store.value(in: place),
+    try await files.perform { () async throws(StoreError) in
+      guard let place = try files.openPlace(of: key), let value = try files.value(in: place),
         let attribute = value.attribute, attribute.upload == version, try await !value.isIntact(attribute)
       else { return }
       // The file may have a second name. This one leads to a mark by now, which ends the recursion.
@@ -37,45 +42,34 @@ package struct Verifier: Sendable {
   /// An only copy stays in service: most of its bytes can still be read. A file with unreadable attributes stays too,
   /// since its mark would not know the disk's vote.
   private func retryRead(of key: Key) async throws(StoreError) {
-    guard let place = try store.openPlace(of: key) else { return }
+    guard let place = try files.openPlace(of: key) else { return }
     let opened = try StoreError.reading { () throws(SystemError) in try place.directory.openFile(place.path.fileName) }
     guard let file = opened else { return }
     let attribute = try StoreError.reading { () throws(SystemError) in try ValueAttribute.read(file, of: key) }
     do throws(StoreError) {
-      guard let value = try store.value(in: place), let attribute, value.attribute?.upload == attribute.upload,
+      guard let value = try files.value(in: place), let attribute, value.attribute?.upload == attribute.upload,
         try await !value.isIntact(attribute)
       else { return }
     } catch {
       guard attribute != nil, error.isDiskFault, readFailures.isLastRetry(of: key),
-        store.hasCopies.load(ordering: .relaxed)
+        features.hasCopies
       else { throw error }
     }
     _ = try quarantine(file, in: place)
   }
 
-  /// Whether the disk votes as if a key's bytes were gone, since they are bad and stay in place. A move then takes a mark along.
-  func disownsBytes(of key: Key) -> Bool {
-    guard !store.hasCopies.load(ordering: .relaxed), readFailures.isBad(key), store.gates.isShared(key.slot.group)
-    else {
-      return false
-    }
-    // The fault may have passed.
-    readFailures.note(.failed(.damaged(call: "read")), of: key)
-    return true
-  }
-
   /// False if the name leads to another file by now. A read-only disk can only remember the damage.
-  private func quarantine(_ file: borrowing File, in place: borrowing Store.Place) throws(StoreError) -> Bool {
-    if store.isOpenedReadOnly {
-      try store.notingFailure(of: place.key) { () throws(StoreError) in throw .failed(.damaged(call: "read")) }
+  private func quarantine(_ file: borrowing File, in place: borrowing ValueFiles.Place) throws(StoreError) -> Bool {
+    if files.dataDirectory.isReadOnly {
+      try files.notingFailure(of: place.key) { () throws(StoreError) in throw .failed(.damaged(call: "read")) }
     }
     return try StoreError.writing { () throws(SystemError) in
       // A check that is at work has claimed the directory. The lock of the value's directory keeps both from moving one file.
-      let quarantine = Quarantine(directory: try store.dataDirectory.root.existing(StoreName.quarantine))
+      let quarantine = Quarantine(directory: try files.dataDirectory.root.existing(StoreName.quarantine))
       guard try quarantine.take(place.path.fileName, of: place.key, in: place.directory, file) != nil else {
         return false
       }
-      store.noteMark(of: place.key)
+      noteMark(of: place.key)
       try quarantine.directory.sync()
       try place.directory.sync()
       return true

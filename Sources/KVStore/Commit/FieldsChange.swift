@@ -33,7 +33,7 @@ package struct FieldsChange: Sendable {
 
   /// What is recorded of a value after the change; nil if it is another one or lacks a digest.
   fileprivate func applied(to present: ValueAttribute, _ kept: ValueFields, at ballot: Ballot, _ clock: StampClock)
-    -> Store.ChangedFields?
+    -> ChangedFields?
   {
     guard present.checksum == checksum, present.valueBytes == byteCount, let fields = fields(replacing: kept) else {
       return nil
@@ -42,7 +42,7 @@ package struct FieldsChange: Sendable {
     (attribute.ballot, attribute.request) = (ballot, nil)
     attribute.upload = VersionID(member: ballot.member, counter: ballot.counter)
     attribute.committedAtNanoseconds = storedAt(replacing: present, clock)
-    return Store.ChangedFields(attribute: attribute, fields: fields)
+    return ChangedFields(attribute: attribute, fields: fields)
   }
 
   /// When the value counts as stored. Clients know times by the second: if they mean that of the value, it keeps its own.
@@ -53,27 +53,27 @@ package struct FieldsChange: Sendable {
   }
 }
 
+/// What a change of fields has come to.
+package struct ChangedFields: Equatable, Sendable {
+  /// What is recorded of the value now.
+  package let attribute: ValueAttribute
+  /// What is kept beside it now.
+  package let fields: ValueFields
+}
+
 /// How the fields of a value change without a byte of it being written.
 ///
 /// The attributes of the value's own file are set. First the one with the new version: if the process dies before the second one,
 /// the value has its old fields, whole, under a new version, and no client was told that they have changed. The other way round, one
 /// version could have two sets of fields, and owners that compare versions would take them for the same.
-extension Store {
-  /// What a change has come to.
-  package struct ChangedFields: Equatable, Sendable {
-    /// What is recorded of the value now.
-    package let attribute: ValueAttribute
-    /// What is kept beside it now.
-    package let fields: ValueFields
-  }
-
+extension ValueWriter {
   /// Changes what is kept beside a key's value, if the condition holds, durably. Nil if the value must be written anew for that: it is
   /// another one or lacks a digest, or its file has further names, such as a backup's.
   package func change(
     _ change: FieldsChange, of key: Key, if condition: WriteCondition = .none, epoch: UInt64 = 0
   ) async throws(StoreError) -> ChangedFields? {
-    try checkWritable()
-    guard let place = try openPlace(of: key) else { return nil }
+    try files.syncs.checkWritable()
+    guard let place = try files.openPlace(of: key) else { return nil }
     let opened = try StoreError.writing { () throws(SystemError) in
       try place.directory.openFile(place.path.fileName)
     }
@@ -83,13 +83,13 @@ extension Store {
     while true {
       let ballot = try StoreError.writing { () throws(SystemError) in try votes.stamp() }
       do throws(StoreError) {
-        let made = try self.change(key, in: place, for: .client(epoch: epoch, ballot: ballot)) {
+        let made = try changes.change(key, in: place, for: .client(epoch: epoch, ballot: ballot)) {
           () throws(StoreError) in
           try check(condition, in: place)
           return .setFields(shared) { [clock] in change.applied(to: $0, $1, at: ballot, clock) }
         }
         guard let made else { return nil }
-        try await makeDurable(made, in: place)
+        try await changes.makeDurable(made, in: place)
         return made.fields
       } catch {
         try await awaitReason(of: error, key)

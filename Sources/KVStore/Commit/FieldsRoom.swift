@@ -4,6 +4,11 @@ import KVLinux
 /// How much can be kept beside a value on this disk. ext4 has one block for all attributes of a file, and a block may have
 /// 1024 bytes.
 extension Store {
+  /// The most bytes of fields that a version can have on this disk.
+  package var versionFieldsBytesMax: Int {
+    (fieldsBytesMax ?? ValueFields.attributeBytesMax) - (ValueFields.attributeBytesMax - VersionRecord.fieldsBytesMax)
+  }
+
   /// Fails if the disk has no room for so many bytes of fields, however empty it is.
   package func checkFields(byteCount: Int) throws(StoreError) {
     guard let bytesMax = fieldsBytesMax, byteCount > bytesMax else { return }

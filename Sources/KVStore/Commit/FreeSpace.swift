@@ -4,12 +4,24 @@ import KVLinux
 import Synchronization
 
 /// Whether a value fits on the disk, and what gives way to it.
-extension Store {
+package final class FreeSpace: Sendable {
+  let reserve: Reserve
+  private let cacheFiles: CacheFiles
+  private let syncs: Syncs
+  /// Closes large files that have lost their names; nil if the thread that calls may as well wait.
+  private let closer: FileCloser?
+  private let threads: StoreThreads?
+
+  init(_ reserve: Reserve, _ cacheFiles: CacheFiles, _ syncs: Syncs, closer: FileCloser?, threads: StoreThreads?) {
+    (self.reserve, self.cacheFiles, self.syncs) = (reserve, cacheFiles, syncs)
+    (self.closer, self.threads) = (closer, threads)
+  }
+
   /// Fails if the disk takes no value of so many bytes, nor will once what was replaced before is gone from it.
   package func checkRoom(for byteCount: Int, of key: Key? = nil) async throws(StoreError) {
-    try checkWritable()
-    if key?.mayUseReserve == true || (try? checkSpace(for: byteCount)) != nil { return }
-    try await perform { () throws(StoreError) in try awaitSpace(for: byteCount) }
+    try syncs.checkWritable()
+    if key?.mayUseReserve == true || (try? reserve.checkSpace(for: byteCount)) != nil { return }
+    try await threads.perform { () throws(StoreError) in try awaitSpace(for: byteCount) }
   }
 
   /// Why a value of so many bytes does not fit; nil if it does, or the disk has another fault.
@@ -22,36 +34,12 @@ extension Store {
 
   /// How many bytes of values fit above the reserve; nil if not even an empty one does, or the disk does not say.
   package func roomBytes() async -> Int? {
-    await perform { (try? space()).map(room(in:)).flatMap { $0 > 0 ? $0 : nil } }
-  }
-
-  /// The space of the file system with the values. What the cache takes counts as free.
-  package func space() throws(SystemError) -> Directory.Space {
-    var space = try dataDirectory.values.space()
-    space.freeBytes = min(space.freeBytes + cache.counts.bytes, space.totalBytes)
-    return space
-  }
-
-  /// A store without tombstones and marks needs no reserve.
-  func lacksInodes(_ space: Directory.Space) -> Bool {
-    space.freeInodes < space.reservedInodes && (hasCopies.load(ordering: .relaxed) || mayHaveVersions)
-  }
-
-  /// Fails if a value of so many bytes would eat into the reserve.
-  package func checkSpace(for byteCount: Int) throws(StoreError) {
-    let space = try StoreError.reading { () throws(SystemError) in try dataDirectory.values.space() }
-    if lacksInodes(space) {
-      throw .full(detail: "no space: \(space.freeInodes) inodes are free, \(space.reservedInodes) are reserved")
-    }
-    let reserve = minimumFree.bytes(filesystemBytes: space.totalBytes)
-    guard space.freeBytes - byteCount < reserve else { return }
-    let wanted = byteCount == 0 ? "" : ", \(byteCount) more are needed"
-    throw .full(detail: "no space: \(space.freeBytes) bytes are free\(wanted), \(reserve) are reserved (MinFree=)")
+    await threads.perform { (try? reserve.space()).map(reserve.room(in:)).flatMap { $0 > 0 ? $0 : nil } }
   }
 
   /// The same once what was replaced before takes none any more, and the cache has given way. On the disk threads.
   func awaitSpace(for byteCount: Int) throws(StoreError) {
-    do throws(StoreError) { return try checkSpace(for: byteCount) } catch {
+    do throws(StoreError) { return try reserve.checkSpace(for: byteCount) } catch {
       guard case .full = error else { throw error }
     }
     closer?.finish()
@@ -61,15 +49,23 @@ extension Store {
   /// Removes cached values until so many bytes fit. A value that would not fit without any costs none.
   func makeSpace(for byteCount: Int) throws(StoreError) {
     while true {
-      do throws(StoreError) { return try checkSpace(for: byteCount) } catch {
+      do throws(StoreError) { return try reserve.checkSpace(for: byteCount) } catch {
         cacheFiles.load()
         // Under the lock no file is counted out whose space is not yet free.
-        let couldFit = cache.changing.withLock { _ in (try? checkSpace(for: byteCount - cache.counts.bytes)) != nil }
-        guard couldFit || byteCount == 0 || (try? space()).map(lacksInodes) == true, cacheFiles.shrink() else {
-          return try checkSpace(for: byteCount)
+        let couldFit = cacheFiles.cache.changing.withLock { _ in
+          (try? reserve.checkSpace(for: byteCount - cacheFiles.cache.counts.bytes)) != nil
+        }
+        guard couldFit || byteCount == 0 || (try? reserve.space()).map(reserve.lacksInodes) == true, cacheFiles.shrink()
+        else {
+          return try reserve.checkSpace(for: byteCount)
         }
       }
     }
+  }
+
+  /// Frees the space of a large file that has lost its name, without a client having to wait for that.
+  func free(_ file: Handoff<File>) {
+    if let closer { closer.close(file) } else { _ = file.take() }
   }
 
   /// Runs a call that needs blocks or an inode. If the disk is full, it is repeated once replaced values and the cache are gone.
@@ -83,14 +79,6 @@ extension Store {
       }
     }
   }
-}
-
-extension Directory.Space {
-  /// A deletion needs an inode for its tombstone, and a full owner some for its `SharedMarks`.
-  var reservedInodes: Int { min(totalInodes / 16, 1 << 16) }
-
-  /// Marks must leave a few for deletions, which free others.
-  var hasInodeForMark: Bool { freeInodes >= min(reservedInodes / 4, 256) }
 }
 
 extension Key {

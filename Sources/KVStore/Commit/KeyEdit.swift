@@ -15,7 +15,7 @@ enum KeyEdit {
   /// The open file gets the same bytes at another ballot, perhaps with another record of their version, if it is still the key's and has the ballot `over`.
   case setBallot(SharedFile, ValueAttribute, over: Ballot?)
   /// The open file gets the version and the fields that `change` makes of the present ones, if it is still the key's.
-  case setFields(SharedFile, change: (ValueAttribute, ValueFields) -> Store.ChangedFields?)
+  case setFields(SharedFile, change: (ValueAttribute, ValueFields) -> ChangedFields?)
   /// A check has exchanged it for a mark already.
   case noteMark(ListedValue)
 
@@ -35,27 +35,27 @@ enum KeyEdit {
 }
 
 /// The system calls of each edit.
-extension Store {
+extension KeyChanges {
   /// Nil if the file that the edit is for is no longer the key's. Only for `change`, which holds the locks.
   func apply(
-    _ edit: KeyEdit, of key: Key, in place: borrowing Place, for reason: ChangeReason
+    _ edit: KeyEdit, of key: Key, in place: borrowing ValueFiles.Place, for reason: ChangeReason
   ) throws(SystemError) -> KeyChange? {
     let name = place.path.fileName
     var change = KeyChange()
     switch edit {
     case .replace(let staged, let listed):
       try noteOldValue(in: place, &change)
-      try dataDirectory.staging.rename(staged, to: name, in: place.directory)
+      try files.dataDirectory.staging.rename(staged, to: name, in: place.directory)
       change.listed = listed
     case .remove:
       try noteOldValue(in: place, &change)
       _ = try place.directory.removeFile(name)
     case .moveAside:
       // A file that cannot be read is kept too.
-      change.oldSize = try? size(of: name, in: place.directory, shard: place.path.shardNumber)
+      change.oldSize = try? indexer.size(of: name, in: place.directory, shard: place.path.shardNumber)
       try moveAside(key, from: place, for: reason)
     case .refuse(let source):
-      change.oldSize = try? size(of: name, in: place.directory, shard: place.path.shardNumber)
+      change.oldSize = try? indexer.size(of: name, in: place.directory, shard: place.path.shardNumber)
       try shelves.moveToRefused(key, name, from: source)
     case .setBallot(let shared, let attribute, let before):
       // A check may have put a mark in its place, which has the same ballot.
@@ -82,20 +82,22 @@ extension Store {
   /// milliseconds, during which rename(2) holds up all other renames of the file system, and this the locks: so a large
   /// file is left open. Where commits are asynchronous every file is: blocks that are free may be written by others before a
   /// power cut gives the file its name back.
-  private func noteOldValue(in place: borrowing Place, _ change: inout KeyChange) throws(SystemError) {
-    change.oldSize = try size(of: place.path.fileName, in: place.directory, shard: place.path.shardNumber)
+  private func noteOldValue(in place: borrowing ValueFiles.Place, _ change: inout KeyChange) throws(SystemError) {
+    change.oldSize = try indexer.size(of: place.path.fileName, in: place.directory, shard: place.path.shardNumber)
     guard let size = change.oldSize, size.valueBytes >= keptOpenBytesMin,
       let file = try? place.directory.openFile(place.path.fileName)
     else { return }
     change.oldFile = Handoff(file)
   }
 
-  private func moveAside(_ key: Key, from place: borrowing Place, for reason: ChangeReason) throws(SystemError) {
+  private func moveAside(_ key: Key, from place: borrowing ValueFiles.Place, for reason: ChangeReason)
+    throws(SystemError)
+  {
     if case .outdated = reason {
-      let aside = try dataDirectory.root.existing(StoreName.aside)
+      let aside = try files.dataDirectory.root.existing(StoreName.aside)
       return try place.directory.move(place.path.fileName, of: key, toAside: aside)
     }
-    let aside = try dataDirectory.root.makeDurably(StoreName.aside)
+    let aside = try files.dataDirectory.root.makeDurably(StoreName.aside)
     try place.directory.move(place.path.fileName, of: key, toAside: aside)
     try aside.sync()
   }
@@ -103,7 +105,8 @@ extension Store {
   /// Records a version and its fields, if the file is the key's alone, or leaves all as it was. If neither can be done, the store
   /// takes no more changes.
   private func setFields(
-    of file: borrowing File, in place: borrowing Place, _ change: (ValueAttribute, ValueFields) -> ChangedFields?
+    of file: borrowing File, in place: borrowing ValueFiles.Place,
+    _ change: (ValueAttribute, ValueFields) -> ChangedFields?
   ) throws(SystemError) -> ChangedFields? {
     let status = try file.status()
     guard status.isRegular, status.linkCount == 1,
@@ -119,7 +122,7 @@ extension Store {
         // Otherwise a power cut could keep the new version alone, which nothing would complete.
         try file.sync()
       } catch {
-        throw syncs.failed(error)
+        throw files.syncs.failed(error)
       }
       throw error
     }

@@ -54,14 +54,7 @@ extension Store {
     preparation.withLock { _ in
       guard syncs.set(isVoting: true) else { return }
       passCommits()
-      _ = try? syncAll()
-    }
-  }
-
-  /// Makes all changes durable, also if the setting does not ask for it.
-  func syncAll() throws(StoreError) {
-    do throws(SystemError) { try dataDirectory.values.syncFileSystem() } catch {
-      throw StoreError(writing: syncs.failed(error))
+      _ = try? syncs.all(of: dataDirectory.values)
     }
   }
 
@@ -76,5 +69,5 @@ extension Store {
   }
 
   /// Waits until every change that has looked whether it may be made is made.
-  package func passCommits() { locks.passAll() }
+  package func passCommits() { files.locks.passAll() }
 }

@@ -22,7 +22,7 @@ package struct StagedValue: ~Copyable {
   package var storedAtNanoseconds: Int64?
   /// Its name in `staging/`.
   let name: String
-  let store: Store
+  let writer: ValueWriter
   let epoch: UInt64
 
   /// The file, which may be hashed on other threads while it grows.
@@ -36,19 +36,21 @@ package struct StagedValue: ~Copyable {
   /// What this value has replaced. Closing its file frees its space, which can wait until the client has its answer.
   private var replaced: Handoff<File>?
 
-  init(key: Key, name: String, epoch: UInt64, store: Store) throws(StoreError) {
+  init(key: Key, name: String, epoch: UInt64, writer: ValueWriter) throws(StoreError) {
     self.epoch = epoch
     self.key = key
     self.name = name
-    self.store = store
-    shared = try store.freeingSpace { () throws(SystemError) in
-      SharedFile(try store.dataDirectory.staging.createFile(name))
+    self.writer = writer
+    shared = try writer.freeSpace.freeingSpace { () throws(SystemError) in
+      SharedFile(try writer.files.dataDirectory.staging.createFile(name))
     }
   }
 
+  var files: ValueFiles { writer.files }
+
   deinit {
-    if !isCommitted { store.staging.discard(name) }
-    if let replaced { store.free(replaced) }
+    if !isCommitted { writer.staging.discard(name) }
+    if let replaced { writer.freeSpace.free(replaced) }
   }
 
   /// Has the file share the blocks of a part of another one, to be added at its end, as far as the file system can. Returns
@@ -59,7 +61,7 @@ package struct StagedValue: ~Copyable {
     let sharedTo =
       source.label == nil ? shared.file.shareBlocks(of: source.file, offsets, at: byteCount) : offsets.lowerBound
     if sharedTo == offsets.lowerBound, !isPreallocated, valueBytes > SmallContent.bytesMax {
-      try store.awaitSpace(for: valueBytes - byteCount)
+      try writer.freeSpace.awaitSpace(for: valueBytes - byteCount)
       try reserve(byteCount: valueBytes)
     }
     return sharedTo
@@ -81,8 +83,8 @@ package struct StagedValue: ~Copyable {
   mutating func reserve(byteCount: Int) throws(StoreError) {
     guard byteCount > 0 else { return }
     // In memory, reserving takes as long as writing. That is worth it only if space is scarce.
-    if shared.file.isInMemory, (try? store.checkSpace(for: byteCount + (2 << 30))) != nil { return }
-    isPreallocated = try store.freeingSpace { () throws(SystemError) in
+    if shared.file.isInMemory, (try? writer.freeSpace.reserve.checkSpace(for: byteCount + (2 << 30))) != nil { return }
+    isPreallocated = try writer.freeSpace.freeingSpace { () throws(SystemError) in
       try shared.file.preallocate(byteCount: byteCount)
     }
   }
@@ -93,17 +95,17 @@ package struct StagedValue: ~Copyable {
     if !isWritten { try write(bytes) }
     let before = byteCount
     byteCount += Int(bytes.byteCount)
-    if store.syncs.isWanted && byteCount - writeBackFrom >= Self.writeBackBytes {
+    if files.syncs.isWanted && byteCount - writeBackFrom >= Self.writeBackBytes {
       shared.file.startWriteBack(offset: writeBackFrom, byteCount: byteCount - writeBackFrom)
       writeBackFrom = byteCount
     }
     if !isPreallocated && before / Self.spaceCheckBytes != byteCount / Self.spaceCheckBytes {
-      try store.awaitSpace(for: 0)
+      try writer.freeSpace.awaitSpace(for: 0)
     }
   }
 
   private func write(_ bytes: RawSpan) throws(StoreError) {
-    try store.freeingSpace { () throws(SystemError) in try shared.file.write(bytes, at: byteCount) }
+    try writer.freeSpace.freeingSpace { () throws(SystemError) in try shared.file.write(bytes, at: byteCount) }
   }
 
   /// Records beside the bytes what is known of them.
@@ -119,9 +121,9 @@ package struct StagedValue: ~Copyable {
   private mutating func summary(_ fields: ValueFields) throws(StoreError) -> ValueAttribute {
     let attribute: ValueAttribute
     do throws(SystemError) {
-      let ballot = try store.votes.stamp()
+      let ballot = try writer.votes.stamp()
       attribute = ValueAttribute(
-        valueBytes: byteCount, committedAtNanoseconds: storedAtNanoseconds ?? store.clock.nanoseconds,
+        valueBytes: byteCount, committedAtNanoseconds: storedAtNanoseconds ?? writer.clock.nanoseconds,
         checksum: checksum.value,
         upload: VersionID(member: ballot.member, counter: ballot.counter), ballot: ballot, request: request)
       if !fields.isEmpty { try shared.file.setAttribute(ValueFields.attributeName, fields.encoded) }
@@ -161,8 +163,8 @@ package struct StagedValue: ~Copyable {
     do throws(SystemError) {
       try shared.file.setAttribute(ValueAttribute.name, attribute.encoded)
       // The same upload may come twice at once, and be accepted meanwhile.
-      try store.locks.withLock(for: key) { () throws(SystemError) in
-        try store.dataDirectory.staging.rename(self.name, to: name, in: store.dataDirectory.staging)
+      try files.locks.withLock(for: key) { () throws(SystemError) in
+        try files.dataDirectory.staging.rename(self.name, to: name, in: files.dataDirectory.staging)
       }
     } catch {
       throw StoreError(writing: error)
@@ -192,6 +194,6 @@ package struct StagedValue: ~Copyable {
 
   /// Makes the bytes, and what was recorded beside them, durable.
   func syncContent() async throws(StoreError) {
-    do throws(SystemError) { try await store.syncs.settle(shared.file) } catch { throw StoreError(writing: error) }
+    do throws(SystemError) { try await files.syncs.settle(shared.file) } catch { throw StoreError(writing: error) }
   }
 }

@@ -35,6 +35,11 @@ package final class Syncs: Sendable {
   /// Why nothing can be made durable any more, if that is so.
   package var failedReason: String? { failure.withLock { $0.map { "\($0)" } } }
 
+  /// Fails if nothing can be made durable any more.
+  func checkWritable() throws(StoreError) {
+    if let reason = failedReason { throw .readOnly(reason: reason) }
+  }
+
   /// How many syncs have come back: while it grows, the disk is at work.
   package var finishedCount: Int { count.load(ordering: .relaxed) }
 
@@ -76,6 +81,11 @@ package final class Syncs: Sendable {
   func now(_ file: borrowing File) throws(SystemError) {
     do throws(SystemError) { try file.sync() } catch { throw failed(error) }
     count.add(1, ordering: .relaxed)
+  }
+
+  /// Makes all changes of a directory's file system durable on this thread, whatever is wanted.
+  func all(of directory: borrowing Directory) throws(StoreError) {
+    do throws(SystemError) { try directory.syncFileSystem() } catch { throw StoreError(writing: failed(error)) }
   }
 
   /// Does what waits for the disk where that holds up nothing else.

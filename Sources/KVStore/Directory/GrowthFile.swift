@@ -15,9 +15,4 @@ extension Store {
   package func record(_ growth: DiskGrowth) {
     try? dataDirectory.root.replaceFile(StoreName.growth, by: StoreName.newGrowth, Array(growth.text.utf8))
   }
-
-  /// How many bytes can be stored before the reserve is reached.
-  package func room(in space: Directory.Space) -> Int {
-    lacksInodes(space) ? 0 : max(0, space.freeBytes - minimumFree.bytes(filesystemBytes: space.totalBytes))
-  }
 }

@@ -6,9 +6,9 @@ import Synchronization
 /// The audit of the index against the names of the files, and against itself. It finds what no time of change shows: files that fsck has
 /// removed, and entries that a flipped bit hides. Unlike an `IndexComparison` it opens no file that the index knows.
 package struct IndexAudit: Sendable {
-  let store: Store
+  let indexer: Indexer
 
-  var index: ValueIndex { store.index }
+  private var index: ValueIndex { indexer.index }
 
   /// Whether the file system was mounted again since the last audit, or a check has asked for one.
   package var isDue: Bool { index.place?.isAudited == false && !index.needsBuilding }
@@ -21,50 +21,29 @@ package struct IndexAudit: Sendable {
   /// Corrects a group, or fails the map if that contradicts itself. Returns the keys whose files have vanished.
   package func run(of group: Int) throws(SystemError) -> [Key] {
     guard
-      let indexed = store.indexer.query(group, { map, _ throws(SystemError) in try auditedKeys(of: group, in: map) })
+      let indexed = indexer.query(group, { map, _ throws(SystemError) in try auditedKeys(of: group, in: map) })
     else {
       return []
     }
-    let found = Set(try store.groupFiles.walkKeys(of: group) { _ in true })
+    let found = Set(try indexer.files.walkKeys(of: group) { _ in true })
     let differing = indexed.symmetricDifference(found)
-    let vanished = differing.filter { indexed.contains($0) && hasVanished($0) }
-    for key in vanished { noteVanished(key) }
+    let vanished = differing.filter { indexed.contains($0) && indexer.hasVanished($0) }
+    for key in vanished { indexer.vanishedValues.add(key) }
     // Before the index forgets them.
-    recordVanishedValues()
-    store.keyLogWriter.compareKeyLog(of: group, with: found, areLost: false)
-    for key in differing { store.indexer.noteChange(of: key) }
-    if !differing.isEmpty { try store.count(shard: group) }
+    indexer.vanishedValues.record()
+    indexer.keyLogWriter.compareKeyLog(of: group, with: found, areLost: false)
+    for key in differing { indexer.noteChange(of: key) }
+    if !differing.isEmpty { try indexer.count(shard: group) }
     return Array(vanished)
   }
 
   /// Corrects the index if it lists a key for which a reader has found no value.
   func noteAbsence(of key: Key) {
-    guard isIndexed(key), !awaitsIndexing(key) else { return }
+    guard indexer.isIndexed(key), !indexer.awaitsIndexing(key) else { return }
     // At other times, the administrator has removed the file.
-    if isDue, hasVanished(key) { noteVanished(key) }
-    store.indexer.noteChange(of: key)
-    store.usage.noteGuess(shard: key.slot.group)
-  }
-
-  /// Whether the index lists a key without a file, and no change by the node itself explains that.
-  func hasVanished(_ key: Key) -> Bool {
-    guard isAbsent(key) else { return false }
-    store.indexer.update()
-    return isIndexed(key) && isAbsent(key) && !awaitsIndexing(key)
-  }
-
-  func isAbsent(_ key: Key) -> Bool {
-    store.locks.withLock(for: key) { if case .held(nil)? = try? store.records.recorded(key) { true } else { false } }
-  }
-
-  func noteVanished(_ key: Key) { if !store.hasCopies.load(ordering: .relaxed) { store.vanishedValues.add(key) } }
-
-  private func awaitsIndexing(_ key: Key) -> Bool { index.state.withLock { $0.changes.keys[key] != nil } }
-
-  private func isIndexed(_ key: Key) -> Bool {
-    index.use { map throws(SystemError) in
-      try map.map.look { look throws(SystemError) in try map.record(of: key, look)?.isDeletion == false }
-    } ?? false
+    if isDue, indexer.hasVanished(key) { indexer.vanishedValues.add(key) }
+    indexer.noteChange(of: key)
+    indexer.usage.noteGuess(shard: key.slot.group)
   }
 
   private func auditedKeys(of group: Int, in map: IndexMap) throws(SystemError) -> Set<Key> {

@@ -11,7 +11,7 @@ struct IndexComparison {
 
   private typealias Found = (key: Key, place: Walk.Place, name: String)
 
-  private let store: Store
+  private let indexer: Indexer
   private let group: Int
   private let restFactor: Int
   private var saved = SavedListing()
@@ -20,25 +20,25 @@ struct IndexComparison {
   private var misplaced = StoreUsage.Count()
   private var workBegan = Instant.now
 
-  init(_ store: Store, group: Int, restFactor: Int) {
-    (self.store, self.group, self.restFactor) = (store, group, restFactor)
+  init(_ indexer: Indexer, group: Int, restFactor: Int) {
+    (self.indexer, self.group, self.restFactor) = (indexer, group, restFactor)
   }
 
-  private var index: ValueIndex { store.index }
+  private var index: ValueIndex { indexer.index }
 
   /// Returns why the group's directory cannot be read.
   mutating func run() async -> SystemError? {
-    store.indexer.lookAtDirectories(of: [group])
+    indexer.lookAtDirectories(of: [group])
     let (map, known) = index.state.withLock { ($0.map, $0.groups[group]) }
     guard let map, let place = index.place else { return nil }
     if known.record == nil { saved = SavedListing(group: group, in: place) }
-    let (began, packedAt) = (Instant.wallNanoseconds, store.indexer.packedAtNanoseconds)
+    let (began, packedAt) = (Instant.wallNanoseconds, indexer.packedAtNanoseconds)
     var failure: SystemError?
     do throws(SystemError) {
-      await compareFiles(try Walk(values: store.dataDirectory.values, shard: ValuePath.shards[group]))
+      await compareFiles(try Walk(values: indexer.dataDirectory.values, shard: ValuePath.shards[group]))
       await dropVanished(areLost: !known.isRearranged && !place.isAudited)
       if !Task.isCancelled {
-        store.keyLogWriter.compareKeyLog(of: group, with: seen, areLost: known.record == nil && !known.isRearranged)
+        indexer.keyLogWriter.compareKeyLog(of: group, with: seen, areLost: known.record == nil && !known.isRearranged)
       }
     } catch {
       failure = error
@@ -48,7 +48,7 @@ struct IndexComparison {
     let record = GroupRecord(comparedAtNanoseconds: began, packedAtNanoseconds: packedAt, misplaced: misplaced)
     finish(record, in: map, doubtCount: known.doubtCount)
     // `QuarantineWatch` reports a group that cannot be counted.
-    try? store.count(shard: group)
+    try? indexer.count(shard: group)
     await rest()
     return failure
   }
@@ -60,7 +60,7 @@ struct IndexComparison {
       switch entry {
       case .value(let key, let place, let name) where key.slot.group == group: batch.append((key, place, name))
       case .value(let key, let place, let name):
-        if let record = store.indexer.reading(of: key, name, in: place.directory).indexed.record {
+        if let record = indexer.reading(of: key, name, in: place.directory).indexed.record {
           misplaced.add(record.count)
         }
       case .stray: continue
@@ -83,7 +83,7 @@ struct IndexComparison {
     // Most files agree with the index, and are read without holding up its writers.
     let differing = zip(batch, indexed ?? []).filter { found, indexed in
       guard indexed.record != nil else { return true }
-      return store.indexer.reading(of: found.key, found.name, in: found.place.directory, saved: saved).indexed
+      return indexer.reading(of: found.key, found.name, in: found.place.directory, saved: saved).indexed
         != indexed
     }
     seen.formUnion(batch.map(\.key))
@@ -106,7 +106,7 @@ struct IndexComparison {
     }
     for start in stride(from: 0, to: vanished.count, by: Self.batchFilesMax) where !Task.isCancelled {
       let batch = Array(vanished[start...].prefix(Self.batchFilesMax))
-      if areLost { for key in batch where store.audit.hasVanished(key) { store.audit.noteVanished(key) } }
+      if areLost { for key in batch where indexer.hasVanished(key) { indexer.vanishedValues.add(key) } }
       _ = correct(batch)
       await rest()
     }
@@ -114,7 +114,7 @@ struct IndexComparison {
 
   private func correct(_ keys: [Key]) -> [(key: Key, reading: FileReading)] {
     guard !keys.isEmpty else { return [] }
-    return index.writing.withLock { _ in store.indexer.write(keys.map { ($0, .unchanged) }, saved: saved) }
+    return index.writing.withLock { _ in indexer.write(keys.map { ($0, .unchanged) }, saved: saved) }
   }
 
   /// Lets the index answer for the group, unless it was doubted or the map replaced meanwhile.

@@ -46,14 +46,14 @@ extension Indexer {
   /// Compares a group with its files, and rests so many times as long as it works.
   package func compareIndex(of group: Int, restFactor: Int = 0) async {
     _ = await index.comparisons.withTurn(of: group) {
-      var comparison = IndexComparison(store, group: group, restFactor: restFactor)
+      var comparison = IndexComparison(self, group: group, restFactor: restFactor)
       return await comparison.run()
     }
   }
 
   /// Makes the index fit to answer for a group, if it can be. Otherwise the caller reads the files.
   package func prepare(of group: Int) async {
-    await store.perform {
+    await files.perform {
       update()
       lookAtDirectories(of: [group])
       // `build` judges a directory that cannot be read.
@@ -68,7 +68,7 @@ extension Indexer {
     guard isNeeded() else { return nil }
     return await index.comparisons.withTurn(of: group) { () async -> SystemError? in
       guard isNeeded() else { return nil }
-      var comparison = IndexComparison(store, group: group, restFactor: 0)
+      var comparison = IndexComparison(self, group: group, restFactor: 0)
       return await comparison.run()
     } ?? nil
   }

@@ -71,6 +71,24 @@ extension Indexer {
   }
 }
 
+/// What the index says of single keys.
+extension Indexer {
+  /// Whether the index lists a key without a file, and no change by the node itself explains that.
+  func hasVanished(_ key: Key) -> Bool {
+    guard records.isAbsent(key) else { return false }
+    update()
+    return isIndexed(key) && records.isAbsent(key) && !awaitsIndexing(key)
+  }
+
+  func awaitsIndexing(_ key: Key) -> Bool { index.state.withLock { $0.changes.keys[key] != nil } }
+
+  func isIndexed(_ key: Key) -> Bool {
+    index.use { map throws(SystemError) in
+      try map.map.look { look throws(SystemError) in try map.record(of: key, look)?.isDeletion == false }
+    } ?? false
+  }
+}
+
 extension IndexMap {
   func slotRecords(of group: Int) throws(SystemError) -> [(slot: Slot, sums: SlotRecord)] {
     var records: [(slot: Slot, sums: SlotRecord)] = []

@@ -63,7 +63,7 @@ extension Indexer {
     let state: KeyState
     var valueBytes = status.byteCount
     var (isDeletion, accepted) = (false, AcceptedVersion?.none)
-    switch try store.records.recorded(file, status, of: key, { label = $0.label }) {
+    switch try records.recorded(file, status, of: key, { label = $0.label }) {
     case .held(nil): return nil
     case .held(let held?):
       state = KeyState(key: key, ballot: held.ballot, hasBytes: held.hasBytes)
@@ -72,7 +72,7 @@ extension Indexer {
       if held.hasBytes { valueBytes = held.descriptor.valueBytes }
     case .nothing:
       // The ballot that the file gets when it is first voted on.
-      let (_, ballot) = store.records.versions(ofUnrecorded: status)
+      let (_, ballot) = records.versions(ofUnrecorded: status)
       state = KeyState(key: key, ballot: ballot, hasBytes: true)
       label = try PackedLabel.read(file, status, nil)
     }

@@ -51,15 +51,30 @@ extension ValueIndex {
 }
 
 /// The link between a store's files and its index: it reads changed files in, and says when the index can answer for them.
-package struct Indexer: Sendable {
-  let store: Store
+package final class Indexer: Sendable {
+  let index: ValueIndex
+  let records: KeyRecords
+  let features: StoreFeatures
+  let usage: StoreUsage
+  let reserve: Reserve
+  let keyLogWriter: KeyLogWriter
+  let vanishedValues: VanishedValues
 
-  var dataDirectory: DataDirectory { store.dataDirectory }
-  var index: ValueIndex { store.index }
+  init(
+    _ index: ValueIndex, _ records: KeyRecords, _ features: StoreFeatures, _ usage: StoreUsage, _ reserve: Reserve,
+    _ keyLogWriter: KeyLogWriter, _ vanishedValues: VanishedValues
+  ) {
+    (self.index, self.records, self.features) = (index, records, features)
+    (self.usage, self.reserve, self.keyLogWriter) = (usage, reserve, keyLogWriter)
+    self.vanishedValues = vanishedValues
+  }
+
+  var files: ValueFiles { records.files }
+  var dataDirectory: DataDirectory { files.dataDirectory }
 
   /// Takes note that another process has changed a key's file.
   package func noteChange(of key: Key) {
-    store.usage.noteChange(shard: key.slot.group)
+    usage.noteChange(shard: key.slot.group)
     index.note(key)
     if index.isBehind { update() }
   }
@@ -67,7 +82,7 @@ package struct Indexer: Sendable {
   /// Reads the files of the changed keys into the index. When this returns, it has all changes that were noted before.
   package func update() {
     // After a failed sync the disk may not have what the files seem to say.
-    if store.readOnlyReason != nil { try? index.changing?.abandon() }
+    if files.syncs.failedReason != nil { try? index.changing?.abandon() }
     let changed = index.writing.withLock { _ in
       let changes = index.state.withLock { state in
         defer { state.changes = IndexChanges() }
@@ -111,14 +126,14 @@ package struct Indexer: Sendable {
   package func lookAtDirectories(of groups: [Int] = Array(ValuePath.shards.indices)) {
     index.suspect(
       groups.filter { group in
-        let stamp = store.usage.changeStamp(shard: group)
+        let stamp = usage.changeStamp(shard: group)
         let changedAt = (try? dataDirectory.values.status(of: ValuePath.shards[group]))?.changedAtNanoseconds ?? 0
         let last = index.state.withLock { state in
           defer { state.groups[group].directory = (changedAt, stamp) }
           return state.groups[group].directory
         }
         guard let last, last.changedAtNanoseconds != changedAt else { return false }
-        return store.usage.isUnchanged(shard: group, since: last.stamp)
+        return usage.isUnchanged(shard: group, since: last.stamp)
       })
   }
 
@@ -130,20 +145,20 @@ package struct Indexer: Sendable {
       let isAtRest = exchange(&state.restingChangeCount, with: changeCount) == changeCount
       return isAtRest ? state.map : nil
     }
-    guard let map, let changeCount, !index.isOnProbation, store.readOnlyReason == nil else { return }
+    guard let map, let changeCount, !index.isOnProbation, files.syncs.failedReason == nil else { return }
     update()
     lookAtDirectories()
-    if !store.syncs.isWanted {
-      do throws(StoreError) { try store.syncAll() } catch { return }
+    if !files.syncs.isWanted {
+      do throws(StoreError) { try files.syncs.all(of: dataDirectory.values) } catch { return }
     }
     index.markClean(map, changeCount: changeCount, isStop: false)
   }
 
   /// Leaves the index to the next start. Nothing is stored after this.
   func closeIndex() {
-    store.keyLogWriter.logNewKeys()
+    keyLogWriter.logNewKeys()
     update()
-    guard store.readOnlyReason == nil else { return }
+    guard files.syncs.failedReason == nil else { return }
     lookAtDirectories()
     index.close()
   }

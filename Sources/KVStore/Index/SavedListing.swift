@@ -66,7 +66,7 @@ extension Indexer {
 
   /// Saves a group's listing from the index, if there is room. If that fails, a rebuild reads more.
   package func saveListing(of group: Int, atMicroseconds now: UInt64 = Instant.wallMicroseconds) async {
-    guard let place = index.place, (try? store.checkSpace(for: 0)) != nil else { return }
+    guard let place = index.place, (try? reserve.checkSpace(for: 0)) != nil else { return }
     index.state.withLock { $0.groups[group].unsavedCount = 0 }
     do throws(SystemError) {
       let directory = try place.directory.makeAndOpen(SavedListing.directoryName)

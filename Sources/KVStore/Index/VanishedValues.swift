@@ -15,12 +15,17 @@ package final class VanishedValues: Sendable {
     var recordedCount: Int?
   }
 
+  private let dataDirectory: DataDirectory
+  private let features: StoreFeatures
   private let shownPath: String
   private let state = Mutex(State())
   /// Held while the file is brought up to date.
-  fileprivate let recording = Mutex(())
+  private let recording = Mutex(())
 
-  init(dataPath: String) { shownPath = PrintableText.escape(Array("\(dataPath)/\(StoreName.vanished)".utf8)) }
+  init(_ dataDirectory: DataDirectory, _ features: StoreFeatures, path: String) {
+    (self.dataDirectory, self.features) = (dataDirectory, features)
+    shownPath = PrintableText.escape(Array("\(path)/\(StoreName.vanished)".utf8))
+  }
 
   package var problem: Problem? {
     let (unrecorded, recordedCount) = state.withLock { ($0.unrecorded, $0.recordedCount ?? 0) }
@@ -34,10 +39,18 @@ package final class VanishedValues: Sendable {
       .valuesVanished, "\(count == Self.countMax ? "at least " : "")\(values)\(keys)", figures: ["count": count])
   }
 
-  func add(_ key: Key) { state.withLock { if $0.unrecorded.count < Self.countMax { $0.unrecorded.append(key) } } }
+  /// Among copies a missing file is repaired, and no loss.
+  func add(_ key: Key) {
+    if features.hasCopies { return }
+    state.withLock { if $0.unrecorded.count < Self.countMax { $0.unrecorded.append(key) } }
+  }
+
+  /// Brings the file and the status in line. False if that fails.
+  @discardableResult
+  package func record() -> Bool { recording.withLock { _ in (try? record(in: dataDirectory.root)) != nil } }
 
   /// Adds the new keys to the file, or notices that it was deleted. After an error they stay for the next call.
-  fileprivate func record(in root: borrowing Directory) throws(SystemError) {
+  private func record(in root: borrowing Directory) throws(SystemError) {
     let (added, recordedCount) = state.withLock { ($0.unrecorded, $0.recordedCount) }
     if added.isEmpty, let recordedCount {
       guard recordedCount > 0, try root.status(of: StoreName.vanished) == nil else { return }
@@ -50,15 +63,5 @@ package final class VanishedValues: Sendable {
       try root.replaceFile(StoreName.vanished, by: StoreName.newVanished, PercentLines.encode(lines))
     }
     state.withLock { ($0.unrecorded, $0.recordedCount) = (Array($0.unrecorded.dropFirst(added.count)), lines.count) }
-  }
-}
-
-extension IndexAudit {
-  /// Brings the file `vanished` and the status in line. False if that fails.
-  @discardableResult
-  package func recordVanishedValues() -> Bool {
-    store.vanishedValues.recording.withLock { _ in
-      (try? store.vanishedValues.record(in: store.dataDirectory.root)) != nil
-    }
   }
 }

@@ -1,8 +1,12 @@
 import KVCore
 import KVLinux
+import Synchronization
 
 /// Reading values: from the disk, or at once from what is in memory.
-extension Store {
+extension ValueFiles {
+  /// How often a stored value was found not to be what was stored.
+  package var damagedCount: Int { damages.load(ordering: .relaxed) }
+
   /// Opens a key's value for reading, or nil if there is none. An overwritten or deleted value stays
   /// readable for the requests that have opened it.
   package func open(_ key: Key) throws(StoreError) -> StoredValue? {
@@ -14,6 +18,27 @@ extension Store {
     }
     knownValues.keep(value.record, of: key, since: changeStamp)
     return value
+  }
+
+  /// Opens what lies in a place, or nil if that is no value.
+  func value(in place: borrowing Place) throws(StoreError) -> StoredValue? {
+    try notingFailure(of: place.key) { () throws(StoreError) in try openValue(in: place) }
+  }
+
+  private func openValue(in place: borrowing Place) throws(StoreError) -> StoredValue? {
+    let opened = try StoreError.reading { () throws(SystemError) in
+      try place.directory.openFile(place.path.fileName)
+    }
+    guard let file = opened else { return nil }
+    let status: File.Status
+    do throws(SystemError) { status = try file.status() } catch { throw .failed(error) }
+    guard status.isRegular else { return nil }
+    do throws(StoreError) {
+      return try StoredValue.read(file, status, of: place.key)
+    } catch {
+      if case .damaged = error { damages.add(1, ordering: .relaxed) }
+      throw error
+    }
   }
 
   /// Runs a call that reads a key's file, and records its error in `readFailures`.
@@ -34,25 +59,6 @@ extension Store {
   /// Fails if a key's file is damaged or cannot be read.
   package func checkReadable(_ key: Key) async throws(StoreError) {
     try await perform { () throws(StoreError) in _ = try open(key) }
-  }
-
-  /// A page of the values of the keys that `isOwn` lets through.
-  package func page(_ request: ListRequest, isOwn: (Key) -> Bool) async throws(ValueIndex.Unusable) -> ListPage {
-    try await perform { () throws(ValueIndex.Unusable) in try indexPage(request, isOwn: isOwn) }
-  }
-
-  /// The same on this thread.
-  func indexPage(_ request: ListRequest, isOwn: (Key) -> Bool) throws(ValueIndex.Unusable) -> ListPage {
-    indexer.update()
-    return try index.page(request, isOwn: isOwn)
-  }
-
-  /// `open` that waits until what it finds is durable. Inside a transfer.
-  package func openDurable(_ key: Key) async throws(StoreError) -> StoredValue? {
-    let value = try open(key)
-    if value == nil { audit.noteAbsence(of: key) }
-    try await pendingSyncs.wait(for: key)
-    return value
   }
 
   /// Opens a value if that takes no disk I/O and the value is durable. Nil does not mean that there is no value.

@@ -5,25 +5,25 @@ import KVLinux
 extension AcceptorFiles {
   /// Stores a version without a vote, durably, unless the disk has a later one. The caller has the key's turn.
   func putSalvaged(_ version: AcceptedVersion, of key: Key, for reason: ChangeReason) async throws(StoreError) -> Bool {
-    let own = try await store.records.held(key)
-    try await store.pendingSyncs.wait(for: key)
-    try store.checkWritable()
+    let own = try await blobs.records.held(key)
+    try await files.pendingSyncs.wait(for: key)
+    try files.syncs.checkWritable()
     if let own, own.ballot >= version.ballot {
       if own.hasBytes || !version.hasBytes { return true }
       if own.ballot > version.ballot { return false }
     }
-    try StoreError.writing { () throws(SystemError) in try store.votes.reach(version.ballot.counter) }
+    try StoreError.writing { () throws(SystemError) in try writer.votes.reach(version.ballot.counter) }
     let isInPlace = AcceptorState(held: own, floor: .none).hasBytes(of: version.descriptor)
     if isInPlace || version.descriptor.kind == .deletion {
       let intact = AcceptedVersion(ballot: version.ballot, descriptor: version.descriptor, hasBytes: true)
       return try await put(intact, of: key, from: .place, over: own?.ballot, for: reason)
     }
     guard version.hasBytes else {
-      let attribute = try store.allowed(ValueAttribute(version))
-      let name = try store.freeingSpace { () throws(SystemError) in try quarantinePlaceholder(attribute, of: key) }
+      let attribute = try allowed(ValueAttribute(version))
+      let name = try freeSpace.freeingSpace { () throws(SystemError) in try quarantinePlaceholder(attribute, of: key) }
       return try await putMark(attribute, of: key, naming: Array(name.utf8), over: own?.ballot, for: reason)
     }
-    guard try store.blobs.isStaged(version.descriptor, key, trustingTwin: false) else { return false }
+    guard try blobs.isStaged(version.descriptor, key, trustingTwin: false) else { return false }
     return try await put(version, of: key, from: .staging, over: own?.ballot, for: reason)
   }
 

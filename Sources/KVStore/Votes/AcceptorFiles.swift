@@ -4,18 +4,28 @@ import KVHTTP
 import KVLinux
 
 /// The disk's side of an `Acceptor`: it makes a key's file say what was decided about the key.
-package struct AcceptorFiles: Sendable {
-  let store: Store
+package final class AcceptorFiles: Sendable {
+  let writer: ValueWriter
+  let blobs: StagedBlobs
+  private let features: StoreFeatures
+  private let sharedMarks = SharedMarks()
 
-  var dataDirectory: DataDirectory { store.dataDirectory }
-  var syncs: Syncs { store.syncs }
+  init(_ writer: ValueWriter, _ blobs: StagedBlobs, _ features: StoreFeatures) {
+    (self.writer, self.blobs, self.features) = (writer, blobs, features)
+  }
+
+  var changes: KeyChanges { writer.changes }
+  var freeSpace: FreeSpace { writer.freeSpace }
+  var files: ValueFiles { writer.files }
+  var dataDirectory: DataDirectory { files.dataDirectory }
+  var syncs: Syncs { files.syncs }
 
   /// Makes something the key's, durably. False if something else lies there by now than at the ballot before.
   func put(
     _ held: AcceptedVersion, of key: Key, from source: Acceptor.Source, over before: Ballot?, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
-    try store.checkWritable()
-    let attribute = try store.allowed(ValueAttribute(held))
+    try syncs.checkWritable()
+    let attribute = try allowed(ValueAttribute(held))
     switch (source, held.descriptor.kind) {
     case (.staging, _):
       let name = StoreName.upload(held.descriptor.upload, of: key)
@@ -24,7 +34,7 @@ package struct AcceptorFiles: Sendable {
       let isPut =
         if hasBytes {
           try await rename(name, attribute, to: key, over: before, for: reason)
-        } else if try store.blobs.linkTwin(held.descriptor, of: key, as: name) {
+        } else if try blobs.linkTwin(held.descriptor, of: key, as: name) {
           try await renameLink(name, attribute, to: key, over: before, for: reason)
         } else {
           try await acceptFields(attribute, of: key, over: before, for: reason)
@@ -34,13 +44,21 @@ package struct AcceptorFiles: Sendable {
     case (.place, .deletion):
       let name = "\(StoreName.upload(held.descriptor.upload, of: key))-deletion"
       defer { _ = try? dataDirectory.staging.removeFile(name) }
-      _ = try store.freeingSpace { () throws(SystemError) in try stageEmptyFile(name) }
+      _ = try freeSpace.freeingSpace { () throws(SystemError) in try stageEmptyFile(name) }
       return try await rename(name, attribute, to: key, over: before, for: reason)
     case (.place, .value) where held.hasBytes: return try await note(attribute, of: key, over: before, for: reason)
     case (.place, .value):
-      let markedName = store.blobs.quarantinedName(of: held.descriptor, key) ?? Quarantine.noRoomName
+      let markedName = blobs.quarantinedName(of: held.descriptor, key) ?? Quarantine.noRoomName
       return try await putMark(attribute, of: key, naming: markedName, over: before, for: reason)
     }
+  }
+
+  /// The attribute, once the store's format allows it.
+  func allowed(_ attribute: ValueAttribute) throws(StoreError) -> ValueAttribute {
+    if attribute.versionRecord != nil {
+      try freeSpace.freeingSpace { () throws(SystemError) in try features.allowVersions() }
+    }
+    return attribute
   }
 
   private func renameLink(
@@ -66,10 +84,10 @@ package struct AcceptorFiles: Sendable {
       try mark.setAttribute(StoreName.markedRecordAttribute, record.encoded)
       return mark
     }
-    guard markedName == Quarantine.noRoomName, store.lacksInodes(space) else {
+    guard markedName == Quarantine.noRoomName, freeSpace.reserve.lacksInodes(space) else {
       return SharedFile(try create(attribute))
     }
-    return try store.sharedMarks.stage(attribute, of: key, as: name, in: dataDirectory.staging, create: create)
+    return try sharedMarks.stage(attribute, of: key, as: name, in: dataDirectory.staging, create: create)
   }
 
   /// Records a version whose bytes are damaged, or find no room. The file is a mark, so repair replaces it.
@@ -78,7 +96,7 @@ package struct AcceptorFiles: Sendable {
   ) async throws(StoreError) -> Bool {
     let name = "\(StoreName.upload(attribute.upload, of: key))-mark"
     defer { _ = try? dataDirectory.staging.removeFile(name) }
-    let mark = try store.freeingSpace { () throws(SystemError) in
+    let mark = try freeSpace.freeingSpace { () throws(SystemError) in
       try stageMark(attribute, of: key, naming: markedName, as: name)
     }
     let modifiedAt: HTTPDate
@@ -96,8 +114,8 @@ package struct AcceptorFiles: Sendable {
   func put(
     _ held: AcceptedVersion, of key: Key, _ content: SmallContent, over before: Ballot?, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
-    let attribute = try store.allowed(ValueAttribute(held))
-    var value = try store.stage(key, byteCount: content.bytes.count)
+    let attribute = try allowed(ValueAttribute(held))
+    var value = try writer.stage(key, byteCount: content.bytes.count)
     let listed = try await value.take(content, as: attribute)
     let isPut = try await rename(value.name, attribute, listed, to: key, over: before, for: reason) { true }
     if isPut { value.leave() }
@@ -118,18 +136,18 @@ package struct AcceptorFiles: Sendable {
     _ name: String, _ attribute: ValueAttribute?, _ listed: ListedValue?, to key: Key, over before: Ballot?,
     for reason: ChangeReason, isStaged: () throws(StoreError) -> Bool
   ) async throws(StoreError) -> Bool {
-    for _ in 0..<Store.placeAttemptsMax {
-      let place = try await store.makePlace(of: key)
+    for _ in 0..<ValueFiles.placeAttemptsMax {
+      let place = try await files.makePlace(of: key)
       do throws(StoreError) {
         var markedName: [UInt8]?
-        let made = try store.change(key, in: place, for: reason) { () throws(StoreError) in
+        let made = try changes.change(key, in: place, for: reason) { () throws(StoreError) in
           let present = try present(in: place)
           guard present.ballot == before, try isStaged() else { return nil }
           markedName = present.markedName
           return .replace(staged: name, listed: listed)
         }
         guard let made else { return false }
-        try await store.makeDurable(made, in: place)
+        try await changes.makeDurable(made, in: place)
         if let markedName, let attribute { dropHealed(markedName, attribute) }
         return true
       } catch {
@@ -141,12 +159,14 @@ package struct AcceptorFiles: Sendable {
 
   /// The ballot of what lies in a place, nil if nothing does; and where in quarantine the value lies, where a mark is
   /// there.
-  private func present(in place: borrowing Store.Place) throws(StoreError) -> (ballot: Ballot?, markedName: [UInt8]?) {
+  private func present(in place: borrowing ValueFiles.Place) throws(StoreError) -> (
+    ballot: Ballot?, markedName: [UInt8]?
+  ) {
     do throws(SystemError) {
       guard let file = try place.directory.openFile(place.path.fileName) else { return (nil, nil) }
       let status = try file.status()
       if let markedName = try Quarantine.markedName(file, status) {
-        return (try store.records.heldInQuarantine(markedName, file, status, of: place.key).ballot, markedName)
+        return (try blobs.records.heldInQuarantine(markedName, file, status, of: place.key).ballot, markedName)
       }
       return (try ValueAttribute.read(file, of: place.key)?.ballot, nil)
     } catch {
@@ -196,14 +216,14 @@ package struct AcceptorFiles: Sendable {
   private func note(
     _ attribute: ValueAttribute, of key: Key, over before: Ballot?, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
-    guard let place = try store.openPlace(of: key) else { return false }
+    guard let place = try files.openPlace(of: key) else { return false }
     let opened = try StoreError.writing { () throws(SystemError) in
       try place.directory.openFile(place.path.fileName)
     }
     guard let file = opened else { return false }
     let edit = KeyEdit.setBallot(SharedFile(file), attribute, over: before)
-    guard let made = try store.change(key, in: place, for: reason, decide: { edit }) else { return false }
-    try await store.makeDurable(made, in: place)
+    guard let made = try changes.change(key, in: place, for: reason, decide: { edit }) else { return false }
+    try await changes.makeDurable(made, in: place)
     return true
   }
 
@@ -222,15 +242,15 @@ package struct AcceptorFiles: Sendable {
   private func takeAway(
     _ key: Key, holding ballot: Ballot, by edit: KeyEdit, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
-    try await store.perform { () async throws(StoreError) in
-      try store.checkWritable()
-      guard let place = try store.openPlace(of: key) else { return false }
-      let made = try store.change(key, in: place, for: reason) { () throws(StoreError) in
+    try await files.perform { () async throws(StoreError) in
+      try syncs.checkWritable()
+      guard let place = try files.openPlace(of: key) else { return false }
+      let made = try changes.change(key, in: place, for: reason) { () throws(StoreError) in
         try present(in: place).ballot == ballot ? edit : nil
       }
       guard let made else { return false }
-      try await store.makeDurable(made, in: place)
-      try store.pruneDirectories(of: place.path)
+      try await changes.makeDurable(made, in: place)
+      try files.pruneDirectories(of: place.path)
       return true
     }
   }

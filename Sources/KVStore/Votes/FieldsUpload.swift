@@ -54,15 +54,15 @@ extension StagedBlobs {
   package func seal(
     _ change: FieldsChange, of key: Key, as upload: VersionID
   ) throws(StoreError) -> (descriptor: ValueVersion, fields: ValueFields)? {
-    try store.checkWritable()
+    try files.syncs.checkWritable()
     guard !key.isOldVersion, let value = try valueWith(change.checksum, change.byteCount, of: key),
       value.status.linkCount == 1,
       var attribute = value.attribute, let fields = change.fields(replacing: value.head.fields)
     else { return nil }
-    attribute.committedAtNanoseconds = change.storedAt(replacing: attribute, store.clock)
+    attribute.committedAtNanoseconds = change.storedAt(replacing: attribute, clock)
     (attribute.upload, attribute.request, attribute.versionRecord) = (upload, nil, nil)
     let sealed = FieldsUpload(key: key, attribute: attribute, fields: fields)
-    try store.freeingSpace { () throws(SystemError) in
+    try freeSpace.freeingSpace { () throws(SystemError) in
       _ = try sealed.write(FieldsUpload.name(upload, of: key), in: dataDirectory.staging)
     }
     return (ValueVersion(attribute), fields)
@@ -83,7 +83,7 @@ extension StagedBlobs {
   /// The key's value if it has these bytes and is not known to be damaged.
   private func valueWith(_ checksum: ValueChecksum, _ byteCount: Int, of key: Key) throws(StoreError) -> StoredValue? {
     do throws(StoreError) {
-      guard let value = try store.open(key), value.attribute?.checksum == checksum, value.head.byteCount == byteCount
+      guard let value = try files.open(key), value.attribute?.checksum == checksum, value.head.byteCount == byteCount
       else {
         return nil
       }
@@ -100,16 +100,16 @@ extension AcceptorFiles {
   func acceptFields(
     _ attribute: ValueAttribute, of key: Key, over before: Ballot?, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
-    guard let value = try store.blobs.openFieldsUpload(attribute.upload, of: key),
-      let place = try store.openPlace(of: key)
+    guard let value = try blobs.openFieldsUpload(attribute.upload, of: key),
+      let place = try files.openPlace(of: key)
     else {
       return false
     }
     let accepted = FieldsUpload(key: key, attribute: attribute, fields: value.head.fields)
     let name = FieldsUpload.acceptedPrefix + StoreName.upload(attribute.upload, of: key)
-    store.staging.discarded.withLock { _ = $0.remove(name) }
+    blobs.staging.discarded.withLock { _ = $0.remove(name) }
     // After a failure of the disk, the next start may need it.
-    defer { if store.readOnlyReason == nil { store.staging.discard(name) } }
+    defer { if syncs.failedReason == nil { blobs.staging.discard(name) } }
     do throws(SystemError) {
       let file = try accepted.write(name, in: dataDirectory.staging)
       try await syncs.sync(file)
@@ -118,13 +118,13 @@ extension AcceptorFiles {
       throw StoreError(writing: error)
     }
     let shared = SharedFile(value.file)
-    let made = try store.change(key, in: place, for: reason) {
+    let made = try changes.change(key, in: place, for: reason) {
       .setFields(shared) { present, _ in
-        present.ballot == before ? Store.ChangedFields(attribute: attribute, fields: accepted.fields) : nil
+        present.ballot == before ? ChangedFields(attribute: attribute, fields: accepted.fields) : nil
       }
     }
     guard let made else { return false }
-    try await store.makeDurable(made, in: place)
+    try await changes.makeDurable(made, in: place)
     return true
   }
 }

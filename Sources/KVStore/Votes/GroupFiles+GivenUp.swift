@@ -7,7 +7,7 @@ extension GroupFiles {
   package func refuseValues(of slots: Set<Slot>) throws(SystemError) {
     let groups = Set(slots.map(\.group))
     var changed: Set<Int> = []
-    for group in groups.sorted() where try store.joining.hasFiles(dataDirectory.values, group) {
+    for group in groups.sorted() where try dataDirectory.values.hasFiles(of: group) {
       var walk = try Walk(values: dataDirectory.values, shard: ValuePath.shards[group])
       while let entry = walk.next() {
         guard case .value(let key, let place, _) = entry, key.slot.group == group, slots.contains(key.slot) else {
@@ -16,14 +16,14 @@ extension GroupFiles {
         // Not earlier: a full disk has no room for the directories.
         if changed.insert(group).inserted {
           // That saves a sync for each key.
-          store.keyLog?.discard(group)
+          indexer.keyLogWriter.keyLog?.discard(group)
           _ = try dataDirectory.root.makeDurably(StoreName.refused).makeDurably(ValuePath.shards[group])
         }
         try change(outdated: key, by: .refuse(from: place))
       }
     }
     // An earlier call may have moved them, and then failed.
-    changed.formUnion(try groups.intersection(store.shelves.groups(in: StoreName.refused)))
-    if !changed.isEmpty, !store.isOpenedReadOnly { try dataDirectory.root.syncFileSystem() }
+    changed.formUnion(try groups.intersection(acceptor.changes.shelves.groups(in: StoreName.refused)))
+    if !changed.isEmpty, !dataDirectory.isReadOnly { try dataDirectory.root.syncFileSystem() }
   }
 }

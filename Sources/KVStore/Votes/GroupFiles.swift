@@ -3,10 +3,18 @@ import KVCore
 import KVLinux
 
 /// The files of whole groups of keys, for the hosts that move or compare them.
-package struct GroupFiles: Sendable {
-  let store: Store
+package final class GroupFiles: Sendable {
+  let indexer: Indexer
+  let acceptor: AcceptorFiles
+  /// What the groups hold in short, as far as their files had to be read for it.
+  let summaries = GroupSummaries()
 
-  var dataDirectory: DataDirectory { store.dataDirectory }
+  init(_ indexer: Indexer, _ acceptor: AcceptorFiles) {
+    (self.indexer, self.acceptor) = (indexer, acceptor)
+  }
+
+  var files: ValueFiles { indexer.files }
+  var dataDirectory: DataDirectory { files.dataDirectory }
 
   /// Whether there is any value. Fails if none is found and not all directories can be read.
   package func hasValues() throws(SystemError) -> Bool {
@@ -29,27 +37,11 @@ package struct GroupFiles: Sendable {
 
   /// The keys of a group that have a file here, in order of their bytes. It may lack a file that was put in by hand.
   package func keys(of group: Int, where isWanted: (Slot) -> Bool) async throws(SystemError) -> [Key] {
-    try await store.perform { () async throws(SystemError) in
-      await store.indexer.prepare(of: group)
-      if let states = store.indexer.indexedStates(of: group, where: isWanted) { return states.map(\.key) }
-      return try walkKeys(of: group, where: isWanted)
+    try await files.perform { () async throws(SystemError) in
+      await indexer.prepare(of: group)
+      if let states = indexer.indexedStates(of: group, where: isWanted) { return states.map(\.key) }
+      return try files.walkKeys(of: group, where: isWanted)
     }
-  }
-
-  func walkKeys(of group: Int, where isWanted: (Slot) -> Bool) throws(SystemError) -> [Key] {
-    var keys: [Key] = []
-    var walk = try Walk(values: dataDirectory.values, shard: ValuePath.shards[group])
-    while let entry = walk.next() {
-      switch entry {
-      case .value(let key, _, _):
-        let slot = key.slot
-        if slot.group == group, isWanted(slot) { keys.append(key) }
-      case .stray: continue
-      // Without it a group would be silently short.
-      case .unreadable(let path, let error): throw error.naming(path)
-      }
-    }
-    return keys.sorted { $0.bytes.lexicographicallyPrecedes($1.bytes) }
   }
 
   /// Runs a call whose error is to name the key's file.
@@ -68,27 +60,27 @@ package struct GroupFiles: Sendable {
     of group: Int, behind last: Key?, where isWanted: (Slot) -> Bool
   ) throws(StoreError) -> ArraySlice<Key> {
     let keys: [Key]
-    do throws(SystemError) { keys = try walkKeys(of: group, where: isWanted) } catch { throw .failed(error) }
+    do throws(SystemError) { keys = try files.walkKeys(of: group, where: isWanted) } catch { throw .failed(error) }
     return keys.drop { key in last.map { !$0.bytes.lexicographicallyPrecedes(key.bytes) } ?? false }
   }
 
   /// Removes the tombstones of a group.
   package func forgetDeletions(of group: Int, if isCurrent: @escaping () -> Bool) async throws(StoreError) {
-    try await store.perform { () async throws(StoreError) in
+    try await files.perform { () async throws(StoreError) in
       let keys =
-        if let keys = store.indexer.indexedDeletions(of: group) { keys[...] } else {
+        if let keys = indexer.indexedDeletions(of: group) { keys[...] } else {
           try keys(of: group, behind: nil) { _ in true }
         }
       for key in keys {
         guard let held = try await deletion(of: key), held.descriptor.isTombstone else { continue }
-        try await store.acceptor.remove(key, holding: held.ballot, if: isCurrent)
+        try await acceptor.remove(key, holding: held.ballot, if: isCurrent)
       }
     }
   }
 
   /// What is held of a key that has a file of no bytes.
   private func deletion(of key: Key) async throws(StoreError) -> AcceptedVersion? {
-    guard let place = try store.openPlace(of: key) else { return nil }
+    guard let place = try files.openPlace(of: key) else { return nil }
     do throws(SystemError) {
       guard let status = try place.directory.status(of: place.path.fileName),
         try place.directory.isDeletion(place.path.fileName, status)
@@ -96,7 +88,7 @@ package struct GroupFiles: Sendable {
     } catch {
       throw .failed(error)
     }
-    return try await store.records.held(key)
+    return try await indexer.records.held(key)
   }
 
   /// Makes `aside/` ahead of its use, if there is room: a disk that is full by then could adopt no layout.
@@ -121,7 +113,7 @@ package struct GroupFiles: Sendable {
       case .unreadable(let path, let error): throw error.naming(path)
       }
     }
-    if store.isOpenedReadOnly { return count }
+    if dataDirectory.isReadOnly { return count }
     // Also if there were none: an earlier call may have moved them, and then failed.
     if let aside = try dataDirectory.root.directory(StoreName.aside) { try aside.sync() }
     if let shard = try dataDirectory.values.directory(ValuePath.shards[group]) { try shard.sync() }
@@ -130,36 +122,11 @@ package struct GroupFiles: Sendable {
 
   func change(outdated key: Key, by edit: KeyEdit) throws(SystemError) {
     do throws(StoreError) {
-      guard let place = try store.openPlace(of: key) else { throw .failed(.absent(call: "openat")) }
-      _ = try store.change(key, in: place, for: .outdated) { edit }
+      guard let place = try files.openPlace(of: key) else { throw .failed(.absent(call: "openat")) }
+      _ = try acceptor.changes.change(key, in: place, for: .outdated) { edit }
     } catch {
       guard case .failed(let error) = error else { preconditionFailure("this change has no fence and takes no lock") }
       throw error
-    }
-  }
-
-  /// Takes the bytes of an upload that were set aside back into the staging area, if they are what was recorded of them: what
-  /// the owners of the key have decided need not come from another host then. False if they are not there.
-  func recall(_ descriptor: ValueVersion, of key: Key) async throws(StoreError) -> Bool {
-    guard descriptor.kind == .value else { return false }
-    do throws(SystemError) {
-      let name = StoreName.nameAside(ValuePath(key: key, slot: key.slot).fileName, descriptor.upload)
-      guard let aside = try dataDirectory.root.directory(StoreName.aside), let file = try aside.openFile(name),
-        try MovedKey.read(of: name, in: aside) == key,
-        let attribute = try ValueAttribute.read(file), attribute.checksum == descriptor.checksum,
-        attribute.valueBytes == descriptor.valueBytes, try attribute.fits(file, file.status())
-      else { return false }
-      let label = try PackedLabel.read(file, file.status(), attribute)
-      if label != nil, try !DataDirectory.allowsPacked(dataDirectory.root) { return false }
-      guard (try? await PlainReader(label).checksum(of: file)) == descriptor.checksum else { return false }
-      try MovedKey.remove(of: name, in: aside)
-      try file.removeAttribute(StoreName.quarantinedKeyAttribute)
-      let stagedName = StoreName.upload(descriptor.upload, of: key)
-      try aside.rename(name, to: stagedName, in: dataDirectory.staging)
-      store.staging.recalled.withLock { _ = $0.insert(stagedName) }
-      return true
-    } catch {
-      throw .failed(error)
     }
   }
 }
@@ -184,7 +151,7 @@ extension StoreName {
   private static let asideCharactersMax = 200
 
   /// What a value's file is called in `aside/`, by its upload.
-  fileprivate static func nameAside(_ name: String, _ upload: VersionID) -> String {
+  static func nameAside(_ name: String, _ upload: VersionID) -> String {
     "\(name.prefix(asideCharactersMax)).\(upload.member.number)-\(upload.counter)"
   }
 

@@ -46,9 +46,9 @@ final class GroupSummaries: Sendable {
 extension GroupFiles {
   /// What a group holds, in short. Its files are read only if the index cannot answer for it.
   package func summary(of group: Int) async throws(StoreError) -> GroupSummary {
-    try await store.perform { () async throws(StoreError) in
-      await store.indexer.prepare(of: group)
-      if let summary = store.indexer.indexedSummary(of: group) ?? store.summaries.summary(of: group, store.usage) {
+    try await files.perform { () async throws(StoreError) in
+      await indexer.prepare(of: group)
+      if let summary = indexer.indexedSummary(of: group) ?? summaries.summary(of: group, indexer.usage) {
         return summary
       }
       return try await summarize(group)
@@ -56,7 +56,7 @@ extension GroupFiles {
   }
 
   private func summarize(_ group: Int) async throws(StoreError) -> GroupSummary {
-    let changeStamp = store.usage.changeStamp(shard: group)
+    let changeStamp = indexer.usage.changeStamp(shard: group)
     var summary = GroupSummary()
     // A file that cannot be read is left out, so that the other owners report its key as missing here. The next call tries again.
     var isWhole = true
@@ -81,7 +81,7 @@ extension GroupFiles {
     } catch {
       throw .failed(error)
     }
-    if isWhole { store.summaries.keep(summary, of: group, since: changeStamp) }
+    if isWhole { summaries.keep(summary, of: group, since: changeStamp) }
     return summary
   }
 
@@ -91,19 +91,19 @@ extension GroupFiles {
     let file: File?
     do throws(SystemError) { file = try directory.openFile(name) } catch { throw .failed(error) }
     guard let file else { return nil }
-    return try await store.records.held(file, of: key)
+    return try await indexer.records.held(file, of: key)
   }
 
   /// The keys of a group of which this disk holds less than another. One that cannot be read counts too: its repair says what is
   /// wrong.
   package func keys(of group: Int, laggingBehind others: [KeyState]) async -> [Key] {
-    await store.perform {
+    await files.perform {
       var keys: [Key] = []
-      for other in store.indexer.unindexed(others, of: group) ?? others {
-        if (try? await other.isAhead(of: store.records.held(other.key))) ?? true { keys.append(other.key) }
+      for other in indexer.unindexed(others, of: group) ?? others {
+        if (try? await other.isAhead(of: indexer.records.held(other.key))) ?? true { keys.append(other.key) }
         // If the index is what differs, it does so no more.
-        store.index.note(other.key)
-        if store.index.isBehind { store.indexer.update() }
+        indexer.index.note(other.key)
+        if indexer.index.isBehind { indexer.update() }
       }
       return keys
     }
@@ -113,9 +113,9 @@ extension GroupFiles {
   package func states(
     of group: Int, in slots: SlotSet, behind last: Key?, limit: Int
   ) async throws(StoreError) -> (page: [KeyState], isLast: Bool) {
-    try await store.perform { () async throws(StoreError) in
-      await store.indexer.prepare(of: group)
-      if let states = store.indexer.indexedStates(of: group, where: slots.contains) {
+    try await files.perform { () async throws(StoreError) in
+      await indexer.prepare(of: group)
+      if let states = indexer.indexedStates(of: group, where: slots.contains) {
         let rest = states.drop { state in last.map { !$0.bytes.lexicographicallyPrecedes(state.key.bytes) } ?? false }
         return (Array(rest.prefix(limit)), rest.count <= limit)
       }
@@ -123,7 +123,7 @@ extension GroupFiles {
       for key in try keys(of: group, behind: last, where: { slots.contains($0) }) {
         guard page.count < limit else { return (page, false) }
         // What cannot be read is left out, as from the summary.
-        guard let held = (try? await store.records.held(key)) ?? nil else { continue }
+        guard let held = (try? await indexer.records.held(key)) ?? nil else { continue }
         page.append(KeyState(key: key, ballot: held.ballot, hasBytes: held.hasBytes))
       }
       return (page, true)

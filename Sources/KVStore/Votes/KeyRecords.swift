@@ -31,14 +31,22 @@ extension ValueAttribute {
 }
 
 /// The reader of what a key's file records: its ballot, its version, and whether it has the bytes.
-package struct KeyRecords: Sendable {
-  let store: Store
+package final class KeyRecords: Sendable {
+  let files: ValueFiles
+  private let features: StoreFeatures
+  private let index: ValueIndex
+  private let gates: OwnershipFence
 
-  var dataDirectory: DataDirectory { store.dataDirectory }
+  init(_ files: ValueFiles, _ features: StoreFeatures, _ index: ValueIndex, _ gates: OwnershipFence) {
+    (self.files, self.features, self.index) = (files, features, index)
+    self.gates = gates
+  }
+
+  var dataDirectory: DataDirectory { files.dataDirectory }
 
   /// What the disk holds of a key. A value that came here by other means gets what it lacks.
   package func held(_ key: Key) async throws(StoreError) -> AcceptedVersion? {
-    try await store.perform { () async throws(StoreError) in
+    try await files.perform { () async throws(StoreError) in
       if case .held(let held) = try recorded(key) { return held }
       guard let file = try openFile(of: key) else { return nil }
       return try await held(file, of: key)
@@ -54,26 +62,37 @@ package struct KeyRecords: Sendable {
 
   /// What is recorded of what the disk holds of a key.
   func recorded(_ key: Key) throws(StoreError) -> Recorded {
-    let recorded = try store.notingFailure(of: key) { () throws(StoreError) in try readRecord(of: key) }
-    guard case .held(var held?) = recorded, store.verifier.disownsBytes(of: key) else { return recorded }
+    let recorded = try files.notingFailure(of: key) { () throws(StoreError) in try readRecord(of: key) }
+    guard case .held(var held?) = recorded, disownsBytes(of: key) else { return recorded }
     held.hasBytes = false
     return .held(held)
   }
 
+  /// Whether the disk votes as if a key's bytes were gone, since they are bad and stay in place. A move then takes a mark along.
+  private func disownsBytes(of key: Key) -> Bool {
+    guard !features.hasCopies, files.readFailures.isBad(key), gates.isShared(key.slot.group)
+    else {
+      return false
+    }
+    // The fault may have passed.
+    files.readFailures.note(.failed(.damaged(call: "read")), of: key)
+    return true
+  }
+
   private func readRecord(of key: Key) throws(StoreError) -> Recorded {
-    let changeStamp = store.knownValues.changeStamp(of: key)
+    let changeStamp = files.knownValues.changeStamp(of: key)
     guard let file = try openFile(of: key) else { return .held(nil) }
     let recorded = try StoreError.reading { () throws(SystemError) in
-      try self.recorded(file, file.status(), of: key) { store.knownValues.keep($0, of: key, since: changeStamp) }
+      try self.recorded(file, file.status(), of: key) { files.knownValues.keep($0, of: key, since: changeStamp) }
     }
     // The file may have been cut short without this node. Comparisons must show that.
-    if case .held(let held?) = recorded, !held.hasBytes, !store.index.isBehind { store.index.note(key) }
+    if case .held(let held?) = recorded, !held.hasBytes, !index.isBehind { index.note(key) }
     return recorded
   }
 
   /// The same, where telling it takes no disk.
   func recordedAtOnce(_ key: Key) -> Recorded? {
-    guard !store.verifier.disownsBytes(of: key) else { return nil }
+    guard !disownsBytes(of: key) else { return nil }
     let path = ValuePath(key: key, slot: key.slot)
     switch dataDirectory.values.lookUpCached(path.directories + [path.fileName]) {
     case .unknown: return nil
@@ -83,13 +102,18 @@ package struct KeyRecords: Sendable {
       return .held(nil)
     case .found(let file):
       // What is recorded beside its bytes may have to be read from the disk, unless that was done before.
-      guard let status = try? file.status(), let record = store.knownValues.record(of: key, status) else { return nil }
+      guard let status = try? file.status(), let record = files.knownValues.record(of: key, status) else { return nil }
       return record.attribute.map { .held(AcceptedVersion($0, status, record.label)) }
     }
   }
 
+  /// Whether the key has no file, and no change of it is under way.
+  func isAbsent(_ key: Key) -> Bool {
+    files.locks.withLock(for: key) { if case .held(nil)? = try? recorded(key) { true } else { false } }
+  }
+
   private func openFile(of key: Key) throws(StoreError) -> File? {
-    guard let place = try store.openPlace(of: key) else { return nil }
+    guard let place = try files.openPlace(of: key) else { return nil }
     return try StoreError.reading { () throws(SystemError) in
       try place.directory.openFile(place.path.fileName)
     }
@@ -109,7 +133,7 @@ package struct KeyRecords: Sendable {
     do throws(SystemError) { label = try PackedLabel.read(file, status, attribute) } catch {
       guard error.isDiskFault else { throw error }
       // As with any other bad sector, the attribute still has the vote, and the value can be replaced.
-      store.readFailures.note(.failed(error), of: key)
+      files.readFailures.note(.failed(error), of: key)
       return .held(AcceptedVersion(ballot: attribute.ballot, descriptor: ValueVersion(attribute), hasBytes: true))
     }
     keep(KnownValues.Record(status: status, attribute: attribute, head: nil, label: label))
@@ -150,7 +174,7 @@ package struct KeyRecords: Sendable {
   /// ballot counts milliseconds instead of microseconds, which still orders such files among themselves.
   func versions(ofUnrecorded status: File.Status) -> (VersionID, Ballot) {
     let (upload, ballot) = ValueAttribute.versions(committedAtNanoseconds: status.modifiedAtNanoseconds)
-    guard store.hasCopies.load(ordering: .relaxed) else { return (upload, ballot) }
+    guard features.hasCopies else { return (upload, ballot) }
     return (upload, Ballot(counter: max(ballot.counter / 1000, 1), member: ballot.member))
   }
 
@@ -162,7 +186,7 @@ package struct KeyRecords: Sendable {
     let attribute = ValueAttribute(
       valueBytes: label?.valueBytes ?? status.byteCount, committedAtNanoseconds: status.modifiedAtNanoseconds,
       checksum: checksum, upload: upload, ballot: ballot)
-    if store.isOpenedReadOnly { return AcceptedVersion(attribute, status, label) }
+    if dataDirectory.isReadOnly { return AcceptedVersion(attribute, status, label) }
     let recovered = try ValueFields.recovered(from: file, status, label)
     do throws(SystemError) {
       // First: with its attribute, a file is no longer looked at for whether it is a list.
@@ -170,7 +194,7 @@ package struct KeyRecords: Sendable {
         try file.setAttribute(ValueFields.attributeName, recovered.encoded)
       }
       try file.setAttribute(ValueAttribute.name, attribute.encoded)
-      try await store.syncs.sync(file)
+      try await files.syncs.sync(file)
     } catch {
       throw .failed(error)
     }

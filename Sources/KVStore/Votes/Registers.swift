@@ -8,11 +8,19 @@ package final class Registers: Sendable {
   private static let attemptsMax = 3
   private static let readThreadsMax = 4
 
-  private let store: Store
+  private let acceptor: AcceptorFiles
+  private let groupFiles: GroupFiles
+  private let records: KeyRecords
+  private let votes: BallotStore
   let turns = KeyLocks()
   let fetches: UploadFetches
 
-  package init(_ store: Store) { (self.store, fetches) = (store, UploadFetches(store)) }
+  package init(_ acceptor: AcceptorFiles, _ groupFiles: GroupFiles, _ records: KeyRecords, _ votes: BallotStore) {
+    (self.acceptor, self.groupFiles, self.records, self.votes) = (acceptor, groupFiles, records, votes)
+    fetches = UploadFetches(acceptor.blobs.staging)
+  }
+
+  private var files: ValueFiles { records.files }
 
   /// Answers a request about a key, one at a time. `fetch` brings the bytes of an upload from `source` into the staging area;
   /// other requests about the key are answered meanwhile. Nil if the request was made by another layout than the one that
@@ -22,14 +30,14 @@ package final class Registers: Sendable {
     _ request: RegisterRequest, _ key: Key, _ content: SmallContent? = nil, mayLackBytes: Bool = false,
     isCurrent: @escaping @Sendable () -> Bool, from source: Member?, fetch: (ValueVersion) async -> Bool
   ) async -> RegisterAnswer? {
-    await store.perform {
+    await files.perform {
       // What is not what it should be may still be fetched.
       let content = content.flatMap { $0.isContent(of: request.descriptor) ? $0 : nil }
       let answer = await answerInTurn(request, key, content, isCurrent)
       guard answer == .lacksBytes, let descriptor = request.descriptor else { return answer }
       // A damaged value must not keep its key from being written, if that has versions.
       if mayLackBytes,
-        descriptor.versionRecord != nil ? true : await store.lackOfRoom(for: descriptor.valueBytes) != nil
+        descriptor.versionRecord != nil ? true : await acceptor.freeSpace.lackOfRoom(for: descriptor.valueBytes) != nil
       {
         return await answerInTurn(request, key, nil, isCurrent, mayLackBytes: true)
       }
@@ -52,9 +60,9 @@ package final class Registers: Sendable {
   /// Unlike LEARN it ignores the floor, which only a round could pass. No tombstone is purged while the key's group moves.
   package func salvage(_ version: AcceptedVersion, of key: Key, isCurrent: @escaping @Sendable () -> Bool) async -> Bool
   {
-    await store.perform {
+    await files.perform {
       await turns.withTurn(of: key) {
-        (try? await self.store.acceptor.putSalvaged(version, of: key, for: .owners(isCurrent: isCurrent))) == true
+        (try? await self.acceptor.putSalvaged(version, of: key, for: .owners(isCurrent: isCurrent))) == true
       } ?? false
     }
   }
@@ -62,7 +70,7 @@ package final class Registers: Sendable {
   /// An answer that takes no disk; nil if it does, or another request is at the key, or the layout has changed. On any thread.
   package func answerAtOnce(_ request: RegisterRequest, _ key: Key, isCurrent: () -> Bool) -> RegisterAnswer? {
     switch request {
-    case .read, .prepare: look(request, key, isCurrent) { store.records.recordedAtOnce($0) }
+    case .read, .prepare: look(request, key, isCurrent) { records.recordedAtOnce($0) }
     case .accept, .learn, .purge: nil
     }
   }
@@ -75,14 +83,14 @@ package final class Registers: Sendable {
   /// What is held of a key, where that is to be had at once. Nil if another request is at the key, its value has yet to be read
   /// for what it lacks, or the layout has changed.
   func readNow(_ key: Key, isCurrent: () -> Bool) -> RegisterAnswer? {
-    look(.read, key, isCurrent) { key throws(StoreError) in try store.records.recorded(key) }
+    look(.read, key, isCurrent) { key throws(StoreError) in try records.recorded(key) }
   }
 
   /// The same of several keys, on few threads at a time: other requests want the disk too. `isCurrent` gets a key's index.
   package func readNow(_ keys: [Key], isCurrent: @escaping @Sendable (Int) -> Bool) async -> [RegisterAnswer?] {
     await withTaskGroup(of: [(Int, RegisterAnswer?)].self) { group in
       for first in 0..<min(Self.readThreadsMax, keys.count) {
-        group.addTask(executorPreference: store.threads?.disk) {
+        group.addTask(executorPreference: files.threads?.disk) {
           var answers: [(Int, RegisterAnswer?)] = []
           for index in stride(from: first, to: keys.count, by: Self.readThreadsMax) {
             answers.append((index, self.readNow(keys[index]) { isCurrent(index) }))
@@ -101,9 +109,9 @@ package final class Registers: Sendable {
   package func held(
     of group: Int, behind last: Key?, limit: Int, namesUnreadable: Bool = false, where isWanted: (Slot) -> Bool
   ) async throws(StoreError) -> (page: [HeldKey], isLast: Bool) {
-    try await store.perform { () async throws(StoreError) in
+    try await files.perform { () async throws(StoreError) in
       var page: [HeldKey] = []
-      for key in try store.groupFiles.keys(of: group, behind: last, where: isWanted) {
+      for key in try groupFiles.keys(of: group, behind: last, where: isWanted) {
         guard page.count < limit else { return (try certain(page), false) }
         // It may have been removed since. Until the page is full others take its place: an empty one would say of no key
         // that it is not here.
@@ -111,7 +119,7 @@ package final class Registers: Sendable {
           guard let held = try await heldInTurn(key) else { continue }
           page.append(HeldKey(key: key, ballot: held.ballot, descriptor: held.descriptor))
         } catch {
-          guard namesUnreadable, error.isDiskFault, store.readFailures.isBad(key) else { throw error }
+          guard namesUnreadable, error.isDiskFault, files.readFailures.isBad(key) else { throw error }
           page.append(HeldKey(unreadable: key))
         }
       }
@@ -121,15 +129,15 @@ package final class Registers: Sendable {
 
   /// Returns what was read, or fails after a failed sync: files may then look as if they were on the disk.
   private func certain<Held>(_ held: Held) throws(StoreError) -> Held {
-    try store.checkWritable()
+    try files.syncs.checkWritable()
     return held
   }
 
   /// The ballot of what the disk holds of a key, or up to which it may have forgotten something; nil if it cannot tell.
   package func heldBallot(of key: Key) async -> Ballot? {
-    await store.perform {
+    await files.perform {
       do throws(StoreError) {
-        return try certain(await heldInTurn(key))?.ballot ?? store.votes.floor(of: UInt8(key.slot.group))
+        return try certain(await heldInTurn(key))?.ballot ?? votes.floor(of: UInt8(key.slot.group))
       } catch { return nil }
     }
   }
@@ -137,11 +145,11 @@ package final class Registers: Sendable {
   private func heldInTurn(_ key: Key) async throws(StoreError) -> AcceptedVersion? {
     let held = await turns.withTurn(of: key) { () async -> Result<AcceptedVersion?, StoreError> in
       do throws(StoreError) {
-        let held = try await self.store.groupFiles.naming(key) { () async throws(StoreError) in
-          try await self.store.records.held(key)
+        let held = try await self.groupFiles.naming(key) { () async throws(StoreError) in
+          try await self.records.held(key)
         }
         // This node may have stored something alone, just before others got a vote.
-        try await self.store.pendingSyncs.wait(for: key)
+        try await self.files.pendingSyncs.wait(for: key)
         return .success(held)
       } catch { return .failure(error) }
     }
@@ -158,8 +166,8 @@ package final class Registers: Sendable {
     return turns.withLook(at: key) { () -> RegisterAnswer? in
       guard isCurrent() else { return nil }
       do throws(StoreError) {
-        guard case .held(let held)? = try recorded(key), !store.pendingSyncs.contains(key) else { return nil }
-        return store.votes.answerAtOnce(request, key, group: UInt8(key.slot.group), held)
+        guard case .held(let held)? = try recorded(key), !files.pendingSyncs.contains(key) else { return nil }
+        return votes.answerAtOnce(request, key, group: UInt8(key.slot.group), held)
       } catch {
         return .unable
       }
@@ -168,7 +176,7 @@ package final class Registers: Sendable {
 
   /// After a sync has failed, whichever, what the kernel shows of this disk may not be on it: it votes no more.
   private func noticeFailedSync() {
-    if store.readOnlyReason != nil { store.votes.syncFailed() }
+    if files.syncs.failedReason != nil { votes.syncFailed() }
   }
 
   nonisolated(nonsending) private func take(
@@ -179,14 +187,14 @@ package final class Registers: Sendable {
     for _ in 1...Self.attemptsMax {
       do throws(StoreError) {
         guard isCurrent() else { return nil }
-        let held = try await store.records.held(key)
+        let held = try await records.held(key)
         // This node may have stored something alone, just before others got a vote.
-        try await store.pendingSyncs.wait(for: key)
+        try await files.pendingSyncs.wait(for: key)
         noticeFailedSync()
         // They may be here already, where a client has sent them.
-        let isStaged = try store.blobs.isStaged(request.descriptor, key, trustingTwin: !request.isRepair(of: held))
+        let isStaged = try acceptor.blobs.isStaged(request.descriptor, key, trustingTwin: !request.isRepair(of: held))
         let content = isStaged ? nil : content
-        let effects = store.votes.step(
+        let effects = votes.step(
           request, key, group: group, held, isStaged: isStaged || content != nil, mayLackBytes: mayLackBytes)
         if let answer = try await perform(effects, key, content, over: held?.ballot, isCurrent) { return answer }
       } catch {
@@ -208,18 +216,18 @@ package final class Registers: Sendable {
     for effect in effects {
       switch effect {
       case .raiseHorizon(let horizon):
-        do throws(SystemError) { try store.votes.reach(horizon) } catch { throw StoreError(writing: error) }
+        do throws(SystemError) { try votes.reach(horizon) } catch { throw StoreError(writing: error) }
       case .store(let held, from: .staging) where content != nil:
-        guard let content, try await store.acceptor.put(held, of: key, content, over: before, for: reason) else {
+        guard let content, try await acceptor.put(held, of: key, content, over: before, for: reason) else {
           return nil
         }
       case .store(let held, from: let source):
-        guard try await store.acceptor.put(held, of: key, from: source, over: before, for: reason) else { return nil }
+        guard try await acceptor.put(held, of: key, from: source, over: before, for: reason) else { return nil }
       // It is kept in memory: a later process takes the horizon for the floor of all.
-      case .raiseFloor: store.votes.forget(group: UInt8(key.slot.group))
+      case .raiseFloor: votes.forget(group: UInt8(key.slot.group))
       case .remove:
         guard let before else { continue }
-        try await store.acceptor.remove(key, holding: before, if: isCurrent)
+        try await acceptor.remove(key, holding: before, if: isCurrent)
       case .answer(let answer): return answer
       }
     }

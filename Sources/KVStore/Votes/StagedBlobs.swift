@@ -21,17 +21,53 @@ extension StoreName {
 }
 
 /// The bytes that wait in the staging area until the owners of their key have decided about them.
-package struct StagedBlobs: Sendable {
-  let store: Store
+package final class StagedBlobs: Sendable {
+  let staging: StagingArea
+  let records: KeyRecords
+  let verifier: Verifier
+  let freeSpace: FreeSpace
+  let clock: StampClock
 
-  var dataDirectory: DataDirectory { store.dataDirectory }
+  init(_ staging: StagingArea, _ records: KeyRecords, _ verifier: Verifier, _ freeSpace: FreeSpace, _ clock: StampClock)
+  {
+    (self.staging, self.records, self.verifier) = (staging, records, verifier)
+    (self.freeSpace, self.clock) = (freeSpace, clock)
+  }
+
+  var files: ValueFiles { records.files }
+  var dataDirectory: DataDirectory { files.dataDirectory }
 
   /// Whether the bytes of a descriptor wait to be accepted, if need be after verified ones were taken from its other key or `aside/`.
   package func findBytes(of descriptor: ValueVersion, _ key: Key) async throws(StoreError) -> Bool {
-    try await store.perform { () async throws(StoreError) in
+    try await files.perform { () async throws(StoreError) in
       if try isStaged(descriptor, key, trustingTwin: false) { return true }
       if (try? await stageVerifiedTwin(descriptor, of: key)) == true { return true }
-      return (try? await store.groupFiles.recall(descriptor, of: key)) == true
+      return (try? await recall(descriptor, of: key)) == true
+    }
+  }
+
+  /// Takes the bytes of an upload that were set aside back into the staging area, if they are what was recorded of them: what
+  /// the owners of the key have decided need not come from another host then. False if they are not there.
+  func recall(_ descriptor: ValueVersion, of key: Key) async throws(StoreError) -> Bool {
+    guard descriptor.kind == .value else { return false }
+    do throws(SystemError) {
+      let name = StoreName.nameAside(ValuePath(key: key, slot: key.slot).fileName, descriptor.upload)
+      guard let aside = try dataDirectory.root.directory(StoreName.aside), let file = try aside.openFile(name),
+        try MovedKey.read(of: name, in: aside) == key,
+        let attribute = try ValueAttribute.read(file), attribute.checksum == descriptor.checksum,
+        attribute.valueBytes == descriptor.valueBytes, try attribute.fits(file, file.status())
+      else { return false }
+      let label = try PackedLabel.read(file, file.status(), attribute)
+      if label != nil, try !DataDirectory.allowsPacked(dataDirectory.root) { return false }
+      guard (try? await PlainReader(label).checksum(of: file)) == descriptor.checksum else { return false }
+      try MovedKey.remove(of: name, in: aside)
+      try file.removeAttribute(StoreName.quarantinedKeyAttribute)
+      let stagedName = StoreName.upload(descriptor.upload, of: key)
+      try aside.rename(name, to: stagedName, in: dataDirectory.staging)
+      staging.recalled.withLock { _ = $0.insert(stagedName) }
+      return true
+    } catch {
+      throw .failed(error)
     }
   }
 
@@ -57,18 +93,18 @@ package struct StagedBlobs: Sendable {
 
   /// Removes the bytes of an upload that no round has accepted.
   package func dropUpload(_ upload: VersionID, of key: Key) async {
-    await store.perform { store.staging.unlink(upload, of: key) }
+    await files.perform { staging.unlink(upload, of: key) }
   }
 
   /// Whether an upload is the key's value already. False if that cannot be told.
   package func hasAccepted(_ upload: VersionID, of key: Key) async -> Bool {
-    await store.perform { (try? store.open(key))?.attribute?.upload == upload }
+    await files.perform { (try? files.open(key))?.attribute?.upload == upload }
   }
 
   /// The bytes of an upload that waits to be accepted, where they are few.
   package func smallContent(of descriptor: ValueVersion, _ key: Key) async throws(StoreError) -> SmallContent? {
     guard descriptor.valueBytes <= SmallContent.bytesMax else { return nil }
-    return try await store.perform { () throws(StoreError) in try readContent(of: descriptor, key) }
+    return try await files.perform { () throws(StoreError) in try readContent(of: descriptor, key) }
   }
 
   private func readContent(of descriptor: ValueVersion, _ key: Key) throws(StoreError) -> SmallContent? {
@@ -94,7 +130,7 @@ package struct StagedBlobs: Sendable {
 
   /// Opens the bytes of an upload, whether they wait to be accepted or are the key's value.
   package func openUpload(_ upload: VersionID, of key: Key) async throws(StoreError) -> Handoff<StoredValue>? {
-    try await store.perform { () throws(StoreError) in
+    try await files.perform { () throws(StoreError) in
       guard let value = try open(upload, of: key) else { return nil }
       return Handoff(value)
     }
@@ -102,15 +138,15 @@ package struct StagedBlobs: Sendable {
 
   /// Opens an upload that no round is to decide about, and takes it out of the staging area. What is open stays readable.
   package func takeUpload(_ upload: VersionID, of key: Key) async throws(StoreError) -> Handoff<StoredValue>? {
-    try await store.perform { () async throws(StoreError) in
-      defer { store.staging.unlink(upload, of: key) }
+    try await files.perform { () async throws(StoreError) in
+      defer { staging.unlink(upload, of: key) }
       return try await openUpload(upload, of: key)
     }
   }
 
   /// What is known of an upload; nil if its bytes are not here or cannot be read.
   package func head(of upload: VersionID, _ key: Key) async -> ValueHead? {
-    await store.perform { try? open(upload, of: key)?.head }
+    await files.perform { try? open(upload, of: key)?.head }
   }
 
   func open(_ upload: VersionID, of key: Key) throws(StoreError) -> StoredValue? {
@@ -122,10 +158,10 @@ package struct StagedBlobs: Sendable {
       return try StoredValue.read(file, status)
     }
     if let value = try openFieldsUpload(upload, of: key) { return value }
-    guard let value = try store.open(key) else { return nil }
+    guard let value = try files.open(key) else { return nil }
     // A read-only disk cannot give a file its attribute.
     let found =
-      value.attribute?.upload ?? (store.isOpenedReadOnly ? store.records.versions(ofUnrecorded: value.status).0 : nil)
+      value.attribute?.upload ?? (dataDirectory.isReadOnly ? records.versions(ofUnrecorded: value.status).0 : nil)
     guard found == upload else { return nil }
     return value
   }

@@ -1,48 +1,13 @@
 import KVCluster
 import KVCore
 import KVLinux
-import Synchronization
-
-extension Store {
-  /// Makes earlier releases refuse the store, durably. They would serve markers as values, and lose what they replace.
-  package func allowVersions() throws(SystemError) {
-    if mayHaveVersions { return }
-    try DataDirectory.changingFormat(in: dataDirectory.root) { () throws(SystemError) in
-      if mayHaveVersions { return }
-      let text = Array(DataDirectory.versionsFormat.utf8)
-      try dataDirectory.root.replaceFile(StoreName.format, by: StoreName.newFormat, text)
-      allowsVersions.store(true, ordering: .releasing)
-    }
-  }
-
-  /// Whether keys may have versions, or ever had.
-  package var mayHaveVersions: Bool { allowsVersions.load(ordering: .acquiring) }
-
-  /// The most bytes of fields that a version can have on this disk.
-  package var versionFieldsBytesMax: Int {
-    (fieldsBytesMax ?? ValueFields.attributeBytesMax) - (ValueFields.attributeBytesMax - VersionRecord.fieldsBytesMax)
-  }
-
-  /// The attribute, once the store's format allows it.
-  func allowed(_ attribute: ValueAttribute) throws(StoreError) -> ValueAttribute {
-    if attribute.versionRecord != nil { try freeingSpace { () throws(SystemError) in try allowVersions() } }
-    return attribute
-  }
-
-  /// Fails if a write that this node decides alone would destroy a version.
-  func checkHasNoVersions(in place: borrowing Place) throws(StoreError) {
-    guard !place.key.isOldVersion else { throw .versioned }
-    guard mayHaveVersions, case .held(let held?) = try records.recorded(place.key) else { return }
-    if held.descriptor.versionRecord != nil { throw .versioned }
-  }
-}
 
 /// How a version gets from its key to its old-version key, or back: by a hard link, which is staged like an upload. The two names have
 /// an attribute each, so a vote about one is none about the other.
 extension StagedBlobs {
   /// Whether the bytes of a version lie here under its other key.
   func hasTwin(_ descriptor: ValueVersion, of key: Key) -> Bool {
-    guard let twin = descriptor.twin(of: key), case .held(let held?)? = try? store.records.recorded(twin) else {
+    guard let twin = descriptor.twin(of: key), case .held(let held?)? = try? records.recorded(twin) else {
       return false
     }
     return held.hasBytes && held.descriptor.hasBytes(of: descriptor)
@@ -51,16 +16,16 @@ extension StagedBlobs {
   /// Stages those bytes for a repair. False if they are gone or damaged: they may be the very file that is to be replaced.
   func stageVerifiedTwin(_ descriptor: ValueVersion, of key: Key) async throws(StoreError) -> Bool {
     guard hasTwin(descriptor, of: key), let twin = descriptor.twin(of: key) else { return false }
-    try await store.verifier.verify(descriptor.upload, of: twin)
+    try await verifier.verify(descriptor.upload, of: twin)
     return try linkTwin(descriptor, of: key, as: StoreName.upload(descriptor.upload, of: key))
   }
 
   /// Gives those bytes a name in `staging/`. False if they are gone.
   func linkTwin(_ descriptor: ValueVersion, of key: Key, as name: String) throws(StoreError) -> Bool {
-    guard let twin = descriptor.twin(of: key), let place = try store.openPlace(of: twin) else { return false }
-    return try store.freeingSpace { () throws(SystemError) in
+    guard let twin = descriptor.twin(of: key), let place = try files.openPlace(of: twin) else { return false }
+    return try freeSpace.freeingSpace { () throws(SystemError) in
       // Fields are changed in place only under this lock, and only in a file with one name.
-      try store.locks.withLock(for: twin) { () throws(SystemError) in
+      try files.locks.withLock(for: twin) { () throws(SystemError) in
         guard let file = try place.directory.openFile(place.path.fileName),
           let attribute = try ValueAttribute.read(file, of: twin), ValueVersion(attribute).hasBytes(of: descriptor)
         else { return false }
@@ -76,9 +41,9 @@ extension StagedBlobs {
   func quarantinedName(of descriptor: ValueVersion, _ key: Key) -> [UInt8]? {
     guard let twin = descriptor.twin(of: key) else { return nil }
     for key in [key, twin] {
-      guard let place = try? store.openPlace(of: key), let file = try? place.directory.openFile(place.path.fileName),
+      guard let place = try? files.openPlace(of: key), let file = try? place.directory.openFile(place.path.fileName),
         let status = try? file.status(), let name = try? Quarantine.markedName(file, status),
-        (try? store.records.heldInQuarantine(name, file, status, of: key))?.descriptor.hasBytes(of: descriptor) == true
+        (try? records.heldInQuarantine(name, file, status, of: key))?.descriptor.hasBytes(of: descriptor) == true
       else { continue }
       return name
     }

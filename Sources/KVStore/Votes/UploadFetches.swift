@@ -25,11 +25,11 @@ final class UploadFetches: Sendable {
     var isFetched = false
   }
 
-  private let store: Store
+  private let staging: StagingArea
   private let turns = Turns<Upload>()
   private let interests = Mutex<[Upload: Interest]>([:])
 
-  init(_ store: Store) { self.store = store }
+  init(_ staging: StagingArea) { self.staging = staging }
 
   /// Has `fetch` bring the bytes of an upload into the staging area, and then `accept` answer the request. Does not fetch
   /// what an earlier request has brought, nor what it could not get from the same source while this one waited for it.
@@ -77,7 +77,7 @@ final class UploadFetches: Sendable {
       return interest.requestCount == 0 && interest.isFetched
     }
     // What was accepted is no longer in the staging area.
-    if isLeftOver { store.staging.unlink(upload.id, of: upload.key) }
+    if isLeftOver { staging.unlink(upload.id, of: upload.key) }
   }
 
   private func failureCount(of upload: Upload, _ source: Member) -> Int {

@@ -85,7 +85,7 @@ extension Maintenance {
   private func changeFields(of stored: ValueAttribute, in store: Store) async throws {
     let fields = try ValueFields(["Content-Type": "text/plain"])
     let change = FieldsChange(ofValueWith: stored.checksum, byteCount: stored.valueBytes, to: fields)
-    _ = try required(await store.change(change, of: keys[0]))
+    _ = try required(await store.writer.change(change, of: keys[0]))
   }
 
   /// The last moment comes first: each start changes the times of files, which the disk does not set back.
@@ -106,7 +106,7 @@ extension Maintenance {
     let stored = try await put(keys[0], in: store)
     store.indexer.update()
     try await changeFields(of: stored, in: store)
-    _ = try await store.delete(keys[1])
+    _ = try await store.writer.delete(keys[1])
     store.indexer.update()
     await store.indexer.saveListing(of: keys[0].slot.group, atMicroseconds: .max)
     return check.disk.journal.moments

@@ -9,7 +9,7 @@ extension Maintenance {
     let store = try await openFilled()
     store.set(ValuePath.shards.map { _ in GroupOwnership(epoch: 1, isShared: true) })
     try await check.expectSafe("the change to the format with versions") {
-      try check.retrying(after: .rename, store.allowVersions)
+      try check.retrying(after: .rename, store.features.allowVersions)
     }
     for key in keys {
       let stored = try await required(store.records.held(key)).descriptor
@@ -39,7 +39,8 @@ extension Maintenance {
 
   private func accept(_ version: ValueVersion, for key: Key, in store: Store) async throws {
     let request = RegisterRequest.accept(try store.votes.ballot(above: .none), version)
-    let answer = await Registers(store).answer(request, key, isCurrent: { true }, from: nil, fetch: { _ in false })
+    let answer = await Registers(store.acceptor, store.groupFiles, store.records, store.votes).answer(
+      request, key, isCurrent: { true }, from: nil, fetch: { _ in false })
     guard answer == .done else { throw Violation("a version is not accepted: \(answer.debugDescription)") }
   }
 }

@@ -47,7 +47,7 @@ struct Maintenance {
 
   @discardableResult
   func put(_ key: Key, in store: Store, storedAtNanoseconds: Int64? = nil) async throws -> ValueAttribute {
-    var value = try store.stage(key, byteCount: nil)
+    var value = try store.writer.stage(key, byteCount: nil)
     value.storedAtNanoseconds = storedAtNanoseconds
     try Self.bytes.withBytes { try value.append($0) }
     return try await value.commit().attribute
@@ -112,7 +112,10 @@ extension Maintenance {
     store.set(ValuePath.shards.map { _ in GroupOwnership(epoch: 1, isShared: true) })
     let request = RegisterRequest.accept(try store.votes.ballot(above: .none), sealed.descriptor)
     check.disk.replace(by: check.disk.image)
-    return { await Registers(store).answer(request, keys[0], isCurrent: { true }, from: nil, fetch: { _ in false }) }
+    return {
+      await Registers(store.acceptor, store.groupFiles, store.records, store.votes).answer(
+        request, keys[0], isCurrent: { true }, from: nil, fetch: { _ in false })
+    }
   }
 
   /// The disk takes the new version and refuses its tags. A power cut then keeps any one of the changes that were not synced.

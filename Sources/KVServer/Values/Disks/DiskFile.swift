@@ -61,7 +61,7 @@ final class DiskFile: @unchecked Sendable {
       }
       let outcome: Result<[UInt8], StoreError>
       do throws(StoreError) { outcome = .success(try reader.bytes(value.file, offsets)) } catch {
-        store.readFailures.note(error, of: value.key)
+        store.files.readFailures.note(error, of: value.key)
         outcome = .failure(error)
       }
       self.value = consume value

@@ -1,0 +1,102 @@
+import KVCore
+import KVLinux
+import Synchronization
+
+/// The files below `values/`: where a key's file lies, and what this process knows of it.
+package final class ValueFiles: Sendable {
+  /// How often a commit makes its directories anew because a DEL took them away meanwhile.
+  static let placeAttemptsMax = 16
+
+  /// The directory that a key's value lies in, open.
+  struct Place: ~Copyable {
+    let key: Key
+    let path: ValuePath
+    let directory: Directory
+  }
+
+  let dataDirectory: DataDirectory
+  let syncs: Syncs
+  /// What readers have found out about files.
+  let knownValues: KnownValues
+  let threads: StoreThreads?
+  package let readFailures = ReadFailures()
+  /// What readers can see and the disk may not have yet.
+  let pendingSyncs = PendingSyncs()
+  let locks = CommitLocks()
+  let damages = Atomic(0)
+
+  init(_ dataDirectory: DataDirectory, _ syncs: Syncs, _ knownValues: KnownValues, threads: StoreThreads?) {
+    (self.dataDirectory, self.syncs, self.knownValues) = (dataDirectory, syncs, knownValues)
+    self.threads = threads
+  }
+
+  /// Runs work that may block on the disk.
+  func perform<Outcome, Failure>(_ work: () async throws(Failure) -> Outcome) async throws(Failure) -> Outcome {
+    try await threads.perform(work)
+  }
+
+  /// Opens the directory that a key's value would lie in, or nil if it is not there.
+  func openPlace(of key: Key) throws(StoreError) -> Place? {
+    assert(threads?.isCurrent ?? true, "a call that may block is made outside the store's threads")
+    let path = ValuePath(key: key, slot: key.slot)
+    let opened = try StoreError.reading { () throws(SystemError) in
+      try dataDirectory.directory(at: path.directories[...])
+    }
+    guard let directory = opened else { return nil }
+    return Place(key: key, path: path, directory: directory)
+  }
+
+  /// Opens the directory that a key's value is to lie in, after making it durably where it is missing.
+  nonisolated(nonsending) func makePlace(of key: Key) async throws(StoreError) -> Place {
+    let path = ValuePath(key: key, slot: key.slot)
+    var attempts = 0
+    while true {
+      attempts += 1
+      do throws(SystemError) {
+        return Place(key: key, path: path, directory: try await makeDirectories(path.directories))
+      } catch {
+        // A DEL of another key took an emptied directory away in between.
+        guard error.isAbsent, attempts < Self.placeAttemptsMax else { throw StoreError(writing: error) }
+      }
+    }
+  }
+
+  nonisolated(nonsending) private func makeDirectories(_ names: [String]) async throws(SystemError) -> Directory {
+    var directory = try dataDirectory.values.makeAndOpen(names[0])
+    for name in names.dropFirst() {
+      let next = try directory.makeAndOpen(name)
+      // Also where it was there already: the task that made it may not have synced it yet.
+      try await syncs.sync(directory)
+      directory = next
+    }
+    return directory
+  }
+
+  /// Takes away directories of a long key that are empty now, innermost first.
+  func pruneDirectories(of path: ValuePath) throws(StoreError) {
+    do throws(SystemError) {
+      for depth in stride(from: path.directories.count - 1, to: 0, by: -1) {
+        guard let parent = try dataDirectory.directory(at: path.directories[..<depth]) else { return }
+        guard try parent.removeDirectory(path.directories[depth]) else { return }
+      }
+    } catch {
+      throw .failed(error)
+    }
+  }
+
+  func walkKeys(of group: Int, where isWanted: (Slot) -> Bool) throws(SystemError) -> [Key] {
+    var keys: [Key] = []
+    var walk = try Walk(values: dataDirectory.values, shard: ValuePath.shards[group])
+    while let entry = walk.next() {
+      switch entry {
+      case .value(let key, _, _):
+        let slot = key.slot
+        if slot.group == group, isWanted(slot) { keys.append(key) }
+      case .stray: continue
+      // Without it a group would be silently short.
+      case .unreadable(let path, let error): throw error.naming(path)
+      }
+    }
+    return keys.sorted { $0.bytes.lexicographicallyPrecedes($1.bytes) }
+  }
+}
