@@ -7,6 +7,8 @@ package struct BlobRequest: Equatable, Sendable {
     /// A reader has received wrong bytes, so the copy is to be checked.
     case verify
     case stage(Staging)
+    /// Stages a blob that is made of the values that the body lists.
+    case compose
     case discard
   }
 
@@ -32,10 +34,10 @@ extension ValueRequest {
     switch action {
     case .read, .follow: self.init(.get, key)
     case .verify: self.init(.head, key)
-    case .stage: self.init(.put, key)
+    case .stage, .compose: self.init(.put, key)
     case .discard: self.init(.delete, key)
     }
-    options.blob = BlobRequest(action, id)
+    options.peerOperation = .blob(BlobRequest(action, id))
   }
 
   /// Nil unless another node brings a blob.

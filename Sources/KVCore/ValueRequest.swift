@@ -46,8 +46,8 @@ package struct ValueRequest: Equatable, Sendable {
 
 /// What few requests about values say.
 package struct RequestOptions: Equatable, Sendable {
-  /// Whether the body is no value, but the list of what one is to be made of.
-  package var isComposed = false
+  /// Nil if the request means what it would mean from a client.
+  package var peerOperation: PeerOperation?
   /// What is to be kept beside a value that is stored.
   package var fields = ValueFields()
   /// The digests that a value to be stored must have, as the client's fields say it.
@@ -58,8 +58,6 @@ package struct RequestOptions: Equatable, Sendable {
   package var idempotencyKey: IdempotencyKey?
   /// The Range field as it was sent.
   package var range: String?
-  /// Set if another node asks about the bytes of one write, and not about the key.
-  package var blob: BlobRequest?
   /// When the value was first stored, in nanoseconds since 1970; nil if that is now. Only nodes say it.
   package var storedAtNanoseconds: Int64?
   /// How much room the owners must have, if that is more than the length or the length is not known. None of it is reserved.

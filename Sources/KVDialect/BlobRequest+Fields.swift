@@ -1,7 +1,30 @@
 import KVCore
 import KVHTTP
 
-/// How requests about blobs are written. docs/protocol.md specifies it.
+/// How the operations of peers are written. docs/protocol.md specifies it.
+extension PeerOperation {
+  /// Nil if the fields name none.
+  init?(_ fields: HTTPFields, of request: ValueRequest) throws(Failure) {
+    let compose = request.operation == .put ? fields[PeerProtocol.composeField] : nil
+    guard compose ?? "yes" == "yes" else {
+      throw Failure(HTTPSyntaxError.bad("\(PeerProtocol.composeField): expected yes"))
+    }
+    if let blob = try BlobRequest(fields, of: request, isComposed: compose != nil) {
+      self = .blob(blob)
+    } else {
+      guard compose != nil else { return nil }
+      self = .compose
+    }
+  }
+
+  func append(to fields: inout HTTPFields) {
+    switch self {
+    case .compose: fields.append(PeerProtocol.composeField, "yes")
+    case .blob(let blob): blob.append(to: &fields)
+    }
+  }
+}
+
 extension BlobRequest {
   private static let verifyField = "Kvnode-Verify"
   private static let digestsField = "Kvnode-Digests"
@@ -9,7 +32,7 @@ extension BlobRequest {
   private static let chainField = "Kvnode-Chain"
 
   /// Nil if the request is about its key's value.
-  init?(_ fields: HTTPFields, of request: ValueRequest) throws(Failure) {
+  fileprivate init?(_ fields: HTTPFields, of request: ValueRequest, isComposed: Bool) throws(Failure) {
     guard let text = fields[PeerProtocol.uploadField] else { return nil }
     guard request.relayed != nil, let id = VersionID(text) else {
       throw Failure(.badRequest, "\(request.subject): \(PeerProtocol.uploadField) is for nodes that move a value")
@@ -23,6 +46,7 @@ extension BlobRequest {
       self.init(offset.map { .follow(from: $0) } ?? .read, id)
     case .head: self.init(fields[Self.verifyField] == "yes" ? .verify : .read, id)
     case .delete: self.init(.discard, id)
+    case .put where isComposed: self.init(.compose, id)
     case .put:
       var staging = Staging()
       staging.hasDigestTrailer = fields[Self.digestsField] == "trailer"
@@ -31,12 +55,13 @@ extension BlobRequest {
     }
   }
 
-  func append(to fields: inout HTTPFields) {
+  fileprivate func append(to fields: inout HTTPFields) {
     fields.append(PeerProtocol.uploadField, id.text)
     switch action {
     case .read, .discard: break
     case .follow(let offset): fields.append(Self.followField, "\(offset)")
     case .verify: fields.append(Self.verifyField, "yes")
+    case .compose: fields.append(PeerProtocol.composeField, "yes")
     case .stage(let staging):
       if staging.hasDigestTrailer { fields.append(Self.digestsField, "trailer") }
       if staging.isChained { fields.append(Self.chainField, "yes") }

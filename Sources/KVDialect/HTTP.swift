@@ -66,7 +66,7 @@ package enum HTTPDialect {
     }
     request.relayed = try PeerProtocol.mark(head.fields)
     // Most requests have no options, and it takes a while to find out that there are none.
-    if let blob = try BlobRequest(head.fields, of: request) { request.options.blob = blob }
+    if let asked = try PeerOperation(head.fields, of: request) { request.options.peerOperation = asked }
     if operation == .get, let range = head.fields["Range"] { request.options.range = range }
     request.consistency = try PeerProtocol.consistency(head.fields, of: request)
     do throws(HTTPSyntaxError) {
@@ -112,7 +112,6 @@ package enum HTTPDialect {
     options.fields = try ValueFields(fields, digests: options.wantedDigests)
     options.digests = try StatedDigest.parse(fields)
     options.idempotencyKey = try IdempotencyKey(fields)
-    options.isComposed = try PeerProtocol.isComposed(fields)
     options.storedAtNanoseconds = try PeerProtocol.number(PeerProtocol.storedAtField, fields).map(Int64.init)
     options.roomBytes = try PeerProtocol.number(PeerProtocol.roomField, fields)
     request.options = options

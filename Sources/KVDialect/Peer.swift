@@ -35,7 +35,7 @@ package enum PeerProtocol {
     request.preconditions.append(to: &fields)
     if let range = request.options.range { fields.append("Range", range) }
     if request.consistency == .any { fields.append(ReadConsistency.fieldName, ReadConsistency.any.rawValue) }
-    request.options.blob?.append(to: &fields)
+    request.options.peerOperation?.append(to: &fields)
     if !request.operation.isRead { request.options.versionTerms.append(to: &fields) }
     if request.operation == .put { appendBody(of: request, to: &fields) }
     return HTTPRequestHead(
@@ -85,13 +85,6 @@ package enum PeerProtocol {
     return consistency
   }
 
-  /// Whether a PUT says that its body is a list.
-  static func isComposed(_ fields: HTTPFields) throws(HTTPSyntaxError) -> Bool {
-    guard let text = fields[composeField] else { return false }
-    guard text == "yes" else { throw .bad("\(composeField): expected yes") }
-    return true
-  }
-
   /// The number in a field of a PUT, if the field is there.
   static func number(_ name: String, _ fields: HTTPFields) throws(HTTPSyntaxError) -> Int? {
     guard let text = fields[name] else { return nil }
@@ -100,7 +93,6 @@ package enum PeerProtocol {
   }
 
   private static func appendBody(of request: ValueRequest, to fields: inout HTTPFields) {
-    if request.options.isComposed { fields.append(composeField, "yes") }
     if case .length(let byteCount) = bodyFraming(request) {
       fields.append("Content-Length", "\(byteCount)")
     } else {

@@ -59,6 +59,22 @@ private func lines(_ lines: String...) -> String { lines.map { $0 + "\r\n" }.joi
     #expect(PeerProtocol.bodyFraming(ValueRequest(operation: .put, key: try key("a"), body: body)) == framing)
   }
 
+  @Test func eachOperationOfPeersIsReadAsItWasWritten() throws {
+    var chained = BlobRequest.Staging()
+    (chained.isChained, chained.hasDigestTrailer) = (true, true)
+    let actions: [BlobRequest.Action] = [
+      .read, .follow(from: 7), .verify, .stage(.init()), .stage(chained), .compose, .discard,
+    ]
+    let id = VersionID(member: Member(3), counter: 9)
+    var compose = ValueRequest(.put, try key("a"))
+    compose.options.peerOperation = .compose
+    for asked in actions.map({ ValueRequest($0, blob: id, of: compose.key) }) + [compose] {
+      let read = try HTTPDialect.valueRequest(
+        PeerProtocol.head(asked, to: owner, mark: mark), now: .init(secondsSince1970: 0))
+      #expect(read.options.peerOperation == asked.options.peerOperation)
+    }
+  }
+
   @Test func onlyNodesSayWhenAValueWasStored() throws {
     var put = ValueRequest(operation: .put, key: try key("a"), body: .length(5), valueBytes: 5)
     put.options.storedAtNanoseconds = 1_700_000_000_123_456_789

@@ -85,7 +85,7 @@ extension PartUpload {
   /// Has the key's owners make one file of the parts, which lie beside it.
   func commitFile(_ request: ValueRequest) async throws(ExchangeError) -> Response {
     var composed = request
-    composed.options.isComposed = true
+    composed.options.peerOperation = .compose
     do throws(ExchangeError) {
       return try await values.write(composed, bytes: Composition(of: record.parts).written).response
     } catch {

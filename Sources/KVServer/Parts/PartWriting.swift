@@ -221,7 +221,7 @@ extension PartUpload {
     else { return }
     let name = await PartName.search(at: first.name.key.slot, for: record.handle)
     var request = try partRequest(name)
-    request.options.isComposed = true
+    request.options.peerOperation = .compose
     let answer = try? await values.answer(request, bytes: Composition(of: fragments).written)
     guard case .stored(_, let checksum?, _, _, _)? = answer?.response else { return }
     let joined = ValuePart(name, offsets: first.offsets.lowerBound..<last.offsets.upperBound, checksum: checksum)

@@ -150,7 +150,7 @@ extension ValueRequest {
   /// The same PUT with the bytes themselves as its body, in place of the list of what they are made of.
   func streaming(_ byteCount: Int) -> ValueRequest {
     var request = self
-    (request.options.isComposed, request.body, request.valueBytes) = (false, .length(byteCount), byteCount)
+    (request.options.peerOperation, request.body, request.valueBytes) = (nil, .length(byteCount), byteCount)
     return request
   }
 }

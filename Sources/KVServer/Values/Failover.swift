@@ -67,7 +67,7 @@ struct Failover: Sendable {
     to owner: Peer, _ offsets: Range<Int>, within timeout: Duration, if accepts: (ValueHead) -> Bool = { _ in true }
   ) async throws(ExchangeError) -> PeerConnection {
     var asked = ValueRequest(.get, key)
-    asked.options.blob = upload.map { BlobRequest(.read, $0) }
+    asked.options.peerOperation = upload.map { .blob(BlobRequest(.read, $0)) }
     asked.options.range = "bytes=\(offsets.lowerBound)-\(offsets.upperBound - 1)"
     let link = link(to: owner)
     var connection = try await link.connect(isRepeatable: true)

@@ -73,12 +73,8 @@ extension LocalValues {
   /// Receives a value that has other owners too, and keeps it ready for them; `push` brings it to them meanwhile. Inside
   /// `Store.receiving`.
   func receiveToSeal(
-    _ request: ValueRequest, _ limits: Limits, as upload: VersionID, _ push: BlobPush? = nil,
-    finding find: PartFinder? = nil, _ body: inout RequestBody
+    _ request: ValueRequest, _ limits: Limits, as upload: VersionID, _ push: BlobPush?, _ body: inout RequestBody
   ) async throws(ExchangeError) -> ReceivedValue {
-    if request.options.isComposed {
-      return try await composeToSeal(request, limits, as: upload, push, find, &body)
-    }
     let size = try checkHead(of: request, limits)
     var value = try await stage(request, 0)
     let blob = push.map { _ in growing.add(upload, in: value.shared) }

@@ -68,7 +68,7 @@ extension ReplicatedValues {
   ) async throws(ExchangeError) -> Answer? {
     let others = holders.filter { $0 != cluster.topology.ownMember }.compactMap(cluster.topology.peer(of:))
     var asked = request
-    asked.options.blob = BlobRequest(.read, held.descriptor.upload)
+    asked.options.peerOperation = .blob(BlobRequest(.read, held.descriptor.upload))
     do throws(ExchangeError) {
       return try await ask(others, asked, cluster, &body)
     } catch {

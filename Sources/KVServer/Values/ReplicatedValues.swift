@@ -56,10 +56,14 @@ struct ReplicatedValues: Sendable {
     do throws(ExchangeError) {
       let (received, first) = try await own.store.receiving(from: request.origin) {
         () async throws(ExchangeError) -> (ReceivedValue, FirstFile?) in
+        if request.options.isComposed {
+          return (
+            try await own.composeToSeal(request, cluster.limits, as: upload, push, { await find($0) }, &body), nil
+          )
+        }
         let partBytes = own.limitToOneFile(&body)
         defer { body.reader.resume() }
-        let received = try await own.receiveToSeal(
-          request, cluster.limits, as: upload, push, finding: { await find($0) }, &body)
+        let received = try await own.receiveToSeal(request, cluster.limits, as: upload, push, &body)
         guard body.reader.isPaused else { return (received, nil) }
         return (received, try await own.takeFirstFile(received, of: request, partBytes: partBytes))
       }

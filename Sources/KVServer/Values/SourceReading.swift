@@ -112,7 +112,7 @@ final class SourceReading {
   private func copy(_ request: ValueRequest) async throws(ExchangeError) -> Answer? {
     guard let damage = damages[request.key] else { return try await values.answerIfPresent(request) }
     var request = request
-    request.options.blob = damage.version.map { BlobRequest(.read, $0) }
+    request.options.peerOperation = damage.version.map { .blob(BlobRequest(.read, $0)) }
     // The first owners have most likely sent the copy that failed.
     let owners = values.current.value.topology.ownerNames(of: request.key.slot).reversed()
     for owner in owners.dropFirst(damage.failureCount - 1) where damage.version != nil && owners.count > 1 {

@@ -80,7 +80,7 @@ extension S3Objects {
     let digests = StatedDigest.kept(in: object.fields.digests)
     var request = try ValueRequest(
       storing: key, change.kept, change.properties, if: conditions, wanted: digests.map(\.algorithm), change.write)
-    request.options.isComposed = true
+    request.options.peerOperation = .compose
     if change.keepsTime {
       request.options.storedAtNanoseconds = Int64(max(object.modifiedAt.secondsSince1970, 0)) * 1_000_000_000
     }

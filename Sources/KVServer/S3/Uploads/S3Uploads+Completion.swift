@@ -123,7 +123,7 @@ extension S3Uploads {
     var kept: HTTPFields = [:]
     upload.fields.append(to: &kept)
     var request = try ValueRequest(storing: exchange.key, kept, properties, wanted: wantedDigests, write)
-    (request.options.isComposed, request.options.digests) = (true, statedDigests)
+    (request.options.peerOperation, request.options.digests) = (.compose, statedDigests)
     return MultipartKind(
       values: values, id: id, request: request, sources: try Self.sources(parts), properties: properties,
       condition: S3Condition(exchange.head))

@@ -101,7 +101,7 @@ final class BlobPush: Sendable {
   private func staged(_ request: ValueRequest, isChained: Bool) -> ValueRequest {
     var (request, staging) = (request, BlobRequest.Staging())
     (staging.hasDigestTrailer, staging.isChained) = (!request.options.wantedDigests.isEmpty, isChained)
-    request.options.blob = BlobRequest(.stage(staging), upload)
+    request.options.peerOperation = .blob(BlobRequest(.stage(staging), upload))
     return request
   }
 
@@ -133,9 +133,9 @@ final class BlobPush: Sendable {
     var connection = try await link.connect(isRepeatable: true)
     connection.answerTimeout = cluster.limits.connectTimeout
     var options = RequestOptions()
-    options.blob = BlobRequest(.stage(request.staging ?? .init()), upload)
+    let action = request.options.isComposed ? BlobRequest.Action.compose : .stage(request.staging ?? .init())
+    (options.peerOperation, options.roomBytes) = (.blob(BlobRequest(action, upload)), request.options.roomBytes)
     (options.fields, options.wantedDigests) = (request.options.fields, request.options.wantedDigests)
-    (options.isComposed, options.roomBytes) = (request.options.isComposed, request.options.roomBytes)
     var asked = ValueRequest(.put, request.key)
     (asked.body, asked.valueBytes, asked.options) = (request.body, request.valueBytes, options)
     let answer = try await link.ask(

@@ -15,20 +15,31 @@ extension LocalValues {
     case .read, .verify: return try await answer(upload, request)
     case .follow(let offset): return try await answer(upload, request, from: offset)
     case .stage(let staging):
-      let descriptor = try await store.receiving(from: request.origin) { () async throws(ExchangeError) in
-        if staging.isChained { return try await receiveInChain(request, as: upload, peers, cluster, &body).descriptor }
-        return try await receiveToSeal(request, cluster.limits, as: upload, nil, &body).descriptor
+      return try await staged(request) { () async throws(ExchangeError) in
+        if staging.isChained { return try await receiveInChain(request, as: upload, peers, cluster, &body) }
+        return try await receiveToSeal(request, cluster.limits, as: upload, nil, &body)
+      }
+    case .compose:
+      let answer = try await staged(request) { () async throws(ExchangeError) in
+        try await composeToSeal(request, cluster.limits, as: upload, nil, nil, &body)
       }
       // An owner that was slow to make a value may have been asked to accept it meanwhile, and have fetched it.
-      if request.options.isComposed, await store.blobs.hasAccepted(upload, of: request.key) {
+      if await store.blobs.hasAccepted(upload, of: request.key) {
         await store.blobs.dropUpload(upload, of: request.key)
       }
-      return Answer(
-        .stored(request.key, checksum: descriptor.checksum, created: true), receivedBytes: descriptor.valueBytes)
+      return answer
     case .discard:
       await store.blobs.dropUpload(upload, of: request.key)
       return Answer(.deleted(request.key, existed: true))
     }
+  }
+
+  private func staged(_ request: ValueRequest, by receive: () async throws(ExchangeError) -> ReceivedValue)
+    async throws(ExchangeError) -> Answer
+  {
+    let descriptor = try await store.receiving(from: request.origin, receive).descriptor
+    return Answer(
+      .stored(request.key, checksum: descriptor.checksum, created: true), receivedBytes: descriptor.valueBytes)
   }
 
   private func receiveInChain(
