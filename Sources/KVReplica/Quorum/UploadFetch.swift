@@ -6,7 +6,7 @@ import KVLinux
 import KVStore
 import KVWire
 
-/// The one way in which a node fetches the bytes of a version: for a vote, a move, a repair or a composed value.
+/// The fetch of a whole version: for a vote, a move, a repair or a composed value.
 extension Acceptors {
   /// Stages the bytes that another member has. False if they are unavailable or damaged. If a client waits, there is no `pace`.
   package func fetch(
@@ -34,25 +34,15 @@ extension Acceptors {
       try store.writer.stage(key, byteCount: descriptor.valueBytes)
     }
     let link = PeerLink(peers: peers, peer: peer, limits: cluster.limits, subject: request.subject)
-    let head = PeerProtocol.head(request, to: peer, mark: cluster.topology.relayMark)
-    var connection = try await link.connect(isRepeatable: true)
-    let answer = try await link.ask(head, &connection)
-    let response = try await link.response(answer, to: request, isAllSent: true, &connection)
+    var fetch = try await BlobFetch(request, over: link, cluster)
+    let response = try await fetch.response()
     guard case .value(let value) = response, value.byteCount == descriptor.valueBytes else {
       if case .failure(let failure) = response { throw .refused(failure) }
       throw .refused(Failure(.unavailable, "\(request.subject): \(peer) has another value"))
     }
-    var body = BodyReader(.length(descriptor.valueBytes))
-    var turn = TimeSlice()
-    while !body.isComplete {
-      guard let count = try staged.append(from: &body, &connection.stream, about: request) else {
-        try await body.wait(in: &connection.stream, about: request.subject)
-        continue
-      }
-      await turn.moved(count)
-      await pace?.moved(count)
-    }
-    link.release(connection)
+    let isWhole = try await fetch.run(
+      into: &staged, wait: { (try? await $0.wait(.readable, urgency: .bulk)) != nil }, moved: { await pace?.moved($0) })
+    guard isWhole else { throw .broken(reason: "\(peer) has not sent all") }
     do throws(StoreError) {
       // Requests about the key wait while its file is made durable; so most of that is done before.
       let isLarge = descriptor.valueBytes > SmallContent.bytesMax

@@ -83,26 +83,18 @@ struct ChainFollower {
   {
     guard let peer = cluster.topology.peer(named: name) else { return false }
     let link = PeerLink(peers: peers, peer: peer, limits: cluster.limits, subject: request.subject, isLook: true)
-    guard var connection = try? await link.connect(isRepeatable: true) else { return false }
-    guard var bytes = await ask(link, &connection, from: value.byteCount) else { return false }
-    var turn = TimeSlice()
-    while !bytes.isComplete {
+    var byteCount = value.byteCount
+    let asked = ValueRequest(.follow(from: byteCount), blob: id, of: request.key)
+    guard let fetch = try? await BlobFetch(asked, over: link, cluster, within: stallMax) else { return false }
+    return try await fetch.run(into: &value) { () throws(ExchangeError) in
       try readOrders(&body)
-      if isDissolved, sources.first != name || value.byteCount >= end ?? 0 { return false }
-      let count: Int?
-      do throws(ExchangeError) { count = try value.append(from: &bytes, &connection.stream, about: request) } catch {
-        guard case .broken = error else { throw error }
-        return false
-      }
-      guard let count else {
-        if await !wait(for: connection.stream, or: body.stream) { return false }
-        continue
-      }
-      await blob.grow(to: value.byteCount)
-      await turn.moved(count)
+      return !isDissolved || sources.first == name && byteCount < end ?? 0
+    } wait: {
+      await wait(for: $0, or: body.stream)
+    } moved: {
+      byteCount += $0
+      await blob.grow(to: byteCount)
     }
-    link.release(connection)
-    return true
   }
 
   /// How long a source may be silent although it has the bytes; nil for the last one.
@@ -115,14 +107,5 @@ struct ChainFollower {
     // The first owner may be waiting for the client. The sender notices if it hangs.
     return (try? await source.waitReadable(or: orders, until: sources.count > 2 ? deadline : nil, urgency: .bulk))
       != nil
-  }
-
-  /// The reader of the bytes from that offset on; nil if the member does not send them.
-  private func ask(_ link: PeerLink, _ connection: inout PeerConnection, from offset: Int) async -> BodyReader? {
-    let asked = ValueRequest(.follow(from: offset), blob: id, of: request.key)
-    connection.answerTimeout = stallMax
-    let head = PeerProtocol.head(asked, to: link.peer, mark: cluster.topology.relayMark)
-    guard let answer = try? await link.ask(head, &connection), answer.status == 200 else { return nil }
-    return (try? answer.bodyFraming(requestMethod: head.method)).map(BodyReader.init)
   }
 }
