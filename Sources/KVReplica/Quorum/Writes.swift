@@ -48,8 +48,8 @@ package struct Writes: Sendable {
     let current = layouts.current
     let report = try? await current.retryingIfStale(current.value) { cluster throws(ExchangeError) -> WriteReport? in
       await prepare(cluster)
-      guard let layout = layouts.known, let own = current.value.topology.ownMember else { return nil }
-      let report = await decide(order, layout, own, mayBeWritten)
+      guard let layout = layouts.known else { return nil }
+      let report = await decide(order, layout, current.value.topology.ownMember, mayBeWritten)
       guard case .moved(let mayBe) = report else { return report }
       mayBeWritten = mayBe
       throw .staleLayout(about: "\(order.key)")
@@ -58,7 +58,7 @@ package struct Writes: Sendable {
   }
 
   /// An owner that gives no answer may have written it all the same; one that could not has not, and nor will it.
-  nonisolated(nonsending) private func decide(_ order: Order, _ layout: Layout, _ own: Member, _ mayBeWritten: Bool)
+  nonisolated(nonsending) private func decide(_ order: Order, _ layout: Layout, _ own: Member?, _ mayBeWritten: Bool)
     async -> WriteReport
   {
     var mayBeWritten = mayBeWritten
@@ -78,17 +78,19 @@ package struct Writes: Sendable {
   }
 
   nonisolated(nonsending) private func ask(
-    _ owner: Member, _ order: Order, _ layout: Layout, _ own: Member, _ mayBeWritten: Bool
+    _ owner: Member, _ order: Order, _ layout: Layout, _ own: Member?, _ mayBeWritten: Bool
   ) async -> OrderReply {
     if owner == own {
       guard layouts.mayVote else { return .notAsked }
-      let bytes = Coordinator.Bytes(source: own, content: order.content)
+      let bytes = Coordinator.Bytes(source: owner, content: order.content)
       return .report(await run(order, layout, bytes, mayBeWritten: mayBeWritten))
     }
     let cluster = layouts.current.value
     guard let peer = cluster.topology.peer(of: owner), isHeard(owner, layout) else { return .notAsked }
+    // A disk that has left the layout cannot be named as a source. It has pushed the bytes to the owners.
     let asked = WriteOrder(
-      epoch: layout.groups[order.key.slot.group].epoch, key: order.key, descriptor: order.descriptor, source: own,
+      epoch: layout.groups[order.key.slot.group].epoch, key: order.key, descriptor: order.descriptor,
+      source: own ?? owner,
       content: order.content, conditions: order.preconditions.lines, mayBeWritten: mayBeWritten,
       change: order.change)
     return await coordinator.acceptors.peers.order(asked, by: layout.version, of: peer, cluster)

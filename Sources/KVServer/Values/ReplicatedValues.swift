@@ -14,7 +14,7 @@ import KVWire
 /// A PUT:
 /// 1. The bytes go to all owners while they come, under an upload id (`BlobPush`), mostly along a `Chain`. They wait in `staging/`.
 ///    Small values go along with the votes instead.
-/// 2. If the key has got other owners meanwhile, these are sent the bytes too.
+/// 2. If the key has got other owners meanwhile, these are sent the bytes too, also by a disk that has left the layout.
 /// 3. The first owner that answers has the owners vote (`Writes`). One that still lacks the bytes fetches them (`UploadFetches`) while the
 ///    key is read and written.
 /// 4. A majority has accepted: the client gets its answer, and slower owners go on (`BackgroundTasks`).
@@ -185,12 +185,6 @@ struct ReplicatedValues: Sendable {
         }
       }
     } catch {
-      if case .refused(let failure) = error, failure.outcome == WriteOutcome.none,
-        current.value.topology.ownMember == nil
-      {
-        push?.takeBack(request)
-        return try await handOver(descriptor, unstaged: isStaged ? nil : content, of: request, telling: body)
-      }
       // Where it is decided, or may be, this disk may still be at it.
       if isStaged, case .refused(let failure) = error, failure.outcome != .unknown {
         await own.store.blobs.dropUpload(descriptor.upload, of: request.key)
@@ -201,6 +195,8 @@ struct ReplicatedValues: Sendable {
     if isStaged, !written.isNew {
       await own.store.blobs.dropUpload(descriptor.upload, of: request.key)
       push?.takeBack(request)
+    } else if isStaged, current.value.topology.ownMember == nil {
+      await own.store.blobs.dropUpload(descriptor.upload, of: request.key)
     }
     let created = written.existed.map { !$0 }
     let response = Response.stored(

@@ -44,11 +44,13 @@ extension BlobPush {
   /// Sends the staged bytes to owners that the key has got while they arrived: one that has to fetch a large value keeps its round
   /// waiting. Nil if a round by this layout needs no further owner.
   func supply(_ request: ValueRequest, byteCount: Int, from local: LocalValues, _ cluster: Cluster) -> Copies? {
-    guard let layout = cluster.topology.layout, let own = cluster.topology.ownMember else { return nil }
+    guard let layout = cluster.topology.layout else { return nil }
+    let own = cluster.topology.ownMember
     let (view, offered) = (layout.view(of: request.key.slot), state.withLock { $0.offered })
     let others = view.voters.filter { $0 != own }
     func isEnough(_ supplied: [Peer]) -> Bool {
-      view.isQuorum([own] + others.filter { cluster.topology.peer(of: $0).map((offered + supplied).contains) == true })
+      view.isQuorum(
+        view.voters.filter { $0 == own || cluster.topology.peer(of: $0).map((offered + supplied).contains) == true })
     }
     let missing = others.compactMap(cluster.topology.peer(of:)).filter { !offered.contains($0) }
     guard !missing.isEmpty, !isEnough([]) else { return nil }
