@@ -10,6 +10,8 @@ package final class Cluster: Sendable {
   package let configuration: Configuration
   /// Who is in the cluster, and who owns what.
   package let topology: Topology
+  /// What the configuration asks of the layout. Every greeting says it for each disk.
+  package let desiredMembers: DesiredMembers
   /// What browsers may do here.
   package let crossOrigin: CrossOrigin
   /// This host's copy of the access keys and rules that are kept in the cluster.
@@ -26,6 +28,7 @@ package final class Cluster: Sendable {
   ) {
     (self.configuration, self.settings, access) = (configuration, settings, configuration.access.adding(settings))
     (crossOrigin, versionRules) = (CrossOrigin(configuration, settings), settings.versionRules)
+    desiredMembers = DesiredMembers(configuration)
     topology = Topology(
       nodeName: configuration.nodeName, peers: configuration.peers, digest: MD5.digest, layout: layout, ownDisk: disk,
       known: known, isAlone: isAlone)

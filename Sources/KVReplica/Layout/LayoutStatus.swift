@@ -166,7 +166,7 @@ package struct LayoutStatus: Sendable {
   /// Whether the other hosts have been asked since this one started or its list changed. Until then their lists only seem to
   /// differ.
   private var isCompared: Bool {
-    let wish = DesiredMembers(current.value.configuration)
+    let wish = current.value.desiredMembers
     return layouts.state.withLock { $0.compared == wish }
   }
 

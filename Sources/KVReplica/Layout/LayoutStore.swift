@@ -133,7 +133,7 @@ package final class LayoutStore: Sendable {
 
   /// What this node tells the others.
   var hello: Hello {
-    let configuration = current.value.configuration
+    let cluster = current.value
     let (record, synced, addresses) = state.withLock { state in
       let addresses =
         state.writtenAddresses ?? state.file.addresses.map { HostAddress(name: $0.name, address: "\($0.address)") }
@@ -143,11 +143,11 @@ package final class LayoutStore: Sendable {
     let known = record.known
     let total = store.usage.total
     let valueCount = total.shardCount == Slot.groupCount ? UInt64(total.count.values) : nil
-    let isAlone = current.value.topology.isAlone
+    let isAlone = cluster.topology.isAlone
     var hello = Hello(
-      name: configuration.nodeName, disk: ownDisk, process: heard.process,
+      name: cluster.configuration.nodeName, disk: ownDisk, process: heard.process,
       history: store.votes.history(accepted: record.accepted),
-      cluster: known?.cluster, version: known?.version ?? 0, wish: DesiredMembers(configuration),
+      cluster: known?.cluster, version: known?.version ?? 0, wish: cluster.desiredMembers,
       // By its list, a first layout must wait for the count of those that lie elsewhere.
       valueCount: known != nil || isAlone || stranded.last != nil ? valueCount : nil,
       // What a host has stored on its own may belong to any.
@@ -197,11 +197,10 @@ package final class LayoutStore: Sendable {
 
   /// Takes note that all nodes of the list have been asked, and which gave no answer. Those that run 0.1.0 are among these.
   package func asked(_ cluster: Cluster, silent: [String], outdated: [String] = []) {
-    let wish = DesiredMembers(cluster.configuration)
     watch.silentNames = Set(silent)
     let hasChanged = state.withLock { state in
       defer { state.asked = (cluster.configuration.peers, silent, outdated) }
-      state.compared = wish
+      state.compared = cluster.desiredMembers
       return state.asked?.silent != silent
     }
     if hasChanged { changes.signal() }
