@@ -1,4 +1,5 @@
 import KVCore
+import KVLinux
 import Synchronization
 
 /// How long a transfer waits for one of its ends, and how many bytes move meanwhile. A long transfer is reported in pieces, so that
@@ -42,5 +43,16 @@ package final class WaitMeter: Sendable {
   package func finish() {
     let piece = state.withLock { exchange(&$0.piece, with: Sample()) }
     if piece != Sample() { report(piece) }
+  }
+}
+
+extension WaitMeter? {
+  /// Counts the time that a call takes as waiting, also if it fails.
+  nonisolated(nonsending) package func timing<Value, Failure>(
+    _ wait: nonisolated(nonsending) () async throws(Failure) -> Value
+  ) async throws(Failure) -> Value {
+    let began = Instant.now
+    defer { self?.waited(Instant.now.since(began)) }
+    return try await wait()
   }
 }

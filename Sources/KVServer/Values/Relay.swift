@@ -57,7 +57,7 @@ struct Relay: Sendable {
     connection.answerTimeout = attempts.answerTimeout
     let head = PeerProtocol.head(request, to: owner, mark: cluster.topology.relayMark)
     let meter = meter(for: request, at: owner)
-    var answer = try await timing(meter) { () async throws(ExchangeError) in try await link.ask(head, &connection) }
+    var answer = try await meter.timing { () async throws(ExchangeError) in try await link.ask(head, &connection) }
     progress = max(progress, .answered)
     // How much of the client's value has gone, once all of it has.
     var sentBytes = request.operation == .put ? nil : 0
@@ -69,10 +69,10 @@ struct Relay: Sendable {
       sentBytes = try await forward(request, size, &body, to: &connection, link, meter)
       // An owner takes half a value for none.
       if sentBytes != nil { progress = .ordered }
-      let sentAt = Instant.now
-      defer { meter?.waited(Instant.now.since(sentAt)) }
-      answer = try await link.receiveAnswer(&connection) { () async throws(ExchangeError) in
-        if request.expectsProgress { try await body.tellProgress() }
+      answer = try await meter.timing { () async throws(ExchangeError) in
+        try await link.receiveAnswer(&connection) { () async throws(ExchangeError) in
+          if request.expectsProgress { try await body.tellProgress() }
+        }
       }
     }
     if sentBytes == nil { connection.spoil() }
@@ -89,14 +89,6 @@ struct Relay: Sendable {
   /// Nil if the owner's time depends on more than the bytes that pass here.
   func meter(for request: ValueRequest, at owner: Peer) -> WaitMeter? {
     request.options.isComposed ? nil : peers.slow.meter(request.speedMeasure, of: owner)
-  }
-
-  nonisolated(nonsending) private func timing<Value>(
-    _ meter: WaitMeter?, _ wait: nonisolated(nonsending) () async throws(ExchangeError) -> Value
-  ) async throws(ExchangeError) -> Value {
-    let began = Instant.now
-    defer { meter?.waited(Instant.now.since(began)) }
-    return try await wait()
   }
 
   /// Moves the client's value to the owner, and returns how many bytes that were; nil if the owner has an answer

@@ -44,6 +44,8 @@ final class BlobPush: Sendable {
   func ownMeter() -> WaitMeter? {
     let topology = cluster.topology
     guard let disk = topology.peer(named: topology.nodeName), disk.diskNumber > 0 else { return nil }
+    // Among disks of one host alone, `Relay.call` times the whole write.
+    if owners.allSatisfy(peers.isLocal) { return nil }
     let meter = peers.slow.meter(.relayedWrite, of: disk)
     // The sync at the end is for all of the bytes.
     meter.holdReports(true)
