@@ -95,7 +95,7 @@ extension NodeWorld {
     }
     await pause(2)
     for member in members {
-      let isNamed = await client.status(of: member.index)?.problems.contains(where: \.isAboutSpeed) == true
+      let isNamed = await isNamedSlow(member.index) == true
       if isNamed == (member === members[0]) { continue }
       throw Violation(isNamed ? "a healthy host is blamed for a slow link" : "a link that is slow again is not named")
     }
@@ -124,7 +124,7 @@ extension NodeWorld {
         guard bytes == value else { throw Violation.certified(key) }
       }
       for member in administrator.members {
-        guard await client.status(of: member.index)?.problems.contains(where: \.isAboutSpeed) == false else {
+        guard await isNamedSlow(member.index) == false else {
           throw Unsettled("\(member.name) still reports a slow host")
         }
       }

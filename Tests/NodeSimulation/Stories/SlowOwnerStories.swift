@@ -21,7 +21,7 @@ extension NodeWorld {
   func slowDownLastHost() async throws {
     network.slowDown(2)
     try await reach("the host is found slow") {
-      await client.status(of: 2)?.problems.contains(where: \.isAboutSpeed) == true
+      await isNamedSlow(2) == true
     }
   }
 
@@ -93,6 +93,9 @@ extension NodeWorld {
     network.narrow(nil)
     for key in keys { try await ask("DELETE", key) }
   }
+
+  /// Nil if the host does not answer.
+  func isNamedSlow(_ host: Int) async -> Bool? { try? await !speedProblems(of: host).isEmpty }
 
   private func speedProblems(of host: Int) async throws -> [Problem.Code] {
     try required(await client.status(of: host)).problems.filter(\.isAboutSpeed).map(\.code)
