@@ -134,12 +134,51 @@ teardown() { remove_disks; }
 }
 
 # bats test_tags=slow
-@test "a PUT that outlasts the removal of its disk is stored" {
-  declare -A sockets
+@test "a PUT that outlasts the removal of its disk is stored" { outlast_disk 3; }
+
+# bats test_tags=slow
+@test "a PUT of one copy that outlasts the removal of its disk is stored" { outlast_disk 1; }
+
+# bats test_tags=slow
+@test "a PUT that outlasts the removal of its host is stored" { outlast_host 3 2 3 4; }
+
+# bats test_tags=slow
+@test "a PUT of one copy that outlasts the removal of its host is stored" { outlast_host 1 2 3; }
+
+# outlast_disk COPIES
+outlast_disk() {
   configure 1 idle '[Limits]' IdleTimeout=5min
   give_disks 1 4
-  found_alone 3
-  # In memory, in a message, and in a stream.
+  found_alone "$1"
+  begin_puts
+  kvctl disk remove 1
+  eventually 120 has_left node1/1
+  end_puts 1
+  settle
+  disk_is node1/1 removed
+}
+
+# outlast_host COPIES N...: node 1 leaves these.
+outlast_host() {
+  local node
+  for node in 1 "${@:2}"; do
+    configure "$node" idle '[Limits]' IdleTimeout=5min
+    give_disks "$node" 1
+  done
+  found "$1" 1 "${@:2}"
+  begin_puts
+  for node in "${@:2}"; do
+    list_copies "$node" "$@"
+    reload "$node"
+  done
+  eventually 120 has_left node1/1
+  end_puts 2
+}
+
+# Sends all but the last byte of values to node1/1: one that stays in memory, one for a message, and one for a stream.
+begin_puts() {
+  local size key socket line
+  declare -gA sockets
   for size in 100 30000 300000; do
     key=$(key_on_disk node1/1 "k$size-")
     random_file "$key" "$size"
@@ -151,16 +190,17 @@ teardown() { remove_disks; }
     assert_matches '^HTTP/1.1 100 ' "$line"
     head -c -1 "$key" >&"$socket"
   done
-  kvctl disk remove 1
-  eventually 120 has_left node1/1
+}
+
+# end_puts N: they succeed, and that node serves them.
+end_puts() {
+  local key
   for key in "${!sockets[@]}"; do
     tail -c 1 "$key" >&"${sockets[$key]}"
     assert_matches 'HTTP/1.1 201 ' "$(timeout 60 cat <&"${sockets[$key]}")"
-    assert_equal a/b "$(curl --silent --output got --write-out '%{content_type}' "$(url 1 "$key")")"
+    assert_equal a/b "$(curl --silent --output got --write-out '%{content_type}' "$(url "$1" "$key")")"
     cmp got "$key"
   done
-  settle
-  disk_is node1/1 removed
 }
 
 has_left() { curl --silent --fail "$(url 1 '?layout')" | jq -e --arg name "$1" 'all(.current.members[]; .name != $name)'; }
