@@ -175,6 +175,7 @@ struct ReplicatedValues: Sendable {
     let push = push ?? (content == nil ? self.push(as: descriptor.upload, to: [], countMin: 0) : nil)
     let written: Written
     do throws(ExchangeError) {
+      try await checkRoomIfLeft(request, byteCount: descriptor.valueBytes, offered: push?.owners ?? [])
       written = try await write(descriptor, content, request) { cluster in
         guard content == nil, var copies = push?.supply(request, byteCount: descriptor.valueBytes, from: own, cluster)
         else { return }
@@ -192,16 +193,29 @@ struct ReplicatedValues: Sendable {
       }
       throw error
     }
-    if isStaged, !written.isNew {
+    if isStaged, !written.isNew || current.value.topology.ownMember == nil {
       await own.store.blobs.dropUpload(descriptor.upload, of: request.key)
-      push?.takeBack(request)
-    } else if isStaged, current.value.topology.ownMember == nil {
-      await own.store.blobs.dropUpload(descriptor.upload, of: request.key)
+      if !written.isNew { push?.takeBack(request) }
     }
     let created = written.existed.map { !$0 }
     let response = Response.stored(
       request.key, checksum: descriptor.checksum, created: created, digests: received.digests, version: written.record)
     return Answer(response, receivedBytes: descriptor.valueBytes)
+  }
+
+  /// If this disk has left the layout, the room that it had tells nothing. A round could not tell a full owner from a silent one.
+  nonisolated(nonsending) private func checkRoomIfLeft(_ request: ValueRequest, byteCount: Int, offered: [Peer])
+    async throws(ExchangeError)
+  {
+    let cluster = current.value
+    guard cluster.topology.ownMember == nil, let layout = cluster.topology.layout else { return }
+    let owners = otherOwners(of: request, cluster)
+    let lackingCount = layout.view(of: request.key.slot).owners.count / 2 + 1 - owners.count(where: offered.contains)
+    guard lackingCount > 0 else { return }
+    // Under an id of its own: what the owners throw away afterwards must not be the bytes that follow.
+    let trial = push(
+      as: try await newUpload(request), to: owners.filter { !offered.contains($0) }, countMin: lackingCount)
+    try await trial.checkRoom(for: request.streaming(byteCount))
   }
 
   nonisolated(nonsending) private func delete(_ request: ValueRequest) async throws(ExchangeError) -> Answer {

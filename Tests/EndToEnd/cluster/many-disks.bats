@@ -145,6 +145,20 @@ teardown() { remove_disks; }
 # bats test_tags=slow
 @test "a PUT of one copy that outlasts the removal of its host is stored" { outlast_host 1 2 3; }
 
+# bats test_tags=slow
+@test "a PUT of one copy that outlasts the removal of its host is told that the new owner is full" {
+  local key node
+  leave_during_puts 1 2 3
+  for node in 2 3; do
+    fallocate --length $(($(df --output=avail -B1 "$node/d1" | tail -n 1) - 100000)) "$node/d1/filler"
+  done
+  for key in "${!sockets[@]}"; do
+    tail -c 1 "$key" >&"${sockets[$key]}"
+    assert_matches 'HTTP/1.1 507 .*no space' "$key: $(timeout 60 cat <&"${sockets[$key]}")"
+    assert_equal 404 "$(curl --silent --output got --write-out '%{http_code}' "$(url 2 "$key")")"
+  done
+}
+
 # outlast_disk COPIES
 outlast_disk() {
   configure 1 idle '[Limits]' IdleTimeout=5min
@@ -158,8 +172,14 @@ outlast_disk() {
   disk_is node1/1 removed
 }
 
-# outlast_host COPIES N...: node 1 leaves these.
+# outlast_host COPIES N...
 outlast_host() {
+  leave_during_puts "$@"
+  end_puts 2
+}
+
+# leave_during_puts COPIES N...: node 1 leaves these.
+leave_during_puts() {
   local node
   for node in 1 "${@:2}"; do
     configure "$node" idle '[Limits]' IdleTimeout=5min
@@ -172,7 +192,6 @@ outlast_host() {
     reload "$node"
   done
   eventually 120 has_left node1/1
-  end_puts 2
 }
 
 # Sends all but the last byte of values to node1/1: one that stays in memory, one for a message, and one for a stream.

@@ -64,8 +64,20 @@ final class BlobPush: Sendable {
   /// Asks all owners at once; those that agree are waiting for the bytes. Nil if none does. Fails if so many have no space
   /// that no majority could store the value.
   func begin(_ request: ValueRequest) async throws(ExchangeError) -> BlobTransfer? {
-    let offers = owners.compactMap { peers.slow.offer(to: $0) }
     let chained = chainedOwners(of: request)
+    let waiting = try await waitingOwners(for: request, chained)
+    return waiting.isEmpty ? nil : await BlobTransfer(self, staged(request, isChained: false), to: waiting, chained)
+  }
+
+  /// Fails as `begin` does, and sends no bytes.
+  func checkRoom(for request: ValueRequest) async throws(ExchangeError) {
+    _ = try await waitingOwners(for: request, [])
+  }
+
+  private func waitingOwners(for request: ValueRequest, _ chained: [Peer]) async throws(ExchangeError)
+    -> [(SlowPeers.Offer, Handoff<PeerConnection>)]
+  {
+    let offers = owners.compactMap { peers.slow.offer(to: $0) }
     var answers = await readiness(for: offers, request, chained, countMin: countMin)
     let lackingCount = countMin - answers.count(where: \.isWaiting)
     if lackingCount > 0 {
@@ -81,10 +93,9 @@ final class BlobPush: Sendable {
           .diskFull, "\(request.subject): no space: the disks of most of its owners are full",
           outcome: WriteOutcome.none))
     }
-    let waiting = answers.compactMap {
+    return answers.compactMap {
       if case .waiting(let offer, let connection) = $0 { (offer, connection) } else { nil }
     }
-    return waiting.isEmpty ? nil : await BlobTransfer(self, staged(request, isChained: false), to: waiting, chained)
   }
 
   /// The owners that are to form a `Chain`, in its order. A slow owner would hold it up, and a disk of this host takes none of its link.
