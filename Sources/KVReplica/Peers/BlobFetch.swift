@@ -51,8 +51,9 @@ package struct BlobFetch: ~Copyable {
         if await !wait(connection.stream) { return false }
         continue
       }
-      await turn.moved(count)
+      // The next owner of a chain hears of the bytes before this task gives way.
       await moved(count)
+      await turn.moved(count)
     }
     link.release(connection)
     return true
