@@ -5,7 +5,7 @@ extension LayoutPlan {
   /// The first list, where it is this host's turn to propose it and nothing stands against it.
   /// Returns the earlier list if that is still right: to weigh a thousand disks takes longer than a round may.
   package func founding(reusing earlier: MemberList? = nil) -> MemberList? {
-    guard known == nil, foundingObstacle == nil, own.wish.names.first == own.name else { return nil }
+    guard known == nil, own.wish.names.first == own.name, foundingObstacle == nil else { return nil }
     let hellos = own.wish.names.compactMap(hello)
     // Values that were stored on one host before it had others are in its charge, and move from there.
     let holders = hellos.filter { $0.valueCount != 0 }
