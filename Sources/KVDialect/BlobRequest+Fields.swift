@@ -18,10 +18,8 @@ extension PeerOperation {
   }
 
   func append(to fields: inout HTTPFields) {
-    switch self {
-    case .compose: fields.append(PeerProtocol.composeField, "yes")
-    case .blob(let blob): blob.append(to: &fields)
-    }
+    if case .blob(let blob) = self { blob.append(to: &fields) }
+    if isComposed { fields.append(PeerProtocol.composeField, "yes") }
   }
 }
 
@@ -58,10 +56,9 @@ extension BlobRequest {
   fileprivate func append(to fields: inout HTTPFields) {
     fields.append(PeerProtocol.uploadField, id.text)
     switch action {
-    case .read, .discard: break
+    case .read, .discard, .compose: break
     case .follow(let offset): fields.append(Self.followField, "\(offset)")
     case .verify: fields.append(Self.verifyField, "yes")
-    case .compose: fields.append(PeerProtocol.composeField, "yes")
     case .stage(let staging):
       if staging.hasDigestTrailer { fields.append(Self.digestsField, "trailer") }
       if staging.isChained { fields.append(Self.chainField, "yes") }
