@@ -105,7 +105,7 @@ extension Fan {
           let began = Instant.now
           let waitMax = patience.map { self.waitMax($0, at: began) }
           if let waitMax, waitMax <= .zero { throw .timedOut }
-          defer { meter?.waited(Instant.now.since(began)) }
+          defer { meter?.waited(since: began) }
           try await taken.wait(.writable, until: waitMax.map(began.advanced), urgency: .bulk)
           try outbox.flush(on: taken)
           guard let patience else { continue }

@@ -160,7 +160,7 @@ package struct Pump {
 
   private func waitForSink(_ sink: borrowing Stream) async throws(PumpError) -> Sink {
     let began = Instant.now
-    defer { sinkMeter?.waited(Instant.now.since(began)) }
+    defer { sinkMeter?.waited(since: began) }
     do throws(StreamError) {
       try await sink.wait(heedsSink ? .readableOrWritable : .writable, urgency: .bulk)
     } catch {
@@ -176,11 +176,11 @@ package struct Pump {
     let began = Instant.now
     let heard: Sink
     do throws(PumpError) { heard = try await wait(for: &body, in: &source, orSink: sink) } catch {
-      sourceMeter?.waited(Instant.now.since(began))
+      sourceMeter?.waited(since: began)
       throw error
     }
     if heard == .spoke { return .sinkSpoke }
-    return sourceMeter?.waited(Instant.now.since(began)).map(isCrawling) == true ? .crawled : nil
+    return sourceMeter?.waited(since: began).map(isCrawling) == true ? .crawled : nil
   }
 
   private func wait(

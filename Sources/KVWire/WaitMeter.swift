@@ -24,9 +24,10 @@ package final class WaitMeter: Sendable {
 
   package func moved(_ byteCount: Int) { state.withLock { $0.piece.byteCount += byteCount } }
 
-  /// Returns the piece that this wait has completed.
+  /// Counts a wait that ends now. Returns the piece that it has completed.
   @discardableResult
-  package func waited(_ duration: Duration) -> Sample? {
+  package func waited(since began: Instant) -> Sample? {
+    let duration = Instant.now.since(began)
     let piece: Sample? = state.withLock { state in
       state.total += duration
       state.piece.waited += duration
@@ -52,7 +53,7 @@ extension WaitMeter? {
     _ wait: nonisolated(nonsending) () async throws(Failure) -> Value
   ) async throws(Failure) -> Value {
     let began = Instant.now
-    defer { self?.waited(Instant.now.since(began)) }
+    defer { self?.waited(since: began) }
     return try await wait()
   }
 }

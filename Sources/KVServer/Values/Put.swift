@@ -90,7 +90,7 @@ extension LocalValues {
     try await transfer.run(&body.reader, from: &body.stream) { bytes in
       digests.update(bytes)
       let began = Instant.now
-      defer { meter?.waited(Instant.now.since(began)) }
+      defer { meter?.waited(since: began) }
       do throws(StoreError) { try value.append(bytes) } catch { return error.failure(.put, request.key) }
       do throws(Failure) { try size.check(value.byteCount) } catch { return error }
       return nil
@@ -106,7 +106,7 @@ extension LocalValues {
     do throws(ExchangeError) {
       let began = Instant.now
       received = .success(try await seal(&value, try fields.get(), request, as: upload))
-      meter?.waited(Instant.now.since(began))
+      meter?.waited(since: began)
       meter?.moved(value.byteCount)
       meter?.finish()
     } catch {

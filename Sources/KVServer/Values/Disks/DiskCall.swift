@@ -61,7 +61,7 @@ final class DiskCall: Sendable {
   /// The disk's next report, by default within `IdleTimeout=`.
   nonisolated(nonsending) func next(within timeout: Duration? = nil) async throws(ExchangeError) -> Event {
     let began = Instant.now
-    defer { meter?.waited(Instant.now.since(began)) }
+    defer { meter?.waited(since: began) }
     return try await link.next(of: events, within: timeout)
   }
 

@@ -55,7 +55,7 @@ final class DiskValue: Sendable {
     }
     guard isStarted else { return .goesOn(try await relayed(rest, because: "too many requests wait for it")) }
     var news = await outcomes.next(until: began.advanced(by: RelayAttempts.stallMax))
-    let (isCrawling, hasStalled) = (isCrawling(after: Instant.now.since(began)), news.isTimedOut)
+    let (isCrawling, hasStalled) = (isCrawling(since: began), news.isTimedOut)
     if isCrawling || hasStalled, let relayed = await others.relayed(rest, crawler: link.peer) {
       return .goesOn(relayed)
     }
@@ -70,8 +70,8 @@ final class DiskValue: Sendable {
     }
   }
 
-  private func isCrawling(after wait: Duration) -> Bool {
-    guard let meter, let sample = meter.waited(wait) else { return false }
+  private func isCrawling(since began: Instant) -> Bool {
+    guard let meter, let sample = meter.waited(since: began) else { return false }
     return others.isCrawling(sample, meter, at: link.peer)
   }
 

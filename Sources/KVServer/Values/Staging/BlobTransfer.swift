@@ -113,7 +113,7 @@ struct BlobTransfer {
           // A follower may only be waiting for its source.
           if !isFollower || error.kind != .silent { link.count(error.kind) }
         }
-        meter.waited(Instant.now.since(began))
+        meter.waited(since: began)
         if !isStored { offer.noteLeftOut() }
         if isStored || place == 0, !isHeldBack { meter.finish() }
         if let place, let lag = ends?.lag(at: place, isStored: isStored) {
