@@ -63,7 +63,7 @@ package final class Store: Sendable {
   private let state = Mutex(State())
 
   package var audit: IndexAudit { IndexAudit(indexer: indexer) }
-  package var joining: Joining { Joining(shelves: shelves, indexer: indexer) }
+  package var joining: Joining { Joining(shelves: shelves, indexer: indexer, keyLog: keyLogWriter.keyLog) }
 
   /// Opens the data directory, makes what is missing in it and empties `staging/`. Without `threads`, calls
   /// block where they are made. So many small values stay open at most. A read-only file system is opened only with a directory for its index.
@@ -103,7 +103,7 @@ package final class Store: Sendable {
     verifier = Verifier(changes, features)
     blobs = StagedBlobs(staging, records, verifier, freeSpace, clock)
     acceptor = AcceptorFiles(writer, blobs, features)
-    groupFiles = GroupFiles(indexer, acceptor)
+    groupFiles = GroupFiles(indexer, acceptor, changes, shelves, keyLog)
 
     // What the last process had yet to log has gone with it.
     if index.isOnProbation { keyLog?.postpone(groups: Array(ValuePath.shards.indices)) }
@@ -133,14 +133,14 @@ package final class Store: Sendable {
   /// A ballot for a value of this node's.
   package func stamp() async throws(SystemError) -> Ballot {
     if let ballot = votes.stampAtOnce() { return ballot }
-    return try await perform { () async throws(SystemError) in try votes.stamp() }
+    return try await threads.perform { () async throws(SystemError) in try votes.stamp() }
   }
 
   /// A ballot for a round of this node's own; nil if the disk cannot say that it was given.
   package func ballot(above highest: Ballot) async -> Ballot? {
     if let ballot = votes.ballotAtOnce(above: highest) { return ballot }
     do throws(SystemError) {
-      return try await perform { () async throws(SystemError) in try votes.ballot(above: highest) }
+      return try await threads.perform { () async throws(SystemError) in try votes.ballot(above: highest) }
     } catch {
       return nil
     }
@@ -148,11 +148,11 @@ package final class Store: Sendable {
 
   /// Takes part in nothing any more that the disk may have promised before it was put back. False if that cannot be written.
   package func skipBallotsAfterRestore(_ remembered: DiskHistory) async -> Bool {
-    await perform { (try? votes.skipBallotsAfterRestore(remembered)) != nil }
+    await threads.perform { (try? votes.skipBallotsAfterRestore(remembered)) != nil }
   }
 
   /// Notes that the disk's votes do not count. If that cannot be written, the next process is told again.
-  package func withholdVotes() async { await perform { _ = try? votes.withhold() } }
+  package func withholdVotes() async { await threads.perform { _ = try? votes.withhold() } }
 
   /// Leaves the directory in order: the next start finds what it needs. Nothing is stored after this.
   package func close() throws(SystemError) {
@@ -162,7 +162,7 @@ package final class Store: Sendable {
 
   /// A page of the values of the keys that `isOwn` lets through.
   package func page(_ request: ListRequest, isOwn: (Key) -> Bool) async throws(ValueIndex.Unusable) -> ListPage {
-    try await perform { () throws(ValueIndex.Unusable) in try indexPage(request, isOwn: isOwn) }
+    try await threads.perform { () throws(ValueIndex.Unusable) in try indexPage(request, isOwn: isOwn) }
   }
 
   /// The same on this thread.
@@ -218,9 +218,6 @@ package final class Store: Sendable {
 
   /// Frees the room that the index of a read-only store takes elsewhere.
   package func discardTemporaryIndex() { if isOpenedReadOnly { try? index.place?.removeMap() } }
-
-  /// Why the store takes no changes, if it does not.
-  package var readOnlyReason: String? { syncs.failedReason }
 
   /// How many files were in `quarantine/` at the last look.
   package var quarantinedCount: Int {

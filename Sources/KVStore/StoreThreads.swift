@@ -35,7 +35,7 @@ extension Store {
   ) async throws(Failure) -> Outcome {
     // A large body stays on one thread: among others that wait with it, each piece would go on with another.
     guard case .body(let byteCount) = origin, Lanes.isForLarge(byteCount), let threads else {
-      return try await perform(transfer)
+      return try await threads.perform(transfer)
     }
     return try await threads.arrivals.run(transfer)
   }
@@ -44,31 +44,27 @@ extension Store {
   package func using<Opened: ~Copyable & Sendable, Outcome, Failure>(
     _ file: Handoff<Opened>, _ transfer: (consuming Opened) async throws(Failure) -> Outcome
   ) async throws(Failure) -> Outcome {
-    try await perform { () async throws(Failure) in try await transfer(file.take()) }
+    try await threads.perform { () async throws(Failure) in try await transfer(file.take()) }
   }
 
   /// Closes a file that is not wanted after all.
   package func close<Opened: ~Copyable & Sendable>(_ file: Handoff<Opened>) async {
-    await perform { _ = file.take() }
+    await threads.perform { _ = file.take() }
   }
 
   /// Runs a change of the file `layout`, and of what follows from it for the values. One at a time.
   package func changingLayout<Outcome>(_ change: () -> Outcome) async -> Outcome {
-    await perform {
+    await threads.perform {
       var outcome: Outcome?
       layoutChanges.withLock { _ in outcome = change() }
       guard let outcome else { preconditionFailure("the change has run") }
       return outcome
     }
   }
-
-  /// Runs work that may block on the disk. A caller that is on one of the store's threads stays there.
-  func perform<Outcome, Failure>(_ work: () async throws(Failure) -> Outcome) async throws(Failure) -> Outcome {
-    try await threads.perform(work)
-  }
 }
 
 extension StoreThreads? {
+  /// Runs work that may block on the disk. A caller that is on one of the store's threads stays there.
   func perform<Outcome, Failure>(_ work: () async throws(Failure) -> Outcome) async throws(Failure) -> Outcome {
     guard let threads = self, !threads.isCurrent else { return try await work() }
     return try await withTaskExecutorPreference(threads.disk, operation: work)

@@ -87,7 +87,7 @@ import Testing
     try store.indexer.count(shard: Self.group)
     #expect(store.usage.total.count == StoreUsage.Count(values: 4, bytes: 13))
     var stranded = Stranded()
-    try await stranded.add(shard: Self.group, of: store) { $0 == keys[2].slot ? "node2" : nil }
+    try await stranded.add(shard: Self.group, of: store.indexer) { $0 == keys[2].slot ? "node2" : nil }
     #expect(stranded.valueCount == 4 && stranded.countsByOwner == ["node2": 1])
     #expect(try await store.groupFiles.keys(of: Self.group) { $0 == keys[2].slot } == [keys[2]])
     #expect(await store.groupFiles.keys(of: Self.group, laggingBehind: states) == [])

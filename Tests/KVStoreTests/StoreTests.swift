@@ -150,7 +150,7 @@ import TestSupport
     try staged.append([2])
     let failure = SystemError(call: "fsync", code: EIO)
     #expect(fixture.store.syncs.failed(failure) == failure)
-    #expect(fixture.store.readOnlyReason == "fsync: Input/output error")
+    #expect(fixture.store.syncs.failedReason == "fsync: Input/output error")
     let readOnly = StoreError.readOnly(reason: "fsync: Input/output error")
     #expect(throws: readOnly) { _ = try fixture.store.writer.stage(key, byteCount: nil) }
     await #expect(throws: readOnly) { _ = try await staged.commit() }
@@ -159,7 +159,7 @@ import TestSupport
     #expect(try fixture.get(key) == [1])
     // A later sync that succeeds proves nothing about what the first one lost.
     try await fixture.store.syncs.sync(fixture.store.dataDirectory.values)
-    #expect(fixture.store.readOnlyReason == "fsync: Input/output error")
+    #expect(fixture.store.syncs.failedReason == "fsync: Input/output error")
     #expect(
       readOnly.failure(.put, key)
         == Failure(.unavailable, "PUT hashme: the store is read-only: fsync: Input/output error"))
@@ -170,7 +170,7 @@ import TestSupport
     for code in [EIO, ENOSPC] {
       _ = fixture.store.syncs.failed(SystemError(call: "fsync", code: code))
     }
-    #expect(fixture.store.readOnlyReason == "fsync: Input/output error")
+    #expect(fixture.store.syncs.failedReason == "fsync: Input/output error")
   }
 
   @Test func aProbeLeavesNothingBehind() async throws {
@@ -178,6 +178,6 @@ import TestSupport
     try fixture.store.probe()
     try fixture.store.probe()
     #expect(try fixture.stagedNames() == [])
-    #expect(fixture.store.readOnlyReason == nil)
+    #expect(fixture.store.syncs.failedReason == nil)
   }
 }

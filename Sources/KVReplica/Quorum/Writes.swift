@@ -90,8 +90,7 @@ package struct Writes: Sendable {
     // A disk that has left the layout cannot be named as a source. It has pushed the bytes to the owners.
     let asked = WriteOrder(
       epoch: layout.groups[order.key.slot.group].epoch, key: order.key, descriptor: order.descriptor,
-      source: own ?? owner,
-      content: order.content, conditions: order.preconditions.lines, mayBeWritten: mayBeWritten,
+      source: own ?? owner, content: order.content, conditions: order.preconditions.lines, mayBeWritten: mayBeWritten,
       change: order.change)
     return await coordinator.acceptors.peers.order(asked, by: layout.version, of: peer, cluster)
   }

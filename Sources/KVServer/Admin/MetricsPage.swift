@@ -163,7 +163,7 @@ struct MetricsPage: Sendable {
       "kvnode_store_size_bytes", .gauge, "Size of the file system with the values.", Double(now.totalBytes))
     text.single(
       "kvnode_store_read_only", .gauge, "1 if a failed sync has made the store read-only.",
-      stores.allSatisfy { $0.store.readOnlyReason == nil } ? 0 : 1)
+      stores.allSatisfy { $0.store.syncs.failedReason == nil } ? 0 : 1)
     text.single(
       "kvnode_damaged_values_total", .counter, "Times that a stored value was found damaged.",
       Double(stores.reduce(0) { $0 + $1.store.files.damagedCount }))

@@ -101,7 +101,7 @@ struct IndexKeeper: Worker {
     store.keyLogWriter.logNewKeys()
     if Instant.now >= nextLook {
       store.indexer.retryUnreadable()
-      unreadableKeys.pass(to: store)
+      unreadableKeys.pass(to: store.files, from: store.index)
       store.indexer.lookAtDirectories()
       nextLook = .after(Self.retryPause)
     }

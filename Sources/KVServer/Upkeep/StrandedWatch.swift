@@ -47,7 +47,7 @@ struct StrandedWatch: Worker {
     for shard in ValuePath.shards.indices {
       if Task.isCancelled { return }
       do throws(SystemError) {
-        try await count.add(shard: shard, of: store, otherOwner: topology.otherOwner(of:))
+        try await count.add(shard: shard, of: store.indexer, otherOwner: topology.otherOwner(of:))
       } catch {
         let text = "the stranded values cannot be counted: \(error)"
         if trouble.note(text, at: .now) { logger.warning("\(text)") }

@@ -115,11 +115,11 @@ extension PartsReport {
 extension Store {
   /// Whether a check waits for a report.
   package func isPartsReportRequested() async -> Bool {
-    await perform { PartsReport.isRequested(in: dataDirectory.staging) }
+    await threads.perform { PartsReport.isRequested(in: dataDirectory.staging) }
   }
 
   /// Answers the checks that wait.
   package func publish(_ report: PartsReport) async throws(SystemError) {
-    try await perform { () throws(SystemError) in try report.answer(in: dataDirectory.staging) }
+    try await threads.perform { () throws(SystemError) in try report.answer(in: dataDirectory.staging) }
   }
 }

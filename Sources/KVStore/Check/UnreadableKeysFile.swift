@@ -23,12 +23,12 @@ package struct UnreadableKeysFile: Sendable {
   }
 
   /// Has the store retry these keys, if the file has changed since the last call.
-  package mutating func pass(to store: Store) {
+  package mutating func pass(to files: ValueFiles, from index: ValueIndex) {
     let bytes =
-      (try? store.index.place?.directory.contents(of: Self.name, bytesMax: Self.countMax * 4 * Key.bytesMax)) ?? []
+      (try? index.place?.directory.contents(of: Self.name, bytesMax: Self.countMax * 4 * Key.bytesMax)) ?? []
     guard exchange(&lastRead, with: bytes) != bytes else { return }
     for line in PercentLines.decode(bytes) {
-      store.files.readFailures.note(.failed(.damaged(call: "read")), of: try? Key(line))
+      files.readFailures.note(.failed(.damaged(call: "read")), of: try? Key(line))
     }
   }
 }

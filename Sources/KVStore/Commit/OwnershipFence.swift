@@ -47,7 +47,7 @@ extension Store {
 
   /// Makes durable what was stored without that (Durability=relaxed), and all that comes from now on: other hosts are about to rely
   /// on what this disk votes. That may take long, once. After a failure the disk votes no more.
-  package func prepareToVote() async { await perform { syncForVotes() } }
+  package func prepareToVote() async { await threads.perform { syncForVotes() } }
 
   private func syncForVotes() {
     // The call that comes second waits for the first.

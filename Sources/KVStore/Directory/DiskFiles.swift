@@ -55,7 +55,7 @@ extension Store {
     var writer = ByteWriter()
     table.write(to: &writer)
     let bytes = LayoutFile.framed(writer.bytes, after: DiskFiles.tableHeading)
-    try await perform { () throws(SystemError) in
+    try await threads.perform { () throws(SystemError) in
       try dataDirectory.root.replaceFile(StoreName.disks, by: StoreName.newDisks, bytes, spareBytes: 16 << 10)
     }
   }

@@ -4,7 +4,7 @@ import Synchronization
 
 /// The files below `values/`: where a key's file lies, and what this process knows of it.
 package final class ValueFiles: Sendable {
-  /// How often a commit makes its directories anew because a DEL took them away meanwhile.
+  /// How often a commit makes its directories again because a DEL took them away meanwhile.
   static let placeAttemptsMax = 16
 
   /// The directory that a key's value lies in, open.

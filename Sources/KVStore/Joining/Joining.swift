@@ -7,9 +7,9 @@ import KVLinux
 package struct Joining: Sendable {
   let shelves: Shelves
   let indexer: Indexer
+  let keyLog: KeyLog?
 
   var dataDirectory: DataDirectory { shelves.dataDirectory }
-  private var keyLog: KeyLog? { indexer.keyLogWriter.keyLog }
 
   /// Moves the values whose slots are not kept to `joining/`, durably. Returns whether there were any. No value may be
   /// committed alone any more in their groups.

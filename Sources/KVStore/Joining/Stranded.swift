@@ -36,11 +36,11 @@ package struct Stranded: Equatable, Sendable {
 
   /// The same for a store that this process serves: by its index, if that can answer.
   package mutating func add(
-    shard number: Int, of store: Store, otherOwner: (Slot) -> String?
+    shard number: Int, of indexer: Indexer, otherOwner: (Slot) -> String?
   ) async throws(SystemError) {
-    await store.indexer.prepare(of: number)
-    guard let slots = store.indexer.indexedSlots(of: number) else {
-      return try add(shard: number, of: store.dataDirectory.values, otherOwner: otherOwner)
+    await indexer.prepare(of: number)
+    guard let slots = indexer.indexedSlots(of: number) else {
+      return try add(shard: number, of: indexer.dataDirectory.values, otherOwner: otherOwner)
     }
     for (slot, sums) in slots where sums.count.values > 0 { add(sums.count.values, owner: otherOwner(slot)) }
   }

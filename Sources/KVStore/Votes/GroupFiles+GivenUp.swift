@@ -16,14 +16,14 @@ extension GroupFiles {
         // Not earlier: a full disk has no room for the directories.
         if changed.insert(group).inserted {
           // That saves a sync for each key.
-          indexer.keyLogWriter.keyLog?.discard(group)
+          keyLog?.discard(group)
           _ = try dataDirectory.root.makeDurably(StoreName.refused).makeDurably(ValuePath.shards[group])
         }
         try change(outdated: key, by: .refuse(from: place))
       }
     }
     // An earlier call may have moved them, and then failed.
-    changed.formUnion(try groups.intersection(acceptor.changes.shelves.groups(in: StoreName.refused)))
+    changed.formUnion(try groups.intersection(shelves.groups(in: StoreName.refused)))
     if !changed.isEmpty, !dataDirectory.isReadOnly { try dataDirectory.root.syncFileSystem() }
   }
 }

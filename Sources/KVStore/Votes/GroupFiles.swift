@@ -6,11 +6,15 @@ import KVLinux
 package final class GroupFiles: Sendable {
   let indexer: Indexer
   let acceptor: AcceptorFiles
+  let shelves: Shelves
+  let keyLog: KeyLog?
+  private let changes: KeyChanges
   /// What the groups hold in short, as far as their files had to be read for it.
   let summaries = GroupSummaries()
 
-  init(_ indexer: Indexer, _ acceptor: AcceptorFiles) {
-    (self.indexer, self.acceptor) = (indexer, acceptor)
+  init(_ indexer: Indexer, _ acceptor: AcceptorFiles, _ changes: KeyChanges, _ shelves: Shelves, _ keyLog: KeyLog?) {
+    (self.indexer, self.acceptor, self.changes) = (indexer, acceptor, changes)
+    (self.shelves, self.keyLog) = (shelves, keyLog)
   }
 
   var files: ValueFiles { indexer.files }
@@ -123,7 +127,7 @@ package final class GroupFiles: Sendable {
   func change(outdated key: Key, by edit: KeyEdit) throws(SystemError) {
     do throws(StoreError) {
       guard let place = try files.openPlace(of: key) else { throw .failed(.absent(call: "openat")) }
-      _ = try acceptor.changes.change(key, in: place, for: .outdated) { edit }
+      _ = try changes.change(key, in: place, for: .outdated) { edit }
     } catch {
       guard case .failed(let error) = error else { preconditionFailure("this change has no fence and takes no lock") }
       throw error

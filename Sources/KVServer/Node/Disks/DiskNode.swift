@@ -100,7 +100,7 @@ final class DiskRun: Sendable {
   var isHanging: Bool { node?.parts.health.isOverdue == true }
   var hasBusError: Bool { group?.hasBusError == true }
   /// Why its store takes no changes, or took none in the end.
-  var failedSync: String? { node?.parts.store.readOnlyReason ?? state.withLock { $0.failedSync } }
+  var failedSync: String? { node?.parts.store.syncs.failedReason ?? state.withLock { $0.failedSync } }
 
   func stop(_ ending: Ending = .abrupt) {
     let task = state.withLock { state in
@@ -115,7 +115,7 @@ final class DiskRun: Sendable {
     await node.selfCheck.begin()
     state.withLock { if case .opening = $0.phase { $0.phase = .open(node) } }
     await node.parts.work(node.requests.values, node.selfCheck, and: [])
-    state.withLock { $0.failedSync = node.parts.store.readOnlyReason }
+    state.withLock { $0.failedSync = node.parts.store.syncs.failedReason }
     defer { node.parts.store.discardTemporaryIndex() }
     switch state.withLock({ $0.ending }) {
     case .abrupt: break

@@ -52,7 +52,7 @@ extension DiskKeeper {
   private static let absence = "it is not mounted at a path of Disks="
 
   private mutating func judge(_ node: DiskNode, _ run: DiskRun, _ number: Int) {
-    let (health, failedSync) = (node.parts.health, node.parts.store.readOnlyReason)
+    let (health, failedSync) = (node.parts.health, node.parts.store.syncs.failedReason)
     guard mounts.has(device: run.device), !health.isOverdue else {
       note(
         mounts.has(device: run.device)
