@@ -198,3 +198,24 @@ static inline void ccrypto_set_ticket_keys(SSL_CTX *context, void *owner, ccrypt
 }
 
 static inline void *ccrypto_owner(SSL *session) { return SSL_CTX_get_app_data(SSL_get_SSL_CTX(session)); }
+
+static inline STACK_OF(X509) *ccrypto_no_certificates(void) { return sk_X509_new_null(); }
+static inline int ccrypto_add_certificate(STACK_OF(X509) *list, X509 *certificate) { return sk_X509_push(list, certificate); }
+static inline int ccrypto_certificate_count(STACK_OF(X509) *list) { return sk_X509_num(list); }
+static inline X509 *ccrypto_certificate(STACK_OF(X509) *list, int index) { return sk_X509_value(list, index); }
+static inline void ccrypto_free_certificates(STACK_OF(X509) *list) { sk_X509_pop_free(list, X509_free); }
+
+// Copies a certificate's alternative name, and returns its length: 0 if it is too long or of another kind than a DNS name or an
+// address, and -1 after the last.
+static inline int ccrypto_alternative_name(X509 *certificate, int index, unsigned char *bytes, int capacity, int *is_address) {
+  GENERAL_NAMES *names = (GENERAL_NAMES *)X509_get_ext_d2i(certificate, NID_subject_alt_name, 0, 0);
+  int type = 0, count = -1;
+  if (index < sk_GENERAL_NAME_num(names)) {
+    ASN1_STRING *value = (ASN1_STRING *)GENERAL_NAME_get0_value(sk_GENERAL_NAME_value(names, index), &type);
+    count = (type == GEN_DNS || type == GEN_IPADD) && ASN1_STRING_length(value) <= capacity ? ASN1_STRING_length(value) : 0;
+    if (count > 0) memcpy(bytes, ASN1_STRING_get0_data(value), (size_t)count);
+  }
+  *is_address = type == GEN_IPADD;
+  GENERAL_NAMES_free(names);
+  return count;
+}

@@ -26,8 +26,8 @@ import TestSupport
   @Test func withoutAFileNothingIsEncrypted() throws {
     let certificate = try ServerCertificate(TLSSettings(), Self.quiet())
     #expect(certificate.context == nil)
-    #expect(certificate.expiresAtSeconds == nil)
-    #expect(certificate.notice == nil)
+    #expect(certificate.ends.certificate == nil)
+    #expect(certificate.problems.first?.line == nil)
   }
 
   @Test func aFileThatStaysIsNotReadAgain() async throws {
@@ -51,12 +51,13 @@ import TestSupport
     try certificates.write(Array("nonsense".utf8), "server.pem")
     await certificate.step()
     #expect(certificate.context === before)
-    #expect(certificate.notice?.hasPrefix("the certificate cannot be reloaded, and the old one stays: ") == true)
+    let opening = "the certificate cannot be reloaded, and the old one stays: "
+    #expect(certificate.problems.first?.line.hasPrefix(opening) == true)
     try certificates.make("hosts", [("server", [.name("server")])])
     await certificate.step()
     #expect(certificate.context !== before)
     // Its end is near, for the one of a test is good for a day.
-    #expect(certificate.notice?.hasPrefix("the certificate expires in ") == true)
+    #expect(certificate.problems.first?.line.hasPrefix("the certificate expires in ") == true)
   }
 
   @Test func oneThatHasExpiredTakesNoPlaceOfOneThatHasNot() async throws {
@@ -66,9 +67,9 @@ import TestSupport
     await certificate.step()
     #expect(certificate.context === before)
     let reason = "the old one stays: \(certificates.path("server.pem")): the certificate expired at "
-    #expect(certificate.notice?.contains(reason) == true)
+    #expect(certificate.problems.first?.line.contains(reason) == true)
     // A node that starts with the expired certificate reports it.
-    #expect(try ServerCertificate(settings, Self.quiet()).notice == "the certificate has expired")
+    #expect(try ServerCertificate(settings, Self.quiet()).problems.first?.line == "the certificate has expired")
   }
 
   /// All who are connected would have to connect again.
@@ -133,7 +134,7 @@ import TestSupport
     }
     #expect(reason == "[TLS]: \(certificates.path("absent")): No such file or directory")
     #expect(certificate.context === before)
-    #expect(certificate.notice?.hasPrefix("the certificate expires in ") == true)
+    #expect(certificate.problems.first?.line.hasPrefix("the certificate expires in ") == true)
   }
 
   /// A file that is read again blocks until it is written; meanwhile other settings come in.

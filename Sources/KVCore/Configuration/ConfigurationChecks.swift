@@ -106,7 +106,7 @@ extension ConfigurationReader {
     let others = [
       tls.required != .no ? deciding["Required"] : nil, tls.betweenNodes != .no ? deciding["Peers"] : nil,
       tls.clientAuthoritiesFile != nil ? deciding["ClientAuthorities"] : nil,
-      tls.encryptsInKernel ? deciding["KernelEncryption"] : nil,
+      tls.encryptsInKernel ? deciding["KernelEncryption"] : nil, deciding["SiteCertificates"],
     ].compactMap(\.self)
     if halves.count < 2, let assignment = halves.first ?? others.first {
       errors.append(ConfigurationProblem(assignment, "expected both Certificate= and PrivateKey= in [TLS]"))
@@ -121,10 +121,10 @@ extension ConfigurationReader {
     }
   }
 
-  /// With `Peers=required` the others verify this host's address when they connect. A host that only relays does its work by the
+  /// If hosts encrypt, the others verify this host's address when they connect. A host that only relays does its work by the
   /// connections that it makes itself, for which its name is enough.
   private var expectedHosts: [PeerAddress.Host] {
-    guard configuration.tls.betweenNodes == .required, configuration.peers.count > 1,
+    guard configuration.tls.betweenNodes != .no, configuration.peers.count > 1,
       let own = configuration.peers.first(where: { $0.name == configuration.nodeName })
     else { return [] }
     return [own.address.host] + (own.weight == 0 ? [.name(own.name.lowercased())] : [])

@@ -153,6 +153,7 @@ struct ConfigurationReader {
   private static let tlsKeys: Keys = [
     ("Certificate", { $0.set(\.tls.certificateFile, $1, FilePath.parse) }),
     ("PrivateKey", { $0.set(\.tls.privateKeyFile, $1, CredentialPath.parse) }),
+    ("SiteCertificates", { $0.set(\.tls.sitesFile, $1, FilePath.parse) }),
     ("MinimumVersion", { $0.set(\.tls.minimumVersion, $1, TLSVersion.init(parsing:)) }),
     ("ClientAuthorities", { $0.set(\.tls.clientAuthoritiesFile, $1, FilePath.parse) }),
     ("Peers", { $0.set(\.tls.betweenNodes, $1, TLSSettings.BetweenNodes.init(parsing:)) }),

@@ -24,6 +24,8 @@ package struct TLSSettings: Sendable, Equatable {
   package var certificateFile: String?
   /// The file with its key, an absolute path, or the name of a credential until the file has been looked for.
   package var privateKeyFile: String?
+  /// The file with certificates and keys for clients that ask for one of their names, an absolute path.
+  package var sitesFile: String?
   /// The oldest version that is spoken.
   package var minimumVersion = TLSVersion.tls12
   /// Who must connect so.

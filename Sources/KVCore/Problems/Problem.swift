@@ -5,7 +5,7 @@ package struct Problem: Equatable, Sendable {
   /// The kinds of problems. Programs rely on the raw values.
   package enum Code: String, CaseIterable, Sendable {
     // A node reports these about itself.
-    case starting, unhealthy, certificate, quarantined, stranded, joining, stalled
+    case starting, unhealthy, certificate, authority, quarantined, stranded, joining, stalled
     case diskFull = "disk_full"
     case diskFailed = "disk_failed"
     case diskNearlyFull = "disk_nearly_full"

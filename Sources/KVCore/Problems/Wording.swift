@@ -113,7 +113,11 @@ package struct Wording: Equatable, Sendable {
       remedy: "Correct the file there, \(reload)"),
     .certificate: Wording(
       .warning, .list, "has a problem with its certificate", "have problems with their certificates",
-      remedy: "Renew the certificate; the node loads it automatically."),
+      remedy:
+        "Check the clock, and renew the certificate (kvctl cert renew, or cert add); the node loads it automatically."),
+    .authority: Wording(
+      .warning, .list, "needs a new certificate authority", "need a new certificate authority",
+      remedy: "Run kvctl cert renew --ssh --new-authority, and give the clients the new authority.pem."),
     .refusedByHosts: Wording(
       .critical, .list, "is refused by other hosts", "are refused by other hosts",
       remedy: "Make [Peers], Secret=, AllowedPeers= and [TLS] fit on all hosts, \(reload)"),

@@ -75,6 +75,7 @@ package struct ConfigurationFiles: Sendable {
         _ = try secretContents(of: path)
         configuration.tls.privateKeyFile = path
       }
+      if let path = configuration.tls.sitesFile { _ = try secretContents(of: path) }
     } catch {
       throw ConfigurationError(problems: error.problems, warnings: warnings)
     }

@@ -52,10 +52,10 @@ package struct CertificateAuthority: ~Copyable {
   private static func read(_ pair: Pair) throws(TLSError) -> (OpaquePointer, OpaquePointer) {
     let certificate = try made(
       "the authority's certificate",
-      reading(pair.certificate) {
+      PEM.read(pair.certificate) {
         PEM_read_bio_X509($0, nil, nil, nil)
       })
-    let key = reading(pair.key) { PEM_read_bio_PrivateKey($0, nil, { _, _, _, _ in -1 }, nil) }
+    let key = PEM.key(in: pair.key)
     guard let key, X509_check_private_key(certificate, key) == 1 else {
       X509_free(certificate)
       EVP_PKEY_free(key)
@@ -97,14 +97,6 @@ package struct CertificateAuthority: ~Copyable {
     return try Self.pair(issued, hostKey)
   }
 
-  /// Whether the first certificate in a PEM file's contents is for all of these names and addresses.
-  package static func certificate(_ contents: [UInt8], isFor hosts: [PeerAddress.Host]) -> Bool {
-    defer { ERR_clear_error() }
-    guard let certificate = reading(contents, { PEM_read_bio_X509($0, nil, nil, nil) }) else { return false }
-    defer { X509_free(certificate) }
-    return hosts.allSatisfy { $0.isNamed(in: certificate) }
-  }
-
   private static func unsigned(_ name: String, _ key: OpaquePointer, days: Int) throws(TLSError) -> OpaquePointer {
     let certificate = try made("a certificate", X509_new())
     let isMade =
@@ -138,25 +130,8 @@ package struct CertificateAuthority: ~Copyable {
 
   private static func pair(_ certificate: OpaquePointer, _ key: OpaquePointer) throws(TLSError) -> Pair {
     Pair(
-      certificate: try written { PEM_write_bio_X509($0, certificate) },
-      key: try written { PEM_write_bio_PKCS8PrivateKey($0, key, nil, nil, 0, nil, nil) })
-  }
-
-  private static func written(_ write: (OpaquePointer) -> CInt) throws(TLSError) -> [UInt8] {
-    let memory = try made("memory", BIO_new(BIO_s_mem()))
-    defer { BIO_free(memory) }
-    guard write(memory) == 1 else { throw .last("PEM") }
-    var bytes = [UInt8](repeating: 0, count: BIO_ctrl_pending(memory))
-    guard BIO_read(memory, &bytes, CInt(bytes.count)) == bytes.count else { throw .last("PEM") }
-    return bytes
-  }
-
-  private static func reading(_ bytes: [UInt8], _ read: (OpaquePointer) -> OpaquePointer?) -> OpaquePointer? {
-    bytes.withUnsafeBytes { buffer in
-      guard let memory = BIO_new_mem_buf(buffer.baseAddress, CInt(buffer.count)) else { return nil }
-      defer { BIO_free(memory) }
-      return read(memory)
-    }
+      certificate: try PEM.written { PEM_write_bio_X509($0, certificate) },
+      key: try PEM.written { PEM_write_bio_PKCS8PrivateKey($0, key, nil, nil, 0, nil, nil) })
   }
 
   private static func made(_ subject: String, _ pointer: OpaquePointer?) throws(TLSError) -> OpaquePointer {

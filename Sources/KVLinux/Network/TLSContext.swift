@@ -42,6 +42,8 @@ package final class TLSContext: @unchecked Sendable {
   private let authorities: [TLSAuthorities]
   /// When the certificate ends, in seconds since 1970; nil if none is shown.
   package let expiresAtSeconds: Int?
+  /// The certificates for clients that ask for one of their names.
+  package let sites: [CertificateChain]
 
   /// The two files of a certificate, in PEM, the first with its chain.
   package struct Certificate: Sendable {
@@ -56,9 +58,10 @@ package final class TLSContext: @unchecked Sendable {
   /// files; showing one is optional. The kernel may encrypt what is sent only if the process ignores SIGPIPE.
   package init(
     accepting certificate: Certificate, minimumVersion: TLSVersion, peerAuthoritiesFile: String?,
-    clientAuthoritiesFile: String?, usesKernel: Bool = false, now: @escaping Clock = wallClock
+    clientAuthoritiesFile: String?, sitesFile: String? = nil, usesKernel: Bool = false, now: @escaping Clock = wallClock
   ) throws(TLSError) {
     (self.usesKernel, self.now) = (usesKernel, now)
+    sites = try sitesFile.map(CertificateChain.all(inFile:)) ?? []
     let files = [(TLSTrust.peer, peerAuthoritiesFile), (.client, clientAuthoritiesFile)]
     var authorities: [TLSAuthorities] = []
     for case (let trust, let file?) in files { authorities.append(try TLSAuthorities(file, trust)) }
@@ -68,10 +71,11 @@ package final class TLSContext: @unchecked Sendable {
       if clientAuthoritiesFile != nil { SSL_CTX_set_verify(context, SSL_VERIFY_PEER, nil) }
     }
     self.authorities = authorities
-    expiresAtSeconds = SSL_CTX_get0_certificate(context).flatMap(Self.end)
+    expiresAtSeconds = SSL_CTX_get0_certificate(context).flatMap(CertificateChain.end)
     // Each session holds on to its context, and nothing is called but by a session.
     let this = Unmanaged.passUnretained(self).toOpaque()
     SSL_CTX_set_alpn_select_cb(context, Self.chooseProtocol, this)
+    if !sites.isEmpty { SSL_CTX_set_client_hello_cb(context, Self.chooseCertificate, this) }
     ccrypto_set_ticket_keys(context, this, Self.prepareTicket)
     if !authorities.isEmpty { SSL_CTX_set_session_ticket_cb(context, Self.writeTicket, Self.takeTicket, this) }
     // Sessions that are taken up again must be ours, where certificates are looked at (SSL_CTX_set_session_id_context(3)).
@@ -80,11 +84,11 @@ package final class TLSContext: @unchecked Sendable {
 
   /// For connections that this host makes. The other side's certificate must come from one of the authorities in the file,
   /// in PEM, or without one from those that the system trusts or that are in `furtherAuthoritiesFile`, if that can be read. It
-  /// may be shown one too. The kernel may encrypt
-  /// what is sent only where the process ignores SIGPIPE.
+  /// may be shown one too. With `asksForHosts`, a node shows its host's certificate although a site's has the name too. The kernel
+  /// may encrypt what is sent only where the process ignores SIGPIPE.
   package init(
     connectingTo authoritiesFile: String?, furtherAuthoritiesFile: String? = nil, minimumVersion: TLSVersion = .tls12,
-    showing certificate: Certificate? = nil,
+    showing certificate: Certificate? = nil, asksForHosts: Bool = false,
     usesKernel: Bool = false, now: @escaping Clock = wallClock
   ) throws(TLSError) {
     (self.usesKernel, self.now) = (usesKernel, now)
@@ -99,8 +103,8 @@ package final class TLSContext: @unchecked Sendable {
       SSL_CTX_set_verify(context, SSL_VERIFY_PEER, nil)
       if let certificate { try Self.use(certificate, in: context) }
     }
-    (authorities, expiresAtSeconds) = ([], nil)
-    if certificate != nil {
+    (authorities, expiresAtSeconds, sites) = ([], nil, [])
+    if certificate != nil || asksForHosts {
       let protocols = Self.certifiedFirst
       SSL_CTX_set_alpn_protos(context, protocols.utf8Start, CUnsignedInt(protocols.utf8CodeUnitCount))
     }
@@ -160,7 +164,7 @@ package final class TLSContext: @unchecked Sendable {
   /// connection that takes a session up brings another ticket, and so they would go on for ever.
   func mayGoOn(_ session: OpaquePointer) -> Bool {
     guard let certificate = SSL_SESSION_get0_peer(session) else { return true }
-    return Self.end(of: certificate).map { $0 > now() } ?? false
+    return CertificateChain.end(of: certificate).map { $0 > now() } ?? false
   }
 
   private static func make(
@@ -195,11 +199,17 @@ package final class TLSContext: @unchecked Sendable {
     }
   }
 
-  private static func end(of certificate: OpaquePointer) -> Int? {
-    var time = tm()
-    guard ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &time) == 1 else { return nil }
-    return timegm(&time)
-  }
+  /// Other hosts trust only the cluster's authority, also under a name that a site's certificate has.
+  private static let chooseCertificate:
+    @convention(c) (OpaquePointer?, UnsafeMutablePointer<CInt>?, UnsafeMutableRawPointer?) -> CInt = {
+      session, _, argument in
+      guard let session, let argument, let name = TLSHello(session: session).serverName else { return 1 }
+      let (this, host) = (Unmanaged<TLSContext>.fromOpaque(argument).takeUnretainedValue(), PeerAddress.Host.name(name))
+      if TLSHello(session: session).prefers(certified), this.isFor(host) { return 1 }
+      // Of two for a name, the one that lasts longer has replaced the other.
+      let site = this.sites.filter { $0.isFor(host) }.max { $0.endSeconds < $1.endSeconds }
+      return site?.show(in: session) == false ? 0 : 1
+    }
 
   /// A client that offers other protocols alone is turned away (RFC 7301 section 3.2): it takes this for another server, or
   /// a client wants it to. One that offers none shows by its first line what it speaks.

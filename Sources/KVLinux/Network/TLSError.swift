@@ -12,6 +12,8 @@ package struct TLSError: Error, Equatable, Sendable, CustomStringConvertible {
   package var isUnannouncedEnd = false
   /// Whether the other side's certificate is from none of the trusted authorities.
   package var isOfUnknownAuthority = false
+  /// Whether that certificate, or its authority's, has expired or is not valid yet.
+  package var isOutOfDate = false
   /// What the system has said, where the connection failed and not its encryption.
   package private(set) var systemError: SystemError?
 
@@ -41,15 +43,17 @@ package struct TLSError: Error, Equatable, Sendable, CustomStringConvertible {
     guard error.systemError == nil, let contents = try? File(path: path).contents(bytesMax: 1 << 16) else {
       return error
     }
-    let hasLineFeed = contents.contains(UInt8(ascii: "\n"))
-    let reason =
-      if let problem = TextFile.encodingProblem(of: contents) { problem } else if contents.isEmpty {
-        "the file is empty; expected PEM"
-      } else if contents.starts(with: [0x30, 0x82]) || contents.starts(with: [0x30, 0x81]) {
-        "the file is in DER or PKCS #12; convert it to PEM"
-      } else if !hasLineFeed, contents.starts(with: "-----BEGIN".utf8) {
-        "the file has no line feeds; save it with LF or CR LF"
-      } else { error.reason }
-    return TLSError(subject: path, reason: reason)
+    return TLSError(subject: path, reason: flaw(ofPEM: contents) ?? error.reason)
+  }
+
+  /// Why contents cannot be PEM; nil if they may be.
+  static func flaw(ofPEM contents: [UInt8]) -> String? {
+    if let problem = TextFile.encodingProblem(of: contents) { return problem }
+    if contents.isEmpty { return "the file is empty; expected PEM" }
+    if contents.starts(with: [0x30, 0x82]) || contents.starts(with: [0x30, 0x81]) {
+      return "the file is in DER or PKCS #12; convert it to PEM"
+    }
+    guard !contents.contains(UInt8(ascii: "\n")), contents.starts(with: "-----BEGIN".utf8) else { return nil }
+    return "the file has no line feeds; save it with LF or CR LF"
   }
 }

@@ -24,7 +24,7 @@ struct MetricsPage: Sendable {
   let status: OwnStatus
   /// How many log lines no reader took in time.
   let droppedLogLines: @Sendable () -> Int
-  let certificateEnd: @Sendable () -> Int?
+  let certificate: ServerCertificate
 
   /// The page in Prometheus' text format.
   func text() -> String {
@@ -78,9 +78,9 @@ struct MetricsPage: Sendable {
       "The fingerprint of the peer list; it should be the same on all nodes of a cluster.")
     text.sample("kvnode_peer_list_info", [("fingerprint", cluster.topology.fingerprint)], 1)
     writeLayout(cluster, to: &text)
-    if let end = certificateEnd() {
-      text.single(
-        "kvnode_certificate_expiry_seconds", .gauge, "When the certificate ends, in seconds since 1970.", Double(end))
+    let ends = certificate.ends
+    for case (let name, let end?) in [("certificate", ends.certificate), ("authority", ends.authority)] {
+      text.single("kvnode_\(name)_expiry_seconds", .gauge, "When the \(name) ends, in seconds since 1970.", Double(end))
     }
     text.single(
       "kvnode_configuration_load_time_seconds", .gauge,

@@ -15,7 +15,7 @@ struct Notices: Sendable {
   /// If the store is not, its failed index is only a consequence.
   var isHealthy: @Sendable () -> Bool = { true }
   /// What there is to know of the certificate.
-  var certificate: @Sendable () -> String? = { nil }
+  var certificate: @Sendable () -> [Problem] = { [] }
   /// Which hosts refuse this one, and why.
   var refusals: @Sendable () -> [(host: String, reason: String)] = { [] }
   /// How a change of the layout gets on.
@@ -56,7 +56,6 @@ struct Notices: Sendable {
     let lacking = incomplete.count
     let found: [Problem?] = [
       configuration.refusal.map { Problem(.configurationRefused, "configuration refused at \($0.time): \($0.reason)") },
-      certificate().map { Problem(.certificate, $0) },
       refusal,
       store.mountNotice.map { Problem(.slowMount, $0) },
       progress()?.problem,
@@ -67,7 +66,7 @@ struct Notices: Sendable {
       (store.index.unreadable.text ?? store.files.readFailures.text).map { Problem(.unreadableFiles, $0) },
     ]
     let stranded = stranded.last.flatMap { Self.counting(.stranded, $0.total, $0.description) }
-    return found.compactMap(\.self) + joining.problems + [stranded].compactMap(\.self)
+    return certificate() + found.compactMap(\.self) + joining.problems + [stranded].compactMap(\.self)
   }
 
   private var refusal: Problem? {

@@ -15,13 +15,11 @@ final class ServerCertificate: Worker {
     var seen: [File.Status?] = []
     var problem: String?
     /// What the log has said of its end.
-    var toldEnd: String?
+    var told: [Problem] = []
   }
 
   /// How long a change of a file may go unseen.
   let pace = Duration.seconds(10)
-  /// From when on its end is told of.
-  private static let noticeSeconds = 14 * 86_400
 
   private let logger: Logger
   private let state: Mutex<State>
@@ -44,23 +42,27 @@ final class ServerCertificate: Worker {
   /// request: the node that is at the other end connects again, and shows what counts now.
   func isOutdated(_ stream: borrowing Stream) -> Bool { stream.isEncrypted && !stream.isEncrypted(with: context) }
 
-  /// When the certificate ends, in seconds since 1970; nil without one.
-  var expiresAtSeconds: Int? { context?.expiresAtSeconds }
-
-  /// What an administrator has to know of it; nil if all is well.
-  var notice: String? {
-    if let problem = state.withLock({ $0.problem }) {
-      return "the certificate cannot be reloaded, and the old one stays: \(problem)"
+  /// When the first of the certificates that it shows expires, and when their authority does, in seconds since 1970.
+  var ends: (certificate: Int?, authority: Int?) {
+    state.withLock { state in
+      let sites = state.contexts.accepting?.sites.map(\.endSeconds) ?? []
+      return (
+        state.contexts.accepting?.expiresAtSeconds.map { sites.reduce($0, min) }, state.contexts.authorityEndSeconds
+      )
     }
-    return noticeOfEnd
   }
 
-  private var noticeOfEnd: String? {
-    guard let end = expiresAtSeconds else { return nil }
-    let left = end - Int(Instant.wallNanoseconds / 1_000_000_000)
-    if left < 0 { return "the certificate has expired" }
-    return left < Self.noticeSeconds ? "the certificate expires in \(Counted(left / 86_400, "day"))" : nil
+  /// What an administrator has to know of it; none if all is well.
+  var problems: [Problem] {
+    let unloaded = state.withLock { $0.problem }.map {
+      "the certificate cannot be reloaded, and the old one stays: \($0)"
+    }
+    return [unloaded.map { Problem(.certificate, $0) }].compactMap(\.self) + problemsInForce
   }
+
+  private var problemsInForce: [Problem] { state.withLock { $0.contexts }.problems(atSeconds: TLSContext.wallClock()) }
+
+  private var expiresAtSeconds: Int? { context?.expiresAtSeconds }
 
   /// Adopts the settings of a configuration that was read. Refuses it where they are others and cannot be used; files that have
   /// become bad by themselves leave the old certificate in force.
@@ -92,12 +94,9 @@ final class ServerCertificate: Worker {
 
   /// Once, and again whenever fewer days are left.
   private func tellOfEnd() {
-    let notice = noticeOfEnd
-    let toldEnd = state.withLock { state in
-      defer { state.toldEnd = notice }
-      return state.toldEnd
-    }
-    if let notice, notice != toldEnd { logger.warning("\(notice)") }
+    let problems = problemsInForce
+    let told = state.withLock { exchange(&$0.told, with: problems) }
+    for problem in problems where !told.contains(problem) { logger.warning("\(problem.line)") }
   }
 
   /// Reads the files, and uses them unless a reload has brought other settings meanwhile. Whether it does. Fails if
@@ -109,6 +108,7 @@ final class ServerCertificate: Worker {
     do throws(TLSError) {
       let contexts = try TLSContexts(settings)
       try checkEnd(of: contexts, settings)
+      if let refusal = contexts.refusalByPeers { throw refusal }
       return state.withLock { state in
         guard isReload || state.settings == settings else { return false }
         state = State(settings: settings, contexts: contexts, seen: seen)
@@ -140,6 +140,7 @@ final class ServerCertificate: Worker {
   private static func look(_ settings: TLSSettings) -> [File.Status?] {
     [
       settings.certificateFile, settings.privateKeyFile, settings.peerAuthoritiesFile, settings.clientAuthoritiesFile,
+      settings.sitesFile,
     ].map { path in
       path.flatMap { (try? File.status(ofPath: $0)) ?? nil }
     }
@@ -152,44 +153,5 @@ extension ServerCertificate.State {
   fileprivate func isInForce(_ settings: TLSSettings, _ seen: [File.Status?]) -> Bool {
     let trustsSystem = settings.betweenNodes != .no && settings.peerAuthoritiesFile == nil
     return self.settings == settings && self.seen == seen && problem == nil && !contexts.lacksKernel && !trustsSystem
-  }
-}
-
-/// What a node's connections are encrypted with, as the settings say.
-package struct TLSContexts: Sendable {
-  /// For the clients that connect to it; nil if nothing is encrypted.
-  let accepting: TLSContext?
-  /// For those that it makes to other nodes; nil if they are not.
-  let connecting: TLSContext?
-  /// Whether the kernel is to encrypt what is sent, and cannot.
-  let lacksKernel: Bool
-
-  /// Fails if a file cannot be used.
-  package init(_ settings: TLSSettings) throws(TLSError) {
-    guard let file = settings.certificateFile, let key = settings.privateKeyFile else {
-      (accepting, connecting, lacksKernel) = (nil, nil, false)
-      return
-    }
-    let usesKernel = settings.encryptsInKernel && Socket.kernelEncrypts
-    lacksKernel = settings.encryptsInKernel && !usesKernel
-    let certificate = TLSContext.Certificate(file: file, privateKeyFile: key)
-    let context = try TLSContext(
-      accepting: certificate, minimumVersion: settings.minimumVersion,
-      peerAuthoritiesFile: settings.peerAuthoritiesFile, clientAuthoritiesFile: settings.clientAuthoritiesFile,
-      usesKernel: usesKernel)
-    if let host = settings.expectedHosts.first, !settings.expectedHosts.contains(where: context.isFor) {
-      throw TLSError(
-        subject: file,
-        reason: "the certificate is not for \(host), this host's address in [Peers], so the other hosts would refuse it"
-      )
-    }
-    accepting = context
-    let encrypts = settings.betweenNodes != .no
-    connecting =
-      encrypts
-      ? try TLSContext(
-        connectingTo: settings.peerAuthoritiesFile, minimumVersion: .tls13, showing: certificate, usesKernel: usesKernel
-      )
-      : nil
   }
 }

@@ -142,7 +142,7 @@ struct NodeParts: Sendable {
     Notices(
       configuration: configurationRecord, store: store, stranded: stranded, joining: joining, incomplete: incomplete,
       isHealthy: { [health] in health.verdict == .healthy },
-      certificate: { [certificate] in certificate.notice },
+      certificate: { [certificate] in certificate.problems },
       refusals: { [current, peers] in
         current.value.topology.otherPeers.compactMap { peer in
           peers.watch.refusal(by: peer).map { (host: peer.name, reason: $0) }
@@ -192,7 +192,7 @@ struct NodeParts: Sendable {
       configuration: configurationRecord, metrics: metrics, admission: admission, pipes: pipes, store: store,
       health: health,
       lastCheck: lastCheck, notices: notices, status: info.own,
-      droppedLogLines: droppedLogLines, certificateEnd: { [certificate] in certificate.expiresAtSeconds })
+      droppedLogLines: droppedLogLines, certificate: certificate)
     let take: @Sendable (Order) async throws(Failure) -> String = { [replica, disks] order throws(Failure) in
       switch order {
       case .disk(let order): return try await disks.take(order)

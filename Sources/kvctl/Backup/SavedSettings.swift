@@ -78,7 +78,7 @@ struct SavedSettings {
     let tls = configuration.tls
     let named = [
       configuration.access.tokensFile, configuration.cluster.secretFile, tls.certificateFile, tls.privateKeyFile,
-      tls.clientAuthoritiesFile, tls.peerAuthoritiesFile,
+      tls.clientAuthoritiesFile, tls.peerAuthoritiesFile, tls.sitesFile,
     ]
     return Set(named.compactMap(\.self)).subtracting(files.keys.map { "\(parent)/\($0)" }).sorted()
   }

@@ -123,7 +123,9 @@ struct MannerOptions: ParsableArguments {
       }
     }
     do throws(TLSError) {
-      manner.tls = try TLSContext(connectingTo: file, furtherAuthoritiesFile: configured, showing: shown)
+      manner.tls = try TLSContext(
+        connectingTo: file, furtherAuthoritiesFile: configured, showing: shown,
+        asksForHosts: manner.isTokenFound || nodes.isEmpty)
     } catch {
       throw CommandError(.configuration, "\(error)")
     }

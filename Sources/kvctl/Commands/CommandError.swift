@@ -7,6 +7,8 @@ struct CommandError: Error, Equatable, Sendable {
   let message: String
   /// Whether no node can have acted on it, because none was reached.
   let isUnsent: Bool
+  /// Whether a node was reached, and has a certificate that has expired or is not valid yet.
+  var isOfCertificate = false
 
   init(_ status: ExitStatus, _ message: String, isUnsent: Bool = false) {
     self.status = status

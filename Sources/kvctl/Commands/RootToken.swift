@@ -22,7 +22,9 @@ enum RootToken {
   static func manner(_ configuration: Configuration) throws(CommandError) -> Endpoint.Manner {
     var manner = Endpoint.Manner(token: try load(configuration), isTokenFound: true)
     guard needsTLS(configuration) else { return manner }
-    do throws(TLSError) { manner.tls = try TLSContext(connectingTo: configuration.tls.peerAuthoritiesFile) } catch {
+    do throws(TLSError) {
+      manner.tls = try TLSContext(connectingTo: configuration.tls.peerAuthoritiesFile, asksForHosts: true)
+    } catch {
       throw CommandError(.configuration, "\(error)")
     }
     return manner

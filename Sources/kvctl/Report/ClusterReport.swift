@@ -23,6 +23,9 @@ struct ClusterReport: Equatable, Sendable {
     var refusal: String? { if case .down(let reason, .statusDenied) = answer { reason } else { nil } }
 
     var problems: [Problem] {
+      if case .down(let reason, .certificate) = answer {
+        return [Problem(.certificate, reason, severity: .critical, host: name)]
+      }
       if case .down(_, let code) = answer { return [Problem(code, refusal ?? "", host: name)] }
       var problems = status?.problems ?? []
       for index in problems.indices { problems[index].host = name }

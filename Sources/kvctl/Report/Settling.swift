@@ -18,6 +18,7 @@ extension ClusterReport {
   /// must not go on before.
   var unsettled: String? {
     if let entry = entries.first(where: { $0.status?.isHealthy != true }) {
+      if case .down(let reason, .certificate) = entry.answer { return reason }
       let reason = entry.status?.health ?? entry.refusal
       return reason.map { "\(entry.name): \($0)" }
         ?? "\(entry.name) \(entry.problems.first?.code == .hostSilent ? "does not answer" : "is down")"

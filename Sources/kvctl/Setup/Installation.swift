@@ -75,7 +75,8 @@ struct Installation {
     }
     let hosts =
       HostCertificate.hosts(of: own, try CertificateName.list(in: contents(of: .names))) + [.name("localhost")]
-    let fits = present[.certificate].map { CertificateAuthority.certificate($0, isFor: hosts) } ?? false
+    let fits =
+      (try? CertificateChain(present[.certificate] ?? [], named: "")).map { hosts.allSatisfy($0.isFor) } ?? false
     guard !fits || bundle.purpose == .renew else { return }
     guard contents(of: .authorityKey) != nil else {
       throw CommandError(.failure, "\(directory.path(of: .authorityKey)) is missing; copy it from another host")

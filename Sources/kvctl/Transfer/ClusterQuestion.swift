@@ -41,7 +41,8 @@ struct ClusterQuestion: Sendable {
     } catch {
       let message = reason(error.message)
       let hasReason = message != error.message
-      let code: Problem.Code = error.status != .unreachable ? .statusDenied : isSilent ? .hostSilent : .hostDown
+      let absence: Problem.Code = error.isOfCertificate ? .certificate : isSilent ? .hostSilent : .hostDown
+      let code = error.status == .unreachable ? absence : .statusDenied
       return .down(reason: hasReason ? message : "\(endpoint): \(message)", code: code)
     }
   }

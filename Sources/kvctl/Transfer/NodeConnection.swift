@@ -53,7 +53,7 @@ final class NodeConnection {
     _ endpoint: Endpoint, _ limits: Limits, subject: String
   ) async throws(CommandError) -> NodeConnection {
     let reason: String
-    var advice = endpoint.advice
+    var (advice, isOfCertificate) = (endpoint.advice, false)
     do {
       var stream = try await Stream.connect(
         to: try addresses(of: endpoint), within: limits.connectTimeout, idleTimeout: limits.idleTimeout)
@@ -66,9 +66,13 @@ final class NodeConnection {
       reason = "no answer within \(limits.connectTimeout)"
     } catch {
       (reason, advice) = ("\(error)", endpoint.advice(after: error))
+      if case .tls(let error)? = error as? StreamError { isOfCertificate = error.isOutOfDate }
     }
     let ending = advice.map { "; \($0)" } ?? ""
-    throw CommandError(.unreachable, "\(subject): \(endpoint) cannot be reached: \(reason)\(ending)", isUnsent: true)
+    var failure = CommandError(
+      .unreachable, "\(subject): \(endpoint) cannot be reached: \(reason)\(ending)", isUnsent: true)
+    failure.isOfCertificate = isOfCertificate
+    throw failure
   }
 
   private static func addresses(of endpoint: Endpoint) throws(ResolveError) -> [SocketAddress] {

@@ -1,0 +1,178 @@
+import CCrypto
+import Glibc
+import KVCore
+
+/// The contents of a file in PEM: a certificate, those that follow it, and perhaps a key (X.509, RFC 5280; libcrypto).
+///
+/// OpenSSL counts its owners and locks what it caches, and nothing here changes it: so it may be used on all threads.
+package final class CertificateChain: @unchecked Sendable {
+  /// What a certificate is shown for.
+  package enum Role: String, Sendable, CaseIterable {
+    case server = "ssl_server"
+    case client = "ssl_client"
+  }
+
+  /// When it becomes valid and when it expires, in seconds since 1970.
+  package let startSeconds: Int
+  package let endSeconds: Int
+  /// Its alternative names, in lower case.
+  package let hosts: [PeerAddress.Host]
+  private let subject: String
+  private let first: OpaquePointer
+  private let others: OpaquePointer
+  private let key: OpaquePointer?
+
+  /// `subject` names the contents in errors.
+  package init(_ contents: [UInt8], named subject: String) throws(TLSError) {
+    defer { ERR_clear_error() }
+    let all = PEM.read(contents) { memory in Array(sequence(state: memory) { PEM_read_bio_X509($0, nil, nil, nil) }) }
+    guard let all, let first = all.first, let others = ccrypto_no_certificates() else {
+      throw TLSError(subject: subject, reason: TLSError.flaw(ofPEM: contents) ?? "expected a certificate in PEM")
+    }
+    for other in all.dropFirst() { _ = ccrypto_add_certificate(others, other) }
+    (self.subject, self.first, self.others) = (subject, first, others)
+    key = PEM.key(in: contents)
+    (startSeconds, endSeconds) = (Self.seconds(X509_get0_notBefore(first)) ?? 0, Self.end(of: first) ?? 0)
+    hosts = Self.hosts(of: first)
+  }
+
+  package convenience init(file path: String) throws(TLSError) {
+    try self.init(try PEM.contents(of: path), named: path)
+  }
+
+  deinit {
+    X509_free(first)
+    ccrypto_free_certificates(others)
+    EVP_PKEY_free(key)
+  }
+
+  /// Those of a file in which each is followed by its key.
+  static func all(inFile path: String) throws(TLSError) -> [CertificateChain] {
+    var (chains, part) = ([CertificateChain](), [UInt8]())
+    let contents = try PEM.contents(of: path)
+    if let flaw = TextFile.encodingProblem(of: contents) { throw TLSError(subject: path, reason: flaw) }
+    for line in TextFile.lines(of: contents).map(TextFile.trimmed) where !line.isEmpty && line.first != 0x23 {
+      part += line + [UInt8(ascii: "\n")]
+      guard line.starts(with: "-----END ".utf8), line.reversed().starts(with: "KEY-----".utf8.reversed()) else {
+        continue
+      }
+      let chain = try CertificateChain(exchange(&part, with: []), named: path)
+      try chain.checkKey()
+      chains.append(chain)
+    }
+    guard part.isEmpty else { throw TLSError(subject: path, reason: "expected each certificate's key after its chain") }
+    return chains
+  }
+
+  /// Fails unless it has the certificate's key, and TLS can use both.
+  package func checkKey() throws(TLSError) {
+    defer { ERR_clear_error() }
+    guard let key else { throw TLSError(subject: subject, reason: "expected a key in PEM, without a pass phrase") }
+    guard X509_check_private_key(first, key) == 1 else {
+      throw TLSError(subject: subject, reason: "the key does not belong to the first certificate")
+    }
+    guard let trial = SSL_CTX_new(TLS_server_method()) else { throw .last("SSL_CTX_new") }
+    defer { SSL_CTX_free(trial) }
+    guard SSL_CTX_use_cert_and_key(trial, first, key, others, 1) == 1 else { throw .last(subject) }
+  }
+
+  /// The certificates and then the key, without any other text.
+  package var text: [UInt8] {
+    get throws(TLSError) {
+      var text: [UInt8] = []
+      for certificate in [first] + Self.list(others) { text += try PEM.written { PEM_write_bio_X509($0, certificate) } }
+      guard let key else { return text }
+      return text + (try PEM.written { PEM_write_bio_PKCS8PrivateKey($0, key, nil, nil, 0, nil, nil) })
+    }
+  }
+
+  package func isFor(_ host: PeerAddress.Host) -> Bool { host.isNamed(in: first) }
+
+  /// Fails unless one of the authorities vouches for it in that role, whatever the time. Returns when the first of the
+  /// certificates expires that lead there.
+  @discardableResult
+  package func verify(by authorities: CertificateChain, as role: Role = .server) throws(TLSError) -> Int {
+    defer { ERR_clear_error() }
+    let (store, verification) = (X509_STORE_new(), X509_STORE_CTX_new())
+    defer {
+      X509_STORE_CTX_free(verification)
+      X509_STORE_free(store)
+    }
+    guard store != nil, verification != nil,
+      ([authorities.first] + Self.list(authorities.others)).allSatisfy({ X509_STORE_add_cert(store, $0) == 1 }),
+      X509_STORE_CTX_init(verification, store, first, others) == 1,
+      X509_STORE_CTX_set_default(verification, role.rawValue) == 1
+    else { throw .last(subject) }
+    X509_STORE_CTX_set_flags(verification, UInt(X509_V_FLAG_NO_CHECK_TIME))
+    guard X509_verify_cert(verification) == 1 else {
+      let reason = X509_verify_cert_error_string(Int(X509_STORE_CTX_get_error(verification)))
+      throw TLSError(subject: subject, reason: reason.map { String(cString: $0) } ?? "no reason")
+    }
+    return Self.list(X509_STORE_CTX_get0_chain(verification)).dropFirst().compactMap(Self.end).min() ?? endSeconds
+  }
+
+  /// Has a handshake show it in the place of its context's certificate.
+  func show(in session: OpaquePointer) -> Bool {
+    // Otherwise a certificate with another kind of key would stay, and could be chosen.
+    SSL_certs_clear(session)
+    return SSL_use_cert_and_key(session, first, key, others, 1) == 1
+  }
+
+  static func end(of certificate: OpaquePointer) -> Int? { seconds(X509_get0_notAfter(certificate)) }
+
+  private static func seconds(_ moment: UnsafePointer<ASN1_TIME>?) -> Int? {
+    var time = tm()
+    return ASN1_TIME_to_tm(moment, &time) == 1 ? timegm(&time) : nil
+  }
+
+  private static func list(_ certificates: OpaquePointer?) -> [OpaquePointer] {
+    (0..<max(ccrypto_certificate_count(certificates), 0)).compactMap { ccrypto_certificate(certificates, $0) }
+  }
+
+  private static func hosts(of certificate: OpaquePointer) -> [PeerAddress.Host] {
+    var (hosts, buffer, isAddress) = ([PeerAddress.Host](), [UInt8](repeating: 0, count: 255), CInt(0))
+    for index in 0..<CInt(1024) {
+      let count = Int(ccrypto_alternative_name(certificate, index, &buffer, 255, &isAddress))
+      guard count >= 0 else { break }
+      let bytes = buffer.prefix(count)
+      if isAddress == 1, count == 4 { hosts.append(.address(.v4(bytes.reduce(0) { $0 << 8 | UInt32($1) }))) }
+      if isAddress == 1, count == 16 { hosts.append(.address(.v6(bytes.reduce(0) { $0 << 8 | UInt128($1) }))) }
+      // Names go into files, terminals and further certificates.
+      let name = String(decoding: bytes, as: UTF8.self).lowercased()
+      let isPlain = name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "*.-_".contains($0)) }
+      if isAddress == 0, count > 0, isPlain { hosts.append(.name(name)) }
+    }
+    return hosts
+  }
+}
+
+/// The text form of certificates and keys (RFC 7468).
+enum PEM {
+  static func contents(of path: String) throws(TLSError) -> [UInt8] {
+    do throws(SystemError) { return try File(path: path).contents(bytesMax: 4 << 20) } catch {
+      throw TLSError(subject: path, reason: error.reason)
+    }
+  }
+
+  static func read<Result>(_ bytes: [UInt8], _ read: (OpaquePointer) -> Result?) -> Result? {
+    bytes.withUnsafeBytes { buffer in
+      guard let memory = BIO_new_mem_buf(buffer.baseAddress, CInt(buffer.count)) else { return nil }
+      defer { BIO_free(memory) }
+      return read(memory)
+    }
+  }
+
+  /// No user is there to be asked for a pass phrase.
+  static func key(in bytes: [UInt8]) -> OpaquePointer? {
+    read(bytes) { PEM_read_bio_PrivateKey($0, nil, { _, _, _, _ in -1 }, nil) }
+  }
+
+  static func written(_ write: (OpaquePointer) -> CInt) throws(TLSError) -> [UInt8] {
+    guard let memory = BIO_new(BIO_s_mem()) else { throw .last("memory") }
+    defer { BIO_free(memory) }
+    guard write(memory) == 1 else { throw .last("PEM") }
+    var bytes = [UInt8](repeating: 0, count: BIO_ctrl_pending(memory))
+    guard BIO_read(memory, &bytes, CInt(bytes.count)) == bytes.count else { throw .last("PEM") }
+    return bytes
+  }
+}
