@@ -91,17 +91,13 @@ package final class CrossOrigin: Sendable {
     return fields
   }
 
-  /// Refuses a request that was sent to a name which is not this node's: a site may give its own name this node's address,
-  /// and its scripts then pass for ones of the node's. An address cannot be given away so.
-  package func checkHost(_ head: HTTPRequestHead) throws(Failure) {
-    guard !settings.allowedHosts.isEmpty || servesPage, let host = head.fields["Host"] else { return }
-    // A signed request may use any name, and the browser asks first. No script can send or read that question.
-    if !listsHosts, head.isPreflight { return }
-    try checkHost(host)
+  /// Why the name that a request was sent to does not count as this node's; nil if it does. A site may give its own name this
+  /// node's address, and its scripts then pass for ones of the node's. An address cannot be given away so.
+  package func refusalOfHost(_ head: HTTPRequestHead) -> Failure? {
+    // A request with a key may use any name, and the browser asks first. No script can send or read that question.
+    guard !settings.allowedHosts.isEmpty || servesPage, !head.isPreflight else { return nil }
+    return head.fields["Host"].flatMap(refusalOfHost)
   }
-
-  /// Whether the administrator has listed the names. Then no request may use another, even if it is signed.
-  package var listsHosts: Bool { !settings.allowedHosts.isEmpty }
 
   /// Refuses what another site's page would change. Browsers ask beforehand whether it may, but for requests as forms make them;
   /// and there are such in the dialect of S3. A form is checked again once its key is known.
@@ -133,18 +129,19 @@ package final class CrossOrigin: Sendable {
     return Failure(.forbidden, "pages of \(quoted) may change nothing here (AllowedOrigins=)")
   }
 
-  /// Refuses a name that is not known to be this node's.
-  package func checkHost(_ host: String) throws(Failure) {
+  /// The same for a name, whatever the settings say about checking it.
+  package func refusalOfHost(_ host: String) -> Failure? {
     let name = Self.name(of: host)
-    if Self.isNobodys(host) || name == nodeName.lowercased() { return }
+    if Self.isNobodys(host) || name == nodeName.lowercased() { return nil }
     let isPeer = peers.contains { peer in
       if case .name(let peerName) = peer.address.host, peerName.lowercased() == name { return true }
       return peer.name.lowercased() == name
     }
     let isOfDomain = domain.map { name == $0 || name.hasSuffix(".\($0)") } ?? false
-    guard !settings.allowedHosts.contains(name), !isPeer, !isOfDomain else { return }
+    guard !settings.allowedHosts.contains(name), !isPeer, !isOfDomain else { return nil }
     let quoted = HTTPSyntaxError.quote(Array(host.utf8).span)
-    throw Failure(.forbidden, "the host \(quoted) is not one of this node's (AllowedHosts=)")
+    let remedy = "show a key, or add the name there or with kvctl cert renew --name"
+    return Failure(.forbidden, "the host \(quoted) is not one of this node's (AllowedHosts=): \(remedy)")
   }
 
   /// Whether it is an address, or localhost: no site can have that for its name.

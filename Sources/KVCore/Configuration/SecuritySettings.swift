@@ -118,7 +118,7 @@ package struct Access: Sendable, Equatable {
   package init() {}
 
   /// What rules by prefix allow every client.
-  private var publicGrants = Grants.none
+  package private(set) var publicGrants = Grants.none
 
   /// The same with what is kept in the cluster. If a name is used twice, the file's token has it.
   package func adding(_ settings: SharedSettings) -> Access {

@@ -113,7 +113,7 @@ struct AdminConnection: Sendable {
   private func answer(_ request: NodeRequest, to head: HTTPRequestHead) async -> AdminPage {
     let cluster = current.value
     if let host = head.fields["Host"], head.fields.contains("Accept-Language") || head.fields.contains("Origin") {
-      do throws(Failure) { try cluster.crossOrigin.checkHost(host) } catch { return AdminPage(error) }
+      if let refusal = cluster.crossOrigin.refusalOfHost(host) { return AdminPage(refusal) }
     }
     switch await answers.answer(request, cluster) {
     case .text where request == .welcome:

@@ -95,9 +95,9 @@ final class AccessControl: Sendable {
   ) async throws(ExchangeError) {
     guard let need = request.need else {
       if case .settings = request { return try await check([], request.subject, from: caller, at: client, cluster) }
-      if let failure = refusalOfAddress(request.subject, isPeer: false, client, cluster) {
-        throw .refused(failure)
-      }
+      let failure =
+        refusalOfAddress(request.subject, isPeer: false, client, cluster) ?? refusalOfName([], caller, client, cluster)
+      if let failure { throw .refused(failure) }
       return
     }
     let needs = if case .versions(let request) = request { request.needs } else { [need] }
@@ -120,6 +120,7 @@ final class AccessControl: Sendable {
   private func checkWithoutRules(
     _ needs: [Need], _ subject: String, _ caller: Caller, _ client: borrowing Client, _ cluster: Cluster
   ) throws(ExchangeError) {
+    if let failure = refusalOfName([], caller, client, cluster) { throw .refused(failure) }
     let own = cluster.configuration.access
     let anonymous = own.anonymousGrants(isOwnHost: client.isOnOwnHost)
     for need in needs where own.isGuarded && permits(need, to: caller, at: client, cluster.access) {
@@ -134,6 +135,7 @@ final class AccessControl: Sendable {
     _ cluster: Cluster
   ) async throws(ExchangeError) {
     if let failure = refusalOfAddress(subject(), isPeer: false, client, cluster) { throw .refused(failure) }
+    if let failure = refusalOfName(needs, caller, client, cluster) { throw .refused(failure) }
     let mustBeEncrypted = cluster.configuration.tls.required != .no
     guard cluster.access.isGuarded || mustBeEncrypted else { return }
     if mustBeEncrypted, !client.body.stream.isEncrypted { throw .refused(.notEncrypted(subject())) }
@@ -155,6 +157,19 @@ final class AccessControl: Sendable {
     else { return }
     let reason = "\(cluster.topology.hostName) reaches too few hosts to know whether keys and rules have changed"
     throw .refused(Failure(.unavailable, "\(subject()): \(reason)", outcome: WriteOutcome.none))
+  }
+
+  /// A site that has given its own name this node's address has no key, but it has the rights of its visitor's machine. So
+  /// under an unknown name a client without a key can only read what is public.
+  func refusalOfName(_ needs: [Need], _ caller: Caller, _ client: borrowing Client, _ cluster: Cluster)
+    -> Failure?
+  {
+    guard let name = client.unknownName, caller.name == nil else { return nil }
+    // It is refused for its credential.
+    if case .unknown = caller { return nil }
+    guard name.isRead else { return name.refusal }
+    let isClosed = cluster.configuration.access.anonymousGrants(isOwnHost: client.isOnOwnHost) == .none
+    return isClosed || !needs.isEmpty && needs.allSatisfy(cluster.access.publicGrants.permit) ? nil : name.refusal
   }
 
   /// What a client may do by its token and by the configuration. Public prefixes are left out: their names may be meant as secrets.

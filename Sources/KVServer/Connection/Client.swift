@@ -37,6 +37,14 @@ struct Client: ~Copyable {
     }
   }
 
+  /// A request under a name that is not known to be this node's.
+  final class UnknownName: Sendable {
+    let refusal: Failure
+    let isRead: Bool
+
+    init(_ refusal: Failure, isRead: Bool) { (self.refusal, self.isRead) = (refusal, isRead) }
+  }
+
   /// What an answer follows from besides the request itself.
   struct AnswerManner {
     /// What it carries for scripts of other sites.
@@ -47,6 +55,7 @@ struct Client: ~Copyable {
     var isHealthProbe = false
     /// Whether it is a preflight that a rule allows.
     var isPreflightOfRule = false
+    var unknownName: UnknownName?
 
     func answer(to response: Response) -> Response {
       if isPreflightOfRule, case .methods = response { return .written(HTTPResponseHead(status: 200), []) }
@@ -94,6 +103,9 @@ struct Client: ~Copyable {
 
   /// Whether the current request is for a path at which tools made for MinIO ask for the node's health.
   var probesHealth: Bool { manner.isHealthProbe }
+
+  /// Set if the current request was sent to such a name.
+  var unknownName: UnknownName? { manner.unknownName }
 
   /// How the client speaks, once that is known.
   var dialect: Dialect? { life.dialect }

@@ -111,14 +111,16 @@ private func arrival(
         wantsHeadOnly: head.method == "HEAD",
         wantsBareTags: EarlierClient.isAsking(head.fields)))
     do throws(Failure) {
+      if let refusal = crossOrigin.refusalOfHost(head) {
+        // Nodes show no key, and use the names of the list.
+        guard !head.fields.contains(PeerProtocol.nodeField) else { throw refusal }
+        manner.unknownName = Client.UnknownName(refusal, isRead: ["GET", "HEAD"].contains(head.method))
+      }
       // What a node passes on is none of S3's, though its host may look like a bucket's.
       if let s3, !head.fields.contains(PeerProtocol.nodeField), let arrival = S3Arrival.read(head, s3) {
         try crossOrigin.checkOrigin(head)
-        // Otherwise the gateway checks the host, once it knows whether the request is signed.
-        if crossOrigin.listsHosts { try crossOrigin.checkHost(head) }
         return .s3(arrival)
       }
-      try crossOrigin.checkHost(head)
       try crossOrigin.checkPlainOrigin(head)
       // As in S3. Plain HTTP has its own use for OPTIONS, but no signed URLs.
       if head.method == "OPTIONS", head.target.isSigned, !head.fields.contains("Access-Control-Request-Method") {

@@ -59,7 +59,6 @@ final class S3Gateway: Sendable {
   nonisolated(nonsending) func allowed(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError)
     -> S3Exchange
   {
-    try checkHost(exchange)
     let needs =
       exchange.isAboutRules && buckets.mayManage(exchange, at: client) ? [exchange.needToManage] : exchange.needs
     try await access.check(needs, exchange.subject, from: exchange.caller, at: client, exchange.cluster)
@@ -96,13 +95,6 @@ final class S3Gateway: Sendable {
     guard exchange.request.action == .deleteObjects, exchange.versioning != nil else { return false }
     return access.grants(of: exchange.caller, at: client, exchange.cluster).permitAny(
       .purge, below: exchange.rules.prefix)
-  }
-
-  /// Refuses a request under a name that is not this node's. With `Page=yes` alone, a verified signature passes: a site that has
-  /// given its own name this node's address has no secret to sign with.
-  private func checkHost(_ exchange: S3Exchange) throws(ExchangeError) {
-    if exchange.isSigned { return }
-    do throws(Failure) { try exchange.cluster.crossOrigin.checkHost(exchange.head) } catch { throw .refused(error) }
   }
 
   nonisolated(nonsending) private func answer(to exchange: S3Exchange, of client: inout Client)
@@ -227,6 +219,7 @@ extension RequestLabels {
 extension AccessControl {
   /// Refuses what only a public rule would allow.
   func checkWithoutRules(_ needs: [Need], _ exchange: S3Exchange, at client: borrowing Client) throws(ExchangeError) {
+    if let failure = refusalOfName([], exchange.caller, client, exchange.cluster) { throw .refused(failure) }
     let configured = exchange.cluster.configuration.access
     guard !needs.allSatisfy({ permits($0, to: exchange.caller, at: client, configured) }) else { return }
     throw ExchangeError(S3Error(.accessDenied, "\(exchange.subject): only the objects of the bucket are public"))
