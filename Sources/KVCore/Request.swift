@@ -132,7 +132,7 @@ package enum NodeRequest: Equatable, Sendable {
   /// The space that uploads take beside the values.
   case leftovers(LeftoversRequest)
   /// Something to show in a query, by which a browser fetches the key's value without a token.
-  case pass(to: Key)
+  case pass(to: Key, seconds: Int = ReadPass.lifetimeSeconds)
   /// Whether it does well, for a balancer that chooses among nodes.
   case health
   /// Whether it reaches enough of the cluster.

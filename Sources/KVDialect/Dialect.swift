@@ -156,6 +156,11 @@ extension NodeRequest {
     case ("GET", false, [ReadPass.parameter]) where query.parameters[0].value.isEmpty:
       guard let bytes = try? head.target.keyBytes(), let key = try? Key(bytes) else { return nil }
       self = .pass(to: key)
+    case ("GET", false, [ReadPass.parameter, "seconds"]) where query.parameters[0].value.isEmpty:
+      guard let bytes = try? head.target.keyBytes(), let key = try? Key(bytes),
+        let seconds = Int(decimalDigits: String(decoding: query.parameters[1].value, as: UTF8.self)), seconds > 0
+      else { return nil }
+      self = .pass(to: key, seconds: min(seconds, ReadPass.lifetimeSecondsMax))
     case ("GET", true, ["layout"]), ("HEAD", true, ["layout"]): self = .layout(isBinary: false)
     case ("GET", true, ["layout", "format"]) where query.parameters[1].value == Array("binary".utf8):
       self = .layout(isBinary: true)

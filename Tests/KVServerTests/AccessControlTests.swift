@@ -106,9 +106,9 @@ import TestSupport
   /// A pass is good for one value, and only as long as the token in whose name it is.
   @Test(arguments: [
     ("GET /backup/a?pass=PASS", ""), ("HEAD /backup/a?pass=PASS", ""),
-    ("GET /backup/b?pass=PASS", "401 GET backup/b: the pass is not of this node, or for another key"),
-    ("GET /backup/a?pass=1PASS", "401 GET backup/a: the pass is not of this node"),
-    ("GET /backup/a?pass=PASSx", "401 GET backup/a: the pass is not of this node"),
+    ("GET /backup/b?pass=PASS", "401 GET backup/b: the pass is for another key"),
+    ("GET /backup/a?pass=1PASS", "401 GET backup/a: the pass is for another key"),
+    ("GET /backup/a?pass=PASSx", "401 GET backup/a: the pass is for another key"),
     ("GET /backup/a?pass=other", "401 GET backup/a: the query has no pass"),
     ("GET /backup/a?pass=PASS&v", "401 GET backup/a: the query has no pass, or something besides"),
     ("GET /backup/a?pass=PASS&list", "no request"), ("GET /backup/a?list&pass=PASS", "no request"),
@@ -128,6 +128,26 @@ import TestSupport
       later.access.tokens = TokenList([])
       let toldLater = try await Self.refusal(of: request, over: try await Loopback.streams(), later, by: access)
       #expect(!toldLater.isEmpty)
+    }
+  }
+
+  /// Users who can read the tokens file must not be able to make passes.
+  @Test(arguments: [false, true])
+  func aPassHoldsAtOtherHostsAndEndsWithItsSecret(isFilePublic: Bool) async throws {
+    var configuration = try Self.configuration("Tokens=/t\nAnonymous=none")
+    configuration.access.isTokensFilePublic = isFilePublic
+    let (access, token) = (AccessControl(), try #require(configuration.access.tokens.token(named: "backup")))
+    let answer = access.pass(to: try Key(text: "backup/a"), for: .holder(of: token), Cluster(configuration))
+    let pass = try #require(Self.text(answer).split(separator: "\"").dropFirst(3).first)
+    let request = "GET /backup/a?pass=\(pass) HTTP/1.1\r\nHost: a\r\n\r\n"
+    try await Wire.test { [configuration] in
+      let elsewhere = try await Self.refusal(
+        of: request, over: try await Loopback.streams(), configuration, by: AccessControl())
+      #expect(elsewhere.isEmpty == !isFilePublic)
+      var later = configuration
+      later.access.tokens = TokenList([Token(name: token.name, digest: token.digest.map { ~$0 }, grants: token.grants)])
+      #expect(
+        try await Self.refusal(of: request, over: try await Loopback.streams(), later, by: access).hasPrefix("401"))
     }
   }
 

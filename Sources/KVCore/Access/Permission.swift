@@ -44,7 +44,7 @@ extension Request {
     case .node(.status, _), .node(.cluster, _), .node(.history, _), .node(.layout, _), .node(.owners, _),
       .node(.page, _):
       Need(.status)
-    case .node(.pass(let key), _), .node(.parts(let key), _): Need(.read, keys: key.bytes)
+    case .node(.pass(let key, _), _), .node(.parts(let key), _): Need(.read, keys: key.bytes)
     case .node(.leftovers(let request), _): Need(request.frees ? .delete : .list, keys: request.prefix)
     case .settings(let request): request.need
     case .versions(let request): request.needs.first

@@ -1,12 +1,14 @@
 import KVHTTP
 
-/// Lets its holder read one value for some hours, in the name of a token that stays secret: what a browser fetches by
+/// Lets its holder read one value for some time, in the name of a token that stays secret: what a browser fetches by
 /// an address alone shows none. docs/protocol.md specifies it.
 package struct ReadPass: Equatable, Sendable {
   /// The parameter of a query that shows one, or asks for one.
   package static let parameter = "pass"
   /// Longer than a film takes.
-  static let lifetimeSeconds = 4 * 60 * 60
+  package static let lifetimeSeconds = 4 * 60 * 60
+  /// As for S3's presigned URLs.
+  package static let lifetimeSecondsMax = 7 * 86_400
 
   /// The key of the value.
   package let key: [UInt8]
@@ -17,9 +19,11 @@ package struct ReadPass: Equatable, Sendable {
   private let code: [UInt8]
 
   /// Signs a new one. `code` makes an HMAC-SHA-256 of a text.
-  package init(to key: Key, for holder: String, now: HTTPDate, code: ([UInt8]) -> [UInt8]) {
+  package init(
+    to key: Key, for holder: String, now: HTTPDate, seconds: Int = lifetimeSeconds, code: ([UInt8]) -> [UInt8]
+  ) {
     (self.key, self.holder) = (key.bytes, holder)
-    until = HTTPDate(secondsSince1970: now.secondsSince1970 + Self.lifetimeSeconds)
+    until = HTTPDate(secondsSince1970: now.secondsSince1970 + seconds)
     self.code = code(Self.signed(key.bytes, holder, until))
   }
 
@@ -40,10 +44,13 @@ package struct ReadPass: Equatable, Sendable {
   /// The parameter's value.
   package var text: String { "\(until.secondsSince1970)-\(Hexadecimal.digits(code))-\(holder)" }
 
-  /// Why it is good for nothing; nil if it is good. `recognises` says whether a code was made here of a text.
+  /// What a pass is told that no token has signed. It does not tell which tokens there are.
+  package static let unsigned = "the pass is for another key, or its token is revoked or not known here"
+
+  /// Why it is good for nothing; nil if it is good. `recognises` says whether a code was made of a text for its holder.
   package func flaw(at now: HTTPDate, recognises: (_ code: [UInt8], _ text: [UInt8]) -> Bool) -> String? {
     guard recognises(code, Self.signed(key, holder, until)) else {
-      return "the pass is not of this node, or for another key"
+      return Self.unsigned
     }
     return now < until ? nil : "the pass was good until \(until.timestamp)"
   }

@@ -108,6 +108,8 @@ package struct Access: Sendable, Equatable {
   package var usesClusterTokens = false
   /// What the file has. Only a node reads it: until then no token is known.
   package var tokens = TokenList([])
+  /// Whether all users of the host may read the hashes in the file.
+  package var isTokensFilePublic = false
   /// What a client that shows no token may do; nil if nothing is said of it.
   package var anonymous: Grants?
 

@@ -60,7 +60,10 @@ package struct ConfigurationFiles: Sendable {
       if let name = configuration.access.tokensFile {
         let path = try credentialPath(name, "Tokens")
         // No other user may be able to add one. Their hashes may be read by all.
-        let contents = try contents(of: path, "write", "go-w") { $0.isWritableByOthers }
+        let contents = try contents(of: path, "write", "go-w") { status in
+          configuration.access.isTokensFilePublic = status.isReadableByAll
+          return status.isWritableByOthers
+        }
         configuration.access.tokens = try TokenList(parsing: contents, named: path)
         if configuration.access.tokens.hasSecrets { _ = try secretContents(of: path) }
       }

@@ -24,7 +24,7 @@ struct NodeInfo: Sendable {
       guard let report = own.layout() else { return .failure(Failure(.unavailable, "LAYOUT: this node knows none")) }
       return isBinary ? .message(report.bytes) : .json(report.json.bytes)
     case .owners(let key): return .json(Self.owners(of: key, cluster.topology).bytes)
-    case .pass(let key), .parts(let key):
+    case .pass(let key, _), .parts(let key):
       return .failure(Failure(.badRequest, "\(request.name) \(key): the port for clients gives them"))
     case .leftovers: return .failure(Failure(.badRequest, "\(request.name): the port for clients answers that"))
     case .methods: return .methods

@@ -22,7 +22,7 @@ indirect enum Caller: Sendable {
 /// Decides who may ask what: by address, and where it depends on who asks, by token.
 final class AccessControl: Sendable {
   private let failedCallers = Mutex(FailedCallers())
-  /// Signs passes where the cluster has no secret: then no other node knows them, nor this one once it is started anew.
+  /// Signs passes if the hosts share no secret: then no other node knows them, nor this one after a restart.
   private let ownKey = [UInt8].random(count: 32)
   /// Nil if only the configuration counts.
   private let settings: SettingsExchange?
@@ -39,30 +39,36 @@ final class AccessControl: Sendable {
 
   /// The holder of the token in whose name a pass is, as long as the token may read the value; a pass allows nothing else.
   private func caller(_ pass: ReadPass, _ cluster: Cluster) -> Caller {
-    let recognises = { [ownKey] (code: [UInt8], text: [UInt8]) in
-      cluster.configuration.cluster.secret.map { $0.recognises(code, of: text) }
-        ?? areEqualInConstantTime(HMACSHA256.code(text, key: ownKey), code)
-    }
-    if let flaw = pass.flaw(at: .now, recognises: recognises) { return .unknown(reason: flaw) }
     guard let token = cluster.access.tokens.token(named: pass.holder) else {
-      return .unknown(reason: "the pass is in the name of \(pass.holder), whose token is not known here")
+      return .unknown(reason: ReadPass.unsigned)
     }
+    let flaw = pass.flaw(at: .now) { code, text in
+      passKeys(of: token, cluster).contains { areEqualInConstantTime(HMACSHA256.code(text, key: $0), code) }
+    }
+    if let flaw { return .unknown(reason: flaw) }
     let grants = token.grants.permit(Need(.read, keys: pass.key)) ? Grants([Grant([.read], prefix: pass.key)]) : .none
     return Self.holder(of: Token(name: token.name, digest: token.digest, grants: grants, until: token.until))
   }
 
   /// A pass to the value for a client that may read it. An anonymous client needs none, and gets none.
-  func pass(to key: Key, for caller: Caller, _ cluster: Cluster) -> Response {
-    let secret = cluster.configuration.cluster.secret
+  func pass(to key: Key, for caller: Caller, seconds: Int = ReadPass.lifetimeSeconds, _ cluster: Cluster) -> Response {
     var object = JSONObject()
-    if let name = caller.name {
-      let pass = ReadPass(to: key, for: name, now: .now) { [ownKey] text in
-        secret?.code(of: text) ?? HMACSHA256.code(text, key: ownKey)
+    if case .holder(let token) = caller {
+      let pass = ReadPass(to: key, for: token.name, now: .now, seconds: seconds) {
+        HMACSHA256.code($0, key: passKeys(of: token, cluster)[0])
       }
       object.add(ReadPass.parameter, pass.text)
       object.add("until", pass.until.timestamp)
     }
     return .json(object.bytes)
+  }
+
+  /// The keys of a token's passes, of which the first signs. They depend on its hash, which all hosts have and which ends with it.
+  private func passKeys(of token: Token, _ cluster: Cluster) -> [[UInt8]] {
+    let configured = cluster.configuration.access
+    let isHashPublic = configured.isTokensFilePublic && configured.tokens.token(named: token.name) != nil
+    let secrets = cluster.configuration.cluster.secret?.keys ?? [isHashPublic ? ownKey : []]
+    return secrets.map { token.digest + $0 }
   }
 
   /// Who shows that. What a request says itself counts for more than the connection's certificate.

@@ -144,7 +144,8 @@ final class ConnectionServer: Sendable {
     _ request: Request, _ route: Topology.Route, from caller: Caller, _ cluster: Cluster, _ client: inout Client
   ) async throws(ExchangeError) -> Answer {
     switch request {
-    case .node(.pass(let key), _): return Answer(access.pass(to: key, for: caller, cluster))
+    case .node(.pass(let key, let seconds), _):
+      return Answer(access.pass(to: key, for: caller, seconds: seconds, cluster))
     case .settings(let asked):
       if !request.hasBody { try await client.body.receiveNothing(for: request) }
       let allowed = access.grants(of: caller, at: client, cluster)
