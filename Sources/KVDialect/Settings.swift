@@ -9,7 +9,8 @@ extension SettingsRequest {
   /// The request in a head, or nil if it is about something else.
   init?(_ head: HTTPRequestHead, _ query: HTTPQuery) throws(Failure) {
     guard head.target.path == [HTTPByte.slash], let topic = query.parameters.first?.name,
-      ["tokens", "rules"].contains(topic), ["GET", "PUT", "DELETE"].contains(head.method)
+      ["tokens", "rules"].contains(topic) || topic == "changes" && head.method == "GET" && query.parameters.count == 1,
+      ["GET", "PUT", "DELETE"].contains(head.method)
     else { return nil }
     let parameters = Array(query.parameters.dropFirst())
     do throws(SettingError) {
@@ -18,6 +19,7 @@ extension SettingsRequest {
       case ("tokens", "PUT", nil): self = .addToken
       case ("tokens", "DELETE", "name") where parameters.count == 1:
         self = .revokeToken(name: try NodeName.parse(parameters[0].text))
+      case ("changes", _, _): self = .listChanges
       case ("rules", "GET", nil): self = .listRules
       case ("rules", "PUT", "resume") where parameters.count == 1 && parameters[0].value.isEmpty: self = .resumeExpiry
       case ("rules", "PUT", "prefix") where parameters.count > 1:
@@ -73,6 +75,7 @@ extension SettingsRequest {
       case .addToken: ("PUT", ["tokens"])
       case .revokeToken(let name): ("DELETE", ["tokens", "name=\(name)"])
       case .listRules: ("GET", ["rules"])
+      case .listChanges: ("GET", ["changes"])
       case .resumeExpiry: ("PUT", ["rules", "resume"])
       case .setRules(let prefix, let effects):
         ("PUT", ["rules", "prefix=\(Self.encoded(prefix))"] + effects.map(Self.parameter))

@@ -20,7 +20,8 @@ struct Kvctl: ParsableCommand {
       Put.self, Get.self, Cat.self, Sync.self, Copy.self, Move.self, Delete.self, Stat.self, List.self, DiskUsage.self,
       Versions.self, Undelete.self, Undo.self, Purge.self, Where.self, Status.self, InitCommand.self, JoinCommand.self,
       HostCommand.self, LayoutCommand.self,
-      DiskCommand.self, TokenCommand.self, RuleCommand.self, CertificateCommand.self, Check.self, Adopt.self,
+      DiskCommand.self, TokenCommand.self, RuleCommand.self, History.self, CertificateCommand.self, Check.self,
+      Adopt.self,
       Compress.self, BackupCommand.self, RestoreCommand.self, SnapshotCommand.self, Bench.self, CompleteKeys.self,
       BackupStepCommand.self,
     ])

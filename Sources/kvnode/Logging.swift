@@ -41,7 +41,8 @@ struct QueueLogHandler: LogHandler {
     queue.push(
       LogEntry(
         level: event.level, message: event.message, metadata: metadata.merging(event.metadata ?? [:]) { $1 },
-        source: event.source, file: event.file, function: event.function, line: event.line, time: Timestamp.now))
+        source: event.source, file: event.file, function: event.function, line: event.line, time: Timestamp.now),
+      isKept: event.level == .notice)
   }
 }
 

@@ -1,4 +1,5 @@
 import KVCore
+import KVHTTP
 
 /// Which state of the shared settings is the later one.
 package struct SettingsStamp: Hashable, Comparable, Sendable {
@@ -49,6 +50,31 @@ package struct SettingsVersion: Hashable, Sendable {
   package init(_ settings: SharedSettings, _ stamp: SettingsStamp) { (self.settings, self.stamp) = (settings, stamp) }
 
   package func hash(into hasher: inout Hasher) { hasher.combine(stamp) }
+
+  /// These settings as the successor of earlier ones, with the changes in their history.
+  package func recording(since earlier: SettingsVersion, by author: AdministrativeChange.Author, at time: HTTPDate)
+    -> SettingsVersion
+  {
+    var settings = settings
+    let origin = SettingsHistory.Origin(author, time: time, revision: stamp.revision)
+    settings.recordChanges(since: earlier.settings, origin, bytesMax: Self.writtenBytesMax - Self.none.bytes.count - 64)
+    return SettingsVersion(settings, stamp)
+  }
+
+  /// What a host that had the earlier version has not logged yet. The history has only the latest entries, and none of changes
+  /// that earlier releases made; so all other differences come first.
+  package func news(since earlier: SettingsVersion) -> [(
+    change: AdministrativeChange, author: AdministrativeChange.Author
+  )] {
+    let entries = settings.history.entries.filter { $0.origin.revision > earlier.stamp.revision }
+    let differences = settings.changes(since: earlier.settings)
+    if stamp.revision == earlier.stamp.revision + 1 {
+      return differences.map { ($0, entries.last?.origin.author ?? .unknown) }
+    }
+    let subjects = Set(entries.map(\.change.subject))
+    return differences.filter { !subjects.contains($0.subject) }.map { ($0, .unknown) }
+      + entries.map { ($0.change, $0.origin.author) }
+  }
 
   package var bytes: [UInt8] {
     var writer = ByteWriter()

@@ -6,12 +6,21 @@ extension SharedSettings {
   /// What 0.2.0 does not know stands among the policies, under names that no bucket can have. That release passes it on unchanged.
   private static let releasedName = "/released"
   private static let pausedName = "/paused"
+  private static let historyName = "/history"
+
+  /// How much of the record the rules and policies take.
+  var rulesByteCount: Int {
+    var writer = ByteWriter()
+    writer.write(rules) { $1.write(to: &$0) }
+    return policyTexts.reduce(writer.bytes.count) { $0 + $1.key.utf8.count + $1.value.count }
+  }
 
   private var namedTexts: [String: [UInt8]] {
     var (texts, released) = (policyTexts, ByteWriter())
     released.write(releasedPrefixes) { $0.write($1) }
     if !releasedPrefixes.isEmpty { texts[Self.releasedName] = released.bytes }
     if isExpiryPaused { texts[Self.pausedName] = [] }
+    if history != SettingsHistory() { texts[Self.historyName] = history.bytes }
     return texts
   }
 
@@ -36,7 +45,10 @@ extension SharedSettings {
     var texts = Dictionary(policies) { first, _ in first }
     let released = texts.removeValue(forKey: Self.releasedName).map(ByteReader.init)
     let isPaused = texts.removeValue(forKey: Self.pausedName) != nil
+    let recorded = texts.removeValue(forKey: Self.historyName)
     self.init(tokens: tokens, rules: rules, policyTexts: texts)
+    // Keys and rules must not fail for the sake of their history.
+    history = recorded.flatMap { try? SettingsHistory($0) } ?? SettingsHistory()
     isExpiryPaused = isPaused
     guard var released else { return }
     releasedPrefixes = try released.list(max: Self.releasedMax.count) { reader throws(ByteReader.Malformed) in

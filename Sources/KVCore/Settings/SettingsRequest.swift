@@ -13,19 +13,25 @@ package enum SettingsRequest: Equatable, Sendable {
 
   /// Ends the pause of expiry that follows a restore.
   case resumeExpiry
+  /// The latest changes of both.
+  case listChanges
+
+  /// Whether it changes nothing.
+  package var isListing: Bool { [.listTokens, .listRules, .listChanges].contains(self) }
 
   /// The request in one word.
   package var name: String {
     switch self {
     case .listTokens, .addToken, .revokeToken: "TOKENS"
     case .listRules, .setRules, .removeRules, .resumeExpiry: "RULES"
+    case .listChanges: "CHANGES"
     }
   }
 
   /// Nil for the list of rules, of which each client sees its part.
   var need: Need? {
     switch self {
-    case .listTokens, .addToken, .revokeToken, .resumeExpiry: Need(.manage)
+    case .listTokens, .addToken, .revokeToken, .resumeExpiry, .listChanges: Need(.manage)
     case .listRules: nil
     case .setRules(let prefix, _), .removeRules(let prefix, _): Need(.manage, keys: prefix)
     }

@@ -22,6 +22,8 @@ package struct SharedSettings: Equatable, Sendable {
   /// Set after a restore, so that the administrator can look at the rules before they delete anything.
   package var isExpiryPaused = false
 
+  package internal(set) var history = SettingsHistory()
+
   package init() {}
 
   init(tokens: TokenList, rules: [PrefixRule], policyTexts: [String: [UInt8]]) {

@@ -18,6 +18,7 @@ package final class LogQueue<Entry: Sendable>: Sendable {
   }
 
   private static var entriesMax: Int { 1024 }
+  private static var keptEntriesMax: Int { 16 * entriesMax }
   private static var flushNapMicroseconds: UInt32 { 1000 }
   /// How long the thread lets entries gather: waking it for each would cost the task that logs more than the rest.
   private static var gatherNapMicroseconds: UInt32 { 5000 }
@@ -39,10 +40,10 @@ package final class LogQueue<Entry: Sendable>: Sendable {
   /// How many entries have been dropped.
   package var droppedCount: Int { state.withLock { $0.droppedCount } }
 
-  /// Takes an entry. Never waits.
-  package func push(_ entry: Entry) {
+  /// Takes an entry. Never waits. One that `isKept` has further room, so that no flood of others pushes it out.
+  package func push(_ entry: Entry, isKept: Bool = false) {
     let wakesThread = state.withLock { state in
-      guard state.entries.count < Self.entriesMax else {
+      guard state.entries.count < (isKept ? Self.keptEntriesMax : Self.entriesMax) else {
         state.droppedCount += 1
         state.untoldCount += 1
         return false

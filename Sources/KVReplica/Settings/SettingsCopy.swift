@@ -106,16 +106,17 @@ package final class SettingsCopy: Sendable {
   /// Puts a version in force unless a later one is. False if the one in force is not durable.
   @discardableResult
   package func adopt(_ version: SettingsVersion, since generation: Int? = nil) async -> Bool {
-    let isNews = state.withLock { state in
+    let earlier = state.withLock { state -> SettingsVersion? in
       guard state.wanted.version.stamp < version.stamp, generation ?? state.generation == state.generation else {
-        return false
+        return nil
       }
-      (state.wanted.version, state.wanted.isUnknown) = (version, false)
+      state.wanted.isUnknown = false
       current.take(version.settings)
-      return true
+      return exchange(&state.wanted.version, with: version)
     }
-    if isNews {
-      logger.info("access keys and rules have changed", metadata: ["revision": "\(version.stamp.revision)"])
+    if let earlier {
+      // Every host logs them, so that a change is on record even if the host that made it is killed.
+      for (change, author) in version.news(since: earlier) { logger.record(change, by: author) }
       changes.signal()
     }
     return isDurable ? true : await save()

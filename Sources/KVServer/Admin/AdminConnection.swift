@@ -4,6 +4,7 @@ import KVHTTP
 import KVLinux
 import KVReplica
 import KVWire
+import Logging
 
 /// Serves the admin port, for monitoring and people on this host: HTTP, GET and HEAD, and POST for orders.
 struct AdminConnection: Sendable {
@@ -18,6 +19,7 @@ struct AdminConnection: Sendable {
   let current: CurrentCluster
   let access: AccessControl
   let certificate: ServerCertificate
+  let logger: Logger
 
   /// Answers the requests of one connection until the client leaves or is idle too long.
   func serve(_ stream: consuming Stream, _ place: consuming Place) async {
@@ -60,7 +62,12 @@ struct AdminConnection: Sendable {
         ofAdmin: Self.need(of: head), String(decoding: head.target.path, as: UTF8.self), Credential(head.fields),
         over: stream, isOwnHost: isOwnHost, current.value)
       if let refusal { return (AdminPage(refusal), head.method != "HEAD") }
-      if head.method == "POST" { return (try await order(head, isOwnHost: isOwnHost), true) }
+      if head.method == "POST" {
+        let caller = AccessControl.caller(Credential(head.fields), over: stream, current.value.access)
+        return (
+          try await order(head, by: caller.author(at: stream.peer?.address, current.value), isOwnHost: isOwnHost), true
+        )
+      }
       return (await page(head), head.method != "HEAD")
     } catch {
       keepAlive = false
@@ -135,7 +142,9 @@ extension AdminConnection {
   /// its own name this host's address, which is why orders are not taken under any name.
   private static let orderField = "Kvnode-Order"
 
-  private func order(_ head: HTTPRequestHead, isOwnHost: Bool) async throws(HTTPSyntaxError) -> AdminPage {
+  private func order(_ head: HTTPRequestHead, by author: AdministrativeChange.Author, isOwnHost: Bool)
+    async throws(HTTPSyntaxError) -> AdminPage
+  {
     let path = String(decoding: head.target.path, as: UTF8.self)
     guard Order.forms[path] != nil, let name = path.split(separator: "/").last.map(String.init) else {
       return AdminPage(status: 405, text: "POST is for \(Order.forms.keys.sorted().listed) alone\n")
@@ -146,11 +155,18 @@ extension AdminConnection {
     guard head.fields[Self.orderField] == name else {
       return AdminPage(status: 403, text: "an order needs the field \(Self.orderField): \(name)\n")
     }
-    let query = try HTTPQuery(head.target.query)
+    let (query, before) = (try HTTPQuery(head.target.query), "layout \(current.value.topology.layoutVersion ?? 0)")
+    let arguments = query.parameters.map { " \(String(decoding: PercentCoding.encode($0.value), as: UTF8.self))" }
+    let change = { (outcome: String) in
+      let subject = "the cluster by the order \(path.split(separator: "/").joined(separator: " "))\(arguments.joined())"
+      return AdministrativeChange(subject, before: before, after: PrintableText.sanitize(outcome.utf8))
+    }
     do throws(Failure) {
       let text = try await take(try Order(path, query))
+      logger.record(change(text), by: author)
       return AdminPage(status: 200, text: "\(text)\n")
     } catch {
+      if error.isOurs { logger.record(change(error.message), by: author, isCertain: false) }
       return AdminPage(error)
     }
   }

@@ -17,6 +17,10 @@ indirect enum Caller: Sendable {
 
   /// The name for log lines, where there is one.
   var name: String? { if case .holder(let token) = self { token.name } else { nil } }
+
+  func author(at address: IPAddress?, _ cluster: Cluster) -> AdministrativeChange.Author {
+    AdministrativeChange.Author(tokenName: name, address: address?.description, host: cluster.topology.hostName)
+  }
 }
 
 /// Decides who may ask what: by address, and where it depends on who asks, by token.
@@ -69,6 +73,11 @@ final class AccessControl: Sendable {
     let isHashPublic = configured.isTokensFilePublic && configured.tokens.token(named: token.name) != nil
     let secrets = cluster.configuration.cluster.secret?.keys ?? [isHashPublic ? ownKey : []]
     return secrets.map { token.digest + $0 }
+  }
+
+  /// Who asks at the admin port.
+  static func caller(_ credential: Credential, over stream: borrowing Stream, _ access: Access) -> Caller {
+    access.adminTakesTokens ? caller(credential, certifiedAs: stream.clientName, access) : .nobody
   }
 
   /// Who shows that. What a request says itself counts for more than the connection's certificate.
@@ -220,7 +229,7 @@ final class AccessControl: Sendable {
     // What does not leave the host need not be encrypted.
     if configuration.tls.required == .all, !stream.isEncrypted, !isOwnHost { return .notEncrypted(subject) }
     guard access.adminTakesTokens else { return nil }
-    let caller = Self.caller(credential, certifiedAs: stream.clientName, access)
+    let caller = Self.caller(credential, over: stream, access)
     if case .unknown(let reason) = caller {
       await holdBack(stream.peer?.address)
       return Failure(.unauthorized, "\(subject): \(reason)")

@@ -7,7 +7,7 @@ extension Client.Arrival {
     switch self {
     case .s3, .request(.value), .request(.upload), .request(.list), .request(.versions), .request(.node(.leftovers, _)):
       true
-    case .request(.settings(let request)): request != .listRules && request != .listTokens
+    case .request(.settings(let request)): !request.isListing
     case .request, .refused, .gone, .paused: false
     }
   }

@@ -19,7 +19,6 @@ final class ConnectionServer: Sendable {
   private let access: AccessControl
   private let certificate: ServerCertificate
   private let s3: S3Gateway
-  private let settings: SettingsService
   private let exchange: SettingsExchange
   private let backgroundTasks: BackgroundTasks
 
@@ -29,7 +28,7 @@ final class ConnectionServer: Sendable {
   ) {
     (self.requests, self.disks, self.isLocal, self.record) = (requests, disks, isLocal, record)
     (self.access, self.certificate, self.s3, self.backgroundTasks) = (access, certificate, s3, backgroundTasks)
-    (settings, exchange) = (SettingsService(record: s3.buckets.settings), s3.buckets.settings.exchange)
+    exchange = requests.peerRequests.layouts.settings
   }
 
   /// Serves one connection until it ends.
@@ -149,7 +148,15 @@ final class ConnectionServer: Sendable {
     case .settings(let asked):
       if !request.hasBody { try await client.body.receiveNothing(for: request) }
       let allowed = access.grants(of: caller, at: client, cluster)
-      return Answer(try await settings.answer(asked, allowed: allowed, cluster, &client.body))
+      let record = SettingsRecord(
+        values: requests.values.singleFiles, author: caller.author(at: client.ipAddress, cluster))
+      return Answer(try await SettingsService(record: record).answer(asked, allowed: allowed, cluster, &client.body))
+    case .versions(.remove(let key, let name)):
+      return try await record.logger.recording(by: caller.author(at: client.ipAddress, cluster)) { _ in
+        .removal(of: name, key)
+      } _: { () async throws(ExchangeError) in
+        try await requests.answer(request, route, cluster, nil, &client.body)
+      }
     default: return try await requests.answer(request, route, cluster, client.shown?.signature, &client.body)
     }
   }

@@ -267,6 +267,10 @@ package final class Node: Sendable {
     disks.noteReload()
     let cluster = current.value
     parts.peers.clear()
+    for change in configuration.access.tokens.changes(since: old.access.tokens) {
+      logger.record(
+        change, by: AdministrativeChange.Author(tokenName: nil, address: "file", host: configuration.nodeName))
+    }
     for (key, isChanged) in [
       ("Listen", old.listen != configuration.listen),
       ("AdminListen", old.adminListen != configuration.adminListen),

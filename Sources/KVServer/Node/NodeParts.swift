@@ -205,6 +205,6 @@ struct NodeParts: Sendable {
     }
     return AdminConnection(
       health: health, notices: notices, metrics: page, answers: info, take: take, current: current,
-      access: access, certificate: certificate)
+      access: access, certificate: certificate, logger: logger)
   }
 }

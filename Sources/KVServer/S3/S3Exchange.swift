@@ -8,6 +8,7 @@ final class S3Exchange: Sendable {
   let arrival: S3Arrival
   let request: S3Request
   let caller: Caller
+  let address: IPAddress?
   let payload: S3Payload
   /// What the chunks of the body are checked with, where they are signed.
   let seed: S3SigningSeed?
@@ -16,10 +17,11 @@ final class S3Exchange: Sendable {
   let isSigned: Bool
 
   init(
-    _ arrival: S3Arrival, _ request: S3Request, _ caller: Caller, _ payload: S3Payload, seed: S3SigningSeed?,
+    _ arrival: S3Arrival, _ request: S3Request, _ caller: Caller, at address: IPAddress?, _ payload: S3Payload,
+    seed: S3SigningSeed?,
     isSigned: Bool = false, head: HTTPRequestHead? = nil, _ cluster: Cluster
   ) {
-    (self.arrival, self.request, self.caller) = (arrival, request, caller)
+    (self.arrival, self.request, self.caller, self.address) = (arrival, request, caller, address)
     (self.payload, self.seed, self.cluster) = (payload, seed, cluster)
     (self.isSigned, self.head) = (isSigned, head ?? arrival.head)
   }
@@ -31,7 +33,8 @@ final class S3Exchange: Sendable {
   func demandingAbsence() -> S3Exchange {
     var head = head
     head.fields.replace("If-None-Match", by: "*")
-    return S3Exchange(arrival, request, caller, payload, seed: seed, isSigned: isSigned, head: head, cluster)
+    return S3Exchange(
+      arrival, request, caller, at: address, payload, seed: seed, isSigned: isSigned, head: head, cluster)
   }
 
   /// The bucket's name, where the request is about one.
@@ -48,6 +51,8 @@ final class S3Exchange: Sendable {
 
   /// The request in words, for errors.
   var subject: String { "\(head.method) \(PrintableText.escape(head.target.path))" }
+
+  var author: AdministrativeChange.Author { caller.author(at: address, cluster) }
 
   /// Who sends it, as S3 names people. What a client makes without a name belongs to the cluster.
   var owner: S3Owner {

@@ -81,7 +81,8 @@ extension S3Gateway {
       var head = try form.head()
       if let host = exchange.head.fields["Host"] { head.fields.replace("Host", by: host) }
       let (arrival, request) = try exchange.arrival.becoming(head)
-      let upload = S3Exchange(arrival, request, caller, .unsigned, seed: nil, isSigned: isSigned, exchange.cluster)
+      let upload = S3Exchange(
+        arrival, request, caller, at: exchange.address, .unsigned, seed: nil, isSigned: isSigned, exchange.cluster)
       return (upload, byteCounts)
     } catch {
       await holdBack(client, after: error)

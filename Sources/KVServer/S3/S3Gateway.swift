@@ -21,8 +21,8 @@ final class S3Gateway: Sendable {
   let record: RequestLog
   let catalog: S3Catalog
 
-  var buckets: S3Buckets { S3Buckets(catalog: catalog, access: access) }
-  var objects: S3Objects { S3Objects(catalog: catalog, access: access) }
+  var buckets: S3Buckets { S3Buckets(catalog: catalog, access: access, logger: record.logger) }
+  var objects: S3Objects { S3Objects(catalog: catalog, access: access, logger: record.logger) }
   private var uploads: S3Uploads { S3Uploads(objects: objects) }
 
   init(values: LargeValues, sender: AnswerSender, access: AccessControl, record: RequestLog) {
@@ -175,22 +175,23 @@ final class S3Gateway: Sendable {
   private func exchange(
     _ arrival: S3Arrival, _ cluster: Cluster, _ client: borrowing Client
   ) -> Result<S3Exchange, S3Error> {
-    let access = cluster.access
+    let (access, address) = (cluster.access, client.ipAddress)
     do throws(S3Error) {
       let request = try arrival.request.get()
       guard let signature = try S3Signature(arrival.signedHead) else {
         let payload = try S3Payload(unsigned: arrival.signedHead)
         return .success(
-          S3Exchange(arrival, request, self.access.caller(client, cluster), payload, seed: nil, cluster))
+          S3Exchange(arrival, request, self.access.caller(client, cluster), at: address, payload, seed: nil, cluster))
       }
       // Where no client has a token, there is nothing to check a signature with, and nothing that it would be needed for.
       guard access.hasTokens else {
-        return .success(S3Exchange(arrival, request, .nobody, signature.payload, seed: nil, cluster))
+        return .success(S3Exchange(arrival, request, .nobody, at: address, signature.payload, seed: nil, cluster))
       }
       let (token, secret) = try Self.signer(signature.accessKey, cluster)
       let seed = try signature.verify(secret: secret, arrival.signedHead, of: request, now: .now, Self.hashes)
       let caller = AccessControl.holder(of: token)
-      return .success(S3Exchange(arrival, request, caller, signature.payload, seed: seed, isSigned: true, cluster))
+      return .success(
+        S3Exchange(arrival, request, caller, at: address, signature.payload, seed: seed, isSigned: true, cluster))
     } catch {
       return .failure(error)
     }

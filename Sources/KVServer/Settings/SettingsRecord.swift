@@ -21,6 +21,8 @@ struct SettingsRecord: Sendable {
   private static let resendsMax = 3
 
   let values: ValueService
+  /// The client that changes it; nil for this host itself.
+  var author: AdministrativeChange.Author?
 
   var exchange: SettingsExchange { values.peerRequests.layouts.settings }
 
@@ -58,7 +60,8 @@ struct SettingsRecord: Sendable {
     }
   }
 
-  private func edited(era: Era, _ edit: (inout SharedSettings) throws(Failure) -> Void) throws(Failure)
+  private func edited(_ subject: String, era: Era, _ edit: (inout SharedSettings) throws(Failure) -> Void)
+    throws(Failure)
     -> SettingsVersion
   {
     let (copy, nonce) = (exchange.copy, UInt64.random(in: .min ... .max))
@@ -66,12 +69,18 @@ struct SettingsRecord: Sendable {
     var settings = version.settings
     settings.isExpiryPaused = copy.isExpiryPaused
     try edit(&settings)
-    switch era {
-    case .new(let stamp): return SettingsVersion(settings, max(version.stamp, stamp).nextEra(nonce: nonce))
-    case .newIfRestored where copy.isRestored: return SettingsVersion(settings, version.stamp.nextEra(nonce: nonce))
-    case .same, .newIfRestored:
-      return settings == version.settings ? version : SettingsVersion(settings, version.stamp.next(nonce: nonce))
-    }
+    let cluster = values.current.value
+    let author = author ?? AdministrativeChange.Author(tokenName: nil, address: nil, host: cluster.topology.hostName)
+    let isConfined = cluster.access.tokens.token(named: author.tokenName)?.grants.permit(Need(.manage)) == false
+    try settings.checkRoom(after: version.settings, isConfined: isConfined, subject)
+    let stamp =
+      switch era {
+      case .new(let stamp): max(version.stamp, stamp).nextEra(nonce: nonce)
+      case .newIfRestored where copy.isRestored: version.stamp.nextEra(nonce: nonce)
+      case .same, .newIfRestored: settings == version.settings ? version.stamp : version.stamp.next(nonce: nonce)
+      }
+    return stamp == version.stamp
+      ? version : SettingsVersion(settings, stamp).recording(since: version, by: author, at: .now)
   }
 
   private func change(_ subject: String, era: Era, _ edit: (inout SharedSettings) throws(Failure) -> Void)
@@ -84,7 +93,7 @@ struct SettingsRecord: Sendable {
       if stored.stamp < exchange.copy.version.stamp || stored.stamp == .none || exchange.copy.isRestored {
         await exchange.confirm()
       }
-      let version = try mappingFailures { () throws(Failure) in try edited(era: era, edit) }
+      let version = try mappingFailures { () throws(Failure) in try edited(subject, era: era, edit) }
       if version.stamp == .none { return [] }
       if version.stamp != stored.stamp, try await !write(version, over: stored, subject) {
         _ = await IOExecutor.current.wait(until: .after(.milliseconds(Int.random(in: 0...20 * attempt))))

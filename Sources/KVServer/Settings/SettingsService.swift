@@ -5,7 +5,7 @@ import KVHTTP
 import KVReplica
 import KVStore
 
-/// Answers `/?tokens` and `/?rules`. No answer has a secret or a hash.
+/// Answers `/?tokens`, `/?rules` and `/?changes`. No answer has a secret or a hash.
 struct SettingsService: Sendable {
   let record: SettingsRecord
 
@@ -14,7 +14,7 @@ struct SettingsService: Sendable {
     async throws(ExchangeError) -> Response
   {
     let subject = request.name
-    if [.listTokens, .listRules].contains(request), record.values.peerRequests.layouts.lacksSettings {
+    if request.isListing, record.values.peerRequests.layouts.lacksSettings {
       throw .refused(.settingsUnknown(subject))
     }
     switch request {
@@ -24,6 +24,10 @@ struct SettingsService: Sendable {
       return Self.done(try await record.change(subject) { settings throws(Failure) in try settings.add(token) })
     case .revokeToken(let name): return try await revoke(name, cluster)
     case .listRules: return rules(allowed, cluster)
+    case .listChanges:
+      var object = JSONObject()
+      object.add("changes", cluster.settings.history.entries.reversed().map(\.json))
+      return .json(object.bytes)
     case .resumeExpiry: return Self.done(try await record.resumeExpiry(subject))
     case .setRules(let prefix, let effects):
       let edit = { (settings: inout SharedSettings) in for effect in effects { settings.set(effect, for: prefix) } }
@@ -89,12 +93,16 @@ struct SettingsService: Sendable {
     let cluster = record.values.current.value
     let sources = [("file", cluster.configuration.access.tokens), ("cluster", cluster.settings.tokens)]
     var object = JSONObject()
-    object.add("tokens", sources.flatMap { source, list in list.tokens.map { Self.json($0, source, uses[$0]) } })
+    let origin = cluster.settings.history.origin
+    object.add(
+      "tokens", sources.flatMap { source, list in list.tokens.map { Self.json($0, source, uses[$0], origin($0)) } })
     object.add("unreached", absent)
     return .json(object.bytes)
   }
 
-  private static func json(_ token: Token, _ source: String, _ usedAtSeconds: Int?) -> JSONObject {
+  private static func json(_ token: Token, _ source: String, _ usedAtSeconds: Int?, _ origin: SettingsHistory.Origin?)
+    -> JSONObject
+  {
     var object = JSONObject()
     object.add("name", token.name)
     object.add("allow", token.grants.description)
@@ -102,6 +110,8 @@ struct SettingsService: Sendable {
     if token.signingSecret != nil { object.add("s3", 1) }
     if let day = token.until { object.add("until", day.description) }
     if let usedAtSeconds { object.add("used", HTTPDate(secondsSince1970: usedAtSeconds).timestamp) }
+    if let origin { object.add("made", origin.time.timestamp) }
+    if let name = origin?.author.tokenName, !name.isEmpty { object.add("made_by", name) }
     return object
   }
 

@@ -229,3 +229,31 @@ extension ValueRequest {
     }
   }
 }
+
+extension AdministrativeChange {
+  static func removal(of name: VersionName, _ key: Key, bypassesGovernance: Bool = false) -> AdministrativeChange {
+    let after = bypassesGovernance ? "removed, bypassing governance" : "removed"
+    return AdministrativeChange("version \(name)", of: key.bytes, before: "stored", after: after)
+  }
+
+  /// `found` is the version as it was, if that is known.
+  static func unlocking(_ found: FoundVersion?, _ key: Key, by change: VersionLock.Change) -> AdministrativeChange {
+    let text = { (retention: VersionLock.Retention?) in
+      retention.map { "\($0.mode) until \(HTTPDate(secondsSince1970: Int($0.untilMilliseconds / 1000)).timestamp)" }
+        ?? absent
+    }
+    let (lock, version) = (
+      found.map { $0.record?.lock ?? VersionLock() }, "version \(found?.s3Name.description ?? "?")"
+    )
+    return switch change {
+    case .legalHold(let isOn):
+      AdministrativeChange(
+        "legal hold of \(version)", of: key.bytes, before: lock.map { $0.hasLegalHold ? "on" : "off" } ?? "?",
+        after: isOn ? "on" : "off")
+    case .retention(let wanted):
+      AdministrativeChange(
+        "retention of \(version)", of: key.bytes, before: lock.map { text($0.retention) } ?? "?",
+        after: "\(text(wanted)), bypassing governance")
+    }
+  }
+}

@@ -11,7 +11,7 @@ struct TokenCommand: ParsableCommand {
   /// `kvctl token list`.
   struct List: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "List the access keys, with their permissions and when each was last used.",
+      abstract: "List the access keys, with their permissions, their makers and when each was last used.",
       discussion: "Those of a tokens file are shown as the host that is asked has them.")
 
     @OptionGroup var nodeOptions: NodeOptions
@@ -36,11 +36,11 @@ struct TokenCommand: ParsableCommand {
       let rows = answer.rows.map { row in
         [
           row["name"], row["source"], row["s3"] == nil ? "no" : "yes", row["until"], row["used"] ?? "never",
-          row["allow"],
+          row["allow"], row["made_by"],
         ]
         .map { $0 ?? "-" }
       }
-      return TableText.text([["NAME", "KEPT IN", "S3", "UNTIL", "LAST USED", "ALLOWS"]] + rows)
+      return TableText.text([["NAME", "KEPT IN", "S3", "UNTIL", "LAST USED", "ALLOWS", "MADE BY"]] + rows)
     }
   }
 

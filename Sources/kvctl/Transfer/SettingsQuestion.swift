@@ -69,7 +69,7 @@ struct SettingsAnswer {
   let text: String
   /// The cluster's time.
   private(set) var date: HTTPDate?
-  /// The tokens or the rules, each with its members.
+  /// The tokens, rules or changes, each with its members.
   private(set) var rows: [[String: String]] = []
   private(set) var unreached: [String] = []
 
@@ -79,7 +79,7 @@ struct SettingsAnswer {
     var reader = JSONReader(bytes)
     try reader.takeMembers { name, reader throws(JSONError) in
       switch name {
-      case "tokens", "rules": rows = try reader.takeElements(Self.row)
+      case "tokens", "rules", "changes": rows = try reader.takeElements(Self.row)
       case "unreached": unreached = try reader.takeElements(Self.word)
       case "time": self.date = try reader.takeString("a time") { HTTPDate(timestamp: $0) }
       default: try reader.skipValue()

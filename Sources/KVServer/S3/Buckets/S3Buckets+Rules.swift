@@ -94,14 +94,14 @@ extension S3Buckets {
     if isSo, !mayManage(exchange, at: client) { return false }
     try await checkMayManage(exchange, at: client)
     if needsAllHosts {
-      try await settings.changeOnAllHosts(exchange.subject) { settings throws(Failure) in
+      try await settings(exchange).changeOnAllHosts(exchange.subject) { settings throws(Failure) in
         do throws(S3Error) { try edit(&settings) } catch { throw Failure(error) }
       }
       return true
     }
     do throws(ExchangeError) {
       // Also if it is so: the record may have a change that a failed request has not brought to this host.
-      _ = try await settings.change(exchange.subject) { settings throws(Failure) in
+      _ = try await settings(exchange).change(exchange.subject) { settings throws(Failure) in
         do throws(S3Error) { try edit(&settings) } catch { throw Failure(error) }
       }
       return true
@@ -115,7 +115,7 @@ extension S3Buckets {
   func removeRules(_ exchange: S3Exchange) async throws(ExchangeError) {
     let rules = exchange.rules
     guard values.current.value.settings.rules.contains(where: rules.goesWithBucket) else { return }
-    _ = try await settings.change(exchange.subject) { rules.removeAll(from: &$0) }
+    _ = try await settings(exchange).change(exchange.subject) { rules.removeAll(from: &$0) }
   }
 
   func mayManage(_ exchange: S3Exchange, at client: borrowing Client) -> Bool {

@@ -38,7 +38,7 @@ extension S3Buckets {
     case .cors: return try await putCORS(exchange, document, at: client)
     case .policy: return try await putPolicy(exchange, document, bucket, at: client)
     case .versioning, .objectLock: try await changeVersioning(setting, exchange, document, at: client)
-    case .publicAccessBlock: try await blockPublicAccess(exchange, document, at: client)
+    case .publicAccessBlock: try await blockPublicAccess(exchange, document, bucket, at: client)
     default:
       guard let wanted = try? XMLDocument.s3(document), setting.isInForce(wanted) else {
         throw .notImplemented("changing ?\(setting.rawValue) of a bucket")
@@ -48,7 +48,9 @@ extension S3Buckets {
   }
 
   /// A block keeps S3's calls from opening the bucket. It does not close what is open, so it is refused then.
-  private func blockPublicAccess(_ exchange: S3Exchange, _ document: [UInt8], at client: borrowing Client)
+  private func blockPublicAccess(
+    _ exchange: S3Exchange, _ document: [UInt8], _ bucket: S3Properties, at client: borrowing Client
+  )
     async throws(ExchangeError)
   {
     let block = try mappingFailures { () throws(S3Error) in try S3PublicAccessBlock(try XMLDocument.s3(document)) }
@@ -59,19 +61,33 @@ extension S3Buckets {
           "a PublicAccessBlock cannot close a public bucket; first remove the policy, ACL, rule or Anonymous= that opens it"
         ))
     }
-    try await setBlock(block, exchange, at: client)
+    try await setBlock(block, of: bucket, exchange, at: client)
   }
 
   /// Any writer may add to a block. Lifting a part of it takes `manage`.
-  private func setBlock(_ block: S3PublicAccessBlock?, _ exchange: S3Exchange, at client: borrowing Client)
+  private func setBlock(
+    _ block: S3PublicAccessBlock?, of present: S3Properties, _ exchange: S3Exchange, at client: borrowing Client
+  )
     async throws(ExchangeError)
   {
-    let mayLift = mayManage(exchange, at: client)
-    try await changeBucket(exchange) { bucket throws(ExchangeError) in
-      guard mayLift || (block?.blocked ?? []).isSuperset(of: bucket.publicAccessBlock?.blocked ?? []) else {
-        throw ExchangeError(S3Error(.accessDenied, "lifting a PublicAccessBlock needs manage permission"))
+    let (mayLift, wanted) = (mayManage(exchange, at: client), block?.blocked ?? [])
+    let text = { (ways: S3Openness) in
+      let names = [(S3Openness.byACL, "ACLs"), (.byPolicy, "policies")].filter { ways.contains($0.0) }.map(\.1)
+      return names.isEmpty ? AdministrativeChange.absent : "blocks \(names.listed)"
+    }
+    try await recording(
+      "public access block of", from: text(present.publicAccessBlock?.blocked ?? []), to: text(wanted), exchange
+    ) {
+      () async throws(ExchangeError) in
+      var isChanged = false
+      try await changeBucket(exchange) { bucket throws(ExchangeError) in
+        guard mayLift || wanted.isSuperset(of: bucket.publicAccessBlock?.blocked ?? []) else {
+          throw ExchangeError(S3Error(.accessDenied, "lifting a PublicAccessBlock needs manage permission"))
+        }
+        isChanged = isChanged || wanted != bucket.publicAccessBlock?.blocked ?? []
+        bucket.publicAccessBlock = block
       }
-      bucket.publicAccessBlock = block
+      return isChanged
     }
   }
 
@@ -88,7 +104,7 @@ extension S3Buckets {
       try await changeRules(exchange, at: client) { settings throws(S3Error) in try rules.setCORS(nil, in: &settings) }
     case .policy: try await changeRules(exchange, at: client) { rules.setPolicy(nil, in: &$0) }
     case .publicAccessBlock where bucket.publicAccessBlock != nil:
-      try await setBlock(nil, exchange, at: client)
+      try await setBlock(nil, of: bucket, exchange, at: client)
     default: break
     }
     return .written(HTTPResponseHead(status: 204), [])

@@ -33,7 +33,7 @@ extension S3Buckets {
   /// Fails before a bucket is created that could not get its locks. Other dialects need no bucket, so its prefix may be in use, and
   /// locks would change for good what becomes of those values.
   func checkMayGetLocks(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError) {
-    let absent = await settings.exchange.absentHosts(for: .versions)
+    let absent = await settings(exchange).exchange.absentHosts(for: .versions)
     guard absent.isEmpty else {
       let reason =
         "Object Lock needs all hosts, and \(absent.listed) must be started or upgraded; then repeat the request"
@@ -58,7 +58,7 @@ extension S3Buckets {
         S3Error(.invalidBucketState, "the bucket exists without Object Lock; enable it with PutObjectLockConfiguration")
       )
     }
-    try await settings.changeOnAllHosts(exchange.subject) { exchange.rules.beginLocks(name: name, in: &$0) }
+    try await settings(exchange).changeOnAllHosts(exchange.subject) { exchange.rules.beginLocks(name: name, in: &$0) }
     try await changeBucket(exchange) { if $0.pendingLocks == name { $0.pendingLocks = nil } }
   }
 
@@ -80,7 +80,7 @@ extension S3Buckets {
     guard let rule = exchange.rules.versioningRule(in: exchange.cluster.settings), try await isEmpty(exchange) else {
       return
     }
-    _ = try await settings.change(exchange.subject) { settings in
+    _ = try await settings(exchange).change(exchange.subject) { settings in
       settings.replaceRules(where: { $0.versioning != nil && $0.prefix == rule.prefix && $0.name == rule.name }, by: [])
     }
   }

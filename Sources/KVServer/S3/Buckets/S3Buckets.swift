@@ -3,6 +3,7 @@ import KVHTTP
 import KVLinux
 import KVReplica
 import KVS3
+import Logging
 
 /// Buckets. Each is an empty value under a name of its own; who made it and its tags are kept beside it.
 struct S3Buckets: Sendable {
@@ -11,9 +12,26 @@ struct S3Buckets: Sendable {
 
   let catalog: S3Catalog
   let access: AccessControl
+  let logger: Logger
 
   var values: LargeValues { catalog.values }
-  var settings: SettingsRecord { SettingsRecord(values: values.singleFiles) }
+
+  func settings(_ exchange: S3Exchange) -> SettingsRecord {
+    SettingsRecord(values: values.singleFiles, author: exchange.author)
+  }
+
+  /// Makes a change of a bucket that returns whether it was made, and logs it.
+  @discardableResult
+  func recording(
+    _ what: String, from before: String, to after: String, _ exchange: S3Exchange,
+    _ change: () async throws(ExchangeError) -> Bool
+  ) async throws(ExchangeError) -> Bool {
+    try await logger.recording(by: exchange.author) { (isMade: Bool?) in
+      isMade == false ? nil : AdministrativeChange("\(what) \(exchange.bucket)", before: before, after: after)
+    } _: { () async throws(ExchangeError) in
+      try await change()
+    }
+  }
 
   func listBuckets(
     _ listing: S3BucketListing, _ exchange: S3Exchange, at client: borrowing Client
@@ -95,7 +113,10 @@ struct S3Buckets: Sendable {
     try await removeVersioning(exchange)
     var properties = S3Properties()
     (properties.owner, properties.pendingLocks) = (exchange.owner.id, hasLocks ? Self.newRuleName() : nil)
-    return try await catalog.put(name, properties, if: ["If-None-Match": "*"])
+    return try await recording("bucket", from: AdministrativeChange.absent, to: "exists", exchange) {
+      () async throws(ExchangeError) in
+      try await catalog.put(name, properties, if: ["If-None-Match": "*"])
+    }
   }
 
   func headBucket(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
@@ -134,9 +155,11 @@ struct S3Buckets: Sendable {
       try await removeRules(exchange)
     }
     try await DeletedBuckets(values: values.singleFiles).keep(bucket, of: Array(exchange.bucket.utf8))
-    guard try await values.delete(try Key(s3: S3Name.bucket(exchange.bucket))) else {
-      throw ExchangeError(S3Error(.noSuchBucket))
+    let isDeleted = try await recording("bucket", from: "exists", to: AdministrativeChange.absent, exchange) {
+      () async throws(ExchangeError) in
+      try await values.delete(try Key(s3: S3Name.bucket(exchange.bucket)))
     }
+    guard isDeleted else { throw ExchangeError(S3Error(.noSuchBucket)) }
     // Another request may have set some meanwhile, and have found the bucket still there.
     try await removeRules(exchange)
     return .written(HTTPResponseHead(status: 204), [])

@@ -32,8 +32,12 @@ extension S3Objects {
         guard let name else { return try await deleteCurrent(key, if: fence, exchange) }
         // The caller has `purge`, or it could not name a version.
         let bypasses = exchange.head.asksToBypassGovernance
-        return try await versions.remove(name, of: key, bypassesGovernance: bypasses, if: fence)?.isMarker == true
-          ? name : nil
+        let removed = try await logger.recording(by: exchange.author) { (found: FoundVersion??) in
+          if case .some(nil) = found { nil } else { .removal(of: name, key, bypassesGovernance: bypasses) }
+        } _: { () async throws(ExchangeError) in
+          try await versions.remove(name, of: key, bypassesGovernance: bypasses, if: fence)
+        }
+        return removed?.isMarker == true ? name : nil
       } catch {
         guard attempt < Self.deletionAttemptsMax else { throw error }
         if error.kind == .forbidden, await hasJustBeenUnlocked(name, of: key) {

@@ -26,10 +26,16 @@ extension S3Objects {
     let bypasses =
       exchange.head.asksToBypassGovernance
       && access.permits(purge, to: exchange.caller, at: client, exchange.cluster.access)
-    if bypasses || change == .legalHold(false) {
+    let mayUnlock = bypasses || change == .legalHold(false)
+    if mayUnlock {
       try await access.check([purge], exchange.subject, from: exchange.caller, at: client, exchange.cluster)
     }
-    let changed = try await versions.change(change, of: exchange.version, exchange.key, bypassesGovernance: bypasses)
+    let changed = try await logger.recording(by: exchange.author) { (found: FoundVersion??) in
+      mayUnlock && found.map { $0?.isMarker == false } != false
+        ? .unlocking(found ?? nil, exchange.key, by: change) : nil
+    } _: { () async throws(ExchangeError) in
+      try await versions.change(change, of: exchange.version, exchange.key, bypassesGovernance: bypasses)
+    }
     return .written(HTTPResponseHead(status: 200, fields: try await lockable(changed, exchange).fields), [])
   }
 

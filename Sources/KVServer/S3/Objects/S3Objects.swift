@@ -5,11 +5,13 @@ import KVLinux
 import KVReplica
 import KVS3
 import KVWire
+import Logging
 
 /// The actions on single objects. This file has PUT.
 struct S3Objects: Sendable {
   let catalog: S3Catalog
   let access: AccessControl
+  let logger: Logger
 
   var values: LargeValues { catalog.values }
   var versions: VersionedValues { catalog.versions }

@@ -1,0 +1,166 @@
+import KVHTTP
+
+/// The latest changes of keys and rules, and who made each key. It is part of the record that they change, so no change is
+/// stored without its entry.
+package struct SettingsHistory: Equatable, Sendable {
+  /// Who did something, and when.
+  package struct Origin: Equatable, Sendable {
+    package let author: AdministrativeChange.Author
+    package let time: HTTPDate
+    /// That of the settings which came of it.
+    package let revision: UInt64
+
+    package init(_ author: AdministrativeChange.Author, time: HTTPDate, revision: UInt64) {
+      (self.author, self.time, self.revision) = (author, time, revision)
+    }
+  }
+
+  package struct Entry: Equatable, Sendable {
+    package let change: AdministrativeChange
+    package let origin: Origin
+  }
+
+  package static let entriesMax = 256
+  static let entriesBytesMax = 64 << 10
+  private static let textCharactersMax = 1000
+
+  /// The oldest comes first.
+  package private(set) var entries: [Entry] = []
+  /// By the beginning of a key's hash: an earlier release may give its name to another key.
+  private var makers: [[UInt8]: Origin] = [:]
+
+  package init() {}
+
+  package func origin(of token: Token) -> Origin? { makers[Self.mark(token)] }
+
+  /// Adds the changes between two states.
+  mutating func record(from earlier: SharedSettings, to settings: SharedSettings, _ origin: Origin) {
+    let known = Set(earlier.tokens.tokens.map(Self.mark))
+    let kept = settings.tokens.tokens.map(Self.mark).compactMap { mark in
+      (known.contains(mark) ? makers[mark] : origin).map { (mark, $0) }
+    }
+    makers = Dictionary(kept) { first, _ in first }
+    entries += settings.changes(since: earlier).suffix(Self.entriesMax).map {
+      Entry(
+        change: AdministrativeChange($0.subject, before: Self.cut($0.before), after: Self.cut($0.after)), origin: origin
+      )
+    }
+    entries = entries.suffix(Self.entriesMax)
+    trim(toBytes: Self.entriesBytesMax)
+  }
+
+  /// Forgets the oldest entries until the others fit.
+  mutating func trim(toBytes byteCount: Int) {
+    var room = byteCount
+    let fitting = entries.reversed().prefix { entry in
+      var writer = ByteWriter()
+      entry.write(to: &writer)
+      room -= writer.bytes.count
+      return room >= 0
+    }
+    entries = fitting.reversed()
+  }
+
+  private static func mark(_ token: Token) -> [UInt8] { Array(token.digest.prefix(8)) }
+
+  private static func cut(_ text: String) -> String {
+    text.count > textCharactersMax ? text.prefix(textCharactersMax) + "…" : text
+  }
+
+  var bytes: [UInt8] {
+    var writer = ByteWriter()
+    writer.write(entries) { $1.write(to: &$0) }
+    writer.write(makers.sorted { $0.key.lexicographicallyPrecedes($1.key) }) { writer, maker in
+      writer.write(maker.key)
+      maker.value.write(to: &writer)
+    }
+    return writer.bytes
+  }
+
+  init(_ bytes: [UInt8]) throws(ByteReader.Malformed) {
+    var reader = ByteReader(bytes)
+    entries = try reader.list(max: Self.entriesMax) { reader throws(ByteReader.Malformed) in
+      let change = AdministrativeChange(try reader.line(), before: try reader.line(), after: try reader.line())
+      return Entry(change: change, origin: try Origin(reading: &reader))
+    }
+    let makers = try reader.list(max: TokenList.countMax) { reader throws(ByteReader.Malformed) in
+      (try reader.bytes(max: 8), try Origin(reading: &reader))
+    }
+    self.makers = Dictionary(makers) { first, _ in first }
+    try reader.end()
+  }
+}
+
+extension SettingsHistory.Entry {
+  /// An entry of the answer to `GET /?changes`.
+  package var json: JSONObject {
+    var object = JSONObject()
+    object.add("time", origin.time.timestamp)
+    let author = origin.author
+    for (name, text) in [("token", author.tokenName), ("client", author.address), ("host", author.host)]
+    where !text.isEmpty {
+      object.add(name, text)
+    }
+    for (name, text) in [("what", change.subject), ("before", change.before), ("after", change.after)] {
+      object.add(name, text)
+    }
+    return object
+  }
+
+  fileprivate func write(to writer: inout ByteWriter) {
+    for text in [change.subject, change.before, change.after] { writer.write(text) }
+    origin.write(to: &writer)
+  }
+}
+
+extension SettingsHistory.Origin {
+  fileprivate func write(to writer: inout ByteWriter) {
+    for text in [author.tokenName, author.address, author.host] { writer.write(text) }
+    writer.write(Int64(time.secondsSince1970))
+    writer.write(revision)
+  }
+
+  fileprivate init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
+    let author = AdministrativeChange.Author(
+      tokenName: try reader.line(), address: try reader.line(), host: try reader.line())
+    let seconds = min(max(try reader.signed64(), 0), HTTPDate.millisecondsMax / 1000)
+    self.init(author, time: HTTPDate(secondsSince1970: Int(seconds)), revision: try reader.integer64())
+  }
+}
+
+extension ByteReader {
+  /// It goes into the log.
+  fileprivate mutating func line() throws(Malformed) -> String { PrintableText.sanitize(try bytes(max: 16 << 10)) }
+}
+
+/// How the record's room is shared.
+extension SharedSettings {
+  /// Rules leave a quarter of the record to access keys. A key that manages only some prefixes leaves room for other rules too.
+  private static let rulesBytesMax = (all: 640 << 10, confined: 512 << 10)
+  private static let confinedRulesMax = 3072
+
+  /// Fails if rules have grown beyond their share. Removals always succeed.
+  package func checkRoom(after earlier: SharedSettings, isConfined: Bool, _ subject: String) throws(Failure) {
+    let countMax = isConfined ? Self.confinedRulesMax : Self.rulesMax
+    let bytesMax = isConfined ? Self.rulesBytesMax.confined : Self.rulesBytesMax.all
+    guard rules.count > max(countMax, earlier.rules.count) || rulesByteCount > max(bytesMax, earlier.rulesByteCount)
+    else {
+      return
+    }
+    let limit = "\(countMax) rules of \(Quantity.bytes(bytesMax)) in all"
+    let whose = isConfined ? "a key that manages only some prefixes may fill the cluster with" : "a cluster has"
+    throw Failure(.badRequest, "\(subject): \(whose) at most \(limit); remove some first")
+  }
+
+  /// Notes in the history how these differ from the earlier ones. The history gives way if all would exceed `bytesMax`.
+  package mutating func recordChanges(since earlier: SharedSettings, _ origin: SettingsHistory.Origin, bytesMax: Int) {
+    var history = history
+    history.record(from: earlier, to: self, origin)
+    self.history = history
+    self.history.trim(toBytes: 0)
+    var writer = ByteWriter()
+    write(to: &writer)
+    history.trim(toBytes: bytesMax - writer.bytes.count)
+    self.history = history
+  }
+}

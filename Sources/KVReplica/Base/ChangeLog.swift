@@ -1,0 +1,30 @@
+import KVCore
+import Logging
+
+extension Logger {
+  /// Logs an administrative change. `isCertain` is false if the request has failed, and may have had its effect.
+  package func record(_ change: AdministrativeChange, by author: AdministrativeChange.Author, isCertain: Bool = true) {
+    var fields: Logger.Metadata = isCertain ? [:] : ["outcome": "unknown"]
+    for (name, text) in [("token", author.tokenName), ("client", author.address), ("host", author.host)]
+    where !text.isEmpty {
+      fields[name] = "\(text)"
+    }
+    notice("\(Token.masked(change.line))", metadata: fields)
+  }
+
+  /// Runs a request, and logs the change that it has made or may have made. `change` is given its result, if it has one.
+  package nonisolated(nonsending) func recording<Outcome>(
+    by author: AdministrativeChange.Author, _ change: (Outcome?) -> AdministrativeChange?,
+    _ request: nonisolated(nonsending) () async throws(ExchangeError) -> Outcome
+  ) async throws(ExchangeError) -> Outcome {
+    do throws(ExchangeError) {
+      let outcome = try await request()
+      if let change = change(outcome) { record(change, by: author) }
+      return outcome
+    } catch {
+      let isRefused = if case .refused(let failure) = error { !failure.isOurs } else { false }
+      if !isRefused, let change = change(nil) { record(change, by: author, isCertain: false) }
+      throw error
+    }
+  }
+}

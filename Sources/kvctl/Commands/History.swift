@@ -1,0 +1,31 @@
+import ArgumentParser
+import KVCore
+
+/// `kvctl history`.
+struct History: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    abstract: "Show the latest changes of access keys and rules, and who made them.",
+    discussion: "The cluster keeps up to \(SettingsHistory.entriesMax) of them. The journal of every host has all.")
+
+  @OptionGroup var nodeOptions: NodeOptions
+  @OptionGroup(visibility: .private) var progress: ProgressOption
+  @OptionGroup var json: JSONOption
+
+  func run() throws {
+    try ending { () throws(CommandError) in
+      let (question, isJSON) = (SettingsQuestion(try nodeOptions.load()), json.isOn)
+      try Runtime.run { () async throws(CommandError) in
+        let answer = try await question.ask(.listChanges)
+        try StandardOutput().write(isJSON ? "\(answer.text)\n" : Self.table(answer))
+      }
+    }
+  }
+
+  private static func table(_ answer: SettingsAnswer) -> String {
+    guard !answer.rows.isEmpty else { return "no changes\n" }
+    let rows = answer.rows.map { row in
+      ["time", "token", "client", "what"].map { row[$0] ?? "-" } + ["\(row["before"] ?? "-") -> \(row["after"] ?? "-")"]
+    }
+    return TableText.text([["TIME", "BY", "FROM", "WHAT", "CHANGE"]] + rows)
+  }
+}
