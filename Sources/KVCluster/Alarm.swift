@@ -68,7 +68,7 @@ package struct Alarm: Sendable {
 extension Problem {
   package var isAbsence: Bool { code == .hostDown || code == .hostSilent }
 
-  /// What should be the same on all hosts but is not. `fingerprint` is that of a client's own configuration.
+  /// What is about the cluster, and no single host: mostly what should be the same on all hosts but is not. `fingerprint` is that of a client's own configuration.
   package static func differences(of hosts: [(name: String, status: NodeStatus)], fingerprint: String? = nil)
     -> [Problem]
   {
@@ -89,6 +89,7 @@ extension Problem {
     }
     return compare(.listsDiffer, own: fingerprint, \.fingerprint) + compare(.accessDiffers, \.access?.description)
       + settings + compare(.versionsDiffer, \.version) + brokenLinks(between: hosts.map(\.status))
+      + Set(hosts.compactMap(\.status.publicAccess)).sorted().map { Problem(.publicValues, $0) }
   }
 
   /// A host that gives no status is a problem of its own, and one that has just started may not have been greeted yet.

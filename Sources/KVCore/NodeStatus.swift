@@ -60,6 +60,8 @@ package struct NodeStatus: Equatable, Sendable {
   package var isOnlyNoted = false
   /// What clients on other machines need; nil for a node of an earlier release, which does not tell.
   package var access: AccessRule?
+  /// What the rules allow clients without a key, if these need one otherwise.
+  package var publicAccess: String?
   /// What should be the same on all hosts; nil for a node of an earlier release.
   package var settings: AgreedSettings?
   /// Empty without `Disks=`. The figures above are then the sums of theirs.
@@ -126,6 +128,7 @@ package struct NodeStatus: Equatable, Sendable {
     roomBytes = object.integer("room")
     backupAgeSeconds = object.integer("backup_age")
     access = object.string("access").flatMap(AccessRule.init)
+    publicAccess = object.string("public").map { PrintableText.sanitize($0.utf8) }
     settings = object.string("settings").map(AgreedSettings.init(parsing:))
     disks = (0...MemberName.diskNumbers.upperBound).compactMap {
       object.string("disk.\($0)").flatMap(DiskStatus.init(parsing:))
@@ -208,6 +211,7 @@ package struct NodeStatus: Equatable, Sendable {
     if let roomBytes { object.add("room", roomBytes) }
     if let backupAgeSeconds { object.add("backup_age", backupAgeSeconds) }
     if let access { object.add("access", access.rawValue) }
+    if let publicAccess { object.add("public", publicAccess) }
     if let settings { object.add("settings", settings.description) }
     if !level.isGuessed { object.add("level", level.number) }
     for (host, reason) in unreachable.sorted(by: <) { object.add(Self.unreachablePrefix + host, reason) }

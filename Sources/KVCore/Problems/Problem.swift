@@ -47,6 +47,7 @@ package struct Problem: Equatable, Sendable {
     case accessDiffers = "access_differs"
     case settingsDiffer = "settings_differ"
     case versionsDiffer = "versions_differ"
+    case publicValues = "public_values"
     /// A sentence of an earlier release, or a code of a later one.
     case other
   }

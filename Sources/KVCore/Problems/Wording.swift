@@ -1,7 +1,7 @@
 /// The words for one kind of problem, which kvctl and the page both show.
 package struct Wording: Equatable, Sendable {
   /// The sections of the page's guide.
-  package enum Guide: String, Sendable { case start, down, space, disk, damage, copies, list }
+  package enum Guide: String, Sendable { case start, down, space, disk, damage, copies, list, access }
 
   let severity: Problem.Severity
   package let guide: Guide
@@ -169,6 +169,8 @@ package struct Wording: Equatable, Sendable {
       remedy: "Make them the same on every host, for Tokens= the lines of its file, \(reload)"),
     .versionsDiffer: Wording(
       .note, .list, "The hosts run different versions", remedy: "Upgrade the others too, one at a time."),
+    .publicValues: Wording(
+      .note, .access, "Some values are public", remedy: "If that is not wanted, run kvctl rule remove PREFIX --public."),
   ]
 }
 
@@ -224,6 +226,7 @@ extension Problem {
     case .accessDiffers: "the access settings differ: \(detail)"
     case .settingsDiffer: "a setting differs: \(detail)"
     case .versionsDiffer: "the versions differ: \(detail)"
+    case .publicValues: "public without a key: \(detail)"
     case .diskDown where figures["readable"] == nil:
       "disk \(disk ?? 0) \(wording.one): \(detail) (bring it back, or run kvctl disk replace)"
     case .diskDown, .diskGivenUp: "disk \(disk ?? 0) \(wording.one): \(detail)"

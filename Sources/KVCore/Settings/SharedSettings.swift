@@ -75,6 +75,14 @@ package struct SharedSettings: Equatable, Sendable {
         && earlier.rules.allSatisfy { $0.publicAccess == nil || rules.contains($0) }
   }
 
+  /// The first few public prefixes in words; nil if there are none.
+  package var publicSummary: String? {
+    let all = rules.compactMap { rule in
+      rule.publicAccess.map { "\(PrintableText.escape(rule.prefix).prefix(100)) (\($0.names.joined(separator: ", ")))" }
+    }
+    return all.isEmpty ? nil : (all.prefix(8) + (all.count > 8 ? ["\(all.count - 8) more"] : [])).listed
+  }
+
   /// What the rules allow every client.
   package var publicGrants: Grants {
     Grants(rules.compactMap { rule in rule.publicAccess.map { Grant($0.permissions, prefix: rule.prefix) } })

@@ -1,7 +1,11 @@
 // The problems of the cluster, as the node has worded them.
 
+/** Public values are named beside the problems, and are none. */
+const problemsAmong = (alarms) => alarms.filter(({ code }) => code !== "public_values");
+
 /** What matters most: the effect on users, and the number of problems. */
-function headline(alarms, nodes, availability) {
+function headline(all, nodes, availability) {
+  const alarms = problemsAmong(all);
   if (alarms.length === 0) return `All is well: ${nodes.length === 1 ? "the host answers" : `all ${nodes.length} hosts answer`}.`;
   const start = alarms.find(({ code }) => code === "not_serving");
   if (start) return `${start.text}: ${start.details[0]}`;
@@ -30,7 +34,7 @@ function showAlarms(alarms, summary) {
   if (list.dataset.shown === shown && byID("alarm-summary").textContent === summary) return;
   list.dataset.shown = shown;
   byID("alarm-summary").textContent = summary;
-  byID("attention").dataset.severity = alarms[0]?.severity ?? "none";
+  byID("attention").dataset.severity = problemsAmong(alarms)[0]?.severity ?? "none";
   fill(list, alarms.map(alarmRow));
 }
 

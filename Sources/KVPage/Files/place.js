@@ -133,6 +133,7 @@ function showTitle(view = shownView()) {
   const key = details.key ?? values.prefix;
   const name = { values: key ? keyText(lastPart(key)) : "All values", buckets: "Buckets", guide: "Guide" }[view];
   const isStale = document.body.classList.contains("is-stale");
-  const problem = isStale ? `⚠ ${location.hostname} does not answer` : cluster.alarms.length > 0 && `⚠ ${alarmTitle(cluster.alarms)}`;
+  const alarms = problemsAmong(cluster.alarms);
+  const problem = isStale ? `⚠ ${location.hostname} does not answer` : alarms.length > 0 && `⚠ ${alarmTitle(alarms)}`;
   document.title = [view === "cluster" && problem, name, view !== "cluster" && problem, "kvnode"].filter(Boolean).join(" – ");
 }

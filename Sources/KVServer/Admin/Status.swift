@@ -59,6 +59,7 @@ struct OwnStatus: Sendable {
     }
     status.backupAgeSeconds = backups.ageSeconds
     status.access = cluster.configuration.access.rule
+    if cluster.access.isGuarded { status.publicAccess = cluster.settings.publicSummary }
     status.settings = AgreedSettings(cluster.configuration, digest: SHA256.digest)
     for peer in cluster.topology.otherStoringPeers where status.unreachable.count < NodeStatus.unreachableMax {
       status.unreachable[peer.name] = outage(peer).map { String($0.prefix(300)) }
