@@ -127,7 +127,7 @@ struct ConfigurationTests {
       ])
     #expect(configuration == Self.changed { $0.ignoredLines = warnings.map { IgnoredLine($0) } })
     let node =
-      "known are Name, Listen, AdminListen, DataDirectory, Disks, DiskGrace, Durability, AccessLog, MinFree, Compression, Cache"
+      "known are Name, Listen, AdminListen, DataDirectory, Disks, DisksOnly, DiskGrace, Durability, AccessLog, MinFree, Compression, Cache"
     #expect(
       warnings.map(\.description) == [
         "main:2: Nmae=…: unknown key in [Node], ignored; did you mean Name=?",

@@ -18,6 +18,8 @@ package struct Configuration: Sendable, Equatable {
   package var dataDirectory = "/var/lib/kvnode"
   /// The mount points of further disks, as patterns of fnmatch(3).
   package var diskPatterns: [String] = []
+  /// Whether the data directory gives up its values once there are such disks.
+  package var storesOnDisksOnly = false
   /// After how long a failed disk is given up; nil for never.
   package var diskGrace: Duration? = .seconds(30 * 60)
   /// What an acknowledged write has survived.

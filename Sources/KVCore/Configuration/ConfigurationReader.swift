@@ -113,6 +113,7 @@ struct ConfigurationReader {
     ("AdminListen", { $0.set(\.adminListen, $1, ListenAddress.init(parsing:)) }),
     ("DataDirectory", { $0.set(\.dataDirectory, $1, DirectoryPath.parse) }),
     ("Disks", { $0.add(\.diskPatterns, $1, DiskSettings.parsePatterns) }),
+    ("DisksOnly", { $0.set(\.storesOnDisksOnly, $1, Switch.parse) }),
     ("DiskGrace", { $0.set(\.diskGrace, $1, DiskSettings.parseGrace) }),
     ("Durability", { $0.set(\.durability, $1, Durability.init(parsing:)) }),
     ("AccessLog", { $0.set(\.logsAccess, $1, Switch.parse) }),

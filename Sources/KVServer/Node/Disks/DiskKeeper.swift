@@ -130,6 +130,11 @@ struct DiskKeeper: Worker {
     judge()
     if let layout = members.newest, !runs.contains(where: { $1.isOpening && outages[$0] == nil }) {
       let before = table
+      if configuration.storesOnDisksOnly, table.entries[0]?.role == .storing,
+        (try? checkOthersSuffice(without: 0)) != nil
+      {
+        table.entries[0]?.role = .leaving
+      }
       table.follow(
         layout, host: configuration.nodeName, working: working.mapValues(\.parts.store.disk),
         busy: Set(working.filter(\.value.isBusy).keys), overdue: overdue)

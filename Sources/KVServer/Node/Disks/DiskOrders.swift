@@ -20,6 +20,9 @@ extension DiskKeeper {
   }
 
   private mutating func add(_ path: String) async throws(Failure) -> Int {
+    guard path != host.dataPath || !configuration.storesOnDisksOnly else {
+      throw Self.refusal("the data directory is to store no values: set DisksOnly=no in [Node], and reload")
+    }
     let number = path == host.dataPath && table.entries[0] != nil ? 0 : try await open(path, .add)
     table.entries[number]?.role = .storing
     table.entries[number]?.isGivenUp = false
@@ -93,7 +96,7 @@ extension DiskKeeper {
     return number
   }
 
-  private func checkOthersSuffice(without number: Int) throws(Failure) {
+  func checkOthersSuffice(without number: Int) throws(Failure) {
     let ownCount = table.entries.count { $0.key != number && $0.value.role == .storing }
     guard ownCount > 0 else {
       throw Self.refusal("\(name(number)) is the last disk of its host: add another, or take the host out of [Peers]")
