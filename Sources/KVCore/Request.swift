@@ -133,6 +133,8 @@ package enum NodeRequest: Equatable, Sendable {
   case leftovers(LeftoversRequest)
   /// Something to show in a query, by which a browser fetches the key's value without a token.
   case pass(to: Key, seconds: Int = ReadPass.lifetimeSeconds)
+  /// The sealed files that root's kvctl offers to hosts that have missed a change.
+  case bundle
   /// Whether it does well, for a balancer that chooses among nodes.
   case health
   /// Whether it reaches enough of the cluster.
@@ -165,6 +167,7 @@ package enum NodeRequest: Equatable, Sendable {
     case .parts: "PARTS"
     case .leftovers: "LEFTOVERS"
     case .pass: "PASS"
+    case .bundle: "BUNDLE"
     case .health, .reach: "HEALTH"
     case .welcome: "WELCOME"
     case .page: "PAGE"

@@ -144,6 +144,7 @@ extension NodeRequest {
     switch (head.method, isAboutNode, query.parameters.map(\.name)) {
     case ("GET", true, ["status"]), ("HEAD", true, ["status"]): self = .status
     case ("GET", true, ["cluster"]), ("HEAD", true, ["cluster"]): self = .cluster
+    case ("GET", true, ["bundle"]): self = .bundle
     case ("GET", true, ["history"]), ("HEAD", true, ["history"]): self = .history(of: nil)
     case ("GET", true, ["history", "node"]):
       self = .history(of: String(decoding: query.parameters[1].value, as: UTF8.self))

@@ -47,6 +47,8 @@ package struct Configuration: Sendable, Equatable {
   /// How much, and how long, the node puts up with.
   package var limits = Limits()
   package var moveRate = MoveRate.automatic
+  /// Where kvctl leaves what it offers to other hosts. It follows from the name of the main file.
+  package var offerFile: String?
   /// The lines of the files that have no effect.
   package var ignoredLines: [IgnoredLine] = []
 

@@ -76,13 +76,13 @@ struct SettingsFile {
     scalar != "\t" && scalar.properties.generalCategory == .control
   }
 
-  private static func isComment(_ bytes: ArraySlice<UInt8>) -> Bool {
+  static func isComment(_ bytes: ArraySlice<UInt8>) -> Bool {
     let first = TextFile.trimmed(bytes).first
     return first == UInt8(ascii: "#") || first == UInt8(ascii: ";")
   }
 
   /// Whether the last backslash is not itself escaped by one before it.
-  private static func endsInContinuation(_ bytes: [UInt8]) -> Bool {
+  static func endsInContinuation(_ bytes: [UInt8]) -> Bool {
     let backslashes = bytes.reversed().prefix { $0 == UInt8(ascii: "\\") }
     return !backslashes.count.isMultiple(of: 2)
   }

@@ -4,6 +4,7 @@ import KVCore
 package struct ConfigurationFiles: Sendable {
   /// The main file where no argument names another.
   package static let standardPath = "/etc/kvnode.conf"
+  package static let offerName = "offer.sealed"
   private static let bytesMax = 1 << 20
 
   /// The main file; its drop-ins are `*.conf` in the directory of that name with `.d` added.
@@ -33,6 +34,7 @@ package struct ConfigurationFiles: Sendable {
       configuration.ignoredLines.append(IgnoredLine(problem))
       warnings.append(problem)
     }
+    if path.hasSuffix(".conf") { configuration.offerFile = "\(path.dropLast(".conf".count))/\(Self.offerName)" }
     if isNode { try Self.readBesides(&configuration, &warnings) }
     return (configuration, warnings)
   }

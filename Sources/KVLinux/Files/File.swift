@@ -61,11 +61,16 @@ package struct File: ~Copyable, Sendable {
     /// Whether any user who is neither the owner nor of its group may read it.
     package var isReadableByAll: Bool { mode & S_IROTH != 0 }
     /// Whether the user and group that another file belongs to may read it, by its mode alone.
-    package func isReadable(byOwnerOf other: Status) -> Bool {
-      if other.userID == 0 { return true }
-      if userID == other.userID { return mode & S_IRUSR != 0 }
-      return mode & (groupID == other.groupID ? S_IRGRP : S_IROTH) != 0
+    package func isReadable(byOwnerOf other: Status) -> Bool { grants(S_IROTH, toOwnerOf: other) }
+    /// The same for entering a directory.
+    package func isSearchable(byOwnerOf other: Status) -> Bool { grants(S_IXOTH, toOwnerOf: other) }
+    package func hasOwner(of other: Status) -> Bool { userID == other.userID }
+
+    private func grants(_ permission: mode_t, toOwnerOf other: Status) -> Bool {
+      let shift: mode_t = userID == other.userID ? 6 : groupID == other.groupID ? 3 : 0
+      return other.userID == 0 || mode & permission << shift != 0
     }
+
     /// Whether the owner's group, or any user, may read or write it.
     package var isOpenToOthers: Bool { mode & (S_IRWXG | S_IRWXO) != 0 }
   }

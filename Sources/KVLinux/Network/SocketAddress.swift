@@ -72,7 +72,7 @@ package struct SocketAddress: Sendable, CustomStringConvertible {
     return addresses
   }
 
-  private init(copying address: UnsafeRawPointer, byteCount: Int) {
+  init(copying address: UnsafeRawPointer, byteCount: Int) {
     storage = sockaddr_storage()
     withUnsafeMutableBytes(of: &storage) { storage in
       storage.copyMemory(from: UnsafeRawBufferPointer(start: address, count: min(byteCount, storage.count)))

@@ -10,6 +10,8 @@ package enum Process {
     return String(decoding: name.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
   }
 
+  package static var isRoot: Bool { geteuid() == 0 }
+
   /// How many processors this process may use (sched_getaffinity(2)), and can keep busy within its control group's quota.
   package static var processorCount: Int {
     let count = Int(clinux_processor_count())
@@ -113,6 +115,15 @@ package enum Terminal {
 
   /// Whether standard output goes to a terminal.
   package static var isStandardOutput: Bool { isatty(STDOUT_FILENO) == 1 }
+
+  /// Whether the process has a terminal, whatever its standard input is.
+  package static var isPresent: Bool {
+    let number = open("/dev/tty", O_RDONLY | O_CLOEXEC)
+    return number >= 0 && close(number) == 0
+  }
+
+  /// Asks at the terminal for a line that is not shown (getpass(3)).
+  package static func password(prompt: String) -> String? { getpass(prompt).map { String(cString: $0) } }
 
   /// How many characters fit in a line of standard error's terminal; 80 if it does not say.
   package static var columns: Int { size(\.ws_col) ?? 80 }

@@ -13,6 +13,8 @@ struct NodeInfo: Sendable {
   let reach: ClusterReach
   let history: History
   let page: Page
+  /// The threads that may read the configuration's files.
+  let outside: IOExecutor
 
   /// What is told to the client that asks.
   func answer(_ request: NodeRequest, _ cluster: Cluster) async -> Response {
@@ -27,6 +29,7 @@ struct NodeInfo: Sendable {
     case .pass(let key, _), .parts(let key):
       return .failure(Failure(.badRequest, "\(request.name) \(key): the port for clients gives them"))
     case .leftovers: return .failure(Failure(.badRequest, "\(request.name): the port for clients answers that"))
+    case .bundle: return await offer(at: cluster.configuration.offerFile)
     case .methods: return .methods
     case .welcome: return .text(Self.welcome(own.version))
     case .page: return .document(page.text(values: .here), page.fields)
@@ -38,6 +41,15 @@ struct NodeInfo: Sendable {
         return .failure(Failure(.unavailable, "\(cluster.configuration.nodeName): \(reason)"))
       }
       return request == .health ? .text("ok\n") : .methods
+    }
+  }
+
+  private func offer(at path: String?) async -> Response {
+    await withTaskExecutorPreference(outside) {
+      guard let path, let bytes = try? File(path: path).contents(bytesMax: 2 << 20) else {
+        return .failure(Failure(.notFound, "BUNDLE: kvctl has left none on this host"))
+      }
+      return .message(bytes)
     }
   }
 

@@ -180,7 +180,7 @@ struct NodeParts: Sendable {
     return NodeInfo(
       own: status, all: ClusterStatus(own: status, peers: peers, network: executors.network, host: current),
       reach: ClusterReach(replica.layouts, health), history: history,
-      page: Page(digest: SHA256.digest))
+      page: Page(digest: SHA256.digest), outside: executors.outside)
   }
 
   func makeAdmin(

@@ -2,7 +2,7 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// A data directory while `kvctl restore` replaces its contents. No node of any release opens it before `finish`.
+/// A data directory while `kvctl restore` replaces its contents, or `kvctl reset` erases them. No node of any release opens it before `finish`.
 package final class StoreReplacement {
   /// The file that must not be copied with the others: `finish` writes it.
   package static let lastName = StoreName.format

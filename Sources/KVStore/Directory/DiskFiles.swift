@@ -30,6 +30,15 @@ package enum DiskFiles {
     return try store.status(of: StoreName.layout) == nil ? .labelled(label) : .store(label)
   }
 
+  /// Whether a directory is a store, a labelled disk's directory, or the rest of either.
+  package static func holdsStore(_ path: String) throws(SystemError) -> Bool {
+    for name in [StoreName.format, StoreName.newFormat, StoreName.label]
+    where try File.status(ofPath: "\(path)/\(name)") != nil {
+      return true
+    }
+    return false
+  }
+
   /// Makes a file system the disk of that name, durably.
   package static func label(_ mountPoint: String, as name: String) throws(SystemError) -> DiskLabel {
     let label = DiskLabel(name: name, id: StoreIdentifier.random().description)

@@ -1,0 +1,29 @@
+import Glibc
+import KVCore
+
+/// How this machine is known in the network.
+extension Process {
+  /// The addresses of its interfaces (getifaddrs(3)).
+  package static var addresses: [IPAddress] {
+    var first: UnsafeMutablePointer<ifaddrs>?
+    guard getifaddrs(&first) == 0, let first else { return [] }
+    defer { freeifaddrs(first) }
+    return sequence(first: first) { $0.pointee.ifa_next }.compactMap { entry in
+      guard let address = entry.pointee.ifa_addr else { return nil }
+      return switch CInt(address.pointee.sa_family) {
+      case AF_INET: SocketAddress(copying: address, byteCount: MemoryLayout<sockaddr_in>.size).address
+      case AF_INET6: SocketAddress(copying: address, byteCount: MemoryLayout<sockaddr_in6>.size).address
+      default: nil
+      }
+    }
+  }
+
+  /// Its name with its domain, as `hostname --fqdn` prints it; nil if that cannot be found. May block on DNS.
+  package static var fullHostName: String? {
+    var (hints, first) = (addrinfo(), UnsafeMutablePointer<addrinfo>?.none)
+    hints.ai_flags = AI_CANONNAME
+    guard getaddrinfo(hostName, nil, &hints, &first) == 0, let first else { return nil }
+    defer { freeaddrinfo(first) }
+    return first.pointee.ai_canonname.map { String(cString: $0) }
+  }
+}
