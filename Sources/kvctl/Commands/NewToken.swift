@@ -78,7 +78,12 @@ struct NewToken: ParsableCommand {
         try TokensFile(path: path).add(token)
       } else {
         let nodes = try nodeOptions.load()
+        let named = buckets.compactMap { try? BucketQuestion.name(parsing: $0) }
         try Runtime.run { () async throws(CommandError) in
+          for name in named where await BucketQuestion(nodes: nodes.impatient).lacks(name) {
+            Process.writeError(
+              "kvctl: note: S3 clients need the bucket, which does not exist yet: kvctl bucket new \(name)\n")
+          }
           for prefix in decoded where !prefix.contains(HTTPByte.slash) { await PrefixReach(prefix, nodes).report() }
           try await SettingsQuestion(nodes).add(token)
         }

@@ -44,15 +44,6 @@ struct PrefixReach: Sendable {
 
   /// Only S3 shows a bucket that is empty.
   private func buckets() async -> [[UInt8]] {
-    let head = HTTPRequestHead(
-      method: "GET",
-      target: HTTPTarget(key: [], query: Array("prefix=".utf8) + PercentCoding.encode(component: prefix)),
-      fields: ["x-amz-content-sha256": "UNSIGNED-PAYLOAD"])
-    guard
-      let connection = try? await NodeConnection.open(nodes.candidates, nodes.configuration.limits, subject: "LIST"),
-      let text = try? await connection.text(head, bytesMax: XMLDocument.bytesMax),
-      let buckets = try? XMLDocument.parse(text)["Buckets"]
-    else { return [] }
-    return buckets.children.compactMap { $0["Name"] }.map { Array("\($0.text)/".utf8) }
+    ((try? await BucketQuestion(nodes: nodes).list(prefix: prefix)) ?? []).map { Array("\($0.name)/".utf8) }
   }
 }

@@ -1,0 +1,69 @@
+import KVCore
+import KVHTTP
+import KVLinux
+
+/// Asks any host about S3's buckets, with a token in the place of a signature.
+struct BucketQuestion: Sendable {
+  private static let pageCountMax = 1000
+
+  let nodes: Nodes
+
+  /// Those that the client may list, whose names begin so.
+  func list(prefix: [UInt8] = []) async throws(CommandError) -> [(name: String, created: String)] {
+    var (buckets, next) = ([(name: String, created: String)](), String?.none)
+    for _ in 0..<Self.pageCountMax {
+      let parameters =
+        [("max-buckets", Array("1000".utf8)), ("prefix", prefix)]
+        + (next.map { [("continuation-token", Array($0.utf8))] } ?? [])
+      let query = parameters.map { Array("\($0)=".utf8) + PercentCoding.encode(component: $1) }.joined(
+        separator: "&".utf8)
+      let text = try await ask("GET", HTTPTarget(key: [], query: Array(query)), subject: "BUCKETS")
+      guard let page = try? XMLDocument.parse(text), let found = page["Buckets"] else {
+        throw CommandError(.failure, "BUCKETS: the answer is no list of buckets; upgrade the hosts")
+      }
+      buckets += found.children.map { (Self.word($0["Name"]), Self.word($0["CreationDate"])) }
+      next = page["ContinuationToken"]?.text
+      if next == nil { break }
+    }
+    return buckets
+  }
+
+  /// Whether a bucket is known not to exist.
+  func lacks(_ name: String) async -> Bool {
+    do throws(CommandError) { _ = try await ask("HEAD", HTTPTarget(key: Array(name.utf8)), subject: name) } catch {
+      return error.status == .noSuchKey
+    }
+    return false
+  }
+
+  /// A bucket that exists stays as it is.
+  func create(_ name: String) async throws(CommandError) {
+    _ = try await ask("PUT", HTTPTarget(key: Array(name.utf8)), subject: "BUCKET \(name)")
+  }
+
+  func remove(_ name: String) async throws(CommandError) {
+    _ = try await ask("DELETE", HTTPTarget(key: Array(name.utf8)), subject: "BUCKET \(name)")
+  }
+
+  /// A slash would make it the name of an object.
+  static func name(parsing text: String) throws(CommandError) -> String {
+    let bare = text.hasPrefix("s3://") ? text.dropFirst("s3://".count) : text[...]
+    guard let name = try? NodeName.parse(String(bare.hasSuffix("/") ? bare.dropLast() : bare)) else {
+      throw CommandError(.usage, "'\(PrintableText.escape(Array(text.utf8)))': expected a bucket's name such as photos")
+    }
+    return name
+  }
+
+  private func ask(_ method: String, _ target: HTTPTarget, subject: String) async throws(CommandError) -> [UInt8] {
+    var head = HTTPRequestHead(method: method, target: target, fields: ["x-amz-content-sha256": "UNSIGNED-PAYLOAD"])
+    if method == "PUT" { head.fields.append("Content-Length", "0") }
+    let connection = try await NodeConnection.open(nodes.candidates, nodes.configuration.limits, subject: subject)
+    let answer = try await connection.ask(head)
+    let text = try await connection.receiveText(answer, method: method, bytesMax: XMLDocument.bytesMax)
+    guard !(200..<300).contains(answer.status) else { return text }
+    let reason = (try? XMLDocument.parse(text))?["Message"].map(Self.word) ?? HTTPStatus.reasonPhrase(answer.status)
+    throw CommandError(httpStatus: answer.status, "\(subject): \(reason)")
+  }
+
+  private static func word(_ element: XMLElement?) -> String { PrintableText.sanitize((element?.text ?? "").utf8) }
+}
