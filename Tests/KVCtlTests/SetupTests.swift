@@ -12,6 +12,9 @@ import Testing
       host: "node2", disks: Bool.random(using: &random) ? ["/mnt/disk*", "/srv"] : [],
       settings: AgreedSettings(Configuration(nodeName: ""), digest: SHA256.digest),
       days: .random(in: 1...3650, using: &random))
+    if bundle.purpose == .takeOver { bundle.step = TakeOver.Step.allCases.randomElement(using: &random) }
+    (bundle.takesBack, bundle.layoutCluster) =
+      Bool.random(using: &random) ? (true, Bundle.newIdentifier()) : (false, nil)
     for file in HostFile.shared where Bool.random(using: &random) {
       bundle.files[file] = (0..<Int.random(in: 0...40, using: &random)).map { _ in .random(in: 0...255, using: &random)
       }

@@ -47,7 +47,7 @@ package final class CertificateChain: @unchecked Sendable {
   }
 
   /// Those of a file in which each is followed by its key.
-  static func all(inFile path: String) throws(TLSError) -> [CertificateChain] {
+  package static func all(inFile path: String) throws(TLSError) -> [CertificateChain] {
     var (chains, part) = ([CertificateChain](), [UInt8]())
     let contents = try PEM.contents(of: path)
     if let flaw = TextFile.encodingProblem(of: contents) { throw TLSError(subject: path, reason: flaw) }

@@ -18,13 +18,13 @@ final class BackupHosts: Sendable {
   /// This host's; the others differ in the host's name.
   private let template: BackupStep
   private let others: [Peer]
-  private let user: String
+  private let shell: RemoteShell?
   private let state: Mutex<State>
 
-  /// Without a user for ssh, only this host takes part.
-  init(_ directory: HostDirectory, _ template: BackupStep, peers: [Peer], user: String?, showsProgress: Bool) {
-    (self.directory, self.template, self.user) = (directory, template, user ?? "")
-    others = user == nil ? [] : peers.filter { $0.name != template.host }
+  /// Without ssh, only this host takes part.
+  init(_ directory: HostDirectory, _ template: BackupStep, peers: [Peer], shell: RemoteShell?, showsProgress: Bool) {
+    (self.directory, self.template, self.shell) = (directory, template, shell)
+    others = shell == nil ? [] : peers.filter { $0.name != template.host }
     state = Mutex(State(bar: ProgressBar("copying", isWanted: showsProgress)))
   }
 
@@ -52,16 +52,17 @@ final class BackupHosts: Sendable {
     var step = template
     (step.kind, step.host, step.name) = (kind, host, state.withLock { $0.chosen[host] } ?? template.name)
     do throws(CommandError) {
-      guard let peer else { return try step.run(in: directory) { self.show($0, of: host) } }
+      guard let peer, let shell else { return try step.run(in: directory) { self.show($0, of: host) } }
       var isDone = false
-      _ = try RemoteKvctl(peer, user: user).run(BackupStepCommand._commandName) { command throws(SystemError) in
-        try ChildProcess(running: command, input: step.bytes, silenceMax: Program.silenceMax) { line in
+      _ = try shell.run(BackupStepCommand._commandName, at: peer, input: step.bytes) { _ in
+        isDone
+      } start: { command, input throws(SystemError) in
+        try ChildProcess(running: command, input: input, silenceMax: Program.silenceMax) { line in
           guard let report = BackupStep.Report(line: line) else { return }
           if case .done = report { isDone = true }
           show(report, of: host)
         }
       }
-      guard isDone else { throw CommandError(.failure, "ssh ended without an answer from kvctl") }
     } catch {
       throw CommandError(error.status, "\(host): \(error.message)")
     }

@@ -4,8 +4,8 @@ import KVStore
 
 /// This host's steps of a restore. After a run that broke off, they can be repeated.
 struct HostRestore {
-  /// As kvnode.service has them.
-  private static let (statePath, owner) = ("/var/lib/kvnode-state", "kvnode:kvnode")
+  /// As kvnode.service has it.
+  private static let owner = "kvnode:kvnode"
 
   private let directory: HostDirectory
   private let archive: BackupArchive
@@ -49,11 +49,7 @@ struct HostRestore {
   /// The node refuses the data directory from the first change to the last, so it never runs on a mixture.
   func replace() throws(CommandError) {
     let lock = try directory.lock()
-    let replacements = try targets.directories.map { path throws(CommandError) in
-      do throws(SystemError) { return try StoreReplacement(path: path) } catch {
-        throw CommandError(.failure, "\(path): \(error == .locked ? "a node still uses it; stop it" : error.reason)")
-      }
-    }
+    let replacements = try targets.directories.map(HostStores.replacement)
     for (path, replacement) in zip(targets.directories, replacements) {
       try CommandError.naming(path) { () throws(SystemError) in
         try replacement.begin()
@@ -63,11 +59,7 @@ struct HostRestore {
     let formats = try targets.filled.map { store, path throws(CommandError) in try fetch(store, into: path) }
     try settings.install()
     for path in targets.directories { try giveToNode(path) }
-    if directory.isStandard, Process.resolvedPath(Self.statePath) != nil {
-      try CommandError.naming(Self.statePath) { () throws(SystemError) in
-        try StoreReplacement.confirm(inStateDirectory: try Directory(path: Self.statePath))
-      }
-    }
+    try directory.forgetStores()
     for index in formats.indices.reversed() {
       try CommandError.naming(targets.directories[index]) { () throws(SystemError) in
         try replacements[index].finish(format: formats[index])

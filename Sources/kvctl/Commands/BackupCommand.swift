@@ -38,7 +38,7 @@ struct BackupCommand: ParsableCommand {
         kind: .begin, host: configuration.nodeName, place: place, name: name, beganAtSeconds: Int(now / 1_000_000_000),
         keptCount: keep)
       let hosts = BackupHosts(
-        directory, step, peers: configuration.peers, user: sshOptions.user, showsProgress: !progress.isOff)
+        directory, step, peers: configuration.peers, shell: sshOptions.shell, showsProgress: !progress.isOff)
       do throws(CommandError) {
         for kind in [BackupStep.Kind.begin, .finish, .copy, .commit] { try hosts.run(kind) }
       } catch {

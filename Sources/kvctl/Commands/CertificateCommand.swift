@@ -5,8 +5,8 @@ import KVLinux
 /// `kvctl cert`.
 struct CertificateCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "cert", abstract: "Create or renew certificates for hosts or clients.",
-    subcommands: [Init.self, Renew.self, Client.self])
+    commandName: "cert", abstract: "Add a public certificate, or create and renew those of hosts and clients.",
+    subcommands: [Renew.self, Init.self, Client.self])
 
   /// `kvctl cert init`.
   struct Init: ParsableCommand {
@@ -53,37 +53,58 @@ struct CertificateCommand: ParsableCommand {
       help: "Also replace the authority and root's token, as after a theft. Clients then need the new authority.pem.")
     var replacesAuthority = false
 
+    @Flag(
+      name: .customLong("if-due"),
+      help: "Renew only this host's, and only if half of its time is over, as the package's timer does.")
+    var isOnlyIfDue = false
+
     @OptionGroup var ownHost: OwnHostOptions
 
     func validate() throws {
-      guard !replacesAuthority || sshOptions.user != nil else {
+      guard !isOnlyIfDue || !sshOptions.isOn && !replacesAuthority && names.names.isEmpty else {
+        throw ValidationError("--if-due keeps the names and the authority, and works on this host alone")
+      }
+      guard !replacesAuthority || sshOptions.isOn else {
         throw ValidationError("--new-authority changes all hosts in three steps, so it needs --ssh")
       }
     }
 
     func run() throws {
       try ending { () throws(CommandError) in
-        let member = try Membership(try ownHost.directory())
-        let (own, all) = (member.configuration.nodeName, member.configuration.peers)
-        guard member.peer(named: own) != nil else {
-          throw CommandError(.failure, "\(own) is not in the cluster any more")
-        }
-        let renewal = Renewal(
-          member: member, peers: all.filter { $0.name == own || sshOptions.user != nil },
-          names: try CertificateName.file(member.files[.names], adding: try names.names(among: all)),
-          days: validity.days)
-        let steps = replacesAuthority ? try renewal.stepsToNewAuthority() : renewal.steps
-        let rollout = Rollout(directory: member.directory, ownName: own, user: sshOptions.user)
-        let plan = try rollout.check(steps.flatMap(\.self))
-        let output = try StandardOutput()
-        guard !ownHost.isDryRun else { return try output.write(lines: plan) }
-        try rollout.send(steps.flatMap(\.self))
-        if replacesAuthority {
-          try output.write("Give the clients the new \(member.directory.path(of: .authority)).\n")
-        }
-        guard renewal.peers.count < all.count else { return }
-        try output.write("The other hosts keep their certificates: run this there too, or add --ssh.\n")
+        let directory = try ownHost.directory()
+        let lines =
+          isOnlyIfDue
+          ? [try Renewal.renewIfDue(directory, isDryRun: ownHost.isDryRun)].compactMap(\.self)
+          : try renew(try Membership(directory))
+        try StandardOutput().write(lines: lines)
       }
+    }
+
+    /// Returns the last lines for people.
+    private func renew(_ member: Membership) throws(CommandError) -> [String] {
+      let (own, all) = (member.configuration.nodeName, member.ownFirst)
+      guard member.peer(named: own) != nil else {
+        throw CommandError(.failure, "\(own) is not in the cluster any more")
+      }
+      let rollout = Rollout(member, shell: sshOptions.shell)
+      let file = try CertificateName.file(member.files[.names], adding: try names.names(among: all))
+      // Hosts that are down fetch a later revision.
+      let renewal = Renewal(
+        member: member, peers: rollout.usesSSH ? all : [all[0]],
+        names: rollout.usesSSH ? file.with(revision: file.revision + 1) : file, days: validity.days)
+      let deliveries = (replacesAuthority ? try renewal.stepsToNewAuthority() : renewal.steps).flatMap(\.self)
+      let plan = try rollout.check(deliveries)
+      if replacesAuthority { try rollout.checkMajority(of: all) }
+      guard !ownHost.isDryRun else { return plan }
+      try rollout.send(deliveries)
+      guard replacesAuthority else {
+        let rest = "The other hosts keep their certificates: run this there too, or add --ssh."
+        return renewal.peers.count < all.count ? [rest] : rollout.catchingUp
+      }
+      return rollout.absent.map {
+        "\($0) is down, and is shut out: once it is back, run kvctl host replace \($0) --ssh."
+      }
+        + ["Give the clients the new \(member.directory.path(of: .authority))."]
     }
   }
 

@@ -10,7 +10,7 @@ struct HostCommand: ParsableCommand {
       Run it as root on a host that stays. It shows the plan, asks, changes the files of all hosts, and waits until the \
       values have moved. Without --ssh it writes a bundle for each other host, for kvctl join.
       """,
-    subcommands: [Add.self, Remove.self, Replace.self])
+    subcommands: [Add.self, Remove.self, Replace.self, CatchUp.self])
 
   /// `kvctl host add`.
   struct Add: ParsableCommand {
@@ -43,15 +43,15 @@ struct HostCommand: ParsableCommand {
       discussion: "At the end its node is stopped and the cluster's keys are deleted there. It may also be a lost host."
     )
 
-    @Argument(help: "The host's name.")
-    var name: String
+    @Argument(help: ArgumentHelp("The host's name. May be repeated.", valueName: "name"))
+    var names: [String]
 
     @OptionGroup var options: ChangeOptions
 
     func run() throws {
       try ending { () throws(CommandError) in
         var change = try options.change()
-        change.old = try change.member.other(named: name)
+        change.old = try names.withoutRepeats.map(change.member.other)
         try change.run(options)
       }
     }
@@ -88,8 +88,24 @@ struct HostCommand: ParsableCommand {
               zone: $0.zone ?? old.zone)
           } ?? old
         try change.member.checkFree(new, replacing: old)
-        (change.old, change.new, change.disks) = (old, new, disks.patterns)
+        (change.old, change.new, change.disks) = ([old], new, disks.patterns)
         try change.run(options)
+      }
+    }
+  }
+
+  /// `kvctl host catch-up`.
+  struct CatchUp: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Fetch the changes of hosts, names and certificates that this host has missed.",
+      discussion: "The package's timer runs it every five minutes. It needs no ssh.")
+
+    @OptionGroup var ownHost: OwnHostOptions
+
+    func run() throws {
+      try ending { () throws(CommandError) in
+        try StandardOutput().write(
+          lines: try Offer.catchUp(try Membership(try ownHost.directory()), isDryRun: ownHost.isDryRun))
       }
     }
   }

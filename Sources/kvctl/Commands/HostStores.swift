@@ -37,4 +37,11 @@ struct HostStores: Sendable {
     guard let worst = errors.first(where: { $0.status == .checksumMismatch }) ?? errors.first else { return }
     throw CommandError(worst.status, errors.map(\.message).joined(separator: "\n"))
   }
+
+  /// Locks a store whose contents are to be replaced or erased.
+  static func replacement(of path: String) throws(CommandError) -> StoreReplacement {
+    do throws(SystemError) { return try StoreReplacement(path: path) } catch {
+      throw CommandError(.failure, "\(path): \(error == .locked ? "a node still uses it; stop it" : error.reason)")
+    }
+  }
 }

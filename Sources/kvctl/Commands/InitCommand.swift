@@ -13,7 +13,7 @@ struct InitCommand: ParsableCommand {
       """)
 
   @Argument(help: ArgumentHelp("A host, such as node1=192.0.2.11.", valueName: "name=address"))
-  var hosts: [String]
+  var hosts: [String] = []
 
   @OptionGroup var disks: DisksOption
   @OptionGroup var sshOptions: SSHOptions
@@ -26,9 +26,35 @@ struct InitCommand: ParsableCommand {
   @Flag(name: .customLong("open"), help: "Use no keys and no TLS: every machine that reaches a host may do everything.")
   var isOpen = false
 
+  @Flag(
+    name: .customLong("take-back"),
+    help: "Use disks that hold an earlier cluster of these hosts, with its values and keys.")
+  var takesBack = false
+
+  @Flag(
+    name: .customLong("take-over"),
+    help: "Take over this host's cluster, which was set up by hand, while it serves. Its keys and its placement stay.")
+  var takesOver = false
+
+  @Option(
+    help: ArgumentHelp(
+      "With --take-over: keep the authority that kvctl cert init has made there.", valueName: "directory"),
+    completion: .directory)
+  var authority: String?
+
+  @Flag(help: "With --take-over: do not ask for confirmation.")
+  var yes = false
+
   @OptionGroup var ownHost: OwnHostOptions
 
   func validate() throws {
+    guard takesOver || !hosts.isEmpty else { throw ValidationError("name the hosts, each as NAME=ADDRESS") }
+    guard authority == nil || takesOver && !isOpen else {
+      throw ValidationError("--authority goes with --take-over, and not with --open")
+    }
+    guard !takesOver || disks.patterns == nil && copies.count == nil && !requiresTLS && !takesBack else {
+      throw ValidationError("--take-over keeps the disks, the copies and Required=; change them afterwards")
+    }
     guard !isOpen || !requiresTLS && names.names.isEmpty else {
       throw ValidationError("--open makes no certificates, so it cannot be combined with --require-tls or --name")
     }
@@ -37,21 +63,38 @@ struct InitCommand: ParsableCommand {
   func run() throws {
     try ending { () throws(CommandError) in
       let (wish, directory) = (try wish(), try ownHost.directory())
+      guard !takesOver else { return try takeOver(wish, directory) }
       let founding = try Founding(wish, in: directory)
-      let rollout = Rollout(directory: directory, ownName: founding.own.name, user: sshOptions.user)
-      let isJoined = rollout.user == nil && Self.haveAllJoined(wish.peers, directory)
+      let rollout = Rollout(directory: directory, ownName: founding.own.name, shell: sshOptions.shell)
+      let isJoined = !rollout.usesSSH && Self.haveAllJoined(wish.peers, directory)
       let deliveries = isJoined ? Array(founding.deliveries.prefix(1)) : founding.deliveries
       let steps = try rollout.check(deliveries, showsContents: true)
       let output = try StandardOutput()
       try output.write(lines: summary(wish, copies: founding.copies))
       guard !ownHost.isDryRun else { return try output.write(lines: steps) }
       try rollout.send(deliveries)
-      guard rollout.user != nil || deliveries.count == 1 else {
+      guard rollout.usesSSH || deliveries.count == 1 else {
         return try output.write(
           "Then run this command here again, to try the cluster\(isOpen ? "" : " and get its first key").\n")
       }
       try FirstUse(member: try Membership(directory)).run()
     }
+  }
+
+  private func takeOver(_ wish: Founding.Wish, _ directory: HostDirectory) throws(CommandError) {
+    let pair = try authority.map { path throws(CommandError) in try PairFiles(directory: path).read(PairFiles.authority)
+    }
+    if let pair { _ = try HostCertificate.making { () throws(TLSError) in try CertificateAuthority(pair) } }
+    let takeOver = try TakeOver(wish, authority: pair, in: directory)
+    guard sshOptions.isOn || takeOver.steps[0].count == 1 else {
+      throw CommandError(.usage, "--take-over changes all hosts in several steps, so it needs --ssh")
+    }
+    let rollout = Rollout(directory: directory, ownName: takeOver.ownName, shell: sshOptions.shell)
+    try StandardOutput().write(lines: takeOver.consequences + (try rollout.check(takeOver.steps[0])))
+    guard !ownHost.isDryRun else { return }
+    if !yes { try Confirmation.askAboutPlan() }
+    try rollout.send(takeOver.steps.flatMap(\.self))
+    try FirstUse(member: try Membership(directory), isNew: false).run()
   }
 
   private func wish() throws(CommandError) -> Founding.Wish {
@@ -64,7 +107,7 @@ struct InitCommand: ParsableCommand {
     }
     return Founding.Wish(
       peers: peers, disks: disks.patterns ?? [], copies: copies.count, names: try names.names(among: peers),
-      isOpen: isOpen, requiresTLS: requiresTLS)
+      isOpen: isOpen, requiresTLS: requiresTLS, takesBack: takesBack)
   }
 
   private func summary(_ wish: Founding.Wish, copies: Int) -> [String] {

@@ -70,7 +70,7 @@ struct NewToken: ParsableCommand {
   func run() throws {
     try ending { () throws(CommandError) in
       let path = try self.path()
-      let text = try secretFile.map(Self.secret) ?? Token.text(.random(count: Token.randomByteCount))
+      let text = try secretFile.map(Self.secret) ?? Token.newText
       let token = try token(text)
       let decoded = token.grants.prefixes
       Slips.warn(decoded.map { Slips.of(prefix: $0) })

@@ -44,7 +44,7 @@ struct RestoreCommand: ParsableCommand {
       let (own, peers) = try findHost(in: place, current)
       let step = BackupStep(kind: .plan, host: own, place: place, name: from.flatMap(BackupName.init))
       let hosts = BackupHosts(
-        directory, step, peers: peers, user: sshOptions.user, showsProgress: !ownHost.progress.isOff)
+        directory, step, peers: peers, shell: sshOptions.shell, showsProgress: !ownHost.progress.isOff)
       let isWhole = hosts.count >= peers.count
       let later = (current?.peers ?? []).filter { peer in
         isWhole && peer.name != own && !peers.contains { $0.name == peer.name }
@@ -82,7 +82,7 @@ struct RestoreCommand: ParsableCommand {
     }
     let peers = try archive.manifest(of: try archive.choose(from.flatMap(BackupName.init))).peers
     // A trial on a spare machine must not overwrite the hosts that serve.
-    if sshOptions.user != nil, peers.count > 1, let own = peers.first(where: { $0.name == name }),
+    if sshOptions.isOn, peers.count > 1, let own = peers.first(where: { $0.name == name }),
       current?.peers.contains(where: { $0.address == own.address }) != true, !OwnHost.isOwn(own.address.host)
     {
       throw CommandError(
@@ -93,7 +93,7 @@ struct RestoreCommand: ParsableCommand {
 
   private func cautions(_ hosts: BackupHosts, isWhole: Bool, _ later: [Peer]) -> [String] {
     var lines = later.map {
-      "\($0.name): is not in the backup; \(sshOptions.user == nil ? "stop kvnode there first" : "would stop kvnode")"
+      "\($0.name): is not in the backup; \(!sshOptions.isOn ? "stop kvnode there first" : "would stop kvnode")"
     }
     if hosts.chosen.count > 1 {
       lines.append(
@@ -109,7 +109,7 @@ struct RestoreCommand: ParsableCommand {
   /// No restored host may meet one that still has the later state.
   private func restore(_ hosts: BackupHosts, stopping later: [Peer]) throws(CommandError) {
     do throws(CommandError) {
-      for peer in later where sshOptions.user != nil {
+      for peer in later where sshOptions.isOn {
         do throws(CommandError) { try hosts.run(.stop, on: peer) } catch {
           guard error.status == .unreachable else { throw error }
           Process.writeError("kvctl: warning: \(error.message); kvnode must not run there with its old disks\n")

@@ -22,16 +22,18 @@ struct OwnHostOptions: ParsableArguments {
 
 /// The options that say how the other hosts get their files.
 struct SSHOptions: ParsableArguments {
-  @Flag(help: "Reach the other hosts with ssh, as root at their addresses.")
+  @Flag(help: "Reach the other hosts with ssh: as root, or as the user that ssh's configuration names, with sudo.")
   var ssh = false
 
   @Option(
     name: .customLong("ssh-user"),
-    help: ArgumentHelp("Like --ssh, but log in as this user, who may use sudo without a password.", valueName: "user"))
+    help: ArgumentHelp("Like --ssh, but log in as this user, who may use sudo.", valueName: "user"))
   var otherUser: String?
 
-  /// Nil without ssh.
-  var user: String? { otherUser ?? (ssh ? "root" : nil) }
+  var isOn: Bool { ssh || otherUser != nil }
+
+  /// A new one; nil without ssh.
+  var shell: RemoteShell? { isOn ? RemoteShell(user: otherUser) : nil }
 
   func validate() throws {
     guard let otherUser, otherUser.hasPrefix("-") || (try? NodeName.parse(otherUser)) == nil else { return }
@@ -107,8 +109,7 @@ struct ChangeOptions: ParsableArguments {
   /// A change that is still to be told which hosts it is about.
   func change() throws(CommandError) -> HostChange {
     let member = try Membership(try ownHost.directory())
-    let rollout = Rollout(directory: member.directory, ownName: member.configuration.nodeName, user: sshOptions.user)
-    return HostChange(member: member, rollout: rollout, copies: copies.count)
+    return HostChange(member: member, rollout: Rollout(member, shell: sshOptions.shell), copies: copies.count)
   }
 
   /// Fails unless the user agrees to the plan.

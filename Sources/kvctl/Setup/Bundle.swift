@@ -10,8 +10,12 @@ struct Bundle: Equatable, Sendable {
     case found
     /// The host is new in a cluster that serves.
     case enter
-    /// The list of hosts changes.
+    /// The list of hosts changes, or the certificates for clients.
     case update
+    /// The same, fetched by the host itself.
+    case catchUp = "catch-up"
+    /// The host was set up by hand, and takes a step.
+    case takeOver = "take-over"
     /// The host gets a new certificate.
     case renew
     /// The host trusts other authorities, or root gets another token.
@@ -39,6 +43,12 @@ struct Bundle: Equatable, Sendable {
   /// How long a certificate that is made for this is valid.
   var days = HostCertificate.daysDefault
 
+  /// What the cluster's stores know it by, so that a new host can tell its earlier disks from another cluster's.
+  var layoutCluster: String?
+  /// Whether the disks may hold an earlier cluster.
+  var takesBack = false
+  var step: TakeOver.Step?
+
   static func newIdentifier() -> String { Hexadecimal.digits(.random(count: identifierDigits / 2)) }
 
   /// The same for asking whether a host would take it. The address may still turn out to be a wrong one.
@@ -53,8 +63,13 @@ struct Bundle: Equatable, Sendable {
       Self.opening, "purpose=\(purpose.rawValue)", "cluster=\(cluster)", "host=\(host)",
       "disks=\(disks.joined(separator: " "))", "settings=\(settings)", "days=\(days)",
     ]
+    // Only if needed: earlier releases refuse lines that they do not know.
+    let further = [
+      layoutCluster.map { "layout=\($0)" }, takesBack ? "take-back=yes" : nil, step.map { "step=\($0.rawValue)" },
+    ]
     let lines =
-      head + HostFile.shared.compactMap { file in files[file].map { "\(file.rawValue)=\(Base64.encode($0))" } }
+      head + further.compactMap(\.self)
+      + HostFile.shared.compactMap { file in files[file].map { "\(file.rawValue)=\(Base64.encode($0))" } }
     return [UInt8](lines: lines + [Self.ending(after: lines)])
   }
 
@@ -74,7 +89,8 @@ extension Bundle {
     guard lines.last == Self.ending(after: lines.dropLast()) else {
       throw SettingError(expected: "a whole bundle, but this one is cut off or changed; copy it again")
     }
-    let unknown = SettingError(expected: "a bundle of this release, but this one has a line that is not understood")
+    let unknown = SettingError(
+      expected: "a bundle of this release, but this one has a line that is not understood; upgrade kvctl")
     var values: [String: String] = [:]
     for line in lines.dropFirst().dropLast() {
       let parts = line.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
@@ -89,7 +105,9 @@ extension Bundle {
     else { throw unknown }
     self.init(
       purpose: purpose, cluster: cluster, host: host, disks: disks, settings: AgreedSettings(parsing: settings),
-      days: days)
+      days: days, layoutCluster: take("layout"), takesBack: take("take-back") == "yes",
+      step: take("step").flatMap(TakeOver.Step.init))
+    guard (purpose == .takeOver) == (step != nil) else { throw unknown }
     for file in HostFile.shared {
       guard let text = take(file.rawValue) else { continue }
       guard let contents = text.isEmpty ? [] : Base64.decode(text) else { throw unknown }

@@ -15,16 +15,21 @@ struct BundleChecks {
     guard let identifier = present[.identifier] else { return try checkNewHost() }
     guard identifier.settingLines == [bundle.cluster] else {
       throw refusal(
-        "this host is in another cluster (\(directory.path(of: .identifier))); take it out there with kvctl host remove"
+        "this host is in another cluster (\(directory.path(of: .identifier))); take it out there with kvctl host remove, or run kvctl reset here"
       )
     }
     let name = try directory.configuration().nodeName
     guard present[.hostSettings] == nil || name == bundle.host else {
       throw refusal("this host is \(name), not \(bundle.host)")
     }
-    guard let own = present[.list].map(ClusterList.init), let sent = bundle.files[.list].map(ClusterList.init),
-      sent.revision < own.revision
-    else { return }
+    guard let own = present[.list].map(ClusterList.init), let sent = bundle.files[.list].map(ClusterList.init) else {
+      return
+    }
+    // The sender was down during a change, and has made one of its own.
+    if sent.revision == own.revision, bundle.purpose == .update, try sent.peers() != own.peers() {
+      throw refusal("this host has another list of hosts of the same revision, \(own.revision); run the command here")
+    }
+    guard sent.revision < own.revision else { return }
     throw refusal(
       "this host has a later list of hosts (revision \(own.revision), not \(sent.revision)); run the command here")
   }
@@ -37,12 +42,14 @@ struct BundleChecks {
     let configuration = try directory.configuration()
     guard configuration.peers.isEmpty else {
       throw refusal(
-        "this host is in another cluster: it has [Peers] already, with \(configuration.peers.map(\.name).listed)")
+        "this host is in another cluster: it has [Peers] already, with \(configuration.peers.map(\.name).listed); kvctl init --take-over takes that over"
+      )
     }
     let others = (configuration.layoutHosts ?? []).subtracting([bundle.host])
-    guard bundle.purpose != .found || others.isEmpty else {
+    guard bundle.purpose != .found || others.isEmpty || bundle.takesBack else {
       throw refusal(
-        "\(configuration.dataDirectory) belongs to another cluster, with \(others.sorted().listed); use an empty one")
+        "\(configuration.dataDirectory) belongs to another cluster, with \(others.sorted().listed); take it back with --take-back, or erase it there with kvctl reset"
+      )
     }
     if let file = HostFile.allCases.first(where: { present[$0] != nil }) {
       throw refusal("\(directory.path(of: file)) is there already, and would be replaced; move it away first")
@@ -81,15 +88,6 @@ struct BundleChecks {
       )
     }
   }
-
-  /// The mount points that the host will use. A mistyped pattern must not put the values on the system's disk.
-  func disks(of configuration: Configuration) throws(CommandError) -> [String] {
-    let mounts = try CommandError.naming("the list of mounts") { () throws(SystemError) in try MountTable() }
-    if let pattern = bundle.disks.first(where: { mounts.disks(matching: [$0]).isEmpty }) {
-      throw refusal("no disk is mounted at \(pattern); mount it, or name others with --disks ('' for none)")
-    }
-    return mounts.disks(matching: configuration.diskPatterns).map(\.path).filter(DiskSettings.isPlain)
-  }
 }
 
 /// Which of the listed hosts this machine is.
@@ -100,12 +98,9 @@ enum OwnHost {
     return named.isEmpty ? peers.filter { $0.name == name.prefix { $0 != "." } || isOwn($0.address.host) } : named
   }
 
-  /// A socket can be bound only to an address of this machine.
+  /// Whether a socket can be bound to it proves nothing: `ip_nonlocal_bind` allows any address.
   static func isOwn(_ host: PeerAddress.Host) -> Bool {
-    let addresses = (try? SocketAddress.resolve(host: "\(host)", port: 0)) ?? []
-    return addresses.contains { address in
-      do throws(SystemError) { _ = try Socket.listening(on: address, backlog: 1) } catch { return false }
-      return true
-    }
+    let (addresses, own) = ((try? SocketAddress.resolve(host: "\(host)", port: 0)) ?? [], Process.addresses)
+    return addresses.compactMap(\.address).contains { $0.isLoopback || own.contains($0) }
   }
 }

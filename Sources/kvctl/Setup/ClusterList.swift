@@ -3,8 +3,6 @@ import KVHTTP
 
 /// The text of `cluster.conf`. A change touches only the lines that it is about, so what a person has added stays.
 struct ClusterList: Equatable, Sendable {
-  /// Of two versions of the file, the one with the higher number after this is the later one.
-  private static let revisionOpening = "# Revision "
   /// Before the line of a host that was removed, so that `kvctl host remove` finds its address when it is run again.
   private static let removedOpening = "# Removed: "
 
@@ -16,21 +14,16 @@ struct ClusterList: Equatable, Sendable {
   }
 
   /// That of a new cluster.
-  init(peers: [Peer], copies: Int, revision: Int = 1) {
-    lines =
-      [
-        "# The same on all hosts. kvctl host changes it, and copies it to the others.",
-        "\(Self.revisionOpening)\(revision)",
-      ]
-      + ["[Peers]"] + peers.map(Self.line) + ["", "[Cluster]", "Replicas=\(copies)", "Placement=rendezvous"]
+  init(peers: [Peer], copies: Int, placement: PlacementRule = .rendezvous, revision: Int = 1) {
+    let lines =
+      ["# The same on all hosts. kvctl host changes it, and copies it to the others.", "[Peers]"] + peers.map(Self.line)
+      + ["", "[Cluster]", "Replicas=\(copies)", "Placement=\(placement.rawValue)"]
+    self.init([UInt8](lines: lines).with(revision: revision))
   }
 
   var bytes: [UInt8] { [UInt8](lines: lines) }
 
-  var revision: Int {
-    let number = lines.first { $0.hasPrefix(Self.revisionOpening) }?.dropFirst(Self.revisionOpening.count)
-    return number.flatMap { UInt32($0) }.map(Int.init) ?? 0
-  }
+  var revision: Int { bytes.revision }
 
   /// The hosts in order.
   func peers() throws(CommandError) -> [Peer] {
@@ -62,11 +55,7 @@ struct ClusterList: Equatable, Sendable {
       list.lines.insert(contentsOf: added, at: last + 1)
     }
     if let copies { list.setCopies(copies) }
-    guard list != self else { return self }
-    let line = "\(Self.revisionOpening)\(revision + 1)"
-    let index = list.lines.firstIndex { $0.hasPrefix(Self.revisionOpening) }
-    if let index { list.lines[index] = line } else { list.lines.insert(line, at: 0) }
-    return list
+    return list == self ? self : ClusterList(list.bytes.with(revision: revision + 1))
   }
 
   private mutating func setCopies(_ count: Int) {

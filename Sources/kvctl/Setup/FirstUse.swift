@@ -13,7 +13,14 @@ struct FirstUse: Sendable {
     "What is deleted or overwritten is gone. To be able to undo that for a week, run kvctl rule set PREFIX/ --keep 7d.",
   ]
 
+  private static let keyAdvice = [
+    "The secret of the key admin is on the host where kvctl init first ran.",
+    "If that is lost, run kvctl token revoke admin, and kvctl token new admin --allow all --s3.",
+  ]
+
   let member: Membership
+  /// False if the cluster had clients before.
+  var isNew = true
 
   private var isClosed: Bool { member.configuration.access.usesClusterTokens }
 
@@ -24,8 +31,8 @@ struct FirstUse: Sendable {
     let output = try StandardOutput()
     try output.write("The cluster serves: a value was stored, fetched and deleted.\n")
     let hasKey = isClosed ? try makeKey(nodes) : true
-    try output.write(lines: hasKey ? usage : ["The secret of the key admin is on the host where kvctl init first ran."])
-    try output.write(lines: Self.undoAdvice)
+    guard isNew || hasKey && isClosed else { return }
+    try output.write(lines: (hasKey ? usage : Self.keyAdvice) + Self.undoAdvice)
   }
 
   /// In at the first host, and out at the last.
@@ -52,10 +59,17 @@ struct FirstUse: Sendable {
     guard member.files[.adminToken] == nil else { return true }
     guard let text = member.files[.pendingAdminToken]?.settingLines.first else { return false }
     let token = Token(name: Self.keyName, digest: SHA256.digest(Array(text.utf8)), grants: .all, signingSecret: text)
-    try Runtime.run { () async throws(CommandError) in try await SettingsQuestion(nodes).add(token) }
-    try member.directory.write(.adminToken, [UInt8](lines: [text]))
+    let isMade = try Runtime.value { () async throws(CommandError) in
+      do throws(CommandError) { try await SettingsQuestion(nodes).add(token) } catch {
+        // A cluster that was taken back has its keys.
+        guard error.message.contains("a key named \(Self.keyName) already") else { throw error }
+        return false
+      }
+      return true
+    }
+    if isMade { try member.directory.write(.adminToken, [UInt8](lines: [text])) }
     try member.directory.remove(.pendingAdminToken)
-    return true
+    return isMade
   }
 
   private var usage: [String] {
@@ -66,7 +80,7 @@ struct FirstUse: Sendable {
         "Every machine that reaches the hosts can read and change all values:", "",
         "  aws --endpoint-url \(ShellWord("http://\(address)")) --no-sign-request s3 ls",
         "  curl -f \(ShellWord("http://\(address)/?list"))",
-      ]
+      ] + netcat(address, opening: "")
     }
     let (secret, authority) = (ShellWord(directory.path(of: .adminToken)), ShellWord(directory.path(of: .authority)))
     return [
@@ -75,6 +89,13 @@ struct FirstUse: Sendable {
         + "AWS_DEFAULT_REGION=\(configuration.s3.reportedRegion)",
       "  aws --endpoint-url \(ShellWord("https://\(address)")) --ca-bundle \(authority) s3 ls",
       "  curl -f --cacert \(authority) -u \"\(Self.keyName):$(cat \(secret))\" \(ShellWord("https://\(address)/?list"))",
-    ]
+    ] + (configuration.tls.required == .no ? netcat(address, opening: "echo \"AUTH $(cat \(secret))\"; ") : [])
+      + (configuration.http.servesPage ? ["", "The page is at https://\(address)/ and takes the same secret."] : [])
+  }
+
+  private func netcat(_ address: PeerAddress, opening: String) -> [String] {
+    ["echo PUT hello; echo world", "echo GET hello", "echo DEL hello"].map {
+      "  (\(opening)\($0)) | nc -N \(ShellWord("\(address.host)")) \(address.port)"
+    }
   }
 }

@@ -11,6 +11,7 @@ struct Founding {
     let names: [CertificateName]
     let isOpen: Bool
     let requiresTLS: Bool
+    let takesBack: Bool
   }
 
   let own: Peer
@@ -37,9 +38,10 @@ struct Founding {
     let list = ClusterList(peers: wish.peers, copies: copies, revision: (earlier?.revision ?? 0) + 1)
     files[.list] = isSame && copies == current.cluster.copies ? present[.list] : list.bytes
     var bundle = Bundle(purpose: .found, cluster: cluster, host: own.name, files: files)
+    bundle.takesBack = wish.takesBack
     bundle.settings = try Self.settings(of: bundle, isRepeated: earlier != nil, current, directory)
     let isKeyDue = !wish.isOpen && earlier == nil
-    let secret = [UInt8](lines: [Token.text(.random(count: Token.randomByteCount))])
+    let secret = [UInt8](lines: [Token.newText])
     deliveries = ([own] + wish.peers.filter { $0 != own }).map { peer in
       (bundle.host, bundle.disks) = (peer.name, peer.weight > 0 ? wish.disks : [])
       bundle.files[.pendingAdminToken] = isKeyDue && peer == own ? secret : nil
@@ -59,7 +61,7 @@ struct Founding {
     return candidates[0]
   }
 
-  /// A second run completes the first. It may correct the list until the hosts have agreed on one, and changes nothing else.
+  /// A second run completes the first. It may add disks, and correct the list until the hosts have agreed on one.
   private static func compare(
     _ wish: Wish, _ present: [HostFile: [UInt8]], _ current: Configuration, _ directory: HostDirectory
   ) throws(CommandError) {
@@ -68,10 +70,10 @@ struct Founding {
     let isAgreed = present[.list] != nil && current.layoutHosts != nil
     let difference: String? =
       if wish.isOpen != (present[.authority] == nil) {
-        "it is \(wish.isOpen ? "closed" : "open"); docs/security.md shows how to change that"
+        wish.isOpen ? "it is closed; docs/security.md shows how to change that" : "it is open; --take-over closes it"
       } else if wish.requiresTLS, current.tls.required == .no {
         "it does not require TLS; add Required=clients in [TLS] to \(settings) on every host"
-      } else if !wish.disks.allSatisfy(current.diskPatterns.contains) {
+      } else if !current.diskPatterns.isEmpty, !wish.disks.allSatisfy(current.diskPatterns.contains) {
         "it has other disks; edit Disks= in \(directory.path(of: .hostSettings)) on every host"
       } else if isAgreed, current.peers != wish.peers {
         "its hosts are \(current.peers.map(ClusterList.line).joined(separator: " ")); change them with kvctl host"

@@ -62,23 +62,64 @@ enum HostCertificate {
   static let authorityDays = 3650
   /// Apple's systems refuse certificates that are valid for longer.
   static let daysDefault = 825
+  private static let renewalDaysMin = 60
+  private static let addressesMax = 32
 
   /// The names and addresses at which clients and other hosts reach it.
   static func hosts(of peer: Peer, _ further: [CertificateName]) -> [PeerAddress.Host] {
-    let all =
-      [peer.address.host, .name(peer.name.lowercased())]
-      + further.filter { $0.owner == nil || $0.owner == peer.name }.map(\.host)
-    return all.enumerated().filter { !all[..<$0].contains($1) }.map(\.element)
+    let own = further.filter { $0.owner == nil || $0.owner == peer.name }.map(\.host)
+    return ([peer.address.host, .name(peer.name.lowercased())] + own).withoutRepeats
+  }
+
+  /// Those that this host's certificate must have, given the file `names`.
+  static func requiredHosts(_ configuration: Configuration, _ names: [UInt8]?) throws(CommandError) -> [PeerAddress
+    .Host]
+  {
+    let (own, further) = (
+      configuration.peers.filter { $0.name == configuration.nodeName }, try CertificateName.list(in: names)
+    )
+    return own.flatMap { hosts(of: $0, further) } + [.name("localhost")]
+  }
+
+  /// The machine's own names and addresses. None may let it pass for another host.
+  private static func machineHosts(_ configuration: Configuration) -> [PeerAddress.Host] {
+    let local = ["127.0.0.0/8", "169.254.0.0/16", "::1/128", "fe80::/10"].compactMap { try? AddressBlock(parsing: $0) }
+    let addresses = Process.addresses.filter { address in !local.contains { $0.contains(address) } }
+    let names = [Process.fullHostName, Process.hostName].compactMap {
+      try? CertificateName(parsing: $0?.lowercased() ?? "").host
+    }
+    let others = configuration.peers.filter { $0.name != configuration.nodeName }.flatMap { hosts(of: $0, []) }
+    return (names + addresses.prefix(addressesMax).map { .address($0) }).filter { !others.contains($0) }
+  }
+
+  /// For how many days a certificate is to be renewed now; nil if that is not due. One that is not valid yet was made by a wrong clock.
+  static func daysOfRenewal(validSeconds: (start: Int, end: Int), now: Int) -> Int? {
+    let (whole, left) = (validSeconds.end - validSeconds.start, validSeconds.end - now)
+    guard left < max(whole / 2, renewalDaysMin / 2 * 86_400) || now < validSeconds.start else { return nil }
+    return min(max(whole / 86_400, renewalDaysMin), authorityDays)
+  }
+
+  static func chain(_ contents: [UInt8], named name: String) throws(CommandError) -> CertificateChain {
+    try making { () throws(TLSError) in try CertificateChain(contents, named: name) }
   }
 
   static func newAuthority(named name: String) throws(CommandError) -> CertificateAuthority.Pair {
     try making { () throws(TLSError) in try CertificateAuthority(name: name, days: authorityDays).pair }
   }
 
-  /// A new certificate, followed by its key.
+  /// A new certificate for this machine, also under its own names and addresses.
   static func issue(
-    name: String, hosts: [PeerAddress.Host], days: Int, by authority: CertificateAuthority.Pair
+    for configuration: Configuration, _ hosts: [PeerAddress.Host], days: Int, by files: [HostFile: [UInt8]]
   ) throws(CommandError) -> [UInt8] {
+    try issue(
+      name: configuration.nodeName, hosts: (hosts + machineHosts(configuration)).withoutRepeats, days: days, by: files)
+  }
+
+  /// A new certificate, followed by its key, from the authority among a host's files.
+  static func issue(name: String, hosts: [PeerAddress.Host], days: Int, by files: [HostFile: [UInt8]])
+    throws(CommandError) -> [UInt8]
+  {
+    let authority = CertificateAuthority.Pair(certificate: files[.authority] ?? [], key: files[.authorityKey] ?? [])
     let pair = try making { () throws(TLSError) in
       try CertificateAuthority(authority).issue(name: name, hosts: hosts, days: days)
     }
@@ -87,5 +128,12 @@ enum HostCertificate {
 
   static func making<Result: ~Copyable>(_ make: () throws(TLSError) -> Result) throws(CommandError) -> Result {
     try translatingError({ CommandError(.failure, "\($0)") }, make)
+  }
+}
+
+extension CertificateChain {
+  /// Whether it is from one of the authorities in a file's contents.
+  func isIssued(by authorities: [UInt8]?) -> Bool {
+    (try? verify(by: try CertificateChain(authorities ?? [], named: ""))) != nil
   }
 }

@@ -1,9 +1,12 @@
 import KVCore
 import KVLinux
+import KVStore
 
 /// The places of the files of `kvctl init` on this host: `/etc/kvnode.conf.d`, and `/etc/kvnode`, whose group is the node's.
 struct HostDirectory: Sendable {
   private static let bytesMax = 1 << 20
+  /// As kvnode.service has it.
+  private static let statePath = "/var/lib/kvnode-state"
 
   /// The configuration's main file.
   let main: String
@@ -42,18 +45,26 @@ struct HostDirectory: Sendable {
     return files
   }
 
+  /// The files of the configuration, by path.
+  func texts() throws(CommandError) -> [String: [UInt8]] {
+    let files = try translatingError({ CommandError(.configuration, "\($0)") }) { () throws(ConfigurationError) in
+      try ConfigurationFiles(named: name == nil ? nil : main).read()
+    }
+    return Dictionary(files.map { ($0.name, $0.contents) }) { $1 }
+  }
+
   /// The configuration that this host has, or would have with these files.
   func configuration(with files: [HostFile: [UInt8]] = [:]) throws(CommandError) -> Configuration {
-    do throws(ConfigurationError) {
-      let added = files.filter(\.key.isDropIn).map { (name: path(of: $0), contents: $1) }
-      let kept = try ConfigurationFiles(named: name == nil ? nil : main).read().filter { file in
-        !added.contains { $0.name == file.name }
-      }
-      // The main file's name is the beginning of all others, so it comes first.
-      let all = (kept + added).sorted { $0.name < $1.name }
-      return try Configuration.parse(files: all, hostName: Process.hostName, isNode: false).configuration
-    } catch {
-      throw CommandError(.configuration, "\(error)")
+    try configuration(of: try texts().merging(files.filter(\.key.isDropIn).map { (path(of: $0), $1) }) { $1 })
+  }
+
+  /// What these texts say. Those that are not complete may lack the `Disks=` that their number of copies needs.
+  func configuration(of texts: [String: [UInt8]], isComplete: Bool = true) throws(CommandError) -> Configuration {
+    // The main file's name is the beginning of all others, so it comes first.
+    let all = texts.sorted { $0.key < $1.key }.map { (name: $0, contents: $1) }
+    let rest = isComplete ? [] : [(name: "", contents: [UInt8](lines: ["[Node]", "Disks=/any"]))]
+    return try translatingError({ CommandError(.configuration, "\($0)") }) { () throws(ConfigurationError) in
+      try Configuration.parse(files: all + rest, hostName: Process.hostName, isNode: false).configuration
     }
   }
 
@@ -68,6 +79,23 @@ struct HostDirectory: Sendable {
 
   func write(_ file: HostFile, _ contents: [UInt8]) throws(CommandError) {
     try Self.write(contents, as: file.rawValue, in: file.isDropIn ? dropIns : keys, for: file.readers)
+  }
+
+  /// Replaces a file of the configuration.
+  func write(_ contents: [UInt8], at path: String) throws(CommandError) {
+    let slash = path.lastIndex(of: "/") ?? path.startIndex
+    let isOpen = (try? File.status(ofPath: path))?.isReadableByAll ?? true
+    try Self.write(
+      contents, as: String(path[slash...].dropFirst()), in: String(path[...slash]), for: isOpen ? .all : .node,
+      ownedLike: keys)
+  }
+
+  /// Tells the package's service that its stores have changed on purpose.
+  func forgetStores() throws(CommandError) {
+    guard isStandard, Process.resolvedPath(Self.statePath) != nil else { return }
+    try CommandError.naming(Self.statePath) { () throws(SystemError) in
+      try StoreReplacement.confirm(inStateDirectory: try Directory(path: Self.statePath))
+    }
   }
 
   func remove(_ file: HostFile) throws(CommandError) {

@@ -9,6 +9,7 @@ enum HostFile: String, CaseIterable, Sendable {
   case names
   /// With its key in the same file, so that one rename renews both.
   case certificate = "host.pem"
+  case sites = "sites.pem"
   case rootToken = "root.token"
   case tokens
   /// The secret of the key `admin`, before and after the cluster has taken it. It stays on the host that made it.
@@ -18,19 +19,23 @@ enum HostFile: String, CaseIterable, Sendable {
   case nameSettings = "names.conf"
   case accessSettings = "access.conf"
   case list = "cluster.conf"
+  /// As `ConfigurationFiles.offerName`.
+  case offer = "offer.sealed"
 
   /// Who may read a file.
   enum Readers { case all, node, root }
 
   /// Those that are the same on all hosts, and so travel in bundles.
-  static let shared: [HostFile] = [.authority, .authorityKey, .names, .rootToken, .tokens, .accessSettings, .list]
+  static let shared: [HostFile] = [
+    .authority, .authorityKey, .names, .sites, .rootToken, .tokens, .accessSettings, .list,
+  ]
 
   var isDropIn: Bool { rawValue.hasSuffix(".conf") }
 
   var readers: Readers {
     switch self {
     case .identifier, .authority, .names, .hostSettings, .nameSettings, .accessSettings, .list: .all
-    case .certificate, .tokens: .node
+    case .certificate, .sites, .tokens, .offer: .node
     case .authorityKey, .rootToken, .pendingAdminToken, .adminToken: .root
     }
   }
@@ -41,6 +46,31 @@ extension [UInt8] {
   var settingLines: [String] {
     TextFile.lines(of: self).map { String(decoding: TextFile.trimmed($0), as: UTF8.self) }
       .filter { !$0.isEmpty && !$0.hasPrefix("#") }
+  }
+
+  private static let revisionOpening = "# Revision "
+
+  /// Of two versions of a text file, the one with the higher number in this comment is the later one.
+  var revision: Int {
+    let line = TextFile.lines(of: self).first { $0.starts(with: Self.revisionOpening.utf8) }
+    return line.flatMap { UInt32(String(decoding: $0.dropFirst(Self.revisionOpening.count), as: UTF8.self)) }.map(
+      Int.init) ?? 0
+  }
+
+  func with(revision: Int) -> [UInt8] {
+    var lines = TextFile.lines(of: self)
+    let line = Array("\(Self.revisionOpening)\(revision)".utf8)[...]
+    if let index = lines.firstIndex(where: { $0.starts(with: Self.revisionOpening.utf8) }) {
+      lines[index] = line
+    } else {
+      lines.insert(line, at: 0)
+    }
+    return Array(lines.joined(separator: "\n".utf8))
+  }
+
+  /// The beginning of a file in PEM, up to the end of its first certificate.
+  var firstCertificate: [UInt8] {
+    firstRange(of: "-----END CERTIFICATE-----".utf8).map { self[..<$0.upperBound] + "\n".utf8 }.map(Array.init) ?? self
   }
 
   /// A text file with these lines.

@@ -12,7 +12,11 @@ struct Installation {
   /// What a new certificate is for; nil if the host needs none.
   private var certified: [PeerAddress.Host]?
   private var service = Service.reload
-  private var diskPaths: [String] = []
+  /// Nil if the host's disks stay as they are.
+  private var disks: DiskChecks?
+
+  /// The files that the host has afterwards.
+  private var files: [HostFile: [UInt8]] { present.merging(written) { $1 } }
 
   private init(_ bundle: Bundle, _ directory: HostDirectory) throws(CommandError) {
     (self.bundle, self.directory, present) = (bundle, directory, try directory.read())
@@ -20,80 +24,107 @@ struct Installation {
     let checks = BundleChecks(bundle: bundle, directory: directory, present: present)
     try checks.checkHost()
     guard bundle.purpose != .leave else { return }
-    chooseFiles()
-    try chooseNameSettings()
+    try chooseFiles()
     let configuration = try directory.configuration(with: written)
     try checks.check(configuration, written)
     try chooseCertificate(configuration)
+    if bundle.purpose == .catchUp { service = .reloadIfRunning }
     // Settings that were made for the cluster, such as DataDirectory=, may need a restart. It is due until the host has a layout.
     if bundle.purpose.isFirst, present[.list] == nil || configuration.layoutHosts == nil { service = .start }
-    if written[.hostSettings] != nil { diskPaths = try checks.disks(of: configuration) }
+    if written[.hostSettings] != nil { disks = try DiskChecks(bundle, configuration, directory) }
   }
 
   /// Carries a bundle out, or only says what that would do. Returns the lines for people; those with a file's contents are indented.
   static func run(_ bundle: Bundle, in directory: HostDirectory, isDryRun: Bool) throws(CommandError) -> [String] {
     let lock = try directory.lock()
-    let installation = try Installation(bundle, directory)
-    if !isDryRun { try bundle.purpose == .leave ? installation.leave() : installation.install() }
+    let lines: [String]
+    if bundle.purpose == .takeOver {
+      lines = try HandMadeHost.run(bundle, in: directory, isDryRun: isDryRun)
+    } else {
+      let installation = try Installation(bundle, directory)
+      if !isDryRun { try bundle.purpose == .leave ? installation.leave() : installation.install() }
+      lines = installation.lines(isDryRun: isDryRun) + (isDryRun ? try installation.closedPorts().map(\.line) : [])
+    }
     _ = consume lock
-    return installation.lines(isDryRun: isDryRun)
+    return lines
   }
 
   /// The list and the names follow the sender. Of all other files a host keeps its own: no bundle brings a revoked token back.
-  private mutating func chooseFiles() {
+  private mutating func chooseFiles() throws(CommandError) {
+    let isRekeyed = bundle.purpose == .rekey || takesKeys
     for (file, contents) in bundle.files where present[file] != contents {
       // An authority without its key is left from a run that broke off.
       let isUnfinished = file == .authority && present[.authorityKey] == nil && present[.list] == nil
-      let follows = file == .list || file == .names || bundle.purpose == .rekey
-      if present[file] == nil || follows || isUnfinished { written[file] = contents }
+      let follows = [.list, .names].contains(file) && contents.revision >= present[file]?.revision ?? 0
+      let isKey = isRekeyed && [.authority, .authorityKey, .rootToken].contains(file)
+      if present[file] == nil || follows || isUnfinished || isKey { written[file] = contents }
     }
-    if bundle.purpose == .rekey, let token = bundle.files[.rootToken], let tokens = present[.tokens] {
+    if let sites = bundle.files[.sites] { written[.sites] = SiteList(present[.sites]).merging(SiteList(sites)).bytes }
+    if isRekeyed, let token = bundle.files[.rootToken], let tokens = present[.tokens] {
       written[.tokens] = SetupSettings.tokens(tokens, withRoot: token.settingLines.first ?? "")
     }
-    guard bundle.purpose.isFirst else { return }
+    if bundle.purpose.isFirst { try chooseFirstFiles() }
+    written[.nameSettings] = try SetupSettings.names(of: bundle.host, files, directory)
+    written = written.filter { present[$0] != $1 }
+  }
+
+  private mutating func chooseFirstFiles() throws(CommandError) {
     if present[.identifier] == nil { written[.identifier] = [UInt8](lines: [bundle.cluster]) }
-    if present[.hostSettings] == nil { written[.hostSettings] = SetupSettings.host(bundle, directory) }
+    guard let settings = present[.hostSettings] else {
+      return written[.hostSettings] = SetupSettings.host(bundle, directory)
+    }
+    let patterns = try directory.configuration().diskPatterns
+    let forgotten = bundle.purpose == .found && patterns.isEmpty ? SetupSettings.disks(bundle.disks) : []
+    if !forgotten.isEmpty { written[.hostSettings] = SettingsEdit.appending(forgotten, in: "Node", to: settings) }
   }
 
-  /// A host with the page answers only under names that it knows.
-  private mutating func chooseNameSettings() throws(CommandError) {
-    let names = try CertificateName.list(in: contents(of: .names)).compactMap { $0.allowedHost(of: bundle.host) }
-    let settings = SetupSettings.names(names, directory)
-    guard !names.isEmpty || present[.nameSettings] != nil, present[.nameSettings] != settings else { return }
-    written[.nameSettings] = settings
+  /// Whether the host is put back into a cluster whose authority is no older than its own. It may have been down when that was
+  /// replaced. A dry run has no keys.
+  private var takesKeys: Bool {
+    guard bundle.purpose == .enter, bundle.files[.authorityKey]?.isEmpty == false, let sent = bundle.files[.authority],
+      let later = try? CertificateChain(sent, named: ""),
+      let own = try? CertificateChain(present[.authority] ?? [], named: "")
+    else { return false }
+    return later.startSeconds >= own.startSeconds
   }
-
-  private func contents(of file: HostFile) -> [UInt8]? { written[file] ?? present[file] }
 
   private mutating func chooseCertificate(_ configuration: Configuration) throws(CommandError) {
     guard configuration.tls.certificateFile == directory.path(of: .certificate),
-      let own = configuration.peers.first(where: { $0.name == bundle.host })
+      configuration.peers.contains(where: { $0.name == bundle.host })
     else {
       guard bundle.purpose == .renew || bundle.purpose == .rekey else { return }
       throw CommandError(
         .failure, "\(bundle.host) does not use \(directory.path(of: .certificate)), so there is nothing to renew")
     }
-    let hosts =
-      HostCertificate.hosts(of: own, try CertificateName.list(in: contents(of: .names))) + [.name("localhost")]
+    let hosts = try HostCertificate.requiredHosts(configuration, files[.names])
+    let own = try? CertificateChain(present[.certificate] ?? [], named: "")
     let fits =
-      (try? CertificateChain(present[.certificate] ?? [], named: "")).map { hosts.allSatisfy($0.isFor) } ?? false
+      own.map {
+        hosts.allSatisfy($0.hosts.contains) && (bundle.purpose != .enter || $0.isIssued(by: files[.authority]))
+      } ?? false
     guard !fits || bundle.purpose == .renew else { return }
-    guard contents(of: .authorityKey) != nil else {
+    guard files[.authorityKey] != nil else {
       throw CommandError(.failure, "\(directory.path(of: .authorityKey)) is missing; copy it from another host")
     }
     certified = hosts
   }
 
+  private func closedPorts() throws(CommandError) -> [PortProbe] {
+    guard bundle.files[.list] != nil, bundle.purpose != .leave else { return [] }
+    return try PortProbe.failures(try directory.configuration(with: written))
+  }
+
   private func install() throws(CommandError) {
-    var files = written
+    let configuration = try directory.configuration(with: written)
+    var changed = written
     if let certified {
-      let authority = CertificateAuthority.Pair(
-        certificate: contents(of: .authority) ?? [], key: contents(of: .authorityKey) ?? [])
-      files[.certificate] = try HostCertificate.issue(
-        name: bundle.host, hosts: certified, days: bundle.days, by: authority)
+      changed[.certificate] = try HostCertificate.issue(for: configuration, certified, days: bundle.days, by: files)
     }
+    let offer = Offer(of: files)
+    if Offer(sealed: present[.offer] ?? [], files) != offer { changed[.offer] = offer.sealed(as: bundle, files) }
+    if bundle.purpose.isFirst { try DiskChecks.giveToNode(configuration) }
     for file in HostFile.allCases {
-      if let contents = files[file] { try directory.write(file, contents) }
+      if let contents = changed[file] { try directory.write(file, contents) }
     }
     try service.run()
   }
@@ -128,41 +159,14 @@ struct Installation {
         "\(host): \(isDryRun ? "would write" : "wrote") in \(place): \(group.map(\.rawValue).joined(separator: " "))")
     }
     if files.isEmpty { lines.append("\(host): has its files already") }
-    if !diskPaths.isEmpty {
-      lines.append("\(host): \(Counted(diskPaths.count, "disk")): \(diskPaths.joined(separator: " "))")
+    if let disks, !disks.paths.isEmpty {
+      lines.append("\(host): \(Counted(disks.paths.count, "disk")): \(disks.paths.joined(separator: " "))")
+      lines += disks.takenBack.map { "\(host): \($0) is \($1) again, with its values" }
     }
     for file in files where isDryRun && file.isDropIn {
       lines += ["  \(directory.path(of: file)):"] + (written[file] ?? []).settingLines.map { "    \($0)" }
     }
     return lines
-  }
-}
-
-/// What systemd is asked to do with the node.
-enum Service {
-  case start, reload, stop
-
-  private static let units = ["kvnode.service", "kvnode.socket", "kvnode-admin.socket"]
-  /// A node may drain its connections for 100 seconds, and take 90 to start.
-  private static let timeout = Duration.seconds(240)
-
-  private var commands: [[String]] {
-    switch self {
-    case .start: [["enable", "--quiet"] + Self.units, ["restart", "kvnode.service"]]
-    case .reload: [["reload-or-restart", "kvnode.service"]]
-    case .stop: [["disable", "--quiet", "--now"] + Self.units]
-    }
-  }
-
-  func run() throws(CommandError) {
-    for words in commands {
-      let name = "systemctl \(words[0]) kvnode"
-      let child = try CommandError.naming(name) { () throws(SystemError) in
-        try ChildProcess(running: ["systemctl"] + words, within: Self.timeout)
-      }
-      guard child.status != 0 else { continue }
-      throw CommandError(.failure, "\(name) failed; journalctl -u kvnode has more: \(child.complaint)")
-    }
   }
 }
 

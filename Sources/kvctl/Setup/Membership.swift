@@ -13,7 +13,7 @@ struct Membership: Sendable {
   init(_ directory: HostDirectory) throws(CommandError) {
     (self.directory, files, configuration) = (directory, try directory.read(), try directory.configuration())
     guard let cluster = files[.identifier]?.settingLines.first, let list = files[.list].map(ClusterList.init) else {
-      let advice = configuration.peers.isEmpty ? "run this on one that is" : "change it by hand, as docs/hosts.md shows"
+      let advice = configuration.peers.isEmpty ? "run this on one that is" : "kvctl init --take-over makes it one"
       throw CommandError(.configuration, "this host is in no cluster that kvctl init has made; \(advice)")
     }
     guard try list.peers() == configuration.peers else {
@@ -23,6 +23,24 @@ struct Membership: Sendable {
   }
 
   func peer(named name: String) -> Peer? { configuration.peers.first { $0.name == name } }
+
+  /// The hosts in order, but this one first.
+  var ownFirst: [Peer] {
+    configuration.peers.filter { $0.name == configuration.nodeName }
+      + configuration.peers.filter { $0.name != configuration.nodeName }
+  }
+
+  /// What a host's node says of itself.
+  func answer(of peer: Peer) throws(CommandError) -> ClusterReport.Entry.Answer {
+    let nodes = try nodes()
+    return try Runtime.value {
+      await ClusterQuestion.answer(of: Endpoint(peer, nodes.manner), nodes.configuration.limits)
+    }
+  }
+
+  func isRunning(_ peer: Peer) throws(CommandError) -> Bool {
+    if case .down(_, let code) = try answer(of: peer) { ![.hostDown, .hostSilent].contains(code) } else { true }
+  }
 
   /// A bundle for that host with some of the cluster's files.
   func delivery(_ purpose: Bundle.Purpose, to peer: Peer, _ files: [HostFile: [UInt8]]) -> Rollout.Delivery {
@@ -44,10 +62,15 @@ struct Membership: Sendable {
   func awaitSettling(patience: Duration) throws(CommandError) {
     let wait = SettlingWait(question: ClusterQuestion(nodes: try nodes()))
     let listed = Set(configuration.peers.filter { $0.weight > 0 }.map(\.name))
+    let (own, disksOnly) = (configuration.nodeName, configuration.storesOnDisksOnly)
     _ = try Runtime.value { () async throws(CommandError) in
       try await wait.settled(patience: patience) { report in
         guard let layout = report.layout?.layout else { return listed.count > 1 ? "no layout yet" : nil }
-        return Set(layout.current.members.map(\.host)) == listed ? nil : "the hosts have not agreed on the list yet"
+        guard Set(layout.current.members.map(\.host)) == listed else {
+          return "the hosts have not agreed on the list yet"
+        }
+        let isOnSystemDisk = layout.current.members.contains { $0.name == own && $0.storesValues }
+        return disksOnly && isOnSystemDisk ? "\(own) still has values in its data directory" : nil
       }
     }
   }

@@ -1,29 +1,131 @@
 import KVCore
+import KVHTTP
 import KVLinux
+import Synchronization
 
-/// Root's kvctl on another host, reached through ssh.
-struct RemoteKvctl {
+/// Root's kvctl on the other hosts, reached through ssh. It remembers which login works for each.
+final class RemoteShell: Sendable {
+  /// Runs a command line with that input.
+  typealias Start = (_ command: [String], _ input: [UInt8]) throws(SystemError) -> ChildProcess
+
   /// The exit status of ssh itself, and of a shell that does not find the command.
   private static let (sshFailure, notFound) = (255, 127)
+  private static let passwordAttemptsMax = 3
 
-  private let user: String
-  private let login: String
+  private let user: String?
+  private let known = Mutex<[PeerAddress: Login]>([:])
+  /// The last one that sudo has taken. Its lock also keeps questions at the terminal apart.
+  private let password = Mutex<String?>(nil)
 
-  init(_ peer: Peer, user: String) { (self.user, login) = (user, "\(user)@\(peer.address.host)") }
+  /// Without a user, it is root or the one that ssh's configuration names.
+  init(user: String?) { self.user = user }
 
-  /// Passes the command line to `start`, and fails unless it succeeds. A shell reads `words`, so they must be fixed ones.
-  func run(_ words: String, start: ([String]) throws(SystemError) -> ChildProcess) throws(CommandError) -> ChildProcess
-  {
-    let command = (user == "root" ? "" : "sudo -n ") + "kvctl \(words)"
-    let child = try CommandError.naming("ssh \(login)") { () throws(SystemError) in
-      try start(["ssh", "-T", "-o", "ConnectTimeout=10", "-o", "ServerAliveInterval=15", "--", login, command])
+  /// Runs `kvctl WORDS` there, and fails unless it succeeds. ssh also ends with 0 if a forced command has run in its place,
+  /// so `isAnswer` must find kvctl's own words.
+  func run(
+    _ words: String, at peer: Peer, input: [UInt8], isAnswer: (ChildProcess) -> Bool, start: Start
+  ) throws(CommandError) -> ChildProcess {
+    var failures: [CommandError] = []
+    for var login in known.withLock({ $0[peer.address] }).map({ [$0] }) ?? attempts(for: peer) {
+      // Only a question of ssh's can change its refusal.
+      if login.isInteractive, failures.contains(where: { $0.status != .unreachable }) { break }
+      func attempt() throws(CommandError) -> ChildProcess {
+        try CommandError.naming("ssh \(login.name)") { () throws(SystemError) in
+          try start(login.command(words), login.preamble + input)
+        }
+      }
+      var child = try attempt()
+      if child.lacksPassword, login.password == nil, Terminal.isPresent {
+        login.password = try password(for: login)
+        child = try attempt()
+      }
+      let isDone = child.status == 0 && isAnswer(child)
+      guard isDone || child.hasErrorOfKvctl else {
+        failures.append(Self.failure(of: child, login))
+        continue
+      }
+      known.withLock { $0[peer.address] = login }
+      if isDone { return child }
+      let isEarlier = child.status == Int(ExitStatus.usage.rawValue)
+      throw CommandError(.failure, "\(isEarlier ? "upgrade its kvctl: " : "")\(child.complaint)")
     }
-    switch child.status {
-    case 0: return child
-    case Self.sshFailure: throw CommandError(.unreachable, "ssh \(login) failed: \(child.complaint)")
-    case Self.notFound: throw CommandError(.failure, "kvctl is not there; install the packages kvnode and kvctl")
-    case Int(ExitStatus.usage.rawValue): throw CommandError(.failure, "upgrade its kvctl: \(child.complaint)")
-    default: throw CommandError(.failure, child.complaint)
+    throw CommandError(
+      failures.allSatisfy { $0.status == .unreachable } ? .unreachable : .failure,
+      failures.map(\.message).withoutRepeats.joined(separator: "\n"))
+  }
+
+  /// Of several, none may ask anything until all have failed.
+  private func attempts(for peer: Peer) -> [Login] {
+    let candidates = Login.candidates(for: peer, user: user)
+    guard candidates.count > 1 else { return candidates }
+    let silent = candidates.map { login in
+      var login = login
+      login.isInteractive = false
+      return login
     }
+    return silent + candidates.prefix(Terminal.isPresent ? 1 : 0)
+  }
+
+  /// Each is tried alone first: sudo would take the lines that follow a wrong one for further passwords.
+  private func password(for login: Login) throws(CommandError) -> String {
+    try password.withLock { last throws(CommandError) in
+      var (trial, complaint) = (login, "")
+      for attempt in (last == nil ? 1 : 0)...Self.passwordAttemptsMax {
+        trial.password = attempt == 0 ? last : Terminal.password(prompt: "[sudo] password for \(login.name): ")
+        guard let text = trial.password, !text.isEmpty else { break }
+        let child = try CommandError.naming("ssh \(login.name)") { () throws(SystemError) in
+          try ChildProcess(running: trial.command("--version"), input: trial.preamble, within: .seconds(600))
+        }
+        if child.status == 0 || child.lacksKvctl {
+          last = text
+          return text
+        }
+        complaint = ": \(child.complaint)"
+      }
+      throw CommandError(.failure, "sudo at \(login.name) took no password\(complaint)")
+    }
+  }
+
+  private static func failure(of child: ChildProcess, _ login: Login) -> CommandError {
+    if child.status == sshFailure, child.errors.contains("HOST IDENTIFICATION HAS CHANGED".utf8) {
+      return CommandError(
+        .unreachable,
+        "ssh knows another host key for \(login.address), as after a new installation; if that is why, run "
+          + "\(login.launcher.isEmpty ? "" : "without sudo ")ssh-keygen -R \(ShellWord(login.address)), and log in there once"
+      )
+    }
+    if child.status == sshFailure { return CommandError(.unreachable, "ssh \(login.name) failed: \(child.complaint)") }
+    if child.status == notFound || child.lacksKvctl {
+      return CommandError(.failure, "kvctl is not there; install the packages kvnode and kvctl (\(child.complaint))")
+    }
+    let advice =
+      child.lacksPassword ? "run this at a terminal, where sudo can ask" : "--ssh-user names another user"
+    return CommandError(.failure, "ssh \(login.name) ended without an answer from kvctl: \(child.complaint); \(advice)")
+  }
+}
+
+extension ChildProcess {
+  private static let complaintLinesMax = 3
+  private static let opening = "kvctl: "
+
+  /// The end of what it wrote to standard error, or else to standard output, in one line.
+  var complaint: String {
+    let texts = [errors, output].map {
+      TextFile.lines(of: $0).filter { !$0.isEmpty }.map { PrintableText.sanitize($0) }
+    }
+    let own = texts[0].filter { $0.hasPrefix(Self.opening) }.map { String($0.dropFirst(Self.opening.count)) }
+    let shown = own.isEmpty ? texts.flatMap { $0.suffix(Self.complaintLinesMax) } : own.suffix(Self.complaintLinesMax)
+    return shown.isEmpty ? "exit status \(status)" : shown.joined(separator: "; ")
+  }
+
+  fileprivate var hasErrorOfKvctl: Bool {
+    status != 0 && status != 255 && errors.settingLines.contains { $0.hasPrefix(Self.opening) }
+  }
+
+  /// sudo's messages are translated, so only their beginnings are known.
+  fileprivate var lacksKvctl: Bool { errors.settingLines.contains { $0.hasPrefix("sudo: kvctl: ") } }
+
+  fileprivate var lacksPassword: Bool {
+    status == 1 && !hasErrorOfKvctl && !lacksKvctl && errors.settingLines.contains { $0.hasPrefix("sudo: ") }
   }
 }

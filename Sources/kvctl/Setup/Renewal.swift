@@ -1,10 +1,11 @@
 import KVCore
+import KVHTTP
 import KVLinux
 
 /// The steps of `kvctl cert renew`. Each is complete on all hosts before the next begins, so the hosts always accept each other.
 struct Renewal {
   let member: Membership
-  /// The hosts that get a certificate.
+  /// The hosts that get a certificate, this one first.
   let peers: [Peer]
   /// The file `names`.
   let names: [UInt8]
@@ -18,18 +19,44 @@ struct Renewal {
   func stepsToNewAuthority() throws(CommandError) -> [[Rollout.Delivery]] {
     let pair = try HostCertificate.newAuthority(named: "kvnode cluster \(Bundle.newIdentifier().prefix(8))")
     let both = pair.certificate + (member.files[.authority] ?? [])
-    let token = [UInt8](lines: [Token.text(.random(count: Token.randomByteCount))])
+    let token = [UInt8](lines: [Token.newText])
     return [step(.rekey, [.authority: both, .authorityKey: pair.key])] + steps
       + [step(.rekey, [.authority: pair.certificate, .rootToken: token]).reversed()]
   }
 
-  /// This host's comes first.
   private func step(_ purpose: Bundle.Purpose, _ files: [HostFile: [UInt8]]) -> [Rollout.Delivery] {
-    let own = member.configuration.nodeName
-    return (peers.filter { $0.name == own } + peers.filter { $0.name != own }).map { peer in
+    peers.map { peer in
       var delivery = member.delivery(purpose, to: peer, files)
       delivery.bundle.days = days
       return delivery
     }
+  }
+
+  /// Renews this host's certificate with the same names if that is due, and returns a line for people. It needs no other host, and
+  /// no reload: the node notices the file. A certificate from another authority is not kvctl's to renew.
+  static func renewIfDue(_ directory: HostDirectory, isDryRun: Bool) throws(CommandError) -> String? {
+    let (files, now) = (try directory.read(), TLSContext.wallClock())
+    guard files[.identifier] != nil, let contents = files[.certificate], let trusted = files[.authority] else {
+      return nil
+    }
+    let old = try HostCertificate.chain(contents, named: directory.path(of: .certificate))
+    guard old.isIssued(by: trusted.firstCertificate),
+      let days = HostCertificate.daysOfRenewal(validSeconds: (old.startSeconds, old.endSeconds), now: now)
+    else { return nil }
+    let authority = try HostCertificate.chain(trusted, named: directory.path(of: .authority))
+    guard authority.startSeconds <= now, now < authority.endSeconds else {
+      throw CommandError(
+        .failure,
+        "the authority is not valid at \(HTTPDate(secondsSince1970: now).timestamp); correct the clock, or run kvctl cert renew --ssh --new-authority"
+      )
+    }
+    let name = try directory.configuration().nodeName
+    if !isDryRun {
+      let lock = try directory.lock()
+      guard try directory.read() == files else { return nil }
+      try directory.write(.certificate, try HostCertificate.issue(name: name, hosts: old.hosts, days: days, by: files))
+      _ = consume lock
+    }
+    return "\(name): \(isDryRun ? "would renew" : "renewed") \(directory.path(of: .certificate)) for \(days) days"
   }
 }

@@ -3,77 +3,127 @@ import KVHTTP
 import KVLinux
 
 /// Brings bundles to their hosts: to this one directly, and to the others through ssh or as files.
-struct Rollout {
+final class Rollout {
   /// A bundle and its host.
   typealias Delivery = (peer: Peer, bundle: Bundle)
 
   /// Long enough to type a password and to restart a busy node.
   private static let sshTimeout = Duration.seconds(600)
 
-  let directory: HostDirectory
   let ownName: String
-  /// The user that ssh logs in as; nil without ssh.
-  let user: String?
+  /// The hosts that are down, and are left out.
+  private(set) var absent: [String] = []
+  private let directory: HostDirectory
+  /// Nil without ssh.
+  private let shell: RemoteShell?
+  /// Nil if there is no cluster yet: then all hosts are needed.
+  private let member: Membership?
+
+  init(directory: HostDirectory, ownName: String, shell: RemoteShell?) {
+    (self.directory, self.ownName, self.shell, member) = (directory, ownName, shell, nil)
+  }
+
+  /// One that goes on without the hosts that are down.
+  init(_ member: Membership, shell: RemoteShell?) {
+    (directory, ownName, self.shell, self.member) = (member.directory, member.configuration.nodeName, shell, member)
+  }
+
+  var usesSSH: Bool { shell != nil }
 
   /// Asks all hosts that can be asked whether they would take their bundles, and returns what they would do.
   func check(_ deliveries: [Delivery], showsContents: Bool = false) throws(CommandError) -> [String] {
     do throws(CommandError) {
       var lines: [String] = []
-      for delivery in deliveries { lines += try deliver(delivery, isDryRun: true) }
-      return lines.filter { showsContents || !$0.hasPrefix(" ") }
+      for delivery in deliveries where !absent.contains(delivery.peer.name) { lines += try ask(delivery) }
+      if usesSSH { try checkPorts(lines.compactMap(PortProbe.init), deliveries) }
+      return lines.filter { PortProbe(line: $0) == nil && (showsContents || !$0.hasPrefix(" ")) }
     } catch {
       throw CommandError(error.status, "\(error.message)\nnothing was changed")
     }
   }
 
+  /// Fails unless most of these hosts can be reached. Otherwise the others could make a change that contradicts this one.
+  func checkMajority(of peers: [Peer]) throws(CommandError) {
+    let lacking = peers.map(\.name).filter(absent.contains)
+    guard !lacking.isEmpty, 2 * lacking.count >= peers.count else { return }
+    throw CommandError(
+      .unreachable,
+      "this needs most of the \(peers.count) hosts, and cannot reach \(lacking.listed)\nnothing was changed")
+  }
+
   /// Delivers them in order, and says what is done.
   func send(_ deliveries: [Delivery]) throws(CommandError) {
-    for delivery in deliveries {
+    for delivery in deliveries where !absent.contains(delivery.peer.name) {
       do throws(CommandError) { try StandardOutput().write(lines: try deliver(delivery, isDryRun: false)) } catch {
         throw CommandError(error.status, "\(error.message)\ncorrect that, and run the same command again")
       }
     }
-    guard user == nil, deliveries.contains(where: { $0.peer.name != ownName }) else { return }
+    guard !usesSSH, deliveries.contains(where: { $0.peer.name != ownName }) else { return }
     let hasSecrets = deliveries.contains { $0.peer.name != ownName && $0.bundle != $0.bundle.withoutSecrets }
     try StandardOutput().write(
       "Copy each bundle to its host, and run there as root: kvctl join BUNDLE\n"
         + (hasSecrets ? "A new host's bundle has the cluster's keys: keep it secret, and delete it afterwards.\n" : ""))
   }
 
+  /// A line for each host that was left out.
+  var catchingUp: [String] { absent.map { "\($0) is down: it catches up by itself, within minutes after it is back." } }
+
+  /// A host is down only if its node is silent too. Otherwise it is ssh that needs mending.
+  private func ask(_ delivery: Delivery) throws(CommandError) -> [String] {
+    do throws(CommandError) { return try deliver(delivery, isDryRun: true) } catch {
+      guard error.status == .unreachable, !delivery.bundle.purpose.isFirst,
+        try member?.isRunning(delivery.peer) == false
+      else { throw error }
+      absent.append(delivery.peer.name)
+      Slips.warn(error.message.split(separator: "\n").map(String.init))
+      return []
+    }
+  }
+
+  /// Fails if a new host and another cannot connect, although the port would be served.
+  private func checkPorts(_ failures: [PortProbe], _ deliveries: [Delivery]) throws(CommandError) {
+    let new = Set(deliveries.filter(\.bundle.purpose.isFirst).map(\.peer.name))
+    for failure in failures
+    where failure.source != failure.target && !new.isDisjoint(with: [failure.source, failure.target]) {
+      guard
+        let peer = deliveries.map(\.peer).first(where: { $0.name == failure.target })
+          ?? member?.peer(named: failure.target)
+      else { continue }
+      let listens = !failures.contains { $0.source == peer.name && $0.target == peer.name }
+      guard new.contains(peer.name) ? listens || !failure.isRefused : try member?.isRunning(peer) == true else {
+        continue
+      }
+      throw CommandError(
+        .unreachable,
+        "\(failure.source) cannot connect to \(peer): \(failure.reason); open port \(peer.address.port) between all hosts"
+      )
+    }
+  }
+
   private func deliver(_ delivery: Delivery, isDryRun: Bool) throws(CommandError) -> [String] {
     let (peer, bundle) = delivery
     do throws(CommandError) {
       if peer.name == ownName { return try Installation.run(bundle, in: directory, isDryRun: isDryRun) }
-      if let user { return try Self.join(isDryRun ? bundle.withoutSecrets : bundle, at: peer, as: user, isDryRun) }
+      if let shell { return try Self.join(isDryRun ? bundle.withoutSecrets : bundle, at: peer, by: shell, isDryRun) }
       let name = "\(peer.name).bundle"
       if !isDryRun { try HostDirectory.write(bundle.bytes, as: name, in: ".", for: .root) }
       return ["\(peer.name): its bundle \(isDryRun ? "would be" : "is") ./\(name)"]
     } catch {
-      throw CommandError(error.status, "\(peer.name): \(error.message)")
+      throw CommandError(
+        error.status, error.message.split(separator: "\n").map { "\(peer.name): \($0)" }.joined(separator: "\n"))
     }
   }
 
   /// The remote command has only fixed words, and the bundle is its standard input.
   private static func join(
-    _ bundle: Bundle, at peer: Peer, as user: String, _ isDryRun: Bool
+    _ bundle: Bundle, at peer: Peer, by shell: RemoteShell, _ isDryRun: Bool
   ) throws(CommandError) -> [String] {
-    let child = try RemoteKvctl(peer, user: user).run("join\(isDryRun ? " --dry-run" : "") -") {
-      command throws(SystemError) in
-      try ChildProcess(running: command, input: bundle.bytes, within: sshTimeout)
+    let child = try shell.run("join\(isDryRun ? " --dry-run" : "") -", at: peer, input: bundle.bytes) {
+      $0.output.settingLines.contains { $0.hasPrefix("\(bundle.host): ") }
+    } start: { command, input throws(SystemError) in
+      try ChildProcess(running: command, input: input, within: sshTimeout)
     }
     return TextFile.lines(of: child.output).filter { !$0.isEmpty }.map { PrintableText.sanitize($0) }
-  }
-}
-
-extension ChildProcess {
-  private static let complaintLinesMax = 3
-
-  /// The end of what it wrote to standard error, in one line.
-  var complaint: String {
-    let lines = TextFile.lines(of: errors).filter { !$0.isEmpty }.map { PrintableText.sanitize($0) }
-    let own = lines.filter { $0.hasPrefix("kvctl: ") }.map { String($0.dropFirst("kvctl: ".count)) }
-    let shown = (own.isEmpty ? lines : own).suffix(Self.complaintLinesMax)
-    return shown.isEmpty ? "exit status \(status)" : shown.joined(separator: "; ")
   }
 }
 

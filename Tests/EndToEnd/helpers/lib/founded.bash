@@ -9,7 +9,7 @@ readonly DISK_SIZE=16G
 # It has the key `main`, which may do everything.
 found_by_init() (
   local node hosts=()
-  unset KVNODE_TOKEN KVNODE_TOKEN_FILE KVNODE_CA KVNODE_NODES
+  unset KVNODE_TOKEN KVNODE_TOKEN_FILE KVNODE_CA KVNODE_NODES SUDO_UID
   export KVNODE CLUSTER KVNODE_CONFIG=$CLUSTER/node1.conf PATH=$HELPERS/fakes/hosts:${KVNODE%/*}:$PATH
   source "$HELPERS/lib/hosts.bash"
   trap 'kill_cluster; unmount_disks' EXIT

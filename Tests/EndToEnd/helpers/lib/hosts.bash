@@ -7,7 +7,7 @@ readonly THREE=(node1=127.0.0.1 node2=127.0.0.2 node3=127.0.0.3)
 
 prepare_hosts() {
   local node
-  unset KVNODE_TOKEN KVNODE_TOKEN_FILE KVNODE_CA
+  unset KVNODE_TOKEN KVNODE_TOKEN_FILE KVNODE_CA SUDO_UID
   cd "$BATS_TEST_TMPDIR" || return
   export KVNODE CLUSTER=$BATS_TEST_TMPDIR/cluster PATH=$HELPERS/fakes/hosts:${KVCTL%/*}:$PATH
   require_free_ports

@@ -1,0 +1,111 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVStore
+
+/// The disks that a host is to get, looked at as its node will look at them.
+struct DiskChecks {
+  /// What the sandbox of kvnode.service hides.
+  private static let hiddenDirectories = ["/home", "/root", "/run/user", "/tmp", "/var/tmp", "/dev"]
+
+  /// The mount points.
+  private(set) var paths: [String] = []
+  /// Those that hold a store already, with its name.
+  private(set) var takenBack: [(path: String, name: String)] = []
+  private let dataPath: String
+
+  /// `planned` is the configuration that the host would have.
+  init(_ bundle: Bundle, _ planned: Configuration, _ directory: HostDirectory) throws(CommandError) {
+    dataPath = planned.dataDirectory
+    let mounts = try CommandError.naming("the list of mounts") { () throws(SystemError) in try MountTable() }
+    // A mistyped pattern must not put the values on the system's disk.
+    if let pattern = bundle.disks.first(where: { mounts.disks(matching: [$0]).isEmpty }) {
+      throw CommandError(
+        .failure, "no disk is mounted at \(pattern); mount it, or name others with --disks ('' for none)")
+    }
+    let inUse = try directory.configuration().diskPatterns
+    var (devices, objections) = ([mounts.mount(holding: dataPath)?.device ?? "": dataPath], [String]())
+    for mount in mounts.disks(matching: planned.diskPatterns) where DiskSettings.isPlain(mount.path) {
+      paths.append(mount.path)
+      let twin = devices.updateValue(mount.path, forKey: mount.device)
+      guard MountTable.matches(mount.path, bundle.disks) else { continue }
+      let found = try CommandError.naming(mount.path) { () throws(SystemError) -> String? in
+        if let twin { return "is the same file system as \(twin); give each disk one of its own" }
+        if directory.isStandard, let reason = Self.concealment(of: mount.path) { return reason }
+        if let reason = try barrier(before: mount.path) { return reason }
+        return try objection(toContentOf: mount.path, bundle, isInUse: MountTable.matches(mount.path, inUse))
+      }
+      if let found { objections.append("\(mount.path) \(found)") }
+    }
+    guard objections.isEmpty else {
+      throw CommandError(
+        .failure,
+        (objections.prefix(2) + (objections.count > 2 ? ["and \(objections.count - 2) more"] : [])).joined(
+          separator: "\n"))
+    }
+  }
+
+  static func concealment(of path: String) -> String? {
+    hiddenDirectories.first { path == $0 || path.hasPrefix("\($0)/") }.map {
+      "is hidden from the node, whose sandbox does not show \($0); mount it below /mnt or /srv"
+    }
+  }
+
+  /// The data directory belongs to the node's user.
+  private func barrier(before path: String) throws(SystemError) -> String? {
+    do throws(SystemError) { try Directory(path: path).checkWritable() } catch {
+      return "cannot be written (\(error.reason)); mount it for writing"
+    }
+    guard let node = try File.status(ofPath: dataPath) else { return nil }
+    let names = path.split(separator: "/")
+    for count in 1...names.count {
+      let above = "/" + names.prefix(count).joined(separator: "/")
+      guard let status = try File.status(ofPath: above) else { continue }
+      guard status.isSearchable(byOwnerOf: node), above != path || status.isReadable(byOwnerOf: node) else {
+        return "is closed to the node's user; run chmod o+rx \(ShellWord(above))"
+      }
+    }
+    return nil
+  }
+
+  private mutating func objection(toContentOf path: String, _ bundle: Bundle, isInUse: Bool) throws(SystemError)
+    -> String?
+  {
+    let content = try DiskFiles.content(of: path)
+    if content == .otherFiles { return "is not empty; move its files away, or leave it out of --disks" }
+    guard case .store(let label) = content, !isInUse else { return nil }
+    let found = (try? LayoutFile.found(inDataDirectory: DiskFiles.storePath(on: path))) ?? nil
+    let layout = found?.contents.record.known
+    // The label keeps the name that its host had at first.
+    let name = layout?.members.first { $0.disk == found?.disk }?.name ?? label.name
+    let erasing = "erase it there with kvctl reset --disks \(ShellWord(path))"
+    let isOfCluster =
+      bundle.purpose == .enter && (bundle.layoutCluster == nil || bundle.layoutCluster == layout?.cluster.description)
+    guard isOfCluster || bundle.takesBack else {
+      let hosts = layout.map { " of \($0.current.wish.names.listed)" } ?? ""
+      let taking = bundle.purpose == .found ? "take its values and keys back with --take-back, or " : ""
+      return "is \(name) of an earlier cluster\(hosts); \(taking)\(erasing)"
+    }
+    guard MemberName.host(of: name) == bundle.host else {
+      return "is \(name), a disk of another host; mount it there, or \(erasing)"
+    }
+    takenBack.append((path, name))
+    return nil
+  }
+
+  /// After a new installation the node's user has another number. A store's directory comes last, so a run that broke off is
+  /// repeated.
+  static func giveToNode(_ configuration: Configuration) throws(CommandError) {
+    guard let node = try? File.status(ofPath: configuration.dataDirectory), let mounts = try? MountTable() else {
+      return
+    }
+    for store in mounts.disks(matching: configuration.diskPatterns).map({ DiskFiles.storePath(on: $0.path) }) {
+      guard let status = try? File.status(ofPath: store), status.isDirectory, !status.hasOwner(of: node) else {
+        continue
+      }
+      try Program.run([
+        "chown", "--recursive", "--no-dereference", "--reference=\(configuration.dataDirectory)", "--", store,
+      ])
+    }
+  }
+}

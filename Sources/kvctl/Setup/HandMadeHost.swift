@@ -1,0 +1,204 @@
+import KVCore
+import KVLinux
+
+/// The files of a host that was set up by hand, and what the steps of a `TakeOver` make of them. A setting that moves stays in its
+/// old file as a comment.
+struct HandMadeHost {
+  private static let mark = "Taken over by kvctl init: "
+  /// A copy of `Secret=` that also accepts hosts which have given it up.
+  private static let endingSecretName = "secret.ending"
+
+  private let bundle: Bundle
+  private let directory: HostDirectory
+  private let isDryRun: Bool
+  private let present: [HostFile: [UInt8]]
+  private let presentTexts: [String: [UInt8]]
+  /// Those in `/etc/kvnode`.
+  private var files: [HostFile: [UInt8]]
+  /// The configuration's files, by path.
+  private var texts: [String: [UInt8]]
+  private var endingSecret: [UInt8]?
+  private var notes: [String] = []
+
+  /// Takes the bundle's step. A dry run takes all steps in memory. Returns the lines for people.
+  static func run(_ bundle: Bundle, in directory: HostDirectory, isDryRun: Bool) throws(CommandError) -> [String] {
+    var host = try HandMadeHost(bundle, directory, isDryRun: isDryRun)
+    let all = bundle.files[.authority] == nil ? [.trust] : TakeOver.Step.allCases
+    for step in isDryRun ? all : [bundle.step].compactMap(\.self) { try host.take(step) }
+    let changed = host.changedFiles.map(directory.path) + host.changedTexts
+    if !isDryRun { try host.install() }
+    let what =
+      changed.isEmpty
+      ? "has its files already" : "\(isDryRun ? "would write" : "wrote") \(changed.joined(separator: " "))"
+    return (host.notes + [what]).map { "\(bundle.host): \($0)" }
+  }
+
+  private init(_ bundle: Bundle, _ directory: HostDirectory, isDryRun: Bool) throws(CommandError) {
+    (self.bundle, self.directory, self.isDryRun) = (bundle, directory, isDryRun)
+    (present, presentTexts) = (try directory.read().filter { !$0.key.isDropIn }, try directory.texts())
+    (files, texts) = (present, presentTexts)
+    try check(try directory.configuration(of: texts))
+  }
+
+  private func check(_ current: Configuration) throws(CommandError) {
+    func require(_ isSo: Bool, _ otherwise: String) throws(CommandError) {
+      if !isSo { throw CommandError(.failure, otherwise) }
+    }
+    let listed = try directory.configuration(
+      of: [directory.path(of: .list): bundle.files[.list] ?? []], isComplete: false)
+    let identifier = present[.identifier]?.settingLines ?? [bundle.cluster]
+    try require(
+      identifier == [bundle.cluster], "another host has begun to take this one over, or has made it; run this there")
+    try require(current.nodeName == bundle.host, "this host is \(current.nodeName), not \(bundle.host)")
+    try require(
+      (current.peers == listed.peers || current.peers.isEmpty && listed.peers.count == 1)
+        && current.cluster.copies == listed.cluster.copies && current.cluster.placement == listed.cluster.placement,
+      "this host has another [Peers], Replicas= or Placement=; make them the same on all hosts first")
+    try require(
+      !current.ignoredLines.contains(where: \.isAboutSecurity),
+      "a line about security is ignored; kvnode --check-config shows it")
+    try require(
+      current.tls.clientAuthoritiesFile != directory.path(of: .authority),
+      "\(directory.path(of: .authority)) would be replaced; copy it, and name the copy in ClientAuthorities=")
+    try require(
+      present[.identifier] != nil || texts[directory.path(of: .nameSettings)] == nil,
+      "\(directory.path(of: .nameSettings)) would be replaced; rename it first")
+  }
+
+  private mutating func take(_ step: TakeOver.Step) throws(CommandError) {
+    let current = try directory.configuration(of: texts)
+    switch step {
+    case .trust: try trust(current)
+    case .certify: try certify(current)
+    case .encrypt: if current.tls.betweenNodes == .no { assign("Peers", in: "TLS", ["accepted"], .accessSettings) }
+    case .close: try close(current)
+    case .finish:
+      files[.authority] = bundle.files[.authority]
+      assign("Secret", in: "Cluster", [], .hostSettings)
+      if current.access.allowedClients.isEmpty { assign("AllowedPeers", in: "Access", [], .accessSettings) }
+    }
+    _ = try directory.configuration(of: texts)
+  }
+
+  private mutating func trust(_ current: Configuration) throws(CommandError) {
+    files[.identifier] = [UInt8](lines: [bundle.cluster])
+    let listPath = directory.path(of: .list)
+    if let own = texts[listPath], own.revision == 0 { texts["\(directory.dropIns)/cluster-by-hand.conf"] = own }
+    for (key, section) in [(nil, "Peers"), ("Replicas", "Cluster"), ("Placement", "Cluster")] {
+      texts = texts.mapValues { SettingsEdit.commentingOut(key, in: section, $0, mark: Self.mark) }
+    }
+    texts[listPath] = bundle.files[.list]
+    assign("Name", in: "Node", [bundle.host], .hostSettings)
+    guard let authority = bundle.files[.authority] else { return }
+    let trusted = try current.tls.peerAuthoritiesFile.map(read) ?? []
+    files[.authority] = trusted.starts(with: authority) ? trusted : authority + trusted
+    (files[.authorityKey], files[.names]) = (bundle.files[.authorityKey], bundle.files[.names])
+    assign("PeerAuthorities", in: "TLS", [directory.path(of: .authority)], .hostSettings)
+  }
+
+  /// A certificate that the hosts knew each other by gives its names to the new one. Any other was for clients, and stays that.
+  private mutating func certify(_ current: Configuration) throws(CommandError) {
+    let (path, now) = (directory.path(of: .certificate), TLSContext.wallClock())
+    let old = try current.tls.certificateFile.map { file throws(CommandError) in
+      try HostCertificate.chain(try read(file), named: file)
+    }
+    let isOfHosts = old?.isIssued(by: files[.authority]) == true
+    var sites = SiteList(files[.sites])
+    if let file = current.tls.sitesFile {
+      for chain in try HostCertificate.making({ () throws(TLSError) in try CertificateChain.all(inFile: file) }) {
+        try sites.add(chain, atSeconds: now)
+      }
+    }
+    if let old, !isOfHosts, !old.domainNames.isEmpty, let file = current.tls.certificateFile {
+      let both = try read(file) + [UInt8](lines: [""]) + read(current.tls.privateKeyFile ?? "")
+      try sites.add(try HostCertificate.chain(both, named: file), atSeconds: now)
+      notes.append(
+        "clients of \(old.domainNames.listed) keep their certificate; from now on renew it with kvctl cert add")
+    }
+    if !sites.names.isEmpty { files[.sites] = sites.bytes }
+    assign("SiteCertificates", in: "TLS", [], .hostSettings)
+    texts[directory.path(of: .nameSettings)] = try SetupSettings.names(of: bundle.host, files, directory)
+    guard current.tls.privateKeyFile != path || old?.isIssued(by: bundle.files[.authority]) != true else { return }
+    let hosts = try HostCertificate.requiredHosts(current, files[.names]) + (isOfHosts ? old?.hosts ?? [] : [])
+    // A dry run on another host has no key of the authority.
+    files[.certificate] = isDryRun ? [] : try HostCertificate.issue(for: current, hosts, days: bundle.days, by: files)
+    for key in ["Certificate", "PrivateKey"] { assign(key, in: "TLS", [path], .hostSettings) }
+  }
+
+  private mutating func close(_ current: Configuration) throws(CommandError) {
+    let tokens = try current.access.tokensFile.map(read) ?? []
+    guard
+      SetupSettings.isRoot(present[.rootToken], in: tokens) != false
+        || SetupSettings.isRoot(bundle.files[.rootToken], in: tokens) == true
+    else {
+      throw CommandError(
+        .failure, "root's kvctl needs the name root, which a token has; rename that in the file of Tokens=")
+    }
+    files[.rootToken] = bundle.files[.rootToken]
+    files[.tokens] = SetupSettings.tokens(tokens, withRoot: bundle.files[.rootToken]?.settingLines.first ?? "")
+    files[.pendingAdminToken] = files[.pendingAdminToken] ?? bundle.files[.pendingAdminToken]
+    if let file = current.cluster.secretFile {
+      endingSecret = [UInt8](lines: (try read(file).settingLines + ["unsigned"]).withoutRepeats)
+      assign("Secret", in: "Cluster", ["\(directory.keys)/\(Self.endingSecretName)"], .hostSettings)
+    }
+    assign("Tokens", in: "Access", [directory.path(of: .tokens)], .hostSettings)
+    assign("Peers", in: "TLS", ["required"], .accessSettings)
+    assign("ClusterTokens", in: "Access", ["yes"], .accessSettings)
+    assign("Anonymous", in: "Access", ["\(current.access.anonymous ?? .none)"], .accessSettings)
+    // A new host gets a copy of access.conf.
+    for (key, section) in [("AdminTokens", "Access"), ("Required", "TLS"), ("Page", "HTTP")] {
+      assign(key, in: section, values(of: key, in: section).suffix(1), .accessSettings)
+    }
+    for key in ["AllowedClients", "AllowedPeers"] {
+      assign(key, in: "Access", values(of: key, in: "Access"), .accessSettings)
+    }
+  }
+
+  private func values(of key: String, in section: String) -> [String] {
+    texts.sorted { $0.key < $1.key }.flatMap { SettingsEdit.values(of: key, in: section, $1) }
+  }
+
+  /// Has one file give a key these values, and no other file any.
+  private mutating func assign(_ key: String, in section: String, _ values: [String], _ file: HostFile) {
+    let target = directory.path(of: file)
+    let isSo = SettingsEdit.values(of: key, in: section, texts[target] ?? []) == values
+    for (path, contents) in texts where path != target || !isSo {
+      texts[path] = SettingsEdit.commentingOut(key, in: section, contents, mark: Self.mark)
+    }
+    guard !isSo, !values.isEmpty else { return }
+    texts[target] = SettingsEdit.appending(values.map { "\(key)=\($0)" }, in: section, to: texts[target] ?? [])
+  }
+
+  private func read(_ path: String) throws(CommandError) -> [UInt8] {
+    guard path.hasPrefix("/") else {
+      throw CommandError(.failure, "\(path) is a credential; name its file by a path first")
+    }
+    if let file = HostFile.allCases.first(where: { directory.path(of: $0) == path }), let contents = files[file] {
+      return contents
+    }
+    return try CommandError.naming(path) { () throws(SystemError) in try File(path: path).contents(bytesMax: 1 << 20) }
+  }
+
+  private var changedFiles: [HostFile] { HostFile.allCases.filter { files[$0] != present[$0] } }
+
+  /// New files come first and then ours, so that no setting is ever missing. `Tokens=` in `host.conf` needs `access.conf`.
+  private var changedTexts: [String] {
+    let ours = [HostFile.list, .nameSettings, .accessSettings, .hostSettings].map(directory.path)
+    let others = texts.keys.filter { !ours.contains($0) }.sorted()
+    return (others.filter { presentTexts[$0] == nil } + ours + others.filter { presentTexts[$0] != nil })
+      .filter { texts[$0] != presentTexts[$0] }
+  }
+
+  private func install() throws(CommandError) {
+    for (file, contents) in present where present[.identifier] == nil {
+      try HostDirectory.write(contents, as: "\(file.rawValue).by-hand", in: directory.keys, for: .root)
+    }
+    for file in changedFiles { try directory.write(file, files[file] ?? []) }
+    if let endingSecret {
+      try HostDirectory.write(endingSecret, as: Self.endingSecretName, in: directory.keys, for: .node)
+    }
+    for path in changedTexts { try directory.write(texts[path] ?? [], at: path) }
+    try Service.reload.run()
+    if bundle.step == .finish { try? Process.remove("\(directory.keys)/\(Self.endingSecretName)") }
+  }
+}

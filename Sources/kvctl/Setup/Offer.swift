@@ -1,0 +1,75 @@
+import KVCore
+import KVDialect
+import KVHTTP
+import KVLinux
+
+/// What a host offers to those that have missed a change: the files that change after `kvctl init`. The node serves it, sealed
+/// with a secret that only root has on each host. So no client can read the keys in it, and no node can write another host's files.
+struct Offer: Equatable {
+  private static let kinds: [HostFile] = [.names, .sites, .list]
+  /// Each host offers what it has got, so a few are enough.
+  private static let askedMax = 8
+
+  private(set) var files: [HostFile: [UInt8]]
+
+  /// Of all files of a host.
+  init(of files: [HostFile: [UInt8]]) { self.files = files.filter { Self.kinds.contains($0.key) } }
+
+  /// Nil unless a host with the same keys as in `own` has sealed it.
+  init?(sealed: [UInt8], _ own: [HostFile: [UInt8]]) {
+    guard let bytes = Self.seal(own).open(sealed), let bundle = try? Bundle(parsing: bytes) else { return nil }
+    self.init(of: bundle.files)
+  }
+
+  func sealed(as bundle: Bundle, _ own: [HostFile: [UInt8]]) -> [UInt8] {
+    Self.seal(own).close(Bundle(purpose: .update, cluster: bundle.cluster, host: bundle.host, files: files).bytes)
+  }
+
+  /// An open cluster has no authority.
+  private static func seal(_ own: [HostFile: [UInt8]]) -> Seal {
+    Seal(secret: (own[.identifier] ?? []) + (own[.authorityKey] ?? []))
+  }
+
+  /// Takes what is later in another.
+  mutating func merge(_ other: Offer) {
+    for (file, contents) in other.files where files[file] != contents {
+      if file == .sites {
+        files[file] = SiteList(files[file]).merging(SiteList(contents)).bytes
+      } else if contents.revision > files[file]?.revision ?? 0 {
+        files[file] = contents
+      }
+    }
+  }
+
+  /// Installs what other hosts have and this one lacks. Returns the lines for people.
+  static func catchUp(_ member: Membership, isDryRun: Bool) throws(CommandError) -> [String] {
+    let (nodes, own) = (try member.nodes().impatient, member.configuration.nodeName)
+    let others = Array(nodes.all.filter { $0.name != own }.shuffled().prefix(askedMax))
+    let limits = nodes.configuration.limits
+    let answers = try Runtime.value {
+      await others.concurrentMap(on: IOExecutor.current) { endpoint in
+        await Result(of: { () async throws(CommandError) in try await fetch(from: endpoint, limits) })
+      }
+    }
+    let received = answers.compactMap { try? $0.get() }
+    if received.isEmpty, case .failure(let error)? = answers.first {
+      throw CommandError(.unreachable, "no other host says what has changed: \(error.message)")
+    }
+    var latest = Offer(of: member.files)
+    for offer in received.compactMap({ Offer(sealed: $0, member.files) }) { latest.merge(offer) }
+    let news = latest.files.filter { member.files[$0] != $1 }
+    guard !news.isEmpty else { return [] }
+    let bundle = Bundle(purpose: .catchUp, cluster: member.cluster, host: own, files: news)
+    return try Installation.run(bundle, in: member.directory, isDryRun: isDryRun)
+  }
+
+  /// Empty if the host has none, or is of an earlier release.
+  private static func fetch(from endpoint: Endpoint, _ limits: Limits) async throws(CommandError) -> [UInt8] {
+    let connection = try await NodeConnection.open([endpoint], limits, subject: "BUNDLE")
+    let answer = try await connection.ask(
+      HTTPRequestHead(method: "GET", target: HTTPTarget(key: [], query: Array("bundle".utf8))))
+    if [400, 404].contains(answer.status) { return [] }
+    guard answer.status == 200 else { throw try await connection.failure(answer, method: "GET") }
+    return try await connection.receiveText(answer, bytesMax: Bundle.bytesMax)
+  }
+}

@@ -1,0 +1,46 @@
+import KVCore
+import KVHTTP
+import KVLinux
+import KVWire
+
+/// A connection to another host's port that has failed. A host reports these in a dry run, each as a line.
+struct PortProbe: Equatable, Sendable {
+  private static let words = ": cannot connect to "
+
+  let source: String
+  let target: String
+  let reason: String
+
+  /// Then the port may be open, with no node behind it yet.
+  var isRefused: Bool { reason.hasSuffix("refused") }
+
+  var line: String { "\(source)\(Self.words)\(target): \(reason)" }
+
+  init(source: String, target: String, reason: String) {
+    (self.source, self.target, self.reason) = (source, target, reason)
+  }
+
+  init?(line: String) {
+    let sides = line.split(separator: Self.words, maxSplits: 1)
+    let rest = sides.last?.split(separator: ": ", maxSplits: 1) ?? []
+    guard sides.count == 2, rest.count == 2 else { return nil }
+    self.init(source: String(sides[0]), target: String(rest[0]), reason: String(rest[1]))
+  }
+
+  /// Connects to all listed hosts, this one included.
+  static func failures(_ configuration: Configuration) throws(CommandError) -> [PortProbe] {
+    try Runtime.value {
+      await configuration.peers.concurrentMap(on: IOExecutor.current) { peer -> PortProbe? in
+        let timeout = configuration.limits.connectTimeout
+        do {
+          let addresses = try SocketAddress.resolve(host: "\(peer.address.host)", port: peer.address.port)
+          _ = try await Stream.connect(to: addresses, within: timeout, idleTimeout: timeout)
+          return nil
+        } catch {
+          let reason = error as? StreamError == .timedOut ? "no answer within \(timeout)" : "\(error)"
+          return PortProbe(source: configuration.nodeName, target: peer.name, reason: reason)
+        }
+      }.compactMap(\.self)
+    }
+  }
+}

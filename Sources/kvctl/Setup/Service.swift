@@ -1,0 +1,33 @@
+import KVCore
+import KVLinux
+
+/// What systemd is asked to do with the node.
+enum Service {
+  case start, reload, stop
+  /// A node that was stopped stays so.
+  case reloadIfRunning
+
+  private static let units = ["kvnode.service", "kvnode.socket", "kvnode-admin.socket"]
+  /// A node may drain its connections for 100 seconds, and take 90 to start.
+  private static let timeout = Duration.seconds(240)
+
+  private var commands: [[String]] {
+    switch self {
+    case .start: [["enable", "--quiet"] + Self.units, ["restart", "kvnode.service"]]
+    case .reload: [["reload-or-restart", "kvnode.service"]]
+    case .reloadIfRunning: [["try-reload-or-restart", "kvnode.service"]]
+    case .stop: [["disable", "--quiet", "--now"] + Self.units]
+    }
+  }
+
+  func run() throws(CommandError) {
+    for words in commands {
+      let name = "systemctl \(words[0]) kvnode"
+      let child = try CommandError.naming(name) { () throws(SystemError) in
+        try ChildProcess(running: ["systemctl"] + words, within: Self.timeout)
+      }
+      guard child.status != 0 else { continue }
+      throw CommandError(.failure, "\(name) failed; journalctl -u kvnode has more: \(child.complaint)")
+    }
+  }
+}
