@@ -1,0 +1,107 @@
+import ArgumentParser
+import KVCore
+import KVHTTP
+import KVLinux
+
+extension CertificateCommand {
+  /// `kvctl cert add`.
+  struct Add: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Show a certificate of your own, such as certbot's, to the clients that ask for one of its names.",
+      discussion: """
+        It is for a cluster that kvctl init has made, and replaces an earlier certificate for the same names. Without \
+        arguments it serves as certbot's deploy hook. The other hosts fetch it within minutes, or get it at once with --ssh.
+        """)
+
+    @Argument(help: "The certificate with its chain, in PEM.", completion: .file())
+    var certificate: String?
+
+    @Argument(help: "Its private key, unless the first file has it.", completion: .file())
+    var key: String?
+
+    @OptionGroup var options: SiteOptions
+
+    func run() throws {
+      try ending { () throws(CommandError) in
+        let (chain, now) = (try chain(), TLSContext.wallClock())
+        guard chain.startSeconds...max(chain.startSeconds, chain.endSeconds) ~= now else {
+          let (start, end) = (
+            HTTPDate(secondsSince1970: chain.startSeconds), HTTPDate(secondsSince1970: chain.endSeconds)
+          )
+          throw CommandError(
+            .failure, "the certificate is valid from \(start.timestamp) to \(end.timestamp), and not now")
+        }
+        try options.change { sites throws(CommandError) in
+          try sites.add(chain, atSeconds: now)
+          return "Clients that ask for \(chain.domainNames.listed) get this certificate, and must trust its authority."
+        }
+      }
+    }
+
+    private func chain() throws(CommandError) -> CertificateChain {
+      let ofCertbot = Process.environment("RENEWED_LINEAGE").map { ["\($0)/fullchain.pem", "\($0)/privkey.pem"] }
+      guard let paths = certificate.map({ [$0] + [key].compactMap(\.self) }) ?? ofCertbot else {
+        throw CommandError(.usage, "name the certificate's file and its key's; certbot does that in RENEWED_LINEAGE")
+      }
+      var contents: [UInt8] = []
+      for path in paths {
+        contents += try CommandError.naming(path) { () throws(SystemError) in
+          try File.input(named: path, bytesMax: 64 << 10)
+        }
+        contents += "\n".utf8
+      }
+      let chain = try HostCertificate.chain(contents, named: paths.listed)
+      try HostCertificate.making { () throws(TLSError) in try chain.checkKey() }
+      return chain
+    }
+  }
+
+  /// `kvctl cert remove`.
+  struct Remove: ParsableCommand {
+    static let configuration = CommandConfiguration(abstract: "Remove a certificate that kvctl cert add has added.")
+
+    @Argument(help: "The first DNS name in it.")
+    var name: String
+
+    @OptionGroup var options: SiteOptions
+
+    func run() throws {
+      try ending { () throws(CommandError) in
+        try options.change { sites throws(CommandError) in
+          guard sites.names.contains(name.lowercased()) else {
+            let others = sites.names.isEmpty ? "none was added" : "there is one for \(sites.names.listed)"
+            throw CommandError(
+              .failure, "there is no certificate for '\(PrintableText.escape(Array(name.utf8)))'; \(others)")
+          }
+          sites.remove(name.lowercased(), atSeconds: TLSContext.wallClock())
+          return "Its clients get the hosts' own certificates."
+        }
+      }
+    }
+  }
+
+  /// The options of both.
+  struct SiteOptions: ParsableArguments {
+    @OptionGroup var sshOptions: SSHOptions
+    @OptionGroup var ownHost: OwnHostOptions
+
+    /// `edit` returns what it means for clients.
+    fileprivate func change(_ edit: (inout SiteList) throws(CommandError) -> String) throws(CommandError) {
+      let member = try Membership(try ownHost.directory())
+      guard member.files[.certificate] != nil else {
+        throw CommandError(.failure, "this cluster is open, and has no TLS; kvctl init --take-over closes it")
+      }
+      var sites = SiteList(member.files[.sites])
+      let meaning = try edit(&sites)
+      let rollout = Rollout(member, shell: sshOptions.shell)
+      let peers = member.ownFirst.prefix(rollout.usesSSH ? .max : 1)
+      let deliveries = peers.map { member.delivery(.update, to: $0, [.sites: sites.bytes]) }
+      _ = try rollout.check(deliveries)
+      if !ownHost.isDryRun { try rollout.send(deliveries) }
+      let rest =
+        peers.count < member.configuration.peers.count ? ["The other hosts fetch the change within minutes."] : []
+      try StandardOutput().write(
+        lines: [(ownHost.isDryRun ? "Without --dry-run: " : "") + meaning] + rest + rollout.catchingUp)
+    }
+  }
+}
