@@ -19,7 +19,7 @@ struct Kvctl: ParsableCommand {
     subcommands: [
       Put.self, Get.self, Cat.self, Sync.self, Copy.self, Move.self, Delete.self, Stat.self, List.self, DiskUsage.self,
       Versions.self, Undelete.self, Undo.self, Purge.self, Where.self, Status.self, InitCommand.self, JoinCommand.self,
-      HostCommand.self, LayoutCommand.self,
+      HostCommand.self, ResetCommand.self, LayoutCommand.self,
       DiskCommand.self, BucketCommand.self, TokenCommand.self, RuleCommand.self, History.self, CertificateCommand.self,
       Check.self,
       Adopt.self,
