@@ -16,7 +16,8 @@ package struct Page: Sendable {
     PackageResources.keyboard_js, PackageResources.preview_js, PackageResources.commands_js,
     PackageResources.details_js, PackageResources.dialogs_js, PackageResources.jobs_js, PackageResources.moves_js,
     PackageResources.leftovers_js, PackageResources.resumable_js, PackageResources.uploads_js,
-    PackageResources.drops_js, PackageResources.rights_js, PackageResources.buckets_js, PackageResources.versions_js,
+    PackageResources.drops_js, PackageResources.rights_js, PackageResources.buckets_js, PackageResources.rules_js,
+    PackageResources.access_js, PackageResources.versions_js,
     PackageResources.page_js,
   ]
 

@@ -2,7 +2,10 @@
 
 /** Shows the commands for a value. */
 function showCommands(key) {
-  fill(byID("commands"), Object.entries(fetchCommands(key)).map(([tool, line]) =>
+  const settings = [token.value && "KVNODE_TOKEN=$(cat admin.token)", location.protocol === "https:" && "KVNODE_CA=authority.pem"].filter(Boolean);
+  const needs = [token.value && "your token", location.protocol === "https:" && "the cluster's authority, unless the certificate is a public one"];
+  fill(byID("commands"), settings.length > 0 && element("p", { class: "quiet" }, `These need ${listText(needs.filter(Boolean))}: `,
+    element("code", { id: "command-settings" }, `export ${settings.join(" ")}`)), Object.entries(fetchCommands(key)).map(([tool, line]) =>
     element("div", { class: "command" }, element("h4", {}, tool), line
       ? [element("pre", { tabindex: "0", "aria-label": `The command for ${tool}` }, element("code", {}, line)),
         button(["Copy", element("span", { class: "unseen" }, ` the command for ${tool}`)], () => copyText(line, `Copied for ${tool}`), { "data-tool": tool })]

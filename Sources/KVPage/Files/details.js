@@ -59,7 +59,7 @@ function actions(entry) {
   return [
     button("Download", () => download([entry]), { id: "details-download" }),
     button("Copy link", () => copyText(addressOfValue(entry.key), "Link copied"), { id: "details-link" }),
-    token.value && button("Copy link for 4 hours", () => copyPass(entry.key), { id: "details-pass" }),
+    token.value && button("Share…", () => copyPass(entry.key), { id: "details-pass" }),
     button("Rename…", () => rename([entry]), { id: "details-move" }),
     button("Delete…", () => removeValues([entry]), { id: "details-delete", class: "dangerous" }),
   ];
@@ -67,13 +67,11 @@ function actions(entry) {
 
 /** Copies the value's own address, which for a while works without a token. */
 async function copyPass(key) {
-  try {
-    const path = requestPath(key);
-    const { pass, until } = await askForJSON(`${path}?pass`);
-    await copyText(`${location.origin}${path}?pass=${pass}`, `Link copied. Until ${dateText(until)} it opens the value without a token`);
-  } catch (error) {
-    tell("The link cannot be made", [error.message]);
-  }
+  const choices = { 600: "10 minutes", 3600: "1 hour", 14400: "4 hours", 86400: "1 day", 604800: "7 days" };
+  const made = await fillIn("Share a link", [{ name: "seconds", label: "It works without a token for", choices, value: "14400" }], "Copy link",
+    ({ seconds }) => askForJSON(`${requestPath(key)}?pass&seconds=${seconds}`));
+  if (!made) return;
+  await copyText(`${location.origin}${requestPath(key)}?pass=${made.pass}`, `Link copied. Until ${dateText(made.until)} it opens the value without a token`);
 }
 
 function facts({ size, time, type, etag }, owners) {

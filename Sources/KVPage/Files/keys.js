@@ -122,11 +122,13 @@ function fetchCommands(key, name = fileName(key)) {
   const isPlain = bytes.every((byte) => byte > 0x20 && byte < 0x7f && byte !== 0x5c);
   const line = isPlain ? `echo ${shellWord(`GET ${keyTextExactly(key)}`)}` : `printf 'GET %s\\n' ${shellKey(key)}`;
   const bearer = token.value ? ` -H "Authorization: Bearer $KVNODE_TOKEN"` : "";
+  // In two words, since zsh does not split one.
+  const authority = protocol === "https:" ? ' ${KVNODE_CA:+--cacert} ${KVNODE_CA:+"$KVNODE_CA"}' : "";
   const dots = key.includes("%2E") ? " --path-as-is" : "";
   const nodes = protocol === "https:" ? origin : host;
   const said = token.value ? `(echo "AUTH $KVNODE_TOKEN"; ${line})` : line;
   return {
-    curl: `curl -f${dots}${bearer} -o ${file} ${shellWord(`${origin}/${key}`)}`,
+    curl: `curl -f${dots}${authority}${bearer} -o ${file} ${shellWord(`${origin}/${key}`)}`,
     nc: isOneWord && protocol === "http:" ? `${said} | nc ${node} ${number} > ${file}` : undefined,
     kvctl: `KVNODE_NODES=${nodes} kvctl get -o ${file} ${isPrintable(key) ? "--" : "-e --"} ${isPrintable(key) ? shellKey(key) : key}`,
   };

@@ -19,7 +19,7 @@ function refreshAll() {
   refreshCluster();
   refreshHistory();
   refreshValues();
-  if (shownView() === "buckets") refreshBuckets();
+  refreshAdministration();
 }
 
 /** The port for the administrator has no values, but may know the one that has. */
@@ -66,6 +66,15 @@ function listen() {
   on("question-input", "keydown", (event) => event.key === "Enter" && !event.isComposing && byID("question").close("yes"));
 }
 
+function listenToAdministration() {
+  on("form-no", "click", () => byID("form-dialog").close());
+  on("reload-buckets", "click", refreshBuckets);
+  on("new-bucket", "click", createBucket);
+  on("new-rules", "click", editOtherRules);
+  on("reload-access", "click", refreshAccess);
+  on("new-key", "click", createKey);
+}
+
 function listenToListing() {
   let typing;
   on("search", "input", ({ target }) => {
@@ -84,7 +93,6 @@ function listenToListing() {
   on("choose-all", "change", ({ target }) => chooseAll(target.checked));
   on("all", "click", () => (values.loading ? values.loading.abort() : loadMore(Infinity)));
   on("reload", "click", () => Promise.all([refreshValues(), learnRights(true)]));
-  on("reload-buckets", "click", refreshBuckets);
   on("details-close", "click", leaveDetails);
   on("details", "keydown", (event) => event.key === "Escape" && leaveDetails());
   const withChosen = (action) => async () => {
@@ -125,6 +133,7 @@ prepareValues();
 listen();
 listenToListing();
 listenToUploads();
+listenToAdministration();
 token.value = token.value;
 arrive();
 keepUp(refreshCluster, clusterPause);

@@ -11,7 +11,7 @@ function placeOfAddress({ pathname, hash } = location) {
   const order = parameters.get("sort") ?? "name";
   const delimiter = decoded(parameters.get("by") ?? "/");
   return {
-    view: ["cluster", "values", hasValues && "buckets"].includes(view) ? view : hash.startsWith("#guide") ? "guide" : "cluster",
+    view: ["cluster", "values", hasValues && "buckets", hasValues && "access"].includes(view) ? view : hash.startsWith("#guide") ? "guide" : "cluster",
     prefix,
     open: parameters.has("open") ? prefix + normalizedKey(parameters.get("open")) : undefined,
     search: decoded(parameters.get("find") ?? ""),
@@ -98,7 +98,7 @@ async function arrive() {
   if (place.view !== "values" || !hasValues) {
     if (place.view === "cluster") showCluster();
     if (place.view === "cluster" && lacksStatus()) refreshCluster();
-    if (place.view === "buckets") refreshBuckets();
+    refreshAdministration();
     const section = byID(decoded(location.hash.slice(1)));
     if (section) section.scrollIntoView();
     else scrollTo(0, scroll ?? 0);
@@ -131,7 +131,7 @@ const shownView = () => document.querySelector("nav [aria-current=page]")?.datas
 /** The tab says what is wrong, if something is, and which folder or value is shown. */
 function showTitle(view = shownView()) {
   const key = details.key ?? values.prefix;
-  const name = { values: key ? keyText(lastPart(key)) : "All values", buckets: "Buckets", guide: "Guide" }[view];
+  const name = { values: key ? keyText(lastPart(key)) : "All values", buckets: "Buckets", access: "Access", guide: "Guide" }[view];
   const isStale = document.body.classList.contains("is-stale");
   const alarms = problemsAmong(cluster.alarms);
   const problem = isStale ? `⚠ ${location.hostname} does not answer` : alarms.length > 0 && `⚠ ${alarmTitle(alarms)}`;

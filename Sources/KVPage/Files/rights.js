@@ -22,6 +22,10 @@ const gives = ({ permissions }, permission) => permissions.includes(permission) 
 /** Whether a prefix includes all keys that begin with another. Dots are encoded only where they are a whole segment. */
 const covers = (prefix, other) => other.replaceAll("%2E", ".").startsWith(prefix.replaceAll("%2E", "."));
 
+/** Whether the user may do that with all keys that have a prefix, or with any. */
+const may = (permission, prefix) => rights.grants?.some((grant) => gives(grant, permission) && covers(grant.prefix, prefix)) ?? false;
+const mayAnywhere = (permission) => rights.grants?.some((grant) => gives(grant, permission)) ?? false;
+
 const lacksStatus = () => rights.grants?.every((grant) => grant.prefix !== "" || !gives(grant, "status")) ?? false;
 
 /** The widest prefixes that the user may list. */
@@ -49,10 +53,11 @@ async function askForRights(shown, isNew) {
   if (shown !== rights.token) return;
   Object.assign(rights, { grants: answer.allowed === undefined ? undefined : parseGrants(answer.allowed), rules: answer.rules ?? [] });
   byID("cluster-nav").hidden = shown !== "" && lacksStatus();
+  byID("access-nav").hidden = !may("manage", "");
   showFolderRules();
   offerDeleted();
   if (values.isListed) showRows();
-  if (isNew && shown !== "" && shownView() === "buckets") refreshBuckets();
+  if (isNew && shown !== "") refreshAdministration();
   if (isNew && shown !== "" && lacksStatus()) land();
 }
 
@@ -77,7 +82,7 @@ const publicMark = (prefix) => publicPermissions(prefix).length > 0 && [" ", ele
 function ruleItem({ prefix, kind, text, name }, place) {
   return element("li", {}, prefix !== place && [element("bdi", { class: "prefix" }, keyText(prefix)), " "],
     element("bdi", { class: kind === "public" && "public" }, printable(text || "does nothing")),
-    name && [" ", element("bdi", { class: "quiet" }, printable(name))]);
+    name && kind !== "versioning" && [" ", element("bdi", { class: "quiet" }, printable(name))]);
 }
 
 function showFolderRules() {

@@ -19,16 +19,30 @@ async function listVersions(path, countMax, wanted, signal) {
   return { found: found.slice(0, countMax), hasMore: found.length > countMax || page.next !== undefined };
 }
 
+/** What a version records of the key that wrote it: the FNV-1a hash of its name. */
+const writerHash = (name) => encoder.encode(name).reduce((hash, byte) => BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100000001b3n), 0xcbf29ce484222325n)
+  .toString(16).padStart(16, "0");
+
+/** The names of keys by their hashes, also of those that were revoked lately. Only an administrator may know them. */
+async function askForWriters(signal) {
+  if (!may("manage", "")) return new Map();
+  const [{ tokens = [] }, { changes = [] }] = await Promise.all(["/?tokens", "/?changes"].map((path) => askForJSON(path, { signal }).catch(() => ({}))));
+  const names = tokens.map(({ name }) => name).concat(changes.flatMap(({ what }) => what.match(/^key (.*)/)?.[1] ?? []));
+  return new Map(names.map((name) => [writerHash(name), name]));
+}
+
 async function showVersions(key, signal) {
   await learnRights();
   if (!rulesCovering(key).some(isAboutVersions)) return;
   const { found, hasMore } = await listVersions(`${requestPath(key)}?versions=yes&limit=${versionsShownMax}`, versionsShownMax, (page) => page.versions, signal);
+  const writers = found.some(({ writer }) => writer) && await askForWriters(signal);
   if (signal.aborted || found.length === 0) return;
   const current = found.find((each) => each.current);
   fill(byID("versions"), element("h4", {}, "Versions"), element("ul", {}, found.map((each) => element("li", { class: "tools" },
     element("span", { title: `${each.version}, ${each.time}` }, dateText(each.time, "2-digit"), element("small", {},
       [each.deleted ? "deleted" : bytesText(each.size), each.current && !each.deleted && "current", each.damaged && "damaged",
-        each.hold && "legal hold", each.lock && `locked until ${dateText(each.until)}`].filter(Boolean).join(", "))),
+        each.hold && "legal hold", each.lock && `locked until ${dateText(each.until)}`,
+        each.writer && `by ${writers.get(each.writer) ?? each.writer}`].filter(Boolean).join(", "))),
     !each.current && !each.deleted && [button("Download", () => downloadVersion(each)), button("Restore", () => restore([{ ...each, current }]))]))),
   hasMore && remark("There are more: kvctl versions lists all."));
 }

@@ -22,7 +22,8 @@ def assert_calm(page):
 
 
 def rows(page, body):
-    return page.run("return Array.from(byID(arguments[0]).rows, (row) => Array.from(row.cells, (cell) => cell.innerText))", body)
+    return page.run("""return Array.from(byID(arguments[0]).rows, (row) =>
+        Array.from(row.querySelectorAll('th, td:not(.size, .actions)'), (cell) => cell.innerText))""", body)
 
 
 def overview():

@@ -209,6 +209,7 @@ def token(text):
         page.until_text("#preview", "of the tab")
         page.command("Browser.grantPermissions", permissions=["clipboardReadWrite", "clipboardSanitizedWrite"])
         page.click("#details-pass")
+        page.click("#form-yes")
         page.until_notice("it opens the value without a token")
         assert status_of(page.run("return navigator.clipboard.readText()")) == 200
         shown_by_address(page)
