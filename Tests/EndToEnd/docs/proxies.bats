@@ -112,12 +112,8 @@ make_site() {
 
 on_node1() { sed "s|/etc/kvnode|$CLUSTER/node1|"; }
 
-# passes_once_named URL: the cluster refuses the proxy's name, until it is given it as the page says.
-passes_once_named() {
-  eventually 20 answers_on "$1"
-  assert_equal 403 "$(curl --silent --output answer --write-out '%{http_code}' "$1/?list")"
-  KVNODE=$KVNODE KVNODE_CONFIG=$CLUSTER/node1.conf PATH=$HELPERS/fakes/hosts:${KVCTL%/*}:$PATH \
-    kvctl cert renew --ssh --name s3.example.org
+# passes_by_name URL: under a name that the cluster does not know.
+passes_by_name() {
   passes_values "$1"
   passes_uploads "$1"
 }
@@ -126,14 +122,14 @@ passes_once_named() {
 @test "nginx that encrypts on both sides" {
   make_site 8443
   start_nginx < <(snippet docs/network.md 'nginx encrypted:' | on_node1)
-  passes_once_named https://s3.example.org:8443
+  passes_by_name https://s3.example.org:8443
 }
 
 # bats test_tags=slow,only:readme
 @test "HAProxy that encrypts on both sides" {
   make_site 8444
   start_haproxy < <(snippet docs/network.md 'HAProxy encrypted,' | on_node1)
-  passes_once_named https://s3.example.org:8444
+  passes_by_name https://s3.example.org:8444
 }
 
 # bats test_tags=needs:varnishd

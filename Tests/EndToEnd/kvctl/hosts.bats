@@ -108,6 +108,25 @@ count_at() { find "$CLUSTER/data$1/values" -type f -name 'tree*' | wc -l; }
   ends_with 0 at 4 status
 }
 
+# bats test_tags=slow
+@test "a change goes on without a host that is down, which fetches the list later; and several hosts are removed at once" {
+  switch_off 3
+  ends_with 0 at 1 host add node4=127.0.0.4 --ssh --yes
+  assert_matches 'node3 is down: it catches up by itself.*The values move once node3 is back' "$output"
+  switch_on 3
+  # It does not know of node4 yet.
+  ends_with 1 at 3 host remove node2 --copies 1 --ssh --yes
+  assert_matches 'another list of hosts of the same revision' "$stderr"
+  at 3 host catch-up
+  cmp "$CLUSTER"/node[13].conf.d/cluster.conf
+  at 3 status --wait
+  serves_all 4
+  switch_off 4
+  ends_with 0 at 1 host remove node3 node4 --copies 2 --ssh --yes
+  assert_matches "certificate and keys stay valid.*node3: stopped kvnode.*node4 cannot be reached" "$output"
+  assert_equal '20 20' "$(count_at 1) $(count_at 2)"
+}
+
 @test "status names the setting and the host that differs, and gives no token away" {
   local token
   configure 2 region '[S3]' Region=elsewhere

@@ -10,9 +10,6 @@ setup() { prepare_hosts; }
 
 teardown() { kill_cluster; }
 
-# shown N: the certificate that the host shows.
-shown() { openssl s_client -connect "127.0.0.$1:$PORT" </dev/null 2>/dev/null | openssl x509 -noout -serial -ext subjectAltName; }
-
 @test "init makes a closed cluster with three copies, which root uses on any host, and a second run changes nothing" {
   local node secret
   ends_with 0 at 1 init "${THREE[@]}" --ssh
@@ -21,6 +18,7 @@ shown() { openssl s_client -connect "127.0.0.$1:$PORT" </dev/null 2>/dev/null | 
   [[ $output != *"$secret"* ]]
   # The line for curl, as it is printed.
   assert_matches '^\{"values":\[\]' "$(eval "$(grep '^  curl' <<<"$output") --silent")"
+  assert_equal world "$(eval "$(grep '^  (echo' <<<"$output")" | sed -n 2p)"
   echo value >value
   at 2 put key value
   for node in 1 2 3; do
@@ -77,15 +75,6 @@ shown() { openssl s_client -connect "127.0.0.$1:$PORT" </dev/null 2>/dev/null | 
   grep -q -- '-- operator@127.0.0.2 sudo -n kvctl join --dry-run -$' "$CLUSTER/ssh.log"
 }
 
-# refused STATUS REGEX ARGUMENT...: init on node1 says so, and changes nothing.
-refused() {
-  local before
-  before=$(files)
-  ends_with "$1" at 1 init "${@:3}"
-  assert_matches "$2" "$stderr"
-  assert_equal "$before" "$(files)"
-}
-
 @test "init changes nothing if an argument is wrong, or any host is not ready for it" {
   refused 64 "'127.0.0.2': expected NAME=ADDRESS" node1=127.0.0.1 127.0.0.2
   refused 64 'expected NAME=ADDRESS' $'node1=127.0.0.1\n[Access]\nAnonymous=all'
@@ -101,6 +90,12 @@ refused() {
   touch "$CLUSTER/node3.off"
   refused 4 $'node3: ssh root@127.0.0.3 failed: .*No route to host\nkvctl: nothing was changed' "${THREE[@]}" --ssh
   rm "$CLUSTER/node3.off"
+  # As root's forced command does on cloud images.
+  for status in 0 142; do
+    echo "echo Please login as the user debian.; exit $status" >"$CLUSTER/node3.forced"
+    refused 1 'node3: ssh root@127.0.0.3 ended without an answer from kvctl: Please login as the user debian' "${THREE[@]}" --ssh
+  done
+  rm "$CLUSTER/node3.forced"
   configure 3 other '[Peers]' node3=127.0.0.3 node4=127.0.0.4
   refused 1 'node3: this host is in another cluster' "${THREE[@]}" --ssh
   configure 3 other '[Access]' Anonymous=all
@@ -153,7 +148,7 @@ refused() {
   ends_with 0 at 2 init node1=127.0.0.1 node2=127.0.0.2 --ssh --open
   assert_matches $'^2 hosts, 2 copies of each value, open to all, without TLS.\nWith two copies' "$output"
   assert_equal 200 "$(answer 1 '?list')"
-  assert_equal cluster-id "$(ls "$CLUSTER/node1")"
+  assert_equal $'cluster-id\noffer.sealed' "$(ls "$CLUSTER/node1")"
   ends_with 0 at 1 host add node3=127.0.0.3 --copies 3 --ssh --yes --no-wait
   eventually 60 curl --silent --fail "http://127.0.0.3:$PORT/?list"
   grep -qx Replicas=3 "$CLUSTER/node2.conf.d/cluster.conf"

@@ -16,8 +16,8 @@ teardown_file() {
 @test "the sockets and the service are enabled and run" {
   local node
   for node in "${nodes[@]}"; do
-    on "$node" systemctl is-enabled kvnode.socket kvnode-admin.socket kvnode.service kvnode-scrub.timer
-    on "$node" systemctl is-active kvnode.socket kvnode-admin.socket kvnode.service kvnode-scrub.timer
+    on "$node" systemctl is-enabled kvnode.socket kvnode-admin.socket kvnode.service kvnode-scrub.timer kvnode-upkeep.timer
+    on "$node" systemctl is-active kvnode.socket kvnode-admin.socket kvnode.service kvnode-scrub.timer kvnode-upkeep.timer
   done
 }
 
@@ -28,7 +28,7 @@ teardown_file() {
 @test "systemd finds no fault with the units" {
   # Not for the manual pages: the machines have no man to show them.
   run on node1 systemd-analyze verify --man=no kvnode.service kvnode.socket kvnode-admin.socket \
-    kvnode-scrub.service kvnode-scrub.timer
+    kvnode-scrub.service kvnode-scrub.timer kvnode-upkeep.service kvnode-upkeep.timer
   echo "$output"
   [ -z "$output" ]
 }

@@ -54,8 +54,7 @@ typed() {
 }
 
 client() {
-  on node2 cat /etc/hosts >hosts
-  rig outside unshare --mount env HOME="$PWD" PATH="$PWD/client/usr/bin:$PATH" bash -euo pipefail -c "mount --bind hosts /etc/hosts; $1"
+  rig outside env HOME="$PWD" PATH="$PWD/client/usr/bin:$PATH" bash -euo pipefail -c "$1"
 }
 
 # answer URL CURL-ARGUMENT...: the status that a client gets.
@@ -80,6 +79,7 @@ has_disks() { [ "$(on node2 kvctl disk list | grep -cE '^node[1-4]/[1-9][0-9]* +
   echo cat >cat.jpg
   typed client README.md 'The cluster now has'
   cmp cat.jpg copy.jpg
+  cmp cat.jpg other.jpg
 }
 
 @test "other local users have no rights, and the package's own services work" {
@@ -101,7 +101,7 @@ has_disks() { [ "$(on node2 kvctl disk list | grep -cE '^node[1-4]/[1-9][0-9]* +
 }
 
 @test "a key for an application, a public bucket and an expiry take one command each" {
-  typed node3 README.md 'On any host, make a key' | tee printed
+  typed node3 README.md 'On any host, make a bucket' | tee printed
   grep -o -m 1 'kvnode_[0-9a-f]*' printed >app.token
   [ "$(answer http://192.0.2.11:7776/photos/dog.jpg --user "app:$(cat app.token)" --upload-file cat.jpg)" = 201 ]
   [ "$(answer http://192.0.2.11:7776/other --user "app:$(cat app.token)" --upload-file cat.jpg)" = 403 ]
@@ -141,6 +141,16 @@ has_disks() { [ "$(on node2 kvctl disk list | grep -cE '^node[1-4]/[1-9][0-9]* +
   has_property node3 MainPID "$process"
   on node3 timeout 600 kvctl status --wait
   on node3 kvctl status
+}
+
+@test "network.md: certbot's hook gives clients a public certificate" {
+  on node1 sh -ec 'mkdir -p /etc/letsencrypt/live/s3.example.org /etc/letsencrypt/renewal-hooks/deploy; cd /etc/letsencrypt/live/s3.example.org
+    openssl req -x509 -noenc -newkey rsa:2048 -subj /CN=site -addext subjectAltName=DNS:s3.example.org -keyout privkey.pem -out fullchain.pem'
+  typed node1 docs/network.md 'On the host on which certbot runs'
+  on node1 cat /etc/letsencrypt/live/s3.example.org/fullchain.pem >public.pem
+  on node3 systemctl start kvnode-upkeep
+  eventually answer https://s3.example.org:7776/photos/cat.jpg --fail --cacert public.pem --resolve s3.example.org:7776:192.0.2.13
+  on node1 kvctl cert remove s3.example.org --ssh
 }
 
 @test "a host is removed, and stays off after a boot" {

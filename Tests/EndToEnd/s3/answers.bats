@@ -59,7 +59,7 @@ signed() {
 }
 
 # bats test_tags=only:clusters
-@test "with Page=yes a verified signature passes under any name, and nothing else does" {
+@test "with Page=yes a key passes under any name, and the rights of a machine do not" {
   local form host=(-H 'Host: s3.elsewhere.example')
   assert_equal 200 "$(signed 2 public -X PUT "${host[@]}")"
   assert_equal 200 "$(signed 2 public/key -X PUT --data-binary value "${host[@]}")"
@@ -67,17 +67,19 @@ signed() {
   assert_equal 200 "$(http -H 'x-amz-date: 20260101T000000Z' "$(url 2 public/key)")"
   assert_equal 403 "$(http -H 'x-amz-date: 20260101T000000Z' "${host[@]}" "$(url 2 public/key)")"
   assert_matches '<Code>AccessDenied</Code>.*AllowedHosts=' "$(cat body)"
-  assert_equal 403 "$(http --user "main:$SECRET" -F key=form -F file=value "${host[@]}" "$(url 2 public)")"
+  assert_equal 204 "$(http --user "main:$SECRET" -F key=form -F file=value "${host[@]}" "$(url 2 public)")"
+  assert_equal 403 "$(http -F key=form -F file=value "${host[@]}" "$(url 2 public)")"
   assert_matches 'AllowedHosts=' "$(cat body)"
   mapfile -t form < <(check form_fields)
   assert_equal 204 "$(http "${form[@]}" -F file=value "${host[@]}" "$(url 2 form-fields)")"
   assert_equal 204 "$(http -X OPTIONS -H 'Access-Control-Request-Method: PUT' "${host[@]}" "$(url 2 public/key)")"
   assert_equal 403 "$(http -X OPTIONS "${host[@]}" "$(url 2 public/key)")"
-  # A list of names is meant as it stands.
-  assert_equal 403 "$(signed 3 public/key "${host[@]}")"
+  # The same with a list of names.
+  assert_equal 200 "$(signed 3 public/key "${host[@]}")"
   assert_equal 403 "$(signed 3 public/key --user stranger:any "${host[@]}")"
+  assert_equal 403 "$(http "${host[@]}" "$(url 3 public/key)")"
   assert_matches '^the host .*AllowedHosts=' "$(cat body)"
-  assert_equal 200 "$(signed 3 public/key -H 'Host: known.example')"
+  assert_equal 200 "$(http -H 'Host: known.example' "$(url 3 public/key)")"
 }
 
 @test "MinIO's paths for health answer without a token, and a value there is served to a client that may read it" {

@@ -33,3 +33,11 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
   if (status == 0 && clock == CLOCK_REALTIME) time->tv_sec += offset();
   return status;
 }
+
+/* OpenSSL asks this one, which does not go through clock_gettime. */
+time_t time(time_t *seconds) {
+  struct timespec now;
+  clock_gettime(CLOCK_REALTIME, &now);
+  if (seconds) *seconds = now.tv_sec;
+  return now.tv_sec;
+}

@@ -35,3 +35,32 @@ answer() { curl --silent --max-time 60 --output body --write-out '%{http_code}' 
 
 # has_file N KEY: whether that host has a copy.
 has_file() { compgen -G "$CLUSTER/data$1/values/*/$2" >/dev/null; }
+
+# shown N [NAME]: the serial number and the names of the certificate that the host shows a client which asks for that name.
+shown() {
+  openssl s_client -connect "127.0.0.$1:$PORT" ${2:+-servername "$2"} </dev/null 2>/dev/null | openssl x509 -noout -serial -ext subjectAltName
+}
+
+# refused STATUS REGEX ARGUMENT...: init on node1 says so, and changes nothing.
+refused() {
+  local before
+  before=$(files)
+  ends_with "$1" at 1 init "${@:3}"
+  # shellcheck disable=SC2154 # bats sets it.
+  assert_matches "$2" "$stderr"
+  assert_equal "$before" "$(files)"
+}
+
+# switch_off N, switch_on N: the whole machine.
+switch_off() { kill_node "$1" && touch "$CLUSTER/node$1.off"; }
+
+switch_on() { rm "$CLUSTER/node$1.off" && KVNODE_CONFIG=$CLUSTER/node$1.conf systemctl restart; }
+
+# make_public_certificate DIRECTORY NAMES [DAYS]: as certbot leaves it, from the authority public.pem.
+make_public_certificate() {
+  local new=(openssl req -x509 -noenc -newkey rsa:2048)
+  if [[ ! -e public.pem ]]; then "${new[@]}" -subj /CN=Public -keyout public.key -out public.pem 2>/dev/null; fi
+  mkdir -p "$1"
+  "${new[@]}" -subj /CN=site -days "${3:-90}" -CA public.pem -CAkey public.key -keyout "$1/privkey.pem" -out "$1/fullchain.pem" \
+    -addext basicConstraints=CA:FALSE -addext extendedKeyUsage=serverAuth -addext "subjectAltName=$2" 2>/dev/null
+}

@@ -1,0 +1,147 @@
+#!/usr/bin/python3
+"""Manages buckets, keys and rules with a browser: page_administration.py TEST, on the cluster of page/administration.bats"""
+import os
+import subprocess
+import sys
+
+from browser import Browser
+
+PROXY = "https://127.0.0.1:8444"
+
+
+def enter(width=1280, secret=os.environ["SECRET"], place="/#buckets"):
+    page = Browser(PROXY + place, width=width, arguments=["ignore-certificate-errors"])
+    page.until_text("#token-dialog", "/etc/kvnode/admin.token")
+    page.type("#token-input", secret + "\n")
+    return page
+
+
+def kvctl(*arguments, text=None):
+    return subprocess.run([os.environ["KVCTL"], *arguments], input=text, capture_output=True, text=True, check=True, timeout=100).stdout
+
+
+def status_of(target, *arguments):
+    command = ["curl", "--silent", "--insecure", "--output", "/dev/null", "--write-out", "%{http_code}", *arguments, target]
+    return int(subprocess.run(command, capture_output=True, check=True, timeout=100).stdout)
+
+
+def fill_in(page, **fields):
+    page.until("the form", lambda: page.text("#form-title"))
+    for name, value in fields.items():
+        page.run("byID(arguments[0])[arguments[1]] = arguments[2]", "field-" + name, "checked" if isinstance(value, bool) else "value", value)
+    look(page)
+    page.click("#form-yes")
+
+
+def look(page):
+    """Nothing may stick out sideways. SCREENSHOTS names a directory for pictures."""
+    assert page.run("return [document.documentElement, ...document.querySelectorAll('td.actions')].every((box) => box.scrollWidth <= box.clientWidth)")
+    if folder := os.environ.get("SCREENSHOTS"):
+        page.driver.save_screenshot(f"{folder}/{len(os.listdir(folder)):02}.png")
+
+
+def set_rules(page, name, *expected, **fields):
+    page.click(f"[aria-label='Rules for {name}']")
+    fill_in(page, **fields)
+    for text in expected:
+        page.until_text("#question-lines", text)
+    look(page)
+
+
+def confirm(page, selector, text):
+    page.click("#question-yes")
+    page.until_text(selector, text)
+    page.until("the question's end", lambda: not page.text("#question"))
+
+
+def buckets(width):
+    name = f"photos{width}"
+    with enter(int(width)) as page:
+        page.click("#new-bucket")
+        fill_in(page, name="a/b")
+        page.until_text("#form-error", "a bucket's name has")
+        fill_in(page, name=name)
+        page.until_text("#bucket-rows", name)
+        set_rules(page, name, "covers 0 values", "stay for 7d", keep="7d", isVersioned=False)
+        confirm(page, "#bucket-rows", "values for 7d")
+        for text in ("old", "newer"):
+            kvctl("put", f"{name}/cat", text=text)
+        page.click("#reload-buckets")
+        page.until_text(f"[id='size-{name}/']", "5 bytes")
+        set_rules(page, name, "covers 1 value (5 bytes)", "0 values (0 bytes) would be deleted", "Every client may read", expire="30d", isPublic=True)
+        confirm(page, "#bucket-rows", "public: read")
+        look(page)
+        assert status_of(f"{PROXY}/{name}/cat") == 200
+        page.click(f"[aria-label='Rules for {name}']")
+        fill_in(page, keep="7")
+        page.until_text("#form-error", "such as 7d")
+        page.click("#form-no")
+        set_rules(page, name, "1 old version (3 bytes) would be destroyed at once", keep="")
+        page.click("#question-no")
+        assert "values for 7d" in kvctl("rule", "list")
+        set_rules(page, name, "versioning is enabled", "public access ends", isVersioned=True, isPublic=False)
+        confirm(page, "#bucket-rows", "versioning is enabled")
+        page.until("the end of public access", lambda: status_of(f"{PROXY}/{name}/cat") == 401)
+        page.click(f"[aria-label='Delete {name}']")
+        page.click("#question-yes", "Delete")
+        page.until_text("#question-lines", "not empty")
+        page.click("#question-no")
+        kvctl("bucket", "new", "empty")
+        page.click("#reload-buckets")
+        page.click("[aria-label='Delete empty']")
+        page.click("#question-yes", "Delete")
+        page.until_notice("empty is deleted")
+        assert "empty" not in kvctl("bucket", "list")
+
+
+def keys(width):
+    name = f"app{width}"
+    with enter(int(width)) as page:
+        page.click("nav a", "Access")
+        page.click("#new-key")
+        fill_in(page, name="main")
+        page.until_text("#form-error", "TOKENS")
+        fill_in(page, name=name, bucket="shop", until="2099-12-31")
+        page.until_text("#question-remark", "the bucket shop, which does not exist yet")
+        secret = page.text("#question-lines").strip()
+        look(page)
+        page.click("#question-no")
+        page.until_text("#key-rows", "by main")
+        assert secret not in page.text("main")
+        own = ["--user", f"{name}:{secret}", "--request", "PUT", "--data", "x"]
+        assert [status_of(f"{PROXY}/{key}", *own) for key in (f"shop/{name}", "other")] == [201, 403]
+        assert status_of(f"{PROXY}/shop/a", *own, "--aws-sigv4", "aws:amz:us-east-1:s3", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD") == 404
+        with enter(secret=secret) as guest:
+            guest.until_text("#bucket-count", "no buckets")
+            assert [guest.text(each) for each in ("#access-nav", "#new-rules")] == ["", ""]
+        look(page)
+        page.click(f"[aria-label='Revoke {name}']")
+        page.until_text("#question-title", "Revoke")
+        confirm(page, "#change-rows", f"key {name}\tallows" if int(width) > 700 else f"key {name}\nallows")
+        assert status_of(f"{PROXY}/shop/{name}", *own) == 401
+        look(page)
+
+
+def value():
+    kvctl("rule", "set", "docs/", "--keep", "1d")
+    for text in ("first", "second"):
+        kvctl("put", "docs/a.txt", text=text)
+    with enter(place="/docs/#values?open=a.txt") as page:
+        page.until_text("#versions", "by root")
+        page.until_text("#preview", "second")
+        page.command("Browser.grantPermissions", permissions=["clipboardReadWrite", "clipboardSanitizedWrite"])
+        look(page)
+        page.click("#details-pass")
+        fill_in(page, seconds="604800")
+        page.until_notice("it opens the value without a token")
+        link = page.run("return navigator.clipboard.readText()")
+        assert 6 * 86400 < int(link.split("pass=")[1].split("-")[0]) - page.run("return Date.now() / 1000") <= 7 * 86400
+        assert [status_of(link) for _ in range(4)] == [200] * 4
+        commands = page.text("#command-settings") + "\n" + page.text("#commands pre")
+        subprocess.run(["bash", "-euc", commands], check=True, timeout=100)
+        with open("a.txt") as file:
+            assert file.read() == "second"
+
+
+if __name__ == "__main__":
+    globals()[sys.argv[1]](*sys.argv[2:])
