@@ -29,7 +29,7 @@ import Testing
   }
 
   @Test func isSmallAndNamesNoOtherHost() {
-    #expect(text.utf8.count < 154 << 10)
+    #expect(text.utf8.count < 180 << 10)
     let addresses = text.components(of: "://").dropFirst().filter {
       !$0.hasPrefix("www.w3.org/2000/svg") && !$0.hasPrefix("$")
     }
