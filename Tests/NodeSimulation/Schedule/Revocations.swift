@@ -66,6 +66,10 @@ extension NodeWorld {
     guard await status(with: "kept", at: absent) != 401 else {
       throw Violation("a host that starts alone has lost a key")
     }
+    let image = absent.dataDisk.image
+    guard try image.inodes[required(image.inode(at: ["settings"]))].bytes.contains("key kept".utf8) else {
+      throw Violation("a host has a key, and no record of its creation")
+    }
     try await startAll()
     try await readAtRest()
   }
