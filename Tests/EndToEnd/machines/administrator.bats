@@ -59,7 +59,9 @@ refused() {
   fails on node1 test -e /etc/kvnode/cluster-id
 }
 
-typed() { on "$1" bash -euo pipefail -c "cd; $(documented commands "$2" "$3")" </dev/null; }
+snippet() { documented commands "$@"; }
+
+typed() { on "$1" bash -euo pipefail -c "cd; $(snippet "$2" "$3")" </dev/null; }
 
 answer() { rig outside curl --silent --max-time 60 --output body --write-out '%{http_code}' "$@"; }
 
@@ -78,7 +80,7 @@ answer() { rig outside curl --silent --max-time 60 --output body --write-out '%{
   ip netns exec "${KVNODE_RIG_PREFIX:-kvrig}-node1" sh -c 'echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind'
   # Only its address says which host it is.
   on node1 sh -c 'printf "[Node]\nName=other\n" >/etc/kvnode.conf.d/00-name.conf'
-  as_alice "$INIT --disks /mnt/disk1" | tee printed
+  as_alice "$(snippet README.md 'Then on one of the hosts')" | tee printed
   grep -F 'The page is at https://192.0.2.11:7776/' printed
   on node1 tar -C /etc/kvnode -c admin.token authority.pem | tar -x
   [ "$(answer 'https://node3.example.org:7776/?health' --cacert authority.pem --resolve node3.example.org:7776:192.0.2.13)" = 200 ]
