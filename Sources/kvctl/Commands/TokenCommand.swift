@@ -40,7 +40,9 @@ struct TokenCommand: ParsableCommand {
         ]
         .map { $0 ?? "-" }
       }
-      return TableText.text([["NAME", "KEPT IN", "S3", "UNTIL", "LAST USED", "ALLOWS", "MADE BY"]] + rows)
+      let table = [["NAME", "KEPT IN", "S3", "UNTIL", "LAST USED", "ALLOWS", "MADE BY"]] + rows
+      // Scripts take the rest of a line for the permissions, which may contain blanks.
+      return TableText.text(Terminal.isStandardOutput ? table : table.map { $0.dropLast() })
     }
   }
 

@@ -45,7 +45,8 @@ is_logged() { [[ $(grep -cE -- "$2" "$CLUSTER/node$1.log") == 1 ]]; }
   is_logged 2 "${by}changed bucket invoices from \"none\" to \"exists\""
   ends_with 0 kvctl_via 127.0.0.4 history
   assert_matches $'CHANGE\n[0-9TZ:-]+ +alice +127.0.0.[0-9] +public rule of invoices/ +none -> public' "$output"
-  assert_matches $'\ncarol .* all +alice(\n|$)' "$(kvctl token list)"
+  on_terminal "$KVCTL" token list --config "$CLUSTER/node1.conf"
+  assert_matches $'\ncarol .* all +alice(\n|$)' "$output"
   run ! grep -F "$secret" "$CLUSTER"/node?.log <(kvctl history --json)
   give_key narrow all:invoices/
   assert_equal 403 "$(code 3 '?changes' --user "narrow:$MAIN_SECRET-narrow")"
