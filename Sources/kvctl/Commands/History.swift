@@ -13,11 +13,7 @@ struct History: ParsableCommand {
 
   func run() throws {
     try ending { () throws(CommandError) in
-      let (question, isJSON) = (SettingsQuestion(try nodeOptions.load()), json.isOn)
-      try Runtime.run { () async throws(CommandError) in
-        let answer = try await question.ask(.listChanges)
-        try StandardOutput().write(isJSON ? "\(answer.text)\n" : Self.table(answer))
-      }
+      _ = try SettingsQuestion(try nodeOptions.load()).show(.listChanges, isJSON: json.isOn, table: Self.table)
     }
   }
 

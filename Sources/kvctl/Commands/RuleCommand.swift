@@ -38,11 +38,7 @@ struct RuleCommand: ParsableCommand {
 
     func run() throws {
       try ending { () throws(CommandError) in
-        let (question, isJSON) = (SettingsQuestion(try nodeOptions.load()), json.isOn)
-        try Runtime.run { () async throws(CommandError) in
-          let answer = try await question.ask(.listRules)
-          try StandardOutput().write(isJSON ? "\(answer.text)\n" : Self.table(answer))
-        }
+        _ = try SettingsQuestion(try nodeOptions.load()).show(.listRules, isJSON: json.isOn, table: Self.table)
       }
     }
 

@@ -20,14 +20,10 @@ struct TokenCommand: ParsableCommand {
 
     func run() throws {
       try ending { () throws(CommandError) in
-        let (question, isJSON) = (SettingsQuestion(try nodeOptions.load()), json.isOn)
-        try Runtime.run { () async throws(CommandError) in
-          let answer = try await question.ask(.listTokens)
-          try StandardOutput().write(isJSON ? "\(answer.text)\n" : Self.table(answer))
-          guard !answer.unreached.isEmpty else { return }
-          Process.writeError(
-            "kvctl: warning: no answer from \(answer.unreached.listed), so a last use may be missing\n")
-        }
+        let question = SettingsQuestion(try nodeOptions.load())
+        let absent = try question.show(.listTokens, isJSON: json.isOn, table: Self.table).unreached
+        guard !absent.isEmpty else { return }
+        Process.writeError("kvctl: warning: no answer from \(absent.listed), so a last use may be missing\n")
       }
     }
 

@@ -32,6 +32,15 @@ struct SettingsQuestion: Sendable {
         + "\(subject) will get the change before \(subject) \(verb) with the others again\n")
   }
 
+  /// Prints a listing as a table, or as the host's JSON.
+  func show(_ request: SettingsRequest, isJSON: Bool, table: (SettingsAnswer) -> String) throws(CommandError)
+    -> SettingsAnswer
+  {
+    let answer = try Runtime.value { () async throws(CommandError) in try await ask(request) }
+    try StandardOutput().write(isJSON ? "\(answer.text)\n" : table(answer))
+    return answer
+  }
+
   /// Names the rules of shorter prefixes, which hold for these keys too.
   func tellOfWiderRules(than prefix: [UInt8], _ kinds: Set<PrefixRule.Kind>) async throws(CommandError) {
     guard !kinds.isEmpty, let answer = try? await ask(.listRules) else { return }
