@@ -144,7 +144,7 @@ private let purges = [
     effects: [.raiseFloor(ballot(4)), .remove, done]),
   Row(
     testDescription: "a deletion, and more is promised", promised: 6, has: testimony(deletionAt4),
-    request: .purge(ballot(4)), effects: [.raiseFloor(ballot(6)), .remove, done]),
+    request: .purge(ballot(4)), effects: [.raiseFloor(ballot(4)), .remove, done]),
   Row(
     testDescription: "a deletion, and the floor is higher", has: testimony(deletionAt4, floor: 9),
     request: .purge(ballot(4)), effects: [.raiseFloor(ballot(9)), .remove, done]),
@@ -175,6 +175,33 @@ private let purges = [
     var acceptor = acceptor()
     _ = acceptor.step(.accept(ballot(5), deletion(1)), sampleKey, group: 7, testimony(nil), isStaged: false)
     #expect(acceptor.step(.prepare(ballot(4)), sampleKey, group: 7, testimony(nil), isStaged: false) == [outbid(5)])
+  }
+
+  @Test func thePurgeOfAnotherKeyDoesNotBreakAPromise() {
+    var acceptor = acceptor(promised: 5)
+    let effects = acceptor.step(
+      .accept(ballot(5), value(1)), sampleKey, group: 7, testimony(nil, floor: 9), isStaged: true)
+    #expect(effects == [.store(held(5, value(1)), from: .staging), done])
+  }
+
+  @Test(arguments: [true, false])
+  func theFloorCountsAgainOnceTheKeyItselfWasRemoved(isPurged: Bool) {
+    var acceptor = acceptor(promised: 5)
+    if isPurged {
+      _ = acceptor.step(.purge(ballot(9)), sampleKey, group: 7, testimony(held(9, deletion(2))), isStaged: false)
+    } else {
+      acceptor.forget(sampleKey)
+    }
+    let effects = acceptor.step(
+      .accept(ballot(5), value(1)), sampleKey, group: 7, testimony(nil, floor: 9), isStaged: true)
+    #expect(effects == [outbid(9, ballot(9))])
+  }
+
+  @Test func aPromiseOutlastsThePurgeOfItsKey() {
+    var acceptor = acceptor(promised: 6)
+    _ = acceptor.step(.purge(ballot(4)), sampleKey, group: 7, testimony(deletionAt4), isStaged: false)
+    let effects = acceptor.step(.prepare(ballot(5)), sampleKey, group: 7, testimony(nil, floor: 4), isStaged: false)
+    #expect(effects == [outbid(6)])
   }
 
   @Test func aForgottenPromiseCountsForItsGroupAlone() {

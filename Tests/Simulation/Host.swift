@@ -277,8 +277,8 @@ final class Host {
     switch (effect, key) {
     case (.answer(let reply), _): return answer(reply)
     case (.raiseHorizon(let horizon), _): write = .horizon(horizon)
-    case (.raiseFloor, let key?) where !world.options.writesFloors:
-      floors.forget(group: UInt8(world.slots[key].group), upTo: acceptor.highest)
+    case (.raiseFloor(let floor), let key?) where !world.options.writesFloors:
+      floors.forget(group: UInt8(world.slots[key].group), upTo: floor)
       return perform(effects.dropFirst(), key, answer)
     case (.raiseFloor(let floor), let key?): write = .floor(world.groups[key], floor)
     case (.remove, let key?): write = .file(key, nil)

@@ -35,6 +35,9 @@ package struct Acceptor: Hashable, Sendable {
   private struct Promise: Hashable {
     let ballot: Ballot
     let group: UInt8
+    /// The floor when the promise was given, if the key has been absent ever since. The group's floor rises with the purges of other
+    /// keys, and would refuse the ACCEPT without a proof that it was not taken.
+    var floor: Ballot?
   }
 
   private let rules: Rules
@@ -102,6 +105,9 @@ package struct Acceptor: Hashable, Sendable {
     (promises[key]?.ballot ?? groupFloors[group] ?? .none) > ballot
   }
 
+  /// The key's file is removed without a request, so only the floor of its group covers what it held.
+  package mutating func forget(_ key: Key) { promises[key]?.floor = nil }
+
   /// Whether a ballot can be promised without anything being written.
   package func canPromiseAtOnce(_ ballot: Ballot) -> Bool { ballot.counter <= horizon }
 
@@ -115,6 +121,8 @@ package struct Acceptor: Hashable, Sendable {
     mayLackBytes: Bool = false
   ) -> [Effect] {
     if isIll { return [.answer(.unable)] }
+    var testimony = testimony
+    if testimony.held == nil, let floor = promises[key]?.floor { testimony = AcceptorState(held: nil, floor: floor) }
     switch request {
     case .read: return [.answer(.holds(testimony))]
     case .prepare(let ballot): return prepare(ballot, key, group, testimony)
@@ -136,7 +144,7 @@ package struct Acceptor: Hashable, Sendable {
     guard ballot > highest || isRepeated else {
       return [.answer(.outbid(highest: highest, accepted: testimony.ballot))]
     }
-    promise(ballot, key, group)
+    promise(ballot, key, group, testimony)
     return reach(ballot.counter) + [.answer(.promised(testimony))]
   }
 
@@ -151,7 +159,7 @@ package struct Acceptor: Hashable, Sendable {
       return [.answer(.outbid(highest: highest, accepted: testimony.ballotOrFloor))]
     }
     guard let store else { return [.answer(.lacksBytes)] }
-    promise(ballot, key, group)
+    promise(ballot, key, group, testimony)
     return reach(ballot.counter) + [store, .answer(.done)]
   }
 
@@ -179,7 +187,9 @@ package struct Acceptor: Hashable, Sendable {
       promises[key] = nil
       return [.remove, .answer(.done)]
     }
-    let floor = Effect.raiseFloor(max(testimony.floor, ballot, promised(key, group, testimony)))
+    forget(key)
+    // No higher than the deletion, which is old: rounds in flight are above it. The key's promise stays.
+    let floor = Effect.raiseFloor(max(testimony.floor, ballot))
     return (rules.contains(.raisesFloorFirst) ? [floor, .remove] : [.remove, floor]) + [.answer(.done)]
   }
 
@@ -189,9 +199,10 @@ package struct Acceptor: Hashable, Sendable {
     return max(own, testimony.ballotOrFloor, startFloor)
   }
 
-  private mutating func promise(_ ballot: Ballot, _ key: Key, _ group: UInt8) {
+  private mutating func promise(_ ballot: Ballot, _ key: Key, _ group: UInt8, _ testimony: AcceptorState) {
     highestCounter = max(highestCounter, ballot.counter)
-    if promises.updateValue(Promise(ballot: ballot, group: group), forKey: key) == nil {
+    let promise = Promise(ballot: ballot, group: group, floor: testimony.held == nil ? testimony.floor : nil)
+    if promises.updateValue(promise, forKey: key) == nil {
       promisedKeys.append(key)
       if promisedKeys.count > promisesMax { forgetOldestHalf() }
     }

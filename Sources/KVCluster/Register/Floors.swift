@@ -14,8 +14,6 @@ package struct Floors: Sendable {
   /// The highest ballot that may have been forgotten of a group.
   package func floor(of group: UInt8) -> Ballot { floors[group] ?? start }
 
-  /// A file of the group is to be removed; `highest` is the highest counter that was used or learned so far.
-  package mutating func forget(group: UInt8, upTo highest: UInt64) {
-    floors[group] = max(floor(of: group), .last(of: highest))
-  }
+  /// A file of the group is to be removed, whose ballot is that one or lower.
+  package mutating func forget(group: UInt8, upTo ballot: Ballot) { floors[group] = max(floor(of: group), ballot) }
 }

@@ -73,9 +73,9 @@ final class KeyChanges: Sendable {
   /// Changes a key, and with it the index, the counts, what is known of its file, and what its readers wait for.
   ///
   /// `decide` looks at the key and chooses the edit; no other change of the key comes in between. Returns nil if it chooses none, or
-  /// if the file that the edit is for is no longer the key's.
+  /// if the file that the edit is for is no longer the key's. `ballot` is that of a file that is to be removed, if it is known.
   func change(
-    _ key: Key, in place: borrowing ValueFiles.Place, for reason: ChangeReason,
+    _ key: Key, in place: borrowing ValueFiles.Place, for reason: ChangeReason, removing ballot: Ballot? = nil,
     decide: () throws(StoreError) -> KeyEdit?
   ) throws(StoreError) -> KeyChange? {
     let group = place.path.shardNumber
@@ -85,7 +85,7 @@ final class KeyChanges: Sendable {
       if case .client = reason { try checkHasNoVersions(in: place) }
       guard let edit = try decide() else { return nil }
       // The ballot goes with the file, and the disk must not accept a lower one afterwards.
-      if reason.isAcknowledged, edit.removesKey { votes.forget(group: UInt8(group)) }
+      if reason.isAcknowledged, edit.removesKey { votes.forget(key, upTo: ballot) }
       do throws(SystemError) { try index.cleanMark?.beginChange() } catch { throw .failed(error) }
       defer { index.cleanMark?.endChange() }
       let entry: Int?

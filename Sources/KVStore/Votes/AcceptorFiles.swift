@@ -245,7 +245,7 @@ package final class AcceptorFiles: Sendable {
     try await files.perform { () async throws(StoreError) in
       try syncs.checkWritable()
       guard let place = try files.openPlace(of: key) else { return false }
-      let made = try changes.change(key, in: place, for: reason) { () throws(StoreError) in
+      let made = try changes.change(key, in: place, for: reason, removing: ballot) { () throws(StoreError) in
         try present(in: place).ballot == ballot ? edit : nil
       }
       guard let made else { return false }

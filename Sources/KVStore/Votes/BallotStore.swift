@@ -194,8 +194,12 @@ package final class BallotStore: Sendable {
 
   /// A file is to be removed, so that its key will look as if it had never been: a round that asks about a key of the group is
   /// told that something up to this ballot may be forgotten. A later process says so of all that was before it.
-  func forget(group: UInt8) {
-    state.withLock { $0.floors.forget(group: group, upTo: $0.acceptor.highest) }
+  /// Without a ballot, all that were used so far count.
+  func forget(_ key: Key, upTo ballot: Ballot?) {
+    state.withLock { state in
+      state.acceptor.forget(key)
+      state.floors.forget(group: UInt8(key.slot.group), upTo: ballot ?? .last(of: state.acceptor.highest))
+    }
   }
 
   /// Whether a round above a ballot was promised for the key.

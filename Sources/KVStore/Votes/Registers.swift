@@ -223,8 +223,8 @@ package final class Registers: Sendable {
         }
       case .store(let held, from: let source):
         guard try await acceptor.put(held, of: key, from: source, over: before, for: reason) else { return nil }
-      // It is kept in memory: a later process takes the horizon for the floor of all.
-      case .raiseFloor: votes.forget(group: UInt8(key.slot.group))
+      // The removal raises it, in memory: a later process takes the horizon for the floor of all.
+      case .raiseFloor: continue
       case .remove:
         guard let before else { continue }
         try await acceptor.remove(key, holding: before, if: isCurrent)

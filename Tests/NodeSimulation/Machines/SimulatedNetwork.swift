@@ -74,7 +74,7 @@ final class SimulatedNetwork: Sendable {
   func clearTraffic() { state.withLock { $0.traffic = [:] } }
 
   /// Has no message come late any more.
-  func steady() { state.withLock { $0.isSteady = true } }
+  func steady(_ isSteady: Bool = true) { state.withLock { $0.isSteady = isSteady } }
 
   /// Holds back the chosen messages between hosts, from now until `disarm`.
   func hold(_ isChosen: @escaping @Sendable ([UInt8]) -> Bool) -> MessageTrap {

@@ -102,6 +102,7 @@ final class NodeWorld: Sendable {
     if setting.has(.disaster) { try await restoreAll(from: values) }
     // A disk that fails to write the key log, and also to remove it, may report a deleted key.
     if !setting.has(.errors) { try await checkNothingHasVanished() }
+    if setting.has(.loneWriters) { try await judgeLoneWriters() }
     try await liveWithLastingFaults()
     if setting.has(.cache) { try await overwriteCachedValue() }
     if setting.has(.fullOwner) { try await liveWithFullOwners() }

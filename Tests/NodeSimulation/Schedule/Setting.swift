@@ -22,6 +22,8 @@ enum Feature: String, CaseIterable, Sendable {
   case badSectors, badInodes, deadDisks, readOnlySystem, longPartition
   // S3's rules let versions expire amid the faults.
   case lifecycle
+  // At the end, without faults, clients have keys of their own.
+  case loneWriters
   // In place of all others, and only if chosen.
   case maintenance
 

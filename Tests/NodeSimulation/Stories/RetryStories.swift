@@ -11,6 +11,7 @@ extension Story {
     Story("outbid-beside-slow-host") { try await $0.writeOutbidBesideSlowHost() },
     Story("lost-accepts") { try await $0.withAndWithoutVersions($0.writeWithLostAccepts) },
     Story("lost-votes") { try await $0.withAndWithoutVersions($0.writeWithLostVotes) },
+    Story("purge-beside-write") { try await $0.purgeBesideWrite() },
   ]
 }
 
@@ -99,6 +100,24 @@ extension NodeWorld {
     trap.lose()
     try reach("the coordinator has answered", if: [201, 503].contains(await written.status))
     guard try await ask("GET", key, on: [200, 404]).status == 404 else { throw Violation("\(key) is written twice") }
+  }
+
+  /// Between a write's promises and its ACCEPTs, another key of its group is stored, deleted and purged.
+  fileprivate func purgeBesideWrite() async throws {
+    await calmNetwork()
+    let (key, value) = (try await keyOfFirstTwoHosts(), Values.bytes(of: 1))
+    let group = try Key(key.utf8).slot.group
+    let other = try required(try (0..<200).map { try Key("other\($0)".utf8) }.first { $0.slot.group == group })
+    let trap = try holdAccepts(of: key)
+    async let written = client.send("PUT", key, [], value, to: 0)
+    try await reach("the write is proposed", pauseSeconds: 0.05) { trap.sender == 0 }
+    try await ask("PUT", "\(other)", value, at: 1)
+    try await ask("DELETE", "\(other)", at: 1)
+    try await reach("the other key is purged") {
+      hosts.allSatisfy { $0.dataDisk.image.inode(at: DiskImage.path(of: other)) == nil }
+    }
+    trap.release()
+    try await check(written, stored: value, under: key)
   }
 
   /// Holds the ACCEPTs of the next ballot for a key.
