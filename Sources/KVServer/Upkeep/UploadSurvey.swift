@@ -55,7 +55,10 @@ struct UploadSurvey: Sendable {
   private func group(
     of parts: [(key: Key, listed: ListedValue)], below keyPrefix: [UInt8], _ listedParts: inout ListedParts
   ) async -> Group? {
-    let key = await valueKey(of: parts.map(\.key))
+    let key: Key?
+    do throws(ExchangeError) { key = try await valueKey(of: parts.map(\.key)) } catch {
+      return keyPrefix.isEmpty ? Group(parts: parts.map { ($0.key, $0.listed, .needed) }, key: nil, upload: nil) : nil
+    }
     guard (key?.bytes ?? []).starts(with: keyPrefix) else { return nil }
     let first = parts[0].key
     guard let key, let address = UploadAddress(ofPart: first, key) else {
@@ -87,10 +90,14 @@ struct UploadSurvey: Sendable {
     return Group(parts: judged, key: key, upload: upload)
   }
 
-  /// The key that the parts name; nil if none of the first can be read.
-  private func valueKey(of parts: [Key]) async -> Key? {
+  /// The key that the parts name; nil if the first ones name none, or are damaged. Fails if their owners cannot be asked.
+  private func valueKey(of parts: [Key]) async throws(ExchangeError) -> Key? {
     for part in parts.prefix(3) {
-      if let key = try? await values.singleFiles.head(part)?.fields.valueKey { return key }
+      do throws(ExchangeError) {
+        if let key = try await values.singleFiles.head(part)?.fields.valueKey { return key }
+      } catch {
+        guard error.kind == .storeFailed else { throw error }
+      }
     }
     return nil
   }

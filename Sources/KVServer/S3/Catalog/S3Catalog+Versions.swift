@@ -117,7 +117,10 @@ extension S3Catalog {
 
   /// Why the object has no value: a marker may be its current version.
   func absenceOfCurrent(_ exchange: S3Exchange) async -> ExchangeError {
-    let current = exchange.versioning == nil ? nil : try? await versions.find(nil, of: exchange.key)
+    let current: FoundVersion?
+    do throws(ExchangeError) {
+      current = exchange.versioning == nil ? nil : try await versions.find(nil, of: exchange.key)
+    } catch { return error }
     let marker = current?.record.flatMap { $0.isMarker && $0.isShownToS3(current: $0) ? $0 : nil }
     return await absence(marker, exchange)
   }

@@ -16,9 +16,11 @@ extension S3Uploads {
     let object: S3Object
     do throws(ExchangeError) { object = try await complete(wanted, id, exchange) } catch {
       // Another request may have completed the upload, and removed its record or its parts.
-      guard case .refused = error, let present = try? await values.singleFiles.state(of: exchange.key),
-        let made = S3Object(present, madeBy: id)
-      else { throw error }
+      guard case .refused(let failure) = error else { throw error }
+      let present = try await values.singleFiles.state(of: exchange.key)
+      guard let made = S3Object(present, madeBy: id) else {
+        throw .refused(failure.kind == .notFound ? present.damage ?? failure : failure)
+      }
       object = made
     }
     try mappingFailures { () throws(S3Error) in try wanted.check(object, stated) }
