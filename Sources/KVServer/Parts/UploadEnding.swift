@@ -57,6 +57,26 @@ extension LargeValues {
     return try await upload.end(isRefused: isRefused) && isUnfinished
   }
 
+  /// Deletes the parts of an upload of S3. One that was too large for its owners is a list, and no reader needs what that names.
+  func deleteAll(below prefix: [UInt8]) async throws(ExchangeError) {
+    try await singleFiles.forEachPage(below: prefix, isOwnOnly: false) { page throws(ExchangeError) in
+      let isList = { (listed: ListedValue) in PartListLabel(parsing: listed.contentType) != nil }
+      try await singleFiles.deleteListed(page.filter { !isList($0) })
+      let lists = page.filter(isList).compactMap { try? Key($0.key) }
+      for outcome in await lists.requestEach(deleteWithParts) { try outcome.get() }
+    }
+  }
+
+  private func deleteWithParts(_ key: Key) async throws(ExchangeError) {
+    var list: PartList?
+    do throws(ExchangeError) { list = try await partList(of: key)?.list } catch {
+      // `UploadCollector` finds the parts of a damaged list.
+      guard error.kind == .storeFailed else { throw error }
+    }
+    try await singleFiles.delete(key)
+    try await singleFiles.deleteEach(list?.parts.map(\.name.key) ?? [])
+  }
+
   /// The list of parts that a key holds, whatever its label says.
   private func anyList(of key: Key) async throws(ExchangeError) -> PartList? {
     if let list = try await partList(of: key)?.list { return list }

@@ -85,7 +85,8 @@ struct UploadSurvey: Sendable {
       if upload?.record.isUnfinished == true { return (part, listed, .unfinished) }
       let name = PartName(key: part.bytes)
       if inquiry.needs(name) { return (part, listed, name.flatMap { isOld[$0] } == true ? .kept : .needed) }
-      return (part, listed, inquiry.mayHaveReaders ? .retained : .none)
+      // Clients cannot read a part of S3's, also if it is a list.
+      return (part, listed, inquiry.mayHaveReaders && key.namedSlot == nil ? .retained : .none)
     }
     return Group(parts: judged, key: key, upload: upload)
   }

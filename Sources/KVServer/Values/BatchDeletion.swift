@@ -13,10 +13,14 @@ extension Failure {
 extension ValueService {
   /// Deletes all keys with a prefix. Fails unless all are gone.
   func deleteAll(below prefix: [UInt8]) async throws(ExchangeError) {
-    try await forEachPage(below: prefix, isOwnOnly: false) { values throws(ExchangeError) in
-      let keys = values.compactMap { try? Key($0.key) }
-      if keys.first?.namedSlot == nil { try await deleteEach(keys) } else { try await deleteNeighbours(keys) }
+    try await forEachPage(below: prefix, isOwnOnly: false) { page throws(ExchangeError) in try await deleteListed(page)
     }
+  }
+
+  /// Deletes the keys of a page. Fails unless all are gone.
+  func deleteListed(_ values: [ListedValue]) async throws(ExchangeError) {
+    let keys = values.compactMap { try? Key($0.key) }
+    if keys.first?.namedSlot == nil { try await deleteEach(keys) } else { try await deleteNeighbours(keys) }
   }
 
   /// Goes through the values whose keys begin so, on this host or in the cluster. Fails unless all can be listed.
@@ -35,7 +39,7 @@ extension ValueService {
     }
   }
 
-  private func forEachPage(
+  func forEachPage(
     below prefix: [UInt8], isOwnOnly: Bool, isOfPartLists: Bool = false,
     _ visit: ([ListedValue]) async throws(ExchangeError) -> Void
   ) async throws(ExchangeError) {
