@@ -31,12 +31,16 @@ package struct ExpirySchedule: Sendable {
 }
 
 extension SharedSettings {
+  /// How long the rules give an unfinished upload of the key; nil if they do not say.
+  package func uploadSeconds(of key: Key) -> Int? {
+    rules.compactMap { rule in
+      rule.expiry.flatMap { $0.isEnabled && key.bytes.starts(with: rule.prefix) ? $0.uploadSeconds : nil }
+    }.min()
+  }
+
   /// Whether a rule has an unfinished upload of the key aborted. `now` is a time that has certainly come.
   package func abortsUpload(of key: Key, begunAt: HTTPDate, at now: HTTPDate) -> Bool {
-    rules.contains { rule in
-      guard let expiry = rule.expiry, expiry.isEnabled, let seconds = expiry.uploadSeconds else { return false }
-      return key.bytes.starts(with: rule.prefix)
-        && now.secondsSince1970 >= begunAt.secondsSince1970 + seconds + ExpirySchedule.marginSeconds
-    }
+    guard let seconds = uploadSeconds(of: key) else { return false }
+    return now.secondsSince1970 >= begunAt.secondsSince1970 + seconds + ExpirySchedule.marginSeconds
   }
 }

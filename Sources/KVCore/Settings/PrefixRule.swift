@@ -56,6 +56,11 @@ package struct Expiry: Equatable, Sendable {
     package let value: String
 
     package init(name: String, value: String) { (self.name, self.value) = (name, value) }
+
+    /// By their bytes: strings are equal also if they only look alike.
+    package static func == (one: Tag, other: Tag) -> Bool {
+      one.name.utf8.elementsEqual(other.name.utf8) && one.value.utf8.elementsEqual(other.value.utf8)
+    }
   }
 
   /// Nil if the rule is only about uploads or old versions.

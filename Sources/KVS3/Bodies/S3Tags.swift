@@ -40,7 +40,7 @@ package struct S3Tags: Equatable, Sendable {
       }
     }
     let sorted = tags.sorted { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }
-    for (tag, next) in zip(sorted, sorted.dropFirst()) where tag.key == next.key {
+    for (tag, next) in zip(sorted, sorted.dropFirst()) where tag.key.utf8.elementsEqual(next.key.utf8) {
       throw S3Error(.invalidTag, "two tags have the same key", details: [.tagKey: tag.key])
     }
     self.tags = sorted

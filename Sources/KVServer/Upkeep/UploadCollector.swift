@@ -61,12 +61,13 @@ struct UploadCollector: Worker {
         // The Content-Type of a multipart upload is the client's.
         let isAbandoned = address == nil && hasLapsed(value, key, watched[key])
         if let name, await isCompleted(name, value) { _ = try? await singleFiles.delete(key) }
+        let hasExpired = isExpired(value.modifiedAt) && name.map(mayHaveRule) != true
         // The copy that was listed may be out of date.
-        guard isAbandoned || isExpired(value.modifiedAt) || name.map(isAbortedByRule) == true,
+        guard isAbandoned || hasExpired || name.map(isAbortedByRule) == true,
           let upload = try? await PartUpload(recordedAt: key, address, singleFiles, values.hosts),
           upload.changedAt == value.modifiedAt
         else { return }
-        await giveUp(upload, isAbandoned: isAbandoned)
+        await giveUp(upload, isAbandoned: isAbandoned, hasExpired: hasExpired)
       }
     }
   }
@@ -86,13 +87,18 @@ struct UploadCollector: Worker {
     return Instant.now.since(since) >= UploadLease.duration
   }
 
+  /// A rule takes the place of `UploadExpiry=`, also if it allows more time.
+  private func mayHaveRule(_ name: S3UploadName) -> Bool {
+    exchange.copy.isUnknown || exchange.copy.current.value.settings.uploadSeconds(of: name.object) != nil
+  }
+
   private func isAbortedByRule(_ name: S3UploadName) -> Bool {
     guard exchange.allowsExpiry, let begunAt = name.begunAt, let now = exchange.passedTime else { return false }
     return exchange.copy.current.value.settings.abortsUpload(of: name.object, begunAt: begunAt, at: now)
   }
 
-  private func giveUp(_ upload: PartUpload, isAbandoned: Bool) async {
-    let (key, hasExpired) = (upload.record.key, isExpired(upload.changedAt))
+  private func giveUp(_ upload: PartUpload, isAbandoned: Bool, hasExpired: Bool) async {
+    let key = upload.record.key
     guard (try? await values.giveUp(upload)) == true else { return }
     guard hasExpired || !isAbandoned else {
       return logger.info("an upload in parts is given up, as its request has ended", metadata: ["key": "\(key)"])

@@ -129,7 +129,7 @@ extension S3Objects {
     var request = try ValueRequest(
       storing: new.key, new.kept, properties, if: new.conditions,
       wanted: exchange.kept(new.checksum, hasMD5: source.fields.md5 != nil), new.write)
-    request.options.digests = new.digests
+    (request.options.digests, request.options.storedAtNanoseconds) = (new.digests, new.storedAtNanoseconds)
     request.options.idempotencyKey = S3Condition(exchange.head).idempotencyKey
     let offsets = new.range.map { Range($0) } ?? 0..<source.byteCount
     do throws(ExchangeError) {
@@ -170,6 +170,8 @@ struct S3Transfer {
   var checksum: S3Checksum.Algorithm?
   /// What the client says the bytes have.
   var digests: [StatedDigest] = []
+  /// Nil for now.
+  var storedAtNanoseconds: Int64?
 
   init(to key: Key, _ write: S3WriteTerms) { (self.key, self.write) = (key, write) }
 }

@@ -70,20 +70,19 @@ extension S3Objects {
     let (key, object) = (version.storedKey, version.head)
     var conditions = change.conditions
     conditions.demand(object)
+    let storedAt = change.keepsTime ? Int64(max(object.modifiedAt.secondsSince1970, 0)) * 1_000_000_000 : nil
     guard let checksum = object.checksum, object.byteCount > 0 else {
       // There are no bytes, or no checksum says what they should be.
       var new = S3Transfer(to: key, change.write)
       (new.kept, new.properties, new.conditions) = (change.kept, change.properties, conditions)
       new.checksum = change.properties.checksum == nil ? S3Object(object).checksum?.algorithm : nil
+      new.storedAtNanoseconds = storedAt
       return try await transfer(key, object, new, exchange)
     }
     let digests = StatedDigest.kept(in: object.fields.digests)
     var request = try ValueRequest(
       storing: key, change.kept, change.properties, if: conditions, wanted: digests.map(\.algorithm), change.write)
-    request.options.peerOperation = .compose
-    if change.keepsTime {
-      request.options.storedAtNanoseconds = Int64(max(object.modifiedAt.secondsSince1970, 0)) * 1_000_000_000
-    }
+    (request.options.peerOperation, request.options.storedAtNanoseconds) = (.compose, storedAt)
     let whole = Composition([Composition.Part(of: key, checksum, 0..<object.byteCount)])
     return try await stored(by: request, try await values.answer(request, bytes: whole.written).response)
   }
