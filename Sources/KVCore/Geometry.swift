@@ -21,6 +21,9 @@ package enum Geometry {
   /// How many hosts a node greets each second even if they have just reported.
   package static var greetingsPerRound: Int { isSmall ? 2 : 4 }
 
+  /// How many old versions one visit of expiry removes. A long history must not hold up all other expiry.
+  package static var removalsPerVisit: Int { isSmall ? 4 : 128 }
+
   /// The unit of S3's lifecycle rules.
   package static var lifecycleDaySeconds: Int { isSmall ? 4 : 86_400 }
 

@@ -92,7 +92,7 @@ private func at(_ seconds: Double) -> Instant { Instant(nanoseconds: Int64(secon
     let schedule = try #require(ExpirySchedule(expiry))
     #expect(
       (9...13).filter { schedule.isDue(byteCount: $0, storedAt: date(0), isFirstOwner: true, at: date(60)) } == [11])
-    #expect(!schedule.hasBegun(at: date(50)) && schedule.hasBegun(at: date(51)))
+    #expect(schedule.earliestSeconds(storedAt: date(0)) == date(52).secondsSince1970)
     expiry.isEnabled = false
     #expect(ExpirySchedule(expiry) == nil)
   }

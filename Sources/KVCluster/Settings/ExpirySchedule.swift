@@ -19,14 +19,23 @@ package struct ExpirySchedule: Sendable {
     periodSeconds = if case .after(let span) = moment { max(min(span / 4, 20), span / 250, 1) } else { 20 }
   }
 
-  /// Whether any value can be due.
-  package func hasBegun(at now: HTTPDate) -> Bool { if case .at(let date) = expiry.moment { date < now } else { true } }
+  /// The second before which no value of that date is due, whatever its size.
+  package func earliestSeconds(storedAt: HTTPDate) -> Int {
+    switch expiry.moment {
+    case .after(let span): storedAt.secondsSince1970 + span + Self.marginSeconds
+    case .at(let date): max(date, storedAt).secondsSince1970 + Self.marginSeconds
+    case nil: .max
+    }
+  }
+
+  /// The second from which on a value is due, if it has the rule's tags; nil if it never is.
+  package func dueSeconds(byteCount: Int, storedAt: HTTPDate, isFirstOwner: Bool) -> Int? {
+    expiry.fits(byteCount: byteCount) ? earliestSeconds(storedAt: storedAt) + (isFirstOwner ? 0 : periodSeconds) : nil
+  }
 
   /// Whether a value is due, if it has the rule's tags. `now` is a time that has certainly come.
   package func isDue(byteCount: Int, storedAt: HTTPDate, isFirstOwner: Bool, at now: HTTPDate) -> Bool {
-    guard let end = expiry.end(ofBytes: byteCount, storedAt: storedAt) else { return false }
-    let delaySeconds = Self.marginSeconds + (isFirstOwner ? 0 : periodSeconds)
-    return now.secondsSince1970 >= max(end, storedAt).secondsSince1970 + delaySeconds
+    now.secondsSince1970 >= dueSeconds(byteCount: byteCount, storedAt: storedAt, isFirstOwner: isFirstOwner) ?? .max
   }
 }
 

@@ -69,6 +69,22 @@ package struct VersionExpiry: Sendable {
     }
   }
 
+  /// The seconds at which the time alone can make an old version, or a current marker, due.
+  package func moments(of record: VersionRecord) -> [Int] {
+    let seconds = { HTTPDate(millisecondsSince1970: $0).secondsSince1970 }
+    let storedAt = HTTPDate(millisecondsSince1970: record.storedAtMilliseconds)
+    var spans = [policy.keepSeconds, isReleased ? Self.unruledSeconds : nil].compactMap(\.self)
+    var moments = record.lock.retention.map { [seconds($0.untilMilliseconds + 999)] } ?? []
+    var starts = [storedAt.secondsSince1970]
+    if let replacedAt = record.replacedAtMilliseconds.map(seconds) {
+      starts = [replacedAt] + starts.filter { $0 > replacedAt }
+      spans += expiries.compactMap(\.oldVersionSeconds)
+    } else {
+      moments += expiries.compactMap { $0.end(ofBytes: 0, storedAt: storedAt).map { $0.secondsSince1970 + 1 } }
+    }
+    return moments + starts.flatMap { start in spans.map { start + $0 + ExpirySchedule.marginSeconds } }
+  }
+
   /// Whether an old version stays although no rule keeps it, so that its rule may have been lost.
   package func lacksRule(_ record: VersionRecord, current: VersionRecord?) -> Bool {
     policy.keepSeconds == nil && (isShown(record, current: current) ? policy.versioning == nil : !isReleased)

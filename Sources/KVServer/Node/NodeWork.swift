@@ -68,6 +68,9 @@ extension NodeParts {
 
   func hostWorkers(_ values: LargeValues) -> [PlacedWorker] {
     let (network, pace) = (executors.network, SelfCheck.interval)
+    let feeds: @Sendable () -> [ChangeFeed] = { [store, disks] in
+      ([store] + disks.serving.map(\.parts.store)).map(\.index.feed)
+    }
     return [
       (executors.disk, CacheKeeper(store: store, current: current, pace: pace)),
       (executors.outside, certificate),
@@ -76,7 +79,7 @@ extension NodeParts {
       (network, PeerProbe(peers: peers, current: current, network: network)),
       (network, HistoryKeeper(history: history, metrics: metrics)),
       (network, SettingsKeeper(record: SettingsRecord(values: values.singleFiles))),
-      (network, ExpiryWorker(values: values, notices: ruleNotices, metrics: metrics, logger: logger)),
+      (network, ExpiryWorker(values: values, feeds: feeds, notices: ruleNotices, metrics: metrics, logger: logger)),
     ]
   }
 

@@ -7,6 +7,9 @@ import KVS3
 /// Removes the old versions and lone markers whose time has come. This host's index names the keys to look at; what is removed is
 /// decided by a listing of the cluster, since the copies here may be out of date.
 struct OldVersionExpiry: Sendable {
+  /// How many versions a visit may remove of each key, however many keys its page has.
+  private static let keyRemovalsMin = 4
+
   let versions: VersionedValues
   let settings: SharedSettings
   /// A time that has certainly come.
@@ -14,8 +17,17 @@ struct OldVersionExpiry: Sendable {
   /// Fails unless the rules are still in force.
   let checkRules: @Sendable () throws(ExchangeError) -> Void
 
+  func expire(_ page: ListPage, by agenda: ExpiryAgenda) async -> ExpiredPage {
+    var outcome = ExpiredPage(page, agenda, at: now)
+    let keys = await candidates(in: page, agenda, &outcome.visit)
+    let share = max(Geometry.removalsPerVisit / max(keys.count, 1), Self.keyRemovalsMin)
+    outcome.add(
+      await keys.requestEach { key throws(ExchangeError) in try await expire(key, removalsMax: share) }, of: keys)
+    return outcome
+  }
+
   /// The keys of a page that may have something due. Other owners than the first wait for one more period.
-  func candidates(in page: ListPage, periodSeconds: Int) async -> [Key] {
+  private func candidates(in page: ListPage, _ agenda: ExpiryAgenda, _ visit: inout ExpiryAgenda.Visit) async -> [Key] {
     var histories: [(key: Key, marker: VersionRecord?, olds: [ListedValue])] = []
     for case .value(let value) in page.entries {
       guard let (key, number) = (try? Key(value.key))?.versionOf else { continue }
@@ -24,9 +36,18 @@ struct OldVersionExpiry: Sendable {
     }
     var keys: [Key] = []
     for (key, marker, olds) in histories {
-      let delaySeconds = versions.values.current.value.topology.isFirstOwner(of: key) ? 0 : periodSeconds
-      let time = HTTPDate(secondsSince1970: now.secondsSince1970 - delaySeconds)
-      if await mayBeDue(key, marker, olds, isWhole: key != histories.first?.key, at: time) { keys.append(key) }
+      let (expiry, seconds) = (VersionExpiry(of: key.bytes, settings), now.secondsSince1970)
+      let delaySeconds = versions.values.current.value.topology.isFirstOwner(of: key) ? 0 : agenda.periodSeconds
+      var isNews = false
+      for (name, record) in olds.map({ ($0.key, $0.versionRecord) })
+        + (marker.map { [(key.oldVersionsStem, $0)] } ?? [])
+      {
+        let moments = record.map(expiry.moments)?.map { $0 + delaySeconds } ?? []
+        visit.expect(moments, after: seconds)
+        isNews = isNews || agenda.isNews(name, in: key.slot, moments, at: seconds)
+      }
+      let (isWhole, time) = (key != histories.first?.key, HTTPDate(secondsSince1970: seconds - delaySeconds))
+      if isNews, await mayBeDue(key, expiry, marker, olds, isWhole: isWhole, at: time) { keys.append(key) }
     }
     return keys
   }
@@ -48,21 +69,23 @@ struct OldVersionExpiry: Sendable {
   }
 
   /// Unless the history `isWhole`, newer versions may be on an earlier page.
-  private func mayBeDue(_ key: Key, _ marker: VersionRecord?, _ olds: [ListedValue], isWhole: Bool, at time: HTTPDate)
+  private func mayBeDue(
+    _ key: Key, _ expiry: VersionExpiry, _ marker: VersionRecord?, _ olds: [ListedValue], isWhole: Bool,
+    at time: HTTPDate
+  )
     async -> Bool
   {
-    let expiry = VersionExpiry(of: key.bytes, settings)
     let olds = olds.filter { $0.versionRecord?.number != marker?.number }
     if let marker, olds.isEmpty { return expiry.removesLone(marker, at: time) }
     var current = marker
     if current == nil, olds.contains(where: { $0.versionRecord.map(expiry.needsCurrent) == true }) {
-      current = try? await versions.find(nil, of: key)?.record
+      do throws(ExchangeError) { current = try await versions.find(nil, of: key)?.record } catch { return true }
     }
     let due = olds.enumerated().filter { index, old in
       !expiry.tagLists(removing: old, current: current, newerCount: isWhole ? index : .max, at: time).isEmpty
     }
     guard due.count == 1, marker == nil else { return !due.isEmpty }
-    // A version that has come back stays kept, and would cost a listing of the cluster in every sweep.
+    // A version that has come back stays kept, and would cost a listing of the cluster with every visit.
     return await ownNumber(of: key) != due[0].element.versionRecord?.number
   }
 
@@ -75,31 +98,37 @@ struct OldVersionExpiry: Sendable {
     return value.versionRecord?.number
   }
 
-  /// Returns how many versions it has removed.
-  func expire(_ key: Key) async throws(ExchangeError) -> Int {
+  private func expire(_ key: Key, removalsMax: Int) async throws(ExchangeError) -> ExpiredPage.Progress {
     let expiry = VersionExpiry(of: key.bytes, settings)
     var request = VersionListRequest(prefix: key.bytes, isOfOneKey: true)
-    var (current, newerCount, keptCount, removedCount) = (VersionRecord?.none, 0, 0, 0)
+    var (current, newerCount, oldCount, triedCount) = (VersionRecord?.none, 0, 0, 0)
+    var progress = ExpiredPage.Progress()
     while !Task.isCancelled {
       let page = try await versions.list(request)
       current = page.versions.first(where: \.isCurrent)?.record ?? current
       for old in page.versions where !old.isCurrent {
         guard let record = old.record else { continue }
         let tagLists = expiry.tagLists(removing: old.value, current: current, newerCount: newerCount, at: now)
+        oldCount += 1
         if expiry.isShown(record, current: current) { newerCount += 1 }
+        guard try await has(oneOf: tagLists, key, record) else { continue }
+        guard triedCount < removalsMax else {
+          progress.isUnfinished = progress.deletedCount > 0
+          return progress
+        }
+        triedCount += 1
         // If it has been the current version since, its time has begun again.
         let removal = VersionRemoval(record.number, .old(replacedAtMilliseconds: record.replacedAtMilliseconds))
-        let isRemoved = try await has(oneOf: tagLists, key, record) ? try await remove(removal, key) : false
-        if isRemoved { removedCount += 1 } else { keptCount += 1 }
+        if try await remove(removal, key) { progress.deletedCount += 1 } else { progress.isRefused = true }
       }
-      guard let next = page.next else {
-        guard keptCount == 0, let current, current.isMarker, expiry.removesLone(current, at: now) else { break }
-        _ = try await remove(VersionRemoval(current.number, .current(follower: nil)), key)
-        break
-      }
+      guard let next = page.next else { break }
       request.from = next
     }
-    return removedCount
+    guard !Task.isCancelled, oldCount == progress.deletedCount, let current, current.isMarker,
+      expiry.removesLone(current, at: now)
+    else { return progress }
+    progress.isRefused = try await !remove(VersionRemoval(current.number, .current(follower: nil)), key)
+    return progress
   }
 
   private func has(oneOf tagLists: [[Expiry.Tag]], _ key: Key, _ record: VersionRecord) async throws(ExchangeError)

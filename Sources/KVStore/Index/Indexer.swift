@@ -30,6 +30,7 @@ extension ValueIndex {
   /// Takes note that a key's file may have changed. To be called after the change.
   func note(_ key: Key, _ listing: IndexChanges.Listing = .unchanged, entry: Int? = nil) {
     state.withLock { $0.changes.add(key, listing, entry: entry) }
+    feed.note(key, listing)
   }
 
   /// Lets the start after a kill use the map, unless that is on probation. The caller holds `writing`, and has written a batch.

@@ -74,6 +74,7 @@ package final class ValueIndex: Sendable {
   /// Nil if there is no place for one.
   let place: IndexPlace?
   let cleanMark: CleanMark?
+  package let feed = ChangeFeed()
   let state = Mutex(State())
   /// Held from reading files until the map says what they said, so that an older reading never replaces a newer one.
   let writing = Mutex(())

@@ -1,0 +1,53 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVReplica
+
+/// The result of expiry on one page of a listing.
+struct ExpiredPage {
+  /// The result for one key.
+  struct Progress: Sendable {
+    var deletedCount = 0
+    /// Whether more is due, and has to wait for its next turn.
+    var isUnfinished = false
+    /// Whether the owners have refused something that seemed due, as their clocks may be behind.
+    var isRefused = false
+  }
+
+  static let retrySecondsMax = 60
+
+  var visit = ExpiryAgenda.Visit()
+  private(set) var deletedCount = 0
+  private(set) var askedCount = 0
+  private(set) var isUnfinished = false
+  /// Why values cannot be kept as versions, and so stay.
+  private(set) var refusals: [String] = []
+  private let now: Int
+  /// What has failed is not left for hours.
+  private let retrySeconds: Int
+
+  var hasFailures: Bool { visit.retrySeconds != nil }
+
+  init(_ page: ListPage, _ agenda: ExpiryAgenda, at time: HTTPDate) {
+    now = time.secondsSince1970
+    retrySeconds = now + min(agenda.periodSeconds, Self.retrySecondsMax)
+    if !page.missing.isEmpty { visit.retry(nil, at: retrySeconds) }
+  }
+
+  mutating func add(_ results: [Result<Progress, ExchangeError>], of keys: [Key]) {
+    askedCount += keys.count
+    for (key, result) in zip(keys, results) {
+      switch result {
+      case .success(let progress):
+        deletedCount += progress.deletedCount
+        isUnfinished = isUnfinished || progress.isUnfinished
+        if progress.isUnfinished || progress.isRefused {
+          visit.retry(key.slot, at: progress.isUnfinished ? now : retrySeconds)
+        }
+      case .failure(.refused(let failure)) where [.badRequest, .conflict].contains(failure.kind):
+        refusals.append(failure.message)
+      case .failure: visit.retry(key.slot, at: retrySeconds)
+      }
+    }
+  }
+}

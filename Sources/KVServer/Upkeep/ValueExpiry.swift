@@ -1,0 +1,56 @@
+import KVCluster
+import KVCore
+import KVHTTP
+import KVReplica
+
+/// Deletes the values whose time has come by one rule. This host's index names them, and a majority of their owners confirms it.
+struct ValueExpiry: Sendable {
+  let values: ValueService
+  let schedule: ExpirySchedule
+  let tags: [Expiry.Tag]
+  /// A time that has certainly come.
+  let now: HTTPDate
+  let metrics: Metrics
+  /// Fails unless the rule is still in force.
+  let checkRules: @Sendable () throws(ExchangeError) -> Void
+
+  func expire(_ page: ListPage, by agenda: ExpiryAgenda) async -> ExpiredPage {
+    let (topology, seconds) = (values.current.value.topology, now.secondsSince1970)
+    var (outcome, due) = (ExpiredPage(page, agenda, at: now), [(key: Key, listed: ListedValue)]())
+    for case .value(let value) in page.entries where value.checksum != nil {
+      let moment = { schedule.dueSeconds(byteCount: value.byteCount, storedAt: value.modifiedAt, isFirstOwner: $0) }
+      guard let first = moment(true) else { continue }
+      outcome.visit.expect([first], after: seconds)
+      guard first <= seconds, let key = try? Key(value.key), !key.isReserved,
+        let own = moment(topology.isFirstOwner(of: key))
+      else { continue }
+      outcome.visit.expect([own], after: seconds)
+      if own <= seconds, agenda.isNews(value.key, in: key.slot, [own], at: seconds) { due.append((key, value)) }
+    }
+    let results = await due.requestEach { found throws(ExchangeError) in
+      ExpiredPage.Progress(deletedCount: try await expire(found.key, listedAs: found.listed) ? 1 : 0)
+    }
+    outcome.add(results, of: due.map(\.key))
+    return outcome
+  }
+
+  /// Deletes the key's value if it has expired. The copy that was listed may be out of date, and the key may be written meanwhile.
+  private func expire(_ key: Key, listedAs listed: ListedValue) async throws(ExchangeError) -> Bool {
+    guard let file = try await values.head(key, consistency: .majority), let checksum = file.checksum,
+      let value = file.isPartList ? file.whole : file, value.modifiedAt == listed.modifiedAt,
+      schedule.isDue(byteCount: value.byteCount, storedAt: value.modifiedAt, isFirstOwner: true, at: now),
+      value.hasTags(tags)
+    else { return false }
+    try checkRules()
+    do throws(ExchangeError) {
+      guard try await values.delete(key, if: Preconditions(holding: checksum, version: file.upload)) else {
+        return false
+      }
+    } catch {
+      guard error.kind == .preconditionFailed else { throw error }
+      return false
+    }
+    metrics.countExpiredValue()
+    return true
+  }
+}
