@@ -5,6 +5,7 @@ extension SharedSettings {
   private static let textBytesMax = 1 << 20
   /// What 0.2.0 does not know stands among the policies, under names that no bucket can have. That release passes it on unchanged.
   private static let releasedName = "/released"
+  private static let pendingName = "/pending"
   private static let pausedName = "/paused"
   private static let historyName = "/history"
 
@@ -16,9 +17,13 @@ extension SharedSettings {
   }
 
   private var namedTexts: [String: [UInt8]] {
-    var (texts, released) = (policyTexts, ByteWriter())
-    released.write(releasedPrefixes) { $0.write($1) }
-    if !releasedPrefixes.isEmpty { texts[Self.releasedName] = released.bytes }
+    var texts = policyTexts
+    for (name, prefixes) in [(Self.releasedName, releasedPrefixes), (Self.pendingName, pendingPrefixes)]
+    where !prefixes.isEmpty {
+      var writer = ByteWriter()
+      writer.write(prefixes) { $0.write($1) }
+      texts[name] = writer.bytes
+    }
     if isExpiryPaused { texts[Self.pausedName] = [] }
     if history != SettingsHistory() { texts[Self.historyName] = history.bytes }
     return texts
@@ -43,18 +48,23 @@ extension SharedSettings {
       (try reader.text(max: Key.bytesMax), try reader.bytes(max: Self.textBytesMax))
     }
     var texts = Dictionary(policies) { first, _ in first }
-    let released = texts.removeValue(forKey: Self.releasedName).map(ByteReader.init)
+    let released = try Self.prefixes(texts.removeValue(forKey: Self.releasedName), max: Self.releasedMax.count)
+    let pending = try Self.prefixes(texts.removeValue(forKey: Self.pendingName), max: Self.rulesMax)
     let isPaused = texts.removeValue(forKey: Self.pausedName) != nil
     let recorded = texts.removeValue(forKey: Self.historyName)
     self.init(tokens: tokens, rules: rules, policyTexts: texts)
     // Keys and rules must not fail for the sake of their history.
     history = recorded.flatMap { try? SettingsHistory($0) } ?? SettingsHistory()
-    isExpiryPaused = isPaused
-    guard var released else { return }
-    releasedPrefixes = try released.list(max: Self.releasedMax.count) { reader throws(ByteReader.Malformed) in
+    (isExpiryPaused, releasedPrefixes, pendingPrefixes) = (isPaused, released, pending)
+  }
+
+  private static func prefixes(_ bytes: [UInt8]?, max: Int) throws(ByteReader.Malformed) -> [[UInt8]] {
+    guard var reader = bytes.map(ByteReader.init) else { return [] }
+    let prefixes = try reader.list(max: max) { reader throws(ByteReader.Malformed) in
       try reader.bytes(max: Key.bytesMax)
     }
-    try released.end()
+    try reader.end()
+    return prefixes
   }
 }
 

@@ -19,6 +19,8 @@ package struct SharedSettings: Equatable, Sendable {
   /// been lost.
   package internal(set) var releasedPrefixes: [[UInt8]] = []
 
+  /// The prefixes whose rules for versions have changed, and may not have reached every host yet.
+  package internal(set) var pendingPrefixes: [[UInt8]] = []
   /// Set after a restore, so that the administrator can look at the rules before they delete anything.
   package var isExpiryPaused = false
 
@@ -59,6 +61,30 @@ package struct SharedSettings: Equatable, Sendable {
     while releasedPrefixes.count > Self.releasedMax.count || releasedPrefixes.joined().count > Self.releasedMax.bytes {
       releasedPrefixes.removeFirst()
     }
+  }
+
+  /// Marks a prefix as pending if a host with the earlier rules could destroy a version there, or store one with another lock. How long
+  /// a rule keeps versions does not matter: only a host with the latest rules lets them expire. Returns whether it was marked.
+  package mutating func notePending(_ prefix: [UInt8], since earlier: SharedSettings) -> Bool {
+    let (old, new) = (earlier.versionRules(of: prefix), versionRules(of: prefix))
+    let keeps = { (rules: [PrefixRule]) in rules.contains { $0.keepSeconds != nil } }
+    guard keeps(new) && !keeps(old) || new.compactMap(\.versioning) != old.compactMap(\.versioning) else {
+      return false
+    }
+    pendingPrefixes = pendingPrefixes.filter { $0 != prefix && !versionRules(of: $0).isEmpty } + [prefix]
+    return true
+  }
+
+  /// Notes that every host has the rules of `spread`. A prefix whose rules have changed since stays pending.
+  package mutating func noteSpread(_ prefix: [UInt8], of spread: SharedSettings) {
+    if versionRules(of: prefix) == spread.versionRules(of: prefix) { pendingPrefixes.removeAll { $0 == prefix } }
+  }
+
+  private func versionRules(of prefix: [UInt8]) -> [PrefixRule] { versionRules.filter { $0.prefix == prefix } }
+
+  /// What a host needs to read the rules.
+  package var neededFeatures: Set<ProtocolLevel.Feature> {
+    versionRules.isEmpty && !rules.contains { $0.expiry?.isAboutVersions == true } ? [] : [.versions]
   }
 
   /// Replaces what a bucket gives to all clients, apart from its ACL. `rules` must be what the text says.

@@ -106,22 +106,46 @@ struct SettingsRecord: Sendable {
       Failure(.unavailable, "\(subject): too many other changes came between; try again", outcome: .unknown))
   }
 
-  /// The same for a rule that keeps versions. It succeeds only once every host has it: one that had never heard of it could destroy what
-  /// it replaces.
-  func changeOnAllHosts(_ subject: String, _ edit: (inout SharedSettings) throws(Failure) -> Void)
-    async throws(ExchangeError)
+  /// The same for the rules that keep versions below a prefix. A new one succeeds only once every host has it: a host that had never
+  /// heard of it could destroy what it replaces. Until then the record calls the prefix pending, so that a repeated request waits too.
+  @discardableResult
+  func changeVersionRules(of prefix: [UInt8], _ subject: String, _ edit: (inout SharedSettings) throws(Failure) -> Void)
+    async throws(ExchangeError) -> [String]
   {
-    func check(_ absent: [String], _ outcome: WriteOutcome) throws(ExchangeError) {
-      guard !absent.isEmpty else { return }
-      let reason = "versions need all hosts, and \(absent.listed) must be started or upgraded; then repeat the request"
-      throw .refused(Failure(.unavailable, "\(subject): \(reason)", outcome: outcome))
-    }
-    try check(await exchange.absentHosts(for: .versions), .none)
-    guard await values.peerRequests.layouts.founding.prepareForVersions() else {
+    let absent = await exchange.absentHosts(for: .versions)
+    if absent.isEmpty, await !values.peerRequests.layouts.founding.prepareForVersions() {
       let reason = "versions need the hosts to have agreed on a list (kvctl status); then repeat the request"
       throw .refused(Failure(.unavailable, "\(subject): \(reason)", outcome: WriteOutcome.none))
     }
-    try check(try await change(subject, edit), .unknown)
+    var changed = SharedSettings()
+    func marking(_ settings: inout SharedSettings) throws(Failure) {
+      let earlier = settings
+      try edit(&settings)
+      if settings.notePending(prefix, since: earlier), !absent.isEmpty {
+        throw .needsHosts(absent, for: "versions", subject)
+      }
+      changed = settings
+    }
+    // The record itself may be out of reach, which would say less.
+    var trial = exchange.copy.version.settings
+    try mappingFailures { () throws(Failure) in try marking(&trial) }
+    let missed = try await change(subject, marking)
+    guard changed.pendingPrefixes.contains(prefix) else { return missed }
+    guard missed.isEmpty else { throw .refused(.needsHosts(missed, for: "versions", subject, outcome: .unknown)) }
+    // If this fails, a repeated request only needs all hosts once more.
+    _ = try? await change(subject) { $0.noteSpread(prefix, of: changed) }
+    return []
+  }
+
+  /// The hosts that may be unable to read these settings. One that is down counts only if its release is not known.
+  func hostsUnfit(for settings: SharedSettings) async -> [String] {
+    var unfit: Set<String> = []
+    for feature in settings.neededFeatures.subtracting(values.current.value.settings.neededFeatures) {
+      let fit = values.current.value.topology.otherPeers.filter { values.relay.peers.watch.has(feature, $0) }.map(
+        \.name)
+      unfit.formUnion(await exchange.absentHosts(for: feature).filter { !fit.contains($0) })
+    }
+    return unfit.sorted()
   }
 
   /// Adopts a change whose host died before it had told the others, and stores the record again if it was lost.
@@ -202,5 +226,15 @@ struct SettingsRecord: Sendable {
     guard case .refused(let failure) = error else { return error }
     let message = "\(subject): \(failure.reason(about: request.subject))"
     return .refused(Failure(failure.kind, message, outcome: request.operation.isRead ? WriteOutcome.none : .unknown))
+  }
+}
+
+extension Failure {
+  /// A change that all hosts must be able to follow.
+  static func needsHosts(_ hosts: [String], for what: String, _ subject: String, outcome: WriteOutcome = .none)
+    -> Failure
+  {
+    let reason = "\(what) need all hosts, and \(hosts.listed) must be started or upgraded; then repeat the request"
+    return Failure(.unavailable, "\(subject): \(reason)", outcome: outcome)
   }
 }

@@ -34,8 +34,7 @@ struct SettingsService: Sendable {
       guard effects.contains(where: { PrefixRule(prefix: prefix, $0).kind == .keep }) else {
         return Self.done(try await record.change(subject, edit))
       }
-      try await record.changeOnAllHosts(subject, edit)
-      return Self.done([])
+      return Self.done(try await record.changeVersionRules(of: prefix, subject, edit))
     case .removeRules(let prefix, let kinds):
       var isFound = false
       let absent = try await record.change(subject) { isFound = $0.remove(kinds, of: prefix) || isFound }

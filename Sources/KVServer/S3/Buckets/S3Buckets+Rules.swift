@@ -25,9 +25,7 @@ extension S3Buckets {
     let lifecycle = try mappingFailures { () throws(S3Error) in
       try S3Lifecycle(try XMLDocument.s3(document), for: rules)
     }
-    // A host of an earlier release could not read a rule about old versions.
-    let isNew = exchange.versioning == nil && lifecycle.rules.contains { $0.expiry?.isAboutVersions == true }
-    try await setRules(exchange, at: client, needsAllHosts: isNew) { settings throws(S3Error) in
+    try await setRules(exchange, at: client) { settings throws(S3Error) in
       try rules.setLifecycle(lifecycle, in: &settings)
     }
     return .written(HTTPResponseHead(status: 200, fields: [name: value]), [])
@@ -67,12 +65,12 @@ extension S3Buckets {
 
   /// Sets rules of a bucket that was there a moment ago. If it has been deleted meanwhile, they go too.
   func setRules(
-    _ exchange: S3Exchange, at client: borrowing Client, isSo: Bool = false, needsAllHosts: Bool = false,
+    _ exchange: S3Exchange, at client: borrowing Client, isSo: Bool = false, isAboutVersions: Bool = false,
     _ edit: RulesEdit
   )
     async throws(ExchangeError)
   {
-    guard try await changeRules(exchange, at: client, isSo: isSo, needsAllHosts: needsAllHosts, edit),
+    guard try await changeRules(exchange, at: client, isSo: isSo, isAboutVersions: isAboutVersions, edit),
       try await values.head(try Key(s3: S3Name.bucket(exchange.bucket)), consistency: .majority) == nil
     else { return }
     try await removeRules(exchange)
@@ -83,7 +81,7 @@ extension S3Buckets {
   /// host's copy of the rules) needs neither that permission nor the record. Returns whether the record was reached.
   @discardableResult
   func changeRules(
-    _ exchange: S3Exchange, at client: borrowing Client, isSo: Bool = false, needsAllHosts: Bool = false,
+    _ exchange: S3Exchange, at client: borrowing Client, isSo: Bool = false, isAboutVersions: Bool = false,
     _ edit: RulesEdit
   )
     async throws(ExchangeError) -> Bool
@@ -93,17 +91,19 @@ extension S3Buckets {
     let isSo = isSo || edited == exchange.cluster.settings
     if isSo, !mayManage(exchange, at: client) { return false }
     try await checkMayManage(exchange, at: client)
-    if needsAllHosts {
-      try await settings(exchange).changeOnAllHosts(exchange.subject) { settings throws(Failure) in
-        do throws(S3Error) { try edit(&settings) } catch { throw Failure(error) }
-      }
+    let (record, subject) = (settings(exchange), exchange.subject)
+    func change(_ settings: inout SharedSettings) throws(Failure) {
+      do throws(S3Error) { try edit(&settings) } catch { throw Failure(error) }
+    }
+    if isAboutVersions {
+      try await record.changeVersionRules(of: exchange.rules.prefix, subject, change)
       return true
     }
+    let unfit = await record.hostsUnfit(for: edited)
+    guard unfit.isEmpty else { throw .refused(.needsHosts(unfit, for: "rules of this kind", subject)) }
     do throws(ExchangeError) {
       // Also if it is so: the record may have a change that a failed request has not brought to this host.
-      _ = try await settings(exchange).change(exchange.subject) { settings throws(Failure) in
-        do throws(S3Error) { try edit(&settings) } catch { throw Failure(error) }
-      }
+      _ = try await record.change(subject, change)
       return true
     } catch {
       guard isSo, case .refused(let failure) = error, failure.isOurs else { throw error }

@@ -25,7 +25,7 @@ extension S3Buckets {
     // A bucket without versioning is as good as suspended for a client that cannot change it.
     let isSo = exchange.versioning == nil && change == .status(isEnabled: false)
     let name = Self.newRuleName()
-    try await setRules(exchange, at: client, isSo: isSo, needsAllHosts: true) { settings throws(S3Error) in
+    try await setRules(exchange, at: client, isSo: isSo, isAboutVersions: true) { settings throws(S3Error) in
       try exchange.rules.change(change, name: name, in: &settings)
     }
   }
@@ -58,7 +58,9 @@ extension S3Buckets {
         S3Error(.invalidBucketState, "the bucket exists without Object Lock; enable it with PutObjectLockConfiguration")
       )
     }
-    try await settings(exchange).changeOnAllHosts(exchange.subject) { exchange.rules.beginLocks(name: name, in: &$0) }
+    try await settings(exchange).changeVersionRules(of: exchange.rules.prefix, exchange.subject) {
+      exchange.rules.beginLocks(name: name, in: &$0)
+    }
     try await changeBucket(exchange) { if $0.pendingLocks == name { $0.pendingLocks = nil } }
   }
 
