@@ -4,13 +4,16 @@ import KVHTTP
 /// How the responses of the HTTP dialect are written.
 extension HTTPDialect {
   /// The head, or the whole, of a response; a value's bytes follow unless they are given. `headOnly` answers HEAD, and
-  /// `crossOrigin` is for scripts of other sites.
+  /// `crossOrigin` is for scripts of other sites. A client that `isOfPublic` has only what a public rule allows.
   package static func encode(
     _ response: Response, keepAlive: Bool, headOnly: Bool, now: HTTPDate, crossOrigin: HTTPFields = [:],
-    withBareTags: Bool = false, value: [UInt8] = []
+    withBareTags: Bool = false, isOfPublic: Bool = false, value: [UInt8] = []
   ) -> [UInt8] {
     var (head, text) = parts(response, now: now)
     if withBareTags { head.fields = EarlierClient.translated(head.fields) }
+    if isOfPublic {
+      head.fields = head.fields.selected { name, _ in !privateFields.contains { name.startsIgnoringCase(with: $0) } }
+    }
     if !text.isEmpty && !head.fields.contains("Content-Type") {
       head.fields.append("Content-Type", "text/plain; charset=utf-8")
     }
@@ -29,6 +32,9 @@ extension HTTPDialect {
     "Allow": methods, "Cache-Control": "no-store", ResumableRequest.Field.limit: "min-size=0",
     "Accept-Patch": "application/partial-upload",
   ]
+
+  /// How the headers begin that tell of a version's locks and its writer.
+  private static let privateFields = [VersionRecord.recordField.lowercased(), "x-amz-object-lock-"]
 
   private static let serverField: HTTPFields = ["Server": "kvnode"]
 

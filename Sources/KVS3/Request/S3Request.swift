@@ -12,6 +12,8 @@ package struct S3Request: Equatable, Sendable {
   package let action: S3Action
   /// The version of the object that the action is about; nil for the current one.
   package let version: VersionName?
+  /// Whether the query has `versionId` without a value.
+  package let hasEmptyVersion: Bool
   /// Who must own the bucket, where the client says so.
   package let expectedOwner: String?
 
@@ -31,6 +33,7 @@ package struct S3Request: Equatable, Sendable {
     (bucket, key) = try Self.resource(head.target, host)
     expectedOwner = head.fields["x-amz-expected-bucket-owner"]
     let reader = S3ActionReader(head: head, query: try S3Query(head.target))
+    hasEmptyVersion = reader.query["versionId"] == ""
     do throws(S3Error) {
       let named = key == nil ? nil : try VersionName(s3: reader.query["versionId"])
       action = try reader.action(on: bucket == nil ? .service : key == nil ? .bucket : .object)

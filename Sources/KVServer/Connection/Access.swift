@@ -200,6 +200,14 @@ final class AccessControl: Sendable {
       || Self.refusal(of: need, "", caller, access.anonymousGrants(isOwnHost: client.isOnOwnHost), access) == nil
   }
 
+  /// Whether a client that may do all that owes some of it to a public rule.
+  func dependsOnRules(
+    _ needs: @autoclosure () -> [Need], _ caller: Caller, at client: borrowing Client, _ cluster: Cluster
+  ) -> Bool {
+    cluster.access.publicGrants != .none
+      && !needs().allSatisfy { permits($0, to: caller, at: client, cluster.configuration.access) }
+  }
+
   /// Refuses a client that may do that with none of the keys that begin so.
   func checkAny(
     _ need: Need, _ subject: String, from caller: Caller, at client: borrowing Client, _ access: Access

@@ -55,6 +55,8 @@ struct Client: ~Copyable {
     var isHealthProbe = false
     /// Whether it is a preflight that a rule allows.
     var isPreflightOfRule = false
+    /// Whether only a public rule allows the request.
+    var isOfPublic = false
     var unknownName: UnknownName?
 
     func answer(to response: Response) -> Response {
@@ -157,6 +159,9 @@ struct Client: ~Copyable {
     return false
   }
 
+  /// Has the answer to the current request leave out what a public rule does not open.
+  mutating func answerAsToPublic() { manner.isOfPublic = true }
+
   /// Has the connection end with the answer to the current request.
   mutating func closeAfterAnswer() { life.closeAfterAnswer() }
 
@@ -199,7 +204,7 @@ struct Client: ~Copyable {
     if let more = body.answerFields { fields.append(contentsOf: more) }
     return HTTPDialect.encode(
       response, keepAlive: exchange.keepsAlive, headOnly: exchange.wantsHeadOnly, now: .now, crossOrigin: fields,
-      withBareTags: exchange.wantsBareTags, value: value)
+      withBareTags: exchange.wantsBareTags, isOfPublic: manner.isOfPublic, value: value)
   }
 
   /// The whole value is with the kernel, which delivers it. Until then the connection ends in a reset, whatever ends it: a

@@ -230,6 +230,7 @@ final class ConnectionServer: Sendable {
     if let failure = request.reservation { throw .refused(failure) }
     try await access.check(request, from: caller, at: client, cluster)
     guard let need = request.need else { return .fully }
+    if access.dependsOnRules([need], caller, at: client, cluster) { client.answerAsToPublic() }
     return access.allowsOnlyCreating(need, to: caller, at: client, cluster) ? .onlyCreating : .fully
   }
 }

@@ -103,6 +103,9 @@ final class S3Gateway: Sendable {
     if let reason = exchange.head.fields.unsupportedUpload { throw ExchangeError(S3Error(.notImplemented, reason)) }
     if exchange.request.action == .postObject { return try await postObject(exchange, from: &client) }
     let exchange = try await allowed(exchange, at: client)
+    if access.dependsOnRules(exchange.needs, exchange.caller, at: client, exchange.cluster) {
+      client.answerAsToPublic()
+    }
     try buckets.checkAccessList(exchange)
     if exchange.isAboutRules || exchange.request.version != nil, values.singleFiles.peerRequests.layouts.lacksSettings {
       throw .refused(.settingsUnknown(exchange.subject))

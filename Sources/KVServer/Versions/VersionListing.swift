@@ -81,7 +81,7 @@ extension VersionedValues {
     for entry in Self.merged(currents, olds) where end.map({ .start(of: entry.key) < $0 }) ?? true {
       guard case .history(let history) = entry else {
         guard page.count < request.limit else { return page.next = last }
-        page.groups.append(entry.key)
+        if try await isShown(group: entry.key, among: currents, request) { page.groups.append(entry.key) }
         guard let behind = ListGathering.firstName(behind: entry.key) else { return page.next = nil }
         last = .start(of: behind)
         page.next = end.map { max($0, last) }
@@ -93,6 +93,28 @@ extension VersionedValues {
         page.versions.append(version)
         last = version.place
       }
+    }
+  }
+
+  /// S3 shows no group that has only hidden versions.
+  private func isShown(group: [UInt8], among currents: ListPage, _ request: VersionListRequest)
+    async throws(ExchangeError) -> Bool
+  {
+    guard request.isForS3, !currents.entries.contains(.group(group)) else { return true }
+    var first = VersionListRequest(prefix: group)
+    first.limit = 1
+    return try await shownToS3(first).count > 0
+  }
+
+  /// A page of what S3 shows, which is empty only at the end.
+  func shownToS3(_ request: VersionListRequest) async throws(ExchangeError) -> VersionPage {
+    var request = request
+    request.isForS3 = true
+    while true {
+      guard !Task.isCancelled else { throw .broken(reason: "the node stops") }
+      let page = try await list(request)
+      guard page.count == 0, let next = page.next else { return page }
+      request.from = next
     }
   }
 
@@ -141,9 +163,17 @@ extension VersionedValues {
     // The marker may be on an earlier page, or the key was written between the two listings.
     if current == nil, let key = try? Key(history.key) { current = try await listedCurrent(key) }
     let record = current?.versionRecord
-    let olds = history.olds.filter { $0.key != record?.number }.values
+    var olds = history.olds.filter { $0.key != record?.number }
+    let isNewer = { (number: VersionNumber) in record.map { $0.number < number } ?? false }
+    // Such versions were written after the current one was listed, unless it is still the current one.
+    if olds.keys.contains(where: isNewer), let key = try? Key(history.key),
+      try await listedCurrent(key)?.versionRecord?.number != record?.number
+    {
+      olds = olds.filter { !isNewer($0.key) }
+    }
     let all =
-      olds.map { ListedVersion($0, isCurrent: false) } + (current.map { [ListedVersion($0, isCurrent: true)] } ?? [])
+      olds.values.map { ListedVersion($0, isCurrent: false) }
+      + (current.map { [ListedVersion($0, isCurrent: true)] } ?? [])
     return all.filter { !request.isForS3 || $0.record?.isShownToS3(current: record) != false }
       .sorted { $0.place < $1.place }
   }

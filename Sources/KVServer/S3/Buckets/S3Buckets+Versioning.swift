@@ -73,7 +73,7 @@ extension S3Buckets {
     }
     var request = VersionListRequest(prefix: exchange.rules.prefix)
     request.limit = 1
-    return try await catalog.shownVersions(request).count == 0
+    return try await catalog.versions.shownToS3(request).count == 0
   }
 
   /// Removes the rule that a bucket had when the request came, now that the bucket is gone. If a write has overlapped the deletion, the

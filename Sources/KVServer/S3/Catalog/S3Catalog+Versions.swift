@@ -138,20 +138,8 @@ extension S3Catalog {
     var request = VersionListRequest(prefix: exchange.rules.prefix + listing.prefix)
     (request.delimiter, request.limit) = (listing.delimiter ?? [], listing.max)
     request.from = try await start(of: listing, exchange)
-    let page = listing.max == 0 ? VersionPage() : try await shownVersions(request)
+    let page = listing.max == 0 ? VersionPage() : try await versions.shownToS3(request)
     return .xml(listing.document(bucket: exchange.bucket, page, owner: owner))
-  }
-
-  /// A page of what S3 shows, which is empty only at the end.
-  func shownVersions(_ request: VersionListRequest) async throws(ExchangeError) -> VersionPage {
-    var request = request
-    request.isForS3 = true
-    while true {
-      guard !Task.isCancelled else { throw .broken(reason: "the node stops") }
-      let page = try await versions.list(request)
-      guard page.count == 0, let next = page.next else { return page }
-      request.from = next
-    }
   }
 
   private func start(of listing: S3ObjectListing, _ exchange: S3Exchange) async throws(ExchangeError) -> VersionPlace {

@@ -7,6 +7,10 @@ import KVS3
 /// DELETE of one object or of many.
 extension S3Objects {
   func deleteObject(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
+    // An unset variable of a script must not hide the current version.
+    if exchange.request.hasEmptyVersion, exchange.versioning != nil {
+      throw ExchangeError(S3Error(argument: "versionId", "", "versionId is empty; name a version, or leave it out"))
+    }
     try await catalog.checkBucket(exchange)
     let marker = try await delete(exchange.key, exchange.version, if: S3Condition(exchange.head), exchange)
     var fields: HTTPFields = [:]
