@@ -6,16 +6,17 @@ import KVHTTP
 package final class CrossOrigin: Sendable {
   /// How long a browser may remember what it was told.
   private static let maxAgeSeconds = 600
+  private static let sandbox = (name: "Content-Security-Policy", value: "sandbox")
   /// What keeps all but the page itself apart from it.
-  private static let apart: HTTPFields = [
-    "Content-Security-Policy": "sandbox; frame-ancestors 'none'", "X-Content-Type-Options": "nosniff",
-  ]
+  private static let apart: HTTPFields = [sandbox.name: sandbox.value, "X-Content-Type-Options": "nosniff"]
   /// What scripts may read. The last stands for all fields, as those of a value may have any name; browsers heed it as long as no
   /// cookies go along, and older ones only know the others.
   private static let exposed =
     "ETag, Content-Range, Accept-Ranges, Content-Encoding, Content-Disposition, Retry-After, Repr-Digest, *"
 
   private let settings: HTTPSettings
+  /// Those of `AllowedOrigins=`, as browsers write them.
+  private let listedOrigins: [String]
   /// Their names are known to be this cluster's.
   private let peers: [Peer]
   private let nodeName: String
@@ -27,7 +28,7 @@ package final class CrossOrigin: Sendable {
   /// What a configuration and the rules of the cluster say of it.
   package init(_ configuration: Configuration, _ shared: SharedSettings = SharedSettings()) {
     (settings, peers, nodeName) = (configuration.http, configuration.peers, configuration.nodeName)
-    domain = configuration.s3.domain
+    (domain, listedOrigins) = (configuration.s3.domain, configuration.http.allowedOrigins.map(withoutDefaultPort))
     rules = OriginRules(shared, domain: domain)
   }
 
@@ -35,19 +36,37 @@ package final class CrossOrigin: Sendable {
   package var servesPage: Bool { settings.servesPage }
 
   /// The fields that a response to the request gets besides. Where there is a page, all else that a browser shows is kept
-  /// apart from it: a value may be HTML, and must not act for the user of the page, nor see the user's token.
+  /// apart from it: a value may be HTML, and must not act for the user of the page, nor see the user's token. A bucket's
+  /// host name is another origin, where the page is never served.
   package func fields(for head: HTTPRequestHead, isS3: Bool = false) -> HTTPFields {
-    var fields = fieldsByRules(head, isS3: isS3) ?? fieldsForScripts(head)
-    guard servesPage else { return fields }
+    var fields = fieldsByRules(head, isS3: isS3) ?? fieldsForScripts(head, isS3: isS3)
+    guard servesPage, !isS3 || domain.flatMap(head.bucketInHost) == nil else { return fields }
     if NodeRequest.isForPage(head) { fields.append("Vary", "Accept") }
     if NodeRequest(page: head) == nil { fields.append(contentsOf: Self.apart) }
     return fields
   }
 
+  /// The fields without the sandbox, if the response must not have one. Browsers show no PDF in a sandbox, and its scripts have no
+  /// origin. After a 304 they keep what the value came with.
+  static func fitting(_ fields: HTTPFields, to response: HTTPResponseHead) -> HTTPFields {
+    guard fields.contains(sandbox.name), response.status == 304 || isPDF(response.fields) else { return fields }
+    return fields.selected { name, _ in !name.startsIgnoringCase(with: "content-security-policy") }
+  }
+
+  /// Of several types, browsers take the last.
+  private static func isPDF(_ fields: HTTPFields) -> Bool {
+    guard let type = fields["Content-Type"], type.utf8.span.startsIgnoringCase(with: "application/pdf") else {
+      return false
+    }
+    let rest = type.utf8.dropFirst("application/pdf".utf8.count).drop { $0 == HTTPByte.space }
+    return fields.all("Content-Type").count == 1 && rest.first ?? HTTPByte.semicolon == HTTPByte.semicolon
+      && !rest.contains(HTTPByte.comma)
+  }
+
   /// Whether `AllowedOrigins=` allows the request's origin everything.
   private func isListed(_ head: HTTPRequestHead) -> Bool {
     guard let origin = head.fields["Origin"] else { return false }
-    return settings.allowedOrigins.contains("*") || settings.allowedOrigins.contains(origin.lowercased())
+    return listedOrigins.contains("*") || listedOrigins.contains(origin.lowercased())
   }
 
   /// The rules that decide about a request; nil if `AllowedOrigins=` does.
@@ -58,7 +77,7 @@ package final class CrossOrigin: Sendable {
 
   private func fieldsByRules(_ head: HTTPRequestHead, isS3: Bool) -> HTTPFields? {
     guard let found = decidingRules(head, isS3: isS3) else { return nil }
-    var fields = found.first(allowing: head)?.fields(for: head) ?? [:]
+    var fields = found.first(allowing: head)?.fields(for: head, isSigned: head.isSignedURL(isS3: isS3)) ?? [:]
     // Also without an origin: a cache must not give that response to a script.
     fields.append(
       "Vary", head.isPreflight ? "Origin, Access-Control-Request-Method, Access-Control-Request-Headers" : "Origin")
@@ -75,12 +94,13 @@ package final class CrossOrigin: Sendable {
     throw Failure(.forbidden, "no rule allows pages of \(quoted) this method with these headers (kvctl rule list)")
   }
 
-  private func fieldsForScripts(_ head: HTTPRequestHead) -> HTTPFields {
-    guard !settings.allowedOrigins.isEmpty else { return [:] }
+  private func fieldsForScripts(_ head: HTTPRequestHead, isS3: Bool) -> HTTPFields {
+    guard !listedOrigins.isEmpty else { return [:] }
     guard let origin = head.fields["Origin"] else { return ["Vary": "Origin"] }
-    let isAny = settings.allowedOrigins.contains("*")
-    guard isAny || settings.allowedOrigins.contains(origin.lowercased()) else { return ["Vary": "Origin"] }
-    var fields: HTTPFields = ["Access-Control-Allow-Origin": isAny ? "*" : origin, "Vary": "Origin"]
+    guard isListed(head) else { return ["Vary": "Origin"] }
+    let takesCredentials = head.isSignedURL(isS3: isS3) && listedOrigins.contains(origin.lowercased())
+    var fields = HTTPFields(allowing: origin, isAny: listedOrigins.contains("*"), takesCredentials: takesCredentials)
+    fields.append("Vary", "Origin")
     fields.append("Access-Control-Expose-Headers", Self.exposed)
     guard head.isPreflight else { return fields }
     // S3 and resumable uploads have further ones.
@@ -121,7 +141,10 @@ package final class CrossOrigin: Sendable {
     guard !["GET", "HEAD", "OPTIONS"].contains(head.method), let origin = head.fields["Origin"]?.lowercased() else {
       return false
     }
-    return !(head.fields["Host"].map { origin.hasSuffix("://\($0.lowercased())") } ?? false) && !isListed(head)
+    let isOwn = head.fields["Host"].map {
+      withoutDefaultPort(origin) == withoutDefaultPort("\(origin.prefix { $0 != ":" })://\($0.lowercased())")
+    }
+    return isOwn != true && !isListed(head)
   }
 
   private func refusal(_ head: HTTPRequestHead) -> Failure {
@@ -132,16 +155,27 @@ package final class CrossOrigin: Sendable {
   /// The same for a name, whatever the settings say about checking it.
   package func refusalOfHost(_ host: String) -> Failure? {
     let name = Self.name(of: host)
-    if Self.isNobodys(host) || name == nodeName.lowercased() { return nil }
-    let isPeer = peers.contains { peer in
-      if case .name(let peerName) = peer.address.host, peerName.lowercased() == name { return true }
-      return peer.name.lowercased() == name
-    }
+    if Self.isNobodys(host) { return nil }
     let isOfDomain = domain.map { name == $0 || name.hasSuffix(".\($0)") } ?? false
-    guard !settings.allowedHosts.contains(name), !isPeer, !isOfDomain else { return nil }
+    guard !settings.allowedHosts.contains(name), !isOfNode(name), !isOfDomain else { return nil }
     let quoted = HTTPSyntaxError.quote(Array(host.utf8).span)
     let remedy = "show a key, or add the name there or with kvctl cert renew --name"
     return Failure(.forbidden, "the host \(quoted) is not one of this node's (AllowedHosts=): \(remedy)")
+  }
+
+  /// Why a request cannot be a node's: it was sent to a bucket's host name, under which stored scripts run.
+  package func refusalOfSite(_ head: HTTPRequestHead) -> Failure? {
+    guard domain.flatMap(head.bucketInHost) != nil, let host = head.fields["Host"], !isOfNode(Self.name(of: host))
+    else { return nil }
+    return Failure(.forbidden, "nodes do not ask under the host name of a bucket")
+  }
+
+  private func isOfNode(_ name: String) -> Bool {
+    name == nodeName.lowercased()
+      || peers.contains { peer in
+        if case .name(let peerName) = peer.address.host, peerName.lowercased() == name { return true }
+        return peer.name.lowercased() == name
+      }
   }
 
   /// Whether it is an address, or localhost: no site can have that for its name.

@@ -55,6 +55,9 @@ extension HTTPRequestHead {
   /// The method of the request, or of the one that a preflight asks about.
   var intendedMethod: String { method == "OPTIONS" ? fields["Access-Control-Request-Method"] ?? method : method }
 
+  /// Whether the signature in its URL alone says who sends it, or the request that it asks about.
+  func isSignedURL(isS3: Bool) -> Bool { (isS3 || isPreflight) && target.isSigned }
+
   /// The headers that a preflight asks about.
   var intendedHeaders: [String] {
     fields.all("Access-Control-Request-Headers").flatMap { $0.split { $0 == "," || $0.isWhitespace } }.map(String.init)
@@ -71,8 +74,27 @@ extension [AllowedOrigins] {
     // A request that claims to be a node's is not read as the rule expects, and may be about other keys.
     guard !headers.contains(PeerProtocol.nodeField.lowercased()) else { return nil }
     return first { rule in
-      rule.methods.contains(method) && fitsAny(rule.origins, origin) && headers.allSatisfy { fitsAny(rule.headers, $0) }
+      rule.methods.contains(method) && fitsAny(rule.origins.map(withoutDefaultPort), withoutDefaultPort(origin))
+        && headers.allSatisfy { fitsAny(rule.headers, $0) }
     }
+  }
+}
+
+/// An origin as browsers write it.
+func withoutDefaultPort(_ origin: String) -> String {
+  let lower = origin.lowercased()
+  for (scheme, port) in [("https://", ":443"), ("http://", ":80")]
+  where lower.hasPrefix(scheme) && lower.hasSuffix(port) {
+    return String(origin.dropLast(port.count))
+  }
+  return origin
+}
+
+extension HTTPFields {
+  /// Those that allow an origin to read a response.
+  init(allowing origin: String, isAny: Bool, takesCredentials: Bool) {
+    self = ["Access-Control-Allow-Origin": isAny && !takesCredentials ? "*" : origin]
+    if takesCredentials { append("Access-Control-Allow-Credentials", "true") }
   }
 }
 
@@ -88,14 +110,14 @@ private func fitsAny(_ patterns: [String], _ text: String) -> Bool {
 }
 
 extension AllowedOrigins {
-  /// What a response says to a request that this rule allows. As with `AllowedOrigins=`, cookies and the browser's stored
-  /// passwords are never allowed.
-  func fields(for head: HTTPRequestHead) -> HTTPFields {
-    let origin = origins.contains("*") ? "*" : head.fields["Origin"] ?? ""
+  /// What a response says to a request that this rule allows. Cookies and the browser's stored passwords may go only with a signed
+  /// URL, where they count for nothing, and only from an origin that the rule names.
+  func fields(for head: HTTPRequestHead, isSigned: Bool) -> HTTPFields {
+    let origin = head.fields["Origin"] ?? ""
+    let isNamed = fitsAny(origins.filter { $0 != "*" }.map(withoutDefaultPort), origin.lowercased())
     let methods = methods + (head.intendedMethod == "PATCH" ? ["PATCH"] : [])
-    var fields: HTTPFields = [
-      "Access-Control-Allow-Origin": origin, "Access-Control-Allow-Methods": methods.joined(separator: ", "),
-    ]
+    var fields = HTTPFields(allowing: origin, isAny: origins.contains("*"), takesCredentials: isSigned && isNamed)
+    fields.append("Access-Control-Allow-Methods", methods.joined(separator: ", "))
     if !exposedHeaders.isEmpty {
       fields.append("Access-Control-Expose-Headers", exposedHeaders.joined(separator: ", "))
     }

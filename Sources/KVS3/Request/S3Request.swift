@@ -121,21 +121,6 @@ extension HTTPTarget {
     let names = ["delimiter=", "encoding-type=", "marker=", "max-keys=", "prefix="]
     return parameters.allSatisfy { parameter in names.contains { parameter.starts(with: $0.utf8) } }
   }
-
-  /// Whether it has a signature of AWS's. Of the query of another nothing is read, as it need not be one that S3 would take.
-  package var isSigned: Bool {
-    hasParameter("X-Amz-Signature") || hasParameter("X-Amz-Algorithm") || isSignedByVersion2
-  }
-
-  /// Whether it has a signature of version 2. Pages of the web may have one of these, such as `Expires=`, and not all.
-  var isSignedByVersion2: Bool { ["AWSAccessKeyId", "Signature", "Expires"].allSatisfy(hasParameter) }
-
-  private func hasParameter(_ name: String) -> Bool {
-    encodedParameters.contains { parameter in
-      var value = parameter
-      return value.take(upTo: UInt8(ascii: "="))?.spells(name) ?? false
-    }
-  }
 }
 
 /// What objects may be called: UTF-8, and so long that bucket and key fit the store's keys.

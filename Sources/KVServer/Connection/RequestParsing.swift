@@ -116,6 +116,11 @@ private func arrival(
         guard !head.fields.contains(PeerProtocol.nodeField) else { throw refusal }
         manner.unknownName = Client.UnknownName(refusal, isRead: ["GET", "HEAD"].contains(head.method))
       }
+      if crossOrigin.servesPage, head.fields.contains(PeerProtocol.nodeField),
+        let refusal = crossOrigin.refusalOfSite(head)
+      {
+        throw refusal
+      }
       // What a node passes on is none of S3's, though its host may look like a bucket's.
       if let s3, !head.fields.contains(PeerProtocol.nodeField), let arrival = S3Arrival.read(head, s3) {
         try crossOrigin.checkOrigin(head)
