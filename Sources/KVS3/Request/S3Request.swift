@@ -52,8 +52,19 @@ package struct S3Request: Equatable, Sendable {
     // The second is what AWS's libraries send also where they sign nothing.
     if head.fields.hasFieldOfS3 || head.bringsForm || head.fields.contains(prefix: "amz-sdk-") { return true }
     if let authorization = head.fields["Authorization"], S3Authorization.isScheme(authorization) { return true }
+    if isOfS3Program(head) || head.method == "POST" && head.target.asksToDelete { return true }
     return head.target.isSigned || head.target.asksForS3 || head.target.asksForVersionsOfBucket
       || head.method == "GET" && head.target.isFirstListing
+  }
+
+  /// Without a key, these send what plain HTTP would answer with other tags and statuses. MinIO's libraries speak only S3. DuckDB
+  /// compares a listing's tag with that of a GET, and also reads plain URLs, which need not name an object.
+  private static func isOfS3Program(_ head: HTTPRequestHead) -> Bool {
+    guard let position = head.fields.firstIndex(named: "User-Agent") else { return false }
+    let agent = head.fields.value(at: position)
+    if agent.starts(with: "MinIO (".utf8) { return true }
+    return agent.starts(with: "duckdb/".utf8) && head.target.query == nil && !head.fields.contains("Authorization")
+      && (try? resource(head.target, nil))?.key != nil
   }
 
   /// What the path is about, if a bucket is named by the host or is the path's first segment.
@@ -102,6 +113,8 @@ extension HTTPTarget {
         || Self.parametersOfS3.contains { parameter.starts(with: $0.utf8) }
     }
   }
+
+  fileprivate var asksToDelete: Bool { encodedParameters.contains { $0.spells("delete") || $0.spells("delete=") } }
 
   /// Plain HTTP has `?versions` too. It is S3's if the path is a bucket's name, and no parameter of plain HTTP stands beside it.
   fileprivate var asksForVersionsOfBucket: Bool {

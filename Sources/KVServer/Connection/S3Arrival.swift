@@ -34,12 +34,12 @@ final class S3Arrival: Sendable {
     }
   }
 
-  /// `mc ready` sends the hash of its empty body, which alone does not make a probe a request of S3.
+  /// `mc ready` sends its name and the hash of its empty body, which alone do not make a probe a request of S3.
   private static func isPlainProbe(_ head: HTTPRequestHead, _ settings: S3Settings) throws(S3Error) -> Bool {
     guard head.isHealthProbeOfMinIO else { return false }
     var rest = head
     rest.fields = [:]
-    for field in head.fields where field.name.lowercased() != "x-amz-content-sha256" {
+    for field in head.fields where !["user-agent", "x-amz-content-sha256"].contains(field.name.lowercased()) {
       rest.fields.append(field.name, field.value)
     }
     return try S3Request(rest, domain: settings.domain) == nil
