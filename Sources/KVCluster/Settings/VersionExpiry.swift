@@ -5,6 +5,7 @@ import KVHTTP
 package struct VersionExpiry: Sendable {
   /// How long a hidden version stays after its rule was removed. This host may not know yet of a new rule that it was kept for.
   package static let unruledSeconds = 10
+  private static let countingSpanSecondsMin = 20
   /// A date that is so far ahead comes from a wrong clock, and is not waited for.
   private static let misdatedSeconds = 3600
 
@@ -24,7 +25,10 @@ package struct VersionExpiry: Sendable {
   package static func periodSeconds(of rule: PrefixRule) -> Int? {
     var span = rule.keepSeconds
     if let expiry = rule.expiry, expiry.isEnabled, expiry.isAboutVersions || expiry.moment != nil {
-      span = expiry.oldVersionSeconds ?? 86_400
+      // A rule that only counts versions would have its pages listed every second.
+      span =
+        expiry.oldVersionSeconds.map { max($0, expiry.newerVersionCount == nil ? 0 : Self.countingSpanSecondsMin) }
+        ?? 86_400
     }
     return span.flatMap { ExpirySchedule(Expiry(.after(seconds: $0)))?.periodSeconds }
   }

@@ -144,6 +144,10 @@ struct S3ActionReader {
     if copy != nil, let range = head.fields["x-amz-copy-source-range"] {
       throw S3Error(argument: "x-amz-copy-source-range", range, "x-amz-copy-source-range is for parts only")
     }
+    if copy == nil, head.fields["x-amz-meta-snowball-auto-extract"]?.lowercased() == "true" {
+      throw S3Error(
+        .notImplemented, "archives are not unpacked (snowball); upload the files one by one, as mc mirror does")
+    }
     return copy.map { .copyObject($0) } ?? .putObject
   }
 

@@ -29,6 +29,13 @@ package struct S3Request: Equatable, Sendable {
 
   /// Reads one that is known to be S3's. `host` is the bucket that its host names.
   package init(_ head: HTTPRequestHead, host: String? = nil) throws(S3Error) {
+    // mc would take the object that it has stored in a bucket named minio for a new user.
+    if host == nil, head.target.path.starts(with: "/minio/".utf8),
+      head.fields["User-Agent"]?.contains("madmin-go") == true
+    {
+      throw S3Error(
+        .notImplemented, "MinIO's admin API is not implemented; use kvctl token for access keys, and kvctl status")
+    }
     hostBucket = host
     (bucket, key) = try Self.resource(head.target, host)
     expectedOwner = head.fields["x-amz-expected-bucket-owner"]

@@ -83,7 +83,7 @@ extension S3BucketRules {
           }
           if let seconds = expiry.oldVersionSeconds {
             writer.element("NoncurrentVersionExpiration") { writer in
-              writer.element("NoncurrentDays", Self.days(seconds))
+              if seconds != S3Lifecycle.atOnceSeconds { writer.element("NoncurrentDays", Self.days(seconds)) }
               if let count = expiry.newerVersionCount { writer.element("NewerNoncurrentVersions", count) }
             }
           }

@@ -11,7 +11,12 @@ package enum S3VersioningChange: Equatable, Sendable {
 
   /// Reads the document of PutBucketVersioning.
   package init(versioning document: XMLElement) throws(S3Error) {
-    try document.check(isNamed: ["VersioningConfiguration"], holdsOnly: ["Status", "MfaDelete"])
+    guard document["ExcludedPrefixes"] == nil, try document.truth("ExcludeFolders") != true else {
+      throw S3Error(
+        .notImplemented,
+        "versioning cannot exclude prefixes or folders; give them a lifecycle rule with NoncurrentVersionExpiration")
+    }
+    try document.check(isNamed: ["VersioningConfiguration"], holdsOnly: ["Status", "MfaDelete", "ExcludeFolders"])
     if try document.choice("MfaDelete", ["Enabled": true, "Disabled": false]) == true {
       throw S3Error(.notImplemented, "MfaDelete is not implemented; give purge only to keys that may remove versions")
     }

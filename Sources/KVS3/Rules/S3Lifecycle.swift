@@ -8,6 +8,8 @@ package struct S3Lifecycle: Equatable, Sendable {
   /// As in S3.
   package static let rulesMax = 1000
   static let daySeconds = Geometry.lifecycleDaySeconds
+  /// The time span of a rule that only counts versions, as MinIO has it. Every release can read that.
+  static let atOnceSeconds = 1
   private static let days = 1...Expiry.secondsMax / daySeconds
 
   /// Each has a name.
@@ -17,12 +19,14 @@ package struct S3Lifecycle: Equatable, Sendable {
     guard document.name == "LifecycleConfiguration" else {
       throw S3Error(.malformedXML, "the document is no LifecycleConfiguration")
     }
-    try document.check(holdsOnly: [], repeated: ["Rule"])
-    guard document.children.count <= Self.rulesMax else {
+    // MinIO notes in its exports when the rules were changed.
+    try document.check(holdsOnly: ["ExpiryUpdatedAt"], repeated: ["Rule"])
+    let elements = document.all("Rule")
+    guard elements.count <= Self.rulesMax else {
       throw S3Error(.invalidRequest, "a bucket has at most \(Self.rulesMax) lifecycle rules")
     }
     var names: Set<String> = []
-    for element in document.children {
+    for element in elements {
       guard let name = try S3BucketRules.name(element.leaf("ID")?.text) else { continue }
       guard names.insert(name).inserted else {
         throw S3Error(argument: "ID", name, "two rules have the ID \(name.quoted)")
@@ -30,7 +34,7 @@ package struct S3Lifecycle: Equatable, Sendable {
     }
     // The same document gets the same IDs, so that putting it again changes nothing.
     var freeNames = (1...).lazy.map { "rule-\($0)" }.filter { [names] in !names.contains($0) }.makeIterator()
-    for element in document.children {
+    for element in elements {
       rules += try Self.rules(element, named: S3BucketRules.name(element["ID"]?.text) ?? freeNames.next(), bucket)
     }
   }
@@ -73,17 +77,21 @@ package struct S3Lifecycle: Equatable, Sendable {
         throw S3Error(
           .invalidStorageClass, "a rule cannot have a \(element.name): the only storage class is STANDARD",
           details: element["StorageClass"].map { [.storageClassRequested: $0.word] } ?? [:])
-      case "DelMarkerExpiration", "AllVersionsExpiration":
-        throw S3Error(
-          .notImplemented,
-          "a rule cannot have a \(element.name): use NoncurrentVersionExpiration and ExpiredObjectDeleteMarker")
+      case "DelMarkerExpiration", "AllVersionsExpiration": throw impossible(element.name)
+      case "Expiration" where try element.truth("ExpiredObjectAllVersions") == true:
+        throw impossible("ExpiredObjectAllVersions")
       default: continue
       }
     }
   }
 
+  private static func impossible(_ name: String) -> S3Error {
+    S3Error(
+      .notImplemented, "a rule cannot have \(name): use NoncurrentVersionExpiration and ExpiredObjectDeleteMarker")
+  }
+
   private static func moment(_ expiration: XMLElement) throws(S3Error) -> Expiry.Moment? {
-    try expiration.check(holdsOnly: ["Days", "Date", "ExpiredObjectDeleteMarker"])
+    try expiration.check(holdsOnly: ["Days", "Date", "ExpiredObjectDeleteMarker", "ExpiredObjectAllVersions"])
     let days = try expiration.number("Days", in: days)
     guard let text = try expiration.leaf("Date")?.word else { return days.map { .after(seconds: $0 * daySeconds) } }
     guard days == nil else { throw S3Error(.malformedXML, "an Expiration has both Days and Date") }
@@ -95,12 +103,17 @@ package struct S3Lifecycle: Equatable, Sendable {
   }
 
   private static func readOldVersions(_ element: XMLElement, into expiry: inout Expiry) throws(S3Error) {
-    try element.check(holdsOnly: ["NoncurrentDays", "NewerNoncurrentVersions"])
-    guard let days = try element.number("NoncurrentDays", in: days) else {
-      throw S3Error(.malformedXML, "NoncurrentVersionExpiration lacks NoncurrentDays")
+    guard element["MaxNoncurrentVersions"] == nil else {
+      throw S3Error(.notImplemented, "a rule cannot have MaxNoncurrentVersions: use NewerNoncurrentVersions")
     }
-    expiry.oldVersionSeconds = days * daySeconds
+    try element.check(holdsOnly: ["NoncurrentDays", "NewerNoncurrentVersions"])
+    let days = try element.number("NoncurrentDays", in: days)
     expiry.newerVersionCount = try element.number("NewerNoncurrentVersions", in: 0...Int(Int32.max))
+    guard days != nil || expiry.newerVersionCount ?? 0 > 0 else {
+      throw S3Error(
+        .malformedXML, "NoncurrentVersionExpiration needs NoncurrentDays, or NewerNoncurrentVersions above 0")
+    }
+    expiry.oldVersionSeconds = days.map { $0 * daySeconds } ?? atOnceSeconds
   }
 
   private static func uploadSeconds(_ abort: XMLElement, _ expiry: Expiry) throws(S3Error) -> Int {
