@@ -179,7 +179,7 @@ struct S3AuthorizationTests {
 
   @Test(
     arguments: [
-      ("AWS AK:c2ln", .invalidRequest), ("AWS4-HMAC-SHA256", .authorizationHeaderMalformed),
+      ("AWS AK", .invalidArgument), ("AWS4-HMAC-SHA256", .authorizationHeaderMalformed),
       ("AWS4-HMAC-SHA256 Credential=AK/20130524/r/s3/aws4_request", .authorizationHeaderMalformed),
       (
         "AWS4-HMAC-SHA256 Credential=AK/20130525/r/s3/aws4_request,SignedHeaders=host,Signature=00",
@@ -200,7 +200,7 @@ struct S3AuthorizationTests {
     ] as [(String, S3Error.Code)])
   func whatIsNoSignatureHasItsCode(text: String, code: S3Error.Code) throws {
     let head = try Example.head("GET /b", ["Host": "h", "X-Amz-Date": "20130524T000000Z", "Authorization": text])
-    expect(code) { try S3Authorization(head) }
+    expect(code) { try S3Signature(head) }
   }
 
   @Test(arguments: [

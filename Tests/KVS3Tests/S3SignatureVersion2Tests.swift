@@ -33,6 +33,23 @@ struct S3SignatureVersion2Tests {
     #expect(seed == nil)
   }
 
+  /// The example of AWS's guide to version 2, which is good for 15 minutes around its date.
+  @Test(arguments: [(-900, true), (900, true), (901, false)])
+  func aSignatureInAHeaderIsVerified(seconds: Int, isGood: Bool) throws {
+    let head = try Example.head(
+      "GET /photos/puppy.jpg",
+      [
+        "Host": "johnsmith.s3.test", "Date": "Tue, 27 Mar 2007 19:36:42 +0000",
+        "Authorization": "AWS \(Example.accessKey):bWq2s1WEIj+Ydj0vQ697zp+IXMU=",
+      ])
+    let (request, signature) = (
+      try #require(try S3Request(head, domain: "s3.test")), try #require(try S3Signature(head))
+    )
+    let now = HTTPDate(secondsSince1970: 1_175_024_202 + seconds)
+    let verified = Result { try signature.verify(secret: Example.secret, head, of: request, now: now, Example.hashes) }
+    #expect(((try? verified.map { _ in true }.get()) == true) == isGood)
+  }
+
   /// Those of boto3's `generate_presigned_url`, as botocore 1.43 computes them.
   @Test(arguments: [
     "GET /bucket/a%20b/%281%29%2B%C3%A9~%2A%27%26%3D.txt?Signature=ONoKuKHJcmwl1qI9cDEZ3%2FYaGAo%3D",

@@ -30,8 +30,10 @@ package struct S3Authorization: Equatable, Sendable {
 
   /// Whether an Authorization field is S3's.
   static func isScheme(_ text: String) -> Bool {
-    text.utf8.span.startsIgnoringCase(with: algorithm) || text.utf8.span.startsIgnoringCase(with: olderScheme)
+    text.utf8.span.startsIgnoringCase(with: algorithm) || isOlderScheme(text)
   }
+
+  static func isOlderScheme(_ text: String) -> Bool { text.utf8.span.startsIgnoringCase(with: olderScheme) }
 
   /// Reads what a request says; nil for one that says nothing.
   package init?(_ head: HTTPRequestHead) throws(S3Error) {
@@ -43,9 +45,7 @@ package struct S3Authorization: Equatable, Sendable {
       return
     }
     guard !isPresigned else { throw S3Error(.invalidRequest, "both the URL and a field have a signature") }
-    guard !text.utf8.span.startsIgnoringCase(with: Self.olderScheme) else {
-      throw S3Error(.invalidRequest, "signature version 2 is for URLs only: sign with version 4 (\(Self.algorithm))")
-    }
+    guard !Self.isOlderScheme(text) else { return nil }
     try self.init(field: text, head)
   }
 
@@ -160,18 +160,8 @@ package struct S3Authorization: Equatable, Sendable {
   }
 
   private func checkTime(_ now: HTTPDate) throws(S3Error) {
+    guard let expirySeconds else { return try date.checkSkew(now) }
     let age = now.secondsSince1970 - date.date.secondsSince1970
-    guard let expirySeconds else {
-      guard abs(age) <= Self.skewSecondsMax else {
-        throw S3Error(
-          .requestTimeTooSkewed,
-          details: [
-            .requestTime: date.timestamp, .serverTime: now.timestamp,
-            .maxAllowedSkewMilliseconds: "\(Self.skewSecondsMax * 1000)",
-          ])
-      }
-      return
-    }
     guard age >= -Self.skewSecondsMax else { throw S3Error(.accessDenied, "the URL is not valid yet") }
     guard age <= expirySeconds else {
       let end = HTTPDate(secondsSince1970: date.date.secondsSince1970 + expirySeconds)
@@ -199,8 +189,29 @@ struct S3Date: Equatable {
       self = date
       return
     }
-    guard let date = HTTPDate.parse(text, now: HTTPDate(secondsSince1970: 0)) else { return nil }
+    guard let date = Self.parse(withZone: text) else { return nil }
     (self.date, timestamp) = (date, date.timestamp.filter { $0 != "-" && $0 != ":" })
+  }
+
+  /// Reads a date of HTTP, or one that ends in `UTC` or an offset, as `date -R` writes it.
+  private static func parse(withZone text: String) -> HTTPDate? {
+    let (zone, epoch) = (text.split(separator: " ").last ?? "", HTTPDate(secondsSince1970: 0))
+    let isOffset = zone.count == 5 && (zone.first == "+" || zone.first == "-")
+    guard let offset = zone == "UTC" ? 0 : isOffset ? Int(zone) : nil else { return HTTPDate.parse(text, now: epoch) }
+    return HTTPDate.parse(text.dropLast(zone.count) + "GMT", now: epoch).map {
+      HTTPDate(secondsSince1970: $0.secondsSince1970 - offset / 100 * 3600 - offset % 100 * 60)
+    }
+  }
+
+  /// Fails if the client's clock and this one are too far apart.
+  func checkSkew(_ now: HTTPDate) throws(S3Error) {
+    guard abs(now.secondsSince1970 - date.secondsSince1970) > S3Authorization.skewSecondsMax else { return }
+    throw S3Error(
+      .requestTimeTooSkewed,
+      details: [
+        .requestTime: timestamp, .serverTime: now.timestamp,
+        .maxAllowedSkewMilliseconds: "\(S3Authorization.skewSecondsMax * 1000)",
+      ])
   }
 }
 

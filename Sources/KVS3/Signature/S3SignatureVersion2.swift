@@ -1,11 +1,17 @@
 import KVCore
 import KVHTTP
 
-/// AWS's signature version 2 in a presigned URL: boto3 and version 1 of the AWS CLI make it unless they are
-/// told otherwise, and s3cmd always.
+/// AWS's signature version 2. boto3, version 1 of the AWS CLI and s3cmd presign URLs with it, and shell scripts and old libraries put
+/// it into a header.
 ///
 /// Of the query it covers only some parameters: who may list a bucket by it may list it by any prefix.
 package struct S3SignatureVersion2: Sendable {
+  private enum Time {
+    /// The end of a URL.
+    case until(HTTPDate)
+    case signed(S3Date)
+  }
+
   /// Who it claims to be.
   package let accessKey: String
   /// What follows the head.
@@ -14,9 +20,9 @@ package struct S3SignatureVersion2: Sendable {
   /// The head with what the URL says in the place of fields, which is signed as if it were some.
   private let head: HTTPRequestHead
   private let query: S3Query
-  /// When the URL ceases to be good, in seconds since 1970, and as it is signed.
-  private let expirySeconds: Int
-  private let expiryText: String
+  private let time: Time
+  /// The time as it is signed.
+  private let timeText: String
   private let signature: [UInt8]
 
   /// Those that botocore signs. Other clients know fewer, but send no others. The two about locks must be signed too, or a URL
@@ -30,27 +36,41 @@ package struct S3SignatureVersion2: Sendable {
     "legal-hold", "retention",
   ]
 
-  /// Reads what an URL says; nil for one that is not signed so.
+  /// Reads what a request says; nil for one that is not signed so.
   package init?(_ head: HTTPRequestHead) throws(S3Error) {
-    guard head.target.isSignedByVersion2 else { return nil }
+    let field = head.fields["Authorization"].flatMap { S3Authorization.isOlderScheme($0) ? $0 : nil }
+    guard field != nil || head.target.isSignedByVersion2 else { return nil }
     query = try S3Query(head.target)
-    guard let text = query["Expires"], let seconds = Int(decimalDigits: text) else {
-      throw S3Error(.accessDenied, "Expires is no number of seconds since 1970")
+    if let field {
+      guard !head.target.isSigned else { throw S3Error(.invalidRequest, "both the URL and a field have a signature") }
+      let words = field.drop { $0 != " " }.drop { $0 == " " }
+      guard let colon = words.lastIndex(of: ":") else {
+        throw S3Error(argument: "Authorization", nil, "the Authorization field is not AWS access-key:signature")
+      }
+      guard let date = try S3Date(head) else {
+        throw S3Error(.accessDenied, "a signed request needs a valid x-amz-date or Date")
+      }
+      (accessKey, signature) = (String(words[..<colon]), Base64.decode(String(words[colon...].dropFirst())) ?? [])
+      (time, timeText) = (.signed(date), head.fields.contains("x-amz-date") ? "" : head.fields["Date"] ?? "")
+    } else {
+      guard let text = query["Expires"], let seconds = Int(decimalDigits: text) else {
+        throw S3Error(.accessDenied, "Expires is no number of seconds since 1970")
+      }
+      (time, timeText) = (.until(HTTPDate(secondsSince1970: seconds)), text)
+      (accessKey, signature) = (query["AWSAccessKeyId"] ?? "", query["Signature"].flatMap { Base64.decode($0) } ?? [])
     }
-    (expiryText, expirySeconds) = (text, seconds)
-    accessKey = query["AWSAccessKeyId"] ?? ""
-    signature = query["Signature"].flatMap { Base64.decode($0) } ?? []
     self.head = try head.withAllFieldsOfURL()
     payload = try S3Payload(unsigned: self.head)
   }
 
-  /// Fails unless a client that has the secret signed this URL, and it is still good. `hostBucket` is the bucket where the host
+  /// Fails unless a client that has the secret signed this request, and it is still good. `hostBucket` is the bucket where the host
   /// names it.
   package func verify(
     secret: String, hostBucket: String?, now: HTTPDate, _ hashes: S3Hashes
   ) throws(S3Error) {
-    guard now.secondsSince1970 <= expirySeconds else {
-      throw S3Signature.expired(at: HTTPDate(secondsSince1970: expirySeconds), now: now)
+    switch time {
+    case .until(let end): guard now <= end else { throw S3Signature.expired(at: end, now: now) }
+    case .signed(let date): try date.checkSkew(now)
     }
     let isSigned = resources(hostBucket).contains { resource in
       areEqualInConstantTime(hashes.hmacSHA1(text(resource), Array(secret.utf8)), signature)
@@ -65,7 +85,7 @@ package struct S3SignatureVersion2: Sendable {
 
   /// What is signed of a request for this resource.
   private func text(_ resource: [UInt8]) -> [UInt8] {
-    let opening = [head.method, head.fields["Content-MD5"] ?? "", head.fields["Content-Type"] ?? "", expiryText]
+    let opening = [head.method, head.fields["Content-MD5"] ?? "", head.fields["Content-Type"] ?? "", timeText]
     let names = Set(head.fields.indices.filter(head.fields.isOfS3).map { head.fields[$0].name.lowercased() }).sorted()
     let fields = names.map { "\($0):\(head.fields.all($0).joined(separator: ","))" }
     return Array(((opening + fields).map(HTTPFields.bytes) + [resource]).joined(separator: [HTTPByte.lineFeed]))
