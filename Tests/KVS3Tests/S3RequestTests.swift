@@ -31,6 +31,11 @@ struct S3RequestTests {
       ("GET /b/?uploads", [:], "bbb/"), ("GET /b/k?location=here", [:], nil), ("GET /b/k?versionId=null", [:], "bbb/k"),
       ("OPTIONS /b/k?X-Amz-Signature=1", [:], nil), ("PUT /b/k", ["Content-Type": "multipart/form-data"], nil),
       ("POST /b/", ["Content-Type": "Multipart/Form-Data; boundary=a"], "bbb/"),
+      ("POST /b/?delete=", [:], "bbb/"), ("GET /b/k?delete", [:], nil), ("GET /b/k?x-amz-acl=private", [:], nil),
+      ("HEAD /b/", ["User-Agent": "MinIO (linux; amd64) minio-go/v7"], "bbb/"),
+      ("GET /b/k", ["User-Agent": "duckdb/v1.5.1(linux_amd64)"], "bbb/k"),
+      ("GET /No_Bucket/k", ["User-Agent": "duckdb/v1.5.1(linux_amd64)"], nil),
+      ("GET /b/k?version=1", ["User-Agent": "duckdb/v1.5.1(linux_amd64)"], nil),
       ("POST /b/", ["Content-Type": "application/x-www-form-urlencoded"], nil),
     ] as [(String, HTTPFields, String?)])
   func onlyWhatS3HasMakesARequestItsOwn(line: String, fields: HTTPFields, resource: String?) throws {
@@ -56,9 +61,20 @@ struct S3RequestTests {
 
   /// A plain HTTP client is told in plain HTTP what is wrong with its query.
   @Test(arguments: ["a=%ZZ", "x-amz-acl=private", "q=X-Amz-Signature=1&%ZZ"])
-  func whatURLsSayIsReadOnlyWhereTheyAreSigned(query: String) throws {
+  func aQueryThatIsNotSignedMakesNoRequestOneOfS3(query: String) throws {
     let head = HTTPRequestHead(method: "GET", target: HTTPTarget(key: Array("k".utf8), query: Array(query.utf8)))
-    #expect(try head.withFieldsOfURL() == head)
+    #expect(!S3Request.isOfS3(head, domain: nil))
+  }
+
+  @Test func aFieldInAQueryThatIsNotSignedIsHonouredOrRefused() throws {
+    func head(_ query: String) throws(S3Error) -> HTTPRequestHead {
+      let target = HTTPTarget(key: Array("k".utf8), query: Array(query.utf8))
+      return try HTTPRequestHead(method: "PUT", target: target, fields: ["x-amz-acl": "private"]).withFieldsOfURL()
+    }
+    #expect(try head("X-Amz-Copy-Source=b%2Fk&x-amz-acl=private").fields["x-amz-copy-source"] == "b/k")
+    for query in ["x-amz-acl=public-read", "X-Amz-Content-Sha256=00", "x-amz-meta-a=1&x-amz-meta-a=2"] {
+      #expect(throws: S3Error.self) { try head(query) }
+    }
   }
 
   @Test func whatURLsSayIsMadeFitForFields() throws {

@@ -74,7 +74,7 @@ package struct S3ChecksumRequest: Equatable, Sendable {
 extension HTTPRequestHead {
   /// The head with the checksums that its query states.
   ///
-  /// The checksum of no bytes is left out: AWS's libraries sign it into every URL for which they have no body yet.
+  /// A presigned URL's checksum of no bytes is left out: AWS's libraries sign it into every URL for which they have no body yet.
   package func withChecksumsOfURL(
     emptyDigest: (StatedDigest.Algorithm) -> [UInt8]
   ) throws(S3Error) -> HTTPRequestHead {
@@ -89,7 +89,9 @@ extension HTTPRequestHead {
       guard name.utf8.allSatisfy(HTTPByte.isToken), text.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) else {
         throw S3Error(argument: name, nil, "a checksum in the query is not in base64, or its name is not ASCII")
       }
-      if isMD5 || Base64.decode(text) != emptyDigest(algorithm.digest) { head.fields.append(name, text) }
+      if isMD5 || !target.isSigned || Base64.decode(text) != emptyDigest(algorithm.digest) {
+        head.fields.append(name, text)
+      }
     }
     return head
   }

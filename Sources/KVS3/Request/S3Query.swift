@@ -48,11 +48,11 @@ struct S3Query {
 }
 
 extension HTTPRequestHead {
-  /// The head with what a signed URL says in its query and others say in fields, such as `x-amz-acl` and `x-amz-meta-…`.
+  /// The head with what its URL says in the query and others say in fields, such as `x-amz-acl` and `x-amz-meta-…`.
   ///
   /// Checksums are left to `withChecksumsOfURL`.
   package func withFieldsOfURL() throws(S3Error) -> HTTPRequestHead {
-    guard target.isSigned else { return self }
+    guard target.query != nil else { return self }
     // Libraries name their default algorithm in every URL, and its user need not send such a checksum.
     return try withFieldsOfURL { !S3Checksum.isStated(by: $0) && $0 != "x-amz-sdk-checksum-algorithm" }
   }
@@ -64,9 +64,15 @@ extension HTTPRequestHead {
     // Version 4 leaves these two among the fields.
     let others = target.isSignedByVersion2 ? ["content-md5", "content-type"] : []
     var head = self
-    for parameter in try S3Query(target).parameters where !Self.parametersOfSignature.contains(parameter.name) {
+    for parameter in try S3Query(target).parameters {
       let (name, value) = (parameter.name.lowercased(), parameter.value)
-      guard name.hasPrefix("x-amz-") || others.contains(name), isWanted(name), !fields.contains(name) else { continue }
+      guard name.hasPrefix("x-amz-") || others.contains(name), isWanted(name) else { continue }
+      // Neither of two values may be dropped, and only a header says how a body without a presigned URL comes.
+      if fields.contains(name) || name == S3Payload.field, !target.isSigned, fields[name].map(HTTPFields.bytes) != value
+      {
+        throw S3Error(argument: name, nil, "\(name) in the query is not what its header says; send only the header")
+      }
+      guard !fields.contains(name), !Self.parametersOfSignature.contains(parameter.name) else { continue }
       guard name.utf8.allSatisfy(HTTPByte.isToken), value.allSatisfy(HTTPByte.isFieldValue) else {
         throw S3Error(argument: name, nil, "\(name) could be no field, or has control characters")
       }

@@ -21,10 +21,12 @@ package struct S3Request: Equatable, Sendable {
   ///
   /// Browsers ask beforehand whether they may send one: that is answered as to any script.
   package init?(_ head: HTTPRequestHead, domain: String?) throws(S3Error) {
-    if head.method == "OPTIONS" { return nil }
-    let host = domain.flatMap(head.bucketInHost)
-    guard host != nil || Self.isMarked(head) else { return nil }
-    try self.init(head, host: host)
+    guard Self.isOfS3(head, domain: domain) else { return nil }
+    try self.init(head, host: domain.flatMap(head.bucketInHost))
+  }
+
+  package static func isOfS3(_ head: HTTPRequestHead, domain: String?) -> Bool {
+    head.method != "OPTIONS" && (domain.flatMap(head.bucketInHost) != nil || isMarked(head))
   }
 
   /// Reads one that is known to be S3's. `host` is the bucket that its host names.

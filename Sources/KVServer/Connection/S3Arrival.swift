@@ -23,10 +23,10 @@ final class S3Arrival: Sendable {
 
   /// Nil if a head is none of S3's, as most are not: then nothing is made.
   static func read(_ head: HTTPRequestHead, _ settings: S3Settings) -> S3Arrival? {
+    guard S3Request.isOfS3(head, domain: settings.domain), !isPlainProbe(head, settings) else { return nil }
     do throws(S3Error) {
-      if try isPlainProbe(head, settings) { return nil }
       let told = try head.withFieldsOfURL()
-      guard let request = try S3Request(told, domain: settings.domain) else { return nil }
+      let request = try S3Request(told, host: settings.domain.flatMap(head.bucketInHost))
       let whole = try told.withChecksumsOfURL { BodyDigests.digest($0, of: []) }
       return S3Arrival(whole, signed: head, .success(request))
     } catch {
@@ -35,14 +35,14 @@ final class S3Arrival: Sendable {
   }
 
   /// `mc ready` sends its name and the hash of its empty body, which alone do not make a probe a request of S3.
-  private static func isPlainProbe(_ head: HTTPRequestHead, _ settings: S3Settings) throws(S3Error) -> Bool {
+  private static func isPlainProbe(_ head: HTTPRequestHead, _ settings: S3Settings) -> Bool {
     guard head.isHealthProbeOfMinIO else { return false }
     var rest = head
     rest.fields = [:]
     for field in head.fields where !["user-agent", "x-amz-content-sha256"].contains(field.name.lowercased()) {
       rest.fields.append(field.name, field.value)
     }
-    return try S3Request(rest, domain: settings.domain) == nil
+    return !S3Request.isOfS3(rest, domain: settings.domain)
   }
 
   /// The request that this one comes to once its body is known.
