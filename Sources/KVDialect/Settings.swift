@@ -62,7 +62,8 @@ extension SettingsRequest {
     guard parameter.name == "kind", let kind = PrefixRule.Kind(rawValue: parameter.text),
       PrefixRule.Kind.removable.contains(kind)
     else {
-      throw SettingError(expected: "kind=expiry, kind=keep, kind=public or kind=origins after the prefix")
+      throw SettingError(
+        expected: "kind=expiry, kind=keep, kind=public, kind=not-public or kind=origins after the prefix")
     }
     return kind
   }
@@ -91,7 +92,7 @@ extension SettingsRequest {
       guard case .after(let seconds) = expiry.moment else { preconditionFailure("only S3 sets dates") }
       return "expire=\(seconds)"
     case .keep(let seconds): return "keep=\(seconds)"
-    case .versioning: preconditionFailure("only S3 sets versioning")
+    case .versioning, .denial: preconditionFailure("only S3 sets these")
     case .publicAccess: return "public"
     case .origins(let allowed): return "origins=\(encoded(allowed.origins.joined(separator: " ").utf8))"
     }

@@ -11,6 +11,10 @@ struct S3BucketPolicyTests {
     #"{"Effect":"Allow","Principal":"*","Action":"\#(action)","Resource":"arn:aws:s3:::\#(resource)","Condition":\#(condition)}"#
   }
 
+  private static func deny(_ action: String, _ resource: String) -> String {
+    allow(action, resource).replacing("Allow", with: "Deny")
+  }
+
   private static let reading = allow("s3:GetObject", "bbb/*")
 
   private func policy(_ statements: String...) throws -> S3BucketPolicy {
@@ -34,6 +38,55 @@ struct S3BucketPolicyTests {
     #expect(try policy(statement).rules == [Self.rule(prefix, [permission])])
   }
 
+  /// What the policy means after it was stored, and after it was shown without its text.
+  private func grants(_ policy: S3BucketPolicy, ofVersions: Bool = false) throws -> Grants {
+    var (settings, writer) = (SharedSettings(), ByteWriter())
+    settings.replaceRules(where: { _ in false }, by: policy.rules)
+    settings.write(to: &writer)
+    var reader = ByteReader(writer.bytes)
+    #expect(try SharedSettings(reading: &reader) == settings)
+    #expect(try S3BucketPolicy(bucket.policyDocument(settings), for: bucket).rules == policy.rules)
+    return settings.publicGrants(ofVersions: ofVersions)
+  }
+
+  @Test(
+    arguments: [
+      ("bbb/one.txt", ["one.txt"], ["one.txt2", "one.tx"]), ("bbb/*.jpg", [".jpg", "a/b.jpg"], ["a.jpg/b"]),
+      ("bbb/*/pictures/*", ["a/pictures/", "a/b/pictures/c"], ["pictures/a"]),
+      ("bbb/files/**", ["files/a/b"], ["files"]),
+      ("bbb/a?/*", ["ab/c", "aä/"], ["a/c", "abc/"]), ("bbb*", ["a"], []), ("bbb/*${*}", ["a*"], ["a"]),
+    ] as [(String, [String], [String])])
+  func aResourceOpensTheKeysThatFitIt(resource: String, open: [String], closed: [String]) throws {
+    let grants = try grants(policy(Self.allow("s3:GetObject", resource)))
+    #expect((open + closed).filter { grants.permit(Need(.read, keys: Array("bbb/\($0)".utf8))) } == open)
+  }
+
+  @Test(arguments: ["s3:GetObject", "s3:Get*", "s3:*"])
+  func aDenyCarvesOutOfValuesAndVersions(action: String) throws {
+    let policy = try policy(
+      Self.reading, Self.allow("s3:GetObjectVersion", "bbb/*"), Self.deny(action, "bbb/*/secret/*"))
+    for grants in [try grants(policy), try grants(policy, ofVersions: true)] {
+      #expect(
+        ["a/b", "a/secret/b"].map { grants.permit(Need(.read, keys: Array("bbb/\($0)".utf8))) } == [true, false])
+    }
+  }
+
+  @Test func onlyTheActionsAboutVersionsOpenThem() throws {
+    let (need, versions) = (Need(.read, keys: Array("bbb/a".utf8)), Self.allow("s3:GetObjectVersion", "bbb/*"))
+    #expect(try !grants(policy(Self.reading), ofVersions: true).permit(need))
+    #expect(try grants(policy(Self.reading, versions), ofVersions: true).permit(need))
+    #expect(try policy(Self.reading, versions).withoutVersions.rules == policy(Self.reading).rules)
+    let denied = try policy(Self.reading, versions, Self.deny("s3:GetObjectVersion", "bbb/a"))
+    #expect(try grants(denied).permit(need) && !grants(denied, ofVersions: true).permit(need))
+  }
+
+  @Test func emptyMembersMeanNothing() throws {
+    let statement = Self.reading.replacing(
+      #""*""#, with: #"{"AWS":["*"],"Service":[]},"Sid":"","NotAction":[],"NotResource":null"#)
+    let text = #"{"ID":"","Version":"2012-10-17","Statement":[\#(statement)]}"#
+    #expect(try S3BucketPolicy(Array(text.utf8), for: bucket).rules == [Self.rule("bbb/", [.read])])
+  }
+
   @Test func aPartOfAPermissionNeedsTheWholeForItsKeys() throws {
     let part = Self.allow("s3:AbortMultipartUpload", "bbb/a/*")
     #expect(try policy(part, Self.allow("s3:PutObject", "bbb/*")).rules == [Self.rule("bbb/", [.write])])
@@ -42,13 +95,16 @@ struct S3BucketPolicyTests {
   }
 
   @Test(arguments: [
-    allow("s3:GetObject", "bbb/one.txt"), allow("s3:GetObject", "bbb/*.jpg"), allow("s3:GetObject", "bbb/a?/*"),
+    allow("s3:GetObject", "bbb/*" + String(repeating: "a", count: KeyPattern.lengthMax + 1)),
+    allow("s3:ListBucket", "bbb", if: #"{"StringLike":{"s3:prefix":"*/a"}}"#),
+    deny("s3:DeleteObject", "bbb/*"), deny("s3:GetObjectTagging", "bbb/a/*"), deny("s3:PutBucketPolicy", "bbb"),
+    allow("s3:GetObject", "bbb/*", if: #"{"Bool":{"aws:SecureTransport":false}}"#).replacing("Allow", with: "Deny"),
     allow("s3:GetObject", "bbb/${aws:userid}/*"), allow("s3:*", "bbb/*"), allow("s3:PutBucketPolicy", "bbb"),
     allow("s3:GetObject", "bbb/*", if: #"{"IpAddress":{"aws:SourceIp":"192.0.2.0/24"}}"#),
     allow("s3:GetObject", "bbb/*", if: #"{"StringLike":{"s3:prefix":"a/*"}}"#),
     allow("s3:ListBucket", "bbb", if: #"{"StringEquals":{"s3:prefix":"","s3:delimiter":"/"}}"#),
     allow("s3:ListBucket", "bbb", if: #"{"StringNotEquals":{"s3:prefix":"a"}}"#),
-    reading.replacing("Allow", with: "Deny"), reading.replacing("Action", with: "NotAction"),
+    reading.replacing("Action", with: "NotAction"),
     reading.replacing(#""*""#, with: #"{"AWS":"arn:aws:iam::1:root"}"#),
     reading.replacing(#""*""#, with: #"{"Service":"*"}"#),
   ])
@@ -57,9 +113,10 @@ struct S3BucketPolicyTests {
   }
 
   @Test(arguments: [
-    allow("s3:GetObject", "other/*"), allow("s3:GetObject", "bbb*"), allow("s3:GetObject", "*"),
+    allow("s3:GetObject", "other/*"), allow("s3:GetObject", "bbb*/a"), allow("s3:GetObject", "*"),
     allow("s3:GetObject", "bbb"),
-    allow("s3:ListBucket", "bbb/*"), reading.replacing("Condition", with: "condition"), "[]", "{", "null",
+    allow("s3:ListBucket", "bbb/*"), reading.replacing(#""Condition":{}"#, with: #""condition":{"a":"b"}"#), "[]", "{",
+    "null",
     reading.replacing(#""Effect""#, with: #""Effect":"Deny","Effect""#), String(repeating: "[", count: 5000),
   ])
   func whatIsNoPolicyOfThisBucketIsMalformed(statement: String) {

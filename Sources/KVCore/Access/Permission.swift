@@ -71,11 +71,26 @@ package struct Grant: Sendable, Equatable {
   package let permissions: Set<Permission>
   /// How the keys begin; empty for all keys.
   package let prefix: [UInt8]
+  /// What must follow the prefix; nil for anything. Only public rules have one.
+  private var pattern: KeyPattern?
+  /// What is taken out of it again.
+  private var exceptions: [Grant] = []
 
   /// Traps where a permission that is not about keys is confined to some.
   package init(_ permissions: Set<Permission>, prefix: [UInt8] = []) {
     precondition(prefix.isEmpty || permissions.allSatisfy(\.isAboutKeys), "status has no keys")
     (self.permissions, self.prefix) = (Self.complete(permissions), prefix)
+  }
+
+  /// What a public rule gives, or a denial takes.
+  init(_ access: PublicAccess, prefix: [UInt8], except exceptions: [Grant] = []) {
+    self.init(access.permissions, prefix: prefix)
+    (pattern, self.exceptions) = (access.pattern, exceptions)
+  }
+
+  fileprivate func covers(_ need: Need) -> Bool {
+    permissions.contains(need.permission) && need.keys.starts(with: prefix)
+      && pattern?.matches(need.keys.dropFirst(prefix.count)) != false && !exceptions.contains { $0.covers(need) }
   }
 
   /// Who may write may create too.
@@ -160,7 +175,7 @@ package struct Grants: Sendable, Equatable, CustomStringConvertible {
 
   /// Whether one of them allows it.
   package func permit(_ need: Need) -> Bool {
-    grants.contains { $0.permissions.contains(need.permission) && need.keys.starts(with: $0.prefix) }
+    grants.contains { $0.covers(need) }
   }
 
   /// Whether one of them allows it for at least one key with the prefix.

@@ -121,6 +121,7 @@ package struct Access: Sendable, Equatable {
 
   /// What rules by prefix allow every client.
   package private(set) var publicGrants = Grants.none
+  package private(set) var publicGrantsOfVersions = Grants.none
 
   /// The same with what is kept in the cluster. If a name is used twice, the file's token has it.
   package func adding(_ settings: SharedSettings) -> Access {
@@ -129,7 +130,9 @@ package struct Access: Sendable, Equatable {
     if usesClusterTokens {
       access.tokens = TokenList(tokens.tokens + settings.tokens.tokens.filter { !names.contains($0.name) })
     }
-    access.publicGrants = settings.publicGrants
+    (access.publicGrants, access.publicGrantsOfVersions) = (
+      settings.publicGrants(), settings.publicGrants(ofVersions: true)
+    )
     return access
   }
 

@@ -1,6 +1,6 @@
 /// What a host can do for other hosts, as a number in its greetings and its status. It rises if a release adds a `Feature`.
 package struct ProtocolLevel: Hashable, Sendable {
-  package static let current = ProtocolLevel(8)
+  package static let current = ProtocolLevel(9)
 
   /// Something that not all releases can do. docs/protocol.md has the same table.
   package enum Feature: Sendable {
@@ -11,6 +11,7 @@ package struct ProtocolLevel: Hashable, Sendable {
     case unreadableKeys
     case newGoals
     case hostBatches, chains
+    case publicPatterns
 
     /// The first level that has it.
     package var level: ProtocolLevel {
@@ -22,6 +23,7 @@ package struct ProtocolLevel: Hashable, Sendable {
       case .unreadableKeys: ProtocolLevel(6)
       case .newGoals: ProtocolLevel(7)
       case .hostBatches, .chains: ProtocolLevel(8)
+      case .publicPatterns: ProtocolLevel(9)
       }
     }
   }

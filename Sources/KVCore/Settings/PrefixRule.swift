@@ -11,6 +11,8 @@ package struct PrefixRule: Equatable, Sendable {
     case expiry(Expiry)
     /// Clients need no token for this.
     case publicAccess(PublicAccess)
+    /// No rule makes this public. Access keys keep their permissions.
+    case denial(PublicAccess)
     /// Scripts of other sites may make requests.
     case origins(AllowedOrigins)
     /// What is replaced or deleted stays for so long; 1 to `Expiry.secondsMax`.
@@ -34,6 +36,9 @@ package struct PrefixRule: Equatable, Sendable {
 
   package var expiry: Expiry? { if case .expiry(let expiry) = effect { expiry } else { nil } }
   package var publicAccess: PublicAccess? { if case .publicAccess(let access) = effect { access } else { nil } }
+  package var denial: PublicAccess? { if case .denial(let access) = effect { access } else { nil } }
+  /// Whether a bucket's policy stands for it.
+  package var isOfPolicy: Bool { (publicAccess ?? denial)?.isAccessList == false }
   package var origins: AllowedOrigins? { if case .origins(let origins) = effect { origins } else { nil } }
 }
 
@@ -108,6 +113,13 @@ package struct PublicAccess: Equatable, Sendable {
   package var permissions: Set<Permission>
   /// Whether it comes from a bucket's canned ACL, which S3 sets and resets apart from the bucket's policy.
   package var isAccessList: Bool
+  /// What must follow the prefix; nil for anything. A listing has none.
+  package var pattern: KeyPattern?
+  /// Whether it is about reading or listing the old versions that S3 shows, and not about values.
+  package var isOfVersions = false
+
+  /// Whether releases before 0.7.0 can read it.
+  var isPlain: Bool { pattern == nil && !isOfVersions }
 
   package init(_ permissions: Set<Permission>, isAccessList: Bool = false) {
     (self.permissions, self.isAccessList) = (permissions, isAccessList)

@@ -6,18 +6,20 @@ extension PrefixRule {
   package enum Kind: String, CaseIterable, Sendable {
     case expiry
     case publicAccess = "public"
+    case denial = "not-public"
     case origins
     case keep
     case versioning
 
     /// Those that `kvctl rule` sets and removes. Only S3 sets a bucket's versioning, which ends with the bucket.
-    package static let removable: Set<Kind> = [.expiry, .publicAccess, .origins, .keep]
+    package static let removable: Set<Kind> = [.expiry, .publicAccess, .denial, .origins, .keep]
   }
 
   package var kind: Kind {
     switch effect {
     case .expiry: .expiry
     case .publicAccess: .publicAccess
+    case .denial: .denial
     case .origins: .origins
     case .keep: .keep
     case .versioning: .versioning
@@ -29,7 +31,8 @@ extension PrefixRule {
     let words =
       switch effect {
       case .expiry(let expiry): expiry.text
-      case .publicAccess(let access): "public: \(access.names.joined(separator: ", "))"
+      case .publicAccess(let access): "public: \(access.text)"
+      case .denial(let access): "not public: \(access.text)"
       case .origins(let allowed):
         "origins: \(allowed.origins.joined(separator: " "))"
           + (allowed.methods == AllowedOrigins.allMethods ? "" : " (\(allowed.methods.joined(separator: ", ")))")
@@ -53,6 +56,7 @@ extension PrefixRule {
     if let keepSeconds { object.add("seconds", keepSeconds) }
     if let versioning { object.add("state", versioning.isEnabled ? "enabled" : "suspended") }
     if let publicAccess { object.add("permissions", publicAccess.names.joined(separator: ",")) }
+    if let pattern = (publicAccess ?? denial)?.pattern { object.add("pattern", pattern.text) }
     if let origins { object.add("origins", origins.origins.joined(separator: " ")) }
     return object
   }
@@ -68,6 +72,11 @@ extension BucketVersioning {
 extension PublicAccess {
   /// The names of its permissions, in their usual order.
   var names: [String] { Permission.allCases.filter(permissions.contains).map(\.rawValue) }
+
+  var text: String {
+    let keys = pattern.map { $0 == .nothingMore ? ", only this key" : ", if followed by \($0.text)" }
+    return names.joined(separator: ", ") + (isOfVersions ? " old versions" : "") + (keys ?? "")
+  }
 }
 
 extension Expiry {

@@ -76,10 +76,10 @@ extension PrefixRule {
     case .expiry(let expiry):
       writer.write(UInt8(expiry.isAboutVersions ? 6 : 1))
       expiry.write(to: &writer)
-    case .publicAccess(let access):
-      writer.write(UInt8(2))
-      writer.write(access.names) { $0.write($1) }
-      writer.write(access.isAccessList)
+    case .publicAccess(let access), .denial(let access):
+      let kind: UInt8 = denial != nil ? 8 : access.isPlain ? 2 : 7
+      writer.write(kind)
+      access.write(to: &writer, isPlain: kind == 2)
     case .origins(let allowed):
       writer.write(UInt8(3))
       for texts in [allowed.origins, allowed.methods, allowed.headers, allowed.exposedHeaders] {
@@ -103,13 +103,7 @@ extension PrefixRule {
     name = try reader.optional { reader throws(ByteReader.Malformed) in try reader.word() }
     switch try reader.byte() {
     case 1: effect = .expiry(try Expiry(reading: &reader, isAboutVersions: false))
-    case 2:
-      let names = try reader.words()
-      let permissions = Set(names.compactMap(Permission.init)).intersection(PublicAccess.possible)
-      guard !names.isEmpty, permissions.count == names.count else {
-        throw ByteReader.Malformed("permissions that cannot be public")
-      }
-      effect = .publicAccess(PublicAccess(permissions, isAccessList: try reader.bool()))
+    case 2: effect = .publicAccess(try PublicAccess(reading: &reader, isPlain: true))
     case 3:
       effect = .origins(
         AllowedOrigins(
@@ -122,8 +116,31 @@ extension PrefixRule {
       effect = .keep(seconds: seconds)
     case 5: effect = .versioning(try BucketVersioning(reading: &reader))
     case 6: effect = .expiry(try Expiry(reading: &reader, isAboutVersions: true))
+    case 7: effect = .publicAccess(try PublicAccess(reading: &reader, isPlain: false))
+    case 8: effect = .denial(try PublicAccess(reading: &reader, isPlain: false))
     case let other: throw ByteReader.Malformed("a rule of kind \(other)")
     }
+  }
+}
+
+extension PublicAccess {
+  fileprivate func write(to writer: inout ByteWriter, isPlain: Bool) {
+    writer.write(names) { $0.write($1) }
+    writer.write(isAccessList)
+    guard !isPlain else { return }
+    writer.write(pattern) { $1.write(to: &$0) }
+    writer.write(isOfVersions)
+  }
+
+  fileprivate init(reading reader: inout ByteReader, isPlain: Bool) throws(ByteReader.Malformed) {
+    let names = try reader.words()
+    let permissions = Set(names.compactMap(Permission.init)).intersection(PublicAccess.possible)
+    guard !names.isEmpty, permissions.count == names.count else {
+      throw ByteReader.Malformed("permissions that cannot be public")
+    }
+    self.init(permissions, isAccessList: try reader.bool())
+    guard !isPlain else { return }
+    (pattern, isOfVersions) = (try reader.optional(KeyPattern.init(reading:)), try reader.bool())
   }
 }
 

@@ -45,7 +45,7 @@ package struct SharedSettings: Equatable, Sendable {
     guard removed != added else { return }
     rules = rules.filter { !isReplaced($0) } + added
     recordRemovals(of: removed, replacedBy: added)
-    for rule in removed + added where rule.publicAccess?.isAccessList == false {
+    for rule in removed + added where rule.isOfPolicy {
       policyTexts[String(decoding: rule.prefix.prefix { $0 != HTTPByte.slash }, as: UTF8.self)] = nil
     }
   }
@@ -84,13 +84,17 @@ package struct SharedSettings: Equatable, Sendable {
 
   /// What a host needs to read the rules.
   package var neededFeatures: Set<ProtocolLevel.Feature> {
-    versionRules.isEmpty && !rules.contains { $0.expiry?.isAboutVersions == true } ? [] : [.versions]
+    Set(
+      rules.compactMap { rule in
+        if rule.denial != nil || rule.publicAccess?.isPlain == false { return .publicPatterns }
+        return [.keep, .versioning].contains(rule.kind) || rule.expiry?.isAboutVersions == true ? .versions : nil
+      })
   }
 
   /// Replaces what a bucket gives to all clients, apart from its ACL. `rules` must be what the text says.
   package mutating func setPolicy(of bucket: String, text: [UInt8]?, rules: [PrefixRule]) {
     let prefix = Array("\(bucket)/".utf8)
-    replaceRules(where: { $0.prefix.starts(with: prefix) && $0.publicAccess?.isAccessList == false }, by: rules)
+    replaceRules(where: { $0.prefix.starts(with: prefix) && $0.isOfPolicy }, by: rules)
     policyTexts[bucket] = rules.isEmpty ? nil : text
   }
 
@@ -99,18 +103,28 @@ package struct SharedSettings: Equatable, Sendable {
     self == earlier
       || earlier.tokens.tokens.allSatisfy(tokens.tokens.contains)
         && earlier.rules.allSatisfy { $0.publicAccess == nil || rules.contains($0) }
+        && rules.allSatisfy { $0.denial == nil || earlier.rules.contains($0) }
   }
 
   /// The first few public prefixes in words; nil if there are none.
   package var publicSummary: String? {
     let all = rules.compactMap { rule in
-      rule.publicAccess.map { "\(PrintableText.escape(rule.prefix).prefix(100)) (\($0.names.joined(separator: ", ")))" }
+      rule.publicAccess.map {
+        "\(PrintableText.escape(rule.prefix).prefix(100)) (\(PrintableText.escape(Array($0.text.utf8))))"
+      }
     }
     return all.isEmpty ? nil : (all.prefix(8) + (all.count > 8 ? ["\(all.count - 8) more"] : [])).listed
   }
 
-  /// What the rules allow every client.
-  package var publicGrants: Grants {
-    Grants(rules.compactMap { rule in rule.publicAccess.map { Grant($0.permissions, prefix: rule.prefix) } })
+  /// What the rules allow every client to do with values, or with old versions. What is denied of a value is denied of its versions too.
+  package func publicGrants(ofVersions: Bool = false) -> Grants {
+    let denials = rules.compactMap { rule in
+      rule.denial.flatMap { ofVersions || !$0.isOfVersions ? Grant($0, prefix: rule.prefix) : nil }
+    }
+    return Grants(
+      rules.compactMap { rule in
+        guard let access = rule.publicAccess, access.isOfVersions == ofVersions else { return nil }
+        return Grant(access, prefix: rule.prefix, except: denials.filter { rule.overlaps($0.prefix) })
+      })
   }
 }

@@ -36,11 +36,11 @@ enum PolicyValue {
       }
       return .list(values)
     }
-    for word in ["true", "false"] {
+    for (word, value) in [("true", PolicyValue.text("true")), ("false", .text("false")), ("null", .list([]))] {
       var ahead = reader
       guard ahead.takeIfNext(Array(word.utf8)[0]) else { continue }
       try reader.skipValue()
-      return .text(word)
+      return value
     }
     return .text(try reader.takeText())
   }
@@ -56,6 +56,17 @@ enum PolicyValue {
   var text: String? { if case .text(let text) = self { text } else { nil } }
 
   var members: [String: PolicyValue]? { if case .object(let members) = self { members } else { nil } }
+
+  /// Without the empty ones, which libraries write for all that is not set.
+  var statedMembers: [String: PolicyValue]? { members?.filter { !$1.isEmpty } }
+
+  private var isEmpty: Bool {
+    switch self {
+    case .text(let text): text.isEmpty
+    case .list(let values): values.isEmpty
+    case .object(let members): members.isEmpty
+    }
+  }
 
   /// A policy may have one value in the place of a list.
   var values: [PolicyValue] { if case .list(let values) = self { values } else { [self] } }

@@ -9,35 +9,61 @@ package struct S3BucketPolicy: Equatable, Sendable {
 
   /// As the client wrote it. Tools compare what they get with what they have put.
   package let text: [UInt8]
-  /// One for each prefix.
+  /// The public rules, and then the denials.
   package private(set) var rules: [PrefixRule] = []
 
   package init(_ text: [UInt8], for bucket: S3BucketRules) throws(S3Error) {
     guard text.count <= Self.bytesMax else { throw .malformedPolicy("it has more than \(Self.bytesMax) bytes") }
     self.text = text
-    let openings = try Self.statements(text, bucket).flatMap(\.openings)
-    var permissions: [[UInt8]: Set<Permission>] = [:]
-    for opening in openings where !opening.action.isPart {
-      if let permission = opening.action.permission { permissions[opening.prefix, default: []].insert(permission) }
+    let statements = try Self.statements(text, bucket)
+    let (allowed, denials) = (statements.filter { !$0.isDenial }.flatMap(\.clauses), statements.filter(\.isDenial))
+    // Elsewhere it would hold for access keys too, and its author may rely on that.
+    for denial in denials where !denial.clauses.contains(where: { denied in allowed.contains(where: denied.carves) }) {
+      throw .impossiblePolicy("a Deny takes nothing out of what it allows; limit an access key with kvctl token")
     }
-    let sorted = permissions.sorted { $0.key.lexicographicallyPrecedes($1.key) }
-    rules = sorted.map { PrefixRule(prefix: $0.key, .publicAccess(PublicAccess($0.value))) }
-    let grants = Grants(sorted.map { Grant($0.value, prefix: $0.key) })
-    for opening in openings where opening.action.isPart {
-      guard let permission = opening.action.permission, !grants.permit(Need(permission, keys: opening.prefix)) else {
-        continue
+    rules = try Self.rules(allowed, isDenial: false) + Self.rules(denials.flatMap(\.clauses), isDenial: true)
+  }
+
+  /// What is left for hosts that know no public versions.
+  package var withoutVersions: S3BucketPolicy {
+    var policy = self
+    policy.rules.removeAll { ($0.publicAccess ?? $0.denial)?.isOfVersions == true }
+    return policy
+  }
+
+  /// One for each set of keys, and one for their old versions.
+  private static func rules(_ clauses: [PolicyStatement.Clause], isDenial: Bool) throws(S3Error)
+    -> [PrefixRule]
+  {
+    let wholes = clauses.filter { !$0.action.isPart }
+    var found: [(keys: PolicyKeys, access: PublicAccess)] = []
+    for clause in clauses {
+      guard let permission = clause.action.permission else { continue }
+      let isOfVersions = clause.action.isOfVersions
+      guard !clause.action.isPart || isDenial && isOfVersions || wholes.contains(where: { $0.includes(clause) }) else {
+        throw .impossiblePolicy("\(clause.name.quoted) needs \(permission.actionOfS3) for the same keys")
       }
-      throw .impossiblePolicy("\(opening.name.quoted) needs \(permission.actionOfS3) for the same keys")
+      guard !clause.action.isPart || isOfVersions else { continue }
+      if let index = found.firstIndex(where: { $0.keys == clause.keys && $0.access.isOfVersions == isOfVersions }) {
+        found[index].access.permissions.insert(permission)
+      } else {
+        var access = PublicAccess([permission])
+        (access.pattern, access.isOfVersions) = (clause.keys.pattern, isOfVersions)
+        found.append((clause.keys, access))
+      }
+    }
+    return found.sorted { $0.keys.prefix.lexicographicallyPrecedes($1.keys.prefix) }.map {
+      PrefixRule(prefix: $0.keys.prefix, isDenial ? .denial($0.access) : .publicAccess($0.access))
     }
   }
 
   private static func statements(_ text: [UInt8], _ bucket: S3BucketRules) throws(S3Error) -> [PolicyStatement] {
     let document: PolicyValue
     do throws(JSONError) { document = try PolicyValue(parsing: text) } catch { throw .malformedPolicy("\(error)") }
-    guard let members = document.members, let statements = members["Statement"] else {
+    guard let members = document.statedMembers, let statements = document.members?["Statement"] else {
       throw .malformedPolicy("it has no Statement")
     }
-    if let other = members.keys.sorted().first(where: { !["Version", "Id", "Statement"].contains($0) }) {
+    if let other = members.keys.sorted().first(where: { !["Version", "Id", "ID", "Statement"].contains($0) }) {
       throw .malformedPolicy("it cannot have \(other.quoted)")
     }
     let stated = members["Version"].map { $0.text ?? "" }
@@ -45,6 +71,20 @@ package struct S3BucketPolicy: Equatable, Sendable {
     return try statements.values.map { value throws(S3Error) in
       try PolicyStatement(value, for: bucket, hasVariables: stated == version)
     }
+  }
+}
+
+extension PolicyStatement.Clause {
+  /// Whether its action, which is a whole permission, has the other's permission for all of the other's keys.
+  fileprivate func includes(_ other: Self) -> Bool { implies(other) && keys.contains(other.keys) }
+
+  /// Whether as a Deny it may take something out of an Allow.
+  fileprivate func carves(_ allowed: Self) -> Bool {
+    action.permission != nil && implies(allowed) && keys.overlaps(allowed.keys)
+  }
+
+  private func implies(_ other: Self) -> Bool {
+    action.permission == other.action.permission || action.permission == .write && other.action.permission == .create
   }
 }
 
@@ -69,38 +109,45 @@ extension S3BucketRules {
   /// The answer to GetBucketPolicy: the client's own text, or one that says the rules if kvctl has changed them.
   package func policyDocument(_ settings: SharedSettings) throws(S3Error) -> [UInt8] {
     if let text = settings.policyTexts[bucket] { return text }
-    let statements = all(in: settings).filter { $0.publicAccess?.isAccessList == false }.flatMap(statements)
+    let statements = all(in: settings).filter(\.isOfPolicy).flatMap(statements)
     guard !statements.isEmpty else { throw S3Error(.noSuchBucketPolicy) }
     var policy = JSONObject()
     policy.add("Version", S3BucketPolicy.version)
-    policy.add("Statement", [statement(["s3:GetBucketLocation"], on: bucket)] + statements)
+    policy.add("Statement", [statement("Allow", ["s3:GetBucketLocation"], on: bucket)] + statements)
     return policy.bytes
   }
 
   private func statements(_ rule: PrefixRule) -> [JSONObject] {
-    let permissions = rule.publicAccess?.permissions ?? []
-    let scalars = String(decoding: rule.prefix.dropFirst(prefix.count), as: UTF8.self).unicodeScalars
-    let pattern = scalars.map { "*?$".unicodeScalars.contains($0) ? "${\($0)}" : "\($0)" }.joined() + "*"
+    guard let access = rule.publicAccess ?? rule.denial else { return [] }
+    let literal = rule.prefix.dropFirst(prefix.count).map(KeyPattern.Element.byte)
+    let pattern = KeyPattern.text(literal + (access.pattern?.elements ?? [.anyText]))
+    let (permissions, effect, keys) = (
+      access.permissions, rule.denial == nil ? "Allow" : "Deny", "\(bucket)/\(pattern)"
+    )
     var statements: [JSONObject] = []
-    let actions = [Permission.read, .write, .delete].filter(permissions.contains).map(\.actionOfS3)
-    if !actions.isEmpty { statements.append(statement(actions, on: "\(bucket)/\(pattern)")) }
+    let actions = [Permission.read, .write, .delete].filter(permissions.contains).map {
+      $0.actionOfS3 + (access.isOfVersions ? "Version" : "")
+    }
+    if !actions.isEmpty { statements.append(statement(effect, actions, on: keys)) }
     if permissions.contains(.create), !permissions.contains(.write) {
       statements.append(
-        statement(["s3:PutObject"], on: "\(bucket)/\(pattern)", if: ("Null", PolicyStatement.creationKey, "false")))
+        statement(effect, ["s3:PutObject"], on: keys, if: ("Null", PolicyStatement.creationKey, "false")))
     }
     if permissions.contains(.list) {
       let condition = rule.prefix == prefix ? nil : ("StringLike", "s3:prefix", pattern)
-      statements.append(statement(["s3:ListBucket"], on: bucket, if: condition))
+      statements.append(
+        statement(effect, [access.isOfVersions ? "s3:ListBucketVersions" : "s3:ListBucket"], on: bucket, if: condition))
     }
     return statements
   }
 
   private func statement(
-    _ actions: [String], on resource: String, if condition: (operator: String, key: String, value: String)? = nil
+    _ effect: String, _ actions: [String], on resource: String,
+    if condition: (operator: String, key: String, value: String)? = nil
   ) -> JSONObject {
     var (statement, principal) = (JSONObject(), JSONObject())
     principal.add("AWS", ["*"])
-    statement.add("Effect", "Allow")
+    statement.add("Effect", effect)
     statement.add("Principal", principal)
     statement.add("Action", actions)
     statement.add("Resource", [PolicyStatement.resourceMark + resource])

@@ -18,7 +18,7 @@ struct AccessInDoubt {
   /// A request without needs names its keys later, and may be about any.
   func allows(_ needs: [Need]) -> Bool {
     guard needs.isEmpty else { return needs.allSatisfy(allows) }
-    return caller.name == nil ? !configured.isGuarded || cluster.settings.publicGrants == .none : !isKeyOfCluster
+    return caller.name == nil ? !configured.isGuarded || cluster.access.publicGrants == .none : !isKeyOfCluster
   }
 
   private func allows(_ need: Need) -> Bool {

@@ -98,14 +98,15 @@ final class S3Exchange: Sendable {
     }
   }
 
-  /// Whether a public rule can allow it. Such a rule opens objects, not the bucket itself, old versions, locks or the
-  /// uploads of other clients.
+  /// Whether a public rule can allow it. Such a rule opens objects, not the bucket itself, locks or the uploads of other
+  /// clients. What `reachesOldVersions` needs more.
   var mayBePublic: Bool {
     switch request.action {
     case .bucketSetting(let setting): setting == .location
     case .deleteBucket, .putBucketSetting, .deleteBucketSetting, .getBucketTagging, .putBucketTagging,
       .deleteBucketTagging, .getACL, .putACL, .listUploads, .getLock, .putLock:
       false
+    case .getObject, .headObject, .objectAttributes, .getObjectTagging, .listObjects: true
     default: !reachesOldVersions && !head.statesLock
     }
   }

@@ -63,7 +63,11 @@ final class S3Gateway: Sendable {
       exchange.isAboutRules && buckets.mayManage(exchange, at: client) ? [exchange.needToManage] : exchange.needs
     try await access.check(needs, exchange.subject, from: exchange.caller, at: client, exchange.cluster)
     try checkOverrides(exchange, at: client)
-    if !exchange.mayBePublic { try access.checkWithoutRules(needs, exchange, at: client) }
+    if !exchange.mayBePublic {
+      try access.checkWithoutRules(needs, exchange, at: client)
+    } else if exchange.reachesOldVersions, access.dependsOnRules(needs, exchange.caller, at: client, exchange.cluster) {
+      try await checkVersionsArePublic(needs, exchange)
+    }
     if let need = exchange.needForAnyKey, !mayPurgeAny(exchange, at: client) {
       try access.checkAny(
         need, exchange.subject, from: exchange.caller, at: client, exchange.cluster.access)
@@ -74,6 +78,16 @@ final class S3Gateway: Sendable {
       try await uploads.checkUploadIsOwn(exchange)
     }
     return exchange
+  }
+
+  /// A public object's current version is public by its id too. Others are only if a rule says so, and S3 shows them.
+  private func checkVersionsArePublic(_ needs: [Need], _ exchange: S3Exchange) async throws(ExchangeError) {
+    var isPublic = needs.allSatisfy(exchange.cluster.access.publicGrantsOfVersions.permit)
+    if let name = exchange.version, let found = try await catalog.versions.find(name, of: exchange.key) {
+      isPublic = found.s3Name == name && isPublic || found.isCurrent && !found.isMarker
+    }
+    guard !isPublic else { return }
+    throw ExchangeError(S3Error(.accessDenied, "\(exchange.subject): only the current versions of objects are public"))
   }
 
   /// Refuses `response-*` in a link that a stranger could have made: it would have a picture run as a page of this site.

@@ -44,7 +44,17 @@ extension S3Buckets {
     async throws(ExchangeError) -> Response
   {
     let rules = exchange.rules
-    let policy = try mappingFailures { () throws(S3Error) in try S3BucketPolicy(document, for: rules) }
+    var policy = try mappingFailures { () throws(S3Error) in try S3BucketPolicy(document, for: rules) }
+    try exchange.checkDenialsHold(policy.rules)
+    var edited = exchange.cluster.settings
+    rules.setPolicy(policy, in: &edited)
+    // Earlier releases took such a policy and kept the versions closed. It must still work during an upgrade, and for a client that
+    // can only repeat what is so.
+    if policy != policy.withoutVersions, edited != exchange.cluster.settings,
+      mayManage(exchange, at: client) ? await !settings(exchange).hostsUnfit(for: edited).isEmpty : true
+    {
+      policy = policy.withoutVersions
+    }
     if !policy.rules.isEmpty { try Self.check(.byPolicy, isNotBlockedIn: bucket) }
     try await setRules(exchange, at: client) { rules.setPolicy(policy, in: &$0) }
     return .written(HTTPResponseHead(status: 204), [])
@@ -135,6 +145,17 @@ extension S3Exchange {
 
   /// What `Anonymous=` or an open cluster allows clients on other hosts, without the rules.
   private var configuredGrants: Grants { cluster.configuration.access.anonymousGrants(isOwnHost: false) }
+
+  /// A denial takes only from public rules.
+  fileprivate func checkDenialsHold(_ rules: [PrefixRule]) throws(ExchangeError) {
+    for rule in rules
+    where rule.denial?.permissions.contains(where: { configuredGrants.permitAny($0, below: rule.prefix) }) == true {
+      throw ExchangeError(
+        S3Error(
+          .notImplemented, "a Deny cannot close what Anonymous= or a cluster without access keys opens; nothing was set"
+        ))
+    }
+  }
 
   var openness: S3Openness { S3Openness(of: rules, cluster.settings, configured: configuredGrants) }
 
