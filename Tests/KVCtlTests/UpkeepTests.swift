@@ -86,7 +86,7 @@ import Testing
   }
 
   @Test func aProbeReadsBackFromItsLine() {
-    let probe = PortProbe(source: "node1", target: "node2", reason: "connect: Connection refused")
+    let probe = PortProbe(source: "node1", target: "node2", reason: .refused)
     #expect(PortProbe(line: probe.line) == probe)
     #expect(PortProbe(line: "node1: has its files already") == nil)
   }

@@ -60,6 +60,7 @@ package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible 
   /// The disk does not give what it holds, or the file system on it is damaged.
   package var isDiskFault: Bool { code == EIO || code == EBADMSG || code == EUCLEAN || code == ENODATA }
   package var isReadOnly: Bool { code == EROFS }
+  package var isConnectionRefused: Bool { code == ECONNREFUSED }
 
   /// The other side acknowledges nothing.
   package var isTimeout: Bool { code == ETIMEDOUT }

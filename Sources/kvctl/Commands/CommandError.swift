@@ -9,6 +9,8 @@ struct CommandError: Error, Equatable, Sendable {
   let isUnsent: Bool
   /// Whether a node was reached, and has a certificate that has expired or is not valid yet.
   var isOfCertificate = false
+  /// Whether a node has answered that the request does not fit what is there.
+  private(set) var isConflict = false
 
   init(_ status: ExitStatus, _ message: String, isUnsent: Bool = false) {
     self.status = status
@@ -33,6 +35,7 @@ struct CommandError: Error, Equatable, Sendable {
       default: .failure
       }
     self.init(status, message)
+    isConflict = httpStatus == 409
   }
 }
 

@@ -62,7 +62,9 @@ struct FirstUse: Sendable {
     let isMade = try Runtime.value { () async throws(CommandError) in
       do throws(CommandError) { try await SettingsQuestion(nodes).add(token) } catch {
         // A cluster that was taken back has its keys.
-        guard error.message.contains("a key named \(Self.keyName) already") else { throw error }
+        guard error.isConflict,
+          try await SettingsQuestion(nodes).ask(.listTokens).rows.contains(where: { $0["name"] == Self.keyName })
+        else { throw error }
         return false
       }
       return true

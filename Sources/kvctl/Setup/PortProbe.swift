@@ -7,16 +7,21 @@ import KVWire
 struct PortProbe: Equatable, Sendable {
   private static let words = ": cannot connect to "
 
+  enum Reason: Equatable, Sendable, CustomStringConvertible {
+    /// The port may be open, with no node behind it yet.
+    case refused
+    case other(String)
+
+    var description: String { if case .other(let text) = self { text } else { "connection refused" } }
+  }
+
   let source: String
   let target: String
-  let reason: String
-
-  /// Then the port may be open, with no node behind it yet.
-  var isRefused: Bool { reason.hasSuffix("refused") }
+  let reason: Reason
 
   var line: String { "\(source)\(Self.words)\(target): \(reason)" }
 
-  init(source: String, target: String, reason: String) {
+  init(source: String, target: String, reason: Reason) {
     (self.source, self.target, self.reason) = (source, target, reason)
   }
 
@@ -24,7 +29,9 @@ struct PortProbe: Equatable, Sendable {
     let sides = line.split(separator: Self.words, maxSplits: 1)
     let rest = sides.last?.split(separator: ": ", maxSplits: 1) ?? []
     guard sides.count == 2, rest.count == 2 else { return nil }
-    self.init(source: String(sides[0]), target: String(rest[0]), reason: String(rest[1]))
+    self.init(
+      source: String(sides[0]), target: String(rest[0]),
+      reason: rest[1] == Reason.refused.description ? .refused : .other(String(rest[1])))
   }
 
   /// Connects to all listed hosts, this one included.
@@ -37,7 +44,12 @@ struct PortProbe: Equatable, Sendable {
           _ = try await Stream.connect(to: addresses, within: timeout, idleTimeout: timeout)
           return nil
         } catch {
-          let reason = error as? StreamError == .timedOut ? "no answer within \(timeout)" : "\(error)"
+          let reason: Reason =
+            switch error as? StreamError {
+            case .timedOut?: .other("no answer within \(timeout)")
+            case .failed(let failure)? where failure.isConnectionRefused: .refused
+            default: .other("\(error)")
+            }
           return PortProbe(source: configuration.nodeName, target: peer.name, reason: reason)
         }
       }.compactMap(\.self)

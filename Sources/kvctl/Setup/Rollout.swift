@@ -90,7 +90,7 @@ final class Rollout {
           ?? member?.peer(named: failure.target)
       else { continue }
       let listens = !failures.contains { $0.source == peer.name && $0.target == peer.name }
-      guard new.contains(peer.name) ? listens || !failure.isRefused : try member?.isRunning(peer) == true else {
+      guard new.contains(peer.name) ? listens || failure.reason != .refused : try member?.isRunning(peer) == true else {
         continue
       }
       throw CommandError(
