@@ -35,6 +35,14 @@ struct ClusterList: Equatable, Sendable {
     }
   }
 
+  /// Whether it states that number of copies and that placement.
+  func agrees(with cluster: ClusterSettings) -> Bool {
+    let value = { (key: String) in
+      self.index(of: key).map { lines[$0].drop { $0 != "=" }.dropFirst().filter { !$0.isWhitespace }.lowercased() }
+    }
+    return value("replicas") == "\(cluster.copies)" && value("placement") == cluster.placement.rawValue
+  }
+
   /// The host of that name as it was listed before it was removed.
   func removed(_ name: String) -> Peer? {
     lines.last { $0.hasPrefix("\(Self.removedOpening)\(name)=") }
@@ -59,8 +67,16 @@ struct ClusterList: Equatable, Sendable {
   }
 
   private mutating func setCopies(_ count: Int) {
-    let index = indices(in: "Cluster").last { Self.key(of: lines[$0])?.lowercased() == "replicas" }
-    if let index { lines[index] = "Replicas=\(count)" } else { lines += ["[Cluster]", "Replicas=\(count)"] }
+    if let index = index(of: "replicas") {
+      lines[index] = "Replicas=\(count)"
+    } else {
+      lines += ["[Cluster]", "Replicas=\(count)"]
+    }
+  }
+
+  /// The line that decides a key of `[Cluster]`.
+  private func index(of key: String) -> Int? {
+    indices(in: "Cluster").last { Self.key(of: lines[$0])?.lowercased() == key }
   }
 
   /// The lines of a section, with its headers.

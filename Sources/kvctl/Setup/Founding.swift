@@ -42,7 +42,7 @@ struct Founding {
     bundle.settings = try Self.settings(of: bundle, isRepeated: earlier != nil, current, directory)
     let isKeyDue = !wish.isOpen && earlier == nil
     let secret = [UInt8](lines: [Token.newText])
-    deliveries = ([own] + wish.peers.filter { $0 != own }).map { peer in
+    deliveries = wish.peers.putting(first: own.name).map { peer in
       (bundle.host, bundle.disks) = (peer.name, peer.weight > 0 ? wish.disks : [])
       bundle.files[.pendingAdminToken] = isKeyDue && peer == own ? secret : nil
       return (peer, bundle)

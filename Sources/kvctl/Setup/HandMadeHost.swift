@@ -44,15 +44,14 @@ struct HandMadeHost {
     func require(_ isSo: Bool, _ otherwise: String) throws(CommandError) {
       if !isSo { throw CommandError(.failure, otherwise) }
     }
-    let listed = try directory.configuration(
-      of: [directory.path(of: .list): bundle.files[.list] ?? []], isComplete: false)
+    let list = ClusterList(bundle.files[.list] ?? [])
+    let listed = try list.peers()
     let identifier = present[.identifier]?.settingLines ?? [bundle.cluster]
     try require(
       identifier == [bundle.cluster], "another host has begun to take this one over, or has made it; run this there")
     try require(current.nodeName == bundle.host, "this host is \(current.nodeName), not \(bundle.host)")
     try require(
-      (current.peers == listed.peers || current.peers.isEmpty && listed.peers.count == 1)
-        && current.cluster.copies == listed.cluster.copies && current.cluster.placement == listed.cluster.placement,
+      (current.peers == listed || current.peers.isEmpty && listed.count == 1) && list.agrees(with: current.cluster),
       "this host has another [Peers], Replicas= or Placement=; make them the same on all hosts first")
     try require(
       !current.ignoredLines.contains(where: \.isAboutSecurity),

@@ -58,13 +58,12 @@ struct HostDirectory: Sendable {
     try configuration(of: try texts().merging(files.filter(\.key.isDropIn).map { (path(of: $0), $1) }) { $1 })
   }
 
-  /// What these texts say. Those that are not complete may lack the `Disks=` that their number of copies needs.
-  func configuration(of texts: [String: [UInt8]], isComplete: Bool = true) throws(CommandError) -> Configuration {
+  /// What these texts say.
+  func configuration(of texts: [String: [UInt8]]) throws(CommandError) -> Configuration {
     // The main file's name is the beginning of all others, so it comes first.
     let all = texts.sorted { $0.key < $1.key }.map { (name: $0, contents: $1) }
-    let rest = isComplete ? [] : [(name: "", contents: [UInt8](lines: ["[Node]", "Disks=/any"]))]
     return try translatingError({ CommandError(.configuration, "\($0)") }) { () throws(ConfigurationError) in
-      try Configuration.parse(files: all + rest, hostName: Process.hostName, isNode: false).configuration
+      try Configuration.parse(files: all, hostName: Process.hostName, isNode: false).configuration
     }
   }
 

@@ -25,10 +25,7 @@ struct Membership: Sendable {
   func peer(named name: String) -> Peer? { configuration.peers.first { $0.name == name } }
 
   /// The hosts in order, but this one first.
-  var ownFirst: [Peer] {
-    configuration.peers.filter { $0.name == configuration.nodeName }
-      + configuration.peers.filter { $0.name != configuration.nodeName }
-  }
+  var ownFirst: [Peer] { configuration.peers.putting(first: configuration.nodeName) }
 
   /// What a host's node says of itself.
   func answer(of peer: Peer) throws(CommandError) -> ClusterReport.Entry.Answer {
@@ -74,4 +71,9 @@ struct Membership: Sendable {
       }
     }
   }
+}
+
+extension [Peer] {
+  /// In their order, but that host first.
+  func putting(first name: String) -> [Peer] { filter { $0.name == name } + filter { $0.name != name } }
 }

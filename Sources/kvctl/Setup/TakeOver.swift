@@ -45,7 +45,7 @@ struct TakeOver {
     }
     let own = current.nodeName
     steps = (wish.isOpen ? [.trust] : Step.allCases).map { step in
-      (peers.filter { $0.name == own } + peers.filter { $0.name != own }).map { peer in
+      peers.putting(first: own).map { peer in
         var bundle = Bundle(purpose: .takeOver, cluster: cluster, host: peer.name, files: files)
         bundle.step = step
         if peer.name == own, !current.access.hasTokens {

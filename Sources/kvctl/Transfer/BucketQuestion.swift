@@ -23,9 +23,9 @@ struct BucketQuestion: Sendable {
       }
       buckets += found.children.map { (Self.word($0["Name"]), Self.word($0["CreationDate"])) }
       next = page["ContinuationToken"]?.text
-      if next == nil { break }
+      if next == nil { return buckets }
     }
-    return buckets
+    throw CommandError(.failure, "BUCKETS: the list does not end after \(Self.pageCountMax) pages")
   }
 
   /// Whether a bucket is known not to exist.
