@@ -142,13 +142,13 @@ package struct ByteReader: Sendable {
   /// A host's name.
   package mutating func hostName() throws(Malformed) -> String {
     let text = try text(max: NodeName.bytesMax)
-    do throws(SettingError) { return try NodeName.parse(text) } catch { throw Malformed("a name that is no host's") }
+    do throws(SettingError) { return try NodeName.parse(text) } catch { throw Malformed("a name that is not a host's") }
   }
 
   /// The name of a host, or of one of its disks.
   package mutating func memberName() throws(Malformed) -> String {
     let text = try text(max: NodeName.bytesMax + 3)
-    guard MemberName.isValid(text) else { throw Malformed("a name that is no host's") }
+    guard MemberName.isValid(text) else { throw Malformed("a name that is not a host's") }
     return text
   }
 

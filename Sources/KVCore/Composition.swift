@@ -50,7 +50,7 @@ package struct Composition: Equatable, Sendable {
       guard parts.count < Self.partsMax else { throw .bad("more than \(Self.partsMax) parts") }
       guard let part = Self.part(line) else {
         let quoted = HTTPSyntaxError.quote(Array(line).span)
-        throw .bad("line \(parts.count + 1) is no key, entity tag and offsets: \(quoted)")
+        throw .bad("line \(parts.count + 1) is not a key, entity tag and offsets: \(quoted)")
       }
       byteCount += part.offsets.count
       guard byteCount <= HTTPHeadLimits.bodyBytesMax else { throw .bad("the parts are too long together") }

@@ -185,7 +185,7 @@ package struct Preconditions: Equatable, Sendable {
 
   private static func date(_ values: [String], _ now: HTTPDate) throws(HTTPSyntaxError) -> HTTPDate {
     guard values.count == 1, let date = HTTPDate.parse(values[0], now: now) else {
-      throw .bad("\(HTTPSyntaxError.quote(values.joined(separator: ", ").utf8.span)) is no date")
+      throw .bad("\(HTTPSyntaxError.quote(values.joined(separator: ", ").utf8.span)) is not a date")
     }
     return date
   }

@@ -87,7 +87,7 @@ package struct ClassicLine: Equatable, Sendable {
   private static func length(_ word: ArraySlice<UInt8>, key: Key) throws(Failure) -> Int {
     let digits = UInt8(ascii: "0")...UInt8(ascii: "9")
     guard word.allSatisfy(digits.contains), let length = Int(PrintableText.escape(Array(word))) else {
-      throw Failure(.badRequest, "PUT \(key): '\(PrintableText.escape(Array(word)))' is no length in bytes")
+      throw Failure(.badRequest, "PUT \(key): '\(PrintableText.escape(Array(word)))' is not a length in bytes")
     }
     return length
   }

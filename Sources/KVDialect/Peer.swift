@@ -88,7 +88,7 @@ package enum PeerProtocol {
   /// The number in a field of a PUT, if the field is there.
   static func number(_ name: String, _ fields: HTTPFields) throws(HTTPSyntaxError) -> Int? {
     guard let text = fields[name] else { return nil }
-    guard let number = Int(decimalDigits: text) else { throw .bad("\(name) is no number") }
+    guard let number = Int(decimalDigits: text) else { throw .bad("\(name) is not a number") }
     return number
   }
 
@@ -165,7 +165,7 @@ package enum PeerProtocol {
   package static func statedValueBytes(_ fields: HTTPFields) throws(Failure) -> Int? {
     guard let text = fields[valueBytesField] else { return nil }
     guard let byteCount = Int(decimalDigits: text) else {
-      throw Failure(.badRequest, "\(valueBytesField) is no number")
+      throw Failure(.badRequest, "\(valueBytesField) is not a number")
     }
     return byteCount
   }

@@ -97,7 +97,7 @@ extension ResumableRequest {
     }
     if let text = head.fields[Field.checksum] {
       checksum = ValueChecksum(entityTag: text[...])
-      guard checksum != nil else { throw refusal("\(Field.checksum) is no checksum") }
+      guard checksum != nil else { throw refusal("\(Field.checksum) is not a checksum") }
     }
     guard let end = contentBytes.map({ offset + $0 }) else { return }
     if let valueBytes, isLast ? end != valueBytes : end > valueBytes {
@@ -128,7 +128,7 @@ extension ResumableRequest {
     let texts = fields.all(name)
     if texts.isEmpty { return nil }
     guard texts.count == 1, let number = Int(decimalDigits: texts[0]), number <= HTTPHeadLimits.bodyBytesMax else {
-      throw Failure(.badRequest, "PUT \(key): \(name) is no number of bytes; nothing was done")
+      throw Failure(.badRequest, "PUT \(key): \(name) is not a number of bytes; nothing was done")
     }
     return number
   }

@@ -45,7 +45,7 @@ extension HTTPFields {
     var length = 0
     for index in digits.indices {
       guard HTTPByte.isDigit(digits[index]) else {
-        throw .bad("the Content-Length \(HTTPSyntaxError.quote(digits)) is no number")
+        throw .bad("the Content-Length \(HTTPSyntaxError.quote(digits)) is not a number")
       }
       let digit = Int(digits[index] - UInt8(ascii: "0"))
       guard length <= (HTTPHeadLimits.bodyBytesMax - digit) / 10 else {

@@ -60,7 +60,7 @@ package struct ChunkedDecoder: Equatable, Sendable {
   /// Says that so many bytes of chunk data have been moved; traps if that many did not follow.
   package mutating func advance(dataBytes: Int) {
     if dataBytes == 0 { return }
-    precondition(state == .data && dataBytes > 0 && dataBytes <= chunkBytes, "moved bytes that are no chunk data")
+    precondition(state == .data && dataBytes > 0 && dataBytes <= chunkBytes, "moved bytes that are not chunk data")
     chunkBytes -= dataBytes
     if chunkBytes == 0 { state = .dataCarriageReturn }
   }
@@ -86,7 +86,7 @@ package struct ChunkedDecoder: Equatable, Sendable {
       }
       try takeTrailer(byte)
     case .data, .ended:
-      preconditionFailure("a byte of data is no framing")
+      preconditionFailure("a byte of data is not framing")
     }
   }
 
@@ -146,7 +146,7 @@ package struct ChunkedDecoder: Equatable, Sendable {
     case .trailerName where byte == HTTPByte.colon:
       state = .trailerValue
     case .trailerName:
-      guard HTTPByte.isToken(byte) else { throw .bad("the name of a trailer field is no token") }
+      guard HTTPByte.isToken(byte) else { throw .bad("the name of a trailer field is not a token") }
     case .trailerValue where byte == HTTPByte.carriageReturn:
       state = .trailerLineFeed
     case .trailerValue:

@@ -68,7 +68,7 @@ package struct EntityTagList: Equatable, Sendable {
   }
 
   private static func malformed(_ text: Substring) -> HTTPSyntaxError {
-    .bad("\(HTTPSyntaxError.quote(Array(text.utf8).span)) is no entity tag")
+    .bad("\(HTTPSyntaxError.quote(Array(text.utf8).span)) is not an entity tag")
   }
 }
 

@@ -55,7 +55,7 @@ package struct HTTPFields: Sendable {
     let name = appendName(name)
     let start = bytes.count
     bytes.append(addingCapacity: bytesMax, initializingWith: write)
-    precondition(HTTPByte.isPlain(bytes.span.extracting(start...)), "the value of a field is no plain text")
+    precondition(HTTPByte.isPlain(bytes.span.extracting(start...)), "the value of a field is not plain text")
     endLine(name, start)
   }
 
@@ -67,7 +67,8 @@ package struct HTTPFields: Sendable {
     let start = bytes.count
     bytes.append(contentsOf: name.utf8)
     let range = start..<bytes.count
-    precondition(!range.isEmpty && range.allSatisfy { HTTPByte.isToken(bytes[$0]) }, "the name of a field is no token")
+    precondition(
+      !range.isEmpty && range.allSatisfy { HTTPByte.isToken(bytes[$0]) }, "the name of a field is not a token")
     bytes.append(HTTPByte.colon)
     bytes.append(HTTPByte.space)
     return range

@@ -117,7 +117,7 @@ package enum HTTPVersion: String, Equatable, Sendable {
     if hasVersionShape(bytes) {
       throw .unsupportedVersion("\(HTTPSyntaxError.quote(bytes)) is not served, only HTTP/1.0 and HTTP/1.1")
     }
-    throw .bad("\(HTTPSyntaxError.quote(bytes)) is no HTTP version")
+    throw .bad("\(HTTPSyntaxError.quote(bytes)) is not an HTTP version")
   }
 
   private static func matches(_ bytes: Span<UInt8>, _ version: HTTPVersion) -> Bool {

@@ -41,7 +41,7 @@ package struct HTTPRequestHead: Equatable, Sendable {
     var targetEnd = methodEnd + 1
     while targetEnd < line.count, line[targetEnd] != HTTPByte.space { targetEnd += 1 }
     guard methodEnd > 0, methodEnd < line.count, line[methodEnd] == HTTPByte.space, targetEnd < line.count else {
-      throw .bad("\(HTTPSyntaxError.quote(line)) is no request line: method, target and version, one space between")
+      throw .bad("\(HTTPSyntaxError.quote(line)) is not a request line: method, target and version, one space between")
     }
     let version = try HTTPVersion.parse(line.extracting((targetEnd + 1)..<line.count))
     let target = line.extracting((methodEnd + 1)..<targetEnd)
@@ -60,7 +60,7 @@ package struct HTTPRequestHead: Equatable, Sendable {
     guard fields.firstIndex(named: "host", from: index + 1) == nil else { throw .bad("more than one Host field") }
     let host = fields.bytes.span.extracting(fields.entries[index].value)
     for index in host.indices where !HTTPByte.isHost(host[index]) {
-      throw .bad("the Host field \(HTTPSyntaxError.quote(host)) is no host and port")
+      throw .bad("the Host field \(HTTPSyntaxError.quote(host)) is not a host and port")
     }
   }
 
@@ -72,7 +72,7 @@ package struct HTTPRequestHead: Equatable, Sendable {
 
   /// The head as it goes over the wire, its blank line included. Traps if the method is no token.
   package func encoded() -> [UInt8] {
-    precondition(!method.isEmpty && method.utf8.allSatisfy(HTTPByte.isToken), "the method is no token")
+    precondition(!method.isEmpty && method.utf8.allSatisfy(HTTPByte.isToken), "the method is not a token")
     var output: [UInt8] = []
     output.reserveCapacity(method.utf8.count + target.path.count + (target.query?.count ?? 0) + fields.byteCount + 16)
     output.append(contentsOf: method.utf8)

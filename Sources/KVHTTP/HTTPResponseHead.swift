@@ -27,13 +27,13 @@ package struct HTTPResponseHead: Equatable, Sendable {
   private static func parseStatusLine(_ line: Span<UInt8>) throws(HTTPSyntaxError) -> HTTPResponseHead {
     let (codeStart, codeEnd) = (9, 12)
     guard line.count > codeEnd, line[codeStart - 1] == HTTPByte.space, line[codeEnd] == HTTPByte.space else {
-      throw .bad("\(HTTPSyntaxError.quote(line)) is no status line: version, three digits and reason")
+      throw .bad("\(HTTPSyntaxError.quote(line)) is not a status line: version, three digits and reason")
     }
     let version = try HTTPVersion.parse(line.extracting(0..<(codeStart - 1)))
     var status = 0
     for index in codeStart..<codeEnd {
       guard HTTPByte.isDigit(line[index]) else {
-        throw .bad("the status code of \(HTTPSyntaxError.quote(line)) is no number")
+        throw .bad("the status code of \(HTTPSyntaxError.quote(line)) is not a number")
       }
       status = 10 * status + Int(line[index] - UInt8(ascii: "0"))
     }

@@ -123,7 +123,7 @@ package struct StatedDigest: Equatable, Sendable {
       guard let algorithm = member.algorithm else { continue }
       let value = member.value
       guard value.count >= 2, value.first == HTTPByte.colon, value.last == HTTPByte.colon else {
-        throw .bad("\(field): \(HTTPSyntaxError.quote(Array(member.text).span)) is no digest between colons")
+        throw .bad("\(field): \(HTTPSyntaxError.quote(Array(member.text).span)) is not a digest between colons")
       }
       digests.append(try digest(algorithm, value.dropFirst().dropLast(), field))
     }
@@ -137,7 +137,7 @@ package struct StatedDigest: Equatable, Sendable {
     try Array(text.utf8)[...].words(separatedBy: HTTPByte.comma).map { member throws(HTTPSyntaxError) in
       var rest = member.drop(while: HTTPByte.isBlank)
       guard let name = rest.take(upTo: UInt8(ascii: "=")) else {
-        throw .bad("\(field): \(HTTPSyntaxError.quote(member.span)) is no digest")
+        throw .bad("\(field): \(HTTPSyntaxError.quote(member.span)) is not a digest")
       }
       var value = rest.take(upTo: HTTPByte.semicolon) ?? rest
       while value.last.map(HTTPByte.isBlank) == true { value = value.dropLast() }

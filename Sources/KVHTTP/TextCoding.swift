@@ -18,7 +18,7 @@ package enum PercentCoding {
         let low = HTTPByte.hexadecimalValue(text[index + 2])
       else {
         let escape = text.extracting(index..<min(index + 3, text.count))
-        throw .bad("\(HTTPSyntaxError.quote(escape)) in the path is no percent-encoded byte")
+        throw .bad("\(HTTPSyntaxError.quote(escape)) in the path is not a percent-encoded byte")
       }
       bytes.append(high << 4 | low)
       index += 3

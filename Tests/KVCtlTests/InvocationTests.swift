@@ -16,7 +16,7 @@ import Testing
   func namesWhatLooksLikeAKey(word: String) {
     #expect(
       Invocation.complaint(["put", word, "file"], reason: "Unknown option")
-        == "'\(word)' is no option; a key or file that begins with a hyphen comes last, after --")
+        == "'\(word)' is not an option; a key or file that begins with a hyphen comes last, after --")
   }
 
   @Test(arguments: [["ls", "--limit", "-12"], ["put", "-x"], ["put", "--hash"], ["put", "--", "-hash"]])

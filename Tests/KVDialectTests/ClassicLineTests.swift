@@ -46,7 +46,7 @@ private func refusal(_ text: String) -> Failure? {
   @Test(arguments: ["-1", "+1", "1.5", "0x10", "1K", "a", "9223372036854775808", "１", "1_000", "1\r", "1,"])
   func refusesWhatIsNoLength(word: String) {
     let shown = PrintableText.escape(Array(word.utf8))
-    #expect(refusal("PUT a/b \(word)") == Failure(.badRequest, "PUT a/b: '\(shown)' is no length in bytes"))
+    #expect(refusal("PUT a/b \(word)") == Failure(.badRequest, "PUT a/b: '\(shown)' is not a length in bytes"))
   }
 
   @Test(arguments: ["", " ", "put a", "Get a", "HEAD a", "PUTa", "PUT\ta", "DELETE a", "\0", "P\u{FF}", "PUT\r"])

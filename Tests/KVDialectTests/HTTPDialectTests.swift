@@ -74,7 +74,7 @@ private let host = "Host: node1"
 
   @Test(arguments: [
     ("/?a", "the key is empty"), ("*", "the request target '*' names no key"),
-    ("/%2", "'%2' in the path is no percent-encoded byte"),
+    ("/%2", "'%2' in the path is not a percent-encoded byte"),
     ("/" + String(repeating: "k", count: 1025), "the key has 1025 bytes, the most is 1024"),
   ])
   func refusesWhatIsNoKey(target: String, message: String) {

@@ -174,7 +174,7 @@ private func lines(_ lines: String...) -> String { lines.map { $0 + "\r\n" }.joi
     arguments: [
       (.get, 200, ["Last-Modified": date], "a value without Content-Length"),
       (.get, 200, ["Content-Length": "5"], "a value without Last-Modified"),
-      (.get, 200, ["Content-Length": "x", "Last-Modified": date], "the Content-Length 'x' is no number"),
+      (.get, 200, ["Content-Length": "x", "Last-Modified": date], "the Content-Length 'x' is not a number"),
       (
         .get, 206, ["Content-Length": "3", "Last-Modified": date, "Content-Range": "bytes 1-2/9"],
         "a partial value whose Content-Range and Content-Length do not agree"
@@ -281,7 +281,7 @@ private func lines(_ lines: String...) -> String { lines.map { $0 + "\r\n" }.joi
   @Test(arguments: ["", "-1", "+1", "1 0", "x", "9223372036854775808"])
   func refusesStatedLengthsThatAreNone(text: String) {
     let fields: HTTPFields = ["Kvnode-Value-Length": text]
-    #expect(throws: Failure(.badRequest, "Kvnode-Value-Length is no number")) {
+    #expect(throws: Failure(.badRequest, "Kvnode-Value-Length is not a number")) {
       try PeerProtocol.statedValueBytes(fields)
     }
   }

@@ -176,7 +176,7 @@ import TestSupport
   /// One that is in no list any more may still ask what has become of it.
   @Test(arguments: [
     ("node2", "GET /a", "192.0.2.1", "node2 shows no"), ("node2", "GET /a", "127.0.0.1", ""),
-    ("gone", "GET /a", "127.0.0.1", "gone is no node of this cluster"), ("gone", "POST /?message", "127.0.0.1", ""),
+    ("gone", "GET /a", "127.0.0.1", "gone is not a node of this cluster"), ("gone", "POST /?message", "127.0.0.1", ""),
     ("gone", "POST /?message", "192.0.2.1", "gone shows no certificate of its own"),
   ])
   func aCertificateMakesANodeOfWhoIsListed(name: String, line: String, address: String, reason: String) async throws {

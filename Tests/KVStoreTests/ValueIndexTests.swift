@@ -225,7 +225,7 @@ import Testing
     #expect(throws: ValueIndex.Unusable.building(shardCount: 0)) {
       try Self.all(fixture.store, ListRequest(prefix: []))
     }
-    #expect(fixture.store.index.failure?.contains("an entry that is none") == true)
+    #expect(fixture.store.index.failure?.contains("an entry that is malformed") == true)
     try await Self.build(fixture.store)
     #expect(try Self.all(fixture.store, ListRequest(prefix: [])).map(\.name) == keys)
   }

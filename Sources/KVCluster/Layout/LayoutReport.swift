@@ -86,7 +86,7 @@ extension LayoutReport {
   package init(_ bytes: [UInt8]) throws(ByteReader.Malformed) {
     var reader = ByteReader(bytes)
     guard try reader.text(max: Self.heading.utf8.count) == Self.heading else {
-      throw ByteReader.Malformed("it is no report on a layout")
+      throw ByteReader.Malformed("it is not a report on a layout")
     }
     node = try reader.hostName()
     layout = try reader.optional { reader throws(ByteReader.Malformed) in try Layout(reading: &reader) }

@@ -128,7 +128,7 @@ package struct UploadRecord: Equatable, Sendable {
     var reader = ByteReader(bytes)
     guard try reader.byte() == Self.version, let handle = UploadHandle(try reader.bytes(max: 24)[...]),
       let key = try? Key(try reader.bytes(max: Key.bytesMax))
-    else { throw Malformed("it is no record of version \(Self.version)") }
+    else { throw Malformed("it is not a record of version \(Self.version)") }
     self.init(handle, of: key, partBytes: max(Int(try reader.count()), 1), byteCount: nil)
     terms = try reader.bytes(max: HTTPHeadLimits.headBytesMax)
     byteCount = try reader.optional { reader throws(Malformed) in Int(try reader.count()) }

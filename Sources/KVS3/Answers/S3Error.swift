@@ -139,7 +139,7 @@ extension S3Error.Code {
     case .insufficientStorage: "There is no space left for this."
     case .internalError: "Something went wrong here. Please try again."
     case .invalidAccessKeyID: "The access key is not known here."
-    case .invalidBucketName: "The name is none that a bucket may have."
+    case .invalidBucketName: "The name is not one that a bucket may have."
     case .invalidPart: "A part was not found, or has another tag."
     case .invalidPartOrder: "The parts must be listed by their numbers."
     case .invalidRange: "The range holds no byte of the object."

@@ -49,7 +49,7 @@ package struct S3AccessList: Equatable, Sendable {
 
   package init(_ document: XMLElement) throws(S3Error) {
     let malformed = S3Error(
-      .malformedXML, "the document is no AccessControlPolicy with at most \(Self.grantsMax) grants")
+      .malformedXML, "the document is not an AccessControlPolicy with at most \(Self.grantsMax) grants")
     guard document.name == "AccessControlPolicy", let owner = document["Owner"].flatMap({ S3Owner($0) }),
       let elements = document["AccessControlList"]?.all("Grant"), elements.count <= Self.grantsMax
     else { throw malformed }

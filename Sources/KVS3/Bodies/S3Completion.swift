@@ -25,7 +25,7 @@ package struct S3Completion: Equatable, Sendable {
   package init(_ document: XMLElement) throws(S3Error) {
     let elements = document.all("Part")
     guard document.name == "CompleteMultipartUpload", (1...Self.partsMax).contains(elements.count) else {
-      throw S3Error(.malformedXML, "the document is no CompleteMultipartUpload of 1 to \(Self.partsMax) parts")
+      throw S3Error(.malformedXML, "the document is not a CompleteMultipartUpload of 1 to \(Self.partsMax) parts")
     }
     guard try S3Checksum(in: document) == nil else {
       throw S3Error(.malformedXML, "a checksum stands outside of a Part; that of the object belongs in a header")

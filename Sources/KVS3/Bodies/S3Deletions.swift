@@ -15,7 +15,7 @@ package struct S3Deletions: Sendable {
   ) throws(S3Error) {
     let elements = document.all("Object")
     guard document.name == "Delete", (1...Self.keysMax).contains(elements.count) else {
-      throw S3Error(.malformedXML, "the document is no Delete of 1 to \(Self.keysMax) objects")
+      throw S3Error(.malformedXML, "the document is not a Delete of 1 to \(Self.keysMax) objects")
     }
     isQuiet = document["Quiet"]?.word == "true"
     var objects: [S3DeleteResult] = []
@@ -60,7 +60,7 @@ package enum S3BucketLocation {
   /// The region that a request to create a bucket names, or nil for none.
   package static func region(_ document: XMLElement) throws(S3Error) -> String? {
     guard document.name == "CreateBucketConfiguration" else {
-      throw S3Error(.malformedXML, "the document is no CreateBucketConfiguration")
+      throw S3Error(.malformedXML, "the document is not a CreateBucketConfiguration")
     }
     return document["LocationConstraint"].flatMap { $0.word.isEmpty ? nil : $0.word }
   }

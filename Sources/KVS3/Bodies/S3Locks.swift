@@ -94,7 +94,7 @@ extension VersionLock.Change {
 extension VersionLock.Retention {
   fileprivate init(_ mode: VersionLock.Mode, until text: String, named name: String, now: HTTPDate) throws(S3Error) {
     guard let date = HTTPDate(iso8601: text), date.millisecondsSince1970 <= HTTPDate.millisecondsMax else {
-      throw S3Error(argument: name, text, "\(name) is no date such as 2030-01-01T00:00:00Z")
+      throw S3Error(argument: name, text, "\(name) is not a date such as 2030-01-01T00:00:00Z")
     }
     let fraction = text.utf8.drop { $0 != UInt8(ascii: ".") }.dropFirst().prefix(while: HTTPByte.isDigit)
     let milliseconds = (Array(fraction) + "000".utf8).prefix(3).reduce(Int64(0)) {

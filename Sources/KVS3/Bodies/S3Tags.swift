@@ -58,7 +58,7 @@ package struct S3Tags: Equatable, Sendable {
   /// Those in a document.
   package init(_ document: XMLElement, of owner: Owner = .object) throws(S3Error) {
     guard document.name == "Tagging", let set = document["TagSet"] else {
-      throw S3Error(.malformedXML, "the document is no Tagging")
+      throw S3Error(.malformedXML, "the document is not a Tagging")
     }
     var tags: [Tag] = []
     for element in set.all("Tag") {

@@ -150,6 +150,6 @@ package struct S3FormDecoder: Sendable {
   }
 
   private static func malformed(_ reason: String) -> S3Error {
-    S3Error(.malformedPOSTRequest, "the body is no well-formed multipart/form-data: \(reason)")
+    S3Error(.malformedPOSTRequest, "the body is not well-formed multipart/form-data: \(reason)")
   }
 }

@@ -201,7 +201,7 @@ struct S3ActionReader {
       guard let attribute = S3AttributesQuestion.Attribute(rawValue: name) else {
         throw S3Error(
           argument: "x-amz-object-attributes", String(name),
-          "x-amz-object-attributes: \(HTTPSyntaxError.quote(name.utf8.span)) is none")
+          "x-amz-object-attributes: \(HTTPSyntaxError.quote(name.utf8.span)) is not an attribute")
       }
       attributes.insert(attribute)
     }

@@ -9,7 +9,7 @@ package enum S3BucketName {
     guard (3...63).contains(bytes.count), labels.allSatisfy(isLabel), !isAddress(labels) else {
       throw S3Error(
         .invalidBucketName,
-        "a bucket's name has 3 to 63 lower-case letters, digits, dots and hyphens, and is no address",
+        "a bucket's name has 3 to 63 lower-case letters, digits, dots and hyphens, and is not an address",
         details: [.bucketName: name])
     }
   }

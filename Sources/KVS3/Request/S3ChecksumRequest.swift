@@ -48,7 +48,7 @@ package struct S3ChecksumRequest: Equatable, Sendable {
     get throws(S3Error) {
       guard let text else { return nil }
       guard let bytes = Base64.decode(text), bytes.count == algorithm.digest.byteCount else {
-        throw S3Error(.badDigest, "\(algorithm.field) is no such checksum in base64")
+        throw S3Error(.badDigest, "\(algorithm.field) is not such a checksum in base64")
       }
       return StatedDigest(field: algorithm.field, algorithm: algorithm.digest, bytes: bytes)
     }

@@ -31,7 +31,7 @@ struct S3Query {
 
   static func number(_ text: String, _ name: String, in range: ClosedRange<Int>) throws(S3Error) -> Int {
     guard let number = Int(decimalDigits: text), range.contains(number) else {
-      throw S3Error(argument: name, text, "\(name) is no number from \(range.lowerBound) to \(range.upperBound)")
+      throw S3Error(argument: name, text, "\(name) is not a number from \(range.lowerBound) to \(range.upperBound)")
     }
     return number
   }
@@ -68,13 +68,13 @@ extension HTTPRequestHead {
       let (name, value) = (parameter.name.lowercased(), parameter.value)
       guard name.hasPrefix("x-amz-") || others.contains(name), isWanted(name) else { continue }
       // Neither of two values may be dropped, and only a header says how a body without a presigned URL comes.
-      if fields.contains(name) || name == S3Payload.field, !target.isSigned, fields[name].map(HTTPFields.bytes) != value
-      {
+      if !target.isSigned, head.fields.contains(name) || name == S3Payload.field {
+        if head.fields[name].map(HTTPFields.bytes) == value { continue }
         throw S3Error(argument: name, nil, "\(name) in the query is not what its header says; send only the header")
       }
       guard !fields.contains(name), !Self.parametersOfSignature.contains(parameter.name) else { continue }
       guard name.utf8.allSatisfy(HTTPByte.isToken), value.allSatisfy(HTTPByte.isFieldValue) else {
-        throw S3Error(argument: name, nil, "\(name) could be no field, or has control characters")
+        throw S3Error(argument: name, nil, "\(name) cannot be a header, or has control characters")
       }
       head.fields.append(name, HTTPFields.text(value[HTTPByte.trim(value.span, 0..<value.count)]))
     }
@@ -96,7 +96,7 @@ extension S3ObjectListing {
   static func position(ofToken token: String) throws(S3Error) -> [UInt8]? {
     if token.isEmpty { return nil }
     guard let position = Base64.decode(token) else {
-      throw S3Error(argument: "continuation-token", token, "the continuation-token is none that was given here")
+      throw S3Error(argument: "continuation-token", token, "the continuation-token is not one that was given here")
     }
     return position
   }

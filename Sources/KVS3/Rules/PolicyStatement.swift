@@ -52,7 +52,7 @@ struct PolicyStatement {
 
   init(_ value: PolicyValue, for bucket: S3BucketRules, hasVariables: Bool) throws(S3Error) {
     (self.bucket, self.hasVariables) = (bucket, hasVariables)
-    guard let members = value.statedMembers else { throw .malformedPolicy("a statement is no object") }
+    guard let members = value.statedMembers else { throw .malformedPolicy("a statement is not an object") }
     try Self.checkIsForEveryone(members)
     isDenial = members["Effect"]?.text == "Deny"
     guard let names = members["Action"]?.texts, let resources = members["Resource"]?.texts else {
@@ -122,7 +122,7 @@ struct PolicyStatement {
   }
 
   private mutating func read(_ condition: PolicyValue) throws(S3Error) {
-    guard let operators = condition.members else { throw .malformedPolicy("a Condition is no object") }
+    guard let operators = condition.members else { throw .malformedPolicy("a Condition is not an object") }
     guard let (name, test) = operators.first else { return }
     let impossible = S3Error.impossiblePolicy(
       "it has another Condition than one StringLike or StringEquals of s3:prefix")

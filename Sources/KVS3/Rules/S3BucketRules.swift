@@ -95,7 +95,7 @@ extension XMLElement {
 
   /// The same for a whole document, whose root has one of those names.
   func check(isNamed names: [String], holdsOnly single: [String]) throws(S3Error) {
-    guard names.contains(name) else { throw S3Error(.malformedXML, "the document is no \(names[0])") }
+    guard names.contains(name) else { throw S3Error(.malformedXML, "the document is not a \(names[0])") }
     try check(holdsOnly: single)
   }
 

@@ -12,7 +12,7 @@ package struct S3CORS: Equatable, Sendable {
 
   package init(_ document: XMLElement, for bucket: S3BucketRules) throws(S3Error) {
     guard document.name == "CORSConfiguration" else {
-      throw S3Error(.malformedXML, "the document is no CORSConfiguration")
+      throw S3Error(.malformedXML, "the document is not a CORSConfiguration")
     }
     try document.check(holdsOnly: [], repeated: ["CORSRule"])
     guard document.children.count <= Self.rulesMax else {
@@ -34,7 +34,7 @@ package struct S3CORS: Equatable, Sendable {
     }
     if let other = methods.first(where: { !AllowedOrigins.allMethods.contains($0) }) {
       let known = AllowedOrigins.allMethods.joined(separator: ", ")
-      throw S3Error(.invalidRequest, "the AllowedMethod \(other.quoted) is none of \(known)")
+      throw S3Error(.invalidRequest, "the AllowedMethod \(other.quoted) is not one of \(known)")
     }
     return AllowedOrigins(
       origins, methods: methods, headers: try words("AllowedHeader", rule, of: HTTPByte.isToken),

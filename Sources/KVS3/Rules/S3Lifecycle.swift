@@ -17,7 +17,7 @@ package struct S3Lifecycle: Equatable, Sendable {
 
   package init(_ document: XMLElement, for bucket: S3BucketRules) throws(S3Error) {
     guard document.name == "LifecycleConfiguration" else {
-      throw S3Error(.malformedXML, "the document is no LifecycleConfiguration")
+      throw S3Error(.malformedXML, "the document is not a LifecycleConfiguration")
     }
     // MinIO notes in its exports when the rules were changed.
     try document.check(holdsOnly: ["ExpiryUpdatedAt"], repeated: ["Rule"])

@@ -73,7 +73,7 @@ package struct S3PublicAccessBlock: Equatable, Sendable {
 
   package init(_ document: XMLElement) throws(S3Error) {
     guard document.name == "PublicAccessBlockConfiguration" else {
-      throw S3Error(.malformedXML, "the document is no PublicAccessBlockConfiguration")
+      throw S3Error(.malformedXML, "the document is not a PublicAccessBlockConfiguration")
     }
     try document.check(holdsOnly: Self.switches.map(\.name))
     var bits = 0

@@ -82,7 +82,7 @@ package struct AWSChunkDecoder: Sendable {
   /// Says that so many bytes of data have been moved; traps if that many did not follow.
   package mutating func advance(dataBytes: Int) {
     if dataBytes == 0 { return }
-    precondition(state == .data && dataBytes > 0 && dataBytes <= chunkBytes, "moved bytes that are no chunk data")
+    precondition(state == .data && dataBytes > 0 && dataBytes <= chunkBytes, "moved bytes that are not chunk data")
     chunkBytes -= dataBytes
     movedBytes += dataBytes
     if chunkBytes == 0 { state = seed == nil ? .dataEnd : .digest }
@@ -120,7 +120,7 @@ package struct AWSChunkDecoder: Sendable {
     case .trailer: try takeTrailer()
     // Some clients end their trailers twice.
     case .ended: guard line.isEmpty else { throw malformed("there is something behind its end") }
-    case .data, .digest: preconditionFailure("a byte of data is no framing")
+    case .data, .digest: preconditionFailure("a byte of data is not framing")
     }
   }
 
@@ -162,7 +162,7 @@ package struct AWSChunkDecoder: Sendable {
     do throws(HTTPSyntaxError) {
       field = try HTTPFields.parse(section: line + [HTTPByte.carriageReturn, HTTPByte.lineFeed]).first
     } catch { throw malformed(error.reason) }
-    guard let field else { throw malformed("a trailer is none") }
+    guard let field else { throw malformed("a trailer is malformed") }
     let name = field.name.lowercased()
     if signsTrailers, name == Self.signatureTrailer { return try checkTrailers(field.value) }
     guard announced.contains(name), !trailers.contains(name) else {

@@ -58,7 +58,7 @@ package struct S3Authorization: Equatable, Sendable {
       guard let name = value.take(upTo: UInt8(ascii: "=")), !name.isEmpty, !value.isEmpty,
         parameters.count < HTTPQuery.parametersMax,
         !parameters.contains(where: { HTTPByte.isEqualIgnoringCase($0.name.span, name.span) })
-      else { throw S3Error(code, "the Authorization field is no list of Credential, SignedHeaders and Signature") }
+      else { throw S3Error(code, "the Authorization field is not a list of Credential, SignedHeaders and Signature") }
       parameters.append((name, value))
     }
     let value = { (name: String) in parameters.first { $0.name.spellsIgnoringCase(name) }?.value }
@@ -89,10 +89,12 @@ package struct S3Authorization: Equatable, Sendable {
     else {
       throw S3Error(code, "a signed URL has X-Amz-Algorithm=\(Self.algorithm), -Credential, -SignedHeaders, -Signature")
     }
-    guard let date = query["X-Amz-Date"].flatMap({ S3Date($0) }) else { throw S3Error(code, "X-Amz-Date is no date") }
+    guard let date = query["X-Amz-Date"].flatMap({ S3Date($0) }) else {
+      throw S3Error(code, "X-Amz-Date is not a date")
+    }
     guard let expiry = query["X-Amz-Expires"].flatMap({ Int(decimalDigits: $0) }),
       (1...Self.expirySecondsMax).contains(expiry)
-    else { throw S3Error(code, "X-Amz-Expires is no number of seconds from 1 to \(Self.expirySecondsMax)") }
+    else { throw S3Error(code, "X-Amz-Expires is not a number of seconds from 1 to \(Self.expirySecondsMax)") }
     let names = fields.split(separator: ";")
     let payload =
       query["X-Amz-Content-Sha256"] ?? (names.contains("x-amz-content-sha256") ? head.fields[S3Payload.field] : nil)
@@ -112,7 +114,7 @@ package struct S3Authorization: Equatable, Sendable {
     }
     signedFields = fields.words(separatedBy: HTTPByte.semicolon).filter { !$0.isEmpty }
     guard (1...HTTPHeadLimits.fieldsMax).contains(signedFields.count) else {
-      throw S3Error(code, "the SignedHeaders are no names of fields with ; between")
+      throw S3Error(code, "the SignedHeaders are not names of fields with ; between")
     }
     guard let signature = Hexadecimal.bytes(signature), signature.count == 32 else {
       throw S3Error(code, "the Signature is not 64 hexadecimal digits")

@@ -29,7 +29,7 @@ package struct S3FormAuthorization: Sendable {
       throw S3Error(argument: "x-amz-algorithm", nil, "x-amz-algorithm is not \(S3Authorization.algorithm)")
     }
     guard let date = form.text("x-amz-date").flatMap({ S3Date($0) }) else {
-      throw S3Error(argument: "x-amz-date", nil, "x-amz-date is no date such as 20300101T000000Z")
+      throw S3Error(argument: "x-amz-date", nil, "x-amz-date is not a date such as 20300101T000000Z")
     }
     let credential = form.text("x-amz-credential") ?? ""
     guard let (accessKey, scope) = S3Scope.parse(ArraySlice(credential.utf8), on: date) else {

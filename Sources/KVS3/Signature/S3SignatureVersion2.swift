@@ -54,7 +54,7 @@ package struct S3SignatureVersion2: Sendable {
       (time, timeText) = (.signed(date), head.fields.contains("x-amz-date") ? "" : head.fields["Date"] ?? "")
     } else {
       guard let text = query["Expires"], let seconds = Int(decimalDigits: text) else {
-        throw S3Error(.accessDenied, "Expires is no number of seconds since 1970")
+        throw S3Error(.accessDenied, "Expires is not a number of seconds since 1970")
       }
       (time, timeText) = (.until(HTTPDate(secondsSince1970: seconds)), text)
       (accessKey, signature) = (query["AWSAccessKeyId"] ?? "", query["Signature"].flatMap { Base64.decode($0) } ?? [])

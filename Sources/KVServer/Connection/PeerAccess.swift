@@ -44,7 +44,7 @@ extension AccessControl {
     if cluster.mayBeNode(mark.node) { return nil }
     // One that was let go asks what has become of it, and `PeerRequestHandler` tells it nothing else.
     if case .message = request { return nil }
-    return "\(mark.node) is no node of this cluster (Peers= in [TLS])"
+    return "\(mark.node) is not a node of this cluster (Peers= in [TLS])"
   }
 
   /// Why a request does not count as a node's; nil if it does.

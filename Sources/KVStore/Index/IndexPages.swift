@@ -21,7 +21,7 @@ extension ValueIndex {
           guard scan.isBehindLast(name), let entry = try? IndexSeal.opened(bytes, name: name),
             let value = IndexEntry.decode(name, entry)
           else {
-            damage = "an entry that is none, or in no order"
+            damage = "an entry that is malformed, or in no order"
             return .stop
           }
           return scan.step(name, value, isOwn, passedMax: Self.passedMax, into: &gathering)

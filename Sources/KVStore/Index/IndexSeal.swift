@@ -5,7 +5,7 @@ enum IndexSeal {
   private static let byteCount = 4
 
   /// What reading an entry with a wrong checksum throws.
-  static let damage = SystemError.damaged(call: "an entry that is none")
+  static let damage = SystemError.damaged(call: "an entry that is malformed")
 
   /// The bytes that are stored under a name.
   static func sealed(_ bytes: [UInt8], name: [UInt8]) -> [UInt8] { bytes + checksum(name, bytes[...]) }

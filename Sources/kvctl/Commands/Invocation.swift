@@ -59,7 +59,7 @@ enum Invocation {
   /// One line on a command line that was refused, or that asked for help without meaning to. `reason` is the library's.
   static func complaint(_ arguments: [String], reason: String) -> String {
     guard let word = suspect(in: arguments) else { return firstLine(reason) }
-    return "'\(word)' is no option; a key or file that begins with a hyphen comes last, after --"
+    return "'\(word)' is not an option; a key or file that begins with a hyphen comes last, after --"
   }
 
   /// The first word with one hyphen and several letters, unless it is a number.

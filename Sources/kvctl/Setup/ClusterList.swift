@@ -117,7 +117,7 @@ struct ClusterList: Equatable, Sendable {
     // Beside a host that stores values, since this one may have weight=0.
     let lines = ["[Peers]", line, "\(line.hasPrefix("_=") ? "__" : "_")=other.invalid"]
     do throws(ConfigurationError) { return try peers(in: lines)[0] } catch {
-      throw CommandError(.usage, error.problems.first?.message ?? "'\(shown)' is no host")
+      throw CommandError(.usage, error.problems.first?.message ?? "'\(shown)' is not a host")
     }
   }
 

@@ -19,7 +19,7 @@ struct BucketQuestion: Sendable {
         separator: "&".utf8)
       let text = try await ask("GET", HTTPTarget(key: [], query: Array(query)), subject: "BUCKETS")
       guard let page = try? XMLDocument.parse(text), let found = page["Buckets"] else {
-        throw CommandError(.failure, "BUCKETS: the answer is no list of buckets; upgrade the hosts")
+        throw CommandError(.failure, "BUCKETS: the answer is not a list of buckets; upgrade the hosts")
       }
       buckets += found.children.map { (Self.word($0["Name"]), Self.word($0["CreationDate"])) }
       next = page["ContinuationToken"]?.text

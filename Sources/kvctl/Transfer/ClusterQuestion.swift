@@ -36,7 +36,7 @@ struct ClusterQuestion: Sendable {
       do throws(NodeStatusError) {
         return .up(try NodeStatus(parsing: text))
       } catch {
-        return .down(reason: "\(endpoint) answered with something that is no status: \(error.reason)")
+        return .down(reason: "\(endpoint) answered with something that is not a status: \(error.reason)")
       }
     } catch {
       let message = reason(error.message)
@@ -152,7 +152,7 @@ struct ClusterAnswer {
     do throws(NodeStatusError) {
       return Host(name: name, state: .success(try NodeStatus(parsing: object.bytes)))
     } catch {
-      return Host(name: name, state: .failure(Silence(reason: "\(name) has a status that is none: \(error.reason)")))
+      return Host(name: name, state: .failure(Silence(reason: "\(name) has a malformed status: \(error.reason)")))
     }
   }
 }

@@ -62,7 +62,7 @@ extension Download {
       guard !stream.isForText || stream.byteCount > 0 || StreamedValue.isText(bytes) else {
         throw CommandError(
           .failure,
-          "GET \(key): it is no text, and would garble the terminal: use get -o FILE, a pipe, or get -o - to see it all the same"
+          "GET \(key): it is not text, and would garble the terminal: use get -o FILE, a pipe, or get -o - to see it all the same"
         )
       }
       try stream.write(bytes)

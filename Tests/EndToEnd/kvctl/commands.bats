@@ -268,7 +268,7 @@ print("".join("%%%02X" % n for n in urllib.parse.unquote_to_bytes(sys.stdin.read
       ends_with 64 kvctl "$command" "$word" value
       assert_equal "" "$output"
       assert_equal 1 "$(wc -l <<<"$stderr")"
-      assert_matches "'$word' is no option; .* after --" "$stderr"
+      assert_matches "'$word' is not an option; .* after --" "$stderr"
     done
     ends_with 0 "$KVCTL" "$command" --help
     ends_with 64 kvctl "$command" --no-such-option

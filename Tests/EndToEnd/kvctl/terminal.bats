@@ -88,7 +88,7 @@ setup() {
     assert_matches "umlaut" "$output"
     on_terminal "$KVCTL" "$command" binary
     assert_equal 1 "$status"
-    assert_equal "kvctl: GET binary: it is no text, and would garble the terminal: use get -o FILE, a pipe, or get -o - to see it all the same" "$output"
+    assert_equal "kvctl: GET binary: it is not text, and would garble the terminal: use get -o FILE, a pipe, or get -o - to see it all the same" "$output"
     "$KVCTL" "$command" binary | cmp - binary
   done
   on_terminal "$KVCTL" get binary -o -

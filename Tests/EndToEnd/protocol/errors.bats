@@ -116,7 +116,7 @@ absent() {
 
 @test "a length that is none" {
   for length in five -1 +5 5K 0x5 1.5 99999999999999999999; do
-    answers "PUT $own $length\nvalue" "ERROR: PUT $own: '$length' is no length in bytes"
+    answers "PUT $own $length\nvalue" "ERROR: PUT $own: '$length' is not a length in bytes"
   done
   absent "$own"
 }

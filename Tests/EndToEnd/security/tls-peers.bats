@@ -245,7 +245,7 @@ has_layout_everywhere() {
   done
   for node in "${NODES[@]}"; do eventually 60 goes_without_node4 "$node"; done
   for node in 2 3; do get "$node" "$own" | cmp - value; done
-  assert_equal "ERROR: GET $own: node4 is no node of this cluster (Peers= in [TLS])" "$(get 4 "$own")"
+  assert_equal "ERROR: GET $own: node4 is not a node of this cluster (Peers= in [TLS])" "$(get 4 "$own")"
   assert_equal 403 "$(tell_to_look 4)"
   assert_equal "MESSAGE: only nodes of this cluster may ask that" "$(tail -1 body)"
 }
