@@ -6,6 +6,11 @@ import TestSupport
 import Testing
 
 struct S3LifecycleTests {
+  @Test func tagsThatOnlyLookAlikeDiffer() throws {
+    #expect(Expiry.Tag(name: "a", value: "\u{E9}") != Expiry.Tag(name: "a", value: "e\u{301}"))
+    #expect(try S3Tags(["\u{E9}", "e\u{301}"].map { S3Tags.Tag(key: $0, value: "") }).tags.count == 2)
+  }
+
   private let bucket = S3BucketRules(of: "bbb")
   private static let daily = "<Status>Enabled</Status><Expiration><Days>1</Days></Expiration>"
   private static let abort =

@@ -119,6 +119,30 @@ has_versions() { (($(history "$1" | wc -l) == $2)); }
   assert_equal 200 "$(s3 'later?object-lock=')"
 }
 
+# bats test_tags=slow,only:readme
+@test "what asks nothing new of versions works while a host is down" {
+  local days='<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention><Mode>GOVERNANCE</Mode>
+    <Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>'
+  assert_equal '200 200' "$(create_with_locks again) $(s3 'again?object-lock=' -X PUT --data "$days")"
+  kvctl rule set again/ --keep 1d
+  kill_node 3
+  assert_equal '200 200' "$(enable_versioning again) $(s3 'again?object-lock=' -X PUT --data "$days")"
+  kvctl rule set again/ --keep 7d
+  assert_equal 200 "$(s3 'again?lifecycle=' -X PUT --data '<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/>
+    <NoncurrentVersionExpiration><NoncurrentDays>9</NoncurrentDays></NoncurrentVersionExpiration></Rule></LifecycleConfiguration>')"
+  assert_equal 503 "$(s3 'again?object-lock=' -X PUT --data "${days/>1</>2<}")"
+}
+
+@test "a folder whose versions are all hidden from S3 is not listed" {
+  assert_equal 200 "$(s3 folders -X PUT)"
+  kvctl rule set folders/ --keep 1d
+  assert_equal '200 204' "$(s3 folders/hidden/key --upload-file value) $(s3 folders/hidden/key -X DELETE)"
+  assert_equal 200 "$(enable_versioning folders)"
+  assert_equal '200 204' "$(s3 folders/marked/key --upload-file value) $(s3 folders/marked/key -X DELETE)"
+  assert_equal 200 "$(s3 'folders?delimiter=%2F&max-keys=1&versions=')"
+  assert_equal marked/ "$(grep -oP '<CommonPrefixes><Prefix>\K[^<]+' body)"
+}
+
 @test "no dialect, rule or key removes a version under compliance" {
   local version retention='<DefaultRetention><Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention>'
   assert_equal 200 "$(create_with_locks vault)"
