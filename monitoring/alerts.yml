@@ -1,5 +1,5 @@
 # Alerts on kvnode's metrics, for `rule_files` of Prometheus. They expect that every node is scraped under one job, here
-# `kvnode`; docs/operating.md (in the package: /usr/share/doc/kvnode/docs) says what to do about each.
+# `kvnode`; docs/monitoring.md (in the package: /usr/share/doc/kvnode/docs) says what to do about each.
 groups:
   - name: kvnode
     rules:

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The placement rule of docs/placement.md once more, written from its words and not from the Swift code.
+"""The placement rule of docs/internals/placement.md once more, written from its words and not from the Swift code.
 
 usage: scripts/placement.py --vectors DIRECTORY    writes rendezvous.tsv, rendezvous-draws.tsv and rendezvous-weights.tsv
        scripts/placement.py OWNERS SLOT NAME[=WEIGHT][@ZONE]...

@@ -3,7 +3,7 @@ import KVCore
 /// What a member draws for a slot, before its weight counts: −log2 of a number that is spread evenly over (0, 1).
 ///
 /// All is done in integers, because the logarithms of two C libraries may differ in the last bit, and a bit is enough
-/// for two nodes to take different members for a slot's owner. docs/placement.md has the formula.
+/// for two nodes to take different members for a slot's owner. docs/internals/placement.md has the formula.
 package enum RendezvousDraw {
   /// How many bits of a draw stand behind the point. With 24 bits of weight a product of both fits 64 bits.
   package static let fractionBits = 34
@@ -50,7 +50,7 @@ package enum RendezvousDraw {
   ///
   /// A squaring drops less than 2^−62 of the number, and each later one doubles that: in all less than 2^−26 of the
   /// last bit. No entry of the table lies that little above a whole number of last bits, but the first, which is exact.
-  /// So all are what docs/placement.md says, and the tests have their sum from another implementation.
+  /// So all are what docs/internals/placement.md says, and the tests have their sum from another implementation.
   private static func logarithm(ofMantissa mantissa: UInt64) -> UInt64 {
     guard mantissa != 0 else { return one }
     var number = mantissa

@@ -32,7 +32,7 @@ package struct RendezvousMember: Sendable, Hashable {
 
 /// Which members own a slot, in order, by highest random weight: each member draws for each slot, and who draws best in
 /// proportion to its weight comes first. So a member that leaves leaves to the others only what was its own.
-/// docs/placement.md has the formula.
+/// docs/internals/placement.md has the formula.
 package struct RendezvousPlacement: Sendable {
   /// How many owners a slot may have.
   package static let copyCounts = 1...7

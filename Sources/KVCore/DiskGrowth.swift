@@ -49,7 +49,7 @@ package struct DiskGrowth: Equatable, Sendable {
     return Int(Double(max(freeBytes, 0)) / bytesPerDay)
   }
 
-  /// The samples as a file has them: docs/value-format.md specifies it.
+  /// The samples as a file has them: docs/internals/formats.md specifies it.
   package var text: String {
     samples.reduce(into: "\(Self.title)\n") { $0 += "\($1.seconds) \($1.usedBytes)\n" }
   }

@@ -1,5 +1,5 @@
 /// The first frame of a packed file, which decoders of zstd skip. It says what the file holds, so that a copy without extended
-/// attributes is still recognised. docs/value-format.md specifies the file.
+/// attributes is still recognised. docs/internals/formats.md specifies the file.
 package struct PackedLabel: Equatable, Sendable {
   /// The length of the label.
   package static let byteCount = 48

@@ -2,7 +2,7 @@ import KVHTTP
 
 /// What is kept beside a value for the client that fetches it: its type and some other fields, which are given back as they came.
 ///
-/// docs/value-format.md specifies the extended attribute that holds them.
+/// docs/internals/formats.md specifies the extended attribute that holds them.
 package struct ValueFields: Equatable, Sendable {
   /// The extended attribute; absent where there is nothing to keep.
   package static let attributeName = "user.kvnode.type"

@@ -1,7 +1,7 @@
 import KVCore
 import KVHTTP
 
-/// The classic dialect: how its requests are read and its responses written. docs/protocol.md specifies it.
+/// The classic dialect: how its requests are read and its responses written. docs/http.md specifies it.
 package enum ClassicDialect {
   /// The request in a line, its LF excluded; a CR before it is dropped.
   ///

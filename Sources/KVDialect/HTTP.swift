@@ -1,7 +1,7 @@
 import KVCore
 import KVHTTP
 
-/// The HTTP dialect: how its requests are read. docs/protocol.md specifies it.
+/// The HTTP dialect: how its requests are read. docs/http.md specifies it.
 package enum HTTPDialect {
   /// What 100 (Continue) looks like: the owner has agreed to take the value.
   package static let continueHead = HTTPResponseHead(status: 100).encoded()

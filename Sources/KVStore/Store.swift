@@ -4,7 +4,7 @@ import KVHTTP
 import KVLinux
 import Synchronization
 
-/// The values that this node keeps, one plain file each. docs/value-format.md specifies the layout.
+/// The values that this node keeps, one plain file each. docs/internals/formats.md specifies the layout.
 ///
 /// A value is staged where no reader sees it and committed by one rename, so that a reader sees the old value
 /// or the new one, whole. `StoreThreads.swift` says where its calls may block.

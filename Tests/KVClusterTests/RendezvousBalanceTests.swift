@@ -47,7 +47,7 @@ struct PlacedSlots {
 /// Whether this run includes the large clusters, which take long in a debug build.
 let isLong = getenv("KVNODE_LONG") != nil
 
-/// Balance and movement, which docs/placement.md has figures for.
+/// Balance and movement, which docs/internals/placement.md has figures for.
 struct RendezvousBalanceTests {
   /// Equal members, three copies: the fullest and the emptiest against the mean.
   @Test(arguments: [(3, 1.000, 1.000), (4, 1.004, 0.996), (5, 1.006, 0.994), (8, 1.006, 0.990), (10, 1.009, 0.991)])

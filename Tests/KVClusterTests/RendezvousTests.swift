@@ -6,7 +6,7 @@ import TestSupport
 @testable import KVCluster
 
 extension RendezvousMember {
-  /// A member whose seed is made as docs/placement.md says.
+  /// A member whose seed is made as docs/internals/placement.md says.
   static func named(_ name: String, weight: Int = 1, zone: String? = nil) -> RendezvousMember {
     let seed = MD5.digest(Array(name.utf8)).prefix(8).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
     return RendezvousMember(name: name, seed: seed, weight: weight, zone: zone)

@@ -3,7 +3,7 @@ import Testing
 @testable import KVCore
 
 @Suite struct ValueAttributeTests {
-  /// An attribute byte by byte, as docs/value-format.md lays it out.
+  /// An attribute byte by byte, as docs/internals/formats.md lays it out.
   private static let fixture: [UInt8] =
     [
       // Version 2.

@@ -28,7 +28,7 @@ struct MD5Tests {
     #expect(try Key(vector.key.utf8).slot.number == vector.slot)
   }
 
-  /// The table of docs/value-format.md.
+  /// The table of docs/internals/formats.md.
   @Test(arguments: [("hashme", "12"), ("a/../b", "99"), (".hidden", "10"), (String(repeating: "x", count: 300), "bf")])
   func shardIsTheDocumented(key: String, shard: String) throws {
     let key = try Key(key.utf8)

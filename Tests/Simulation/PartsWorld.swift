@@ -7,7 +7,7 @@ import SimulationSupport
 /// The key, the records and the parts are registers, each read or changed at one moment between request and answer, as the other worlds
 /// show of them. Answers get lost, and a commit may take effect long after its writer has gone.
 final class PartsWorld {
-  /// In ticks. A commit takes effect within the retention, as docs/replication.md assumes.
+  /// In ticks. A commit takes effect within the retention, as docs/internals/replication.md assumes.
   private static let retention = 100.0
   private static let expiry = 60.0
   private static let faultsUntil = 400.0

@@ -1,6 +1,6 @@
 import KVCore
 
-/// The second step of placement: which disks own a slot, once its hosts are chosen. docs/placement.md has the rule.
+/// The second step of placement: which disks own a slot, once its hosts are chosen. docs/internals/placement.md has the rule.
 struct DiskPlacement: Sendable {
   private struct Candidate {
     let seed: UInt64

@@ -1,7 +1,7 @@
 import KVHTTP
 
 /// Lets its holder read one value for some time, in the name of a token that stays secret: what a browser fetches by
-/// an address alone shows none. docs/protocol.md specifies it.
+/// an address alone shows none. docs/http.md specifies it.
 package struct ReadPass: Equatable, Sendable {
   /// The parameter of a query that shows one, or asks for one.
   package static let parameter = "pass"

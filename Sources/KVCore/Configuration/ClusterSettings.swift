@@ -45,7 +45,7 @@ package struct ClusterSettings: Sendable, Equatable {
   }
 }
 
-/// Which rule says who owns a slot. docs/placement.md has both.
+/// Which rule says who owns a slot. docs/internals/placement.md has both.
 package enum PlacementRule: String, Sendable, WordSetting {
   /// Each node has a range of slots, in the order of the list.
   case ranges

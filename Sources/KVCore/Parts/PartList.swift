@@ -84,7 +84,7 @@ package struct ValuePart: Equatable, Sendable {
   }
 }
 
-/// What a key holds in place of a value that is stored in parts. docs/value-format.md specifies it.
+/// What a key holds in place of a value that is stored in parts. docs/internals/formats.md specifies it.
 package struct PartList: Equatable, Sendable {
   package static let partsMax = 10_000
   /// The most bytes that a list has.

@@ -1,7 +1,7 @@
 import KVHTTP
 
 /// The state of an upload in parts. It is a value itself, and changes only by compare-and-swap, so any node can go on with the upload.
-/// docs/value-format.md specifies it.
+/// docs/internals/formats.md specifies it.
 package struct UploadRecord: Equatable, Sendable {
   /// How far the upload has come. It never goes back.
   package enum Phase: UInt8, Sendable {

@@ -1,6 +1,6 @@
 import KVHTTP
 
-/// How shared settings are written. docs/value-format.md specifies it.
+/// How shared settings are written. docs/internals/formats.md specifies it.
 extension SharedSettings {
   private static let textBytesMax = 1 << 20
   /// What 0.2.0 does not know stands among the policies, under names that no bucket can have. That release passes it on unchanged.

@@ -1,6 +1,6 @@
 import KVHTTP
 
-/// What a client asks about access keys and rules. docs/protocol.md specifies it.
+/// What a client asks about access keys and rules. docs/http.md specifies it.
 package enum SettingsRequest: Equatable, Sendable {
   case listTokens
   /// The body is the token's line.

@@ -1,7 +1,7 @@
 import KVHTTP
 
 /// What is recorded of a value or a deletion whose key keeps versions. It is part of what the owners decide, so it changes atomically
-/// with the key. docs/value-format.md specifies its bytes.
+/// with the key. docs/internals/formats.md specifies its bytes.
 package struct VersionRecord: Hashable, Sendable {
   package static let bytesMax = 54
   /// The most bytes of fields beside such a value: ext4's block for attributes must hold two records besides.

@@ -1,6 +1,6 @@
 import KVHTTP
 
-/// What a client asks about versions. docs/protocol.md specifies it.
+/// What a client asks about versions. docs/http.md specifies it.
 package enum VersionRequest: Equatable, Sendable {
   case list(VersionListRequest)
   /// A GET or HEAD of one version.

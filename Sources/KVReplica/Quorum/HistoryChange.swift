@@ -5,7 +5,7 @@ import KVLinux
 import KVStore
 
 /// A change of a key that has versions: the only way in which such a key, or one of its old versions, is written.
-/// docs/replication.md explains the rules.
+/// docs/internals/replication.md explains the rules.
 ///
 /// The key's register alone says which version is current. An old-version key with the current version's number counts for nothing, so
 /// a version can be stored there before it is replaced, and may stay there after it has come back.

@@ -89,7 +89,7 @@ package final class CachedValue: Sendable {
   }
 }
 
-/// What stands behind the bytes in a complete file of the cache. docs/value-format.md specifies it.
+/// What stands behind the bytes in a complete file of the cache. docs/internals/formats.md specifies it.
 struct CacheTrailer {
   private static let bytesMax = 8 << 10
 

@@ -2,7 +2,7 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// The directory that damaged values are moved to. docs/value-format.md specifies its names.
+/// The directory that damaged values are moved to. docs/internals/formats.md specifies its names.
 ///
 /// A mark stays in a value's place: an empty file that says where the value went. So a reader is told, and a PUT or DEL
 /// of the key replaces or removes the mark as it would the value. Value and mark change places in one step, in which no

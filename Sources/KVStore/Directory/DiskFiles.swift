@@ -3,7 +3,7 @@ import KVCore
 import KVLinux
 
 /// The files by which a host knows the disks of `Disks=`: `disk` on each of them, and `disks` in the data directory.
-/// docs/value-format.md specifies them.
+/// docs/internals/formats.md specifies them.
 package enum DiskFiles {
   /// The store lies in a directory of this name, so that the mount point need not belong to the node.
   package static let storeName = "kvnode"

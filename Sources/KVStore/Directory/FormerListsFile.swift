@@ -2,7 +2,7 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// The file `former`: the lists of hosts that a disk has followed up to a layout. docs/value-format.md specifies it.
+/// The file `former`: the lists of hosts that a disk has followed up to a layout. docs/internals/formats.md specifies it.
 package struct FormerListsFile: Equatable, Sendable {
   package static let countMax = 16
   private static let heading = Array("kvnode former 1\n".utf8)

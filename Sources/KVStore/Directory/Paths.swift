@@ -1,7 +1,7 @@
 import KVCore
 import KVHTTP
 
-/// The names in a data directory that are no key's; docs/value-format.md specifies what lies under each.
+/// The names in a data directory that are no key's; docs/internals/formats.md specifies what lies under each.
 package enum StoreName {
   /// Directories.
   package static let values = "values"
@@ -73,7 +73,7 @@ package enum StoreName {
 
 /// Where a key's value lies below `values/`, and which key a path there belongs to.
 ///
-/// All knowledge of the layout of names is here; docs/value-format.md specifies it.
+/// All knowledge of the layout of names is here; docs/internals/formats.md specifies it.
 package struct ValuePath: Hashable, Sendable {
   /// The most characters a name has before it continues in a subdirectory. File systems allow 255; the
   /// difference leaves room for the `+` and for what people's tools append.

@@ -2,7 +2,7 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// The file `settings`: this host's copy of the access keys and rules, and when keys were last used here. docs/value-format.md
+/// The file `settings`: this host's copy of the access keys and rules, and when keys were last used here. docs/internals/formats.md
 /// specifies it.
 package struct SettingsCopyFile: Equatable, Sendable {
   private static let heading = Array("kvnode settings copy 1\n".utf8)

@@ -1,5 +1,5 @@
 /// How far a store had come when its host last served it, and which copy of the store that was. The state directory keeps it
-/// in the file `progress`, which docs/value-format.md specifies.
+/// in the file `progress`, which docs/internals/formats.md specifies.
 struct StoreProgress: Equatable, Sendable {
   static let bytesMax = 256
   private static let heading = "kvnode progress 1"

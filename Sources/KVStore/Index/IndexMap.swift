@@ -11,7 +11,7 @@ struct IndexedKey: Equatable {
   var marker: ListedValue?
 }
 
-/// An opened map of an index, and the tables in it. docs/value-format.md describes them.
+/// An opened map of an index, and the tables in it. docs/internals/formats.md describes them.
 final class IndexMap: Sendable {
   /// Address space for the map. Some arm64 kernels give a process only 512 GiB for all its disks.
   private static let initialBytes = 1 << 30

@@ -4,7 +4,7 @@ import KVHTTP
 import KVLinux
 
 /// The file `layout` in the data directory: how this disk has voted about the layout, the layout that is in force, and where
-/// its hosts were last to be found. docs/value-format.md specifies it.
+/// its hosts were last to be found. docs/internals/formats.md specifies it.
 package enum LayoutFile {
   /// What is in it.
   package struct Contents: Equatable, Sendable {

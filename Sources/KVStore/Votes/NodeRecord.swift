@@ -4,7 +4,7 @@ import KVHTTP
 import KVLinux
 
 /// What a disk must not forget between two processes, as the file `node` in the data directory has it.
-/// docs/value-format.md specifies it.
+/// docs/internals/formats.md specifies it.
 package struct NodeRecord: Equatable, Sendable {
   /// How often a node has been started on the disk, or has noted that it has voted.
   package var bootCount: UInt64

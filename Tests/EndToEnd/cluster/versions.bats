@@ -73,7 +73,7 @@ teardown() { remove_cluster; }
   assert_equal 'four three two one' "$(history 3 docs/a)"
 }
 
-@test "an old version is the very file that was the value, and the lines of value-format.md get it back" {
+@test "an old version is the very file that was the value, and the lines of formats.md get it back" {
   local inodes
   start_cluster
   keep docs/ 7d
@@ -91,7 +91,7 @@ teardown() { remove_cluster; }
   assert_equal 'kvnode 3' "$(old_files | sed 's|/values/.*|/format|' | xargs sort -u)"
   kill_cluster
   ln -s "$(old_files | head -n 1 | sed 's|/values/.*|/values|')" values
-  example docs/value-format.md 'This lists the old versions'
+  example docs/internals/formats.md 'This lists the old versions'
   cmp first report.pdf
 }
 

@@ -95,7 +95,7 @@ agrees() { /usr/bin/python3 "$HELPERS/lib/reference.py" "$1" "$REPOSITORY" "${KV
 
 @test "the reference names every permission and unit, and the limit of tokens" { agrees words; }
 
-@test "protocol.md has the members of the status in their order, and every message and header" { agrees protocol; }
+@test "http.md has the members of the status in their order, and every message and header" { agrees protocol; }
 
 @test "every kind of problem is documented, and has a section in the guide of the page" { agrees problems; }
 
@@ -125,8 +125,8 @@ agrees() { /usr/bin/python3 "$HELPERS/lib/reference.py" "$1" "$REPOSITORY" "${KV
 }
 
 # A row names a suite, and the words that its tests begin with or hold: `faults/disks`: a DEL that fails …
-@test "every test that docs/faults.md names is there" {
-  /usr/bin/python3 "$HELPERS/lib/named_tests.py" "$REPOSITORY/docs/faults.md" "$REPOSITORY/Tests"
+@test "every test that docs/internals/testing.md names is there" {
+  /usr/bin/python3 "$HELPERS/lib/named_tests.py" "$REPOSITORY/docs/internals/testing.md" "$REPOSITORY/Tests"
 }
 
 # may_import TARGET: the modules in the third column of ARCHITECTURE.md's table of targets.

@@ -86,12 +86,12 @@ plug_in() {
   assert_matches 'certificate|encrypt|TLS' "$(cat body)"
 }
 
-@test "keys.md and s3.md: a key opens what it names, until it is revoked" {
+@test "access.md and s3.md: a key opens what it names, until it is revoked" {
   kvctl put backup/a value
-  example docs/keys.md 'Run these on any host'
+  example docs/access.md 'Run these on any host'
   assert_equal '401 200 403' "$(as app photos/cat) $(as monitor '?status') $(as monitor backup/a)"
   echo wJalrXUtnFEMI/K7MDENG | tee old.secret >AKIAIOSFODNN7.token
-  example docs/keys.md 'Clients that cannot be changed'
+  example docs/access.md 'Clients that cannot be changed'
   example docs/s3.md '## Who may do what' >backup.token
   for name in AKIAIOSFODNN7 backup; do
     assert_equal '403 200' "$(as "$name" other) $(as "$name" backup/a --aws-sigv4 aws:amz:us-east-1:s3)"
@@ -147,10 +147,10 @@ scraped() {
 has_scraped() { [[ $(scraped "$1") == 'node1:7777 node2:7777' ]]; }
 
 # bats test_tags=needs:prometheus
-@test "operating.md: Prometheus scrapes the hosts with its key" {
+@test "monitoring.md: Prometheus scrapes the hosts with its key" {
   command -v prometheus >/dev/null || skip "Prometheus is not installed"
-  example docs/operating.md '## Prometheus'
-  { echo 'global: {scrape_interval: 1s}' && snippet docs/operating.md 'Add this job'; } >prometheus.yml
+  example docs/monitoring.md '## Prometheus'
+  { echo 'global: {scrape_interval: 1s}' && snippet docs/monitoring.md 'Add this job'; } >prometheus.yml
   # Not by with_names, whose subshell would get the signal.
   setpriv --pdeathsig KILL unshare --mount sh -c 'mount --bind "$0" /etc/hosts && exec "$@"' "$HELPERS/data/documented-hosts" \
     prometheus --config.file=prometheus.yml --storage.tsdb.path=series --web.listen-address=127.0.0.5:9090 3>&- </dev/null &
@@ -170,23 +170,23 @@ has_scraped() { [[ $(scraped "$1") == 'node1:7777 node2:7777' ]]; }
   assert_equal photos/ "$(ask_as_main 4 '?rules' | jq -r '.rules[].prefix')"
 }
 
-@test "hosts.md and operating.md: a directory is imported, a value is found, and packed values are got out of a disk" {
+@test "cluster.md and monitoring.md: a directory is imported, a value is found, and packed values are got out of a disk" {
   local owner file
   mkdir photos
   cp value photos/cat.jpg
-  typed node1 docs/hosts.md 'In the same way'
+  typed node1 docs/cluster.md 'In the same way'
   on_all_copies has_all_copies photos/cat.jpg photos%2Fcat.jpg value
-  example docs/hosts.md 'A value is stranded'
+  example docs/cluster.md 'A value is stranded'
   for owner in $(disks_of photos/cat.jpg); do grep -F "$owner" printed; done
   file=$(value_file photos/cat.jpg photos%2Fcat.jpg)
   "$KVCTL" compress --older-than 0 --config "$CLUSTER/node$(owner_of photos/cat.jpg).conf"
   run ! cmp value "$file"
   ln -s "${file%/*/*}" values
-  example docs/operating.md 'To get all values out'
+  example docs/monitoring.md 'To get all values out'
   cmp value plain/values/*/photos%2Fcat.jpg
 }
 
-@test "value-format.md and large-values.md: parts are put together without kvnode, and purged once they are left over" {
+@test "formats.md and large-values.md: parts are put together without kvnode, and purged once they are left over" {
   local node store count=0
   configure all parts '[Cluster]' SplitAbove=64M
   for node in "${NODES[@]}"; do reload_and_wait "$node"; done
@@ -197,7 +197,7 @@ has_scraped() { [[ $(scraped "$1") == 'node1:7777 node2:7777' ]]; }
   example docs/large-values.md 'No listing shows parts'
   on_all_copies has_part_files 6
   for store in $(stores '?'); do ln -s "$store" "store$((++count))"; done
-  example docs/value-format.md 'With the data directories'
+  example docs/internals/formats.md 'With the data directories'
   cmp large film
 }
 
@@ -233,7 +233,7 @@ has_scraped() { [[ $(scraped "$1") == 'node1:7777 node2:7777' ]]; }
 has_refused() { (($(at 5 adopt | grep -c 'the cluster has another value') == 2)); }
 
 # bats test_tags=slow
-@test "hosts.md: a host that has served alone joins by bundles, and what the cluster has not taken is adopted" {
+@test "cluster.md: a host that has served alone joins by bundles, and what the cluster has not taken is adopted" {
   local disk key node
   export KVNODE PATH=$HELPERS/fakes/hosts:$PATH
   source "$HELPERS/lib/hosts.bash"
@@ -245,21 +245,21 @@ has_refused() { (($(at 5 adopt | grep -c 'the cluster has another value') == 2))
   for key in photos/cat.jpg first; do kvctl put "$key" value; done
   for key in photos/cat.jpg first own; do at 5 put "$key" other; done
   kvctl host add node5=127.0.0.5 --disks "$CLUSTER/mnt/node5/disk*" --yes
-  typed node2 docs/hosts.md '**Without `--ssh`**'
+  typed node2 docs/cluster.md '**Without `--ssh`**'
   cmp "$CLUSTER"/node{1,2}.conf.d/cluster.conf
   for node in 3 4 5; do at "$node" join "node$node.bundle"; done
   eventually 120 has_refused
   kvctl cat own | cmp - other
   kvctl cat photos/cat.jpg | cmp - value
   cp -a "$CLUSTER/data5/refused" .
-  typed node5 docs/hosts.md 'Nothing is overwritten'
+  typed node5 docs/cluster.md 'Nothing is overwritten'
   kvctl cat photos/cat.jpg | cmp - other
   kvctl cat from-node4/first | cmp - other
   kvctl cat first | cmp - value
   # The page's other way needs them again.
   cp -a refused "$CLUSTER/data5"
   has_refused
-  typed node5 docs/hosts.md 'or remove them from the host'
+  typed node5 docs/cluster.md 'or remove them from the host'
   assert_equal '' "$(find "$CLUSTER/data5/refused" -type f)"
   kvctl cat first | cmp - value
   kvctl_of_root status --wait
@@ -286,14 +286,14 @@ has_cache_hit() { ask_as_main 4 key | cmp - value && (($(ask_as_main 4 '?status'
 has_progress() { [[ $(ask_as_main 1 '?status' | jq -r .progress) == *"$1"* ]]; }
 
 # bats test_tags=slow
-@test "hosts.md: a change that cannot end is called off" {
+@test "cluster.md: a change that cannot end is called off" {
   local node
   store_many
   configure 1 full '[Node]' MinFree=99.99%
   sed -i /^node4=/d "$CLUSTER"/node?.conf.d/cluster.conf
   for node in "${NODES[@]}"; do reload_and_wait "$node"; done
   eventually 60 has_progress 'mov'
-  example docs/hosts.md '**To go back**'
+  example docs/cluster.md '**To go back**'
   eventually 60 has_progress 'called off'
   eventually 60 has_many
 }
@@ -302,14 +302,14 @@ has_progress() { [[ $(ask_as_main 1 '?status' | jq -r .progress) == *"$1"* ]]; }
 given_up() { script --quiet --return --command "$1" /dev/null <<<"${*:2}"; }
 
 # bats test_tags=slow
-@test "hosts.md: once two hosts are given up, the others serve all values" {
+@test "cluster.md: once two hosts are given up, the others serve all values" {
   store_many
   kill_node 3
   # The recipe for one copy gives up nothing here.
-  run -1 given_up "$(snippet docs/hosts.md '**With one copy**')" node3
+  run -1 given_up "$(snippet docs/cluster.md '**With one copy**')" node3
   assert_matches 'most copies of each value are left' "$output"
   kill_node 2
-  eventually 60 given_up "$(snippet docs/hosts.md '**If most copies are gone**')" node2 node3
+  eventually 60 given_up "$(snippet docs/cluster.md '**If most copies are gone**')" node2 node3
   eventually 60 kvctl get -r many back
   diff --recursive many back
   eventually 60 kvctl put -r many again

@@ -153,12 +153,12 @@ assert_copied() {
   assert_copied
 }
 
-@test "value-format.md" {
+@test "formats.md" {
   echo value >value
   put 1 hashme value
   on_all_copies has_all_copies hashme hashme value
   file=$(value_file hashme hashme)
   ln -s "${file%/12/*}" values
-  example docs/value-format.md 'A file without the attribute'
+  example docs/internals/formats.md 'A file without the attribute'
   assert_equal 2 "$(grep -c "$(xxhsum -H2 value | cut -d ' ' -f 1)" printed)"
 }

@@ -109,7 +109,7 @@ described() {
 @test "the example of the format is what zstd and a node read" {
   start_with_key
   head -c 20000 /dev/zero | tr '\0' a >value
-  snippet docs/value-format.md 'An example, the letter' | cut -c 1-48 | tr -d ' \n' | tr a-f A-F | basenc --decode --base16 >packed
+  snippet docs/internals/formats.md 'An example, the letter' | cut -c 1-48 | tr -d ' \n' | tr a-f A-F | basenc --decode --base16 >packed
   value_files "$key" "$key" | xargs -n 1 cp packed
   zstdcat "$file" | cmp value
   get 1 "$key" | cmp value
@@ -207,7 +207,7 @@ described() {
   store "$other" value.zst
   kill_node 1
   mv "$data" backup
-  (cd backup && example docs/operating.md 'To get all values out')
+  (cd backup && example docs/monitoring.md 'To get all values out')
   cmp value backup/plain/values/*/"$key"
   cmp value.zst backup/plain/values/*/"$other"
   for options in -aX -a; do

@@ -129,7 +129,7 @@ teardown() { kill_cluster; }
   assert_matches 'cut off or changed' "$stderr"
   ends_with 1 at 2 join "$CLUSTER/node1/root.token"
   assert_equal "kvctl: $CLUSTER/node1/root.token: expected a bundle that kvctl wrote" "$stderr"
-  KVNODE_CONFIG=$CLUSTER/node2.conf bash -c "$(snippet docs/hosts.md '**Without `--ssh`**')"
+  KVNODE_CONFIG=$CLUSTER/node2.conf bash -c "$(snippet docs/cluster.md '**Without `--ssh`**')"
   at 3 join - <node3.bundle
   mv node2.bundle old
   rm node3.bundle

@@ -86,10 +86,10 @@ reinstall() {
 
 is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
 
-@test "operating.md: a host alone, and how it does" {
-  typed node4 docs/operating.md 'Upgrade one host after the other'
+@test "monitoring.md: a host alone, and how it does" {
+  typed node4 docs/monitoring.md 'Upgrade one host after the other'
   on node4 sh -c 'cd; echo cat >cat; kvctl put backup/monday.tar cat; kvctl put damaged cat'
-  typed node4 docs/operating.md '## Look at a host'
+  typed node4 docs/monitoring.md '## Look at a host'
   [ "$(typed node4 docs/configuration.md 'Each value is a file')" = "$(documented answer docs/configuration.md 'Each value is a file')" ]
   typed node4 docs/configuration.md 'A node reads'
 }
@@ -138,9 +138,9 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
   [ "$(on node4 kvctl cat backup/monday.tar)" = cat ]
 }
 
-@test "hosts.md: three hosts with three copies" {
+@test "cluster.md: three hosts with three copies" {
   typed all README.md '`install.sh` leaves'
-  typed all docs/hosts.md 'On each host, as root'
+  typed all docs/cluster.md 'On each host, as root'
   eventually has_layout node1
   on node1 sh -c 'echo value >/root/value && kvctl put first /root/value'
   [ "$(on node3 kvctl get first)" = value ]
@@ -180,36 +180,36 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
   eventually is_well
 }
 
-@test "hosts.md: a host that has served alone is added" {
+@test "cluster.md: a host that has served alone is added" {
   on node4 sh -c 'cd; echo other >other; for key in photos/cat.jpg first own; do kvctl put $key other; done'
-  typed node1 docs/hosts.md 'To see beforehand'
-  typed node1 docs/hosts.md 'Add the new host at'
+  typed node1 docs/cluster.md 'To see beforehand'
+  typed node1 docs/cluster.md 'Add the new host at'
   eventually has_moved 4
   is_stored own other
   is_stored photos/cat.jpg cat
 }
 
-@test "hosts.md: what the cluster has not taken is adopted" {
-  typed node4 docs/hosts.md 'Nothing is overwritten'
+@test "cluster.md: what the cluster has not taken is adopted" {
+  typed node4 docs/cluster.md 'Nothing is overwritten'
   is_stored photos/cat.jpg other
   is_stored from-node4/first other
-  typed node4 docs/hosts.md 'or remove them from the host'
+  typed node4 docs/cluster.md 'or remove them from the host'
   on node4 sh -c 'mkdir /srv/photos && echo dog >/srv/photos/dog.jpg'
-  typed node4 docs/hosts.md 'In the same way'
+  typed node4 docs/cluster.md 'In the same way'
   eventually is_stored photos/dog.jpg dog
-  typed node4 docs/hosts.md 'A value is stranded'
+  typed node4 docs/cluster.md 'A value is stranded'
 }
 
-@test "hosts.md: a host is removed" {
-  typed node1 docs/hosts.md '## Remove a host'
+@test "cluster.md: a host is removed" {
+  typed node1 docs/cluster.md '## Remove a host'
   eventually has_moved 3
   await_copies node1
-  typed node1 docs/hosts.md 'Its values move to the others'
+  typed node1 docs/cluster.md 'Its values move to the others'
   is_stored photos/dog.jpg dog
 }
 
-@test "operating.md: Prometheus on another host" {
-  typed node1 docs/operating.md 'Port 7777 listens'
+@test "monitoring.md: Prometheus on another host" {
+  typed node1 docs/monitoring.md 'Port 7777 listens'
   rig outside curl --silent --fail http://192.0.2.11:7777/metrics | grep -q kvnode_build_info
   on node1 curl --silent --fail http://127.0.0.1:7777/healthz
 }
@@ -261,15 +261,15 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
   [ "$(typed client docs/security.md 'The client then needs no token')" = a ]
 }
 
-@test "hosts.md: with certificates, a lost host is set up again, and a host is added" {
+@test "cluster.md: with certificates, a lost host is set up again, and a host is added" {
   reinstall node3
-  typed node1 docs/hosts.md 'To give a reinstalled'
+  typed node1 docs/cluster.md 'To give a reinstalled'
   await_copies node1
   on node3 sh -c 'grep -q value /var/lib/kvnode/values/*/mykey'
   reinstall node4
-  typed node1 docs/hosts.md 'To see beforehand'
-  typed node1 docs/hosts.md 'If the hosts use [certificates]'
-  typed node1 docs/hosts.md 'Add the new host at'
+  typed node1 docs/cluster.md 'To see beforehand'
+  typed node1 docs/cluster.md 'If the hosts use [certificates]'
+  typed node1 docs/cluster.md 'Add the new host at'
   await_copies node1
   has_moved 4
   eventually is_well

@@ -94,7 +94,7 @@ has_disks() { [ "$(on node2 kvctl disk list | grep -cE '^node[1-4]/[1-9][0-9]* +
   on node2 sh -c 'rm /root/*.deb'
   for package in "$KVNODE_DEB_NEXT" "$KVCTL_DEB_NEXT"; do rig push node2 "$package" "/root/${package##*/}"; done
   process=$(property node2 MainPID)
-  typed node2 docs/operating.md 'Upgrade one host after the other'
+  typed node2 docs/monitoring.md 'Upgrade one host after the other'
   [ "$(on node2 dpkg-query --show kvnode kvctl | grep -c '+next$')" = 2 ]
   eventually was_replaced node2 "$process"
   on node2 timeout 600 kvctl status --wait
@@ -178,7 +178,7 @@ has_its_copy() { on "$(cat owner)" cat "$(cat path)" | cmp --silent - monday.tar
   typed node1 docs/configuration.md 'A node reads'
   truncate -s 11G huge
   [ "$(as_admin http://192.0.2.11:7776/huge --upload-file huge)" = 413 ]
-  typed node1 docs/hosts.md 'To see beforehand' | grep node4
+  typed node1 docs/cluster.md 'To see beforehand' | grep node4
 }
 
 @test "disks.md: the key of a damaged file is found, and files get their owner back" {
@@ -238,8 +238,8 @@ serves_all() {
   [ "$(on node1 sh -c 'stat -c "%i %z %n" /mnt/disk*/kvnode/values/*/backup%2Fmonday.tar')" = "$copy" ]
 }
 
-@test "operating.md: the weekly check packs the values on the disks" {
-  typed node1 docs/operating.md 'To pack every week'
+@test "monitoring.md: the weekly check packs the values on the disks" {
+  typed node1 docs/monitoring.md 'To pack every week'
   on node1 sh -ec 'cd; mkdir old; seq 100000 >old/packed; touch -d "2 days ago" old/packed; kvctl adopt old ""'
   on node1 timeout 600 kvctl status --wait
   on node1 systemctl start kvnode-scrub
@@ -248,12 +248,12 @@ serves_all() {
   zstdcat packed | cmp - monday.tar
 }
 
-@test "operating.md and network.md: metrics for a key, on the host and from afar, until the firewall is loaded" {
+@test "monitoring.md and network.md: metrics for a key, on the host and from afar, until the firewall is loaded" {
   echo "user = admin:$(cat admin.token)" | on node1 sh -c 'cat >/root/.curlrc'
-  typed node1 docs/operating.md '## Look at a host' >printed
+  typed node1 docs/monitoring.md '## Look at a host' >printed
   grep '^kvnode_build_info' printed
   grep -q '"node":"node3"' printed
-  typed node1 docs/operating.md 'Port 7777 listens'
+  typed node1 docs/monitoring.md 'Port 7777 listens'
   [ "$(answer http://192.0.2.11:7777/metrics) $(as_admin http://192.0.2.11:7777/metrics)" = '401 200' ]
   snippet docs/network.md '## Firewall' | on node1 sh -c 'cat >/etc/nftables-kvnode.conf'
   typed node1 docs/network.md 'Load them'

@@ -101,10 +101,10 @@ dashboard_is_answered() { "$HELPERS/lib/dashboard.py" "$REPOSITORY/monitoring/da
   assert_equal "$(grep -c -- '- alert:' "$REPOSITORY/monitoring/alerts.yml")" "$(rules '[.data.groups[].rules[]] | length')"
 }
 
-@test "docs/operating.md says what to do about each alert" {
+@test "docs/monitoring.md says what to do about each alert" {
   local alert
   while read -r alert; do
-    grep -q "^|.*\`$alert\`.*|" "$REPOSITORY/docs/operating.md" || {
+    grep -q "^|.*\`$alert\`.*|" "$REPOSITORY/docs/monitoring.md" || {
       echo "$alert" >&2
       return 1
     }

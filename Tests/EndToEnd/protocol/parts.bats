@@ -231,7 +231,7 @@ has_swept_beside() { grep -h 'that no value needs' "$CLUSTER"/node[!"$1"].log | 
   (($(curl --silent "$(url "$reader" '?status')" | jq .cache_hits) > 0))
   for node in "${NODES[@]}"; do "$KVCTL" check --config "$CLUSTER/node$node.conf"; done
   for store in $(stores '?'); do ln -s "$store" "store$((++number))"; done
-  bash -euc "$(snippet docs/value-format.md 'With the data directories')"
+  bash -euc "$(snippet docs/internals/formats.md 'With the data directories')"
   cmp "$key" text
 }
 

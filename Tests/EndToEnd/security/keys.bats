@@ -38,12 +38,12 @@ signed() {
   assert_matches 'there is no key named app' "$stderr"
 }
 
-@test "the examples of keys.md work as they stand" {
+@test "the examples of access.md work as they stand" {
   start_closed_cluster
   export KVNODE_CONFIG=$CLUSTER/node1.conf PATH=${KVCTL%/*}:$PATH
   echo wJalrXUtnFEMI/K7MDENG >old.secret
-  example docs/keys.md 'Run these on any host'
-  example docs/keys.md 'Clients that cannot be changed'
+  example docs/access.md 'Run these on any host'
+  example docs/access.md 'Clients that cannot be changed'
   cp old.secret AKIAIOSFODNN7.token
   store backup/a
   assert_equal 200 "$(signed 2 AKIAIOSFODNN7 backup/a)"

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Packed files against zstd itself, both ways: seekable.py KVCTL CLUSTER-DIRECTORY COPIES SEED
 
-It knows the format from docs/value-format.md alone. Values of many lengths and kinds go through node 1, which must be running with
+It knows the format from docs/internals/formats.md alone. Values of many lengths and kinds go through node 1, which must be running with
 the others. What kvctl packs, zstd must read, whole and frame by frame; what zstd packs, the nodes must serve.
 """
 import glob

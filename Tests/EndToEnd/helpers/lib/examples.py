@@ -20,7 +20,7 @@ from pathlib import Path
 # What readers type, within a text, with an argument at least.
 MENTIONED = re.compile(r"`((?:systemctl|journalctl|curl|nc|ssh|smartctl|sysctl|restic|rm|apt|nft|kvnode(?= --)) [^`]+)`")
 # These describe how tests and files are made.
-DESCRIPTIONS = ("docs/faults.md", "docs/replication.md", "docs/value-format.md")
+DESCRIPTIONS = ("docs/internals/testing.md", "docs/internals/replication.md", "docs/internals/formats.md")
 
 USE = re.compile(r"\b(?:snippet|example|typed \S+) (\S+\.md) '([^']+)'")
 TEST = re.compile(r"^(?:# bats test_tags=.*\n)?@test .*\n(?:.*\n)*?\}$", re.MULTILINE)

@@ -107,12 +107,12 @@ def words(product: Product) -> Iterator[str]:
 
 def protocol(product: Product) -> Iterator[str]:
     """The members of the status in their order, the types of questions, and the headers."""
-    page = product.page("docs/protocol.md")
+    page = product.page("docs/http.md")
     members = found(r'object\.add\("(\w+)"', product.source("KVCore/NodeStatus.swift"))
     table = page.split("### Status\n")[1].split("`GET /?history`")[0]
     described = found(r"`(\w+)`", " ".join(found(r"^\| (`[^|]+)\|", table)))
     if described != members:
-        yield f"the status has {' '.join(members)}, but protocol.md {' '.join(described)}"
+        yield f"the status has {' '.join(members)}, but http.md {' '.join(described)}"
     for kind in "question", "answer":
         source = product.source(f"KVCluster/Node{kind.title()}Coding.swift").split("\nextension ")[1]
         rows = page.split(f"| {kind} | byte |")[1].split("\n\n")[0]
@@ -123,12 +123,12 @@ def protocol(product: Product) -> Iterator[str]:
 
 def problems(product: Product) -> Iterator[str]:
     """Each code is documented with its severity, and the page has each section of the guide that a problem links to."""
-    page, source = product.page("docs/operating.md"), product.source("KVCore/Problems/*.swift")
+    page, source = product.page("docs/monitoring.md"), product.source("KVCore/Problems/*.swift")
     for entry in found(r"^    \.(\w+: Wording\(\s*\.\w+)", source):
         name, _, severity = found(r"\w+", entry)
         code = re.sub("([A-Z])", r"_\1", name).lower()
         if not re.search(rf"^\|[^|]*`{code}`[^|]*\| {severity}", page, re.M):
-            yield f"operating.md lacks {code} as {severity}"
+            yield f"monitoring.md lacks {code} as {severity}"
     guides = found(r"enum Guide\b.*case (.*) \}", source)[0].split(", ")
     yield from lacking("the page", product.source("KVPage/Files/page.html"), (f'id="guide-{each}"' for each in guides))
 

@@ -131,7 +131,7 @@ class Load:
             return "has %d bytes that nobody has sent, %d of them zero" % (len(found), found.count(0))
         if max(versions) < oldest:
             return "has version %d again" % max(versions)
-        # The length that stands in the attribute of docs/value-format.md.
+        # The length that stands in the attribute of docs/internals/formats.md.
         if struct.unpack_from(">q", os.getxattr(paths[0], "user.kvnode"), 2)[0] != len(found):
             return "has the attribute of another"
         return None
