@@ -84,7 +84,7 @@ def settings(product: Product) -> Iterator[str]:
 
 
 def words(product: Product) -> Iterator[str]:
-    """Permissions, units and the limit of tokens."""
+    """Permissions, units and the limit of access keys."""
     pages = ["docs/man/kvctl.1", "docs/man/kvnode.conf.5", "etc/kvnode.conf"]
     permissions = found(r"^  case (\w+)$", product.source("KVCore/Access/Permission.swift"))
     sizes = found(r"one of ([A-Z](?:, [A-Z])+)", product.output("kvctl", "bench", "--size", "?"))[0].split(", ")
@@ -95,14 +95,14 @@ def words(product: Product) -> Iterator[str]:
         for units in sizes, spans:
             if not re.search("(?:,| or| and) ".join(units) + r"\b", text):
                 yield f"{name} lacks the units {', '.join(units)}"
-    for name in [*pages, "docs/security.md"]:
+    for name in [*pages, "docs/access.md"]:
         text = product.page(name)
         # As a list, or as the first words of lines.
         entries = re.findall(r"^(?: +|\| `)(\w+)(?:  |` \|)", text, re.M)
         if ", ".join(permissions) not in text and not set(permissions) <= set(entries):
             yield f"{name} lacks one of the permissions {', '.join(permissions)}"
-        if not re.search(rf"{tokens_max}\s+tokens", text.replace(",", "")):
-            yield f"{name} lacks the limit of {tokens_max} tokens"
+        if not re.search(rf"{tokens_max} (?:access keys|tokens)", re.sub(r"[\s#]+", " ", text.replace(",", ""))):
+            yield f"{name} lacks the limit of {tokens_max} access keys"
 
 
 def protocol(product: Product) -> Iterator[str]:
@@ -113,22 +113,24 @@ def protocol(product: Product) -> Iterator[str]:
     described = found(r"`(\w+)`", " ".join(found(r"^\| (`[^|]+)\|", table)))
     if described != members:
         yield f"the status has {' '.join(members)}, but http.md {' '.join(described)}"
+    page = product.page("docs/internals/peer-protocol.md")
     for kind in "question", "answer":
         source = product.source(f"KVCluster/Node{kind.title()}Coding.swift").split("\nextension ")[1]
         rows = page.split(f"| {kind} | byte |")[1].split("\n\n")[0]
         yield from lacking(f"the table of {kind}s", " ".join(found(r"^\|[^|]+\| (\d+) \|", rows)), found(r"case (\d+):", source))
-    pages = "".join(path.read_text() for path in (product.repository / "docs").glob("*.md"))
+    pages = "".join(path.read_text() for path in (product.repository / "docs").rglob("*.md"))
     yield from lacking("docs/", pages, found(r'"(Kvnode-[\w-]*\w)"', product.source("**/*.swift")))
 
 
 def problems(product: Product) -> Iterator[str]:
     """Each code is documented with its severity, and the page has each section of the guide that a problem links to."""
-    page, source = product.page("docs/monitoring.md"), product.source("KVCore/Problems/*.swift")
+    page = product.page("docs/monitoring.md") + product.page("docs/failures.md")
+    source = product.source("KVCore/Problems/*.swift")
     for entry in found(r"^    \.(\w+: Wording\(\s*\.\w+)", source):
         name, _, severity = found(r"\w+", entry)
         code = re.sub("([A-Z])", r"_\1", name).lower()
         if not re.search(rf"^\|[^|]*`{code}`[^|]*\| {severity}", page, re.M):
-            yield f"monitoring.md lacks {code} as {severity}"
+            yield f"monitoring.md and failures.md lack {code} as {severity}"
     guides = found(r"enum Guide\b.*case (.*) \}", source)[0].split(", ")
     yield from lacking("the page", product.source("KVPage/Files/page.html"), (f'id="guide-{each}"' for each in guides))
 
