@@ -16,7 +16,7 @@ struct PlacementTests {
     #expect("node\(owner + 1)" == vector.owner)
   }
 
-  /// The rule as docs/http.md words it, by search.
+  /// The rule as docs/internals/placement.md words it, by search.
   @Test(arguments: [1, 2, 3, 4, 5, 6, 7, 10, 16, 31, 64, 100, 255, 256])
   func everySlotFollowsTheRule(nodeCount: Int) {
     let placement = Placement(nodeCount: nodeCount)

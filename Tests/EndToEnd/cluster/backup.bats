@@ -27,7 +27,7 @@ as_on() {
   KVNODE_CONFIG=$CLUSTER/node$1.conf bash -euo pipefail typed
 }
 
-begins() { snippet docs/backup.md '## By hand' | as_on "$1"; }
+begins() { snippet docs/backup.md '## With another backup program' | as_on "$1"; }
 
 finishes() { snippet docs/backup.md 'Once that has ended' | as_on "$1"; }
 

@@ -161,7 +161,7 @@ go_back() {
   done
   ends_with 64 kvctl rule resume </dev/null
   assert_matches 'logs/ +expires after 7d' "$stderr"
-  KVNODE_CONFIG=$CLUSTER/node1.conf PATH=${KVCTL%/*}:$PATH example docs/rules.md 'A backup has the rules'
+  KVNODE_CONFIG=$CLUSTER/node1.conf PATH=${KVCTL%/*}:$PATH example docs/rules.md '### After a restore'
   eventually 30 is_absent logs/a
   eventually 30 has_history 1 docs/plan encrypted
   eventually 30 kvctl status

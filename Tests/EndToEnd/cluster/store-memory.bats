@@ -89,7 +89,7 @@ is_empty() { [[ -z $(ls -A "$DATA") ]]; }
 
 @test "disks.md: a disk of its own leaves nothing below the mount point" {
   prepare_disk
-  snippet docs/disks.md '## A disk of its own' | as_guide
+  snippet docs/disks.md '### A disk of its own' | as_guide
   mountpoint "$DATA"
   start
   assert_equal old "$(get 1 key)"

@@ -18,7 +18,7 @@ report_none() {
 }
 
 @test "every example in README.md and docs/ is used by a test on the README's cluster, or excepted with a reason" {
-  report_none "$(/usr/bin/python3 "$HELPERS/lib/examples.py" untested "$REPOSITORY")"
+  report_none "$(/usr/bin/python3 "$HELPERS/lib/examples.py" untested "$REPOSITORY" 2>&1)"
 }
 
 @test "the README and ARCHITECTURE.md stay short" {
@@ -27,16 +27,17 @@ report_none() {
 
 # A repository without examples, tests and exceptions.
 make_repository() {
-  mkdir -p "$BATS_TEST_TMPDIR"/{docs,Tests/EndToEnd/helpers/data}
+  mkdir -p "$BATS_TEST_TMPDIR"/{docs/internals,Tests/EndToEnd/helpers/data}
   touch "$BATS_TEST_TMPDIR"/{README.md,Tests/EndToEnd/helpers/data/untested-examples.txt}
 }
 
 @test "an example that no test uses is found" {
   make_repository
-  printf 'Run `systemctl new kvnode`, or:\n\n    kvctl new\n' >"$BATS_TEST_TMPDIR/docs/new.md"
+  printf 'Run `systemctl new kvnode`, or:\n\n    kvctl new\n' | tee "$BATS_TEST_TMPDIR"/docs/{,internals/}new.md
   run /usr/bin/python3 "$HELPERS/lib/examples.py" untested "$BATS_TEST_TMPDIR"
   ((status == 1))
   assert_matches 'docs/new.md:3: no test uses this: kvctl new' "$output"
+  assert_matches 'docs/internals/new.md:3: no test uses this: kvctl new' "$output"
   assert_matches 'docs/new.md: no example that a test uses has this: systemctl new kvnode' "$output"
 }
 
@@ -66,6 +67,8 @@ untested() { /usr/bin/python3 "$HELPERS/lib/examples.py" untested "$BATS_TEST_TM
   assert_equal "docs/new.md:5: its section must first say: $warning"$'\nfailed' "$(untested)"
   sed -i /^#/d docs/new.md
   assert_equal '' "$(untested)"
+  printf '%s\n' '# A whole page' '' "$warning" '## A section' Type: '' '    kvctl new' >docs/new.md
+  assert_equal '' "$(untested)"
   # Such an exception does not spare the example a test, and ends once that runs on the README's cluster.
   rm Tests/EndToEnd/new.bats
   assert_matches 'no test uses this: kvctl new' "$(untested)"
@@ -82,7 +85,7 @@ untested() { /usr/bin/python3 "$HELPERS/lib/examples.py" untested "$BATS_TEST_TM
     for option in $(grep -oP ' \K--?[a-z-]+' <<<"$mentioned"); do
       if ! grep -qP -- "^ .*$option\b" <<<"$help"; then wrong+="$mentioned: no $option"$'\n'; fi
     done
-  done < <(grep -rhoP '`\Kkvctl [a-z][^`]*(?=`)' "$REPOSITORY/README.md" "$REPOSITORY"/docs/*.md | sort -u)
+  done < <(grep -rhoP '`\Kkvctl [a-z][^`]*(?=`)' "$REPOSITORY/README.md" "$REPOSITORY"/docs/{,internals/}*.md | sort -u)
   report_none "$wrong"
 }
 
@@ -93,9 +96,9 @@ agrees() { /usr/bin/python3 "$HELPERS/lib/reference.py" "$1" "$REPOSITORY" "${KV
 
 @test "kvnode.conf and its manual page have every setting, and no other" { agrees settings; }
 
-@test "the reference names every permission and unit, and the limit of tokens" { agrees words; }
+@test "the reference names every permission and unit, and the limit of access keys" { agrees words; }
 
-@test "http.md has the members of the status in their order, and every message and header" { agrees protocol; }
+@test "the protocols' pages have the members of the status in their order, and every message and header" { agrees protocol; }
 
 @test "every kind of problem is documented, and has a section in the guide of the page" { agrees problems; }
 

@@ -26,7 +26,7 @@ has_progress() { [[ $(status "$1" progress) == *"$2"* ]]; }
 # adds_host: types the commands that add node4, on node1. The directories node1 to node4 are /etc of the hosts.
 adds_host() {
   local host
-  snippet docs/cluster.md 'Add the new host at' >typed
+  snippet docs/by-hand.md 'Add the new host at' >typed
   for host in node1 node2 node3 node4; do mkdir -p "$host/kvnode" "$host/kvnode.conf.d"; done
   PATH=$PWD/commands:$PATH HOSTS=$PWD unshare --mount bash -euo pipefail -c 'mount --bind node1 /etc && source typed' >told 2>&1
   # Nothing is to be told, such as of files that are not there.
@@ -37,7 +37,7 @@ adds_host() {
   done
 }
 
-@test "cluster.md: a host is added, without tokens and with them" {
+@test "by-hand.md: a host is added, without tokens and with them" {
   local host list=(node1=192.0.2.11 node2=192.0.2.12 node3=192.0.2.13)
   mkdir -p commands node1/kvnode node1/kvnode.conf.d
   printf '%s\n' '#!/bin/bash' 'exec unshare --mount bash -c "mount --bind $HOSTS/${1#root@} /etc && $2"' >commands/ssh
@@ -77,7 +77,7 @@ adds_host() {
   start_cluster
   kill_node 3
   # As long as it was heard of lately, it is not.
-  eventually 60 given_up "$(snippet docs/cluster.md '**With one copy**')" node3
+  eventually 60 given_up "$(snippet docs/by-hand.md '**With one copy**')" node3
   grep 'given up: node3' printed
   rm -r "$CLUSTER/node3"
   start_node 3

@@ -99,36 +99,36 @@ plug_in() {
   done
 }
 
-@test "security.md: clients show their keys, also over TLS, and that of restic destroys nothing" {
+@test "access.md and network.md: clients show their keys, also over TLS, and that of restic destroys nothing" {
   mkdir ca
   cp -p "$CLUSTER/node1/admin.token" .
   cp "$CLUSTER/node1/authority.pem" ca
   tee cat.jpg <value >a
   kvctl put mykey value
-  example docs/security.md 'A further token'
-  example docs/security.md '**Backups that a thief' >restic.token
+  example docs/access.md '`--prefix` confines'
+  example docs/access.md '`--allow` takes' >restic.token
   assert_equal '201 412 403' "$(as restic restic/a -T a) $(as restic restic/a -T a) $(as restic restic/a -X DELETE)"
   assert_equal '201 204' "$(as restic restic/locks/a -T a) $(as restic restic/locks/a -X DELETE)"
   kvctl rule set backup/ --keep 1d --yes
   unset KVNODE_CONFIG
-  example docs/security.md 'The access key is'
-  example docs/security.md 'For `kvctl`, on'
+  example docs/access.md 'For S3 clients'
+  example docs/access.md '`kvctl` reads the secret'
   cmp value copy.jpg
-  example docs/security.md 'The client shows it'
+  example docs/access.md 'With `nc`, a line'
   assert_equal 3 "$(kvctl versions backup/a | grep -c " $(wc -c <a) ")"
-  KVNODE_TOKEN_FILE=admin.token example docs/security.md 'Clients need' >fetched
+  KVNODE_TOKEN_FILE=admin.token example docs/network.md 'Clients need' >fetched
   cat value value value | cmp - fetched
 }
 
 # by_certificate N [KEY]: the status of a GET through that node with the certificate of backup.
 by_certificate() { http --cacert ca/authority.pem --cert ca/backup.pem --key ca/backup.key "https://127.0.0.$1:$PORT/${2:-backup/a}"; }
 
-@test "security.md: a client certificate has the permissions of its key, until that is revoked" {
+@test "access.md: a client certificate has the permissions of its key, until that is revoked" {
   kvctl put backup/a value
-  example docs/security.md 'A further token'
-  typed node1 docs/security.md '### Client certificates'
+  example docs/access.md '`--prefix` confines'
+  typed node1 docs/access.md '## Client certificates'
   cp "$CLUSTER/node1/authority.pem" ca
-  example docs/security.md 'The client then needs no token' >fetched
+  example docs/access.md 'The client then needs' >fetched
   cmp value fetched
   assert_equal '200 403' "$(by_certificate 3) $(by_certificate 3 other)"
   # The hosts still accept each other's certificates.
@@ -170,19 +170,19 @@ has_scraped() { [[ $(scraped "$1") == 'node1:7777 node2:7777' ]]; }
   assert_equal photos/ "$(ask_as_main 4 '?rules' | jq -r '.rules[].prefix')"
 }
 
-@test "cluster.md and monitoring.md: a directory is imported, a value is found, and packed values are got out of a disk" {
+@test "cluster.md, failures.md and disks.md: a directory is imported, a value is found, and packed values are got out of a disk" {
   local owner file
   mkdir photos
   cp value photos/cat.jpg
   typed node1 docs/cluster.md 'In the same way'
   on_all_copies has_all_copies photos/cat.jpg photos%2Fcat.jpg value
-  example docs/cluster.md 'A value is stranded'
+  example docs/failures.md 'A value is stranded'
   for owner in $(disks_of photos/cat.jpg); do grep -F "$owner" printed; done
   file=$(value_file photos/cat.jpg photos%2Fcat.jpg)
   "$KVCTL" compress --older-than 0 --config "$CLUSTER/node$(owner_of photos/cat.jpg).conf"
   run ! cmp value "$file"
   ln -s "${file%/*/*}" values
-  example docs/monitoring.md 'To get all values out'
+  example docs/disks.md 'To get all values out'
   cmp value plain/values/*/photos%2Fcat.jpg
 }
 
@@ -202,32 +202,55 @@ has_scraped() { [[ $(scraped "$1") == 'node1:7777 node2:7777' ]]; }
 }
 
 # bats test_tags=slow
-@test "many-disks.md: a disk is added, one is removed and one is replaced" {
+@test "disks.md: a disk is added, one is removed and one is replaced" {
   store_many
   plug_in disk4
-  typed node1 docs/many-disks.md 'Run these commands on'
+  typed node1 docs/disks.md 'Run these commands on'
   assert_all_copies
   [[ $(values_on disk4) ]]
-  typed node1 docs/many-disks.md 'To move the values off'
+  typed node1 docs/disks.md 'To move the values off'
   umount "$CLUSTER/mnt/node1/disk1"
   assert_all_copies
   "$HELPERS/fakes/cut_disk.py" "$CLUSTER/mnt/node1/disk2"
   eventually 60 umount --quiet "$CLUSTER/mnt/node1/disk2"
   plug_in disk2
-  typed node1 docs/many-disks.md 'The host stays healthy'
+  typed node1 docs/disks.md 'The host stays healthy'
   assert_all_copies
   [[ $(values_on disk2) ]]
 }
 
 # bats test_tags=slow
-@test "many-disks.md: a disk is taken at a reload, and a pattern that is named twice adds none twice" {
+@test "by-hand.md: a disk is taken at a reload, and a pattern that is named twice adds none twice" {
   store_many
   plug_in disk3
-  typed node1 docs/many-disks.md 'Give each disk'
+  typed node1 docs/by-hand.md 'Then name the mount points'
   eventually 60 has_disks 9
   assert_all_copies
   [[ $(values_on disk3) ]]
   kvctl status
+}
+
+# A locked disk is one that is not mounted: the tests' kernel has no device mapper for LUKS.
+# bats test_tags=slow
+@test "disks.md: a host whose disks are locked serves, gives none up, and uses them once they are mounted" {
+  local disk
+  store_many
+  kill_node 1
+  umount "$CLUSTER"/mnt/node1/disk?
+  configure 1 grace '[Node]' DiskGrace=1s
+  start_node 1
+  eventually 60 has_disks 6
+  eventually 60 ask_as_main 1 late -T value
+  ask_as_main 1 late | cmp - value
+  sleep 15
+  assert_equal 2 "$(kvctl disk list | grep -cE '^node1/[12] +missing ')"
+  assert_equal '' "$(find "$CLUSTER"/mnt/node1/disk? -mindepth 1)"
+  # While the first is mounted alone, the second could be given up.
+  configure 1 grace '[Node]' DiskGrace=
+  reload_and_wait 1
+  for disk in "$CLUSTER"/mnt/node1/disk?; do mount -o loop,noinit_itable "$disk.img" "$disk"; done
+  eventually 60 has_disks 8
+  assert_all_copies
 }
 
 has_refused() { (($(at 5 adopt | grep -c 'the cluster has another value') == 2)); }
@@ -306,7 +329,7 @@ given_up() { script --quiet --return --command "$1" /dev/null <<<"${*:2}"; }
   store_many
   kill_node 3
   # The recipe for one copy gives up nothing here.
-  run -1 given_up "$(snippet docs/cluster.md '**With one copy**')" node3
+  run -1 given_up "$(snippet docs/by-hand.md '**With one copy**')" node3
   assert_matches 'most copies of each value are left' "$output"
   kill_node 2
   eventually 60 given_up "$(snippet docs/cluster.md '**If most copies are gone**')" node2 node3

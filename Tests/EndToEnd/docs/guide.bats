@@ -14,7 +14,7 @@ setup_file() {
   start_cluster
 }
 
-# The examples show no key. Here it is added in the places that using.md names.
+# The examples show no access key. Here it is added in the places that access.md names.
 add_key_to_clients() {
   mkdir clients
   printf '#!/bin/bash\n{ printf %%s "$AUTH_LINE"; cat; } | %q "$@"\n' "$(type -P nc)" >clients/nc
@@ -74,7 +74,7 @@ setup() {
 }
 
 @test "using.md: S3" {
-  export HOME=$PWD
+  export HOME=$PWD AWS_ACCESS_KEY_ID=any AWS_SECRET_ACCESS_KEY=any AWS_DEFAULT_REGION=us-east-1
   del 1 backup/monday.tar
   example docs/using.md 'The key is `bucket/object`'
   cmp original monday.tar

@@ -332,7 +332,7 @@ by_hand() {
   rm -r "$CLUSTER/data1/snapshot"
   eventually 30 reports 'problem: .*disk1/kvnode/snapshot and 1 more were left behind'
   metrics | grep -F 'kvnode_problem{code="snapshot_left",severity="warning"} 1'
-  snippet docs/backup.md '## By hand' | by_hand
+  snippet docs/backup.md '## With another backup program' | by_hand
   snippet docs/backup.md 'Once that has ended' | by_hand
   assert_equal 20 "$(find by-hand -name '*precious*' | wc -l)"
   eventually 30 at 1 status

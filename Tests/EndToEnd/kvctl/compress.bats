@@ -207,7 +207,7 @@ described() {
   store "$other" value.zst
   kill_node 1
   mv "$data" backup
-  (cd backup && example docs/monitoring.md 'To get all values out')
+  (cd backup && example docs/disks.md 'To get all values out')
   cmp value backup/plain/values/*/"$key"
   cmp value.zst backup/plain/values/*/"$other"
   for options in -aX -a; do

@@ -90,7 +90,7 @@ answer() { rig outside curl --silent --max-time 60 --output body --write-out '%{
 publish() {
   GNUPGHOME=$PWD/gnupg "$here/../../../packaging/build-repository" --key packages@example.org repository "$@"
   tar -c repository | on node1 sh -c 'cd; tar -x'
-  typed node1 docs/monitoring.md 'Publish it'
+  typed node1 docs/upgrading.md 'Publish it'
 }
 
 @test "a host installs the packages from a public prefix of the cluster, joins, and is upgraded from there" {
@@ -99,7 +99,7 @@ publish() {
   publish "$KVNODE_DEB" "$KVCTL_DEB"
   rig push node4 repository/kvnode.gpg /root/kvnode.gpg
   on node4 sh -c 'rm -f /etc/apt/sources.list /etc/apt/sources.list.d/* /etc/apt/apt.conf.d/*prox*'
-  typed node4 docs/monitoring.md 'On each host, with a copy'
+  typed node4 docs/upgrading.md 'On each host, with a copy'
   as_alice 'kvctl host add node4=192.0.2.14 --ssh --yes'
   publish "$KVNODE_DEB_NEXT" "$KVCTL_DEB_NEXT"
   on node4 sh -c 'apt-get update && apt-get upgrade -y' </dev/null

@@ -162,7 +162,7 @@ has_all() {
 
 @test "the way by hand has all disks too" {
   local node
-  for node in "${hosts[@]}"; do typed "$node" docs/backup.md '## By hand'; done
+  for node in "${hosts[@]}"; do typed "$node" docs/backup.md '## With another backup program'; done
   for node in "${hosts[@]}"; do
     typed "$node" docs/backup.md 'Once that has ended'
     typed "$node" docs/backup.md 'The configuration has'

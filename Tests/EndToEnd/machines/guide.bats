@@ -87,11 +87,11 @@ reinstall() {
 is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
 
 @test "monitoring.md: a host alone, and how it does" {
-  typed node4 docs/monitoring.md 'Upgrade one host after the other'
+  typed node4 docs/upgrading.md 'Upgrade one host after the other'
   on node4 sh -c 'cd; echo cat >cat; kvctl put backup/monday.tar cat; kvctl put damaged cat'
   typed node4 docs/monitoring.md '## Look at a host'
-  [ "$(typed node4 docs/configuration.md 'Each value is a file')" = "$(documented answer docs/configuration.md 'Each value is a file')" ]
-  typed node4 docs/configuration.md 'A node reads'
+  [ "$(typed node4 docs/disks.md 'Each value is a file')" = "$(documented answer docs/disks.md 'Each value is a file')" ]
+  typed node4 docs/cluster.md 'A node reads'
 }
 
 @test "disks.md: a disk of its own" {
@@ -99,13 +99,13 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
   losetup --find --show "$BATS_FILE_TMPDIR/disk" >"$BATS_FILE_TMPDIR/loop"
   # shellcheck disable=SC2046 # Two numbers.
   on node4 mknod /dev/sdb1 b $(stat --format='%Hr %Lr' "$(cat "$BATS_FILE_TMPDIR/loop")")
-  typed node4 docs/disks.md '## A disk of its own'
+  typed node4 docs/disks.md '### A disk of its own'
   on node4 mountpoint /var/lib/kvnode
   [ "$(on node4 kvctl cat backup/monday.tar)" = cat ]
 }
 
 @test "backup.md: backup and restore by hand" {
-  typed node4 docs/backup.md '## By hand'
+  typed node4 docs/backup.md '## With another backup program'
   typed node4 docs/backup.md 'Once that has ended'
   on node4 sh -c 'systemctl stop kvnode; rm -rf /var/lib/kvnode/*'
   typed node4 docs/backup.md 'Stop kvnode on all'
@@ -117,13 +117,13 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
   run typed node4 docs/disks.md 'To find out more'
   echo "$output"
   [[ $output == *'lost: '*damaged* ]]
-  typed node4 docs/disks.md 'Without `Disks=`:' | grep -F 'user.kvnode.key="damaged"'
+  typed node4 docs/by-hand.md 'Without `Disks=`, the' | grep -F 'user.kvnode.key="damaged"'
   typed node4 docs/disks.md 'Correct the owner'
   on node4 kvctl del damaged
 }
 
 @test "disks.md: another data directory" {
-  typed node4 docs/disks.md '## Another data directory'
+  typed node4 docs/disks.md '### Another data directory'
   [[ $(on node4 kvctl where backup/monday.tar) == *'/srv/kvnode/'* ]]
   [ "$(on node4 kvctl cat backup/monday.tar)" = cat ]
   on node4 systemctl start kvnode-scrub
@@ -138,22 +138,22 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
   [ "$(on node4 kvctl cat backup/monday.tar)" = cat ]
 }
 
-@test "cluster.md: three hosts with three copies" {
+@test "by-hand.md: three hosts with three copies" {
   typed all README.md '`install.sh` leaves'
-  typed all docs/cluster.md 'On each host, as root'
+  typed all docs/by-hand.md 'On each host, as root'
   eventually has_layout node1
   on node1 sh -c 'echo value >/root/value && kvctl put first /root/value'
   [ "$(on node3 kvctl get first)" = value ]
 }
 
-@test "security.md: an access key for S3" {
-  typed node1 docs/security.md 'To close a cluster'
+@test "by-hand.md: an access key for S3" {
+  typed node1 docs/by-hand.md 'To close a cluster'
   eventually is_well
   [[ $(get node1 node2 first) == 'ERROR: '*'token'* ]]
   (umask 077 && on node1 cat /root/admin.token >admin.token)
   echo cat >cat.jpg
-  typed client docs/security.md 'The access key is'
-  typed client docs/security.md 'For `kvctl`, on'
+  typed client docs/access.md 'For S3 clients'
+  typed client docs/access.md '`kvctl` reads the secret'
   cmp cat.jpg copy.jpg
 }
 
@@ -166,7 +166,7 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
   rig start node3
   has_property node3 ActiveState failed
   [ "$(get node1 node1 photos/cat.jpg)" = cat ]
-  typed node3 docs/disks.md '## A replaced disk'
+  typed node3 docs/disks.md '### A replaced disk'
   await_copies node3
   on node3 sh -c 'grep -q cat /var/lib/kvnode/values/*/photos%2Fcat.jpg'
   eventually is_well
@@ -174,16 +174,16 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
 
 @test "disks.md: a disk that is replaced while the host runs" {
   on node2 sh -c 'systemctl stop kvnode; rm -rf /var/lib/kvnode/*'
-  typed node2 docs/disks.md '## A replaced disk'
+  typed node2 docs/disks.md '### A replaced disk'
   await_copies node1
   on node2 sh -c 'grep -q cat /var/lib/kvnode/values/*/photos%2Fcat.jpg'
   eventually is_well
 }
 
-@test "cluster.md: a host that has served alone is added" {
+@test "by-hand.md: a host that has served alone is added" {
   on node4 sh -c 'cd; echo other >other; for key in photos/cat.jpg first own; do kvctl put $key other; done'
   typed node1 docs/cluster.md 'To see beforehand'
-  typed node1 docs/cluster.md 'Add the new host at'
+  typed node1 docs/by-hand.md 'Add the new host at'
   eventually has_moved 4
   is_stored own other
   is_stored photos/cat.jpg cat
@@ -197,14 +197,14 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
   on node4 sh -c 'mkdir /srv/photos && echo dog >/srv/photos/dog.jpg'
   typed node4 docs/cluster.md 'In the same way'
   eventually is_stored photos/dog.jpg dog
-  typed node4 docs/cluster.md 'A value is stranded'
+  typed node4 docs/failures.md 'A value is stranded'
 }
 
-@test "cluster.md: a host is removed" {
-  typed node1 docs/cluster.md '## Remove a host'
+@test "by-hand.md: a host is removed" {
+  typed node1 docs/by-hand.md '### Remove a host'
   eventually has_moved 3
   await_copies node1
-  typed node1 docs/cluster.md 'Its values move to the others'
+  typed node1 docs/by-hand.md 'Its values move to the others'
   is_stored photos/dog.jpg dog
 }
 
@@ -226,14 +226,14 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
   eventually is_well
 }
 
-@test "security.md: a token" {
-  typed node1 docs/security.md 'A further token'
-  typed node1 docs/security.md 'In a cluster from `kvctl init` it works'
+@test "by-hand.md: a token" {
+  typed node1 docs/access.md '`--prefix` confines'
+  typed node1 docs/by-hand.md 'After each further'
   on node1 cat /root/backup.token >backup.token
   echo a >a
-  typed client docs/security.md 'The client shows it'
+  typed client docs/access.md 'With `nc`, a line'
   is_stored backup/a a
-  typed node1 docs/security.md '**Backups that a thief'
+  typed node1 docs/access.md '`--allow` takes'
   on node1 systemctl reload kvnode
   eventually tells 'problem: a setting differs: Tokens= is #.* on node1; #.* on node2 and node3'
   for node in node2 node3; do
@@ -242,47 +242,47 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
   eventually is_well
 }
 
-@test "security.md: a secret for the hosts" {
-  typed node1 docs/security.md 'The file with the secret'
+@test "by-hand.md: a secret for the hosts" {
+  typed node1 docs/by-hand.md 'The file with the secret'
   eventually is_well
   fails on node2 grep unsigned /etc/kvnode/secret
 }
 
-@test "security.md: certificates, for clients, between hosts and in a token's place" {
+@test "by-hand.md: certificates, for clients, between hosts and in a token's place" {
   on node1 sh -c 'cd; echo value >mykey; KVNODE_TOKEN=$(cat admin.token) kvctl put mykey mykey'
-  typed node1 docs/security.md 'Without an authority'
+  typed node1 docs/by-hand.md 'Without an authority'
   # What the client is given.
   on node1 tar -C /root -c ca admin.token | tar -x
-  [ "$(KVNODE_TOKEN_FILE=admin.token typed client docs/security.md 'Clients need')" = $'value\nvalue\nvalue' ]
-  typed node1 docs/security.md '### Between hosts'
+  [ "$(KVNODE_TOKEN_FILE=admin.token typed client docs/network.md 'Clients need')" = $'value\nvalue\nvalue' ]
+  typed node1 docs/by-hand.md '### Between hosts'
   eventually is_well
-  typed node1 docs/security.md '### Client certificates'
+  typed node1 docs/access.md '## Client certificates'
   on node1 tar -C /root -c ca | tar -x
-  [ "$(typed client docs/security.md 'The client then needs no token')" = a ]
+  [ "$(typed client docs/access.md 'The client then needs')" = a ]
 }
 
-@test "cluster.md: with certificates, a lost host is set up again, and a host is added" {
+@test "by-hand.md: with certificates, a lost host is set up again, and a host is added" {
   reinstall node3
-  typed node1 docs/cluster.md 'To give a reinstalled'
+  typed node1 docs/by-hand.md 'To give a reinstalled'
   await_copies node1
   on node3 sh -c 'grep -q value /var/lib/kvnode/values/*/mykey'
   reinstall node4
   typed node1 docs/cluster.md 'To see beforehand'
-  typed node1 docs/cluster.md 'If the hosts use [certificates]'
-  typed node1 docs/cluster.md 'Add the new host at'
+  typed node1 docs/by-hand.md 'If the hosts use [certificates]'
+  typed node1 docs/by-hand.md 'Add the new host at'
   await_copies node1
   has_moved 4
   eventually is_well
 }
 
-@test "network.md: certificates of certbot" {
+@test "by-hand.md: certificates of certbot" {
   # What certbot would leave.
   on node1 sh -c 'cd; mkdir -p /etc/letsencrypt/live/node1.example.org /etc/letsencrypt/renewal-hooks/deploy
     cp ca/node1.pem /etc/letsencrypt/live/node1.example.org/fullchain.pem
     cp ca/node1.key /etc/letsencrypt/live/node1.example.org/privkey.pem
     sed -i /^Peers/d /etc/kvnode.conf.d/tls.conf'
-  snippet docs/network.md '## Certificates' | on node1 sh -c 'cat >/etc/letsencrypt/renewal-hooks/deploy/kvnode'
-  typed node1 docs/network.md 'Make it executable'
-  typed node1 docs/network.md '**A key that only root'
+  snippet docs/by-hand.md '### Certificates of certbot' | on node1 sh -c 'cat >/etc/letsencrypt/renewal-hooks/deploy/kvnode'
+  typed node1 docs/by-hand.md 'Make it executable'
+  typed node1 docs/by-hand.md '**A private key that only root'
   on node1 curl --silent --fail --cacert /root/ca/authority.pem 'https://node1:7776/?health'
 }

@@ -105,7 +105,7 @@ is_refused() {
 
 @test "the documents that are installed link to each other alone" {
   local document targets target
-  for document in $(on node1 sh -c 'ls /usr/share/doc/kvnode/*.md* /usr/share/doc/kvnode/docs/*.md* 2>/dev/null'); do
+  for document in $(on node1 find /usr/share/doc/kvnode -name '*.md*'); do
     targets=$(on node1 sh -c "zcat -f $document" | grep -oP '\]\(\K(?!https?:)[^)#]+' || true)
     for target in $targets; do
       on node1 sh -c "cd ${document%/*} && ls $target $target.gz 2>/dev/null | grep -q ." || {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Machines with three disks each, set up as docs/many-disks.md says. One is alone at first, and then two more join. Clients work all
+# Machines with three disks each, set up as docs/disks.md says. One is alone at first, and then two more join. Clients work all
 # the while, and their history is judged.
 
 # bats file_tags=slow
@@ -38,7 +38,7 @@ prepare_host() {
   rig install "$1" "$KVNODE_DEB" "$KVCTL_DEB"
   [ "$1" = node1 ] || return 0
   on node1 sh -c 'printf "[Access]\nOpen=yes\n[Cluster]\nReplicas=3\n" >/etc/kvnode.conf.d/cluster.conf'
-  on node1 sh -ec "$(snippet docs/many-disks.md 'Give each disk')"
+  on node1 sh -ec "$(snippet docs/by-hand.md 'Then name the mount points')"
 }
 
 # point NODE NUMBER: where this host sees the machine's /mnt/diskNUMBER.
@@ -68,7 +68,7 @@ is_at_rest() { on node1 timeout 300 kvctl status --wait; }
   clients_go_on
   patiently umount "$(point node1 2)"
   new_disk node1 2
-  on node1 sh -ec "$(snippet docs/many-disks.md 'The host stays healthy')"
+  on node1 sh -ec "$(snippet docs/disks.md 'The host stays healthy')"
   is_at_rest
   has_property node1 MainPID "$pid"
 }
@@ -120,8 +120,8 @@ is_at_rest() { on node1 timeout 300 kvctl status --wait; }
 @test "a pulled disk is given up, while another host adds one and removes one" {
   "$here/../helpers/fakes/cut_disk.py" "$(point node3 1)"
   new_disk node1 4
-  on node1 sh -ec "$(snippet docs/many-disks.md 'Run these commands on')"
-  on node1 timeout 300 sh -ec "$(snippet docs/many-disks.md 'To move the values off')"
+  on node1 sh -ec "$(snippet docs/disks.md 'Run these commands on')"
+  on node1 timeout 300 sh -ec "$(snippet docs/disks.md 'To move the values off')"
   umount "$(point node1 1)"
   patiently disk_is node3/1 given_up
   clients_go_on

@@ -94,7 +94,7 @@ has_disks() { [ "$(on node2 kvctl disk list | grep -cE '^node[1-4]/[1-9][0-9]* +
   on node2 sh -c 'rm /root/*.deb'
   for package in "$KVNODE_DEB_NEXT" "$KVCTL_DEB_NEXT"; do rig push node2 "$package" "/root/${package##*/}"; done
   process=$(property node2 MainPID)
-  typed node2 docs/monitoring.md 'Upgrade one host after the other'
+  typed node2 docs/upgrading.md 'Upgrade one host after the other'
   [ "$(on node2 dpkg-query --show kvnode kvctl | grep -c '+next$')" = 2 ]
   eventually was_replaced node2 "$process"
   on node2 timeout 600 kvctl status --wait
@@ -131,12 +131,12 @@ has_disks() { [ "$(on node2 kvctl disk list | grep -cE '^node[1-4]/[1-9][0-9]* +
   [ "$(on node1 kvctl cat photos/cat.jpg)" = cat ]
 }
 
-@test "security.md: certificates and the authority are renewed while the nodes run" {
+@test "network.md and security.md: certificates and the authority are renewed while the nodes run" {
   local process
   process=$(property node3 MainPID)
-  typed node4 docs/security.md '**Every host has the authority'
+  typed node4 docs/network.md 'To renew all certificates'
   [ "$(answer https://s3.example.org:7776/photos/cat.jpg --cacert authority.pem --resolve s3.example.org:7776:192.0.2.13)" = 200 ]
-  typed node4 docs/security.md '**A stolen system disk**'
+  typed node4 docs/security.md '### A stolen system disk'
   fails answer https://192.0.2.13:7776/photos/cat.jpg --cacert authority.pem
   has_property node3 MainPID "$process"
   on node3 timeout 600 kvctl status --wait
@@ -167,15 +167,15 @@ as_admin() { answer "$@" --user "admin:$(cat admin.token)"; }
 
 has_its_copy() { on "$(cat owner)" cat "$(cat path)" | cmp --silent - monday.tar; }
 
-@test "configuration.md: a limit holds after a reload, and kvctl names the file of a value" {
+@test "cluster.md and disks.md: a limit holds after a reload, and kvctl names the file of a value" {
   seq 100000 >monday.tar
   [ "$(as_admin http://192.0.2.11:7776/backup/monday.tar --upload-file monday.tar)" = 201 ]
   on node1 timeout 600 kvctl status --wait
-  typed node1 docs/configuration.md 'Each value is a file' | awk '{ print $2 }' >path
+  typed node1 docs/disks.md 'Each value is a file' | awk '{ print $2 }' >path
   # The path is that on the first owner.
   on node1 kvctl where backup/monday.tar --json | jq -r .owner >owner
   has_its_copy
-  typed node1 docs/configuration.md 'A node reads'
+  typed node1 docs/cluster.md 'A node reads'
   truncate -s 11G huge
   [ "$(as_admin http://192.0.2.11:7776/huge --upload-file huge)" = 413 ]
   typed node1 docs/cluster.md 'To see beforehand' | grep node4
@@ -186,7 +186,7 @@ has_its_copy() { on "$(cat owner)" cat "$(cat path)" | cmp --silent - monday.tar
   owner=$(cat owner)
   # A running node would mend the copy, and empty the quarantine.
   on "$owner" sh -c 'systemctl stop kvnode; echo damaged >"$0"; kvctl check --repair || true' "$(cat path)"
-  typed "$owner" docs/disks.md 'With `Disks=`, each disk has' | grep -F 'user.kvnode.key="backup/monday.tar"'
+  typed "$owner" docs/disks.md 'This prints their keys' | grep -F 'user.kvnode.key="backup/monday.tar"'
   on "$owner" systemctl start kvnode
   on node1 timeout 600 kvctl status --wait
   [ "$(as_admin http://192.0.2.11:7776/backup/monday.tar)" = 200 ]
@@ -194,7 +194,7 @@ has_its_copy() { on "$(cat owner)" cat "$(cat path)" | cmp --silent - monday.tar
   eventually has_its_copy
   on "$owner" sh -c 'chown root: "$0" /var/lib/kvnode/format' "$(cat path)"
   typed "$owner" docs/disks.md 'Correct the owner'
-  typed "$owner" docs/disks.md 'With `Disks=`, also'
+  typed "$owner" docs/disks.md 'And that of the disks'
   [ "$(on "$owner" stat -c %U "$(cat path)" /var/lib/kvnode/format | xargs)" = 'kvnode kvnode' ]
 }
 
@@ -224,7 +224,7 @@ serves_all() {
   losetup --find --show system-disk >loop
   # shellcheck disable=SC2046 # Two numbers.
   on node1 mknod /dev/sdb1 b $(stat --format='%Hr %Lr' "$(cat loop)")
-  typed node1 docs/disks.md '## A disk of its own'
+  typed node1 docs/disks.md '### A disk of its own'
   on node1 mountpoint /var/lib/kvnode
   serves_all node1
   on node1 sh -ec 'mkdir /run/below; mount --bind /var/lib /run/below; cp -a /var/lib/kvnode.old/. /run/below/kvnode'
@@ -233,13 +233,13 @@ serves_all() {
   serves_all node1
   on node1 sh -ec 'systemctl stop kvnode; umount /run/below /var/lib/kvnode; mkfs.ext4 -q -F /dev/sdb1; mount /var/lib/kvnode'
   fails on node1 systemctl start kvnode
-  typed node1 docs/disks.md '## A replaced disk'
+  typed node1 docs/disks.md '### A replaced disk'
   serves_all node1
   [ "$(on node1 sh -c 'stat -c "%i %z %n" /mnt/disk*/kvnode/values/*/backup%2Fmonday.tar')" = "$copy" ]
 }
 
-@test "monitoring.md: the weekly check packs the values on the disks" {
-  typed node1 docs/monitoring.md 'To pack every week'
+@test "disks.md: the weekly check packs the values on the disks" {
+  typed node1 docs/disks.md 'To pack every week'
   on node1 sh -ec 'cd; mkdir old; seq 100000 >old/packed; touch -d "2 days ago" old/packed; kvctl adopt old ""'
   on node1 timeout 600 kvctl status --wait
   on node1 systemctl start kvnode-scrub
@@ -266,7 +266,7 @@ serves_all() {
 
 @test "disks.md and network.md: a host keeps its disks with another data directory and another port" {
   local node
-  typed node3 docs/disks.md '## Another data directory'
+  typed node3 docs/disks.md '### Another data directory'
   on node3 sh -c 'rm -r /var/lib/kvnode/*'
   typed node3 docs/network.md '## Another port'
   for node in node1 node2 node3; do

@@ -71,7 +71,7 @@ prepare_old() {
   on "$1" systemctl reload kvnode.service
 }
 
-# upgrade NODE: by apt, as docs/monitoring.md has it.
+# upgrade NODE: by apt, as docs/upgrading.md has it.
 upgrade() {
   local pid
   pid=$(property "$1" MainPID)

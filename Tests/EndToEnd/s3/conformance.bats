@@ -38,13 +38,13 @@ describe_person() {
   printf 'api_name =\ntenant = testx\naccess_key = %s\nsecret_key = %s\n' "$2" "${secret%-main}"
 }
 
-# wanted: the names that must pass, without those that docs/s3.md gives a reason for.
+# wanted: the names that must pass, without those that docs/internals/testing.md gives a reason for.
 wanted() {
-  grep -vxFf <(sed -n '/These do not pass/,$p' "$REPOSITORY/docs/s3.md" | grep -o 'test_[a-z0-9_]*') \
+  grep -vxFf <(sed -n '/These do not pass/,$p' "$REPOSITORY/docs/internals/testing.md" | grep -o 'test_[a-z0-9_]*') \
     "$HELPERS/data/s3-tests.txt"
 }
 
-@test "everything of ceph's s3-tests passes that docs/s3.md makes no exception of" {
+@test "everything of ceph's s3-tests passes that docs/internals/testing.md makes no exception of" {
   local libraries suite=s3tests/functional/test_s3.py
   libraries=$("$HELPERS/lib/fetch-client" s3-tests)
   describe_cluster >s3tests.conf

@@ -8,7 +8,7 @@ load ../helpers/lib/support
 load ../helpers/lib/certificates
 
 readonly CONNECTIONS_MAX=10000
-# What a node keeps for a connection, and what it keeps for others (docs/monitoring.md).
+# What a node keeps for a connection, and what it keeps for others (docs/limits.md).
 readonly FILES_EACH=8 FILES_BESIDE=2000
 
 setup() {

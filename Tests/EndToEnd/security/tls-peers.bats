@@ -52,7 +52,7 @@ ask_as() {
     "$2" "$(fingerprint 1)" | send_as "$1"
 }
 
-# tell_to_look N: has node N tell node 1 to look at the key k, which is one of the messages in docs/http.md; as above.
+# tell_to_look N: has node N tell node 1 to look at the key k, which is one of the messages in docs/internals/peer-protocol.md; as above.
 tell_to_look() {
   printf 'POST /?message HTTP/1.1\r\nHost: x\r\nKvnode-Relayed-By: node%s\r\nKvnode-Peers: %s\r\n%s\r\n\r\n\x0a\0\0\0\x01k' \
     "$1" "$(fingerprint 1)" $'Content-Length: 6\r\nConnection: close' | send_as "$1"

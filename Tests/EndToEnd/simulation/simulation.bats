@@ -87,7 +87,7 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
 
 @test "each scripted story reaches its rare case, and ends well" {
   cd "$REPOSITORY" || return
-  run bash -ec "$(snippet docs/internals/replication.md 'Any change of the nodes')"
+  run bash -ec "$(snippet docs/internals/testing.md 'Any change of the nodes')"
   echo "$output"
   assert_equal 0 "$status"
   assert_matches ' 0 violations.*cases reached: [1-9].*at rest' "$output"

@@ -1,7 +1,7 @@
 import KVCore
 import SimulationSupport
 
-/// Restores from backups, as far as docs/disks.md promises something about them.
+/// Restores from backups, as far as docs/backup.md promises something about them.
 extension NodeWorld {
   /// Puts one disk back to an earlier state while clients go on. The cluster must lose nothing.
   ///

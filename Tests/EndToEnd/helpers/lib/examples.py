@@ -105,9 +105,9 @@ def exceptions(repository):
 
 
 def is_warned_of(page, number):
-    """Whether the warning stands between the example and the heading above it."""
+    """Whether the warning stands between the example and the heading above it, or right below the page's title."""
     before = "\n".join(page.read_text().split("\n")[:number])
-    return WARNING in before.rsplit("\n#", 1)[-1]
+    return WARNING in before.rsplit("\n#", 1)[-1] or bool(re.match(rf"# .*\n\n{re.escape(WARNING)}", before))
 
 
 def untested(repository):
@@ -122,7 +122,7 @@ def untested(repository):
         needed.add(entry)
         return entry
 
-    for page in [repository / "README.md", *sorted((repository / "docs").glob("*.md"))]:
+    for page in [repository / "README.md", *sorted((repository / "docs").rglob("*.md"))]:
         name = str(page.relative_to(repository))
         if re.search("^ *```", page.read_text(), re.MULTILINE):
             problems.append(f"{name}: indent examples by four blanks, so that tests find them")

@@ -1,5 +1,5 @@
-"""Prints the tests that the last column of a Markdown table names and that are not there, and ends with 1 if there are
-any.
+"""Prints the tests that the last column of a Markdown table names, if it is headed "test", and that are not there, and
+ends with 1 if there are any.
 
 usage: named_tests.py DOCUMENT TESTS-DIRECTORY
 
@@ -16,9 +16,12 @@ SUITE = re.compile(r"`([\w/-]+)`(:?)")
 def main(document, tests):
     named = 0
     missing = []
+    is_of_tests = False
     for number, line in enumerate(document.read_text().splitlines(), 1):
         cells = line.strip().strip("|").split("|")
-        if not line.startswith("|") or cells[-1].strip() in ("test", "---"):
+        last = cells[-1].strip()
+        is_of_tests = line.startswith("|") and (is_of_tests or last == "test")
+        if not is_of_tests or last in ("test", "---"):
             continue
         suites = list(SUITE.finditer(cells[-1]))
         if not suites:
