@@ -1,7 +1,7 @@
 import KVCore
 import KVHTTP
 
-/// How the operations of peers are written. docs/http.md specifies it.
+/// How the operations of peers are written. docs/internals/peer-protocol.md specifies it.
 extension PeerOperation {
   /// Nil if the fields name none.
   init?(_ fields: HTTPFields, of request: ValueRequest) throws(Failure) {

@@ -1,7 +1,7 @@
 import KVCore
 import KVHTTP
 
-/// What nodes add to HTTP when they speak to each other. docs/http.md specifies it.
+/// What nodes add to HTTP when they speak to each other. docs/internals/peer-protocol.md specifies it.
 package enum PeerProtocol {
   /// The relaying node's name; its presence marks a relayed request.
   package static let nodeField = "Kvnode-Relayed-By"

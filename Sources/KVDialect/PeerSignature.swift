@@ -1,7 +1,7 @@
 import KVCore
 import KVHTTP
 
-/// How a node that knows the cluster's secret shows it with a request. docs/http.md specifies it.
+/// How a node that knows the cluster's secret shows it with a request. docs/internals/peer-protocol.md specifies it.
 package struct PeerSignature: Equatable, Sendable {
   /// A nonce and the code, each in hexadecimal, with a space between.
   package static let field = "Kvnode-Signature"

@@ -1,6 +1,6 @@
 import KVHTTP
 
-/// The secret by which the nodes of a cluster recognise each other. docs/security.md specifies the
+/// The secret by which the nodes of a cluster recognise each other. docs/by-hand.md specifies the
 /// file that has it.
 package struct ClusterSecret: Sendable, Equatable {
   /// The shortest key; 32 random bytes in hexadecimal or base64 are longer.

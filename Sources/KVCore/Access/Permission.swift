@@ -134,7 +134,7 @@ package struct Grant: Sendable, Equatable {
   }
 }
 
-/// All that a client may do. docs/security.md has the syntax.
+/// All that a client may do. docs/access.md has the syntax.
 package struct Grants: Sendable, Equatable, CustomStringConvertible {
   /// The most that are given at once.
   package static let countMax = 64

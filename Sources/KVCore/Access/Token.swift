@@ -109,7 +109,7 @@ package struct Day: Sendable, Equatable, CustomStringConvertible {
   package var description: String { String(HTTPDate(secondsSince1970: startSeconds).timestamp.prefix(10)) }
 }
 
-/// The tokens' file: a line for each, `name=sha256:… permissions`. docs/security.md specifies it.
+/// The tokens' file: a line for each, `name=sha256:… permissions`. docs/by-hand.md specifies it.
 package struct TokenList: Sendable, Equatable {
   /// The most tokens: all of them are compared with each that comes.
   package static let countMax = 1024

@@ -1,4 +1,4 @@
-/// The `[TLS]` section: how connections are encrypted. docs/security.md says what that is worth.
+/// The `[TLS]` section: how connections are encrypted. docs/network.md says what that is worth.
 package struct TLSSettings: Sendable, Equatable {
   /// Who must connect so.
   package enum Requirement: String, Sendable, WordSetting {
@@ -93,7 +93,7 @@ package struct HTTPSettings: Sendable, Equatable {
   }
 }
 
-/// Who may connect, by address. Addresses can be forged on an open network; docs/security.md says what this is worth.
+/// Who may connect, by address. Addresses can be forged on an open network; docs/network.md says what this is worth.
 package struct Access: Sendable, Equatable {
   /// Where clients may connect from; empty for anywhere.
   package var allowedClients: [AddressBlock] = []

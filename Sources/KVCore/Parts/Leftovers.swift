@@ -1,4 +1,4 @@
-/// A question for the space that uploads take beside the values, or the order to free it. docs/large-values.md specifies it.
+/// A question for the space that uploads take beside the values, or the order to free it. docs/http.md specifies it.
 package struct LeftoversRequest: Equatable, Sendable {
   /// The parameter of the query that names it.
   package static let parameter = "leftovers"

@@ -1,4 +1,4 @@
-/// A request about a resumable upload (draft-ietf-httpbis-resumable-upload). docs/large-values.md specifies it.
+/// A request about a resumable upload (draft-ietf-httpbis-resumable-upload). docs/http.md specifies it.
 package struct ResumableRequest: Equatable, Sendable {
   /// What is asked.
   package enum Action: Equatable, Sendable {

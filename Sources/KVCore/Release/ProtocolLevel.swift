@@ -2,7 +2,7 @@
 package struct ProtocolLevel: Hashable, Sendable {
   package static let current = ProtocolLevel(9)
 
-  /// Something that not all releases can do. docs/http.md has the same table.
+  /// Something that not all releases can do. docs/internals/peer-protocol.md has the same table.
   package enum Feature: Sendable {
     case layouts
     case parts

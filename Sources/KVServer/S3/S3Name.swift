@@ -2,7 +2,7 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// Under which keys of the store the gateway finds what it knows. docs/s3.md specifies them.
+/// Under which keys of the store the gateway finds what it knows. docs/internals/formats.md specifies them.
 enum S3Name {
   fileprivate static func reserved(_ text: String) -> [UInt8] { Key.reservedPrefix + text.utf8 }
 

@@ -70,7 +70,7 @@ struct Founding {
     let isAgreed = present[.list] != nil && current.layoutHosts != nil
     let difference: String? =
       if wish.isOpen != (present[.authority] == nil) {
-        wish.isOpen ? "it is closed; docs/security.md shows how to change that" : "it is open; --take-over closes it"
+        wish.isOpen ? "it is closed; docs/access.md shows how to change that" : "it is open; --take-over closes it"
       } else if wish.requiresTLS, current.tls.required == .no {
         "it does not require TLS; add Required=clients in [TLS] to \(settings) on every host"
       } else if !current.diskPatterns.isEmpty, !wish.disks.allSatisfy(current.diskPatterns.contains) {
