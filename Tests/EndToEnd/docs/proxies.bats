@@ -11,7 +11,7 @@ setup() {
   enter_test
   prepare_cluster closed
   show_key
-  configure all page '[HTTP]' Page=yes
+  configure all page '[HTTP]' Page=yes '[S3]' Domain=s3.example.com
   start_cluster
 }
 
@@ -92,6 +92,18 @@ start_haproxy() {
   passes_values http://127.0.0.1:8080
   passes_uploads http://127.0.0.1:8080
   assert_equal 401 "$(as_stranger http://127.0.0.1:8080/whole)"
+}
+
+@test "nginx as a cache of a public bucket" {
+  echo text >value
+  for key in public private; do curl --silent --fail -T value "$(url 1 "photos/$key")"; done
+  kvctl rule set photos/public --public --yes
+  start_nginx < <(snippet docs/network.md 'name the answers are S3')
+  eventually 20 answers_on http://127.0.0.1:8083
+  for expected in MISS HIT; do
+    assert_equal "text $expected" "$(curl --silent --write-out '%header{x-cache}' http://127.0.0.1:8083/public | paste -sd ' ')"
+  done
+  assert_equal 403 "$(curl --silent --output answer --write-out '%{http_code}' http://127.0.0.1:8083/private)"
 }
 
 @test "HAProxy" {
