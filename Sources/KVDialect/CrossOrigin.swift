@@ -48,7 +48,7 @@ package final class CrossOrigin: Sendable {
 
   /// The fields without the sandbox, if the response must not have one. Browsers show no PDF in a sandbox, and its scripts have no
   /// origin. After a 304 they keep what the value came with.
-  static func fitting(_ fields: HTTPFields, to response: HTTPResponseHead) -> HTTPFields {
+  static func withoutNeedlessSandbox(_ fields: HTTPFields, for response: HTTPResponseHead) -> HTTPFields {
     guard fields.contains(sandbox.name), response.status == 304 || isPDF(response.fields) else { return fields }
     return fields.selected { name, _ in !name.startsIgnoringCase(with: "content-security-policy") }
   }
@@ -164,7 +164,7 @@ package final class CrossOrigin: Sendable {
   }
 
   /// Why a request cannot be a node's: it was sent to a bucket's host name, under which stored scripts run.
-  package func refusalOfSite(_ head: HTTPRequestHead) -> Failure? {
+  package func refusalOfBucketHost(_ head: HTTPRequestHead) -> Failure? {
     guard domain.flatMap(head.bucketInHost) != nil, let host = head.fields["Host"], !isOfNode(Self.name(of: host))
     else { return nil }
     return Failure(.forbidden, "nodes do not ask under the host name of a bucket")

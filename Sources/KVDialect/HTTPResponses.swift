@@ -23,7 +23,7 @@ extension HTTPDialect {
     }
     head.fields.append("Date", bytesMax: HTTPDate.byteCount) { now.write(to: &$0) }
     head.fields.append(contentsOf: serverField)
-    head.fields.append(contentsOf: CrossOrigin.fitting(crossOrigin, to: head))
+    head.fields.append(contentsOf: CrossOrigin.withoutNeedlessSandbox(crossOrigin, for: head))
     if !keepAlive { head.fields.append("Connection", "close") }
     return head.encoded(followedBy: headOnly ? [] : text.isEmpty ? value : text)
   }

@@ -63,7 +63,7 @@ extension SettingsRequest {
       PrefixRule.Kind.removable.contains(kind)
     else {
       throw SettingError(
-        expected: "kind=expiry, kind=keep, kind=public, kind=not-public or kind=origins after the prefix")
+        expected: "kind=expiry, kind=keep, kind=public or kind=origins after the prefix")
     }
     return kind
   }

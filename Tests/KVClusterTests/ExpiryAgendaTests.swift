@@ -30,7 +30,7 @@ private struct Model {
         let value = try #require(values[number])
         listedCount += 1
         visit.expect([value.dueSeconds], after: now)
-        guard value.dueSeconds <= now, agenda.isNews(key.bytes, in: key.slot, [value.dueSeconds], at: now) else {
+        guard value.dueSeconds <= now, agenda.needsJudging(key.bytes, in: key.slot, [value.dueSeconds], at: now) else {
           continue
         }
         judgedCount += 1
@@ -80,15 +80,15 @@ private struct Model {
       agenda.record(ExpiryAgenda.Visit(), from: name, before: names.dropFirst(index + 1).first, at: 0)
     }
     agenda.noteChange(of: Array("b".utf8), in: slot)
-    #expect(names.map { agenda.isNews($0, in: slot, [], at: 1) } == [true, true, true, false])
+    #expect(names.map { agenda.needsJudging($0, in: slot, [], at: 1) } == [true, true, true, false])
   }
 
   @Test func tooManyChangesHaveTheWholeStretchJudged() throws {
     var agenda = ExpiryAgenda(periodSeconds: 1)
     agenda.record(ExpiryAgenda.Visit(), from: [], before: nil, at: 0)
     let untouched = try Model.key(9999)
-    #expect(!agenda.isNews(untouched.bytes, in: untouched.slot, [], at: 1))
+    #expect(!agenda.needsJudging(untouched.bytes, in: untouched.slot, [], at: 1))
     for key in try (0..<2 * ExpiryAgenda.changedMax).map(Model.key) { agenda.noteChange(of: key.bytes, in: key.slot) }
-    #expect(agenda.isNews(untouched.bytes, in: untouched.slot, [], at: 1))
+    #expect(agenda.needsJudging(untouched.bytes, in: untouched.slot, [], at: 1))
   }
 }

@@ -80,6 +80,17 @@ struct S3BucketPolicyTests {
     #expect(try grants(denied).permit(need) && !grants(denied, ofVersions: true).permit(need))
   }
 
+  @Test func aDenialGoesOnlyWithTheLastRuleThatItTakesFrom() throws {
+    var settings = SharedSettings()
+    bucket.setPolicy(
+      try policy(Self.allow("s3:GetObject", "bbb/pub/*"), Self.deny("s3:GetObject", "bbb/*.key")), in: &settings)
+    settings.set(.keep(seconds: 1), for: bucket.prefix)
+    _ = settings.remove(PrefixRule.Kind.removable, of: bucket.prefix)
+    #expect(settings.rules.map(\.kind) == [.publicAccess, .denial])
+    _ = settings.remove([.publicAccess], of: Array("bbb/pub/".utf8))
+    #expect(settings.rules.isEmpty)
+  }
+
   @Test func emptyMembersMeanNothing() throws {
     let statement = Self.reading.replacing(
       #""*""#, with: #"{"AWS":["*"],"Service":[]},"Sid":"","NotAction":[],"NotResource":null"#)

@@ -12,7 +12,7 @@ package struct Acceptor: Hashable, Sendable {
     case raiseHorizon(UInt64)
     /// The key's file is exchanged, or its attribute alone.
     case store(AcceptedVersion, from: Source)
-    /// The floor of the key's group is written.
+    /// The floor of the key's group rises. A node keeps floors in memory, and does that with the removal.
     case raiseFloor(Ballot)
     /// The key's file is removed.
     case remove
@@ -188,7 +188,7 @@ package struct Acceptor: Hashable, Sendable {
       return [.remove, .answer(.done)]
     }
     forget(key)
-    // No higher than the deletion, which is old: rounds in flight are above it. The key's promise stays.
+    // No higher than the deletion, so that rounds about other keys stay above it. The key's own promise stays.
     let floor = Effect.raiseFloor(max(testimony.floor, ballot))
     return (rules.contains(.raisesFloorFirst) ? [floor, .remove] : [.remove, floor]) + [.answer(.done)]
   }

@@ -65,7 +65,7 @@ package struct ExpiryAgenda: Sendable {
   }
 
   /// Whether an entry has to be judged: it has changed, or one of its `moments` has passed since the last visit.
-  package func isNews(_ name: [UInt8], in slot: Slot, _ moments: [Int], at now: Int) -> Bool {
+  package func needsJudging(_ name: [UInt8], in slot: Slot, _ moments: [Int], at now: Int) -> Bool {
     let stretch = stretches[index(of: name)]
     guard let judged = stretch.judgedSeconds else { return true }
     return stretch.changed.contains(slot) || moments.contains { judged < $0 && $0 <= now }

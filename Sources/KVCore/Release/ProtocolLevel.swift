@@ -11,7 +11,7 @@ package struct ProtocolLevel: Hashable, Sendable {
     case unreadableKeys
     case newGoals
     case hostBatches, chains
-    case publicPatterns
+    case publicPatterns, pendingRules
 
     /// The first level that has it.
     package var level: ProtocolLevel {
@@ -23,7 +23,7 @@ package struct ProtocolLevel: Hashable, Sendable {
       case .unreadableKeys: ProtocolLevel(6)
       case .newGoals: ProtocolLevel(7)
       case .hostBatches, .chains: ProtocolLevel(8)
-      case .publicPatterns: ProtocolLevel(9)
+      case .publicPatterns, .pendingRules: ProtocolLevel(9)
       }
     }
   }

@@ -12,7 +12,7 @@ extension PrefixRule {
     case versioning
 
     /// Those that `kvctl rule` sets and removes. Only S3 sets a bucket's versioning, which ends with the bucket.
-    package static let removable: Set<Kind> = [.expiry, .publicAccess, .denial, .origins, .keep]
+    package static let removable: Set<Kind> = [.expiry, .publicAccess, .origins, .keep]
   }
 
   package var kind: Kind {

@@ -83,7 +83,11 @@ extension SharedSettings {
   package mutating func remove(_ kinds: Set<PrefixRule.Kind>, of prefix: [UInt8]) -> Bool {
     let count = rules.count
     replaceRules(where: { $0.prefix == prefix && kinds.contains($0.kind) }, by: [])
-    return rules.count < count
+    guard rules.count < count else { return false }
+    // A denial goes only with the last rule that it takes from, so that no removal opens a key.
+    let opened = rules.filter { $0.publicAccess != nil }
+    replaceRules(where: { rule in rule.denial != nil && !opened.contains { $0.overlaps(rule.prefix) } }, by: [])
+    return true
   }
 }
 

@@ -76,7 +76,7 @@ package struct SharedSettings: Equatable, Sendable {
   }
 
   /// Notes that every host has the rules of `spread`. A prefix whose rules have changed since stays pending.
-  package mutating func noteSpread(_ prefix: [UInt8], of spread: SharedSettings) {
+  package mutating func endPending(_ prefix: [UInt8], of spread: SharedSettings) {
     if versionRules(of: prefix) == spread.versionRules(of: prefix) { pendingPrefixes.removeAll { $0 == prefix } }
   }
 

@@ -73,10 +73,13 @@ function land() {
 /** The rules that hold for all keys with a prefix. */
 const rulesCovering = (prefix) => rights.rules.filter((rule) => covers(rule.prefix, prefix));
 
-/** What the rules allow every client with all keys that have a prefix. */
-const publicPermissions = (prefix) => rulesCovering(prefix).flatMap((rule) => rule.permissions?.split(",") ?? []);
-
-const publicMark = (prefix) => publicPermissions(prefix).length > 0 && [" ", element("span", { class: "public" }, "public")];
+/** "public" if rules open all keys that have a prefix, and "partly public" if a pattern or a denial leaves some out. */
+function publicMark(prefix) {
+  const opening = rulesCovering(prefix).filter((rule) => rule.kind === "public" && (rule.pattern !== "" || rule.prefix === prefix));
+  const denials = rights.rules.filter((rule) => rule.kind === "not-public" && (covers(rule.prefix, prefix) || covers(prefix, rule.prefix)));
+  const isWhole = denials.length === 0 && opening.some((rule) => rule.pattern === undefined);
+  return opening.length > 0 && [" ", element("span", { class: "public" }, isWhole ? "public" : "partly public")];
+}
 
 /** A rule in words, with its prefix unless that is the place where it is shown. */
 function ruleItem({ prefix, kind, text, name }, place) {

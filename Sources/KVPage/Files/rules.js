@@ -49,7 +49,7 @@ function releasedVersions(prefix, seconds) {
 function rulesOf(prefix) {
   const own = (kind) => rights.rules.filter((rule) => rule.prefix === prefix && rule.kind === kind);
   const span = (kind) => own(kind).filter(({ seconds }) => seconds).map(({ seconds }) => writeSpan(seconds))[0] ?? "";
-  return { own, isPublic: own("public").length > 0, expire: span("expiry"), keep: span("keep"), isVersioned: own("versioning")[0]?.state === "enabled" };
+  return { own, isPublic: own("public").some((rule) => rule.pattern === undefined), expire: span("expiry"), keep: span("keep"), isVersioned: own("versioning")[0]?.state === "enabled" };
 }
 
 /** The changes from the present rules to the wanted ones: each has a line for the question, a request, and whether it may destroy. */

@@ -200,12 +200,13 @@ final class AccessControl: Sendable {
       || Self.refusal(of: need, "", caller, access.anonymousGrants(isOwnHost: client.isOnOwnHost), access) == nil
   }
 
-  /// Whether a client that may do all that owes some of it to a public rule.
+  /// Whether an allowed request is allowed only by a public rule. Under an unknown name nothing else allows a client without a key.
   func dependsOnRules(
     _ needs: @autoclosure () -> [Need], _ caller: Caller, at client: borrowing Client, _ cluster: Cluster
   ) -> Bool {
-    cluster.access.publicGrants != .none
-      && !needs().allSatisfy { permits($0, to: caller, at: client, cluster.configuration.access) }
+    guard cluster.access.publicGrants != .none else { return false }
+    if client.unknownName != nil, caller.name == nil { return true }
+    return !needs().allSatisfy { permits($0, to: caller, at: client, cluster.configuration.access) }
   }
 
   /// Refuses a client that may do that with none of the keys that begin so.

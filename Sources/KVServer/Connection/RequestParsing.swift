@@ -117,7 +117,7 @@ private func arrival(
         manner.unknownName = Client.UnknownName(refusal, isRead: ["GET", "HEAD"].contains(head.method))
       }
       if crossOrigin.servesPage, head.fields.contains(PeerProtocol.nodeField),
-        let refusal = crossOrigin.refusalOfSite(head)
+        let refusal = crossOrigin.refusalOfBucketHost(head)
       {
         throw refusal
       }

@@ -58,7 +58,7 @@ extension LargeValues {
   }
 
   /// Deletes the parts of an upload of S3. One that was too large for its owners is a list, and no reader needs what that names.
-  func deleteAll(below prefix: [UInt8]) async throws(ExchangeError) {
+  func deleteMultipartParts(below prefix: [UInt8]) async throws(ExchangeError) {
     try await singleFiles.forEachPage(below: prefix, isOwnOnly: false) { page throws(ExchangeError) in
       let isList = { (listed: ListedValue) in PartListLabel(parsing: listed.contentType) != nil }
       try await singleFiles.deleteListed(page.filter { !isList($0) })

@@ -99,7 +99,7 @@ final class S3Exchange: Sendable {
   }
 
   /// Whether a public rule can allow it. Such a rule opens objects, not the bucket itself, locks or the uploads of other
-  /// clients. What `reachesOldVersions` needs more.
+  /// clients. A request that names or lists versions is checked further.
   var mayBePublic: Bool {
     switch request.action {
     case .bucketSetting(let setting): setting == .location

@@ -82,11 +82,13 @@ final class S3Gateway: Sendable {
 
   /// A public object's current version is public by its id too. Others are only if a rule says so, and S3 shows them.
   private func checkVersionsArePublic(_ needs: [Need], _ exchange: S3Exchange) async throws(ExchangeError) {
-    var isPublic = needs.allSatisfy(exchange.cluster.access.publicGrantsOfVersions.permit)
+    let areVersionsOpen = needs.allSatisfy(exchange.cluster.access.publicGrantsOfVersions.permit)
     if let name = exchange.version, let found = try await catalog.versions.find(name, of: exchange.key) {
-      isPublic = found.s3Name == name && isPublic || found.isCurrent && !found.isMarker
+      let (isCurrentValue, isShown) = (found.isCurrent && !found.isMarker, found.s3Name == name)
+      if isCurrentValue || areVersionsOpen && isShown { return }
+    } else if areVersionsOpen {
+      return
     }
-    guard !isPublic else { return }
     throw ExchangeError(S3Error(.accessDenied, "\(exchange.subject): only the current versions of objects are public"))
   }
 

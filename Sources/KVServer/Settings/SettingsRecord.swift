@@ -130,10 +130,14 @@ struct SettingsRecord: Sendable {
     var trial = exchange.copy.version.settings
     try mappingFailures { () throws(Failure) in try marking(&trial) }
     let missed = try await change(subject, marking)
-    guard changed.pendingPrefixes.contains(prefix) else { return missed }
+    // A host of an earlier release does not note what it has failed to spread.
+    let mayBeUnnoted = values.current.value.topology.otherPeers.contains {
+      values.relay.peers.watch.lacks(.pendingRules, $0)
+    }
+    guard changed.pendingPrefixes.contains(prefix) || mayBeUnnoted else { return missed }
     guard missed.isEmpty else { throw .refused(.needsHosts(missed, for: "versions", subject, outcome: .unknown)) }
     // If this fails, a repeated request only needs all hosts once more.
-    _ = try? await change(subject) { $0.noteSpread(prefix, of: changed) }
+    _ = try? await change(subject) { $0.endPending(prefix, of: changed) }
     return []
   }
 

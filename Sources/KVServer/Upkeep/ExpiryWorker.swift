@@ -103,7 +103,7 @@ struct ExpiryWorker: Worker {
       }
     }
     for index in sweeps.indices where !Task.isCancelled { await advance(index, at: now) }
-    if let due = census, due.dueAt <= .now { census = await advanced(due, at: now) }
+    if let due = census, due.dueAt <= .now { census = await takeCensus(due, at: now) }
   }
 
   private mutating func followRules() {
@@ -184,7 +184,7 @@ struct ExpiryWorker: Worker {
     isBusy = true
   }
 
-  private mutating func advanced(_ census: Census, at now: HTTPDate) async -> Census {
+  private mutating func takeCensus(_ census: Census, at now: HTTPDate) async -> Census {
     var census = census
     guard let page = await page(below: Key.oldVersionsPrefix, from: census.from) else { return census }
     let expiry = oldVersions(at: now)

@@ -38,16 +38,16 @@ struct OldVersionExpiry: Sendable {
     for (key, marker, olds) in histories {
       let (expiry, seconds) = (VersionExpiry(of: key.bytes, settings), now.secondsSince1970)
       let delaySeconds = versions.values.current.value.topology.isFirstOwner(of: key) ? 0 : agenda.periodSeconds
-      var isNews = false
+      var needsJudging = false
       for (name, record) in olds.map({ ($0.key, $0.versionRecord) })
         + (marker.map { [(key.oldVersionsStem, $0)] } ?? [])
       {
         let moments = record.map(expiry.moments)?.map { $0 + delaySeconds } ?? []
         visit.expect(moments, after: seconds)
-        isNews = isNews || agenda.isNews(name, in: key.slot, moments, at: seconds)
+        needsJudging = needsJudging || agenda.needsJudging(name, in: key.slot, moments, at: seconds)
       }
       let (isWhole, time) = (key != histories.first?.key, HTTPDate(secondsSince1970: seconds - delaySeconds))
-      if isNews, await mayBeDue(key, expiry, marker, olds, isWhole: isWhole, at: time) { keys.append(key) }
+      if needsJudging, await mayBeDue(key, expiry, marker, olds, isWhole: isWhole, at: time) { keys.append(key) }
     }
     return keys
   }

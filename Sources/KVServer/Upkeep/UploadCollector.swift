@@ -33,6 +33,10 @@ struct UploadCollector: Worker {
   private var configuration: Configuration { values.current.value.configuration }
   private var partPause: Duration { min(max(configuration.cluster.partRetention / 24, .seconds(1)), Self.partPauseMax) }
 
+  private var longestByRules: Duration {
+    .seconds(exchange.copy.current.value.settings.rules.compactMap { $0.expiry?.uploadSeconds }.max() ?? 0)
+  }
+
   mutating func step() async {
     // After a restore, a majority may have an older state than the latest backup.
     guard !values.singleFiles.peerRequests.layouts.status.needsComparison else { return }
@@ -116,8 +120,8 @@ struct UploadCollector: Worker {
         switch use {
         case .none: true
         case .retained: PartName(key: key.bytes).map { unneeded.isDue($0, at: .now, after: retention) } ?? false
-        // An upload of S3 is older than its parts, so it has expired too.
-        case .unfinished: group.key == nil && isExpired(listed.modifiedAt)
+        // An upload of S3 is older than its parts, so it has expired too, whichever rule is for its key.
+        case .unfinished: group.key == nil && isExpired(listed.modifiedAt) && listed.modifiedAt.age > longestByRules
         case .needed, .kept: false
         }
       if isDue, (try? await values.singleFiles.delete(key)) == true { removedCount += 1 }

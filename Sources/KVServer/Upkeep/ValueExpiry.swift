@@ -25,7 +25,7 @@ struct ValueExpiry: Sendable {
         let own = moment(topology.isFirstOwner(of: key))
       else { continue }
       outcome.visit.expect([own], after: seconds)
-      if own <= seconds, agenda.isNews(value.key, in: key.slot, [own], at: seconds) { due.append((key, value)) }
+      if own <= seconds, agenda.needsJudging(value.key, in: key.slot, [own], at: seconds) { due.append((key, value)) }
     }
     let results = await due.requestEach { found throws(ExchangeError) in
       ExpiredPage.Progress(deletedCount: try await expire(found.key, listedAs: found.listed) ? 1 : 0)

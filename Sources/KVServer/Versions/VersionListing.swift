@@ -101,9 +101,17 @@ extension VersionedValues {
     async throws(ExchangeError) -> Bool
   {
     guard request.isForS3, !currents.entries.contains(.group(group)) else { return true }
-    var first = VersionListRequest(prefix: group)
-    first.limit = 1
-    return try await shownToS3(first).count > 0
+    return try await showsAnyToS3(below: group)
+  }
+
+  /// Mostly the first version is shown. If many are hidden, the rest is read in whole pages.
+  func showsAnyToS3(below prefix: [UInt8]) async throws(ExchangeError) -> Bool {
+    var request = VersionListRequest(prefix: prefix)
+    (request.isForS3, request.limit) = (true, 1)
+    let first = try await list(request)
+    guard first.count == 0, let next = first.next else { return first.count > 0 }
+    (request.from, request.limit) = (next, ListRequest.entriesDefault)
+    return try await shownToS3(request).count > 0
   }
 
   /// A page of what S3 shows, which is empty only at the end.

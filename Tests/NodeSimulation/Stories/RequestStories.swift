@@ -83,7 +83,7 @@ extension NodeWorld {
     try await ask("PUT", key, [1])
     // A listing waits for all hosts, and a write only for two.
     network.slowDown(2)
-    let end = driver.seconds + 6
+    let end = driver.seconds + 2
     async let writing: Void = { while driver.seconds < end { _ = await client.send("PUT", key, [], [1], to: 0) } }()
     var listedCount = 0
     while driver.seconds < end {

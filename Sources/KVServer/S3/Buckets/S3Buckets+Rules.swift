@@ -46,18 +46,22 @@ extension S3Buckets {
     let rules = exchange.rules
     var policy = try mappingFailures { () throws(S3Error) in try S3BucketPolicy(document, for: rules) }
     try exchange.checkDenialsHold(policy.rules)
-    var edited = exchange.cluster.settings
-    rules.setPolicy(policy, in: &edited)
-    // Earlier releases took such a policy and kept the versions closed. It must still work during an upgrade, and for a client that
-    // can only repeat what is so.
-    if policy != policy.withoutVersions, edited != exchange.cluster.settings,
-      mayManage(exchange, at: client) ? await !settings(exchange).hostsUnfit(for: edited).isEmpty : true
-    {
-      policy = policy.withoutVersions
-    }
+    if await !mayOpenVersions(by: policy, exchange, at: client) { policy = policy.withoutVersions }
     if !policy.rules.isEmpty { try Self.check(.byPolicy, isNotBlockedIn: bucket) }
     try await setRules(exchange, at: client) { rules.setPolicy(policy, in: &$0) }
     return .written(HTTPResponseHead(status: 204), [])
+  }
+
+  /// Earlier releases took a policy about old versions, and kept them closed. Putting it must still work during an upgrade, and for a
+  /// client that can only repeat what is so.
+  private func mayOpenVersions(by policy: S3BucketPolicy, _ exchange: S3Exchange, at client: borrowing Client) async
+    -> Bool
+  {
+    var edited = exchange.cluster.settings
+    exchange.rules.setPolicy(policy, in: &edited)
+    guard policy != policy.withoutVersions, edited != exchange.cluster.settings else { return true }
+    guard mayManage(exchange, at: client) else { return false }
+    return await settings(exchange).hostsUnfit(for: edited).isEmpty
   }
 
   func setACL(_ acl: S3BucketACL, _ exchange: S3Exchange, _ bucket: S3Properties, at client: borrowing Client)

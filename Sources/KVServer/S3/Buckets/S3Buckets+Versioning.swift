@@ -71,9 +71,7 @@ extension S3Buckets {
       request.limit = 1
       return try await catalog.page(request, exchange.cluster).entries.isEmpty
     }
-    var request = VersionListRequest(prefix: exchange.rules.prefix)
-    request.limit = 1
-    return try await catalog.versions.shownToS3(request).count == 0
+    return try await !catalog.versions.showsAnyToS3(below: exchange.rules.prefix)
   }
 
   /// Removes the rule that a bucket had when the request came, now that the bucket is gone. If a write has overlapped the deletion, the

@@ -189,6 +189,6 @@ struct S3Uploads: Sendable {
 
   /// Removes the parts of an upload that has ended. What cannot be removed now is left to `UploadCollector`.
   func removeParts(of upload: S3UploadName) async {
-    if upload.isPossible { try? await values.deleteAll(below: upload.parts) }
+    if upload.isPossible { try? await values.deleteMultipartParts(below: upload.parts) }
   }
 }

@@ -60,6 +60,7 @@ def versions() -> None:
     opening = [statement("Allow", "s3:GetObject", "/*"), statement("Allow", "s3:ListBucket", "")]
     set_policy(*opening)
     assert statuses() == [200, 403, 403]
+    assert ask(f"/key?versionId={old}", {"Host": "unknown.example"}).status_code == 403
     set_policy(*opening, statement("Allow", "s3:GetObjectVersion", "/*"))
     assert statuses() == [200, 200, 403]
     assert ask(f"/key?versionId={old}").content == b"old"
