@@ -4,7 +4,7 @@ import SimulationSupport
 extension Story {
   /// Expiry misses nothing, and rests while nothing is due.
   static let ofExpiry = [
-    Story("late-tag", with: [.readme]) { try await $0.tagOverdueObject() },
+    Story("late-tag", with: [.disks]) { try await $0.tagOverdueObject() },
     Story("long-history") { try await $0.expireBesideLongHistory() },
     Story("rule-for-uploads") { try await $0.outliveUploadExpiry() },
   ]

@@ -76,27 +76,22 @@ extension NodeWorld {
     try reach("the version is gone", if: await client.send("GET", "\(key)?version=\(old)", to: 0).status == 404)
   }
 
-  /// The first version of a key in any listing is its latest.
+  /// The key is written twice between the listing of the values and that of the old versions.
   fileprivate func listVersionsBesideWrites() async throws {
+    await calmNetwork()
     let key = "\(Keys.bucket)/key"
     try await insistOnS3("\(Keys.bucket)?versioning", Self.versioning)
     try await ask("PUT", key, [1])
-    // A listing waits for all hosts, and a write only for two.
-    network.slowDown(2)
-    let end = driver.seconds + 2
-    async let writing: Void = { while driver.seconds < end { _ = await client.send("PUT", key, [], [1], to: 0) } }()
-    var listedCount = 0
-    while driver.seconds < end {
-      guard
-        let latest = await client.send("GET", "\(Keys.bucket)?versions", [SimulatedClient.s3], to: 1).element(
-          "IsLatest")
-      else {
-        continue
-      }
-      guard latest == "true" else { throw Violation("a listing has a version above the latest") }
-      listedCount += 1
+    await pause(1)
+    let trap = network.hold { $0.firstRange(of: "\(key)\t".utf8) != nil }
+    async let listing = client.send("GET", "\(Keys.bucket)?versions", [SimulatedClient.s3], to: 1)
+    try await reach("the values are listed", pauseSeconds: 0.05) { trap.sender != nil }
+    await pause(0.2)
+    network.disarm()
+    for _ in 0..<2 { try await ask("PUT", key, [1]) }
+    trap.release()
+    guard await listing.element("IsLatest") == "true" else {
+      throw Violation("a listing has a version above the latest")
     }
-    await writing
-    try reach("versions were listed", if: listedCount > 0)
   }
 }

@@ -11,7 +11,7 @@ extension Story {
     Story("outbid-beside-slow-host") { try await $0.writeOutbidBesideSlowHost() },
     Story("lost-accepts") { try await $0.withAndWithoutVersions($0.writeWithLostAccepts) },
     Story("lost-votes") { try await $0.withAndWithoutVersions($0.writeWithLostVotes) },
-    Story("purge-beside-write") { try await $0.purgeBesideWrite() },
+    Story("deletions-beside-writes", with: [.oneCopy]) { try await $0.deleteBesideWrites() },
   ]
 }
 
@@ -102,22 +102,21 @@ extension NodeWorld {
     guard try await ask("GET", key, on: [200, 404]).status == 404 else { throw Violation("\(key) is written twice") }
   }
 
-  /// Between a write's promises and its ACCEPTs, another key of its group is stored, deleted and purged.
-  fileprivate func purgeBesideWrite() async throws {
+  /// A sole owner forgets a deletion at once, also between the promise and the ACCEPT of a first version in the same group.
+  fileprivate func deleteBesideWrites() async throws {
     await calmNetwork()
-    let (key, value) = (try await keyOfFirstTwoHosts(), Values.bytes(of: 1))
-    let group = try Key(key.utf8).slot.group
-    let other = try required(try (0..<200).map { try Key("other\($0)".utf8) }.first { $0.slot.group == group })
-    let trap = try holdAccepts(of: key)
-    async let written = client.send("PUT", key, [], value, to: 0)
-    try await reach("the write is proposed", pauseSeconds: 0.05) { trap.sender == 0 }
-    try await ask("PUT", "\(other)", value, at: 1)
-    try await ask("DELETE", "\(other)", at: 1)
-    try await reach("the other key is purged") {
-      hosts.allSatisfy { $0.dataDisk.image.inode(at: DiskImage.path(of: other)) == nil }
+    try await ask("PUT", "\(Self.keepRule)&keep=7d")
+    let keys = { (prefix: String) in
+      try (0..<1000).map { "\(prefix)\($0)" }.filter { try Key($0.utf8).slot.group == 0 }.prefix(64)
     }
-    trap.release()
-    try await check(written, stored: value, under: key)
+    let (versioned, plain) = (Array(try keys("docs/")), Array(try keys("plain")))
+    for key in plain { try await ask("PUT", key, [1]) }
+    let requests = zip(versioned, plain).flatMap { [("PUT", $0, [UInt8(1)]), ("DELETE", $1, [])] }
+    let outcomes = await requests.concurrentMap(on: .current) { [client] method, key, body in
+      await client.send(method, key, [], body, to: 0).outcome
+    }
+    guard outcomes.allSatisfy({ $0 == .done }) else { throw Violation("the only write of a key is left in doubt") }
+    try reach("all are written", if: outcomes.count == 128)
   }
 
   /// Holds the ACCEPTs of the next ballot for a key.
