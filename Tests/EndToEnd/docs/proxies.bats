@@ -69,7 +69,8 @@ passes_uploads() {
 start_nginx() {
   command -v nginx >/dev/null || skip 'nginx is not installed'
   {
-    echo 'daemon off; pid nginx.pid; error_log stderr; events {}'
+    # The workers must reach the test's directory for their cache.
+    echo "user $(id -un) $(id -gn); daemon off; pid nginx.pid; error_log stderr; events {}"
     echo 'http { access_log off;'
     cat
     echo '}'

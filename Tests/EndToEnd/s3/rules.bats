@@ -113,8 +113,8 @@ ilm/ expires after 7d
 ilm/tmp/ expires after 2d if tagged a=b, tagged c=d and larger than 1024 bytes
 ilm/ expires after 3d if smaller than 1024 bytes' "$(rules ilm/)"
   assert_matches 'kvctl:90min:short/' "$(mc ilm rule ls k/ilm)"
-  run ! mc ilm rule add --noncurrent-expire-newer 1 k/ilm
-  assert_matches 'lacks NoncurrentDays' "$output"
+  run ! mc ilm rule add --expire-days 1 --expire-all-object-versions k/ilm
+  assert_matches 'cannot have ExpiredObjectAllVersions' "$output"
   mc ilm rule rm --id kvctl:90min:short/ k/ilm
   assert_equal 3 "$(rules ilm/ | wc -l)"
   mc ilm rule rm --all --force k/ilm

@@ -238,7 +238,7 @@ def public_rules() -> None:
     create(locks=True)
     old = put("key", b"secret")
     put("key", b"public")
-    actions = ["s3:GetObject", "s3:GetObjectVersion", "s3:PutObject", "s3:DeleteObject", "s3:ListBucket"]
+    actions = ["s3:GetObject", "s3:PutObject", "s3:DeleteObject", "s3:ListBucket"]
     resources = [f"arn:aws:s3:::{BUCKET}", f"arn:aws:s3:::{BUCKET}/*"]
     statement = {"Effect": "Allow", "Principal": "*", "Action": actions, "Resource": resources}
     s3.put_bucket_policy(Bucket=BUCKET, Policy=json.dumps({"Version": "2012-10-17", "Statement": statement}))
