@@ -25,7 +25,7 @@ private func check(_ settings: SharedSettings) {
   var reader = ByteReader(writer.bytes)
   require((try? SharedSettings(reading: &reader)) == settings, "written again, they are the same keys and rules")
   for rule in settings.rules { require(isOneLine(rule.text), "a rule is shown in one line") }
-  _ = settings.publicGrants
+  _ = settings.publicGrants()
 }
 
 private func check(_ list: TokenList, _ bytes: [UInt8]) {
