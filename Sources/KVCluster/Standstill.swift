@@ -8,6 +8,8 @@ package struct Standstill: Sendable {
 
   package init() {}
 
+  package var isPending: Bool { last != nil }
+
   /// `progress` are figures that change while the work gets on; nil if none is pending. True if they have stood still for too long.
   package mutating func observe(_ progress: [Int]?, at now: Instant) -> Bool {
     if progress != last?.progress { last = progress.map { ($0, now) } }

@@ -21,6 +21,9 @@ package enum Permission: String, Sendable, CaseIterable {
 
   /// Whether it is about keys, and may be confined to some of them.
   var isAboutKeys: Bool { self != .status }
+
+  /// Itself, and what it includes: a client that may write may create too.
+  package var implied: Set<Permission> { self == .write ? [.write, .create] : [self] }
 }
 
 /// What a request takes: a permission for a key, or for all keys that begin with a prefix.
@@ -93,9 +96,8 @@ package struct Grant: Sendable, Equatable {
       && pattern?.matches(need.keys.dropFirst(prefix.count)) != false && !exceptions.contains { $0.covers(need) }
   }
 
-  /// Who may write may create too.
   private static func complete(_ permissions: Set<Permission>) -> Set<Permission> {
-    permissions.contains(.write) ? permissions.union([.create]) : permissions
+    Set(permissions.flatMap(\.implied))
   }
 
   /// Reads `read,write:backup/`.

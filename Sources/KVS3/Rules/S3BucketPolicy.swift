@@ -39,10 +39,7 @@ package struct S3BucketPolicy: Equatable, Sendable {
   /// Whether it denies something that these grants may allow.
   package func deniesAny(of grants: Grants) -> Bool {
     rules.contains { rule in
-      let denied = rule.denial?.permissions ?? []
-      return denied.union(denied.contains(.write) ? [.create] : []).contains {
-        grants.permitAny($0, below: rule.prefix)
-      }
+      (rule.denial?.permissions ?? []).flatMap(\.implied).contains { grants.permitAny($0, below: rule.prefix) }
     }
   }
 
@@ -114,7 +111,7 @@ extension PolicyStatement.Clause {
   }
 
   private func implies(_ other: Permission?) -> Bool {
-    action.permission == other || action.permission == .write && other == .create
+    action.permission == other || action.permission?.implied.contains { $0 == other } == true
   }
 }
 

@@ -45,7 +45,7 @@ struct ExpiredPage {
         } else if progress.needsRetry {
           visit.retry(key.slot, at: retrySeconds, after: progress.refusal)
         }
-      // The value cannot be kept as a version, and stays until somebody acts.
+      // The value cannot be kept as a version, and stays until the administrator acts.
       case .failure(.refused(let failure)) where [.badRequest, .conflict].contains(failure.kind):
         visit.retry(key.slot, at: now + max(periodSeconds, Self.retrySecondsMax), after: failure.message)
       case .failure(let error): visit.retry(key.slot, at: retrySeconds, after: error.reason)

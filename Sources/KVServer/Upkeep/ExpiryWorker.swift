@@ -69,7 +69,6 @@ struct ExpiryWorker: Worker {
   private var renewed = (layoutVersion: UInt64?.none, at: Instant.now)
   private var lastSeconds = 0
   private var isBusy = false
-  private var isFailing = false
   private var standstill = Standstill()
 
   init(
@@ -104,9 +103,8 @@ struct ExpiryWorker: Worker {
   }
 
   private mutating func report(_ failure: String?) {
-    if let failure, !isFailing { logger.info("expiry fails, and is tried again: \(failure)") }
-    isFailing = failure != nil
-    notices.report(expiryFailure: standstill.observe(isFailing ? [] : nil, at: .now) ? failure : nil)
+    if let failure, !standstill.isPending { logger.info("expiry fails, and is tried again: \(failure)") }
+    notices.report(expiryFailure: standstill.observe(failure == nil ? nil : [], at: .now) ? failure : nil)
   }
 
   /// Returns what has kept it from looking at something that is due.

@@ -59,9 +59,10 @@ extension S3Buckets {
   private func mayOpenVersions(by policy: S3BucketPolicy, _ exchange: S3Exchange, at client: borrowing Client) async
     -> Bool
   {
+    guard policy != policy.withoutVersions else { return true }
     var edited = exchange.cluster.settings
     exchange.rules.setPolicy(policy, in: &edited)
-    guard policy != policy.withoutVersions, edited != exchange.cluster.settings else { return true }
+    guard edited != exchange.cluster.settings else { return true }
     guard mayManage(exchange, at: client) else { return false }
     return await settings(exchange).hostsUnfit(for: edited).isEmpty
   }
