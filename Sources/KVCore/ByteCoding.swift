@@ -180,6 +180,19 @@ package struct ByteReader: Sendable {
   }
 }
 
+/// A flag that also says whether more follows at the end. An earlier release refuses the byte if it does.
+extension ByteWriter {
+  package mutating func write(flag: Bool, hasMore: Bool) { write(UInt8((flag ? 1 : 0) | (hasMore ? 2 : 0))) }
+}
+
+extension ByteReader {
+  package mutating func flagAndMore() throws(Malformed) -> (flag: Bool, hasMore: Bool) {
+    let bits = try byte()
+    guard bits < 4 else { throw Malformed("\(bits) where 0 to 3 belongs") }
+    return (bits & 1 != 0, bits & 2 != 0)
+  }
+}
+
 extension Array<UInt8> {
   /// Bytes that no attacker can guess (getrandom(2)).
   package static func random(count: Int) -> [UInt8] {

@@ -29,7 +29,9 @@ extension ListPage {
       text.append(text: String(value.byteCount))
       text.append(HTTPByte.tab)
       value.modifiedAt.writeDayAndTime(to: &text)
-      text.append(text: "Z\t")
+      text.append(text: "Z")
+      if value.millisecond > 0 { text.append(text: String(value.millisecond)) }
+      text.append(HTTPByte.tab)
       if let checksum = value.checksum { checksum.writeEntityTag(to: &text) } else { text.append(text: "-") }
     }
     append(word: value.contentType ?? ValueFields.standardContentType, to: &text)
@@ -81,6 +83,7 @@ extension ListPage {
   /// A cursor over the lines of a text.
   private struct Line {
     private static let wordsMax = 9
+    private static let timeBytes = HTTPDate.dayAndTimeBytes + 1
 
     let text: [UInt8]
     var words: [Range<Int>] = []
@@ -119,14 +122,16 @@ extension ListPage {
     func value() throws(HTTPSyntaxError) -> ListedValue {
       let key = try decoded(1)
       let checksum = ValueChecksum(entityTag: text.span.extracting(words[4]))
-      guard let byteCount = Int(decimalDigits: self[2]), let modifiedAt = HTTPDate(text.span.extracting(words[3])),
+      let (second, rest) = (words[3].prefix(Self.timeBytes), self[3].dropFirst(Self.timeBytes))
+      guard let byteCount = Int(decimalDigits: self[2]), let modifiedAt = HTTPDate(text.span.extracting(second)),
+        let millisecond = rest.isEmpty ? 0 : Int(decimalDigits: rest), millisecond < 1000,
         (1...Key.bytesMax).contains(key.count), checksum != nil || self[4].spells("-"),
         words.count <= 7 || self[7].spells(undecided) || words.count == 9 && self[7].isEmpty
       else { throw malformed }
       var value = ListedValue(
         key: key, byteCount: byteCount, checksum: checksum, modifiedAt: modifiedAt,
         contentType: try string(5, unless: ValueFields.standardContentType), tag: try string(6, unless: ""))
-      value.isUndecided = words.count > 7 && !self[7].isEmpty
+      (value.isUndecided, value.millisecond) = (words.count > 7 && !self[7].isEmpty, UInt16(millisecond))
       guard words.count == 9 else { return value }
       value.versionRecord = VersionRecord(digits: self[8])
       guard value.versionRecord != nil else { throw malformed }

@@ -7,6 +7,8 @@ package struct ListedValue: Equatable, Sendable {
   /// Nil if none was recorded.
   package let checksum: ValueChecksum?
   package let modifiedAt: HTTPDate
+  /// What follows that second, below 1000. Only an imported value has more than 0.
+  package var millisecond: UInt16 = 0
   /// Nil if nothing was said of it.
   package let contentType: String?
   /// The tag that clients of S3 know the value by, where there is one.
@@ -46,6 +48,9 @@ extension ListedValue {
       key: name, byteCount: 0, checksum: nil, modifiedAt: HTTPDate(millisecondsSince1970: record.storedAtMilliseconds),
       versionRecord: record)
   }
+
+  /// Since 1970.
+  package var modifiedAtMilliseconds: Int64 { modifiedAt.millisecondsSince1970 + Int64(millisecond) }
 
   /// Whether a GET is known to fail until the key is stored again. What a client has stored with that type has a checksum.
   package var isDamaged: Bool { checksum == nil && contentType == Self.damagedType }
@@ -100,11 +105,11 @@ package struct ListPage: Equatable, Sendable {
     self.next = next
   }
 
-  /// The page without what only nodes are told. Programs rely on the number of words in a line.
+  /// The page without what only nodes are told. Programs rely on the number of words in a line, and on the form of a time.
   package var withoutVersionRecords: ListPage {
     let plain = entries.map { entry -> ListEntry in
-      guard case .value(var value) = entry, value.versionRecord != nil else { return entry }
-      value.versionRecord = nil
+      guard case .value(var value) = entry, value.versionRecord != nil || value.millisecond > 0 else { return entry }
+      (value.versionRecord, value.millisecond) = (nil, 0)
       return .value(value)
     }
     var page = ListPage(entries: plain, next: next)

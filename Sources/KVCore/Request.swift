@@ -54,13 +54,14 @@ package indirect enum Request: Equatable, Sendable {
 
   /// Why no client may ask this, whatever it may do else; nil if clients may.
   package var reservation: Failure? {
-    if case .upload(let upload) = self, case .create(let request) = upload.action {
-      return Request.value(request).reservation
+    if let wrapped, wrapped.isOfFollower {
+      return Failure(.badRequest, "\(subject): \(Original.field) is for a plain PUT or DELETE; nothing was done")
     }
+    if let wrapped { return Request.value(wrapped).reservation }
     if case .value(let request) = self, request.options.isComposed {
       return Failure(.badRequest, "\(subject): only nodes make values of others")
     }
-    if case .value(let request) = self, request.options.storedAtNanoseconds != nil {
+    if case .value(let request) = self, request.options.storedAtNanoseconds != nil, !request.isOfFollower {
       return Failure(.badRequest, "\(subject): only nodes say when a value was stored")
     }
     let isReserved =
@@ -77,6 +78,24 @@ package indirect enum Request: Equatable, Sendable {
     return Failure(.badRequest, "\(subject): keys that begin with \(prefix) are the nodes' own")
   }
 
+  /// The PUT that the creation of an upload or a restore comes to.
+  private var wrapped: ValueRequest? {
+    if case .upload(let upload) = self, case .create(let request) = upload.action { return request }
+    if case .versions(.restore(let request, _)) = self { return request }
+    return nil
+  }
+
+  /// The key whose value or versions it may change.
+  package var changedKey: Key? {
+    switch self {
+    case .value(let request): request.operation.isRead ? nil : request.key
+    case .upload(let request): request.operation == .put ? request.key : nil
+    case .versions(.remove(let key, _)): key
+    case .versions(.restore(let request, _)): request.key
+    case .list, .node, .settings, .versions, .message: nil
+    }
+  }
+
   /// Has a value stored only where there is none.
   package mutating func demandAbsence() {
     switch self {
@@ -90,10 +109,10 @@ package indirect enum Request: Equatable, Sendable {
     }
   }
 
-  /// Has a version that it makes name that writer.
+  /// Has a version that it makes name that writer, unless a follower has stated another.
   package mutating func attribute(to writer: VersionWriter) {
     switch self {
-    case .value(var request) where !request.operation.isRead:
+    case .value(var request) where !request.operation.isRead && request.options.versionTerms.writer == nil:
       request.options.versionTerms.writer = writer
       self = .value(request)
     case .versions(.restore(var request, let name)):

@@ -95,11 +95,16 @@ package struct ValueFields: Equatable, Sendable {
   /// The entity tag, without its quotes, that clients of S3 know the value by: what the gateway has said, or else its MD5.
   package var s3Tag: String? {
     if others.isEmpty { return nil }
-    if let text = others[Self.s3Name], let member = text.split(separator: "&").first(where: { $0.hasPrefix("etag=") }) {
-      let tag = (try? PercentCoding.decode(Array(member.utf8.dropFirst(5)).span)) ?? []
+    if let text = s3Property("etag") {
+      let tag = (try? PercentCoding.decode(Array(text.utf8).span)) ?? []
       return tag.isEmpty || tag.count > Self.s3TagBytesMax ? nil : String(decoding: tag, as: UTF8.self)
     }
     return md5.map(Hexadecimal.digits)
+  }
+
+  /// A member of `s3Name`, still percent-encoded.
+  func s3Property(_ name: String) -> Substring? {
+    others[Self.s3Name]?.split(separator: "&").first { $0.hasPrefix("\(name)=") }?.dropFirst(name.utf8.count + 1)
   }
 
   /// The MD5 of the value, where it is kept.

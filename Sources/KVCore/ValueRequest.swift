@@ -34,6 +34,9 @@ package struct ValueRequest: Equatable, Sendable {
   /// How many bytes are to be stored, where that is known before they come.
   package var storedBytes: Int? { options.isComposed ? nil : valueBytes }
 
+  /// Whether it repeats a write of another store.
+  package var isOfFollower: Bool { options.versionTerms.original != nil }
+
   /// The request in words, for errors: `GET mykey`.
   package var subject: String { "\(operation.rawValue) \(key)" }
 
@@ -58,7 +61,7 @@ package struct RequestOptions: Equatable, Sendable {
   package var idempotencyKey: IdempotencyKey?
   /// The Range field as it was sent.
   package var range: String?
-  /// When the value was first stored, in nanoseconds since 1970; nil if that is now. Only nodes say it.
+  /// When the value was first stored, in nanoseconds since 1970; nil if that is now. Only nodes and followers say it.
   package var storedAtNanoseconds: Int64?
   /// How much room the owners must have, if that is more than the length or the length is not known. None of it is reserved.
   package var roomBytes: Int?

@@ -100,6 +100,7 @@ package enum HTTPDialect {
   static func readVersionTerms(_ fields: HTTPFields, _ request: inout ValueRequest) throws(HTTPSyntaxError) {
     let terms = try VersionTerms(fields, isRelayed: request.relayed != nil)
     if terms != VersionTerms() { request.options.versionTerms = terms }
+    if let original = terms.original { request.options.storedAtNanoseconds = original.storedAtMilliseconds * 1_000_000 }
   }
 
   static func readWhatIsStored(_ fields: HTTPFields, _ request: inout ValueRequest) throws(HTTPSyntaxError) {

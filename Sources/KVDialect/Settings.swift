@@ -54,7 +54,8 @@ extension SettingsRequest {
     case "keep": .keep(seconds: try Expiry.seconds(in: parameter.text))
     case "public" where parameter.value.isEmpty: .publicAccess(PublicAccess([.read]))
     case "origins": .origins(try AllowedOrigins(parsing: parameter.text))
-    default: throw SettingError(expected: "expire=SPAN, keep=SPAN, public or origins=LIST after the prefix")
+    case "follow": .following(try Following(parsing: parameter.text))
+    default: throw SettingError(expected: "expire=SPAN, keep=SPAN, public, origins=LIST or follow=URL after the prefix")
     }
   }
 
@@ -63,7 +64,7 @@ extension SettingsRequest {
       PrefixRule.Kind.removable.contains(kind)
     else {
       throw SettingError(
-        expected: "kind=expiry, kind=keep, kind=public or kind=origins after the prefix")
+        expected: "kind=expiry, kind=keep, kind=public, kind=origins or kind=follow after the prefix")
     }
     return kind
   }
@@ -94,6 +95,7 @@ extension SettingsRequest {
     case .keep(let seconds): return "keep=\(seconds)"
     case .versioning, .denial: preconditionFailure("only S3 sets these")
     case .publicAccess: return "public"
+    case .following(let following): return "follow=\(encoded(following.source.utf8))"
     case .origins(let allowed): return "origins=\(encoded(allowed.origins.joined(separator: " ").utf8))"
     }
   }

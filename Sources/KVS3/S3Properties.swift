@@ -30,6 +30,7 @@ package struct S3Properties: Equatable, Sendable {
   package var lock = VersionLock()
   /// With a bucket whose creation with Object Lock is not finished: the name that its rule is to have.
   package var pendingLocks: String?
+  package var importMark: ImportMark?
   /// Who stored it.
   package var owner: String?
   /// With a bucket.
@@ -65,7 +66,7 @@ package struct S3Properties: Equatable, Sendable {
       ("sum", checksum.map { "\($0.algorithm.rawValue),\($0.kind.rawValue),\($0.text)" }),
       ("block", publicAccessBlock.map { "\($0.bits)" }), ("locks", pendingLocks),
       ("retention", lock.retention.map { "\($0.mode.s3Name),\($0.untilMilliseconds)" }),
-      ("hold", lock.hasLegalHold ? "ON" : nil),
+      ("hold", lock.hasLegalHold ? "ON" : nil), (ImportMark.name, importMark?.description),
     ]
     if hasSizes, !partSizes.isEmpty { pairs.append(("parts", Self.runs(partSizes))) }
     if hasChecksums, !partChecksums.isEmpty { pairs.append(("sums", partChecksums.joined(separator: ","))) }
@@ -116,6 +117,7 @@ package struct S3Properties: Equatable, Sendable {
     case "upload": uploadID = value
     case "count": partCount = Int(decimalDigits: value)
     case "owner": owner = value
+    case ImportMark.name: importMark = ImportMark(value)
     case "block": publicAccessBlock = Int(decimalDigits: value).map(S3PublicAccessBlock.init(bits:))
     case "locks": pendingLocks = value
     case "hold": lock.hasLegalHold = value == "ON"

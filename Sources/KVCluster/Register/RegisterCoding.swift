@@ -6,17 +6,6 @@ extension ByteReader {
     let bytes = try bytes(max: Key.bytesMax)
     do throws(KeyError) { return try Key(bytes) } catch { throw Malformed("a key that cannot be") }
   }
-
-  mutating func flagAndMore() throws(Malformed) -> (flag: Bool, hasMore: Bool) {
-    let bits = try byte()
-    guard bits < 4 else { throw Malformed("\(bits) where 0 to 3 belongs") }
-    return (bits & 1 != 0, bits & 2 != 0)
-  }
-}
-
-extension ByteWriter {
-  /// A flag, and whether something about versions follows at the end. A release without versions refuses the byte if it does.
-  mutating func write(flag: Bool, hasMore: Bool) { write(UInt8((flag ? 1 : 0) | (hasMore ? 2 : 0))) }
 }
 
 extension RegisterQuestion {

@@ -14,9 +14,12 @@ package struct VersionExpiry: Sendable {
 
   /// Whether it was decided that hidden versions go: by the removal of their rule, or by suspending versioning.
   private let isReleased: Bool
+  /// An import brings old times, and must be complete before anything goes by them.
+  private let isFollowed: Bool
 
   package init(of key: [UInt8], _ settings: SharedSettings) {
     policy = VersionPolicy(of: key, settings.rules)
+    isFollowed = FollowedPrefixes(settings.rules).contains(key)
     isReleased = settings.releasedPrefixes.contains { key.starts(with: $0) } || policy.versioning?.isEnabled == false
     expiries = settings.rules.compactMap { key.starts(with: $0.prefix) ? $0.expiry : nil }.filter(\.isEnabled)
   }
@@ -45,7 +48,7 @@ package struct VersionExpiry: Sendable {
   package func tagLists(
     removing old: ListedValue, current: VersionRecord?, newerCount: Int, at now: HTTPDate
   ) -> [[Expiry.Tag]] {
-    guard let record = old.versionRecord, let replacedAt = record.replacedAtMilliseconds,
+    guard !isFollowed, let record = old.versionRecord, let replacedAt = record.replacedAtMilliseconds,
       !record.lock.forbidsRemoval(at: now, bypassesGovernance: false)
     else { return [] }
     // If it was replaced before it was stored, either clock was wrong. The later date counts, unless it is far ahead.
@@ -62,6 +65,7 @@ package struct VersionExpiry: Sendable {
 
   /// Whether a current marker is due if its key has no old version.
   package func removesLone(_ marker: VersionRecord, at now: HTTPDate) -> Bool {
+    if isFollowed { return false }
     // Its value may have been removed early. An undo must still see that the key had one.
     let age = Self.age(of: marker.storedAtMilliseconds, at: now)
     guard isShown(marker, current: marker) else { return releasesHidden(ofAge: age) }

@@ -111,7 +111,9 @@ extension ListPage {
     var value = ListedValue(
       key: list.key, byteCount: label.byteCount, checksum: label.checksum, modifiedAt: list.modifiedAt,
       contentType: label.contentType, tag: list.tag)
-    (value.isUndecided, value.versionRecord) = (list.isUndecided, list.versionRecord)
+    (value.isUndecided, value.versionRecord, value.millisecond) = (
+      list.isUndecided, list.versionRecord, list.millisecond
+    )
     return .value(value)
   }
 }

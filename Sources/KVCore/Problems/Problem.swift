@@ -37,6 +37,7 @@ package struct Problem: Equatable, Sendable {
     case expiryFailing = "expiry_failing"
     case rulesUnknown = "rules_unknown"
     case versionsWithoutRule = "versions_without_rule"
+    case following
     // These are found by asking all hosts.
     case hostDown = "host_down"
     case hostSilent = "host_silent"

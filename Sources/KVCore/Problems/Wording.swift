@@ -148,6 +148,9 @@ package struct Wording: Equatable, Sendable {
       .warning, .space, "has old versions without a rule", "have old versions without a rule",
       remedy: "Set the rule again (kvctl rule set PREFIX --keep TIME, or S3's versioning). Removing it then frees them."
     ),
+    .following: Wording(
+      .note, .access, "lets only an import write below a prefix", "let only an import write below a prefix",
+      remedy: "If kvctl follow has broken off, run it again. To give it up, run kvctl rule remove PREFIX --follow."),
     .hostDown: Wording(
       .critical, .down, "is down", "are down",
       remedy: "Check that the machine runs, then its service: systemctl status kvnode", state: "down"),
@@ -226,6 +229,7 @@ extension Problem {
   package var line: String {
     switch code {
     case .expiryFailing: "expiry has failed for five minutes: \(detail)"
+    case .following: "an import has not ended, and other clients cannot write there: \(detail)"
     case .listsDiffer: "the peer lists differ: \(detail)"
     case .accessDiffers: "the access settings differ: \(detail)"
     case .settingsDiffer: "a setting differs: \(detail)"

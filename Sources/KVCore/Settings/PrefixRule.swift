@@ -19,6 +19,8 @@ package struct PrefixRule: Equatable, Sendable {
     case keep(seconds: Int)
     /// A bucket has S3's versioning. The prefix is the bucket's.
     case versioning(BucketVersioning)
+    /// The values come from another store.
+    case following(Following)
   }
 
   /// Not empty. Those of a bucket begin with its name and a slash.

@@ -10,9 +10,10 @@ extension PrefixRule {
     case origins
     case keep
     case versioning
+    case following = "follow"
 
     /// Those that `kvctl rule` sets and removes. Only S3 sets a bucket's versioning, which ends with the bucket.
-    package static let removable: Set<Kind> = [.expiry, .publicAccess, .origins, .keep]
+    package static let removable: Set<Kind> = [.expiry, .publicAccess, .origins, .keep, .following]
   }
 
   package var kind: Kind {
@@ -23,6 +24,7 @@ extension PrefixRule {
     case .origins: .origins
     case .keep: .keep
     case .versioning: .versioning
+    case .following: .following
     }
   }
 
@@ -38,6 +40,7 @@ extension PrefixRule {
           + (allowed.methods == AllowedOrigins.allMethods ? "" : " (\(allowed.methods.joined(separator: ", ")))")
       case .keep(let seconds): "keeps replaced and deleted values for \(Quantity.span(seconds: seconds))"
       case .versioning(let versioning): versioning.text
+      case .following(let following): "follows \(following.source): other clients cannot write"
       }
     return PrintableText.escape(Array(words.utf8))
   }
@@ -58,6 +61,7 @@ extension PrefixRule {
     if let publicAccess { object.add("permissions", publicAccess.names.joined(separator: ",")) }
     if let pattern = (publicAccess ?? denial)?.pattern { object.add("pattern", pattern.text) }
     if let origins { object.add("origins", origins.origins.joined(separator: " ")) }
+    if let following { object.add("source", following.source) }
     return object
   }
 }

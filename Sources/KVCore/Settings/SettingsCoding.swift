@@ -92,6 +92,10 @@ extension PrefixRule {
     case .versioning(let versioning):
       writer.write(UInt8(5))
       versioning.write(to: &writer)
+    case .following(let following):
+      writer.write(UInt8(9))
+      writer.write(following.source)
+      writer.write(following.tokenName) { $0.write($1) }
     }
   }
 
@@ -118,6 +122,10 @@ extension PrefixRule {
     case 6: effect = .expiry(try Expiry(reading: &reader, isAboutVersions: true))
     case 7: effect = .publicAccess(try PublicAccess(reading: &reader, isPlain: false))
     case 8: effect = .denial(try PublicAccess(reading: &reader, isPlain: false))
+    case 9:
+      let source = PrintableText.sanitize(try reader.bytes(max: Following.sourceBytesMax))
+      let name = try reader.optional { reader throws(ByteReader.Malformed) in try reader.word() }
+      effect = .following(Following(source: source, tokenName: name))
     case let other: throw ByteReader.Malformed("a rule of kind \(other)")
     }
   }

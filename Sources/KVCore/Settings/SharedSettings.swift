@@ -19,7 +19,7 @@ package struct SharedSettings: Equatable, Sendable {
   /// been lost.
   package internal(set) var releasedPrefixes: [[UInt8]] = []
 
-  /// The prefixes whose rules for versions have changed, and may not have reached every host yet.
+  /// The prefixes whose rules for versions or for following have changed, and may not have reached every host yet.
   package internal(set) var pendingPrefixes: [[UInt8]] = []
   /// Set after a restore, so that the administrator can look at the rules before they delete anything.
   package var isExpiryPaused = false
@@ -63,33 +63,30 @@ package struct SharedSettings: Equatable, Sendable {
     }
   }
 
-  /// Marks a prefix as pending if a host with the earlier rules could destroy a version there, or store one with another lock. How long
-  /// a rule keeps versions does not matter: only a host with the latest rules lets them expire. Returns whether it was marked.
+  /// Marks a prefix as pending if a host with the earlier rules could destroy a version there, store one with another lock, or let clients
+  /// write beside a follower. How long a rule keeps versions does not matter: only a host with the latest rules lets them expire.
+  /// Returns whether it was marked.
   package mutating func notePending(_ prefix: [UInt8], since earlier: SharedSettings) -> Bool {
-    let (old, new) = (earlier.versionRules(of: prefix), versionRules(of: prefix))
+    let (old, new) = (earlier.writeRules(of: prefix), writeRules(of: prefix))
     let keeps = { (rules: [PrefixRule]) in rules.contains { $0.keepSeconds != nil } }
-    guard keeps(new) && !keeps(old) || new.compactMap(\.versioning) != old.compactMap(\.versioning) else {
-      return false
-    }
-    pendingPrefixes = pendingPrefixes.filter { $0 != prefix && !versionRules(of: $0).isEmpty } + [prefix]
+    let others = { (rules: [PrefixRule]) in rules.filter { $0.keepSeconds == nil }.map(\.effect) }
+    guard keeps(new) && !keeps(old) || others(new) != others(old) else { return false }
+    pendingPrefixes = pendingPrefixes.filter { $0 != prefix && !writeRules(of: $0).isEmpty } + [prefix]
     return true
   }
 
   /// Notes that every host has the rules of `spread`. A prefix whose rules have changed since stays pending.
   package mutating func endPending(_ prefix: [UInt8], of spread: SharedSettings) {
-    if versionRules(of: prefix) == spread.versionRules(of: prefix) { pendingPrefixes.removeAll { $0 == prefix } }
+    if writeRules(of: prefix) == spread.writeRules(of: prefix) { pendingPrefixes.removeAll { $0 == prefix } }
   }
 
-  private func versionRules(of prefix: [UInt8]) -> [PrefixRule] { versionRules.filter { $0.prefix == prefix } }
+  /// The rules of a prefix that decide what a write does, by kind.
+  private func writeRules(of prefix: [UInt8]) -> [PrefixRule] {
+    (versionRules + FollowedPrefixes(rules).rules).filter { $0.prefix == prefix }
+  }
 
   /// What a host needs to read the rules.
-  package var neededFeatures: Set<ProtocolLevel.Feature> {
-    Set(
-      rules.compactMap { rule in
-        if rule.denial != nil || rule.publicAccess?.isPlain == false { return .publicPatterns }
-        return [.keep, .versioning].contains(rule.kind) || rule.expiry?.isAboutVersions == true ? .versions : nil
-      })
-  }
+  package var neededFeatures: Set<ProtocolLevel.Feature> { Set(rules.compactMap(\.neededFeature)) }
 
   /// Replaces what a bucket gives to all clients, apart from its ACL. `rules` must be what the text says.
   package mutating func setPolicy(of bucket: String, text: [UInt8]?, rules: [PrefixRule]) {
@@ -126,5 +123,14 @@ package struct SharedSettings: Equatable, Sendable {
         guard let access = rule.publicAccess, access.isOfVersions == ofVersions else { return nil }
         return Grant(access, prefix: rule.prefix, except: denials.filter { rule.overlaps($0.prefix) })
       })
+  }
+}
+
+extension PrefixRule {
+  /// What a host needs to read it; nil if all releases with rules can.
+  package var neededFeature: ProtocolLevel.Feature? {
+    if following != nil { return .following }
+    if denial != nil || publicAccess?.isPlain == false { return .publicPatterns }
+    return [.keep, .versioning].contains(kind) || expiry?.isAboutVersions == true ? .versions : nil
   }
 }

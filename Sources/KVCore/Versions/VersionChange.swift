@@ -15,11 +15,19 @@ package struct VersionTerms: Hashable, Sendable {
   package var amends = false
   /// Whether a DELETE adds a marker also if the key has no value, as in S3.
   package var marksAbsent = false
+  /// Set if a follower writes. The version then gets that time, and exactly the lock above.
+  package var original: Original?
 
   package init() {}
 
   /// Whether the write must see the key's history even if no rule keeps versions.
   package var needsHistory: Bool { expected != nil || !lock.isEmpty }
+
+  /// Whether a write may follow that current version. A follower that names none has seen none, so its retry adds no second version.
+  package func allow(after current: VersionRecord?) -> Bool {
+    if let expected { return expected == current?.number }
+    return original == nil || current.map { $0.isNull && !$0.isMarker } ?? true
+  }
 }
 
 /// The removal of one version for good.
@@ -68,13 +76,19 @@ extension VersionTerms {
     lock.write(to: &writer)
     writer.write(number: expected)
     writer.write(amends)
-    writer.write(marksAbsent)
+    writer.write(flag: marksAbsent, hasMore: original != nil)
+    guard let original else { return }
+    writer.write(original.storedAtMilliseconds)
+    writer.write(original.isNull)
   }
 
   fileprivate init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
     writer = try reader.optional { reader throws(ByteReader.Malformed) in VersionWriter(hash: try reader.integer64()) }
     (lock, expected) = (try VersionLock(reading: &reader), try reader.versionNumber())
-    (amends, marksAbsent) = (try reader.bool(), try reader.bool())
+    amends = try reader.bool()
+    let (flag, hasOriginal) = try reader.flagAndMore()
+    marksAbsent = flag
+    if hasOriginal { original = Original(storedAtMilliseconds: try reader.milliseconds(), isNull: try reader.bool()) }
   }
 
   /// Adds them to the head of a request to another node.
@@ -96,6 +110,7 @@ extension VersionTerms {
       return
     }
     self.init()
+    if let text = fields[Original.field] { try readOriginal(text) }
     guard let text = fields[Self.expectedField] else { return }
     expected = VersionNumber(text.utf8)
     guard expected != nil else {

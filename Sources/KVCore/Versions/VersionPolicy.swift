@@ -58,13 +58,14 @@ package struct VersionPolicy: Equatable, Sendable {
     let following = (previous?.storedAtMilliseconds ?? -1) + 1
     let storedAt = min(
       following - VersionRecord.leadMillisecondsMax > now ? now : max(now, following), HTTPDate.millisecondsMax)
-    var record = VersionRecord(number: number, storedAtMilliseconds: storedAt)
-    (record.isMarker, record.isNull, record.writer) = (isMarker, versioning?.isEnabled != true, terms.writer)
+    var record = VersionRecord(number: number, storedAtMilliseconds: terms.original?.storedAtMilliseconds ?? storedAt)
+    let isNull = versioning.map { terms.original?.isNull ?? !$0.isEnabled } ?? true
+    (record.isMarker, record.isNull, record.writer) = (isMarker, isNull, terms.writer)
     // A bucket without versioning has no markers for S3.
     record.nullNumber = !record.isNull ? previous?.nullNumber : isMarker && versioning == nil ? nil : number
     guard !isMarker else { return record }
     record.lock = terms.lock
-    if record.lock.retention == nil, let standard = versioning?.defaultRetention {
+    if record.lock.retention == nil, terms.original == nil, let standard = versioning?.defaultRetention {
       let start = min(now, HTTPDate.millisecondsMax)
       record.lock.retention = .init(standard.mode, untilMilliseconds: start + Int64(standard.days) * 86_400_000)
     }

@@ -13,7 +13,7 @@ package struct VersionRecord: Hashable, Sendable {
   package static let recordField = "Kvnode-Version-Record"
 
   package let number: VersionNumber
-  /// Since 1970. It rises along a key's history, unless a clock was wrong. A change of tags or locks keeps it.
+  /// Since 1970. It rises along a key's history, unless a clock was wrong or a follower has stated it. A change of tags or locks keeps it.
   package let storedAtMilliseconds: Int64
   /// Whether it was stored while S3's versioning was not enabled.
   package var isNull = false
@@ -60,6 +60,12 @@ package struct VersionWriter: Hashable, Sendable, CustomStringConvertible {
 
   package init(tokenName: String) {
     hash = tokenName.utf8.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
+  }
+
+  /// Reads `description`.
+  package init?(digits: ArraySlice<UInt8>) {
+    guard let bytes = Hexadecimal.bytes(digits), bytes.count == 8 else { return nil }
+    hash = UInt64(bitPattern: BigEndian.integer(bytes[...]))
   }
 
   /// 16 hexadecimal digits.

@@ -106,7 +106,7 @@ package struct ListedVersion: Equatable, Sendable {
   /// Nil for a current value that was stored without versions.
   package var record: VersionRecord? { value.versionRecord }
   package var isMarker: Bool { record?.isMarker == true }
-  package var storedAtMilliseconds: Int64 { record?.storedAtMilliseconds ?? value.modifiedAt.millisecondsSince1970 }
+  package var storedAtMilliseconds: Int64 { record?.storedAtMilliseconds ?? value.modifiedAtMilliseconds }
   /// The id outside of S3.
   package var name: VersionName { record.map { .number($0.number) } ?? .null }
   /// Where the listing goes on after it.
@@ -120,6 +120,7 @@ package struct ListedVersion: Equatable, Sendable {
     if !isMarker {
       object.add("size", value.byteCount)
       if let checksum = value.checksum { object.add("etag", checksum.entityTag) }
+      if let tag = value.tag { object.add("tag", tag) }
       object.add("type", value.contentType ?? ValueFields.standardContentType)
     }
     let flags = [

@@ -20,6 +20,7 @@ package final class Cluster: Sendable {
   package let access: Access
   /// Those of the settings' rules that make writes keep versions.
   package let versionRules: [PrefixRule]
+  package let followed: FollowedPrefixes
 
   /// The view of a configuration that has been checked, and of the layout that the nodes have decided on.
   package init(
@@ -28,7 +29,7 @@ package final class Cluster: Sendable {
   ) {
     (self.configuration, self.settings, access) = (configuration, settings, configuration.access.adding(settings))
     (crossOrigin, versionRules) = (CrossOrigin(configuration, settings), settings.versionRules)
-    desiredMembers = DesiredMembers(configuration)
+    (desiredMembers, followed) = (DesiredMembers(configuration), FollowedPrefixes(settings.rules))
     topology = Topology(
       nodeName: configuration.nodeName, peers: configuration.peers, digest: MD5.digest, layout: layout, ownDisk: disk,
       known: known, isAlone: isAlone)

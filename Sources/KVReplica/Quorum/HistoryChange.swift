@@ -120,7 +120,8 @@ extension HistoryChange {
     if record == nil, previous != nil, mayLackRules { return .notWritten }
     record?.isCreation = current?.value == nil
     guard record == nil || key.oldVersion(number) != nil else { return .declined(.keyTooLong) }
-    if let current, let record, !current.descriptor.isTombstone, policy.keeps(previous) {
+    // A follower adds versions also while versioning is suspended.
+    if let current, let record, !current.descriptor.isTombstone, policy.keeps(previous) || !record.isNull {
       try await keep(current, until: record.storedAtMilliseconds, registers)
     }
     let committedAt = record.map { min($0.storedAtMilliseconds, .max / 1_000_000) * 1_000_000 }
@@ -135,7 +136,7 @@ extension HistoryChange {
   }
 
   private func refusal(_ terms: VersionTerms, _ current: Found?) -> WriteReport? {
-    if let expected = terms.expected, expected != current?.record?.number { return .declined(.outdated) }
+    guard terms.allow(after: current?.record) else { return .declined(.outdated) }
     let isNeedless = order.isDeletion && current?.value == nil && !(terms.marksAbsent && policy.versioning != nil)
     return !isNeedless && order.condition.holds(current?.value) ? nil : .refused(exists: current?.value != nil)
   }

@@ -5,12 +5,15 @@ package struct S3ListedObject: Equatable, Sendable {
   package let key: [UInt8]
   package let byteCount: Int
   package let modified: HTTPDate
+  /// What follows that second, below 1000.
+  package let millisecond: UInt16
   /// Without quotes.
   package let tag: String
   package let owner: S3Owner
 
-  package init(key: [UInt8], byteCount: Int, modified: HTTPDate, tag: String, owner: S3Owner) {
+  package init(key: [UInt8], byteCount: Int, modified: HTTPDate, millisecond: UInt16 = 0, tag: String, owner: S3Owner) {
     (self.key, self.byteCount, self.modified, self.tag, self.owner) = (key, byteCount, modified, tag, owner)
+    self.millisecond = millisecond
   }
 }
 
@@ -81,7 +84,7 @@ extension S3ObjectListing {
         writer.element("VersionId", "null")
         writer.element("IsLatest", true)
       }
-      writer.element("LastModified", object.modified)
+      writer.element("LastModified", object.modified, millisecond: object.millisecond)
       writer.element("ETag", quoting: object.tag)
       writer.element("Size", object.byteCount)
       if fetchesOwner { writer.element("Owner", object.owner) }

@@ -1,3 +1,4 @@
+import KVCore
 import KVHTTP
 
 /// Writes the documents that S3 answers with. All text is escaped, and names of elements stand in our source, so that
@@ -40,6 +41,16 @@ package struct XMLWriter: Sendable {
     document(root) { $0.append(text) }
   }
 
+  /// A document that was parsed, less its attributes. The parser has checked its names.
+  package static func document(_ root: XMLElement) -> [UInt8] {
+    document(Name(stringLiteral: root.name)) { $0.append(contentOf: root) }
+  }
+
+  private mutating func append(contentOf parsed: XMLElement) {
+    if parsed.children.isEmpty { append(parsed.text) }
+    for child in parsed.children { element(Name(stringLiteral: child.name)) { $0.append(contentOf: child) } }
+  }
+
   /// Adds an element that holds others.
   package mutating func element(_ name: Name, _ content: (inout XMLWriter) -> Void) {
     open(name)
@@ -77,10 +88,10 @@ package struct XMLWriter: Sendable {
   package mutating func element(_ name: Name, _ number: Int) { element(name, "\(number)") }
 
   /// Adds a moment as S3 writes it, with milliseconds.
-  mutating func element(_ name: Name, _ date: HTTPDate) {
+  mutating func element(_ name: Name, _ date: HTTPDate, millisecond: UInt16 = 0) {
     open(name)
     bytes.append(addingCapacity: HTTPDate.dayAndTimeBytes) { date.writeDayAndTime(to: &$0) }
-    bytes += ".000Z".utf8
+    bytes += (millisecond == 0 ? ".000Z" : ".\(String(1000 + millisecond).dropFirst())Z").utf8
     close(name)
   }
 

@@ -1,5 +1,6 @@
 import KVCluster
 import KVCore
+import KVHTTP
 import KVReplica
 import Synchronization
 
@@ -39,6 +40,10 @@ final class RuleNotices: Sendable {
     if let key = unruled.firstKey {
       problems.append(Problem(.versionsWithoutRule, Self.shortened(key.description), figures: ["count": unruled.count]))
     }
+    let followed = layouts.current.value.followed.rules.map {
+      "\(PrintableText.escape($0.prefix)) from \($0.following?.source ?? "")"
+    }
+    if !followed.isEmpty { problems.append(Problem(.following, Self.shortened(followed.listed))) }
     return problems
   }
 

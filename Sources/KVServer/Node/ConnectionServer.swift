@@ -150,7 +150,8 @@ final class ConnectionServer: Sendable {
       let allowed = access.grants(of: caller, at: client, cluster)
       let record = SettingsRecord(
         values: requests.values.singleFiles, author: caller.author(at: client.ipAddress, cluster))
-      return Answer(try await SettingsService(record: record).answer(asked, allowed: allowed, cluster, &client.body))
+      return Answer(
+        try await SettingsService(record: record).answer(asked, from: caller, allowed: allowed, cluster, &client.body))
     case .versions(.remove(let key, let name)):
       return try await record.logger.recording(by: caller.author(at: client.ipAddress, cluster)) { _ in
         .removal(of: name, key)
@@ -229,6 +230,7 @@ final class ConnectionServer: Sendable {
     if mark != nil { return .fully }
     if let failure = request.reservation { throw .refused(failure) }
     try await access.check(request, from: caller, at: client, cluster)
+    try cluster.checkFollowing(request, from: caller)
     guard let need = request.need else { return .fully }
     if access.dependsOnRules([need], caller, at: client, cluster) { client.answerAsToPublic() }
     return access.allowsOnlyCreating(need, to: caller, at: client, cluster) ? .onlyCreating : .fully

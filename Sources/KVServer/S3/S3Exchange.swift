@@ -80,6 +80,18 @@ final class S3Exchange: Sendable {
     }
   }
 
+  /// Refuses a change of an object that follows another store. Through S3, its follower changes only tags and locks.
+  func checkFollowing() throws(ExchangeError) {
+    guard request.key != nil, head.method != "GET", head.method != "HEAD" else { return }
+    var isFollower = false
+    switch request.action {
+    case .abortUpload: return
+    case .putObjectTagging, .putLock: isFollower = head.fields.contains(Original.field)
+    default: break
+    }
+    try cluster.checkFollowing(key, from: caller, isFollower: isFollower, about: subject)
+  }
+
   /// Whether it chooses headers of its response.
   var overridesResponse: Bool {
     switch request.action {

@@ -63,6 +63,7 @@ final class S3Gateway: Sendable {
       exchange.isAboutRules && buckets.mayManage(exchange, at: client) ? [exchange.needToManage] : exchange.needs
     try await access.check(needs, exchange.subject, from: exchange.caller, at: client, exchange.cluster)
     try checkOverrides(exchange, at: client)
+    try exchange.checkFollowing()
     if !exchange.mayBePublic {
       try access.checkWithoutRules(needs, exchange, at: client)
     } else if exchange.reachesOldVersions {

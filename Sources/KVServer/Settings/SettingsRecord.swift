@@ -106,14 +106,18 @@ struct SettingsRecord: Sendable {
       Failure(.unavailable, "\(subject): too many other changes came between; try again", outcome: .unknown))
   }
 
-  /// The same for the rules that keep versions below a prefix. A new one succeeds only once every host has it: a host that had never
-  /// heard of it could destroy what it replaces. Until then the record calls the prefix pending, so that a repeated request waits too.
+  /// The same for the rules that keep versions below a prefix, or have it follow another store. A new one succeeds only once every host
+  /// has it: a host that had never heard of it could destroy what it replaces. Until then the record calls the prefix pending, so that a
+  /// repeated request waits too.
   @discardableResult
-  func changeVersionRules(of prefix: [UInt8], _ subject: String, _ edit: (inout SharedSettings) throws(Failure) -> Void)
-    async throws(ExchangeError) -> [String]
-  {
-    let absent = await exchange.absentHosts(for: .versions)
-    if absent.isEmpty, await !values.peerRequests.layouts.founding.prepareForVersions() {
+  func changeWriteRules(
+    of prefix: [UInt8], for features: Set<ProtocolLevel.Feature> = [.versions], _ subject: String,
+    _ edit: (inout SharedSettings) throws(Failure) -> Void
+  ) async throws(ExchangeError) -> [String] {
+    let (latest, what): (ProtocolLevel.Feature, _) =
+      features.contains(.following) ? (.following, "imports") : (.versions, "versions")
+    let absent = await exchange.absentHosts(for: latest)
+    if absent.isEmpty, features.contains(.versions), await !values.peerRequests.layouts.founding.prepareForVersions() {
       let reason = "versions need the hosts to have agreed on a list (kvctl status); then repeat the request"
       throw .refused(Failure(.unavailable, "\(subject): \(reason)", outcome: WriteOutcome.none))
     }
@@ -122,7 +126,7 @@ struct SettingsRecord: Sendable {
       let earlier = settings
       try edit(&settings)
       if settings.notePending(prefix, since: earlier), !absent.isEmpty {
-        throw .needsHosts(absent, for: "versions", subject)
+        throw .needsHosts(absent, for: what, subject)
       }
       changed = settings
     }
@@ -135,7 +139,7 @@ struct SettingsRecord: Sendable {
       values.relay.peers.watch.lacks(.pendingRules, $0)
     }
     guard changed.pendingPrefixes.contains(prefix) || mayBeUnnoted else { return missed }
-    guard missed.isEmpty else { throw .refused(.needsHosts(missed, for: "versions", subject, outcome: .unknown)) }
+    guard missed.isEmpty else { throw .refused(.needsHosts(missed, for: what, subject, outcome: .unknown)) }
     // If this fails, a repeated request only needs all hosts once more.
     _ = try? await change(subject) { $0.endPending(prefix, of: changed) }
     return []

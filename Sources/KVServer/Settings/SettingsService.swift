@@ -10,9 +10,9 @@ struct SettingsService: Sendable {
   let record: SettingsRecord
 
   /// `allowed` is all that the client may do.
-  func answer(_ request: SettingsRequest, allowed: Grants, _ cluster: Cluster, _ body: inout RequestBody)
-    async throws(ExchangeError) -> Response
-  {
+  func answer(
+    _ request: SettingsRequest, from caller: Caller, allowed: Grants, _ cluster: Cluster, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Response {
     let subject = request.name
     if request.isListing, record.values.peerRequests.layouts.lacksSettings {
       throw .refused(.settingsUnknown(subject))
@@ -29,12 +29,7 @@ struct SettingsService: Sendable {
       object.add("changes", cluster.settings.history.entries.reversed().map(\.json))
       return .json(object.bytes)
     case .resumeExpiry: return Self.done(try await record.resumeExpiry(subject))
-    case .setRules(let prefix, let effects):
-      let edit = { (settings: inout SharedSettings) in for effect in effects { settings.set(effect, for: prefix) } }
-      guard effects.contains(where: { PrefixRule(prefix: prefix, $0).kind == .keep }) else {
-        return Self.done(try await record.change(subject, edit))
-      }
-      return Self.done(try await record.changeVersionRules(of: prefix, subject, edit))
+    case .setRules(let prefix, let effects): return Self.done(try await set(effects, for: prefix, subject, caller))
     case .removeRules(let prefix, let kinds):
       var isFound = false
       let absent = try await record.change(subject) { isFound = $0.remove(kinds, of: prefix) || isFound }
@@ -44,6 +39,22 @@ struct SettingsService: Sendable {
       }
       return Self.done(absent)
     }
+  }
+
+  /// Returns the hosts that do not use the rules yet. The client that has a prefix follow is its follower.
+  private func set(_ effects: [PrefixRule.Effect], for prefix: [UInt8], _ subject: String, _ caller: Caller)
+    async throws(ExchangeError) -> [String]
+  {
+    let rules = effects.map { PrefixRule(prefix: prefix, $0) }
+    func edit(_ settings: inout SharedSettings) {
+      for rule in rules {
+        let following = rule.following.map { Following(source: $0.source, tokenName: caller.name) }
+        settings.set(following.map(PrefixRule.Effect.following) ?? rule.effect, for: prefix)
+      }
+    }
+    let features = Set(rules.compactMap(\.neededFeature))
+    if features.isEmpty { return try await record.change(subject, edit) }
+    return try await record.changeWriteRules(of: prefix, for: features, subject, edit)
   }
 
   private static func done(_ absent: [String]) -> Response {

@@ -29,7 +29,7 @@ struct ExpiryWorker: Worker {
       let rule: PrefixRule
       /// Nil if it is about versions.
       let schedule: ExpirySchedule?
-      /// The other rules that decide about the same versions.
+      /// The other rules that decide about the same keys.
       let others: [PrefixRule]
       let released: [[UInt8]]
     }
@@ -142,7 +142,7 @@ struct ExpiryWorker: Worker {
     func sweep(_ rule: PrefixRule, _ schedule: ExpirySchedule?, among others: [PrefixRule], periodSeconds: Int) -> Sweep
     {
       let basis = Sweep.Basis(
-        rule: rule, schedule: schedule, others: others.filter { $0.overlaps(rule.prefix) },
+        rule: rule, schedule: schedule, others: (others + cluster.followed.rules).filter { $0.overlaps(rule.prefix) },
         released: released.filter(rule.overlaps))
       return earlier[rule.prefix]?.first { $0.basis == basis }
         ?? Sweep(basis: basis, agenda: ExpiryAgenda(periodSeconds: periodSeconds))
@@ -197,9 +197,13 @@ struct ExpiryWorker: Worker {
     let page = try await page(below: prefix, from: from)
     let outcome: ExpiredPage
     if let schedule = basis.schedule {
+      let followed = FollowedPrefixes(basis.others)
       outcome = await ValueExpiry(
-        values: values, schedule: schedule, tags: basis.rule.expiry?.tags ?? [], now: now, metrics: metrics,
-        checkRules: checking { $0.contains(basis.rule) }
+        values: values, schedule: schedule, tags: basis.rule.expiry?.tags ?? [], followed: followed, now: now,
+        metrics: metrics,
+        checkRules: checking { rules in
+          rules.contains(basis.rule) && FollowedPrefixes(rules.filter { $0.overlaps(basis.rule.prefix) }) == followed
+        }
       ).expire(page, by: agenda)
     } else {
       outcome = await oldVersions(at: now).expire(page, by: agenda)

@@ -8,6 +8,8 @@ struct ValueExpiry: Sendable {
   let values: ValueService
   let schedule: ExpirySchedule
   let tags: [Expiry.Tag]
+  /// Nothing expires below these.
+  let followed: FollowedPrefixes
   /// A time that has certainly come.
   let now: HTTPDate
   let metrics: Metrics
@@ -21,7 +23,7 @@ struct ValueExpiry: Sendable {
       let moment = { schedule.dueSeconds(byteCount: value.byteCount, storedAt: value.modifiedAt, isFirstOwner: $0) }
       guard let first = moment(true) else { continue }
       outcome.visit.expect([first], after: seconds)
-      guard first <= seconds, let key = try? Key(value.key), !key.isReserved,
+      guard first <= seconds, let key = try? Key(value.key), !key.isReserved, !followed.contains(value.key),
         let own = moment(topology.isFirstOwner(of: key))
       else { continue }
       outcome.visit.expect([own], after: seconds)

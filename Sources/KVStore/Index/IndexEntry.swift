@@ -26,27 +26,28 @@ enum IndexEntry {
   private static let checksumFlag: UInt8 = 1 << 0
   private static let tagFlag: UInt8 = 1 << 1
   private static let recordFlag: UInt8 = 1 << 2
+  private static let millisecondFlag: UInt8 = 1 << 3
+  private static let allFlags = checksumFlag | tagFlag | recordFlag | millisecondFlag
 
   /// What is kept of a value.
   static func encode(_ value: ListedValue) -> [UInt8] {
     let type = Array((value.contentType ?? "").utf8)
     let flags =
       (value.checksum == nil ? 0 : checksumFlag) | (value.tag == nil ? 0 : tagFlag)
-      | (value.versionRecord == nil ? 0 : recordFlag)
+      | (value.versionRecord == nil ? 0 : recordFlag) | (value.millisecond == 0 ? 0 : millisecondFlag)
     var bytes = [version, flags, UInt8(type.count >> 8), UInt8(type.count & 0xFF)]
     bytes += BigEndian.bytes(Int64(value.byteCount)) + BigEndian.bytes(Int64(value.modifiedAt.secondsSince1970))
     bytes += value.checksum?.bytes ?? []
     bytes += type
     if let tag = value.tag { bytes += BigEndian.bytes(UInt16(tag.utf8.count)) + tag.utf8 }
     if let record = value.versionRecord?.encoded { bytes += [UInt8(record.count)] + record }
+    if value.millisecond > 0 { bytes += BigEndian.bytes(value.millisecond) }
     return value.key.count <= stemBytes ? bytes : bytes + value.key
   }
 
   /// Reads it, or gives nil if this version did not write it.
   static func decode(_ name: [UInt8], _ bytes: [UInt8]) -> ListedValue? {
-    guard bytes.count >= 20, bytes[0] == version, bytes[1] & ~(checksumFlag | tagFlag | recordFlag) == 0 else {
-      return nil
-    }
+    guard bytes.count >= 20, bytes[0] == version, bytes[1] & ~allFlags == 0 else { return nil }
     var rest = bytes[20...]
     func take(_ count: Int) -> ArraySlice<UInt8>? {
       guard rest.count >= count else { return nil }
@@ -70,12 +71,15 @@ enum IndexEntry {
       record = take(1)?.first.flatMap { take(Int($0)) }.flatMap { VersionRecord(decoding: Array($0)) }
       guard record != nil else { return nil }
     }
+    let millisecond = bytes[1] & millisecondFlag == 0 ? 0 : take(2).map(BigEndian.shortInteger)
     let key = isLong(name) ? Array(rest) : name
-    guard name.starts(with: stem(key)) else { return nil }
-    return ListedValue(
+    guard name.starts(with: stem(key)), let millisecond, millisecond < 1000 else { return nil }
+    var value = ListedValue(
       key: key, byteCount: Int(BigEndian.integer(bytes[4..<12])), checksum: checksum,
       modifiedAt: HTTPDate(secondsSince1970: Int(BigEndian.integer(bytes[12..<20]))),
       contentType: type.isEmpty ? nil : String(decoding: type, as: UTF8.self), tag: tag, versionRecord: record)
+    value.millisecond = millisecond
+    return value
   }
 }
 
@@ -86,5 +90,6 @@ extension ListedValue {
       key: key.bytes, byteCount: attribute.valueBytes, checksum: attribute.checksum,
       modifiedAt: HTTPDate(nanosecondsSince1970: attribute.committedAtNanoseconds),
       contentType: fields.contentType, tag: fields.s3Tag, versionRecord: attribute.versionRecord)
+    millisecond = fields.millisecond(storedAt: modifiedAt)
   }
 }

@@ -188,5 +188,6 @@ extension ListedValue {
     self.init(
       key: key, byteCount: head.byteCount, checksum: head.checksum, modifiedAt: head.modifiedAt,
       contentType: head.fields.contentType, tag: head.fields.s3Tag, versionRecord: head.versionRecord)
+    millisecond = head.fields.millisecond(storedAt: modifiedAt)
   }
 }

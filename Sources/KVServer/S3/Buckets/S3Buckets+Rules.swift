@@ -113,7 +113,7 @@ extension S3Buckets {
       do throws(S3Error) { try edit(&settings) } catch { throw Failure(error) }
     }
     if isAboutVersions {
-      try await record.changeVersionRules(of: exchange.rules.prefix, subject, change)
+      try await record.changeWriteRules(of: exchange.rules.prefix, subject, change)
       return true
     }
     let unfit = await record.hostsUnfit(for: edited)

@@ -58,7 +58,7 @@ extension S3Buckets {
         S3Error(.invalidBucketState, "the bucket exists without Object Lock; enable it with PutObjectLockConfiguration")
       )
     }
-    try await settings(exchange).changeVersionRules(of: exchange.rules.prefix, exchange.subject) {
+    try await settings(exchange).changeWriteRules(of: exchange.rules.prefix, exchange.subject) {
       exchange.rules.beginLocks(name: name, in: &$0)
     }
     try await changeBucket(exchange) { if $0.pendingLocks == name { $0.pendingLocks = nil } }

@@ -29,7 +29,7 @@ extension S3Catalog {
       guard case .value(let value) = entry else { return nil }
       return S3ListedObject(
         key: Array(value.key.dropFirst(bucket.count)), byteCount: value.byteCount, modified: value.modifiedAt,
-        tag: value.s3Tag, owner: owner)
+        millisecond: value.millisecond, tag: value.s3Tag, owner: owner)
     }
     let prefixes = page.entries.compactMap { entry -> [UInt8]? in
       if case .group(let name) = entry { Array(name.dropFirst(bucket.count)) } else { nil }

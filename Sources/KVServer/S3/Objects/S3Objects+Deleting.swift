@@ -129,6 +129,7 @@ extension S3Objects {
     let (key, name) = (S3Name.object(object.key, in: exchange.bucket), hasVersioning ? object.versionName : nil)
     var result = object
     do throws(ExchangeError) {
+      try exchange.cluster.checkFollowing(key, from: exchange.caller, isFollower: false, about: exchange.subject)
       result.marker = try await delete(key, name, if: S3Condition(ifMatch: object.tag), exchange)
     } catch {
       return object.failing(S3Error(error))
