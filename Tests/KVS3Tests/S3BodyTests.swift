@@ -152,6 +152,7 @@ struct S3ConditionsTests {
     ] as [(String, String?)])
   func chunksOfAWSAreNoCodingOfTheObject(stated: String, kept: String?) throws {
     #expect(
-      S3Conditions.contentEncoding(try Example.head("PUT /b/k", ["Host": "h", "Content-Encoding": stated])) == kept)
+      S3Conditions.contentEncoding(try Example.head("PUT /b/k", ["Host": "h", "Content-Encoding": stated]).fields)
+        == kept)
   }
 }

@@ -120,13 +120,16 @@ package struct S3Answer {
   }
 
   /// What a request says of the object that it stores, under the names by which the store keeps it.
-  package static func kept(of head: HTTPRequestHead) -> HTTPFields {
+  package static func kept(of head: HTTPRequestHead) -> HTTPFields { kept(of: head.fields) }
+
+  /// The same of any head, such as another store's answer.
+  package static func kept(of fields: HTTPFields) -> HTTPFields {
     var kept: HTTPFields = [:]
     for name in ["Content-Type"] + ValueFields.names where name != ValueFields.s3Name && name != "Content-Encoding" {
-      if let value = head.fields[name] { kept.append(name, value) }
+      if let value = fields[name] { kept.append(name, value) }
     }
-    if let codings = S3Conditions.contentEncoding(head) { kept.append("Content-Encoding", codings) }
-    for field in head.fields.selected({ name, _ in name.startsIgnoringCase(with: metadataPrefix) }) {
+    if let codings = S3Conditions.contentEncoding(fields) { kept.append("Content-Encoding", codings) }
+    for field in fields.selected({ name, _ in name.startsIgnoringCase(with: metadataPrefix) }) {
       kept.append(ValueFields.ownPrefix + field.name.lowercased().dropFirst(metadataPrefix.count), field.value)
     }
     return kept

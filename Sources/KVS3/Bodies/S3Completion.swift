@@ -80,7 +80,7 @@ extension S3Checksum {
 
 extension XMLElement {
   /// The text without the blanks and line ends around it, for what has none itself.
-  var word: String {
+  package var word: String {
     let isBlank = { (character: Character) in character.isWhitespace }
     return String(text.drop(while: isBlank).reversed().drop(while: isBlank).reversed())
   }

@@ -93,17 +93,11 @@ extension VersionLock.Change {
 
 extension VersionLock.Retention {
   fileprivate init(_ mode: VersionLock.Mode, until text: String, named name: String, now: HTTPDate) throws(S3Error) {
-    guard let date = HTTPDate(iso8601: text), date.millisecondsSince1970 <= HTTPDate.millisecondsMax else {
+    guard let time = HTTPDate.milliseconds(iso8601: text), time <= HTTPDate.millisecondsMax else {
       throw S3Error(argument: name, text, "\(name) is not a date such as 2030-01-01T00:00:00Z")
     }
-    let fraction = text.utf8.drop { $0 != UInt8(ascii: ".") }.dropFirst().prefix(while: HTTPByte.isDigit)
-    let milliseconds = (Array(fraction) + "000".utf8).prefix(3).reduce(Int64(0)) {
-      $0 * 10 + Int64($1 - UInt8(ascii: "0"))
-    }
-    guard date.millisecondsSince1970 + milliseconds > now.millisecondsSince1970 else {
-      throw S3Error(argument: name, text, "\(name) must be in the future")
-    }
-    self.init(mode, untilMilliseconds: date.millisecondsSince1970 + milliseconds)
+    guard time > now.millisecondsSince1970 else { throw S3Error(argument: name, text, "\(name) must be in the future") }
+    self.init(mode, untilMilliseconds: time)
   }
 }
 

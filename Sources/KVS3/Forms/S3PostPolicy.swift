@@ -180,6 +180,15 @@ extension HTTPDate {
     self.init(secondsSince1970: local.secondsSince1970 - offset)
   }
 
+  /// The same with its fraction, since 1970.
+  package static func milliseconds(iso8601 text: String) -> Int64? {
+    let fraction = text.utf8.drop { $0 != UInt8(ascii: ".") }.dropFirst().prefix(while: HTTPByte.isDigit)
+    let milliseconds = (Array(fraction) + "000".utf8).prefix(3).reduce(Int64(0)) {
+      $0 * 10 + Int64($1 - UInt8(ascii: "0"))
+    }
+    return HTTPDate(iso8601: text).map { $0.millisecondsSince1970 + milliseconds }
+  }
+
   private static func offsetSeconds(_ zone: [UInt8]) -> Int? {
     if zone.elementsEqual("Z".utf8) { return 0 }
     guard let sign = zone.first, "+-".utf8.contains(sign) else { return nil }

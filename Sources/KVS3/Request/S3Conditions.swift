@@ -33,8 +33,8 @@ package enum S3Conditions {
   }
 
   /// What a Content-Encoding says of the object itself, or nil for nothing: the chunks of AWS's own go no further.
-  package static func contentEncoding(_ head: HTTPRequestHead) -> String? {
-    let codings = head.fields.all("Content-Encoding").joined(separator: ",").split(separator: ",")
+  package static func contentEncoding(_ fields: HTTPFields) -> String? {
+    let codings = fields.all("Content-Encoding").joined(separator: ",").split(separator: ",")
       .map { $0.filter { $0 != " " && $0 != "\t" } }.filter { !$0.isEmpty && $0.lowercased() != "aws-chunked" }
     return codings.isEmpty ? nil : codings.joined(separator: ", ")
   }

@@ -2,8 +2,6 @@ import KVHTTP
 
 /// A request in the one form that client and server sign.
 struct CanonicalRequest {
-  /// A field that had to be signed and is not: with it, the holder of a signed URL could change what the URL does.
-  let unsignedField: String?
   /// The texts that may have been signed. Path and query should be encoded in just one way; some clients sign them as they
   /// send them, and both say what is done.
   let texts: [[UInt8]]
@@ -14,17 +12,16 @@ struct CanonicalRequest {
     "transfer-encoding", "user-agent", "x-amz-",
   ]
 
-  init(_ head: HTTPRequestHead, _ authorization: S3Authorization) {
-    unsignedField = Self.unsignedField(head, authorization)
+  init(_ head: HTTPRequestHead, signedFields: [ArraySlice<UInt8>], payloadText: String) {
     var end = [HTTPByte.lineFeed]
     end.reserveCapacity(512)
-    for name in authorization.signedFields { Self.appendLine(of: name, in: head.fields, to: &end) }
-    for (index, name) in authorization.signedFields.enumerated() {
+    for name in signedFields { Self.appendLine(of: name, in: head.fields, to: &end) }
+    for (index, name) in signedFields.enumerated() {
       end.append(index == 0 ? HTTPByte.lineFeed : HTTPByte.semicolon)
       end += name
     }
     end.append(HTTPByte.lineFeed)
-    end += authorization.payloadText.utf8
+    end += payloadText.utf8
     var texts: [[UInt8]] = []
     for path in Self.paths(head.target) {
       for query in Self.queries(head.target) {
@@ -48,7 +45,8 @@ struct CanonicalRequest {
     authorization.signedFields.allSatisfy { name in ownFields.contains { name.span.startsIgnoringCase(with: $0) } }
   }
 
-  private static func unsignedField(_ head: HTTPRequestHead, _ authorization: S3Authorization) -> String? {
+  /// A field that had to be signed and is not: with it, the holder of a signed URL could change what the URL does.
+  static func unsignedField(_ head: HTTPRequestHead, _ authorization: S3Authorization) -> String? {
     let signed = authorization.signedFields
     guard signed.contains(where: { $0.spellsIgnoringCase("host") }) else { return "host" }
     for position in head.fields.indices where head.fields.isOfS3(at: position) {

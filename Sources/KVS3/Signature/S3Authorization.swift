@@ -131,8 +131,8 @@ package struct S3Authorization: Equatable, Sendable {
     secret: String, _ head: HTTPRequestHead, now: HTTPDate, _ hashes: S3Hashes
   ) throws(S3Error) -> S3SigningSeed {
     try checkTime(now)
-    let request = CanonicalRequest(head, self)
-    if let name = request.unsignedField {
+    let request = CanonicalRequest(head, signedFields: signedFields, payloadText: payloadText)
+    if let name = CanonicalRequest.unsignedField(head, self) {
       throw S3Error(.accessDenied, "the field \(name) is not signed", details: [.headersNotSigned: name])
     }
     let key = scope.signingKey(secret: secret, hashes)
