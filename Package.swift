@@ -40,6 +40,7 @@ let package = Package(
     .target(name: "KVDialect", dependencies: ["KVCore", "KVHTTP"], swiftSettings: safe),
     .target(name: "KVPage", dependencies: ["KVHTTP"], resources: [.embedInCode("Files")], swiftSettings: safe),
     .target(name: "KVS3", dependencies: ["KVCore", "KVHTTP"], swiftSettings: safe),
+    .target(name: "KVFollow", dependencies: ["KVS3", "KVCore", "KVHTTP"], swiftSettings: safe),
     .target(name: "KVCluster", dependencies: ["KVCore", "KVHTTP"], swiftSettings: safe),
     .target(
       name: "KVLinux",
@@ -67,7 +68,9 @@ let package = Package(
       swiftSettings: safe),
     .executableTarget(
       name: "kvctl",
-      dependencies: ["KVStore", "KVWire", "KVCluster", "KVDialect", "KVLinux", "KVCore", "KVHTTP", arguments],
+      dependencies: [
+        "KVFollow", "KVS3", "KVStore", "KVWire", "KVCluster", "KVDialect", "KVLinux", "KVCore", "KVHTTP", arguments,
+      ],
       swiftSettings: safe),
     .target(name: "SimulationSupport", path: "Tests/SimulationSupport", swiftSettings: safe),
     .executableTarget(
@@ -78,7 +81,7 @@ let package = Package(
       name: "simulate-nodes",
       dependencies: [
         "SimulationSupport", "SimulatedSystem", "KVServer", "KVReplica", "KVStore", "KVWire", "KVLinux", "KVCore",
-        "KVHTTP", "KVCluster", logging,
+        "KVHTTP", "KVCluster", "KVFollow", "KVS3", logging,
       ],
       path: "Tests/NodeSimulation", swiftSettings: safe),
     .target(
@@ -91,6 +94,9 @@ let package = Package(
       name: "KVDialectTests", dependencies: ["KVDialect", "KVCore", "KVHTTP", "TestSupport"], swiftSettings: strict),
     .testTarget(
       name: "KVS3Tests", dependencies: ["KVS3", "KVLinux", "KVCore", "KVHTTP", "TestSupport"], swiftSettings: strict),
+    .testTarget(
+      name: "KVFollowTests", dependencies: ["KVFollow", "KVS3", "KVLinux", "KVCore", "KVHTTP", "TestSupport"],
+      swiftSettings: strict),
     .testTarget(
       name: "KVClusterTests", dependencies: ["KVCluster", "KVLinux", "KVCore", "KVHTTP", "TestSupport"],
       swiftSettings: strict),

@@ -33,6 +33,7 @@ final class NodeWorld: Sendable {
   let workload: Workload
   let versions: VersionWorkload
   let administrator: Administrator
+  let source = ModelSource()
   private let process: Int
   private let fuse = Fuse()
   private let outcome = Mutex<Result<Void, any Error>?>(nil)
@@ -80,12 +81,13 @@ final class NodeWorld: Sendable {
     for key in Keys.cold { await workload.write(.put, key, at: 0) }
     if setting.has(.versions) { try await beginVersions() }
     let heldID = setting.has(.lifecycle) ? try await beginLifecycle() : nil
+    if setting.has(.imports) { try await beginImport() }
     let end = driver.seconds + Self.faultSeconds
     let clients =
       Array(repeating: workload.run, count: Workload.clientCount)
       + Array(repeating: versions.run, count: setting.has(.versions) ? Workload.clientCount : 0)
     await withDiscardingTaskGroup { group in
-      for actor in clients + [causeFaults, tendDisks, administrator.run, changeKeys, storeAgingValues] {
+      for actor in clients + [causeFaults, tendDisks, administrator.run, changeKeys, storeAgingValues] + importActors {
         group.addTask { await self.endingOnError { try await actor(end) } }
       }
     }
@@ -98,6 +100,7 @@ final class NodeWorld: Sendable {
       await check(rottingHost)
     }
     if let heldID { try await endLifecycle(heldID: heldID) }
+    if setting.has(.imports) { try await endImport() }
     let values = try await readAtRest()
     if setting.has(.disaster) { try await restoreAll(from: values) }
     // A disk that fails to write the key log, and also to remove it, may report a deleted key.

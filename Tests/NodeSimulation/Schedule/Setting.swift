@@ -22,14 +22,17 @@ enum Feature: String, CaseIterable, Sendable {
   case badSectors, badInodes, deadDisks, readOnlySystem, longPartition
   // S3's rules let versions expire amid the faults.
   case lifecycle
+  // Followers import from another store amid the faults.
+  case imports
   // At the end, without faults, clients have keys of their own.
   case loneWriters
   // In place of all others, and only if chosen.
   case maintenance
 
-  /// The features of a schedule. Each odd seed has the README's set-up.
+  /// The features of a schedule. Each odd seed has the README's set-up, and each ninth an import.
   static func draw(seed: UInt64, _ random: inout Randomness) -> Set<Feature> {
-    Set(allCases.filter { random.chance($0.probability) } + (seed % 2 == 1 ? [.readme] : []))
+    let drawn = allCases.filter { $0 == .imports ? seed % 9 == 0 : random.chance($0.probability) }
+    return Set(drawn + (seed % 2 == 1 ? [.readme] : []))
   }
 
   private var probability: Double {
@@ -113,7 +116,7 @@ struct Setting: Sendable, CustomStringConvertible {
     var features = wanted
     if features.contains(.readme) { features.remove(.oneCopy) }
     if !features.isDisjoint(with: [.readme, .lostDisks]) { features.insert(.disks) }
-    if !features.isDisjoint(with: [.interruptions, .lifecycle]) { features.insert(.versions) }
+    if !features.isDisjoint(with: [.interruptions, .lifecycle, .imports]) { features.insert(.versions) }
     if features.contains(.oneCopy) { features.subtract([.relaxed, .accessKeys]) }
     // Three copies survive the loss of one.
     features.subtract([.restore, .emptyDisk, .rot].filter(features.contains).dropFirst())

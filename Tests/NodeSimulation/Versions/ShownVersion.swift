@@ -1,4 +1,7 @@
 import KVCore
+import KVFollow
+import KVHTTP
+import KVS3
 import SimulationSupport
 
 /// An entry of a listing of versions.
@@ -16,6 +19,21 @@ struct ShownVersion: Equatable, Sendable {
 
   var details: VersionOperation.Details {
     VersionOperation.Details(hasHold: members["hold"] != nil, until: members["until"], tagCount: nil)
+  }
+
+  var lockedUntilMilliseconds: Int64? { members["until"].flatMap(HTTPDate.milliseconds(iso8601:)) }
+
+  var forFollower: TargetVersion {
+    let fingerprint = Fingerprint(
+      storedAtMilliseconds: HTTPDate.milliseconds(iso8601: time) ?? 0,
+      byteCount: members["size"].flatMap { Int($0) } ?? 0,
+      entityTag: isMarker ? nil : members["tag"] ?? entityTag ?? "")
+    var version = TargetVersion(
+      key: Array(key.utf8), name: VersionName(id.utf8) ?? .null, fingerprint, isCurrent: isCurrent)
+    version.checksum = entityTag.flatMap { ValueChecksum(entityTag: $0[...]) }
+    version.writer = members["writer"].flatMap { VersionWriter(digits: ArraySlice($0.utf8)) }
+    version.isReadable = !isUndecided && members["damaged"] == nil
+    return version
   }
 
   /// Reads an object whose members are strings, numbers and flags.

@@ -1,0 +1,111 @@
+import KVCore
+import KVHTTP
+import KVS3
+
+/// Why an answer of the source cannot be used.
+package struct UnreadableAnswer: Error, Equatable, CustomStringConvertible {
+  package let description: String
+
+  init(_ description: String) { self.description = description }
+}
+
+/// The request for a page of the source's objects, or of their versions.
+package struct SourceListRequest: Equatable, Sendable {
+  package let bucket: String
+  /// Within the bucket.
+  package let prefix: [UInt8]
+  package let isOfVersions: Bool
+  package var limit = 1000
+  /// Where the page begins, as the last one has said.
+  var position: [String: [UInt8]] = [:]
+
+  package init(bucket: String, prefix: [UInt8], isOfVersions: Bool) {
+    (self.bucket, self.prefix, self.isOfVersions) = (bucket, prefix, isOfVersions)
+  }
+
+  package var target: HTTPTarget {
+    var query = position
+    query[isOfVersions ? "versions" : "list-type"] = isOfVersions ? [] : Array("2".utf8)
+    (query["encoding-type"], query["max-keys"]) = (Array("url".utf8), Array("\(limit)".utf8))
+    if !prefix.isEmpty { query["prefix"] = prefix }
+    return HTTPTarget(s3: Array(bucket.utf8), query)
+  }
+}
+
+/// A page of the source's listing. One that does not say whether it is the last is refused, since it would hide keys.
+package struct SourcePage: Equatable, Sendable {
+  package private(set) var versions: [SourceVersion] = []
+  /// Nil after the last page.
+  package private(set) var next: SourceListRequest?
+
+  package init(_ document: XMLElement, answering request: SourceListRequest) throws(UnreadableAnswer) {
+    // A store that does not know ?versions may answer with its objects.
+    guard document.name == (request.isOfVersions ? "ListVersionsResult" : "ListBucketResult"),
+      let isTruncated = document["IsTruncated"].flatMap({ Bool($0.word) })
+    else { throw UnreadableAnswer("it is not the listing that was asked for") }
+    let isEncoded = document["EncodingType"]?.word == "url"
+    for entry in document.children where ["Contents", "Version", "DeleteMarker"].contains(entry.name) {
+      versions.append(try Self.version(entry, isEncoded: isEncoded, request))
+    }
+    guard isTruncated else { return }
+    var following = request
+    let position =
+      request.isOfVersions
+      ? [
+        "key-marker": try document["NextKeyMarker"].map { name throws(UnreadableAnswer) in
+          try Self.bytes(name, isEncoded: isEncoded)
+        }, "version-id-marker": document["NextVersionIdMarker"].map { Array($0.word.utf8) },
+      ] : ["continuation-token": document["NextContinuationToken"].map { Array($0.word.utf8) }]
+    following.position = position.compactMapValues { $0?.isEmpty == false ? $0 : nil }
+    guard following.position[request.isOfVersions ? "key-marker" : "continuation-token"] != nil, following != request
+    else { throw UnreadableAnswer("the listing is cut short, and does not say where it goes on") }
+    next = following
+  }
+
+  private static func version(_ entry: XMLElement, isEncoded: Bool, _ request: SourceListRequest)
+    throws(UnreadableAnswer) -> SourceVersion
+  {
+    let (isMarker, id) = (entry.name == "DeleteMarker", request.isOfVersions ? entry["VersionId"]?.word : nil)
+    guard let name = entry["Key"],
+      let time = entry["LastModified"].flatMap({ HTTPDate.milliseconds(iso8601: $0.word) }),
+      let byteCount = isMarker ? 0 : entry["Size"].flatMap({ Int(decimalDigits: $0.word) }),
+      byteCount <= HTTPHeadLimits.bodyBytesMax,
+      let isCurrent = request.isOfVersions ? entry["IsLatest"].flatMap({ Bool($0.word) }) : true,
+      !request.isOfVersions || id?.isEmpty == false
+    else { throw UnreadableAnswer("an entry lacks its key, time, size or version") }
+    let (key, tag) = (try bytes(name, isEncoded: isEncoded), isMarker ? nil : entityTag(in: entry["ETag"]?.word))
+    guard !key.isEmpty, key.starts(with: request.prefix), isMarker || tag != nil else {
+      throw UnreadableAnswer("'\(PrintableText.escape(key))' has no ETag, or was not asked for")
+    }
+    return SourceVersion(
+      key: Array("\(request.bucket)/".utf8) + key, id: id,
+      Fingerprint(storedAtMilliseconds: time, byteCount: byteCount, entityTag: tag), isCurrent: isCurrent)
+  }
+
+  /// An ETag without its quotes; nil for one that cannot be kept.
+  package static func entityTag(in text: String?) -> String? {
+    guard let tag = text?.filter({ $0 != "\"" }), (1...255).contains(tag.utf8.count) else { return nil }
+    return tag.utf8.allSatisfy { (0x21...0x7E).contains($0) } ? tag : nil
+  }
+
+  /// In S3's encoding a plus is a blank.
+  private static func bytes(_ name: XMLElement, isEncoded: Bool) throws(UnreadableAnswer) -> [UInt8] {
+    guard isEncoded else { return Array(name.text.utf8) }
+    let spaced = name.text.utf8.map { $0 == UInt8(ascii: "+") ? HTTPByte.space : $0 }
+    guard let bytes = try? PercentCoding.decode(spaced.span) else { throw UnreadableAnswer("a key is wrongly encoded") }
+    return bytes
+  }
+}
+
+extension HTTPTarget {
+  /// A path and a query in the one form that S3 signs, so that no store has another opinion of it.
+  package init(s3 path: [UInt8], _ query: [String: [UInt8]] = [:]) {
+    let segments = path.split(separator: HTTPByte.slash, omittingEmptySubsequences: false)
+    var text = segments.flatMap { [HTTPByte.slash] + PercentCoding.encode(component: $0) }
+    for (index, (name, value)) in query.sorted(by: { $0.key < $1.key }).enumerated() {
+      text += "\(index == 0 ? "?" : "&")\(name)=".utf8 + PercentCoding.encode(component: value)
+    }
+    guard let target = try? HTTPTarget.parse(text.span) else { preconditionFailure("all bytes were encoded") }
+    self = target
+  }
+}

@@ -1,0 +1,134 @@
+import KVCore
+import KVFollow
+import KVHTTP
+import KVLinux
+import KVS3
+import Testing
+
+/// What another store answers, and the file with its access key.
+@Suite struct SourceDocumentTests {
+  private static let entry =
+    "<LastModified>2001-09-09T01:46:40.074Z</LastModified><ETag>&#34;ab-2&#34;</ETag><Size>5</Size>"
+
+  private func page(_ content: String, root: String = "ListBucketResult", isOfVersions: Bool = false) throws
+    -> SourcePage
+  {
+    try SourcePage(
+      try XMLDocument.parse(Array("<\(root)>\(content)</\(root)>".utf8)),
+      answering: SourceListRequest(bucket: "photos", prefix: Array("a".utf8), isOfVersions: isOfVersions))
+  }
+
+  private func text(_ target: HTTPTarget?) -> String {
+    var bytes: [UInt8] = []
+    target?.encode(into: &bytes)
+    return String(decoding: bytes, as: UTF8.self)
+  }
+
+  @Test(arguments: [("<EncodingType>url</EncodingType>", "photos/a b+\n"), ("", "photos/a+b%2B%0A")])
+  func decodesKeysOnlyIfTheStoreHasEncodedThem(encoding: String, key: String) throws {
+    let page = try page(
+      "<IsTruncated>false</IsTruncated><Contents><Key>a+b%2B%0A</Key>\(Self.entry)</Contents>\(encoding)")
+    let fingerprint = Fingerprint(storedAtMilliseconds: 1_000_000_000_074, byteCount: 5, entityTag: "ab-2")
+    #expect(page.versions == [SourceVersion(key: Array(key.utf8), id: nil, fingerprint, isCurrent: true)])
+    #expect(page.next == nil)
+  }
+
+  @Test func goesOnWhereAPageOfVersionsEnds() throws {
+    let page = try page(
+      "<EncodingType>url</EncodingType><IsTruncated>true</IsTruncated><NextKeyMarker>a+%5Bx%5D</NextKeyMarker>"
+        + "<NextVersionIdMarker>7</NextVersionIdMarker><DeleteMarker><Key>a</Key><VersionId>8</VersionId><IsLatest>true</IsLatest>"
+        + "\(Self.entry)</DeleteMarker><Version><Key>a</Key><VersionId>null</VersionId><IsLatest>false</IsLatest>\(Self.entry)</Version>",
+      root: "ListVersionsResult", isOfVersions: true)
+    #expect(page.versions.map(\.fingerprint.isMarker) == [true, false])
+    #expect(page.versions.map(\.original.isNull) == [false, true])
+    #expect(
+      text(page.next?.target)
+        == "/photos?encoding-type=url&key-marker=a%20%5Bx%5D&max-keys=1000&prefix=a&version-id-marker=7&versions=")
+  }
+
+  @Test(arguments: [
+    "", "<IsTruncated>true</IsTruncated>", "<IsTruncated>true</IsTruncated><NextContinuationToken/>",
+    "<IsTruncated>false</IsTruncated><Contents><Key>a</Key></Contents>",
+    "<IsTruncated>false</IsTruncated><Contents><Key>other</Key>\(entry)</Contents>",
+    "<IsTruncated>false</IsTruncated><EncodingType>url</EncodingType><Contents><Key>a%</Key>\(entry)</Contents>",
+  ])
+  func refusesAPageThatMayHideKeys(content: String) {
+    #expect(throws: UnreadableAnswer.self) { try page(content) }
+  }
+
+  @Test func doesNotTakeObjectsForVersions() {
+    #expect(throws: UnreadableAnswer.self) { try page("<IsTruncated>false</IsTruncated>", isOfVersions: true) }
+  }
+
+  @Test(arguments: [
+    "aws_access_key_id=id\naws_secret_access_key=a=b#c",
+    "[old]\r\naws_access_key_id = id\r\naws_secret_access_key = a=b#c\r\n",
+    "\u{FEFF}# keys\n[x]\naws_access_key_id = no\n\n [ default ]\n; id\nAWS_ACCESS_KEY_ID\t= id \naws_secret_access_key = a=b#c\n",
+  ])
+  func readsAKeyFile(contents: String) throws {
+    #expect(try S3Credentials(parsing: Array(contents.utf8)) == S3Credentials(accessKey: "id", secret: "a=b#c"))
+  }
+
+  @Test(arguments: [
+    "", "hush", "aws_secret_access_key = hush", "[a]\n[b]\naws_access_key_id = id\naws_secret_access_key = hush",
+    "aws_access_key_id = id\naws_secret_access_key = \"hush\"",
+    "aws_access_key_id = id\naws_secret_access_key = hush # old",
+  ])
+  func refusesAKeyFileWithoutQuotingIt(contents: String) {
+    let error = #expect(throws: CredentialsError.self) { try S3Credentials(parsing: Array(contents.utf8)) }
+    #expect(error?.description.contains("hush") == false)
+  }
+
+  @Test func signsSoThatANodeAgrees() throws {
+    let hashes = S3Hashes(
+      sha256: SHA256.digest, hmac: { HMACSHA256.code($0, key: $1) }, hmacSHA1: { HMACSHA1.code($0, key: $1) })
+    let target = HTTPTarget(s3: Array("photos/../a b+é//".utf8), ["versionId": Array("x y".utf8), "tagging": []])
+    #expect(text(target) == "/photos/../a%20b%2B%C3%A9//?tagging=&versionId=x%20y")
+    var head = HTTPRequestHead(method: "GET", target: target, fields: ["Host": "minio:9000", "Range": "bytes=1-"])
+    S3Credentials(accessKey: "id", secret: "secret").sign(&head, at: .now, hashes)
+    let authorization = try #require(try S3Authorization(head))
+    _ = try authorization.verify(secret: "secret", head, now: .now, hashes)
+    #expect(throws: S3Error.self) { try authorization.verify(secret: "other", head, now: .now, hashes) }
+  }
+
+  private func settings(_ documents: [BucketSettings.Kind: String]) throws -> BucketSettings {
+    var settings = BucketSettings(of: "photos")
+    for kind in BucketSettings.Kind.allCases {
+      guard let text = documents[kind].map({ Array($0.utf8) }) else { continue }
+      try settings.add(kind, text, try? XMLDocument.parse(text))
+    }
+    return settings
+  }
+
+  private static let expiry = "<Status>Enabled</Status><Filter/><Expiration><Days>2</Days></Expiration>"
+  private static let transition = "<Transition><Days>1</Days><StorageClass>COLD</StorageClass></Transition>"
+
+  @Test func keepsWhatItCanOfALifecycleAndNothingOfAPolicyForUsers() throws {
+    let settings = try settings([
+      .lifecycle: "<LifecycleConfiguration><Rule><ID>both</ID>\(Self.expiry)\(Self.transition)</Rule>"
+        + "<Rule><ID>odd</ID>\(Self.expiry)<Odd/></Rule></LifecycleConfiguration>",
+      .policy:
+        #"{"Statement":[{"Effect":"Allow","Principal":{"AWS":["ann"]},"Action":"s3:GetObject","Resource":"arn:aws:s3:::photos/*"}]}"#,
+    ])
+    #expect(settings.settings.mapValues(\.effects) == [.lifecycle: ["photos/ expires after 2d"]])
+    #expect(
+      settings.losses.map { $0.prefix { $0 != ":" } } == [
+        "the transitions of the lifecycle rule 'both'", "the lifecycle rule 'odd'", "its policy",
+      ])
+  }
+
+  @Test func givesABucketInUseOnlyWhatItsVersionsNeed() throws {
+    let source = try settings([
+      .versioning: "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>",
+      .lifecycle: "<LifecycleConfiguration><Rule>\(Self.expiry)</Rule></LifecycleConfiguration>",
+    ])
+    let none = try settings([:])
+    #expect(source.plan(for: none, isEmpty: true) == ([.versioning, .lifecycle], []))
+    #expect(source.plan(for: none, isEmpty: false) == ([.versioning], [.lifecycle]))
+    #expect(source.plan(for: source, isEmpty: true) == ([], []))
+  }
+
+  @Test func failsIfVersioningCannotBeUnderstood() {
+    #expect(throws: UnreadableAnswer.self) { try settings([.versioning: "<html/>"]) }
+  }
+}

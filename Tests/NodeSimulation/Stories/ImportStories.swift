@@ -1,0 +1,127 @@
+import KVCore
+import KVFollow
+import SimulationSupport
+
+extension Story {
+  /// An import brings each version as it was, beside no other writer, and destroys nothing that the source has or a client has written.
+  static let ofImports = [
+    Story("imported-versions", with: [.readme]) { try await $0.importVersions() },
+    Story("import-fence", with: [.readme]) { try await $0.writeBesideFollower() },
+    Story("later-import", with: [.readme]) { try await $0.importAgain() },
+    Story("import-and-expiry") { try await $0.importOverdueValues() },
+  ]
+}
+
+extension NodeWorld {
+  private static let plain = "\(importedPrefixes[0])key"
+  private static let versioned = "\(importedPrefixes[1])key"
+
+  private func setVersioning(_ status: String) async throws {
+    try await insistOnS3(VersionedKey.bucket)
+    try await insistOnS3("\(VersionedKey.bucket)?versioning", Self.versioning.replacing("Enabled", with: status))
+  }
+
+  private func importAndJudge(_ key: String) async throws {
+    try await importKey(key)
+    try await judgeImported(key)
+  }
+
+  /// First while versioning is suspended, and then below a default retention. The answers to two writes are lost.
+  fileprivate func importVersions() async throws {
+    try await setVersioning("Suspended")
+    try await setFollowing(true)
+    source.write(Self.versioned, isNull: true)
+    source.write(Self.versioned)
+    try await importAndJudge(Self.versioned)
+    try await setVersioning("Enabled")
+    try await insistOnS3(
+      "\(VersionedKey.bucket)?object-lock",
+      "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>"
+        + "<Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>")
+    for (key, isDeletion) in [("\(Self.versioned)-marker", true), ("\(Self.versioned)-value", false)] {
+      for _ in 0..<(isDeletion ? 1 : 3) { source.write(key, isDeletion: isDeletion) }
+      let stale = try await KeyImport(of: Array(key.utf8), sites).histories()
+      try await importAndJudge(key)
+      _ = try await KeyImport(of: stale.key, sites).run(listed: stale)
+      try await judgeImported(key)
+    }
+    try reach("a lock is imported", if: source.history(of: "\(Self.versioned)-value").contains { !$0.lock.isEmpty })
+  }
+
+  fileprivate func writeBesideFollower() async throws {
+    let (key, rule) = ("\(Keys.bucket)/imported", "?rules&prefix=\(Keys.bucket)/")
+    hosts[2].kill()
+    guard await client.send("PUT", "\(rule)&follow=http://minio:9000", to: 0).status == 503 else {
+      throw Violation("a prefix follows although a host does not know it")
+    }
+    try await startAll()
+    try await insist("PUT", "\(rule)&follow=http://minio:9000", at: hosts[0])
+    let (original, s3) = (["\(Original.field): time=1"], [SimulatedClient.s3])
+    try reach("the follower writes", if: await client.send("PUT", key, original, [1], to: 1).outcome == .done)
+    let deletion = Array("<Delete><Object><Key>imported</Key></Object></Delete>".utf8)
+    let replies = [
+      await client.send("PUT", key, to: 1), await client.send("DELETE", key, s3, to: 1),
+      await client.asRoot.send("PUT", key, original, to: 1),
+      await client.send("POST", "\(Keys.bucket)?delete", s3, deletion, to: 1),
+    ]
+    if replies.contains(where: { $0.outcome == .done }) { throw Violation("a client has written beside a follower") }
+    guard await reportsProblem(.following) else { throw Violation("no status reports that clients cannot write") }
+    try await insist("DELETE", "\(rule)&kind=follow", at: hosts[0])
+    guard await client.send("PUT", key, original, to: 1).status == 409 else {
+      throw Violation("a follower writes after its rule has ended")
+    }
+    try reach("clients write at once", if: await client.send("DELETE", key, to: 2).outcome == .done)
+  }
+
+  /// A listing lacks a key. Then clients write: a value, a marker, and a copy of an imported value with all its fields.
+  fileprivate func importAgain() async throws {
+    try await setVersioning("Enabled")
+    try await setFollowing(true)
+    let (copy, gone) = ("\(Self.plain)-copy", "\(Self.plain)-gone")
+    for key in [Self.versioned, Self.plain, gone] {
+      source.write(key)
+      try await importKey(key)
+    }
+    source.hidesKeys = true
+    guard try await importKey(Self.plain) == .blocked(.unlisted) else {
+      throw Violation("an import has deleted a key that its source has")
+    }
+    source.hidesKeys = false
+    try await setFollowing(false)
+    let fields = try required(await insist("HEAD", Self.plain, at: hosts[0]).fields[ValueFields.s3Name])
+    try reach(
+      "a client copies",
+      if: await client.send("PUT", copy, ["\(ValueFields.s3Name): \(fields)"], to: 0).outcome == .done)
+    try await insist("PUT", Self.plain, [1], at: hosts[0])
+    try await insist("DELETE", Self.versioned, at: hosts[0])
+    try await setFollowing(true)
+    for (key, outcome) in [(copy, KeyOutcome.onlyHere), (Self.plain, .writtenHere), (Self.versioned, .writtenHere)] {
+      guard try await importKey(key) == outcome else {
+        throw Violation("an import has replaced what a client has written")
+      }
+    }
+    source.write(gone, isDeletion: true)
+    try await importAndJudge(gone)
+  }
+
+  /// All that comes is overdue, and goes only after the import.
+  fileprivate func importOverdueValues() async throws {
+    try await setVersioning("Enabled")
+    try await insistOnS3(
+      "\(VersionedKey.bucket)?lifecycle",
+      "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/><NoncurrentVersionExpiration>"
+        + "<NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration></Rule></LifecycleConfiguration>")
+    try await ask("PUT", "?rules&prefix=\(Self.importedPrefixes[0])&expire=2s")
+    try await setFollowing(true)
+    for key in [Self.versioned, Self.versioned, Self.plain] { source.write(key) }
+    for key in [Self.versioned, Self.plain] { try await importKey(key) }
+    await pause(20)
+    for key in [Self.versioned, Self.plain] { try await judgeImported(key) }
+    try await setFollowing(false)
+    let hasExpired = try await comesTrue(withinSeconds: 60) {
+      try await [importedVersions(of: Self.versioned).count, importedVersions(of: Self.plain).count] == [1, 0]
+    }
+    guard hasExpired else { throw Violation("what is overdue does not expire after an import") }
+    try reach("it has expired", if: hasExpired)
+  }
+}
