@@ -9,6 +9,8 @@ struct CommandError: Error, Equatable, Sendable {
   let isUnsent: Bool
   /// Whether a node was reached, and has a certificate that has expired or is not valid yet.
   var isOfCertificate = false
+  /// False once it has had its retries, so that the work around it does not begin them again.
+  var mayBeRetried = true
   /// Whether a node has answered that the request does not fit what is there.
   private(set) var isConflict = false
 

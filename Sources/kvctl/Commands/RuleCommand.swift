@@ -107,6 +107,9 @@ struct RuleCommand: ParsableCommand {
     @Flag(help: "Remove its keep rule, and with it the old versions.")
     var keep = false
 
+    @Flag(help: "Give up an import that has not ended, so that all clients may write there.")
+    var follow = false
+
     @Flag(help: "Do not ask for confirmation.")
     var yes = false
 
@@ -115,7 +118,10 @@ struct RuleCommand: ParsableCommand {
 
     func run() throws {
       try ending { () throws(CommandError) in
-        let named = [(expire, PrefixRule.Kind.expiry), (isPublic, .publicAccess), (origins, .origins), (keep, .keep)]
+        let named = [
+          (expire, PrefixRule.Kind.expiry), (isPublic, .publicAccess), (origins, .origins), (keep, .keep),
+          (follow, .following),
+        ]
         let (prefix, kinds) = (try prefix.parse(), Set(named.filter(\.0).map(\.1)))
         let (nodes, asks) = (try nodeOptions.load(), !yes)
         let question = SettingsQuestion(nodes)

@@ -82,6 +82,9 @@ struct ClusterReport: Equatable, Sendable {
   }
 
   /// The room that is left for values, by the host whose disk fills first; nil if no host says.
+  var roomBytes: Int? { entries.compactMap { $0.status?.roomBytes }.min().map { max($0, 0) } }
+
+  /// The same in words.
   var room: String? {
     let rooms = entries.compactMap { entry in entry.status?.roomBytes.map { (name: entry.name, bytes: $0) } }
     guard let least = rooms.min(by: { $0.bytes < $1.bytes }) else { return nil }

@@ -54,11 +54,16 @@ struct BucketQuestion: Sendable {
     return name
   }
 
-  private func ask(_ method: String, _ target: HTTPTarget, subject: String) async throws(CommandError) -> [UInt8] {
+  /// Any request of S3 whose body and answer are documents.
+  func ask(_ method: String, _ target: HTTPTarget, _ fields: HTTPFields = [:], _ body: [UInt8] = [], subject: String)
+    async throws(CommandError) -> [UInt8]
+  {
     var head = HTTPRequestHead(method: method, target: target, fields: ["x-amz-content-sha256": "UNSIGNED-PAYLOAD"])
-    if method == "PUT" { head.fields.append("Content-Length", "0") }
+    head.fields.append(contentsOf: fields)
+    if method == "PUT" { head.fields.append("Content-Length", "\(body.count)") }
+    if !body.isEmpty { head.fields.append("Content-MD5", Base64.encode(MD5.digest(body))) }
     let connection = try await NodeConnection.open(nodes.candidates, nodes.configuration.limits, subject: subject)
-    let answer = try await connection.ask(head)
+    let answer = try await connection.ask(head, body)
     let text = try await connection.receiveText(answer, method: method, bytesMax: XMLDocument.bytesMax)
     guard !(200..<300).contains(answer.status) else { return text }
     let reason = (try? XMLDocument.parse(text))?["Message"].map(Self.word) ?? HTTPStatus.reasonPhrase(answer.status)

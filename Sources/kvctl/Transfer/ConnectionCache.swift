@@ -1,4 +1,5 @@
 import KVCore
+import KVHTTP
 import Synchronization
 
 /// Connections of one task, kept for its next question to the same nodes.
@@ -34,6 +35,19 @@ final class ConnectionCache {
     if let first = candidates.first, connection.endpoint == first { keep(connection, first.address) }
     return result
   }
+
+  /// The same for an answer that is read piece by piece. The connection is kept only if it is given back, after that answer's end.
+  func ask(_ candidates: [Endpoint], subject: String, _ head: HTTPRequestHead, _ body: [UInt8] = [])
+    async throws(CommandError) -> (NodeConnection, HTTPResponseHead)
+  {
+    let (connection, answer) = try await with(candidates, subject: subject) { connection async throws(CommandError) in
+      (connection, try await connection.ask(head, body))
+    }
+    idle[connection.endpoint.address] = nil
+    return (connection, answer)
+  }
+
+  func giveBack(_ connection: NodeConnection) { keep(connection, connection.endpoint.address) }
 
   private func keep(_ connection: NodeConnection, _ address: PeerAddress) {
     if connection.isReusable { idle[address] = connection }

@@ -3,7 +3,7 @@ import KVCore
 
 /// What tells one value of a key from another: `xxh3-` and the 32 hex digits of its checksum, or the digits alone.
 struct EntityTag: ExpressibleByArgument, Equatable, Sendable, CustomStringConvertible {
-  private let checksum: ValueChecksum
+  let checksum: ValueChecksum
   /// The tag as it was given, without the quotes that HTTP puts around it.
   let description: String
 

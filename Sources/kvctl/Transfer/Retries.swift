@@ -35,7 +35,8 @@ struct Retries: Equatable, Sendable {
       do throws(CommandError) {
         return try await work()
       } catch {
-        guard error.status == .unreachable, isRepeatable || error.isUnsent, failures < retriesMax else { throw error }
+        guard error.status == .unreachable, error.mayBeRetried, isRepeatable || error.isUnsent, failures < retriesMax
+        else { throw error }
         let pause = Self.pause(afterFailure: failures, chance: .random(in: 0...1))
         failures += 1
         if isTold { Process.writeError("kvctl: \(error.message); trying again (\(failures) of \(retriesMax))\n") }

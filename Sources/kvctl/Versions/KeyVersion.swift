@@ -10,6 +10,8 @@ struct KeyVersion: Equatable, Sendable {
   var replacedAt: Moment?
   var byteCount = 0
   var entityTag: EntityTag?
+  /// The ETag for clients of S3, if that is another.
+  var s3Tag: String?
   var contentType: String?
   /// The `VersionWriter` of its access key.
   var writer: String?
@@ -53,14 +55,14 @@ extension KeyVersion {
       case "size":
         guard case .integer(let count) = try reader.takeValue(), count >= 0 else { throw reader.expected("a size") }
         size = count
-      case "etag", "type", "writer", "lock": texts[member] = try reader.takeString()
+      case "etag", "tag", "type", "writer", "lock": texts[member] = try reader.takeString()
       default: if try reader.takeFlag(), let flag = flags[member] { setFlags.append(flag) }
       }
     }
     guard let key, let name, let time else { throw reader.expected("a version with its key, id and time") }
     var version = KeyVersion(key: key, name: name, time: time, replacedAt: replacedAt, byteCount: size)
     version.entityTag = texts["etag"].flatMap(EntityTag.init(argument:))
-    (version.contentType, version.writer) = (texts["type"], texts["writer"])
+    (version.contentType, version.writer, version.s3Tag) = (texts["type"], texts["writer"], texts["tag"])
     (version.lock, version.lockedUntil) = (texts["lock"], until)
     for flag in setFlags { version[keyPath: flag] = true }
     return version

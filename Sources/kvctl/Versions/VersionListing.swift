@@ -12,9 +12,10 @@ final class VersionListing {
   private let connections: ConnectionCache
   private let retries: Retries
 
-  init(_ requests: [VersionListRequest], _ nodes: Nodes, retries: Retries = .none) {
+  init(_ requests: [VersionListRequest], _ nodes: Nodes, retries: Retries = .none, connections: ConnectionCache? = nil)
+  {
     (self.requests, self.nodes, self.retries) = (requests[...], nodes, retries)
-    connections = ConnectionCache(nodes)
+    self.connections = connections ?? ConnectionCache(nodes)
   }
 
   /// The versions of the next page, which may be none; nil after the last page.

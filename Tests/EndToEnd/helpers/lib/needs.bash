@@ -18,7 +18,7 @@ declare -rA PACKAGES_OF=(
   [testssl]=testssl.sh [zsh]=zsh
 )
 declare -rA DAEMON_OF=([docker-registry]=docker-registry [prometheus]=prometheus [promtool]=prometheus [varnishd]=varnish)
-readonly FETCHED_CLIENTS=(awscrt axe duckdb polars s5cmd tus-js-client)
+readonly FETCHED_CLIENTS=(awscrt axe duckdb garage minio polars s5cmd tus-js-client)
 
 install_common_packages() {
   require_packages "${BUILD_PACKAGES[@]}" "${PACKAGE_BUILD_PACKAGES[@]}" "${TEST_PACKAGES[@]}" "${MACHINE_PACKAGES[@]}"

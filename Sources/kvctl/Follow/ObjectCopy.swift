@@ -1,0 +1,139 @@
+import KVCore
+import KVFollow
+import KVHTTP
+import KVLinux
+import KVS3
+
+/// Brings one version into this cluster, a piece at a time. Its last piece is sent only if all fits its ETag, so that wrong bytes are
+/// never stored.
+struct ObjectCopy {
+  /// How the bytes are known to be right.
+  private enum Proof {
+    /// The owners compute it.
+    case md5([UInt8])
+    case parts(PartsDigest)
+    /// That of another kvnode cluster.
+    case checksum(ValueChecksum)
+    case none
+  }
+
+  /// Up to this size the bytes go along with the head, which saves a question and its answer.
+  private static let atOnceBytesMax = 256 << 10
+
+  let key: Key
+  let download: SourceDownload
+  let sites: ClusterSites
+
+  private var fingerprint: Fingerprint { download.version.fingerprint }
+  private var subject: String { "PUT \(key)" }
+
+  /// As `Sites.copy`.
+  func run(over present: Expectation) async throws(CommandError) -> Expectation? {
+    let isSmall = fingerprint.byteCount <= min(Self.atOnceBytesMax, sites.order.rate.sliceBytes)
+    var whole: [UInt8] = []
+    // First, since the next questions can then use the same connection.
+    while isSmall, !download.isComplete { whole += try await download.next() }
+    guard let tags = try await download.tags() else { return nil }
+    let sizes = try await download.partSizes()
+    let proof = proof(partSizes: sizes)
+    let checksum = Checksum()
+    var head = try head(tags, partSizes: sizes, proof, over: present)
+    if isSmall {
+      try take(whole, checksum, proof)
+      await sites.order.rate.wait(for: whole.count)
+    } else {
+      head.fields.append("Expect", "100-continue")
+    }
+    var (connection, answer) = try await sites.connections.ask(
+      sites.order.nodes.candidates(for: key), subject: subject, head, whole)
+    if answer.status == 100 {
+      try await send(over: connection, checksum, proof)
+      answer = try await connection.receiveHead()
+    }
+    do throws(CommandError) { guard try await sites.isMade(answer, "PUT", over: connection) else { return nil } } catch
+    {
+      throw error.status == .failure && error.message.contains("Content-Digest") ? mismatch : error
+    }
+    _ = try Upload.verified(answer, sent: checksum.value, key, at: connection.endpoint)
+    sites.report.moved(whole.count)
+    sites.tally.update { tally in
+      tally.copied.add(fingerprint)
+      if case .none = proof { tally.unverifiedCount += 1 }
+    }
+    return Expectation(after: answer.fields, checksum.value)
+  }
+
+  private func proof(partSizes: [Int]) -> Proof {
+    guard let tag = fingerprint.entityTag, sites.order.verifiesTags, !download.hasOpaqueTag else { return .none }
+    if let md5 = Hexadecimal.bytes(ArraySlice(tag.utf8)), md5.count == 16 { return .md5(md5) }
+    if let checksum = ValueChecksum(entityTag: tag[...]) { return .checksum(checksum) }
+    return partSizes.isEmpty ? .none : .parts(PartsDigest(of: key, sizes: partSizes))
+  }
+
+  private func head(_ tags: S3Tags, partSizes: [Int], _ proof: Proof, over present: Expectation) throws(CommandError)
+    -> HTTPRequestHead
+  {
+    var (fields, properties) = (S3Answer.kept(of: download.fields), S3Properties())
+    (properties.tag, properties.tags) = (fingerprint.entityTag, tags.tags)
+    properties.importMark = sites.importMark(of: key.bytes, fingerprint)
+    if !partSizes.isEmpty { (properties.partCount, properties.partSizes) = (partSizes.count, partSizes) }
+    var digests: [StatedDigest] = []
+    if case .md5(let md5) = proof {
+      digests = [StatedDigest(field: "Content-Digest", algorithm: .md5, bytes: md5)]
+      if Hexadecimal.digits(md5) == properties.tag { properties.tag = nil }
+    }
+    let wanted = digests.map(\.algorithm)
+    let bytesMax = download.version.id == nil ? ValueFields.attributeBytesMax : VersionRecord.fieldsBytesMax
+    guard let others = try? ValueFields(fields).byteCount(with: wanted),
+      !download.fields.contains("x-amz-missing-meta"),
+      let text = try? properties.encoded(bytesMax: bytesMax - others - "\r\n\(ValueFields.s3Name): \r\n".utf8.count)
+    else {
+      throw CommandError(.failure, "\(subject): its metadata and tags do not fit into \(bytesMax) bytes of headers")
+    }
+    fields.append(ValueFields.s3Name, text)
+    StatedDigest.append(digests, to: &fields)
+    StatedDigest.append(wanted: wanted, to: &fields)
+    fields.append(contentsOf: sites.fields(of: download.version.original, lock: try download.lock(), over: present))
+    fields.append("Content-Length", "\(fingerprint.byteCount)")
+    return HTTPRequestHead(method: "PUT", target: HTTPTarget(key: key.bytes), fields: fields)
+  }
+
+  /// Ends early if the node answers: what it says explains more than a reset.
+  private func send(over connection: NodeConnection, _ checksum: borrowing Checksum, _ proof: Proof)
+    async throws(CommandError)
+  {
+    while !download.isComplete {
+      let piece = try await download.next()
+      try take(piece, checksum, proof)
+      var rest = piece[...]
+      while !rest.isEmpty {
+        let slice = rest.prefix(sites.order.rate.sliceBytes)
+        await sites.order.rate.wait(for: slice.count)
+        do throws(CommandError) { try await connection.send(slice) } catch {
+          if connection.hasArrived { return }
+          throw error
+        }
+        sites.report.moved(slice.count)
+        rest = rest.dropFirst(slice.count)
+      }
+    }
+  }
+
+  /// Throws if these are the last bytes, and the proof fails.
+  private func take(_ bytes: [UInt8], _ checksum: borrowing Checksum, _ proof: Proof) throws(CommandError) {
+    bytes.withBytes { checksum.update($0) }
+    switch proof {
+    case .parts(let digest):
+      digest.update(bytes)
+      if download.isComplete, digest.entityTag != fingerprint.entityTag?.lowercased() { throw mismatch }
+    case .checksum(let wanted): if download.isComplete, checksum.value != wanted { throw mismatch }
+    case .md5, .none: break
+    }
+  }
+
+  private var mismatch: CommandError {
+    let remedy = "check it at the source; if that store's ETags are no MD5s, add --no-etag-check"
+    return CommandError(
+      .checksumMismatch, "\(download.version.subject): its bytes do not fit its ETag, and were not stored; \(remedy)")
+  }
+}

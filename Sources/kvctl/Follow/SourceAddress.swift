@@ -1,0 +1,24 @@
+import KVCore
+
+/// Where another S3 store is reached: `https://minio:9000`.
+struct SourceAddress: Sendable, CustomStringConvertible {
+  let address: PeerAddress
+  let isEncrypted: Bool
+
+  init(parsing text: String) throws(SettingError) {
+    let expected = SettingError(
+      expected: "http:// or https:// and the store's host, such as https://minio:9000, without a bucket or a password")
+    guard let node = try? NodeAddress(parsing: text), let isEncrypted = node.isEncrypted else { throw expected }
+    let hasPort = text.split(separator: "/").last?.reversed().prefix { $0 != "]" }.contains(":") == true
+    address = hasPort ? node.address : PeerAddress(host: node.address.host, port: isEncrypted ? 443 : 80)
+    self.isEncrypted = isEncrypted
+  }
+
+  /// The Host field. Proxies drop a usual port, which would break the signature.
+  var authority: String {
+    let text = address.description
+    return address.port == (isEncrypted ? 443 : 80) ? String(text.dropLast(":\(address.port)".count)) : text
+  }
+
+  var description: String { "\(isEncrypted ? "https" : "http")://\(authority)" }
+}

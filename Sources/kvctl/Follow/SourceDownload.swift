@@ -1,0 +1,122 @@
+import KVCore
+import KVFollow
+import KVHTTP
+import KVLinux
+import KVS3
+import KVWire
+
+/// One version as it comes from the source. After a break it goes on at the next byte. It belongs to one task.
+final class SourceDownload {
+  private static let pieceBytes = 256 << 10
+
+  let version: SourceVersion
+  /// Those of the first answer.
+  private(set) var fields = HTTPFields()
+  private(set) var offset = 0
+  private let source: SourceStore
+  private let connections: ConnectionCache
+  private var transfer: (connection: NodeConnection, body: BodyReader)?
+
+  /// Nil if the source no longer has that version.
+  init?(_ version: SourceVersion, _ source: SourceStore, _ connections: ConnectionCache) async throws(CommandError) {
+    (self.version, self.source, self.connections) = (version, source, connections)
+    guard let fields = try await source.retrying({ () async throws(CommandError) in try await open() }) else {
+      return nil
+    }
+    self.fields = fields
+    if isComplete { end() }
+  }
+
+  var isComplete: Bool { offset == byteCount }
+
+  private var byteCount: Int { version.fingerprint.byteCount }
+
+  /// The next bytes, of which there must be some.
+  func next() async throws(CommandError) -> [UInt8] {
+    try await source.retrying { () async throws(CommandError) in
+      if transfer == nil, try await open() == nil {
+        throw CommandError(.failure, "\(version.subject): it has changed at \(source.address) while it was read")
+      }
+      guard case (let connection, var body)? = transfer.take(),
+        let piece = try await connection.receive(&body, bytesMax: Self.pieceBytes), piece.count <= byteCount - offset
+      else { throw source.unreadable("it does not have the length that was listed", version.subject) }
+      (transfer, offset) = ((connection, body), offset + piece.count)
+      if isComplete { end() }
+      return piece
+    }
+  }
+
+  private func end() {
+    if let (connection, body) = transfer.take(), body.isComplete { connections.giveBack(connection) }
+  }
+
+  private func open() async throws(CommandError) -> HTTPFields? {
+    var asked: HTTPFields = ["If-Match": "\"\(version.fingerprint.entityTag ?? "")\""]
+    if offset > 0 { asked.append("Range", "bytes=\(offset)-") }
+    let (connection, answer) = try await source.begin(
+      "GET", version.target(), asked, connections, subject: version.subject)
+    guard answer.status == (offset > 0 ? 206 : 200) else {
+      if answer.status == 200 {
+        throw source.unreadable("it broke off, and the store sends no ranges", version.subject)
+      }
+      let reply = try await source.finish(answer, to: "GET", over: connection, connections)
+      guard answer.status == 404 || answer.status == 412 else { throw source.failure(reply, version.subject) }
+      return nil
+    }
+    // Not all stores heed If-Match.
+    guard SourcePage.entityTag(in: answer.fields["ETag"]) == version.fingerprint.entityTag else { return nil }
+    let start = offset == 0 ? 0 : answer.fields["Content-Range"].flatMap(ContentRange.parse)?.range.lowerBound
+    guard start == offset, answer.fields["Content-Length"].flatMap({ Int(decimalDigits: $0) }) == byteCount - offset
+    else {
+      throw source.unreadable("it does not have the length that was listed", version.subject)
+    }
+    transfer = (connection, try connection.body(of: answer))
+    return answer.fields
+  }
+
+  /// Whether the store has encrypted it so that its ETag need not come from its bytes.
+  var hasOpaqueTag: Bool {
+    let isMultipart = version.fingerprint.entityTag?.contains("-") == true
+    return fields["x-amz-server-side-encryption"].map { $0 != "AES256" || isMultipart } ?? false
+  }
+
+  func lock() throws(CommandError) -> VersionLock {
+    // A retention that is over is kept too.
+    do throws(S3Error) { return try VersionLock(s3: fields, now: HTTPDate(secondsSince1970: -1)) } catch {
+      throw source.unreadable(PrintableText.sanitize(error.message.utf8), version.subject)
+    }
+  }
+
+  /// Nil if the version is gone.
+  func tags() async throws(CommandError) -> S3Tags? {
+    guard fields["x-amz-tagging-count"] ?? "0" != "0" else { return try? S3Tags() }
+    let reply = try await source.ask("GET", version.target(["tagging": []]), connections, subject: version.subject)
+    switch reply.head.status {
+    case 404: return nil
+    case 403 where source.skipsDenied: return try? S3Tags()
+    case 200:
+      guard let tags = reply.document.flatMap({ try? S3Tags($0) }) else {
+        throw source.unreadable("its tags are not as S3 allows them", version.subject)
+      }
+      return tags
+    default: throw source.failure(reply, version.subject)
+    }
+  }
+
+  /// The sizes of the parts that it was uploaded in; none if it was not, or the store does not say.
+  func partSizes() async throws(CommandError) -> [Int] {
+    guard let count = version.fingerprint.entityTag.flatMap(PartsDigest.partCount) else { return [] }
+    var sizes: [Int] = []
+    for number in 1...count {
+      let target = version.target(["partNumber": Array("\(number)".utf8)])
+      let head = try await source.ask("HEAD", target, connections, subject: version.subject).head
+      guard [200, 206].contains(head.status),
+        SourcePage.entityTag(in: head.fields["ETag"]) == version.fingerprint.entityTag,
+        let size = head.fields["Content-Length"].flatMap({ Int(decimalDigits: $0) }),
+        size <= byteCount - sizes.reduce(0, +)
+      else { return [] }
+      sizes.append(size)
+    }
+    return sizes.reduce(0, +) == byteCount ? sizes : []
+  }
+}

@@ -1,0 +1,68 @@
+import KVCore
+import KVFollow
+import KVHTTP
+import KVLinux
+import KVS3
+
+/// Compares what no listing shows of a version: its bytes, metadata, tags and lock. Tags and locks can change at the source without a new
+/// version, so they are brought here. A lock is only extended.
+struct VersionCheck {
+  let source: SourceVersion
+  let target: TargetVersion
+  let sites: ClusterSites
+
+  func run() async throws(CommandError) {
+    let key = try ClusterSites.key(source.key)
+    guard let download = try await SourceDownload(source, sites.order.source, sites.connections),
+      case let checksum = try await checksum(of: download), let tags = try await download.tags(),
+      let head = try await sites.head(of: key, target.name), let kept = try? ValueFields(head)
+    else { return sites.tally.update { $0.changingCount += 1 } }
+    let wanted = try? ValueFields(S3Answer.kept(of: download.fields))
+    guard checksum == target.checksum, wanted.map(Self.metadata) == Self.metadata(kept) else {
+      let what = checksum == target.checksum ? "metadata" : "bytes"
+      throw CommandError(
+        .checksumMismatch, "\(source.subject): its \(what) here and at the source differ; find out which are right")
+    }
+    var documents = S3Properties(kept).tags == tags.tags ? [] : [("tagging", tags.document)]
+    let (present, lock) = (VersionRecord(head)?.lock ?? VersionLock(), try download.lock())
+    let parts: [(S3LockPart, Bool)] = [
+      (.legalHold, lock.hasLegalHold && !present.hasLegalHold),
+      (
+        .retention,
+        lock.retention?.untilMilliseconds ?? 0
+          > max(present.retention?.untilMilliseconds ?? 0, Instant.wallNanoseconds / 1_000_000)
+      ),
+    ]
+    for (part, isNeeded) in parts where isNeeded {
+      if let document = try? lock.document(of: part) { documents.append((part.rawValue, document)) }
+    }
+    for (name, document) in documents { try await put(document, as: name, of: key) }
+    if !documents.isEmpty { sites.tally.update { $0.amendedCount += 1 } }
+  }
+
+  private func checksum(of download: SourceDownload) async throws(CommandError) -> ValueChecksum {
+    let checksum = Checksum()
+    while !download.isComplete {
+      let piece = try await download.next()
+      piece.withBytes { checksum.update($0) }
+      await sites.order.rate.wait(for: piece.count)
+      sites.report.moved(piece.count)
+    }
+    return checksum.value
+  }
+
+  private static func metadata(_ fields: ValueFields) -> Set<String> {
+    Set(
+      fields.others.filter { $0.name != ValueFields.s3Name }.map { "\($0.name.lowercased()): \($0.value)" } + [
+        fields.contentType ?? ""
+      ])
+  }
+
+  private func put(_ document: [UInt8], as name: String, of key: Key) async throws(CommandError) {
+    var query = [name: [UInt8]()]
+    if source.id != nil { query["versionId"] = Array(target.name.description.utf8) }
+    let fields: HTTPFields = [Original.field: "time=\(source.original.storedAtMilliseconds)"]
+    _ = try await BucketQuestion(nodes: sites.order.nodes).ask(
+      "PUT", HTTPTarget(s3: key.bytes, query), fields, document, subject: "PUT \(key)")
+  }
+}
