@@ -24,6 +24,7 @@ let package = Package(
     .target(name: "KVCore", dependencies: ["KVHTTP"], swiftSettings: strict),
     .target(name: "KVDialect", dependencies: ["KVCore", "KVHTTP"], swiftSettings: strict),
     .target(name: "KVS3", dependencies: ["KVCore", "KVHTTP"], swiftSettings: strict),
+    .target(name: "KVFollow", dependencies: ["KVS3", "KVCore", "KVHTTP"], swiftSettings: strict),
     .target(name: "KVStore", dependencies: ["KVCore", "KVHTTP"], swiftSettings: strict),
     .systemLibrary(name: "CExpat"),
     .systemLibrary(name: "CCrypto"),
@@ -32,7 +33,8 @@ let package = Package(
   ]
     + (fuzzTargets + [controlTarget]).map { name in
       .executableTarget(
-        name: name, dependencies: ["KVStore", "KVLinux", "KVS3", "KVDialect", "KVCore", "KVHTTP", "FuzzSupport"],
+        name: name,
+        dependencies: ["KVFollow", "KVStore", "KVLinux", "KVS3", "KVDialect", "KVCore", "KVHTTP", "FuzzSupport"],
         swiftSettings: strict + [.unsafeFlags(["-parse-as-library"])])
     }
 )

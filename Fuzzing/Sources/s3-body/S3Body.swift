@@ -1,5 +1,6 @@
 import FuzzSupport
 import KVCore
+import KVFollow
 import KVHTTP
 import KVLinux
 import KVS3
@@ -26,6 +27,7 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
   }
   checkWritten(String(decoding: body, as: UTF8.self))
   checkProperties(body)
+  mayFail { () throws(CredentialsError) in _ = try S3Credentials(parsing: body) }
   return 0
 }
 
@@ -99,6 +101,7 @@ private func checkDocument(_ body: [UInt8]) {
   mayFail { () throws(S3Error) in _ = try S3PublicAccessBlock(document) }
   checkRules(document)
   checkLocks(document)
+  checkAsAnswer(document, body)
   if let list = try? S3AccessList(document) {
     require(read(list.document).flatMap { try? S3AccessList($0) } == list, "a list is read as it was written")
   }
@@ -122,6 +125,22 @@ private func checkRules(_ document: XMLElement) {
   if let shown = try? bucket.corsDocument(settings) {
     require(read(shown).flatMap { try? S3CORS($0, for: bucket) }?.rules == settings.rules, "CORS rules come back")
   }
+}
+
+/// What another store answers can be sent on: to that store, and to this cluster.
+private func checkAsAnswer(_ document: XMLElement, _ text: [UInt8]) {
+  for isOfVersions in [false, true] {
+    let request = SourceListRequest(bucket: "bbb", prefix: [], isOfVersions: isOfVersions)
+    guard let page = try? SourcePage(document, answering: request) else { continue }
+    require(page.next?.target != request.target, "the next page is another one")
+    for version in page.versions {
+      _ = (HTTPTarget(s3: version.key), ["If-Match": version.fingerprint.entityTag ?? ""] as HTTPFields)
+    }
+  }
+  var settings = BucketSettings(of: "bbb")
+  for kind in BucketSettings.Kind.allCases { try? settings.add(kind, text, document) }
+  require(settings.losses.allSatisfy(isOneLine), "a loss is told in one line")
+  require(settings.settings.values.allSatisfy { read($0.document) != nil }, "a setting can be read again")
 }
 
 /// What is shown of a lock or of a bucket's versioning means the same.

@@ -146,7 +146,7 @@ may_import() {
 
 @test "the targets import what ARCHITECTURE.md allows them, and nothing else" {
   local target modules wrong=
-  for target in kvnode kvctl KVServer KVReplica KVPage KVStore KVWire KVCluster KVDialect KVS3 KVLinux KVCore KVHTTP; do
+  for target in kvnode kvctl KVServer KVReplica KVPage KVStore KVWire KVCluster KVDialect KVFollow KVS3 KVLinux KVCore KVHTTP; do
     modules=$(grep -rhoP '^[@\w ]*import (\w+ )?\K\w+' "$REPOSITORY/Sources/$target" | sort -u)
     wrong+=$(comm -23 <(echo "$modules") <(may_import "$target") | sed "/./s/^/$target imports /")
   done

@@ -4,6 +4,7 @@
 
 load ../helpers/lib/support
 load ../helpers/lib/s3
+load ../helpers/lib/stores
 load ../helpers/lib/setups
 
 setup_file() {
@@ -115,42 +116,22 @@ requests.post(form['url'], data=form['fields'], files={'file': ('signed', 'by a 
   get 2 photos/new/cat.png | cmp - cat.png
 }
 
-# start_minio: a single node stands in for MinIO, and has the bucket photos. The cluster has an object that it lacks.
-start_minio() {
+# A single node stands in for MinIO; s3/import has the real one.
+@test "minio.md" {
   use_s3
-  export MINIO_KEY=any MINIO_SECRET=$SECRET
-  if [[ $SETUP == readme ]]; then cp "$CLUSTER/node1/admin.token" .; else echo "$SECRET" >admin.token; fi
-  printf '%s\n' '[Node]' Name=minio Listen=127.0.0.5:9000 "Listen=127.0.0.5:$PORT" AdminListen=127.0.0.5:7777 \
-    "DataDirectory=$PWD/minio" >"$CLUSTER/node5.conf"
-  mkdir minio
-  start_for_test 5
-  s3_curl -X PUT http://127.0.0.5:9000/photos
-  s3_curl --upload-file original --header 'x-amz-content-sha256: UNSIGNED-PAYLOAD' --header 'Content-Type: image/jpeg' \
-    --header 'x-amz-meta-colour: red' "http://127.0.0.5:9000/photos/$BATS_TEST_NUMBER.jpg"
-  put 1 photos/deleted original
-}
-
-# assert_copied: the cluster has the object of start_minio with its type and metadata, and not the other one.
-assert_copied() {
-  s3_curl --dump-header head "$ENDPOINT/photos/$BATS_TEST_NUMBER.jpg" | cmp - original
-  grep -i '^content-type: image/jpeg' head
-  grep -i '^x-amz-meta-colour: red' head
-  assert_equal 'ERROR: GET photos/deleted: no such key' "$(get 1 photos/deleted)"
-}
-
-@test "minio.md: rclone" {
-  start_minio
-  example docs/minio.md 'With **`rclone`**'
-  assert_copied
-  grep -i '^x-amz-meta-mtime: ' head
-}
-
-# Tags cannot be checked here: mc reads them from a header that only MinIO sends.
-@test "minio.md: mc" {
-  start_minio
-  fetched_client mc
-  PATH=${client%/*}:$PATH example docs/minio.md 'With **`mc`**'
-  assert_copied
+  export MINIO_KEY=any MINIO_SECRET=$SECRET KVNODE_CONFIG=$CLUSTER/node1.conf
+  run_other_kvnode
+  s3_curl -X PUT "$SOURCE/albums"
+  s3_curl --upload-file original --header 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "$SOURCE/albums/a.jpg"
+  example docs/minio.md '**1. Save an access key'
+  example docs/minio.md '**2. Look at the plan'
+  assert_equal 'ERROR: GET albums/a.jpg: no such key' "$(get 1 albums/a.jpg)"
+  example docs/minio.md '**3. Copy while'
+  example docs/minio.md '**4. Stop the applications'
+  s3_curl "$ENDPOINT/albums/a.jpg" | cmp - original
+  curl --silent --fail -X PUT "$(url 1 "?rules&prefix=photos/&follow=$SOURCE")"
+  example docs/minio.md 'To give up instead'
+  put 1 photos/after original
 }
 
 @test "formats.md" {
