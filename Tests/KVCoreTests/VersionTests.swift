@@ -121,7 +121,7 @@ extension SeededGenerator {
       (terms.amends, terms.marksAbsent) = (random.once(in: 2), random.once(in: 2))
       let places: [VersionRemoval.Place] = [
         .old(replacedAtMilliseconds: random.record().replacedAtMilliseconds),
-        .current(follower: random.record().nullNumber),
+        .current(predecessor: random.record().nullNumber),
       ]
       let locks: [VersionLock.Change] = [.retention(random.lock().retention), .legalHold(random.once(in: 2))]
       let changes: [VersionChange] =

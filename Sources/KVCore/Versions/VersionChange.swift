@@ -37,7 +37,7 @@ package struct VersionRemoval: Hashable, Sendable {
     /// It is an old version; if a time is given, since exactly then.
     case old(replacedAtMilliseconds: Int64?)
     /// It is the current version, and this is the newest one before it that S3 shows.
-    case current(follower: VersionNumber?)
+    case current(predecessor: VersionNumber?)
   }
 
   /// Nil for a current value without a record.
@@ -130,9 +130,9 @@ extension VersionChange {
       case .old(let replacedAt):
         Self.write(2, removal.number, removal.bypassesGovernance, to: &writer)
         writer.write(replacedAt) { $0.write($1) }
-      case .current(let follower):
+      case .current(let predecessor):
         Self.write(3, removal.number, removal.bypassesGovernance, to: &writer)
-        writer.write(number: follower)
+        writer.write(number: predecessor)
       }
     case .lock(let number, .retention(let retention), let bypasses):
       Self.write(4, number, bypasses, to: &writer)
@@ -162,7 +162,7 @@ extension VersionChange {
       self = .remove(VersionRemoval(number, .old(replacedAtMilliseconds: time), bypassesGovernance: bypasses))
     case 3:
       self = .remove(
-        VersionRemoval(number, .current(follower: try reader.versionNumber()), bypassesGovernance: bypasses))
+        VersionRemoval(number, .current(predecessor: try reader.versionNumber()), bypassesGovernance: bypasses))
     case 4: self = .lock(number, .retention(try VersionLock(reading: &reader).retention), bypassesGovernance: bypasses)
     case 5: self = .lock(number, .legalHold(try reader.bool()), bypassesGovernance: bypasses)
     default: throw ByteReader.Malformed("the change \(kind) of versions")

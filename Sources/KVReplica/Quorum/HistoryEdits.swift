@@ -41,11 +41,13 @@ extension HistoryChange {
       try await deleteKeptCopy(of: target, registers)
       try await delete(key, registers, isNew: true)
     case .current(let number?) where target.key == key && number != target.record.number:
-      guard let follower = try await self.target(number, current, registers) else { return .declined(.outdated) }
-      // A removal of the follower that some owners have accepted must not take effect any more.
-      try await registers.accept(follower.found.descriptor, for: follower.key, follower.found.bytes, isNew: false)
+      guard let predecessor = try await self.target(number, current, registers) else { return .declined(.outdated) }
+      // A removal of the predecessor that some owners have accepted must not take effect any more.
+      try await registers.accept(
+        predecessor.found.descriptor, for: predecessor.key, predecessor.found.bytes, isNew: false)
       try await deleteKeptCopy(of: target, registers)
-      try await registers.accept(Self.promoted(follower, after: target), for: key, follower.found.bytes, isNew: true)
+      try await registers.accept(
+        Self.promoted(predecessor, after: target), for: key, predecessor.found.bytes, isNew: true)
     case .old, .current: return .declined(.outdated)
     }
     return .versioned(target.record, isNew: true)
@@ -61,8 +63,8 @@ extension HistoryChange {
     mayBeWritten = true
   }
 
-  private static func promoted(_ follower: Target, after removed: Target) -> ValueVersion {
-    var (record, descriptor) = (follower.record, follower.found.descriptor)
+  private static func promoted(_ predecessor: Target, after removed: Target) -> ValueVersion {
+    var (record, descriptor) = (predecessor.record, predecessor.found.descriptor)
     record.replacedAtMilliseconds = nil
     record.nullNumber = removed.record.nullNumber == removed.record.number ? nil : removed.record.nullNumber
     if record.isMarker { descriptor = .deletion(descriptor.upload, descriptor.committedAtNanoseconds) }

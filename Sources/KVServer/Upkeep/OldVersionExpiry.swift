@@ -127,7 +127,7 @@ struct OldVersionExpiry: Sendable {
     guard !Task.isCancelled, oldCount == progress.deletedCount, let current, current.isMarker,
       expiry.removesLone(current, at: now)
     else { return progress }
-    _ = try await remove(VersionRemoval(current.number, .current(follower: nil)), key, &progress)
+    _ = try await remove(VersionRemoval(current.number, .current(predecessor: nil)), key, &progress)
     return progress
   }
 

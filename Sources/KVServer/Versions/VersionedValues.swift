@@ -96,7 +96,7 @@ struct VersionedValues: Sendable {
     try await changing(name, of: key, about: "DEL \(key)", if: conditions) { version throws(ExchangeError) in
       let place: VersionRemoval.Place =
         version.isCurrent
-        ? .current(follower: try await follower(of: version.record, key)) : .old(replacedAtMilliseconds: nil)
+        ? .current(predecessor: try await predecessor(of: version.record, key)) : .old(replacedAtMilliseconds: nil)
       return .remove(VersionRemoval(version.record?.number, place, bypassesGovernance: bypassesGovernance))
     }
   }
@@ -176,8 +176,8 @@ struct VersionedValues: Sendable {
     }
   }
 
-  /// While a version is there, no earlier one can appear. So the owners need only check that the follower has not gone.
-  private func follower(of record: VersionRecord?, _ key: Key) async throws(ExchangeError) -> VersionNumber? {
+  /// While a version is there, no earlier one can appear. So the owners need only check that the predecessor has not gone.
+  private func predecessor(of record: VersionRecord?, _ key: Key) async throws(ExchangeError) -> VersionNumber? {
     guard let record else { return nil }
     return try await singleFiles.firstOldVersion(of: key, before: record.number, pageSize: 4) { old, listed in
       listed.versionRecord?.isShownToS3(current: record) ?? true ? old.versionOf?.number : nil

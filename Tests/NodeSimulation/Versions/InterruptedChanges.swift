@@ -21,7 +21,7 @@ extension Story {
 /// returns. Random faults hardly ever hit such a moment. Each case has a key of its own, which is judged like all others.
 struct InterruptedChanges {
   enum Case: CaseIterable {
-    case numbering, keeping, keptCopy, fencedLock, fencedRemoval, follower, doubt, listing, lostRules
+    case numbering, keeping, keptCopy, fencedLock, fencedRemoval, predecessor, doubt, listing, lostRules
   }
 
   let world: NodeWorld
@@ -44,9 +44,9 @@ struct InterruptedChanges {
     case .numbering: try await replaceFirstValueTwice()
     case .keeping: try await replaceWhatIsNotChosen()
     case .keptCopy: try await removeWhatWasKept()
-    case .fencedLock: try await changeFollower { id in await versions.hold(id, of: key, true, at: anyHost) }
-    case .fencedRemoval: try await changeFollower { id in await versions.remove(id, of: key, at: anyHost) }
-    case .follower: try await promoteWhatIsBeingRemoved()
+    case .fencedLock: try await changePredecessor { id in await versions.hold(id, of: key, true, at: anyHost) }
+    case .fencedRemoval: try await changePredecessor { id in await versions.remove(id, of: key, at: anyHost) }
+    case .predecessor: try await promoteWhatIsBeingRemoved()
     case .doubt: try await overtakeWriteInDoubt()
     case .listing: try await writeAmidListing()
     case .lostRules: try await writeWithoutRules()
@@ -77,21 +77,21 @@ struct InterruptedChanges {
     try await insist { await versions.remove(current, of: key, at: anyHost) }
   }
 
-  /// One disk has the follower as the current version, while the others change it as an old one.
-  private func changeFollower(by change: (String) async -> VersionOperation) async throws {
-    let (follower, current) = (try await write(), try await write())
+  /// One disk has the predecessor as the current version, while the others change it as an old one.
+  private func changePredecessor(by change: (String) async -> VersionOperation) async throws {
+    let (predecessor, current) = (try await write(), try await write())
     try await interrupt { await versions.remove(current, of: key, at: $0) }
-    try await insist { await change(follower) }
+    try await insist { await change(predecessor) }
   }
 
-  /// One disk has the follower's removal, and another has it as the current version. A reader meets them one after the other.
+  /// One disk has the predecessor's removal, and another has it as the current version. A reader meets them one after the other.
   private func promoteWhatIsBeingRemoved() async throws {
-    let (follower, current) = (try await write(), try await write())
-    let first = try await interrupt(atOldVersion: follower) { await versions.remove(follower, of: key, at: $0) }
+    let (predecessor, current) = (try await write(), try await write())
+    let first = try await interrupt(atOldVersion: predecessor) { await versions.remove(predecessor, of: key, at: $0) }
     try await interrupt { await versions.remove(current, of: key, at: $0) }
     guard let first else { return }
     try await first.start()
-    try await insist { try await versions.read(follower, of: key, at: first.index) }
+    try await insist { try await versions.read(predecessor, of: key, at: first.index) }
   }
 
   /// A write is chosen, but its coordinator's answer is late. Another write follows before the next owner is asked.
