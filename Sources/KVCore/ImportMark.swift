@@ -26,8 +26,13 @@ package struct ImportMark: Equatable, Sendable, CustomStringConvertible {
 
   package var description: String { "\(place),\(storedAtMilliseconds)" }
 
+  /// Whether both are of one source, key and second. A listing may lack the millisecond after a downgrade.
+  package func isLike(_ other: ImportMark) -> Bool {
+    place == other.place && fits(HTTPDate(millisecondsSince1970: other.storedAtMilliseconds))
+  }
+
   /// Whether the value still has the time that it was imported with.
-  package func fits(_ modifiedAt: HTTPDate) -> Bool {
+  fileprivate func fits(_ modifiedAt: HTTPDate) -> Bool {
     HTTPDate(millisecondsSince1970: storedAtMilliseconds) == modifiedAt
   }
 }

@@ -106,10 +106,13 @@ package struct ListPage: Equatable, Sendable {
   }
 
   /// The page without what only nodes are told. Programs rely on the number of words in a line, and on the form of a time.
-  package var withoutVersionRecords: ListPage {
+  package var withoutVersionRecords: ListPage { withoutMilliseconds(keepingRecords: false) }
+
+  /// The page for a host below the level of `following`.
+  package func withoutMilliseconds(keepingRecords: Bool = true) -> ListPage {
     let plain = entries.map { entry -> ListEntry in
       guard case .value(var value) = entry, value.versionRecord != nil || value.millisecond > 0 else { return entry }
-      (value.versionRecord, value.millisecond) = (nil, 0)
+      (value.versionRecord, value.millisecond) = (keepingRecords ? value.versionRecord : nil, 0)
       return .value(value)
     }
     var page = ListPage(entries: plain, next: next)

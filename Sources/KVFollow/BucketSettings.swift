@@ -67,11 +67,14 @@ package struct BucketSettings: Sendable {
     case "acl":
       let grantees = root["AccessControlList"]?.all("Grant").compactMap { $0["Grantee"]?["URI"]?.word } ?? []
       if grantees.contains(where: { $0.hasSuffix("/AllUsers") }) { lose("its public ACL (kvctl rule set --public)") }
-    case "publicAccessBlock":
-      guard root["RestrictPublicBuckets"]?.word == "true", settings.removeValue(forKey: .policy) != nil else { return }
-      lose("its policy, which its PublicAccessBlock keeps from taking effect")
     default: if root.name.hasSuffix("Configuration"), !root.children.isEmpty { lose("its \(name): kvnode has none") }
     }
+  }
+
+  /// Leaves out a policy that has no effect at the source, or may have none.
+  package mutating func losePolicy(because reason: String) {
+    settings[.policy] = nil
+    lose("its policy, \(reason)")
   }
 
   /// Notes something that stays behind.

@@ -8,6 +8,9 @@ package protocol Sites {
   /// The source's host and port. Imported versions are marked with it.
   var sourceName: String { get }
 
+  /// This cluster's lifecycle may have removed a key's versions that were replaced before then; nil if it removes none.
+  func expiredBeforeMilliseconds(_ key: [UInt8]) -> Int64?
+
   /// Newest first.
   func targetHistory(of key: [UInt8]) async throws(Failure) -> [TargetVersion]
   func sourceHistory(of key: [UInt8]) async throws(Failure) -> [SourceVersion]
@@ -86,7 +89,7 @@ package struct KeyImport<Stores: Sites> {
 
   /// What is to be done, without doing it.
   package func decide(_ histories: Histories) async throws(Stores.Failure) -> KeyOutcome {
-    let plan = KeyPlan(histories)
+    let plan = KeyPlan(histories, expiredBeforeMilliseconds: sites.expiredBeforeMilliseconds(key))
     guard plan.writes else { return .reached(plan) }
     if let current = histories.current, try await !isImported(current) {
       return histories.source.isEmpty ? .onlyHere : .writtenHere
@@ -123,10 +126,12 @@ package struct KeyImport<Stores: Sites> {
     return true
   }
 
-  /// A marker has no fields, and a value without an id has no writer.
+  /// A value without an id has no writer. Nor has the marker of an expiry, which may be replaced: that destroys nothing.
   private func isImported(_ version: TargetVersion) async throws(Stores.Failure) -> Bool {
-    if version.writer != nil || version.fingerprint.isMarker { return version.writer == sites.writer }
-    return try await sites.importMark(of: key) == sites.importMark(of: key, version.fingerprint)
+    if let writer = version.writer { return writer == sites.writer }
+    if version.fingerprint.isMarker { return true }
+    let mark = try await sites.importMark(of: key)
+    return mark?.isLike(sites.importMark(of: key, version.fingerprint)) == true
   }
 }
 
@@ -137,6 +142,6 @@ package enum KeyOutcome: Equatable, Sendable {
   case blocked(KeyPlan.Obstacle)
   /// A client has written it here, so it stays. The source has nothing under the key, or has something else.
   case onlyHere, writtenHere
-  /// One of the stores has changed again and again.
+  /// One of the stores has changed again and again, or the source does not send what it lists.
   case changing
 }

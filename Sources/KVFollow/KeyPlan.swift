@@ -20,7 +20,8 @@ package struct KeyPlan: Equatable, Sendable {
   /// A gap leaves the additions possible.
   package private(set) var obstacle: Obstacle?
 
-  package init(_ histories: Histories) {
+  /// Versions that were replaced before that time leave no gap: between two runs, the same lifecycle may be quicker here than there.
+  package init(_ histories: Histories, expiredBeforeMilliseconds: Int64? = nil) {
     obstacle = Self.obstacle(in: histories)
     guard obstacle == nil else { return }
     // Two versions can look alike in a store that counts whole seconds. The older one has come first.
@@ -32,7 +33,8 @@ package struct KeyPlan: Equatable, Sendable {
         continue
       }
       present[version.fingerprint]? -= 1
-      (gapCount, additions) = (gapCount + additions.count, [])
+      let replacedAt = (additions + [version]).dropFirst().map(\.fingerprint.storedAtMilliseconds)
+      (gapCount, additions) = (gapCount + replacedAt.count { $0 >= expiredBeforeMilliseconds ?? .min }, [])
     }
     if gapCount > 0 { obstacle = .gap(count: gapCount) }
     let (wanted, current) = (histories.source.first, histories.current)

@@ -47,6 +47,7 @@ package struct SourcePage: Equatable, Sendable {
     for entry in document.children where ["Contents", "Version", "DeleteMarker"].contains(entry.name) {
       versions.append(try Self.version(entry, isEncoded: isEncoded, request))
     }
+    if request.isOfVersions { versions = Self.inOrder(versions) }
     guard isTruncated else { return }
     var following = request
     let position =
@@ -60,6 +61,24 @@ package struct SourcePage: Equatable, Sendable {
     guard following.position[request.isOfVersions ? "key-marker" : "continuation-token"] != nil, following != request
     else { throw UnreadableAnswer("the listing is cut short, and does not say where it goes on") }
     next = following
+  }
+
+  /// Some stores put all markers of a page after all values, or before them. Only their times then say where they belong.
+  private static func inOrder(_ page: [SourceVersion]) -> [SourceVersion] {
+    guard zip(page, page.dropFirst()).count(where: { $0.fingerprint.isMarker != $1.fingerprint.isMarker }) == 1 else {
+      return page
+    }
+    var (values, markers) = (page.filter { !$0.fingerprint.isMarker }[...], page.filter(\.fingerprint.isMarker)[...])
+    var merged: [SourceVersion] = []
+    while let value = values.first, let marker = markers.first {
+      let (valueTime, markerTime) = (value.fingerprint.storedAtMilliseconds, marker.fingerprint.storedAtMilliseconds)
+      let isNewer = valueTime == markerTime ? page[0].fingerprint.isMarker : valueTime < markerTime
+      let isMarkerNext =
+        value.key == marker.key
+        ? marker.isCurrent || !value.isCurrent && isNewer : marker.key.lexicographicallyPrecedes(value.key)
+      merged.append(isMarkerNext ? markers.removeFirst() : values.removeFirst())
+    }
+    return merged + values + markers
   }
 
   private static func version(_ entry: XMLElement, isEncoded: Bool, _ request: SourceListRequest)

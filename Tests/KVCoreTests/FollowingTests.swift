@@ -46,5 +46,6 @@ import Testing
     let page = ListPage(entries: [.value(value)], next: nil)
     #expect(try ListPage(parsing: page.written(as: .lines)) == page)
     #expect(page.withoutVersionRecords == plain)
+    #expect(page.withoutMilliseconds() == plain)
   }
 }

@@ -43,6 +43,9 @@ import Testing
     let plan = plan(source: [1, 2, 3, 4, 5], target: [3, 4])
     #expect(plan.obstacle == .gap(count: 2))
     #expect(added(plan) == [5])
+    let lacking = histories(source: [1, 2, 3, 4], target: [3, 4])
+    #expect(KeyPlan(lacking, expiredBeforeMilliseconds: 3).obstacle == .gap(count: 1))
+    #expect(KeyPlan(lacking, expiredBeforeMilliseconds: 4).isDone)
   }
 
   @Test func writesNothingByAHistoryThatCannotBeTrusted() {

@@ -56,6 +56,20 @@ import Testing
     #expect(throws: UnreadableAnswer.self) { try page(content) }
   }
 
+  @Test func putsMarkersAmongTheirValuesIfTheStoreListsThemApart() throws {
+    let entries = [
+      ("Version", "a", 3), ("Version", "a", 1), ("Version", "ab", 4), ("DeleteMarker", "a", 2),
+      ("DeleteMarker", "ab", 5),
+    ]
+    let text = entries.map { kind, key, id in
+      "<\(kind)><Key>\(key)</Key><VersionId>\(id)</VersionId><IsLatest>\(id % 2 == 1 && id > 1)</IsLatest>"
+        + "\(Self.entry.replacing(".074", with: ".\(id)"))</\(kind)>"
+    }
+    let page = try page(
+      "<IsTruncated>false</IsTruncated>\(text.joined())", root: "ListVersionsResult", isOfVersions: true)
+    #expect(page.versions.map(\.id) == ["3", "2", "1", "5", "4"])
+  }
+
   @Test func doesNotTakeObjectsForVersions() {
     #expect(throws: UnreadableAnswer.self) { try page("<IsTruncated>false</IsTruncated>", isOfVersions: true) }
   }

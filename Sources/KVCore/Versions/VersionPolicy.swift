@@ -59,7 +59,9 @@ package struct VersionPolicy: Equatable, Sendable {
     let storedAt = min(
       following - VersionRecord.leadMillisecondsMax > now ? now : max(now, following), HTTPDate.millisecondsMax)
     var record = VersionRecord(number: number, storedAtMilliseconds: terms.original?.storedAtMilliseconds ?? storedAt)
-    let isNull = versioning.map { terms.original?.isNull ?? !$0.isEnabled } ?? true
+    // While versioning is enabled no write supersedes a version, so a follower's second `null` gets an id.
+    let mayBeNull = versioning?.isEnabled != true || terms.original?.isNull == true && previous?.nullNumber == nil
+    let isNull = mayBeNull && (versioning == nil || terms.original?.isNull != false)
     (record.isMarker, record.isNull, record.writer) = (isMarker, isNull, terms.writer)
     // A bucket without versioning has no markers for S3.
     record.nullNumber = !record.isNull ? previous?.nullNumber : isMarker && versioning == nil ? nil : number

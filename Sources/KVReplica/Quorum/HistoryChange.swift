@@ -115,14 +115,16 @@ extension HistoryChange {
     let isRepeat = current.map { order.descriptor.repeats($0.descriptor) } == true
     if !isRepeat, let refusal = refusal(terms, current) { return refusal }
     let (number, previous, isDeletion) = (VersionNumber(registers.ballot), current?.record, order.isDeletion)
-    var record = policy.record(
-      number, after: previous, isMarker: isDeletion, atMilliseconds: registers.nowNanoseconds / 1_000_000, terms)
+    let now = registers.nowNanoseconds / 1_000_000
+    var record = policy.record(number, after: previous, isMarker: isDeletion, atMilliseconds: now, terms)
     if record == nil, previous != nil, mayLackRules { return .notWritten }
     record?.isCreation = current?.value == nil
     guard record == nil || key.oldVersion(number) != nil else { return .declined(.keyTooLong) }
     // A follower adds versions also while versioning is suspended.
     if let current, let record, !current.descriptor.isTombstone, policy.keeps(previous) || !record.isNull {
-      try await keep(current, until: record.storedAtMilliseconds, registers)
+      // A keep rule counts by this cluster's clocks, whatever time a follower states.
+      let isKeptFromNow = terms.original != nil && policy.keepSeconds != nil
+      try await keep(current, until: isKeptFromNow ? now : record.storedAtMilliseconds, registers)
     }
     let committedAt = record.map { min($0.storedAtMilliseconds, .max / 1_000_000) * 1_000_000 }
     let written = order.descriptor.with(record, committedAtNanoseconds: committedAt)

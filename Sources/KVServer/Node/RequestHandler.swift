@@ -47,8 +47,8 @@ final class RequestHandler: DiskService {
       }
       return Answer(.json(leftovers.json.bytes))
     case .list(let request):
-      let listed = try await values.list(request, cluster)
-      let page = (request.relayed == nil ? listed.withoutVersionRecords : listed).written(as: request.format)
+      let page = readable(try await values.list(request, cluster), by: request.relayed, cluster).written(
+        as: request.format)
       return Answer(request.format == .lines ? .text(String(decoding: page, as: UTF8.self)) : .json(page))
     case .node(let request, _):
       if request == .methods || request == .methodsOfNode, let bytesMax = cluster.limits.valueBytesMax {
@@ -68,6 +68,13 @@ final class RequestHandler: DiskService {
       }
       return Answer(.message(reply))
     }
+  }
+
+  /// What a client, or the node with that mark, can read of a page. A host may have gone back to an earlier release after an import.
+  private func readable(_ page: ListPage, by mark: RelayMark?, _ cluster: Cluster) -> ListPage {
+    guard let mark else { return page.withoutVersionRecords }
+    let isEarlier = cluster.topology.peer(named: mark.node).map { files.relay.peers.watch.lacks(.following, $0) }
+    return isEarlier == true ? page.withoutMilliseconds() : page
   }
 
   /// The list of a value's parts; nothing if it is one file, or there is none.

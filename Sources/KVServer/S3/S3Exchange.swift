@@ -80,16 +80,19 @@ final class S3Exchange: Sendable {
     }
   }
 
-  /// Refuses a change of an object that follows another store. Through S3, its follower changes only tags and locks.
+  /// Through S3, a follower changes only tags and locks.
+  private var isOfFollower: Bool {
+    switch request.action {
+    case .putObjectTagging, .putLock: head.fields.contains(Original.field)
+    default: false
+    }
+  }
+
+  /// Refuses a change of an object that follows another store.
   func checkFollowing() throws(ExchangeError) {
     guard request.key != nil, head.method != "GET", head.method != "HEAD" else { return }
-    var isFollower = false
-    switch request.action {
-    case .abortUpload: return
-    case .putObjectTagging, .putLock: isFollower = head.fields.contains(Original.field)
-    default: break
-    }
-    try cluster.checkFollowing(key, from: caller, isFollower: isFollower, about: subject)
+    if case .abortUpload = request.action { return }
+    try cluster.checkFollowing(key, from: caller, isFollower: isOfFollower, about: subject)
   }
 
   /// Whether it chooses headers of its response.
@@ -126,7 +129,8 @@ final class S3Exchange: Sendable {
 
   /// What it takes. A key that can only add values cannot lock them.
   var needs: [Need] {
-    request.key != nil && head.statesLock ? needsOfAction + [Need(.write, keys: key.bytes)] : needsOfAction
+    if isOfFollower { return needsOfAction + [Need(.manage, keys: key.bytes)] }
+    return request.key != nil && head.statesLock ? needsOfAction + [Need(.write, keys: key.bytes)] : needsOfAction
   }
 
   private var needsOfAction: [Need] {

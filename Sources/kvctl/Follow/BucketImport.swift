@@ -15,6 +15,8 @@ struct BucketImport: Sendable {
   private let settings: BucketSettings
   private let changes: (made: [BucketSettings.Kind], differing: [BucketSettings.Kind])
   private let isNew: Bool
+  /// Whether an earlier run has left its rule.
+  private let wasBegun: Bool
   /// Whether some keys could not be planned.
   private let isIncomplete: Bool
   private let named = ImportPass.NamedKeys()
@@ -31,6 +33,7 @@ struct BucketImport: Sendable {
     var settings = try await order.source.settings(of: bucket, connections)
     order.listing = SourceListRequest(
       bucket: bucket, prefix: order.listing.prefix, isOfVersions: settings.versioning != nil)
+    (order.rules, wasBegun) = try await Self.presentRules(order)
     let pass = ImportPass(order, .survey, named: named)
     survey = await pass.run()
     if let obstacle = pass.report.counts.obstacle { throw obstacle }
@@ -38,6 +41,23 @@ struct BucketImport: Sendable {
     isNew = await BucketQuestion(nodes: order.nodes).lacks(bucket)
     changes = settings.plan(for: try await Self.presentSettings(order), isEmpty: try await Self.isEmpty(order))
     (self.order, self.settings, isIncomplete) = (order, settings, pass.report.counts.failed > 0)
+  }
+
+  /// Fails if an import from another store is under way there.
+  private static func presentRules(_ order: ImportOrder) async throws(CommandError) -> (KeepRules, wasBegun: Bool) {
+    let rules = try await order.source.retries.run { () async throws(CommandError) in
+      try await KeepRules.read(order.nodes)
+    }
+    for (prefix, source) in rules.sources
+    where source != order.source.address.description
+      && (prefix.starts(with: order.prefix) || order.prefix.starts(with: prefix))
+    {
+      let name = PrintableText.escape(prefix)
+      let remedy = "end that one, or run kvctl rule remove \(ShellWord(name)) --follow"
+      throw CommandError(
+        .failure, "FOLLOW \(order.name): the import of \(name) from \(source) has not ended; \(remedy)")
+    }
+    return (rules, rules.sources[order.prefix] != nil)
   }
 
   private static func presentSettings(_ order: ImportOrder) async throws(CommandError) -> BucketSettings {
@@ -83,7 +103,7 @@ struct BucketImport: Sendable {
     if survey.deletedCount > 0 {
       lines.append("to delete: \(Quantity.values(survey.deletedCount)) that the source no longer has")
     }
-    lines += changes.differing.flatMap(effects).map { "not set, as the bucket here has its own settings: \($0)" }
+    lines += changes.differing.flatMap(effects).map { "not set, as the bucket here is in use: \($0)" }
     let (leftCount, hasIDs) = (
       survey.impossibleCount + survey.writtenHereCount, order.listing.isOfVersions && survey.hasChanges
     )
@@ -99,13 +119,16 @@ struct BucketImport: Sendable {
       try await changeRule(
         .setRules(prefix: order.prefix, [.following(Following(source: order.source.address.description))]))
       do throws(CommandError) { tally = try await work(verifies: verifies) } catch {
-        let remedy = "run the same command again, or kvctl rule remove \(ShellWord(order.name)) --follow"
+        let remedy =
+          "run the same command again once that is mended, or give up by kvctl rule remove \(ShellWord(order.name)) --follow"
         throw CommandError(
           error.status, "\(error.message)\n\(order.name) is incomplete, and other clients cannot write there: \(remedy)"
         )
       }
     }
-    do throws(CommandError) { try await changeRule(.removeRules(prefix: order.prefix, [.following])) } catch {
+    do throws(CommandError) {
+      if hasWork || verifies || wasBegun { try await changeRule(.removeRules(prefix: order.prefix, [.following])) }
+    } catch {
       guard error.status == .noSuchKey else { throw error }
     }
     let leftCount = tally.impossibleCount + tally.writtenHereCount

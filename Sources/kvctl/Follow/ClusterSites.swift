@@ -17,9 +17,19 @@ struct ImportOrder: Sendable {
   let verifiesTags: Bool
   let showsProgress: Bool
 
+  /// This cluster's, before the import.
+  var rules: KeepRules?
+
   /// With the bucket.
   var prefix: [UInt8] { Array("\(listing.bucket)/".utf8) + listing.prefix }
   var name: String { PrintableText.escape(prefix) }
+
+  func expiredBeforeMilliseconds(_ key: [UInt8]) -> Int64? {
+    guard let rules, let seconds = rules.lifecycleSeconds.filter({ key.starts(with: $0.key) }).values.min() else {
+      return nil
+    }
+    return rules.now.earlier(bySeconds: seconds).milliseconds
+  }
 }
 
 /// The source and this cluster, over the connections of one task.
@@ -30,6 +40,8 @@ struct ClusterSites: Sites {
   let tally: SharedTally
 
   var sourceName: String { order.source.address.address.description }
+
+  func expiredBeforeMilliseconds(_ key: [UInt8]) -> Int64? { order.expiredBeforeMilliseconds(key) }
 
   func targetHistory(of key: [UInt8]) async throws(CommandError) -> [TargetVersion] {
     let request = VersionListRequest(prefix: key, isOfOneKey: true)

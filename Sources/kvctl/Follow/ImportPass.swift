@@ -57,18 +57,21 @@ final class ImportPass: Sendable {
     let source = HistoryReader(nextPage: SourceListing(order.listing, order.source, ConnectionCache(order.nodes)).next)
     let target = VersionListing([VersionListRequest(prefix: order.prefix)], order.nodes, retries: order.source.retries)
       .reader
+    var furthestKey: [UInt8] = []
     while !report.hasEnded, let histories = try await Histories.next(of: source, and: target) {
-      let (key, isDone) = (histories.key, KeyPlan(histories).isDone)
+      let (key, isInOrder) = (histories.key, furthestKey.lexicographicallyPrecedes(histories.key))
+      if isInOrder { furthestKey = key }
+      let isDone = KeyPlan(histories, expiredBeforeMilliseconds: order.expiredBeforeMilliseconds(key)).isDone
       tally.update { $0.add(listed: histories.source) }
       guard let whole = try? Key(key), !order.listing.isOfVersions || whole.oldVersion(.lowest) != nil || isDone else {
         let bytesMax = order.listing.isOfVersions ? Key.versionedBytesMax : Key.bytesMax
         leave(key, "with its bucket, its key has more than \(bytesMax) bytes", \.impossibleCount)
         continue
       }
-      guard mode == .verify ? isDone && !histories.source.isEmpty : !isDone else { continue }
+      guard mode == .verify ? !histories.source.isEmpty : !isDone else { continue }
       // The two listings are of different times. That does no harm if there is nothing here to lose, or nothing is to be replaced.
       let isEnough =
-        (histories.target.isEmpty || mode == .verify)
+        (mode == .verify ? isDone : histories.target.isEmpty && isInOrder)
         && histories.source.count + histories.target.count <= Self.queuedVersionsMax
       await queue.add(Job(key: key, listed: isEnough ? histories : nil))
     }
@@ -92,6 +95,7 @@ final class ImportPass: Sendable {
     if mode == .copy { return try count(try await key.run(listed: listed), of: key.key) }
     let histories = if let listed { listed } else { try await key.histories() }
     if mode == .survey { return try count(try await key.decide(histories), of: key.key) }
+    if case .reached(let plan) = try await key.decide(histories), plan.writes { tally.update { $0.changingCount += 1 } }
     for (source, target) in histories.pairs {
       try await VersionCheck(source: source, target: target, sites: key.sites).run()
     }
@@ -118,7 +122,9 @@ final class ImportPass: Sendable {
     case .onlyHere: leave(key, "it was written here, and the source lacks it", nil)
     case .writtenHere:
       leave(key, "it was written here, or imported from another address; the source's differs", \.writtenHereCount)
-    case .changing: tally.update { $0.changingCount += 1 }
+    case .changing:
+      let reason = "\(order.source.address) keeps changing it, or does not send the version and ETag that it lists"
+      throw CommandError(.failure, "FOLLOW \(PrintableText.escape(key)): \(reason)")
     }
   }
 
@@ -128,7 +134,7 @@ final class ImportPass: Sendable {
     case .tooManyVersions: leave(key, "it has more than \(Histories.versionsMax) versions", \.impossibleCount)
     case .gap(let count):
       let lack = "it lacks \(Counted(count, "old version")) of the source, and nothing can be put before a newer one"
-      leave(key, "\(lack); remove its versions here to import all again", \.impossibleCount)
+      leave(key, lack, \.impossibleCount)
     // These may pass.
     case .unlisted:
       throw CommandError(.unreachable, "\(subject): the listing of \(order.source.address) lacks its current version")

@@ -47,7 +47,7 @@ struct ImportTally: Sendable {
   /// Keys that differ because clients have written them here, and for other reasons that no retry ends.
   var writtenHereCount = 0
   var impossibleCount = 0
-  /// Keys that the source has changed faster than they were copied.
+  /// Keys that the source has changed while they were verified.
   var changingCount = 0
 
   var hasChanges: Bool { !copied.isEmpty || deletedCount + changingCount > 0 }

@@ -73,6 +73,10 @@ struct ObjectCopy {
   private func head(_ tags: S3Tags, partSizes: [Int], _ proof: Proof, over present: Expectation) throws(CommandError)
     -> HTTPRequestHead
   {
+    guard !download.fields.contains("x-amz-missing-meta") else {
+      throw CommandError(
+        .failure, "\(download.version.subject): the source cannot send all its metadata (x-amz-missing-meta)")
+    }
     var (fields, properties) = (S3Answer.kept(of: download.fields), S3Properties())
     (properties.tag, properties.tags) = (fingerprint.entityTag, tags.tags)
     properties.importMark = sites.importMark(of: key.bytes, fingerprint)
@@ -85,7 +89,6 @@ struct ObjectCopy {
     let wanted = digests.map(\.algorithm)
     let bytesMax = download.version.id == nil ? ValueFields.attributeBytesMax : VersionRecord.fieldsBytesMax
     guard let others = try? ValueFields(fields).byteCount(with: wanted),
-      !download.fields.contains("x-amz-missing-meta"),
       let text = try? properties.encoded(bytesMax: bytesMax - others - "\r\n\(ValueFields.s3Name): \r\n".utf8.count)
     else {
       throw CommandError(.failure, "\(subject): its metadata and tags do not fit into \(bytesMax) bytes of headers")

@@ -13,6 +13,8 @@ final class SourceListing {
   private let connections: ConnectionCache
   private var previous: [SourceVersion] = []
   private var emptyCount = 0
+  /// The request for the last page whose number is a power of two. A listing that goes in circles comes back to one.
+  private var milestone: (request: SourceListRequest?, pageCount: Int) = (nil, 0)
 
   init(_ request: SourceListRequest, _ source: SourceStore, _ connections: ConnectionCache) {
     (self.request, self.source, self.connections) = (request, source, connections)
@@ -32,8 +34,12 @@ final class SourceListing {
     let known = Set(previous.reversed().prefix { $0.key == previous.last?.key }.map(\.id))
     let fresh = page.versions.filter { $0.key != previous.last?.key || !known.contains($0.id) }
     emptyCount = fresh.isEmpty ? emptyCount + 1 : 0
-    guard page.next == nil || emptyCount < Self.emptyPagesMax && (page.versions.isEmpty || page.versions != previous)
-    else {
+    let isStuck =
+      emptyCount >= Self.emptyPagesMax || !page.versions.isEmpty && page.versions == previous
+      || request == milestone.request
+    milestone.pageCount += 1
+    if milestone.pageCount.nonzeroBitCount == 1 { milestone.request = request }
+    guard page.next == nil || !isStuck else {
       throw source.unreadable("the listing makes no progress", subject)
     }
     (self.request, previous) = (page.next, page.versions.isEmpty ? previous : page.versions)
@@ -71,7 +77,9 @@ extension SourceStore {
     switch (reply.head.status, reply.code) {
     case (200, _): return reply
     case (_, "NoSuchBucket"): throw failure(reply, subject)
-    case (204, _), (404, _), (405, _), (501, _), (400, "NotImplemented"), (400, "NoSuchObjectLockConfiguration"):
+    // A page of a proxy is no answer of the store. Garage's own have no body.
+    case (404, nil) where reply.text.isEmpty: return nil
+    case (204, _), (404, _?), (405, _?), (501, _?), (400, "NotImplemented"), (400, "NoSuchObjectLockConfiguration"):
       return nil
     case (403, "AccessDenied") where skipsDenied:
       losses.lose("\(words), which the access key may not read")
@@ -96,12 +104,25 @@ extension SourceStore {
         throw unreadable("its \(kind.words): \(error)", subject)
       }
     }
+    if settings.settings[.policy] != nil { try await checkPolicyHolds(at: path, &settings, subject, connections) }
     // These are never copied, so an error about them costs only a line of the plan.
-    for name in ["encryption", "replication", "notification", "website", "acl", "publicAccessBlock"] {
+    for name in ["encryption", "replication", "notification", "website", "acl"] {
       let reply = try? await ask("GET", HTTPTarget(s3: path, [name: []]), connections, subject: subject)
       if reply?.head.status == 200, let document = reply?.document { settings.noteOther(name, document) }
     }
     return settings
+  }
+
+  /// A bucket that is private there must not become public here.
+  private func checkPolicyHolds(
+    at path: [UInt8], _ settings: inout BucketSettings, _ subject: String, _ connections: ConnectionCache
+  )
+    async throws(CommandError)
+  {
+    let (target, lossCount) = (HTTPTarget(s3: path, ["publicAccessBlock": []]), settings.losses.count)
+    let block = try await setting(target, "its PublicAccessBlock", of: subject, losses: &settings, connections)
+    guard block?.document?["RestrictPublicBuckets"]?.word == "true" || settings.losses.count > lossCount else { return }
+    settings.losePolicy(because: "which its PublicAccessBlock may keep from taking effect")
   }
 
   /// Without the permission, a store sends an object as if it had no tags and no lock.

@@ -76,7 +76,8 @@ struct SourceStore: Sendable {
 
   /// What is told of an answer that was not expected.
   func failure(_ reply: Reply, _ subject: String) -> CommandError {
-    let words = [reply.code, reply.document?["Message"]?.word].compactMap(\.self).joined(separator: ": ")
+    let words = [reply.code, reply.document?["Message"]?.word, reply.document?["Endpoint"]?.word].compactMap(\.self)
+      .joined(separator: ": ")
     let reason =
       words.isEmpty ? HTTPStatus.reasonPhrase(reply.head.status) : PrintableText.sanitize(words.utf8.prefix(300))
     let advice = credentials == nil && reply.head.status == 403 ? "; name an access key with --key-file" : ""

@@ -23,21 +23,27 @@ struct VersionCheck {
       throw CommandError(
         .checksumMismatch, "\(source.subject): its \(what) here and at the source differ; find out which are right")
     }
-    var documents = S3Properties(kept).tags == tags.tags ? [] : [("tagging", tags.document)]
-    let (present, lock) = (VersionRecord(head)?.lock ?? VersionLock(), try download.lock())
-    let parts: [(S3LockPart, Bool)] = [
-      (.legalHold, lock.hasLegalHold && !present.hasLegalHold),
-      (
-        .retention,
-        lock.retention?.untilMilliseconds ?? 0
-          > max(present.retention?.untilMilliseconds ?? 0, Instant.wallNanoseconds / 1_000_000)
-      ),
-    ]
-    for (part, isNeeded) in parts where isNeeded {
-      if let document = try? lock.document(of: part) { documents.append((part.rawValue, document)) }
+    // Tags that the access key may not read look like none.
+    let hasOtherTags = S3Properties(kept).tags != tags.tags && !(tags.tags.isEmpty && sites.order.source.skipsDenied)
+    let documents = lockChanges(from: VersionRecord(head)?.lock ?? VersionLock(), to: try download.lock(), of: key)
+    for (name, document) in documents + (hasOtherTags ? [("tagging", tags.document)] : []) {
+      try await put(document, as: name, of: key)
     }
-    for (name, document) in documents { try await put(document, as: name, of: key) }
-    if !documents.isEmpty { sites.tally.update { $0.amendedCount += 1 } }
+    if hasOtherTags || !documents.isEmpty { sites.tally.update { $0.amendedCount += 1 } }
+  }
+
+  /// The documents that make a lock as strict as the source's, with their names in queries.
+  private func lockChanges(from present: VersionLock, to wanted: VersionLock, of key: Key) -> [(String, [UInt8])] {
+    if present.hasLegalHold, !wanted.hasLegalHold {
+      sites.report.tell("\(key): its legal hold stays, although the source shows none")
+    }
+    let (old, new) = (present.retention?.untilMilliseconds ?? 0, wanted.retention?.untilMilliseconds ?? 0)
+    let isHardened = wanted.retention?.mode == .compliance && present.retention?.mode != .compliance
+    let isStricter = new > Instant.wallNanoseconds / 1_000_000 && (new > old || new == old && isHardened)
+    let parts: [(S3LockPart, Bool)] = [
+      (.legalHold, wanted.hasLegalHold && !present.hasLegalHold), (.retention, isStricter),
+    ]
+    return parts.filter(\.1).compactMap { part, _ in (try? wanted.document(of: part)).map { (part.rawValue, $0) } }
   }
 
   private func checksum(of download: SourceDownload) async throws(CommandError) -> ValueChecksum {
@@ -61,7 +67,9 @@ struct VersionCheck {
   private func put(_ document: [UInt8], as name: String, of key: Key) async throws(CommandError) {
     var query = [name: [UInt8]()]
     if source.id != nil { query["versionId"] = Array(target.name.description.utf8) }
-    let fields: HTTPFields = [Original.field: "time=\(source.original.storedAtMilliseconds)"]
+    var fields: HTTPFields = [Original.field: "time=\(source.original.storedAtMilliseconds)"]
+    // Without it, governance cannot become compliance.
+    if name == S3LockPart.retention.rawValue { fields.append("x-amz-bypass-governance-retention", "true") }
     _ = try await BucketQuestion(nodes: sites.order.nodes).ask(
       "PUT", HTTPTarget(s3: key.bytes, query), fields, document, subject: "PUT \(key)")
   }

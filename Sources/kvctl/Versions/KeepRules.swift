@@ -10,6 +10,8 @@ struct KeepRules: Equatable, Sendable {
   var versioning: [[UInt8]: Bool] = [:]
   /// After how long S3's lifecycle may remove old versions, for each prefix that has such a rule.
   var lifecycleSeconds: [[UInt8]: Int] = [:]
+  /// The store that each followed prefix is imported from.
+  var sources: [[UInt8]: String] = [:]
   /// The cluster's time when they were read.
   var now: Moment
 
@@ -63,6 +65,7 @@ extension KeepRules {
           \.self
         ).min()
       case .versioning?: rules.versioning[prefix] = row["state"] != "suspended"
+      case .following?: rules.sources[prefix] = row["source"]
       default: break
       }
     }

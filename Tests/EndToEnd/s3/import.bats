@@ -114,6 +114,8 @@ other_tools_agree() {
   run -1 write_here photos/new text
   assert_matches 'photos/ follows .*--follow' "$output"
   assert_matches "photos/ from $PROXY" "$(kvctl status || true)"
+  FROM=$SOURCE run -1 follow photos/
+  assert_matches "the import of photos/ from $PROXY has not ended" "$output"
   stores_do put photos described other
   with_faults flip=described
   run -3 follow photos/

@@ -10,6 +10,8 @@ struct SimulatedSites: Sites, Sendable {
   let drawHost: @Sendable () -> Int
   let sourceName = "minio:9000"
 
+  func expiredBeforeMilliseconds(_ key: [UInt8]) -> Int64? { nil }
+
   func targetHistory(of key: [UInt8]) async throws(Unsettled) -> [TargetVersion] {
     guard let shown = try? await client.versions(of: Self.name(key), at: drawHost()) else {
       throw Unsettled("the versions of an imported key cannot be listed")

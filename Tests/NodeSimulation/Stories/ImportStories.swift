@@ -34,6 +34,14 @@ extension NodeWorld {
     source.write(Self.versioned)
     try await importAndJudge(Self.versioned)
     try await setVersioning("Enabled")
+    let second = [
+      "\(Original.field): time=1&null",
+      "\(VersionTerms.expectedField): \(try await importedVersions(of: Self.versioned)[0].id)",
+    ]
+    try reach("a second null is stated", if: await client.send("PUT", Self.versioned, second, to: 0).outcome == .done)
+    guard try await importedVersions(of: Self.versioned).count == 3 else {
+      throw Violation("a follower has destroyed the version null")
+    }
     try await insistOnS3(
       "\(VersionedKey.bucket)?object-lock",
       "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>"
@@ -66,6 +74,15 @@ extension NodeWorld {
     ]
     if replies.contains(where: { $0.outcome == .done }) { throw Violation("a client has written beside a follower") }
     guard await reportsProblem(.following) else { throw Violation("no status reports that clients cannot write") }
+    try await createOnAll("former", Grants([Grant([.write, .manage])]), at: hosts[0])
+    let former = client.using("former")
+    try reach(
+      "another key follows", if: await former.send("PUT", "\(rule)&follow=http://minio:9000", to: 0).status == 200)
+    try await insist("DELETE", "?tokens&name=former", at: hosts[0])
+    try await createOnAll("former", Grants([Grant([.write])]), at: hosts[0])
+    guard await former.send("PUT", key, original, to: 1).status == 403 else {
+      throw Violation("a follower needs no manage")
+    }
     try await insist("DELETE", "\(rule)&kind=follow", at: hosts[0])
     guard await client.send("PUT", key, original, to: 1).status == 409 else {
       throw Violation("a follower writes after its rule has ended")
@@ -106,14 +123,21 @@ extension NodeWorld {
 
   /// All that comes is overdue, and goes only after the import.
   fileprivate func importOverdueValues() async throws {
+    let kept = "\(Self.importedPrefixes[0])kept"
     try await setVersioning("Enabled")
     try await insistOnS3(
       "\(VersionedKey.bucket)?lifecycle",
       "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/><NoncurrentVersionExpiration>"
         + "<NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration></Rule></LifecycleConfiguration>")
-    try await ask("PUT", "?rules&prefix=\(Self.importedPrefixes[0])&expire=2s")
+    try await ask("PUT", "?rules&prefix=\(Self.plain)&expire=2s")
+    try await ask("PUT", "?rules&prefix=\(kept)&keep=1d")
     try await setFollowing(true)
-    for key in [Self.versioned, Self.versioned, Self.plain] { source.write(key) }
+    for _ in 0..<2 {
+      source.write(kept)
+      try await importKey(kept)
+    }
+    source.write(Self.plain)
+    for key in [Self.versioned, Self.versioned] { source.write(key) }
     for key in [Self.versioned, Self.plain] { try await importKey(key) }
     await pause(20)
     for key in [Self.versioned, Self.plain] { try await judgeImported(key) }
@@ -122,6 +146,10 @@ extension NodeWorld {
       try await [importedVersions(of: Self.versioned).count, importedVersions(of: Self.plain).count] == [1, 0]
     }
     guard hasExpired else { throw Violation("what is overdue does not expire after an import") }
+    await pause(10)
+    guard try await importedVersions(of: kept).count == 2 else {
+      throw Violation("a keep rule counts from the source's time")
+    }
     try reach("it has expired", if: hasExpired)
   }
 }
