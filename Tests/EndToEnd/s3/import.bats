@@ -156,7 +156,7 @@ other_tools_agree() {
   stores_do fill photos
   stores_do fill_versions history
   stores_do fill_locks vault
-  TREE=$PWD/tree && make_tree
+  TREE=$PWD/tree make_tree
   export RESTIC_PASSWORD=password
   AWS_ACCESS_KEY_ID=$OLD_KEY AWS_SECRET_ACCESS_KEY=$OLD_SECRET RESTIC_REPOSITORY=s3:$SOURCE/restic sh -c 'restic init && restic backup tree'
   follow --all
@@ -210,11 +210,29 @@ other_tools_agree() {
   "$client" admin user add old reader "$OLD_SECRET"
   "$client" admin policy create old reading policy
   "$client" admin policy attach old reading --user reader
-  write_old_key reader
+  sed -i "s/= $OLD_KEY/= reader/" old.key
   run -1 follow vault/
   assert_matches 'does not let the access key read the retention of objects' "$output"
   run -0 follow vault/ --skip-denied
   assert_matches 'not kept: the retention of objects' "$output"
+}
+
+# bats test_tags=slow,needs:minio
+@test "over TLS, the source must show a certificate of a known authority" {
+  mkdir certificates
+  openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=minio -addext subjectAltName=IP:127.0.0.5 \
+    -keyout certificates/private.key -out certificates/public.crt
+  run_minio
+  stores_do fill photos
+  kill_store
+  run_minio --certs-dir certificates
+  FROM=${SOURCE/http/https}
+  run -4 follow photos/ --retries 0
+  assert_matches 'name its authority with --from-ca' "$output"
+  follow photos/ --from-ca certificates/public.crt
+  kill_store
+  run_minio
+  stores_do compare photos
 }
 
 # survives_kills STORE: kvctl, the store and a host are killed amid the import, and two followers end it together.

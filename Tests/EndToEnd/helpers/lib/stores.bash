@@ -4,7 +4,7 @@
 readonly SOURCE=http://127.0.0.5:9000
 readonly OLD_KEY=GK000000000000000000000001 OLD_SECRET=00000000000000000000000000000000000000000000000000000000000000ab
 
-write_old_key() { (umask 077 && printf '[default]\naws_access_key_id = %s\naws_secret_access_key = %s\n' "${1:-$OLD_KEY}" "$OLD_SECRET" >"${2:-old.key}"); }
+write_old_key() { (umask 077 && printf '[default]\naws_access_key_id = %s\naws_secret_access_key = %s\n' "$OLD_KEY" "$OLD_SECRET" >old.key); }
 
 # run_minio [OPTION...]: starts it, on the data that it had if it ran before.
 run_minio() {
