@@ -14,7 +14,7 @@ package struct SourceListRequest: Equatable, Sendable {
   package let bucket: String
   /// Within the bucket.
   package let prefix: [UInt8]
-  package let isOfVersions: Bool
+  package var isOfVersions: Bool
   package var limit = 1000
   /// Where the page begins, as the last one has said.
   var position: [String: [UInt8]] = [:]

@@ -11,7 +11,7 @@ struct ImportRun: Sendable {
 
   func run(_ orders: [ImportOrder]) async throws(CommandError) {
     guard !orders.isEmpty else { throw CommandError(.failure, "FOLLOW: the source shows no bucket to this access key") }
-    var (imports, statuses) = ([BucketImport](), [ExitStatus]())
+    var (plans, statuses) = ([BucketPlan](), [ExitStatus]())
     func note(_ error: CommandError) throws(CommandError) {
       guard orders.count > 1 else { throw error }
       for line in error.message.split(separator: "\n") { Process.writeError("kvctl: \(line)\n") }
@@ -19,22 +19,39 @@ struct ImportRun: Sendable {
     }
     for order in orders {
       do throws(CommandError) {
-        let bucket = try await BucketImport(surveying: order)
-        try StandardOutput().write(bucket.plan)
-        imports.append(bucket)
+        let plan = try await BucketPlan(order)
+        try StandardOutput().write(plan.text)
+        plans.append(plan)
       } catch { try note(error) }
     }
-    try await checkRoom(for: imports.reduce(into: ImportTally.Amount()) { $0.add($1.survey.copied) }.byteCount)
-    if asks, !isDryRun, verifies || imports.contains(where: \.hasWork) {
+    try await checkRoom(for: plans.reduce(into: ImportTally.Amount()) { $0.add($1.survey.copied) }.byteCount)
+    // If any bucket takes time, the surveys of the others are too old to count as their comparisons.
+    let works = verifies || plans.contains(where: \.hasWork)
+    if asks, works, !isDryRun {
       try Confirmation.ask(
         "Other clients cannot write there until the import has ended. Go on?", orElse: "nothing was changed")
     }
-    for bucket in imports where !isDryRun {
-      do throws(CommandError) { try await bucket.run(verifies: verifies) } catch { try note(error) }
+    for plan in plans where !isDryRun {
+      var work = BucketImport(plan)
+      do throws(CommandError) {
+        try Self.conclude(works ? try await work.run(verifies: verifies) : plan.survey, plan.order)
+      } catch {
+        try note(error)
+      }
     }
     guard let first = statuses.first else { return }
     let message = "FOLLOW: not all is there in \(statuses.count) of \(Counted(orders.count, "bucket"))"
     throw CommandError(statuses.allSatisfy { $0 == first } ? first : .failure, message)
+  }
+
+  /// Throws unless all is there.
+  private static func conclude(_ comparison: ImportTally, _ order: ImportOrder) throws(CommandError) {
+    guard comparison.leftCount > 0 else {
+      return try StandardOutput().write("\(order.name): all is there: \(comparison.sourceText)\n")
+    }
+    throw CommandError(
+      comparison.impossibleCount == 0 ? .preconditionFailed : .failure,
+      "\(order.name): all is there but \(Counted(comparison.leftCount, "key")), named above; clients can write there")
   }
 
   private func checkRoom(for byteCount: Int) async throws(CommandError) {

@@ -50,6 +50,7 @@ struct ImportTally: Sendable {
   /// Keys that the source has changed while they were verified.
   var changingCount = 0
 
+  var leftCount: Int { writtenHereCount + impossibleCount }
   var hasChanges: Bool { !copied.isEmpty || deletedCount + changingCount > 0 }
 
   mutating func add(listed versions: [SourceVersion]) {
@@ -65,6 +66,18 @@ struct ImportTally: Sendable {
     copied.add(earlier.copied)
     deletedCount += earlier.deletedCount
     unverifiedCount += earlier.unverifiedCount
+  }
+
+  /// Nil if there were none.
+  var changesText: String? {
+    let parts = [
+      copied.isEmpty ? nil : "copied \(copied.text("value"))",
+      deletedCount == 0 ? nil : "deleted \(Quantity.values(deletedCount))",
+      amendedCount == 0 ? nil : "changed the tags or locks of \(Quantity.values(amendedCount))",
+      unverifiedCount == 0
+        ? nil : "no ETag proves the bytes of \(Quantity.values(unverifiedCount)) (--verify reads them again)",
+    ].compactMap(\.self)
+    return parts.isEmpty ? nil : parts.joined(separator: "; ")
   }
 
   var sourceText: String {

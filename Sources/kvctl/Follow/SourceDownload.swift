@@ -120,3 +120,13 @@ final class SourceDownload {
     return sizes.reduce(0, +) == byteCount ? sizes : []
   }
 }
+
+extension SourceVersion {
+  var subject: String {
+    "GET \(PrintableText.escape(key))\(id.map { " (version \(PrintableText.escape(Array($0.utf8))))" } ?? "")"
+  }
+
+  func target(_ query: [String: [UInt8]] = [:]) -> HTTPTarget {
+    HTTPTarget(s3: key, query.merging(id.map { ["versionId": Array($0.utf8)] } ?? [:]) { first, _ in first })
+  }
+}

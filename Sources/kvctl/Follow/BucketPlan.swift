@@ -1,0 +1,58 @@
+import KVCore
+import KVFollow
+import KVHTTP
+import KVS3
+
+/// What the import of a bucket, or of a prefix in one, would do.
+struct BucketPlan: Sendable {
+  let order: ImportOrder
+  let survey: ImportTally
+  /// The source's.
+  let settings: BucketSettings
+  let changes: (made: [BucketSettings.Kind], differing: [BucketSettings.Kind])
+  let createsBucket: Bool
+  let hasWork: Bool
+  let named = ImportPass.NamedKeys()
+
+  /// Looks at both stores, and changes nothing.
+  init(_ wanted: ImportOrder) async throws(CommandError) {
+    var order = wanted
+    let (bucket, connections) = (order.listing.bucket, ConnectionCache(order.nodes))
+    let (subject, target) = ("BUCKET \(PrintableText.escape(Array(bucket.utf8)))", TargetBucket(order: order))
+    do throws(S3Error) { try S3BucketName.check(bucket) } catch {
+      throw CommandError(.failure, "\(subject): \(error.message)")
+    }
+    try await order.source.learnRegion(
+      at: HTTPTarget(s3: Array(bucket.utf8), ["versioning": []]), connections, subject: subject)
+    var settings = try await order.source.settings(of: bucket, connections)
+    (order.listing.isOfVersions, order.rules) = (settings.versioning != nil, try await target.rules())
+    let pass = ImportPass(order, .survey, named: named)
+    survey = await pass.run()
+    if let obstacle = pass.report.counts.obstacle { throw obstacle }
+    if let sample = survey.sample { try await order.source.checkMayReadDetails(of: sample, &settings, connections) }
+    createsBucket = await target.isAbsent()
+    changes = settings.plan(for: try await target.settings(), isEmpty: try await target.isEmpty())
+    let isUnfinished = order.rules?.sources[order.prefix] != nil || pass.report.counts.failed > 0
+    hasWork = createsBucket || !changes.made.isEmpty || survey.hasChanges || isUnfinished
+    (self.order, self.settings) = (order, settings)
+  }
+
+  var text: String {
+    let effects = { (kind: BucketSettings.Kind) in
+      (settings.settings[kind]?.effects ?? []).map { "\(kind.words): \($0)" }
+    }
+    var lines = createsBucket ? ["to create: the bucket \(order.listing.bucket)"] : []
+    lines += changes.made.flatMap(effects).map { "to set: \($0)" }
+    if !survey.copied.isEmpty { lines.append("to copy: \(survey.copied.text("value"))") }
+    if survey.deletedCount > 0 {
+      lines.append("to delete: \(Quantity.values(survey.deletedCount)) that the source no longer has")
+    }
+    lines += changes.differing.flatMap(effects).map { "not set, as the bucket here is in use: \($0)" }
+    if survey.leftCount > 0 { lines.append("not kept: \(Counted(survey.leftCount, "key")), as named above") }
+    if order.listing.isOfVersions, survey.hasChanges {
+      lines.append("not kept: the ids of versions: they get new ones")
+    }
+    lines += settings.losses.map { "not kept: \($0)" }
+    return "\(order.name) at \(order.source.address) has \(survey.sourceText)\n" + lines.map { "  \($0)\n" }.joined()
+  }
+}

@@ -1,0 +1,93 @@
+import KVCore
+import KVFollow
+import KVHTTP
+import KVS3
+
+/// What the source says of its buckets.
+extension SourceStore {
+  private static let bucketPagesMax = 1000
+
+  func buckets(_ connections: ConnectionCache) async throws(CommandError) -> [String] {
+    var (source, names, query) = (self, [String](), [String: [UInt8]]())
+    try await source.learnRegion(at: HTTPTarget(s3: []), connections, subject: "BUCKETS")
+    for _ in 0..<Self.bucketPagesMax {
+      let reply = try await source.ask("GET", HTTPTarget(s3: [], query), connections, subject: "BUCKETS")
+      guard reply.head.status == 200 else { throw failure(reply, "BUCKETS") }
+      guard let document = reply.document, document.name == "ListAllMyBucketsResult" else {
+        throw unreadable("it is not a list of buckets; name the port of the store's S3 interface", "BUCKETS")
+      }
+      names += (document["Buckets"]?.all("Bucket") ?? []).map { $0["Name"]?.word ?? "" }
+      guard let token = document["ContinuationToken"]?.word, !token.isEmpty else { return names }
+      query = ["continuation-token": Array(token.utf8)]
+    }
+    throw unreadable("the list does not end", "BUCKETS")
+  }
+
+  /// A setting of a bucket or an object; nil if there is none, or the store has no such thing. If the access key may not read it and the
+  /// user does without, that is noted among the losses.
+  func setting(
+    _ target: HTTPTarget, _ words: String, of subject: String, losses: inout BucketSettings,
+    _ connections: ConnectionCache
+  ) async throws(CommandError) -> Reply? {
+    let reply = try await ask("GET", target, connections, subject: subject)
+    switch (reply.head.status, reply.code) {
+    case (200, _): return reply
+    case (_, "NoSuchBucket"): throw failure(reply, subject)
+    // A page of a proxy is no answer of the store. Garage's own have no body.
+    case (404, nil) where reply.text.isEmpty: return nil
+    case (204, _), (404, _?), (405, _?), (501, _?), (400, "NotImplemented"), (400, "NoSuchObjectLockConfiguration"):
+      return nil
+    case (403, "AccessDenied") where skipsDenied:
+      losses.lose("\(words), which the access key may not read")
+      return nil
+    case (403, "AccessDenied"):
+      let remedy = "give it that permission, or do without by --skip-denied"
+      throw CommandError(.failure, "\(subject): \(address) does not let the access key read \(words); \(remedy)")
+    default: throw failure(reply, subject)
+    }
+  }
+
+  func settings(of bucket: String, _ connections: ConnectionCache) async throws(CommandError) -> BucketSettings {
+    var settings = BucketSettings(of: bucket)
+    let (path, subject) = (Array(bucket.utf8), "BUCKET \(bucket)")
+    for kind in BucketSettings.Kind.allCases {
+      let target = HTTPTarget(s3: path, [kind.rawValue: []])
+      guard let reply = try await setting(target, "its \(kind.words)", of: subject, losses: &settings, connections)
+      else {
+        continue
+      }
+      do throws(UnreadableAnswer) { try settings.add(kind, reply.text, reply.document) } catch {
+        throw unreadable("its \(kind.words): \(error)", subject)
+      }
+    }
+    if settings.settings[.policy] != nil { try await checkPolicyHolds(at: path, &settings, subject, connections) }
+    // These are never copied, so an error about them costs only a line of the plan.
+    for name in ["encryption", "replication", "notification", "website", "acl"] {
+      let reply = try? await ask("GET", HTTPTarget(s3: path, [name: []]), connections, subject: subject)
+      if reply?.head.status == 200, let document = reply?.document { settings.noteOther(name, document) }
+    }
+    return settings
+  }
+
+  /// A bucket that is private there must not become public here.
+  private func checkPolicyHolds(
+    at path: [UInt8], _ settings: inout BucketSettings, _ subject: String, _ connections: ConnectionCache
+  )
+    async throws(CommandError)
+  {
+    let (target, lossCount) = (HTTPTarget(s3: path, ["publicAccessBlock": []]), settings.losses.count)
+    let block = try await setting(target, "its PublicAccessBlock", of: subject, losses: &settings, connections)
+    guard block?.document?["RestrictPublicBuckets"]?.word == "true" || settings.losses.count > lossCount else { return }
+    settings.losePolicy(because: "which its PublicAccessBlock may keep from taking effect")
+  }
+
+  /// Without the permission, a store sends an object as if it had no tags and no lock.
+  func checkMayReadDetails(of version: SourceVersion, _ settings: inout BucketSettings, _ connections: ConnectionCache)
+    async throws(CommandError)
+  {
+    let locks = [("retention", "the retention of objects"), ("legal-hold", "the legal holds of objects")]
+    for (name, words) in [("tagging", "the tags of objects")] + (settings.versioning?.hasLocks == true ? locks : []) {
+      _ = try await setting(version.target([name: []]), words, of: version.subject, losses: &settings, connections)
+    }
+  }
+}
