@@ -35,6 +35,8 @@ package struct BucketSettings: Sendable {
   package private(set) var versioning: BucketVersioning?
   /// What kvnode cannot have, each with the reason.
   package private(set) var losses: [String] = []
+  /// Whether its policy lets clients without an access key change values.
+  package private(set) var letsAllWrite = false
   private let bucket: S3BucketRules
 
   package init(of bucket: String) { self.bucket = S3BucketRules(of: bucket) }
@@ -44,7 +46,9 @@ package struct BucketSettings: Sendable {
     do throws(S3Error) {
       guard let root else {
         guard kind == .policy else { throw S3Error(.malformedXML, "it is not XML") }
-        return set(kind, text, try S3BucketPolicy(text, for: bucket).rules)
+        let rules = try S3BucketPolicy(text, for: bucket).rules
+        letsAllWrite = rules.contains { $0.publicAccess?.permissions.isSubset(of: [.read, .list]) == false }
+        return set(kind, text, rules)
       }
       switch kind {
       case .versioning: try addVersioning(root)
@@ -113,7 +117,15 @@ package struct BucketSettings: Sendable {
       }
     }
     let document = XMLElement(name: root.name, children: possible)
-    set(.lifecycle, XMLWriter.document(document), try S3Lifecycle(document, for: bucket).rules)
+    let rules = try S3Lifecycle(document, for: bucket).rules.map { rule in
+      // One without any time stands for ExpiredObjectDeleteMarker.
+      guard var expiry = rule.expiry, expiry.moment == nil, expiry.uploadSeconds == nil, !expiry.isAboutVersions else {
+        return rule
+      }
+      expiry.removesLoneMarkers = true
+      return PrefixRule(prefix: rule.prefix, .expiry(expiry))
+    }
+    set(.lifecycle, XMLWriter.document(document), rules)
   }
 
   private mutating func set(_ kind: Kind, _ document: [UInt8], _ rules: [PrefixRule]) {

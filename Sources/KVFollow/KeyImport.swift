@@ -14,7 +14,7 @@ package protocol Sites {
   /// Newest first.
   func targetHistory(of key: [UInt8]) async throws(Failure) -> [TargetVersion]
   func sourceHistory(of key: [UInt8]) async throws(Failure) -> [SourceVersion]
-  /// Whether the source itself answers that the key has no value.
+  /// Whether the source itself answers that the key has no value, and no marker that its listing should have shown.
   func sourceLacks(_ key: [UInt8]) async throws(Failure) -> Bool
   /// That of the key's value here.
   func importMark(of key: [UInt8]) async throws(Failure) -> ImportMark?

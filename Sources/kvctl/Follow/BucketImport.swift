@@ -36,17 +36,19 @@ struct BucketImport {
 
   private mutating func converge(verifies: Bool) async throws(CommandError) -> ImportTally {
     for number in 1...Self.passesMax {
-      if try await findsChanges(.copy, keyCount: number == 1 ? plan.survey.changedKeyCount : nil) { continue }
+      if try await findsChanges(.copy, isSurveyed: number == 1) { continue }
       let comparison = total
-      guard verifies, try await findsChanges(.verify, keyCount: nil) else { return comparison }
+      guard verifies, try await findsChanges(.verify) else { return comparison }
       break
     }
     throw CommandError(.failure, "FOLLOW \(order.name): \(order.source.address) keeps changing; stop its writers")
   }
 
-  private mutating func findsChanges(_ mode: ImportPass.Mode, keyCount: Int?) async throws(CommandError) -> Bool {
+  private mutating func findsChanges(_ mode: ImportPass.Mode, isSurveyed: Bool = false) async throws(CommandError)
+    -> Bool
+  {
     let pass = ImportPass(order, mode, named: plan.named)
-    if let keyCount { pass.report.isPlanned(keyCount) }
+    if isSurveyed { pass.report.isPlanned(plan.survey.changedKeyCount, bytes: plan.survey.copied.byteCount) }
     let (found, earlier) = (await pass.run(), total)
     total = found
     total.add(changesOf: earlier)

@@ -22,7 +22,7 @@ struct BucketPlan: Sendable {
     do throws(S3Error) { try S3BucketName.check(bucket) } catch {
       throw CommandError(.failure, "\(subject): \(error.message)")
     }
-    try await order.source.learnRegion(
+    try await order.source.greet(
       at: HTTPTarget(s3: Array(bucket.utf8), ["versioning": []]), connections, subject: subject)
     var settings = try await order.source.settings(of: bucket, connections)
     (order.listing.isOfVersions, order.rules) = (settings.versioning != nil, try await target.rules())
@@ -43,6 +43,10 @@ struct BucketPlan: Sendable {
     }
     var lines = createsBucket ? ["to create: the bucket \(order.listing.bucket)"] : []
     lines += changes.made.flatMap(effects).map { "to set: \($0)" }
+    if settings.letsAllWrite, changes.made.contains(.policy) {
+      lines.append("warning: with that policy, anybody can change values")
+    }
+    if !hasWork { lines.append("nothing to do") }
     if !survey.copied.isEmpty { lines.append("to copy: \(survey.copied.text("value"))") }
     if survey.deletedCount > 0 {
       lines.append("to delete: \(Quantity.values(survey.deletedCount)) that the source no longer has")

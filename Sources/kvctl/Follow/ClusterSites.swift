@@ -65,7 +65,7 @@ struct ClusterSites: Sites {
       if answer.status == 200 { return false }
       let reply = try await source.finish(answer, to: "GET", over: connection, connections)
       guard answer.status == 404, reply.code == "NoSuchKey" else { throw source.failure(reply, subject) }
-      return true
+      return !order.listing.isOfVersions || answer.fields["x-amz-delete-marker"] != "true"
     }
   }
 

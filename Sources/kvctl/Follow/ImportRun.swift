@@ -27,9 +27,9 @@ struct ImportRun: Sendable {
     try await checkRoom(for: plans.reduce(into: ImportTally.Amount()) { $0.add($1.survey.copied) }.byteCount)
     // If any bucket takes time, the surveys of the others are too old to count as their comparisons.
     let works = verifies || plans.contains(where: \.hasWork)
-    if asks, works, !isDryRun {
-      try Confirmation.ask(
-        "Other clients cannot write there until the import has ended. Go on?", orElse: "nothing was changed")
+    if works, !isDryRun {
+      let notice = "other clients cannot write there until the import has ended; after a break, run it again"
+      try Confirmation.announce(notice, asks: asks, "Go on?", orElse: "nothing was changed")
     }
     for plan in plans where !isDryRun {
       var work = BucketImport(plan)
@@ -56,8 +56,13 @@ struct ImportRun: Sendable {
 
   private func checkRoom(for byteCount: Int) async throws(CommandError) {
     guard byteCount > 0 else { return }
-    guard let roomBytes = await ClusterQuestion(nodes: nodes).report().roomBytes else {
+    let report = await ClusterQuestion(nodes: nodes).report()
+    guard let roomBytes = report.roomBytes else {
       return try StandardOutput().write("whether it fits is not known: no host shows its status to this access key\n")
+    }
+    let absent = report.entries.filter { $0.status == nil }.map(\.name)
+    if !absent.isEmpty {
+      try StandardOutput().write("warning: an import begins only while all hosts are up: start \(absent.listed)\n")
     }
     let figures =
       "\(Quantity.bytes(byteCount)) are to be copied, and the cluster has room for \(Quantity.bytes(roomBytes))"

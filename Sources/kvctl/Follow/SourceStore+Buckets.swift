@@ -9,7 +9,7 @@ extension SourceStore {
 
   func buckets(_ connections: ConnectionCache) async throws(CommandError) -> [String] {
     var (source, names, query) = (self, [String](), [String: [UInt8]]())
-    try await source.learnRegion(at: HTTPTarget(s3: []), connections, subject: "BUCKETS")
+    try await source.greet(at: HTTPTarget(s3: []), connections, subject: "BUCKETS")
     for _ in 0..<Self.bucketPagesMax {
       let reply = try await source.ask("GET", HTTPTarget(s3: [], query), connections, subject: "BUCKETS")
       guard reply.head.status == 200 else { throw failure(reply, "BUCKETS") }
@@ -40,7 +40,7 @@ extension SourceStore {
     case (403, "AccessDenied") where skipsDenied:
       losses.lose("\(words), which the access key may not read")
       return nil
-    case (403, "AccessDenied"):
+    case (403, "AccessDenied") where credentials != nil:
       let remedy = "give it that permission, or do without by --skip-denied"
       throw CommandError(.failure, "\(subject): \(address) does not let the access key read \(words); \(remedy)")
     default: throw failure(reply, subject)

@@ -80,7 +80,10 @@ struct SourceStore: Sendable {
       .joined(separator: ": ")
     let reason =
       words.isEmpty ? HTTPStatus.reasonPhrase(reply.head.status) : PrintableText.sanitize(words.utf8.prefix(300))
-    let advice = credentials == nil && reply.head.status == 403 ? "; name an access key with --key-file" : ""
+    let advice =
+      credentials == nil && reply.head.status == 403
+      ? "; name an access key with --key-file"
+      : reply.code == nil && !reply.text.isEmpty ? "; is that its port for S3?" : ""
     return CommandError(.failure, "\(subject): \(address) answers \(reply.head.status) \(reason)\(advice)")
   }
 
@@ -88,10 +91,15 @@ struct SourceStore: Sendable {
     CommandError(.failure, "\(subject): the answer of \(address) cannot be used: \(reason)")
   }
 
-  /// Signs for the region that the store names, if it refuses the present one.
-  mutating func learnRegion(at target: HTTPTarget, _ connections: ConnectionCache, subject: String)
+  /// The first request. It is not retried if the store cannot be reached, which is most likely a wrong address. If the store refuses the
+  /// region and names another, later requests are signed for that.
+  mutating func greet(at target: HTTPTarget, _ connections: ConnectionCache, subject: String)
     async throws(CommandError)
   {
+    do throws(CommandError) { _ = try await begin("HEAD", target, [:], connections, subject: subject) } catch {
+      let lacksTLS = error.message.hasSuffix("wrong version number")
+      throw lacksTLS ? CommandError(error.status, "\(error.message); if the store has no TLS, use http://") : error
+    }
     let reply = try await ask("GET", target, connections, subject: subject)
     guard reply.head.status == 400, let region = reply.document?["Region"]?.word, (try? NodeName.parse(region)) != nil
     else { return }

@@ -61,6 +61,7 @@ struct TargetBucket: Sendable {
   }
 
   private func change(_ request: SettingsRequest) async throws(CommandError) {
+    let retries = Retries(retriesMax: retries.retriesMax, isTold: true)
     try await retries.run { () async throws(CommandError) in try await SettingsQuestion(order.nodes).change(request) }
   }
 

@@ -88,7 +88,7 @@ struct Crew: Sendable {
     while await IOExecutor.current.wait(until: .after(Self.progressPeriod)) == .timedOut {
       let counts = report.counts
       let done = counts.total.map { "\(counts.done) of \(Quantity.values($0))" } ?? Quantity.values(counts.done)
-      progress.label = "\(label) \(done)"
+      (progress.label, progress.totalBytes) = ("\(label) \(done)", counts.totalBytes)
       progress.moved(counts.bytes - progress.doneBytes)
     }
   }

@@ -17,6 +17,7 @@ final class ManyReport: Sendable {
     var bytes = 0
     /// How many values there are to be seen to, once that is known.
     var total: Int?
+    var totalBytes: Int?
     var statuses: Set<ExitStatus> = []
     /// Why the command as a whole cannot go on.
     var obstacle: CommandError?
@@ -42,7 +43,7 @@ final class ManyReport: Sendable {
 
   func moved(_ byteCount: Int) { state.withLock { $0.bytes += byteCount } }
 
-  func isPlanned(_ total: Int) { state.withLock { $0.total = total } }
+  func isPlanned(_ total: Int, bytes: Int? = nil) { state.withLock { ($0.total, $0.totalBytes) = (total, bytes) } }
 
   /// Something is left out, which is no failure.
   func leaveOut(_ what: String, _ reason: String) {

@@ -58,8 +58,8 @@ other_tools_agree() {
   export MC_HOST_old=http://$OLD_KEY:$OLD_SECRET@${SOURCE#*//} MC_HOST_new=http://main:$SECRET@${ENDPOINT#*//}
   run -0 "$client" --no-color --json diff "old/$1" "new/$1"
   assert_equal '' "$output"
-  rclone config create old s3 provider=Other "endpoint=$SOURCE" "region=${SOURCE_REGION-}" "access_key_id=$OLD_KEY" "secret_access_key=$OLD_SECRET"
-  rclone config create new s3 provider=Other "endpoint=$ENDPOINT" access_key_id=main "secret_access_key=$SECRET"
+  rclone config create old s3 provider=Other list_url_encode=true "endpoint=$SOURCE" "region=${SOURCE_REGION-}" "access_key_id=$OLD_KEY" "secret_access_key=$OLD_SECRET"
+  rclone config create new s3 provider=Other list_url_encode=true "endpoint=$ENDPOINT" access_key_id=main "secret_access_key=$SECRET"
   rclone check "old:$1" "new:$1"
 }
 
@@ -139,7 +139,7 @@ other_tools_agree() {
   for FROM in minio:9000 "$SOURCE/photos" "http://127.0.0.1:$PORT"; do run -64 follow photos/; done
   FROM=
   run -64 follow 'Not a bucket'
-  run -4 follow photos/ --retries 0
+  run -4 follow photos/
   assert_matches 'cannot be reached' "$output"
   echo "$OLD_SECRET" >old.key
   run -78 follow photos/
@@ -190,12 +190,17 @@ other_tools_agree() {
 }
 
 # bats test_tags=slow,needs:minio
-@test "a source that throttles and breaks off is waited for" {
+@test "a source that throttles and breaks off is waited for, and a marker that its listing lacks is not made up" {
   run_minio
   stores_do fill_versions photos
   with_faults throttle cut
   run -0 follow photos/
   [[ $output != *'no ETag proves'* ]]
+  stores_do delete photos parts
+  with_faults hide=parts
+  run -4 follow photos/ --retries 0
+  with_faults
+  follow photos/
   stores_do compare photos
 }
 
@@ -224,10 +229,12 @@ other_tools_agree() {
     -keyout certificates/private.key -out certificates/public.crt
   run_minio
   stores_do fill photos
+  FROM=${SOURCE/http/https}
+  run -4 follow photos/
+  assert_matches 'use http://' "$output"
   kill_store
   run_minio --certs-dir certificates
-  FROM=${SOURCE/http/https}
-  run -4 follow photos/ --retries 0
+  run -4 follow photos/
   assert_matches 'name its authority with --from-ca' "$output"
   follow photos/ --from-ca certificates/public.crt
   kill_store
@@ -238,8 +245,8 @@ other_tools_agree() {
 # survives_kills STORE: kvctl, the store and a host are killed amid the import, and two followers end it together.
 survives_kills() {
   "run_$1"
-  stores_do fill_many photos 1100 3000
   stores_do fill photos
+  stores_do fill_many photos 1100 3000
   follow_beside photos/ --rate 200K
   kill -KILL "$follower"
   run -1 write_here photos/new text

@@ -27,7 +27,7 @@ struct SimulatedSites: Sites, Sendable {
   }
 
   func sourceLacks(_ key: [UInt8]) async throws(Unsettled) -> Bool {
-    source.history(of: Self.name(key)).last?.value == nil
+    source.history(of: Self.name(key)).isEmpty
   }
 
   func importMark(of key: [UInt8]) async throws(Unsettled) -> ImportMark? {

@@ -55,7 +55,6 @@ def fill(bucket: str, *more_keys: str) -> None:
 
 
 def fill_many(bucket: str, count: str, byte_count: str) -> None:
-    old.create_bucket(Bucket=bucket)
     with ThreadPoolExecutor(4) as pool:
         list(pool.map(lambda n: old.put_object(Bucket=bucket, Key=f"{n % 7}/{n}", Body=random.randbytes(int(byte_count))), range(int(count))))
 

@@ -57,7 +57,7 @@ class Proxy(BaseHTTPRequestHandler):
     @staticmethod
     def changed_listing(body: bytes, faults: dict[str, str]) -> bytes:
         if "hide" in faults:
-            body = re.sub(rb"<Contents><Key>%s</Key>.*?</Contents>" % re.escape(faults["hide"].encode()), b"", body)
+            body = re.sub(rb"<(Contents|Version|DeleteMarker)><Key>%s</Key>.*?</\1>" % re.escape(faults["hide"].encode()), b"", body)
         return body.replace(b"<IsTruncated>false", b"<IsTruncated>true") if "stop" in faults else body
 
     def refuse(self, status: int, code: str) -> None:
