@@ -161,3 +161,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: node1}
             exp_annotations: {summary: "The last backup of node1 is more than eight days old."}
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_follow_complete_timestamp_seconds{instance="node1", prefix="stuck/"}', values: '60x20'}
+      - {series: 'kvnode_follow_complete_timestamp_seconds{instance="node1", prefix="well/"}', values: '60x20'}
+      - {series: 'kvnode_follow_complete_timestamp_seconds{instance="node2", prefix="well/"}', values: '0+60x20'}
+      - {series: 'kvnode_follow_complete_timestamp_seconds{instance="node1", prefix="new/"}', values: '0x20'}
+    alert_rule_test:
+      - alertname: KvnodeSecondSiteBehind
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, prefix: stuck/}
+            exp_annotations: {summary: "The second site of stuck/ is complete up to 1970-01-01 00:01:00 +0000 UTC."}

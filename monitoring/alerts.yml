@@ -158,6 +158,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The last check on {{ $labels.instance }} ended with status {{ $value }} (3: damage)."
+      - alert: KvnodeSecondSiteBehind
+        # Each host's time is true, so the latest counts. It is 0 during the first copy, whose failures KvnodeProblem reports.
+        expr: 0 < max by (job, prefix) (kvnode_follow_complete_timestamp_seconds) < time() - 900
+        labels: {severity: warning}
+        annotations:
+          summary: "The second site of {{ $labels.prefix }} is complete up to {{ $value | humanizeTimestamp }}."
       - alert: KvnodeBackupOverdue
         # A weekly backup is in time. A host that was never backed up has no such metric.
         expr: kvnode_last_backup_age_seconds > 8 * 86400

@@ -49,6 +49,12 @@ extension ListedValue {
       versionRecord: record)
   }
 
+  /// An old version's file may be unreadable, or have been copied without attributes.
+  package mutating func numberIfUnrecorded(_ number: VersionNumber) {
+    guard versionRecord == nil else { return }
+    versionRecord = VersionRecord(number: number, storedAtMilliseconds: max(modifiedAt.millisecondsSince1970, 0))
+  }
+
   /// Since 1970.
   package var modifiedAtMilliseconds: Int64 { modifiedAt.millisecondsSince1970 + Int64(millisecond) }
 
@@ -106,7 +112,7 @@ package struct ListPage: Equatable, Sendable {
   }
 
   /// The page without what only nodes are told. Programs rely on the number of words in a line, and on the form of a time.
-  package var withoutVersionRecords: ListPage { withoutMilliseconds(keepingRecords: false) }
+  package var forClients: ListPage { withoutMilliseconds(keepingRecords: false) }
 
   /// The page for a host below the level of `following`.
   package func withoutMilliseconds(keepingRecords: Bool = true) -> ListPage {

@@ -54,6 +54,9 @@ package struct NodeStatus: Equatable, Sendable {
   package var roomBytes: Int?
   /// How long ago the last complete `kvctl backup` of this host began; nil if there was none.
   package var backupAgeSeconds: Int?
+  /// The prefixes of which the cluster is a second site, in words; and up to when all of them are complete, since 1970.
+  package var follows: String?
+  package var completeMilliseconds: Int64?
   /// What an administrator has to know of although the node does its work.
   package var attention: String?
   /// Whether nothing of that waits for the operator.
@@ -127,6 +130,9 @@ package struct NodeStatus: Equatable, Sendable {
     fullInDays = object.integer("full_in_days")
     roomBytes = object.integer("room")
     backupAgeSeconds = object.integer("backup_age")
+    follows = object.string("follows").map { PrintableText.sanitize($0.utf8) }
+    completeMilliseconds =
+      object.string("complete_up_to").flatMap { HTTPDate(timestamp: Array($0.utf8)) }?.millisecondsSince1970
     access = object.string("access").flatMap(AccessRule.init)
     publicAccess = object.string("public").map { PrintableText.sanitize($0.utf8) }
     settings = object.string("settings").map(AgreedSettings.init(parsing:))
@@ -210,6 +216,8 @@ package struct NodeStatus: Equatable, Sendable {
     if let fullInDays { object.add("full_in_days", fullInDays) }
     if let roomBytes { object.add("room", roomBytes) }
     if let backupAgeSeconds { object.add("backup_age", backupAgeSeconds) }
+    if let follows { object.add("follows", follows) }
+    if let time = completeMilliseconds { object.add("complete_up_to", HTTPDate(millisecondsSince1970: time).timestamp) }
     if let access { object.add("access", access.rawValue) }
     if let publicAccess { object.add("public", publicAccess) }
     if let settings { object.add("settings", settings.description) }

@@ -64,6 +64,7 @@ package indirect enum Request: Equatable, Sendable {
     if case .value(let request) = self, request.options.storedAtNanoseconds != nil, !request.isOfFollower {
       return Failure(.badRequest, "\(subject): only nodes say when a value was stored")
     }
+    if case .node(.slots, _) = self { return Failure(.badRequest, "\(subject): ask for those of a bucket, by S3") }
     let isReserved =
       switch self {
       case .value(let request): request.key.isReserved
@@ -85,12 +86,21 @@ package indirect enum Request: Equatable, Sendable {
     return nil
   }
 
+  /// Whether it says that a follower sends it.
+  package var isOfFollower: Bool {
+    switch self {
+    case .value(let request): request.isOfFollower
+    case .versions(.remove(_, _, let isOfFollower)): isOfFollower
+    default: false
+    }
+  }
+
   /// The key whose value or versions it may change.
   package var changedKey: Key? {
     switch self {
     case .value(let request): request.operation.isRead ? nil : request.key
     case .upload(let request): request.operation == .put ? request.key : nil
-    case .versions(.remove(let key, _)): key
+    case .versions(.remove(let key, _, _)): key
     case .versions(.restore(let request, _)): request.key
     case .list, .node, .settings, .versions, .message: nil
     }
@@ -150,6 +160,8 @@ package enum NodeRequest: Equatable, Sendable {
   case parts(of: Key)
   /// The space that uploads take beside the values.
   case leftovers(LeftoversRequest)
+  /// One disk's part of the digests and keys of slots.
+  case slots(SlotsRequest)
   /// Something to show in a query, by which a browser fetches the key's value without a token.
   case pass(to: Key, seconds: Int = ReadPass.lifetimeSeconds)
   /// The sealed files that root's kvctl offers to hosts that have missed a change.
@@ -185,6 +197,7 @@ package enum NodeRequest: Equatable, Sendable {
     case .owners: "OWNERS"
     case .parts: "PARTS"
     case .leftovers: "LEFTOVERS"
+    case .slots: "SLOTS"
     case .pass: "PASS"
     case .bundle: "BUNDLE"
     case .health, .reach: "HEALTH"

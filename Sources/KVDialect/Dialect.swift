@@ -145,6 +145,9 @@ extension NodeRequest {
     case ("GET", true, ["status"]), ("HEAD", true, ["status"]): self = .status
     case ("GET", true, ["cluster"]), ("HEAD", true, ["cluster"]): self = .cluster
     case ("GET", true, ["bundle"]): self = .bundle
+    case ("GET", true, [SlotsRequest.parameter, "prefix"]):
+      guard let request = SlotsRequest(query.parameters[0].value, prefix: query.parameters[1].value) else { return nil }
+      self = .slots(request)
     case ("GET", true, ["history"]), ("HEAD", true, ["history"]): self = .history(of: nil)
     case ("GET", true, ["history", "node"]):
       self = .history(of: String(decoding: query.parameters[1].value, as: UTF8.self))
@@ -172,6 +175,15 @@ extension NodeRequest {
     case ("OPTIONS", false, _): self = .methods
     default: return nil
     }
+  }
+}
+
+extension SlotsRequest {
+  /// The head by which one node asks another for its part.
+  package func head(to peer: Peer, mark: RelayMark) -> HTTPRequestHead {
+    let query = Array("\(Self.parameter)=\(text)&prefix=".utf8) + PercentCoding.encode(component: prefix)
+    return HTTPRequestHead(
+      method: "GET", target: HTTPTarget(key: [], query: query), fields: PeerProtocol.fields(to: peer, mark: mark))
   }
 }
 

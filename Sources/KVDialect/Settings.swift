@@ -22,6 +22,13 @@ extension SettingsRequest {
       case ("changes", _, _): self = .listChanges
       case ("rules", "GET", nil): self = .listRules
       case ("rules", "PUT", "resume") where parameters.count == 1 && parameters[0].value.isEmpty: self = .resumeExpiry
+      case ("rules", "GET", "follower") where parameters.count == 1:
+        self = .readReport(prefix: try Self.prefix(parameters[0].value))
+      case ("rules", "PUT", "follower") where parameters.map(\.name) == ["follower", "report"]:
+        guard let report = Hexadecimal.bytes(parameters[1].value[...]).flatMap({ try? FollowerReport($0) }) else {
+          throw SettingError(expected: "a report as kvctl writes it")
+        }
+        self = .report(prefix: try Self.prefix(parameters[0].value), report)
       case ("rules", "PUT", "prefix") where parameters.count > 1:
         self = .setRules(prefix: try Self.prefix(parameters[0].value), try parameters.dropFirst().map(Self.effect))
       case ("rules", "DELETE", "prefix"):
@@ -55,6 +62,7 @@ extension SettingsRequest {
     case "public" where parameter.value.isEmpty: .publicAccess(PublicAccess([.read]))
     case "origins": .origins(try AllowedOrigins(parsing: parameter.text))
     case "follow": .following(try Following(parsing: parameter.text))
+    case "second-site": .following(try Following(parsing: parameter.text).forGood)
     default: throw SettingError(expected: "expire=SPAN, keep=SPAN, public, origins=LIST or follow=URL after the prefix")
     }
   }
@@ -78,6 +86,9 @@ extension SettingsRequest {
       case .revokeToken(let name): ("DELETE", ["tokens", "name=\(name)"])
       case .listRules: ("GET", ["rules"])
       case .listChanges: ("GET", ["changes"])
+      case .readReport(let prefix): ("GET", ["rules", "follower=\(Self.encoded(prefix))"])
+      case .report(let prefix, let report):
+        ("PUT", ["rules", "follower=\(Self.encoded(prefix))", "report=\(Hexadecimal.digits(report.bytes))"])
       case .resumeExpiry: ("PUT", ["rules", "resume"])
       case .setRules(let prefix, let effects):
         ("PUT", ["rules", "prefix=\(Self.encoded(prefix))"] + effects.map(Self.parameter))
@@ -95,7 +106,8 @@ extension SettingsRequest {
     case .keep(let seconds): return "keep=\(seconds)"
     case .versioning, .denial: preconditionFailure("only S3 sets these")
     case .publicAccess: return "public"
-    case .following(let following): return "follow=\(encoded(following.source.utf8))"
+    case .following(let following):
+      return "\(following.sinceMilliseconds == nil ? "follow" : "second-site")=\(encoded(following.source.utf8))"
     case .origins(let allowed): return "origins=\(encoded(allowed.origins.joined(separator: " ").utf8))"
     }
   }

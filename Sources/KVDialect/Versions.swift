@@ -27,10 +27,11 @@ extension VersionRequest {
       self = .read(try HTTPDialect.valueRequest(head, now: now), name)
     case .delete? where parameters.map(\.name) == ["version"]:
       let request = try HTTPDialect.valueRequest(head, now: now)
-      guard request.preconditions.isEmpty, request.options.versionTerms == VersionTerms() else {
+      guard request.preconditions.isEmpty, !request.options.versionTerms.needsHistory else {
         throw Failure(.badRequest, "\(request.subject): a version is removed without conditions; nothing was done")
       }
-      self = .remove(request.key, try Self.name(in: parameters[0], about: request.subject))
+      self = .remove(
+        request.key, try Self.name(in: parameters[0], about: request.subject), isOfFollower: request.isOfFollower)
     case .put? where parameters.map(\.name) == ["restore"]:
       var request = ValueRequest(.put, try HTTPDialect.key(head.target))
       let subject = "RESTORE \(request.key)"
@@ -57,7 +58,7 @@ extension VersionRequest {
       switch self {
       case .list(let request): ("GET", request.query)
       case .read(let request, let name): (request.operation.method, "version=\(name)")
-      case .remove(_, let name): ("DELETE", "version=\(name)")
+      case .remove(_, let name, _): ("DELETE", "version=\(name)")
       case .restore(_, let name): ("PUT", "restore=\(name)")
       }
     return HTTPRequestHead(method: method, target: HTTPTarget(key: keys, query: Array(query.utf8)))

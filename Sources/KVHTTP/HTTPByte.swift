@@ -57,6 +57,9 @@
     isMember(byte, 0x03FF_6000_0000_0000, 0x47FF_FFFE_87FF_FFFE)
   }
 
+  /// ASCII without blanks and control characters (VCHAR).
+  package static func isVisible(_ byte: UInt8) -> Bool { (0x21...0x7E).contains(byte) }
+
   @inlinable package static func isBlank(_ byte: UInt8) -> Bool { byte == space || byte == tab }
 
   @inlinable package static func isDigit(_ byte: UInt8) -> Bool { byte &- UInt8(ascii: "0") < 10 }

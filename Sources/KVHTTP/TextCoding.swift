@@ -154,6 +154,11 @@ package enum PrintableText {
       separator: "\\")
   }
 
+  /// Leaves out the middle: a message begins with a key, and ends with what is wrong.
+  package static func shortened(_ text: String, to characterCount: Int) -> String {
+    text.count > characterCount ? "\(text.prefix(characterCount / 2))…\(text.suffix(characterCount / 2))" : text
+  }
+
   private static func leadingScalar(of bytes: ArraySlice<UInt8>) -> Unicode.Scalar? {
     var iterator = bytes.makeIterator()
     var decoder = UTF8()

@@ -145,7 +145,7 @@ package struct S3Properties: Equatable, Sendable {
 
   /// Other clients can store such a text too, and these come into fields of an answer.
   private static func isFieldText(_ text: String) -> Bool {
-    text.utf8.allSatisfy { (0x21...0x7E).contains($0) && $0 != UInt8(ascii: "\"") }
+    text.utf8.allSatisfy { HTTPByte.isVisible($0) && $0 != UInt8(ascii: "\"") }
   }
 
   /// Never more than an object can have, whatever the text says.

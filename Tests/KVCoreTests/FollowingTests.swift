@@ -45,7 +45,42 @@ import Testing
     #expect(value.modifiedAtMilliseconds == mark.storedAtMilliseconds)
     let page = ListPage(entries: [.value(value)], next: nil)
     #expect(try ListPage(parsing: page.written(as: .lines)) == page)
-    #expect(page.withoutVersionRecords == plain)
+    #expect(page.forClients == plain)
     #expect(page.withoutMilliseconds() == plain)
+  }
+
+  @Test func aSecondSiteKeepsItsTimeUntilItsSourceChanges() throws {
+    let asked = Following(source: "https://first:7776").forGood
+    let first = asked.granted(to: "root", after: Following(source: asked.source), atMilliseconds: 5)
+    #expect(first.sinceMilliseconds == 5)
+    #expect(asked.granted(to: "root", after: first, atMilliseconds: 6) == first)
+    #expect(
+      Following(source: "https://other").forGood.granted(to: "root", after: first, atMilliseconds: 6).sinceMilliseconds
+        == 6)
+    var (settings, writer) = (SharedSettings(), ByteWriter())
+    settings.set(.following(first), for: Array("photos/".utf8))
+    settings.write(to: &writer)
+    var reader = ByteReader(writer.bytes)
+    #expect(try SharedSettings(reading: &reader) == settings)
+    #expect(settings.neededFeatures == [.secondSites])
+  }
+
+  @Test(
+    arguments: [
+      (1990, 2000, nil, false), (nil, 2000, nil, false), (1990, 2000, "down", false), (1900, 2000, "down", true),
+      (nil, 2000, "down", true), (1900, 1900, nil, true), (1000, 2000, nil, true),
+    ] as [(Int64?, Int64, String?, Bool)])
+  func aSiteThatFailsOrStandsStillIsInTrouble(
+    completeSeconds: Int64?, receivedSeconds: Int64, failure: String?, isTold: Bool
+  ) throws {
+    var report = FollowerReport(sinceMilliseconds: 1)
+    (report.completeMilliseconds, report.receivedMilliseconds) = (
+      completeSeconds.map { $0 * 1000 }, receivedSeconds * 1000
+    )
+    report.setFailure(failure)
+    #expect(try FollowerReport(report.bytes) == report)
+    let site = SecondSite(
+      prefix: Array("photos/".utf8), source: "https://first:7776", sinceMilliseconds: 1, report: report)
+    #expect([site].problems(atMilliseconds: 2_000_000).map(\.code) == (isTold ? [.followerBehind] : []))
   }
 }

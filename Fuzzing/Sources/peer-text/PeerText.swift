@@ -17,7 +17,25 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
   checkText(String(decoding: bytes, as: UTF8.self))
   checkEscaping(bytes)
   checkGathering(bytes)
+  checkFollowing(bytes)
   return 0
+}
+
+/// What a follower is told by another site, and what it tells its own.
+private func checkFollowing(_ bytes: [UInt8]) {
+  if let report = try? FollowerReport(bytes) {
+    require(report.failure.map { $0.isEmpty || isOneLine($0) } ?? true, "a follower's failure can stand in a line")
+  }
+  if let request = SlotsRequest(bytes, prefix: []) {
+    require(
+      SlotsRequest(Array(request.text.utf8), prefix: []) == request, "a request for slots is read as it was written")
+  }
+  // No fuzzer finds its way through all digests of a group.
+  var start = SlotsAnswer()
+  (start.groupDigests, start.slotDigests) = ([0], Array(repeating: nil, count: Slot.countPerGroup))
+  let request = SlotsRequest(prefix: [], group: 0, places: [0])
+  guard let answer = try? SlotsAnswer(start.bytes.dropLast() + [1] + bytes, to: request) else { return }
+  require((try? SlotsAnswer(answer.bytes, to: request)) == answer, "slots are read as they were written")
 }
 
 private func checkWritten(_ page: ListPage) {

@@ -14,7 +14,7 @@ package struct VersionExpiry: Sendable {
 
   /// Whether it was decided that hidden versions go: by the removal of their rule, or by suspending versioning.
   private let isReleased: Bool
-  /// An import brings old times, and must be complete before anything goes by them.
+  /// An import brings old times, and must be complete before anything uses them. At a second site only the follower removes versions.
   private let isFollowed: Bool
 
   package init(of key: [UInt8], _ settings: SharedSettings) {

@@ -27,7 +27,7 @@ package struct ClusterSecret: Sendable, Equatable {
         acceptsUnsigned = true
         continue
       }
-      guard line.allSatisfy({ (0x21...0x7E).contains($0) }), (Self.keyBytesMin...Self.keyBytesMax).contains(line.count)
+      guard line.allSatisfy(HTTPByte.isVisible), (Self.keyBytesMin...Self.keyBytesMax).contains(line.count)
       else {
         if let problem = TextFile.encodingProblem(of: contents) { throw Self.problem(name, nil, problem) }
         throw Self.problem(

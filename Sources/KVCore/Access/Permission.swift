@@ -45,7 +45,7 @@ extension Request {
     case .upload(let request): Need(.create, keys: request.key.bytes)
     case .list(let request): Need(.list, keys: request.prefix)
     case .node(.status, _), .node(.cluster, _), .node(.history, _), .node(.layout, _), .node(.owners, _),
-      .node(.page, _), .node(.bundle, _):
+      .node(.page, _), .node(.bundle, _), .node(.slots, _):
       Need(.status)
     case .node(.pass(let key, _), _), .node(.parts(let key), _): Need(.read, keys: key.bytes)
     case .node(.leftovers(let request), _): Need(request.frees ? .delete : .list, keys: request.prefix)

@@ -70,7 +70,7 @@ package struct Token: Sendable, Equatable {
     var secret: String?
     if let word = rest.first, word.hasPrefix(Self.secretOpening) {
       let text = String(word.dropFirst(Self.secretOpening.count))
-      guard Self.secretBytes.contains(text.utf8.count), text.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) else {
+      guard Self.secretBytes.contains(text.utf8.count), text.utf8.allSatisfy(HTTPByte.isVisible) else {
         throw SettingError(
           expected:
             "s3: and a secret of \(Self.secretBytes.lowerBound) to \(Self.secretBytes.upperBound) letters, digits and signs"

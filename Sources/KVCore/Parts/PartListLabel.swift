@@ -104,16 +104,23 @@ extension ListPage {
   }
 
   private static func whole(_ entry: ListEntry) -> ListEntry {
-    guard case .value(let list) = entry, list.contentType?.utf8.starts(with: PartListLabel.mediaType.utf8) == true,
-      let label = PartListLabel(parsing: list.contentType),
-      PartList.mayHave(writtenBytes: list.byteCount, valueBytes: label.byteCount)
-    else { return entry }
+    guard case .value(let list) = entry, list.mayBeList else { return entry }
+    return .value(list.whole)
+  }
+}
+
+extension ListedValue {
+  fileprivate var mayBeList: Bool { contentType?.utf8.starts(with: PartListLabel.mediaType.utf8) == true }
+
+  /// The entry as clients see it.
+  package var whole: ListedValue {
+    guard mayBeList, let label = PartListLabel(parsing: contentType),
+      PartList.mayHave(writtenBytes: byteCount, valueBytes: label.byteCount)
+    else { return self }
     var value = ListedValue(
-      key: list.key, byteCount: label.byteCount, checksum: label.checksum, modifiedAt: list.modifiedAt,
-      contentType: label.contentType, tag: list.tag)
-    (value.isUndecided, value.versionRecord, value.millisecond) = (
-      list.isUndecided, list.versionRecord, list.millisecond
-    )
-    return .value(value)
+      key: key, byteCount: label.byteCount, checksum: label.checksum, modifiedAt: modifiedAt,
+      contentType: label.contentType, tag: tag)
+    (value.isUndecided, value.versionRecord, value.millisecond) = (isUndecided, versionRecord, millisecond)
+    return value
   }
 }

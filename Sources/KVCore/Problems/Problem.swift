@@ -38,6 +38,8 @@ package struct Problem: Equatable, Sendable {
     case rulesUnknown = "rules_unknown"
     case versionsWithoutRule = "versions_without_rule"
     case following
+    case followerBehind = "follower_behind"
+    case followerHolding = "follower_holding"
     // These are found by asking all hosts.
     case hostDown = "host_down"
     case hostSilent = "host_silent"

@@ -150,7 +150,15 @@ package struct Wording: Equatable, Sendable {
     ),
     .following: Wording(
       .note, .access, "lets only an import write below a prefix", "let only an import write below a prefix",
-      remedy: "If kvctl follow has broken off, run it again. To give it up, run kvctl rule remove PREFIX --follow."),
+      remedy: "If kvctl follow has broken off, run it again. To give it up, run kvctl unfollow."),
+    .followerBehind: Wording(
+      .warning, .copies, "is behind the first site", "are behind the first site",
+      remedy:
+        "If the first site is lost, run kvctl unfollow. If the follower's host is, run kvctl follow again."),
+    .followerHolding: Wording(
+      .warning, .space, "keeps all old versions, as the first site has deleted many keys",
+      "keep all old versions, as the first site has deleted many keys",
+      remedy: "If that was meant, run kvctl follow again. If not, run kvctl unfollow and then kvctl undo."),
     .hostDown: Wording(
       .critical, .down, "is down", "are down",
       remedy: "Check that the machine runs, then its service: systemctl status kvnode", state: "down"),
@@ -230,6 +238,8 @@ extension Problem {
     switch code {
     case .expiryFailing: "expiry has failed for five minutes: \(detail)"
     case .following: "an import has not ended, and other clients cannot write there: \(detail)"
+    case .followerBehind: "the second site is behind: \(detail)"
+    case .followerHolding: "the first site has deleted many keys, so no old version is removed: \(detail)"
     case .listsDiffer: "the peer lists differ: \(detail)"
     case .accessDiffers: "the access settings differ: \(detail)"
     case .settingsDiffer: "a setting differs: \(detail)"

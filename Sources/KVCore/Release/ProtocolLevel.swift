@@ -1,6 +1,6 @@
 /// What a host can do for other hosts, as a number in its greetings and its status. It rises if a release adds a `Feature`.
 package struct ProtocolLevel: Hashable, Sendable {
-  package static let current = ProtocolLevel(10)
+  package static let current = ProtocolLevel(11)
 
   /// Something that not all releases can do. docs/internals/peer-protocol.md has the same table.
   package enum Feature: Sendable {
@@ -13,6 +13,7 @@ package struct ProtocolLevel: Hashable, Sendable {
     case hostBatches, chains
     case publicPatterns, pendingRules
     case following
+    case secondSites
 
     /// The first level that has it.
     package var level: ProtocolLevel {
@@ -26,6 +27,7 @@ package struct ProtocolLevel: Hashable, Sendable {
       case .hostBatches, .chains: ProtocolLevel(8)
       case .publicPatterns, .pendingRules: ProtocolLevel(9)
       case .following: ProtocolLevel(10)
+      case .secondSites: ProtocolLevel(11)
       }
     }
   }

@@ -8,11 +8,25 @@ package struct Following: Equatable, Sendable {
   package let source: String
   /// The follower's access key; nil if it has none.
   package var tokenName: String?
+  /// Since when this is a second site, in milliseconds since 1970; nil for an import. It ties a `FollowerReport` to its rule.
+  package var sinceMilliseconds: Int64?
 
-  package init(source: String, tokenName: String? = nil) { (self.source, self.tokenName) = (source, tokenName) }
+  package init(source: String, tokenName: String? = nil, sinceMilliseconds: Int64? = nil) {
+    (self.source, self.tokenName, self.sinceMilliseconds) = (source, tokenName, sinceMilliseconds)
+  }
+
+  /// The same for a second site, as a client asks for it. The cluster sets the time.
+  package var forGood: Following { Following(source: source, sinceMilliseconds: 0) }
+
+  /// The rule that a client's request comes to. A second site that keeps its source keeps its report.
+  package func granted(to tokenName: String?, after earlier: Following?, atMilliseconds now: Int64) -> Following {
+    let since = earlier?.source == source ? earlier?.sinceMilliseconds : nil
+    return Following(
+      source: source, tokenName: tokenName, sinceMilliseconds: sinceMilliseconds.map { _ in since ?? now })
+  }
 
   package init(parsing text: String) throws(SettingError) {
-    guard (1...Self.sourceBytesMax).contains(text.utf8.count), text.utf8.allSatisfy({ (0x21...0x7E).contains($0) })
+    guard (1...Self.sourceBytesMax).contains(text.utf8.count), text.utf8.allSatisfy(HTTPByte.isVisible)
     else { throw SettingError(expected: "the address of another store, such as https://minio:9000") }
     self.init(source: text)
   }
@@ -24,6 +38,13 @@ package struct FollowedPrefixes: Equatable, Sendable {
 
   package init(_ rules: [PrefixRule]) { self.rules = rules.filter { $0.following != nil } }
 
+  /// The prefixes that follow for good.
+  package var secondSites: [(prefix: [UInt8], source: String, sinceMilliseconds: Int64)] {
+    rules.compactMap { rule in
+      rule.following.flatMap { following in following.sinceMilliseconds.map { (rule.prefix, following.source, $0) } }
+    }
+  }
+
   package func contains(_ key: [UInt8]) -> Bool { rules.contains { key.starts(with: $0.prefix) } }
 
   /// Why a client may not change a key; nil if it may. A follower is known by its access key, and by `Original.field`.
@@ -33,7 +54,7 @@ package struct FollowedPrefixes: Equatable, Sendable {
     let others = rules.filter { key.starts(with: $0.prefix) && !(isFollower && $0.following?.tokenName == tokenName) }
     if let rule = others.first, let source = rule.following?.source {
       let reason = "\(PrintableText.escape(rule.prefix)) follows \(source), so only kvctl follow writes there"
-      return Failure(.forbidden, "\(subject()): \(reason); to end that, run kvctl rule remove PREFIX --follow")
+      return Failure(.forbidden, "\(subject()): \(reason); kvctl unfollow ends that")
     }
     guard isFollower, !contains(key) else { return nil }
     return Failure(.conflict, "\(subject()): the key follows no other store any more (kvctl history); nothing was done")

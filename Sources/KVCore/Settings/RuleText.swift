@@ -40,7 +40,8 @@ extension PrefixRule {
           + (allowed.methods == AllowedOrigins.allMethods ? "" : " (\(allowed.methods.joined(separator: ", ")))")
       case .keep(let seconds): "keeps replaced and deleted values for \(Quantity.span(seconds: seconds))"
       case .versioning(let versioning): versioning.text
-      case .following(let following): "follows \(following.source): other clients cannot write"
+      case .following(let following):
+        "follows \(following.source)\(following.sinceMilliseconds == nil ? "" : " for good"): other clients cannot write"
       }
     return PrintableText.escape(Array(words.utf8))
   }
@@ -62,6 +63,7 @@ extension PrefixRule {
     if let pattern = (publicAccess ?? denial)?.pattern { object.add("pattern", pattern.text) }
     if let origins { object.add("origins", origins.origins.joined(separator: " ")) }
     if let following { object.add("source", following.source) }
+    if let since = following?.sinceMilliseconds { object.add("since", HTTPDate.timestamp(milliseconds: since)) }
     return object
   }
 }

@@ -93,9 +93,10 @@ extension PrefixRule {
       writer.write(UInt8(5))
       versioning.write(to: &writer)
     case .following(let following):
-      writer.write(UInt8(9))
+      writer.write(UInt8(following.sinceMilliseconds == nil ? 9 : 10))
       writer.write(following.source)
       writer.write(following.tokenName) { $0.write($1) }
+      if let since = following.sinceMilliseconds { writer.write(since) }
     }
   }
 
@@ -122,10 +123,11 @@ extension PrefixRule {
     case 6: effect = .expiry(try Expiry(reading: &reader, isAboutVersions: true))
     case 7: effect = .publicAccess(try PublicAccess(reading: &reader, isPlain: false))
     case 8: effect = .denial(try PublicAccess(reading: &reader, isPlain: false))
-    case 9:
+    case let kind where kind == 9 || kind == 10:
       let source = PrintableText.sanitize(try reader.bytes(max: Following.sourceBytesMax))
       let name = try reader.optional { reader throws(ByteReader.Malformed) in try reader.word() }
-      effect = .following(Following(source: source, tokenName: name))
+      let since = kind == 10 ? try reader.milliseconds() : nil
+      effect = .following(Following(source: source, tokenName: name, sinceMilliseconds: since))
     case let other: throw ByteReader.Malformed("a rule of kind \(other)")
     }
   }

@@ -15,15 +15,18 @@ package enum SettingsRequest: Equatable, Sendable {
   case resumeExpiry
   /// The latest changes of both.
   case listChanges
+  /// The list of rules, after a new look at the report of that prefix's follower.
+  case readReport(prefix: [UInt8])
+  case report(prefix: [UInt8], FollowerReport)
 
-  /// Whether it changes nothing.
+  /// Whether this host answers it from its own copy of the settings.
   package var isListing: Bool { [.listTokens, .listRules, .listChanges].contains(self) }
 
   /// The request in one word.
   package var name: String {
     switch self {
     case .listTokens, .addToken, .revokeToken: "TOKENS"
-    case .listRules, .setRules, .removeRules, .resumeExpiry: "RULES"
+    case .listRules, .setRules, .removeRules, .resumeExpiry, .readReport, .report: "RULES"
     case .listChanges: "CHANGES"
     }
   }
@@ -33,7 +36,8 @@ package enum SettingsRequest: Equatable, Sendable {
     switch self {
     case .listTokens, .addToken, .revokeToken, .resumeExpiry, .listChanges: Need(.manage)
     case .listRules: nil
-    case .setRules(let prefix, _), .removeRules(let prefix, _): Need(.manage, keys: prefix)
+    case .setRules(let prefix, _), .removeRules(let prefix, _), .readReport(let prefix), .report(let prefix, _):
+      Need(.manage, keys: prefix)
     }
   }
 }
@@ -122,7 +126,7 @@ extension AllowedOrigins {
   package init(parsing text: String) throws(SettingError) {
     let origins = try HTTPSettings.parseOrigins(text)
     let isPlain = { (origin: String) in
-      origin.utf8.allSatisfy { (0x21...0x7E).contains($0) } && origin.count { $0 == "*" } <= 1
+      origin.utf8.allSatisfy(HTTPByte.isVisible) && origin.count { $0 == "*" } <= 1
     }
     guard (1...Self.countMax).contains(origins.count), origins.allSatisfy(isPlain) else {
       throw SettingError(

@@ -80,7 +80,7 @@ package struct SharedSettings: Equatable, Sendable {
     if writeRules(of: prefix) == spread.writeRules(of: prefix) { pendingPrefixes.removeAll { $0 == prefix } }
   }
 
-  /// The rules of a prefix that decide what a write does, by kind.
+  /// The rules of a prefix that decide what a write does.
   private func writeRules(of prefix: [UInt8]) -> [PrefixRule] {
     (versionRules + FollowedPrefixes(rules).rules).filter { $0.prefix == prefix }
   }
@@ -129,7 +129,7 @@ package struct SharedSettings: Equatable, Sendable {
 extension PrefixRule {
   /// What a host needs to read it; nil if all releases with rules can.
   package var neededFeature: ProtocolLevel.Feature? {
-    if following != nil { return .following }
+    if let following { return following.sinceMilliseconds == nil ? .following : .secondSites }
     if denial != nil || publicAccess?.isPlain == false { return .publicPatterns }
     return [.keep, .versioning].contains(kind) || expiry?.isAboutVersions == true ? .versions : nil
   }

@@ -58,9 +58,14 @@ package struct VersionWriter: Hashable, Sendable, CustomStringConvertible {
 
   init(hash: UInt64) { self.hash = hash }
 
-  package init(tokenName: String) {
-    hash = tokenName.utf8.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
-  }
+  package init(tokenName: String) { hash = FNV1a.hash(tokenName.utf8) }
+
+  /// The writers of a second site's versions; no access key has such a name. The second marks a version whose time does not say when it
+  /// became the current one, as after a restore of the first site.
+  package static let follower = VersionWriter(tokenName: "kvctl follow")
+  package static let followerOfMisdated = VersionWriter(tokenName: "kvctl follow, misdated")
+
+  package var isFollower: Bool { self == .follower || self == .followerOfMisdated }
 
   /// Reads `description`.
   package init?(digits: ArraySlice<UInt8>) {

@@ -5,7 +5,7 @@ package enum VersionRequest: Equatable, Sendable {
   case list(VersionListRequest)
   /// A GET or HEAD of one version.
   case read(ValueRequest, VersionName)
-  case remove(Key, VersionName)
+  case remove(Key, VersionName, isOfFollower: Bool = false)
   /// A PUT whose value is a copy of one of its key's versions.
   case restore(ValueRequest, VersionName)
 
@@ -24,7 +24,7 @@ package enum VersionRequest: Equatable, Sendable {
     switch self {
     case .list: name
     case .read(let request, _), .restore(let request, _): "\(name) \(request.key)"
-    case .remove(let key, _): "\(name) \(key)"
+    case .remove(let key, _, _): "\(name) \(key)"
     }
   }
 
@@ -35,7 +35,7 @@ package enum VersionRequest: Equatable, Sendable {
     switch self {
     case .list(let request): request.prefix
     case .read(let request, _), .restore(let request, _): request.key.bytes
-    case .remove(let key, _): key.bytes
+    case .remove(let key, _, _): key.bytes
     }
   }
 

@@ -22,7 +22,16 @@ function figures(nodes, layout, availability) {
     figure("Values stored", told.some((node) => node.counting) ? "counting…" : about + countText(values),
       `${about}${bytesText(bytes)}${copies > 1 ? `, on disk ${copies} times` : ""}${old}${saved}`),
     availabilityFigure(nodes, copies, availability),
+    ...secondSiteFigures(told),
   ];
+}
+
+/** Up to when a second site has all of the first. Each host's time is true, so the latest counts. */
+function secondSiteFigures(nodes) {
+  const [node] = nodes.filter(({ follows }) => follows).toSorted((one, other) => (other.complete_up_to ?? "").localeCompare(one.complete_up_to ?? ""));
+  if (!node) return [];
+  const time = node.complete_up_to && new Date(node.complete_up_to).toLocaleString();
+  return [figure("Second site", time ? `complete up to ${time}` : "not complete yet", printable(node.follows))];
 }
 
 /** How much can be both read and written now, and which copies are missing. */

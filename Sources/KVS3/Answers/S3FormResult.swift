@@ -36,7 +36,7 @@ package struct S3FormResult: Equatable, Sendable {
     let page = text[HTTPByte.trim(text.span, 0..<text.count)]
     guard Self.isAbsoluteURL(page) else { return nil }
     let escaped = page.flatMap { byte in
-      (0x21...0x7E).contains(byte) ? [byte] : PercentCoding.encode(component: CollectionOfOne(byte))
+      HTTPByte.isVisible(byte) ? [byte] : PercentCoding.encode(component: CollectionOfOne(byte))
     }
     let (start, fragment) = (escaped.prefix { $0 != HTTPByte.hash }, escaped.drop { $0 != HTTPByte.hash })
     let stored = [("bucket", Array(bucket.utf8)), ("key", key), ("etag", Array("\"\(object.tag)\"".utf8))]

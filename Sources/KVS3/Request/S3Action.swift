@@ -17,6 +17,8 @@ package enum S3Action: Equatable, Sendable {
   case deleteBucketTagging
 
   case listObjects(S3ObjectListing)
+  /// kvnode's own, for followers. Its prefix is within the bucket.
+  case listSlots(SlotsRequest)
   /// The keys are in the body: `S3Deletions`.
   case deleteObjects
 

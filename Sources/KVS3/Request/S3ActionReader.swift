@@ -61,6 +61,13 @@ struct S3ActionReader {
     if query.contains("tagging") { return .getBucketTagging }
     if query.contains("uploads") { return .listUploads(try S3UploadListing(query)) }
     if let setting { return .bucketSetting(setting) }
+    if let text = query.bytes(SlotsRequest.parameter) {
+      guard let request = SlotsRequest(text, prefix: query.bytes("prefix") ?? []) else {
+        let expected = "nothing, or a group and up to \(SlotsRequest.placesMax) places in it, such as 7.0.255"
+        throw S3Error(argument: SlotsRequest.parameter, nil, "\(SlotsRequest.parameter): expected \(expected)")
+      }
+      return .listSlots(request)
+    }
     return .listObjects(try S3ObjectListing(query))
   }
 

@@ -86,7 +86,7 @@ extension HTTPRequestHead {
       let algorithm = isMD5 ? .md5 : try S3Checksum.Algorithm(name, after: S3Checksum.fieldPrefix, in: "the query")
       // A query has blanks where a client has not encoded the pluses of base64.
       let text = String(decoding: parameter.value, as: UTF8.self).replacing(" ", with: "+")
-      guard name.utf8.allSatisfy(HTTPByte.isToken), text.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) else {
+      guard name.utf8.allSatisfy(HTTPByte.isToken), text.utf8.allSatisfy(HTTPByte.isVisible) else {
         throw S3Error(argument: name, nil, "a checksum in the query is not in base64, or its name is not ASCII")
       }
       if isMD5 || !target.isSigned || Base64.decode(text) != emptyDigest(algorithm.digest) {

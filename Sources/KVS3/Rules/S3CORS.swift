@@ -27,7 +27,7 @@ package struct S3CORS: Equatable, Sendable {
   private static func origins(_ rule: XMLElement) throws(S3Error) -> AllowedOrigins {
     try rule.check(
       holdsOnly: ["ID", "MaxAgeSeconds"], repeated: ["AllowedOrigin", "AllowedMethod", "AllowedHeader", "ExposeHeader"])
-    let origins = try words("AllowedOrigin", rule) { (0x21...0x7E).contains($0) }
+    let origins = try words("AllowedOrigin", rule) { HTTPByte.isVisible($0) }
     let methods = try words("AllowedMethod", rule, of: HTTPByte.isToken)
     guard !origins.isEmpty, !methods.isEmpty else {
       throw S3Error(.malformedXML, "a CORSRule needs an AllowedOrigin and an AllowedMethod")

@@ -46,9 +46,20 @@ struct MetricsPage: Sendable {
       text.single(
         "kvnode_last_backup_age_seconds", .gauge, "Age of this host's last complete kvctl backup.", Double(seconds))
     }
+    writeSecondSites(to: &text)
     stores.map(\.repair).write(to: &text)
     writeProcess(to: &text)
     return text.text
+  }
+
+  private func writeSecondSites(to text: inout PrometheusText) {
+    guard let sites = notices.rules?.secondSites, !sites.isEmpty else { return }
+    let name = "kvnode_follow_complete_timestamp_seconds"
+    text.begin(name, .gauge, "Up to when a followed prefix is complete; 0 if it is not yet.")
+    for site in sites {
+      let prefix = String(decoding: PercentCoding.encode(site.prefix), as: UTF8.self)
+      text.sample(name, [("prefix", prefix)], Double((site.report.completeMilliseconds ?? 0) / 1000))
+    }
   }
 
   private func writeProblems(_ now: NodeStatus, to text: inout PrometheusText) {

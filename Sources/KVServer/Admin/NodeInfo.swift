@@ -28,7 +28,7 @@ struct NodeInfo: Sendable {
     case .owners(let key): return .json(Self.owners(of: key, cluster.topology).bytes)
     case .pass(let key, _), .parts(let key):
       return .failure(Failure(.badRequest, "\(request.name) \(key): the port for clients gives them"))
-    case .leftovers: return .failure(Failure(.badRequest, "\(request.name): the port for clients answers that"))
+    case .leftovers, .slots: return .failure(Failure(.badRequest, "\(request.name): the port for clients answers that"))
     case .bundle: return await offer(at: cluster.configuration.offerFile)
     case .methods: return .methods
     case .welcome: return .text(Self.welcome(own.version))

@@ -58,6 +58,8 @@ struct OwnStatus: Sendable {
       status.roomBytes = share.valueBytes(filling: store.reserve.room(in: space), cluster.topology)
     }
     status.backupAgeSeconds = backups.ageSeconds
+    let sites = notices.rules?.secondSites ?? []
+    (status.follows, status.completeMilliseconds) = (sites.summary, sites.completeMilliseconds)
     status.access = cluster.configuration.access.rule
     if cluster.access.isGuarded { status.publicAccess = cluster.settings.publicSummary }
     status.settings = AgreedSettings(cluster.configuration, digest: SHA256.digest)

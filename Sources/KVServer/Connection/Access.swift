@@ -115,13 +115,9 @@ final class AccessControl: Sendable {
       if let failure { throw .refused(failure) }
       return
     }
-    let needs =
-      switch request {
-      case .versions(let request): request.needs
-      // On a host without access keys, every client has the follower's.
-      case .value(let request) where request.isOfFollower: [need, Need(.manage, keys: need.keys)]
-      default: [need]
-      }
+    var needs = if case .versions(let request) = request { request.needs } else { [need] }
+    // On a host without access keys, every client has the follower's.
+    if request.isOfFollower { needs.append(Need(.manage, keys: need.keys)) }
     // A public rule opens values, not their old versions or the uploads of other clients.
     switch request {
     case .node(.leftovers, _), .versions: try checkWithoutRules(needs, request.subject, caller, client, cluster)

@@ -6,7 +6,7 @@ extension Cluster {
   func checkFollowing(_ request: Request, from caller: Caller) throws(ExchangeError) {
     let terms = if case .value(let request) = request { request.options.versionTerms } else { VersionTerms() }
     guard let key = request.changedKey else { return }
-    try checkFollowing(key, from: caller, isFollower: terms.original != nil, about: request.subject)
+    try checkFollowing(key, from: caller, isFollower: request.isOfFollower, about: request.subject)
     guard !terms.lock.isEmpty, VersionPolicy(of: key.bytes, versionRules).versioning?.hasLocks != true else { return }
     throw .refused(Failure(.badRequest, "\(request.subject): a lock needs a bucket with Object Lock; nothing was done"))
   }

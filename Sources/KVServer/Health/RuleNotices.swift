@@ -1,6 +1,7 @@
 import KVCluster
 import KVCore
 import KVHTTP
+import KVLinux
 import KVReplica
 import Synchronization
 
@@ -20,6 +21,8 @@ final class RuleNotices: Sendable {
   private let watch: PeerWatch
   private let unruled = Mutex(Unruled())
   private let expiryFailure = Mutex<String?>(nil)
+  /// By prefix; nil for one that has none. A prefix is missing until this host has tried to read its report.
+  private let reports = Mutex<[[UInt8]: FollowerReport?]>([:])
 
   init(_ layouts: LayoutStore, _ watch: PeerWatch) { (self.layouts, self.watch) = (layouts, watch) }
 
@@ -27,6 +30,28 @@ final class RuleNotices: Sendable {
 
   /// Why expiry has been failing for long; nil if it has not.
   func report(expiryFailure reason: String?) { expiryFailure.withLock { $0 = reason } }
+
+  /// Takes the followers' reports as far as they could be read. What was known of the others stays, and grows old.
+  func report(_ read: [[UInt8]: Result<FollowerReport?, ExchangeError>]) {
+    let followed = Set(layouts.current.value.followed.secondSites.map(\.prefix))
+    reports.withLock { known in
+      for (prefix, outcome) in read {
+        switch outcome {
+        case .success(let report): known.updateValue(report, forKey: prefix)
+        case .failure: known.updateValue(known[prefix] ?? nil, forKey: prefix)
+        }
+      }
+      known = known.filter { followed.contains($0.key) }
+    }
+  }
+
+  var secondSites: [SecondSite] {
+    let known = reports.withLock { $0 }
+    return layouts.current.value.followed.secondSites.map {
+      SecondSite(
+        prefix: $0.prefix, source: $0.source, sinceMilliseconds: $0.sinceMilliseconds, report: known[$0.prefix] ?? nil)
+    }
+  }
 
   var problems: [Problem] {
     var problems: [Problem] = []
@@ -40,16 +65,14 @@ final class RuleNotices: Sendable {
     if let key = unruled.firstKey {
       problems.append(Problem(.versionsWithoutRule, Self.shortened(key.description), figures: ["count": unruled.count]))
     }
-    let followed = layouts.current.value.followed.rules.map {
+    let followed = layouts.current.value.followed.rules.filter { $0.following?.sinceMilliseconds == nil }.map {
       "\(PrintableText.escape($0.prefix)) from \($0.following?.source ?? "")"
     }
     if !followed.isEmpty { problems.append(Problem(.following, Self.shortened(followed.listed))) }
+    let tried = reports.withLock { Set($0.keys) }
     return problems
+      + secondSites.filter { tried.contains($0.prefix) }.problems(atMilliseconds: Instant.wallNanoseconds / 1_000_000)
   }
 
-  /// A message begins with a key, and ends with what is wrong.
-  private static func shortened(_ text: String) -> String {
-    guard text.count > shownCharactersMax else { return text }
-    return "\(text.prefix(shownCharactersMax / 2))…\(text.suffix(shownCharactersMax / 2))"
-  }
+  private static func shortened(_ text: String) -> String { PrintableText.shortened(text, to: shownCharactersMax) }
 }

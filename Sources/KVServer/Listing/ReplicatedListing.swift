@@ -60,56 +60,17 @@ struct ReplicatedListing: Sendable {
 
   typealias Part = Result<ListPage, ExchangeError>
 
-  private enum News: Sendable {
-    case part(String, Part)
-    case othersAreLate
-    case patienceIsOver
-  }
-
   /// The hosts whose disks count, each once.
   private var hosts: Set<String> {
     Set(owners.filter { !layout.lost.contains($0.member) }.map(\.name))
   }
 
-  /// What they answer, by name. Slow hosts are asked only if another one fails, or takes its time.
+  /// What they answer, by name.
   private func parts(_ request: ListRequest) async -> [String: Part] {
-    let hosts = hosts
-    return await withTaskGroup(of: News.self) { group in
-      func ask(_ hosts: Set<String>) {
-        for host in hosts {
-          group.addTask(executorPreference: listing.network) { .part(host, await part(request, of: host)) }
-        }
-      }
-      func expect(_ news: News) {
-        group.addTask(executorPreference: listing.network) {
-          _ = await IOExecutor.current.wait(until: .after(Self.patience))
-          return news
-        }
-      }
-      var unasked = hosts.filter(listing.peers.isSlow)
-      ask(hosts.subtracting(unasked))
-      if !unasked.isEmpty { expect(.othersAreLate) }
-      var parts: [String: Part] = [:]
-      var isPatient = false
-      defer { group.cancelAll() }
-      while let news = await group.next() {
-        var isShort = false
-        switch news {
-        case .part(let host, let part):
-          parts[host] = part
-          if case .failure = part { isShort = true }
-        case .othersAreLate: isShort = true
-        case .patienceIsOver: group.cancelAll()
-        }
-        let (isAnswered, isWhole) = (parts.count + unasked.count == hosts.count, isWhole(parts))
-        if isAnswered, isWhole || unasked.isEmpty { break }
-        if !isWhole, isShort || isAnswered { ask(exchange(&unasked, with: [])) }
-        guard !isPatient, isWhole else { continue }
-        isPatient = true
-        expect(.patienceIsOver)
-      }
-      return parts
+    let gathering = PartsGathering(peers: listing.peers, network: listing.network, patience: Self.patience) {
+      await part(request, of: $0)
     }
+    return await gathering.parts(of: hosts, isWhole: isWhole)
   }
 
   func part(_ request: ListRequest, of host: String) async -> Part {

@@ -5,7 +5,8 @@ import KVReplica
 extension Client.Arrival {
   var isAboutValues: Bool {
     switch self {
-    case .s3, .request(.value), .request(.upload), .request(.list), .request(.versions), .request(.node(.leftovers, _)):
+    case .s3, .request(.value), .request(.upload), .request(.list), .request(.versions), .request(.node(.leftovers, _)),
+      .request(.node(.slots, _)):
       true
     case .request(.settings(let request)): !request.isListing
     case .request, .refused, .gone, .paused: false

@@ -150,9 +150,10 @@ final class ConnectionServer: Sendable {
       let allowed = access.grants(of: caller, at: client, cluster)
       let record = SettingsRecord(
         values: requests.values.singleFiles, author: caller.author(at: client.ipAddress, cluster))
+      let service = SettingsService(record: record, notices: requests.node.own.notices.rules)
       return Answer(
-        try await SettingsService(record: record).answer(asked, from: caller, allowed: allowed, cluster, &client.body))
-    case .versions(.remove(let key, let name)):
+        try await service.answer(asked, from: caller, allowed: allowed, cluster, &client.body))
+    case .versions(.remove(let key, let name, _)):
       return try await record.logger.recording(by: caller.author(at: client.ipAddress, cluster)) { _ in
         .removal(of: name, key)
       } _: { () async throws(ExchangeError) in

@@ -79,6 +79,7 @@ extension NodeParts {
       (network, PeerProbe(peers: peers, current: current, network: network)),
       (network, HistoryKeeper(history: history, metrics: metrics)),
       (network, SettingsKeeper(record: SettingsRecord(values: values.singleFiles))),
+      (network, FollowerReports(values: values.singleFiles, notices: ruleNotices)),
       (network, ExpiryWorker(values: values, feeds: feeds, notices: ruleNotices, metrics: metrics, logger: logger)),
     ]
   }

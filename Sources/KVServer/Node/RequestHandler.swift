@@ -46,6 +46,7 @@ final class RequestHandler: DiskService {
         try await values.leftovers(request)
       }
       return Answer(.json(leftovers.json.bytes))
+    case .node(.slots(let request), let mark?): return Answer(.message(try await files.slots(request, for: mark).bytes))
     case .list(let request):
       let page = readable(try await values.list(request, cluster), by: request.relayed, cluster).written(
         as: request.format)
@@ -72,7 +73,7 @@ final class RequestHandler: DiskService {
 
   /// What a client, or the node with that mark, can read of a page. A host may have gone back to an earlier release after an import.
   private func readable(_ page: ListPage, by mark: RelayMark?, _ cluster: Cluster) -> ListPage {
-    guard let mark else { return page.withoutVersionRecords }
+    guard let mark else { return page.forClients }
     let isEarlier = cluster.topology.peer(named: mark.node).map { files.relay.peers.watch.lacks(.following, $0) }
     return isEarlier == true ? page.withoutMilliseconds() : page
   }

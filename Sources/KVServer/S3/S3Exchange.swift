@@ -119,7 +119,7 @@ final class S3Exchange: Sendable {
     switch request.action {
     case .bucketSetting(let setting): setting == .location
     case .deleteBucket, .putBucketSetting, .deleteBucketSetting, .getBucketTagging, .putBucketTagging,
-      .deleteBucketTagging, .getACL, .putACL, .listUploads, .getLock, .putLock:
+      .deleteBucketTagging, .getACL, .putACL, .listUploads, .listSlots, .getLock, .putLock:
       false
     case .getObject, .headObject, .objectAttributes, .getObjectTagging, .listObjects: true
     case .copyObject, .copyPart: !head.statesLock
@@ -148,6 +148,8 @@ final class S3Exchange: Sendable {
     case .bucketSetting(.location) where !rules.openings(in: cluster.settings).isEmpty: []
     case .headBucket, .bucketSetting, .getBucketTagging, .listUploads: [Need(.list, keys: object)]
     case .listObjects(let listing): [Need(.list, keys: object + listing.prefix)]
+    // The digests show when other keys change.
+    case .listSlots(let request): [Need(.list, keys: object + request.prefix), Need(.status)]
     // Each key is looked at by itself, once it is known.
     case .deleteObjects, .postObject: []
     case .getACL: [Need(request.key == nil ? .list : .read, keys: object)]

@@ -184,6 +184,7 @@ final class S3Gateway: Sendable {
       try await buckets.changeBucketTags(exchange, document)
     case .listObjects(let listing) where exchange.reachesOldVersions: try await catalog.listVersions(listing, exchange)
     case .listObjects(let listing): try await catalog.listObjects(listing, exchange)
+    case .listSlots(let request): try await catalog.listSlots(request, exchange)
     case .deleteObjects: try await objects.deleteObjects(exchange, document, at: client)
     case .deleteObject: try await objects.deleteObject(exchange)
     case .objectAttributes(let question): try await objects.objectAttributes(question, exchange)

@@ -115,7 +115,9 @@ struct SettingsRecord: Sendable {
     _ edit: (inout SharedSettings) throws(Failure) -> Void
   ) async throws(ExchangeError) -> [String] {
     let (latest, what): (ProtocolLevel.Feature, _) =
-      features.contains(.following) ? (.following, "imports") : (.versions, "versions")
+      features.contains(.secondSites)
+      ? (.secondSites, "second sites")
+      : features.contains(.following) ? (.following, "imports") : (.versions, "versions")
     let absent = await exchange.absentHosts(for: latest)
     if absent.isEmpty, features.contains(.versions), await !values.peerRequests.layouts.founding.prepareForVersions() {
       let reason = "versions need the hosts to have agreed on a list (kvctl status); then repeat the request"
@@ -184,7 +186,7 @@ struct SettingsRecord: Sendable {
       {
         return (.none, isLost)
       }
-      throw Self.told(error, of: request, subject)
+      throw error.told(of: request, subject)
     }
   }
 
@@ -210,7 +212,7 @@ struct SettingsRecord: Sendable {
       } catch {
         if error.kind == .preconditionFailed { return false }
         guard error.kind == .unavailable, resends < Self.resendsMax else {
-          throw Self.told(error, of: request, subject)
+          throw error.told(of: request, subject)
         }
       }
     }
@@ -228,10 +230,12 @@ struct SettingsRecord: Sendable {
       throw Failure(.badRequest, "\(subject): it cannot be stored: \(error); nothing was done")
     }
   }
+}
 
-  /// A failure about the record, without its key.
-  private static func told(_ error: ExchangeError, of request: ValueRequest, _ subject: String) -> ExchangeError {
-    guard case .refused(let failure) = error else { return error }
+extension ExchangeError {
+  /// A failure about a record of the nodes, without its key.
+  func told(of request: ValueRequest, _ subject: String) -> ExchangeError {
+    guard case .refused(let failure) = self else { return self }
     let message = "\(subject): \(failure.reason(about: request.subject))"
     return .refused(Failure(failure.kind, message, outcome: request.operation.isRead ? WriteOutcome.none : .unknown))
   }

@@ -2,12 +2,15 @@ import KVCluster
 import KVCore
 import KVDialect
 import KVHTTP
+import KVLinux
 import KVReplica
 import KVStore
 
 /// Answers `/?tokens`, `/?rules` and `/?changes`. No answer has a secret or a hash.
 struct SettingsService: Sendable {
   let record: SettingsRecord
+  /// Nil on a node without a status.
+  let notices: RuleNotices?
 
   /// `allowed` is all that the client may do.
   func answer(
@@ -24,6 +27,12 @@ struct SettingsService: Sendable {
       return Self.done(try await record.change(subject) { settings throws(Failure) in try settings.add(token) })
     case .revokeToken(let name): return try await revoke(name, cluster)
     case .listRules: return rules(allowed, cluster)
+    case .readReport(let prefix):
+      try await reports?.refresh(prefix)
+      return rules(allowed, cluster)
+    case .report(let prefix, let report):
+      try await reports?.store(report, of: prefix, by: caller.name)
+      return Self.done([])
     case .listChanges:
       var object = JSONObject()
       object.add("changes", cluster.settings.history.entries.reversed().map(\.json))
@@ -41,14 +50,18 @@ struct SettingsService: Sendable {
     }
   }
 
+  private var reports: FollowerReports? { notices.map { FollowerReports(values: record.values, notices: $0) } }
+
   /// Returns the hosts that do not use the rules yet. The client that has a prefix follow is its follower.
   private func set(_ effects: [PrefixRule.Effect], for prefix: [UInt8], _ subject: String, _ caller: Caller)
     async throws(ExchangeError) -> [String]
   {
     let rules = effects.map { PrefixRule(prefix: prefix, $0) }
+    let now = Instant.wallNanoseconds / 1_000_000
     func edit(_ settings: inout SharedSettings) {
       for rule in rules {
-        let following = rule.following.map { Following(source: $0.source, tokenName: caller.name) }
+        let earlier = FollowedPrefixes(settings.rules).rules.first { $0.prefix == prefix }?.following
+        let following = rule.following?.granted(to: caller.name, after: earlier, atMilliseconds: now)
         settings.set(following.map(PrefixRule.Effect.following) ?? rule.effect, for: prefix)
       }
     }
@@ -131,7 +144,15 @@ struct SettingsService: Sendable {
     }
     var object = JSONObject()
     object.add("allowed", allowed.description)
-    object.add("rules", shown.map(\.json))
+    let reports = Dictionary(notices?.secondSites.map { ($0.prefix, $0.report) } ?? []) { first, _ in first }
+    object.add(
+      "rules",
+      shown.map { rule in
+        var entry = rule.json
+        if rule.following != nil { reports[rule.prefix]?.add(to: &entry) }
+        return entry
+      })
+    if record.exchange.copy.isExpiryPaused { object.add("expiry", "paused") }
     // An undo counts back from the cluster's time, and the answer's Date is this host's.
     let time = HTTPDate(nanosecondsSince1970: record.values.own.store.clock.nanoseconds)
     if abs(time.secondsSince1970 - HTTPDate.now.secondsSince1970) > StampClock.toleranceSeconds {

@@ -50,7 +50,7 @@ struct Intake: Sendable {
       // A host that belongs to no cluster is member 0.
       if let ballot = value.attribute?.ballot, ballot.member != Member(0), !value.isAdopted { return .outdated }
       // The access keys and rules of a host on its own are not the cluster's.
-      if key == SettingsVersion.key { return .outdated }
+      if key == SettingsVersion.key || key.bytes.starts(with: FollowerReport.keyPrefix) { return .outdated }
       if key.isOldVersion, value.isAdopted { return .refused(.isOldVersion) }
       if await takeHere(key, value, in: store) { return .taken }
       return await take(key, value)

@@ -18,6 +18,7 @@ final class ValueService: Sendable {
   let cached: CachedValues
   let listing: Listing
   let peerRequests: PeerRequestHandler
+  let slotFiles: SlotFiles
   let relayedReads = RelayedReads()
   let verifiedBlocks = VerifiedBlocks()
   /// How many `DiskVisit`s there are.
@@ -31,6 +32,7 @@ final class ValueService: Sendable {
   ) {
     (self.current, self.own, self.shared, self.relay) = (current, own, shared, relay)
     (self.cached, self.listing, self.peerRequests) = (cached, listing, peerRequests)
+    slotFiles = SlotFiles(own.store)
     suspects = Suspects(own.store, shared.coordinator.backgroundTasks)
   }
 

@@ -149,11 +149,7 @@ extension VersionedValues {
       }
       guard let (key, number) = (try? Key(value.key))?.versionOf else { continue }
       value.key = key.bytes
-      // Its file may be unreadable, or have been copied without attributes.
-      if let number, value.versionRecord == nil {
-        value.versionRecord =
-          VersionRecord(number: number, storedAtMilliseconds: max(value.modifiedAt.millisecondsSince1970, 0))
-      }
+      if let number { value.numberIfUnrecorded(number) }
       histories[key.bytes, default: History(key: key.bytes)].add(value, number)
     }
     return (histories.values.map(Entry.history) + groups.map(Entry.group))

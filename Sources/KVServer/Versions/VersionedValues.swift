@@ -199,11 +199,11 @@ extension VersionedValues {
       guard let (_, answer) = try await read(asked, name) else { throw absent }
       guard let answer else { throw .refused(Failure(.notFound, "\(request.subject): that version is a deletion")) }
       return answer
-    case .remove(let key, .null)
+    case .remove(let key, .null, _)
     where values.current.value.topology.isAlone && values.current.value.topology.layout == nil:
       guard try await singleFiles.delete(key) else { throw absent }
       return Answer(.deleted(key, existed: true))
-    case .remove(let key, let name):
+    case .remove(let key, let name, _):
       guard try await remove(name, of: key) != nil else { throw absent }
       return Answer(.deleted(key, existed: true))
     case .restore(let put, let name): return Answer(try await restore(name, as: put))

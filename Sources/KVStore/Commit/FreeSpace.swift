@@ -83,5 +83,6 @@ package final class FreeSpace: Sendable {
 
 extension Key {
   /// A full cluster must be able to revoke a key, and to free room by a rule. Their record is one value of 1 MiB at most.
-  var mayUseReserve: Bool { self == SettingsVersion.key }
+  /// A follower must be able to report that the cluster is full.
+  var mayUseReserve: Bool { self == SettingsVersion.key || bytes.starts(with: FollowerReport.keyPrefix) }
 }

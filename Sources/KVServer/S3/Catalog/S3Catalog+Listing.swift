@@ -14,6 +14,18 @@ extension S3Catalog {
     return page
   }
 
+  func listSlots(_ asked: SlotsRequest, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
+    // A bucket that is gone must not look empty. One check for each pass of a follower is enough.
+    if asked.group == nil { _ = try await bucket(exchange) }
+    let prefix = Array((exchange.rules.prefix + asked.prefix).prefix(Key.bytesMax))
+    let request = SlotsRequest(prefix: prefix, group: asked.group, places: asked.places)
+    guard let answer = try await values.singleFiles.slots(request) else {
+      throw .notImplemented("?\(SlotsRequest.parameter) before all hosts have this release and a layout")
+    }
+    let fields: HTTPFields = ["Content-Type": "application/octet-stream", "Cache-Control": "no-store"]
+    return .written(HTTPResponseHead(status: 200, fields: fields), answer.bytes)
+  }
+
   func listObjects(_ listing: S3ObjectListing, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
     let owner = exchange.owner(try await self.bucket(exchange))
     let bucket = Array("\(exchange.bucket)/".utf8)

@@ -21,12 +21,20 @@ final class LocalDisks: DiskListing {
   func page(_ request: ListRequest, of peer: Peer, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
     var request = request
     (request.relayed, request.isPartial) = (cluster.topology.relayMark, false)
-    let link = PeerLink(peers: peers, peer: peer, limits: cluster.limits, subject: "LIST")
+    return try await ask(peer, about: "LIST", cluster) { [request] disk throws(ExchangeError) in
+      try await disk.list(request, disk.current.value)
+    }
+  }
+
+  /// Any question to one disk.
+  func ask<Part: Sendable>(
+    _ peer: Peer, about subject: String, _ cluster: Cluster,
+    _ question: @escaping @Sendable (ValueService) async throws(ExchangeError) -> Part
+  ) async throws(ExchangeError) -> Part {
+    let link = PeerLink(peers: peers, peer: peer, limits: cluster.limits, subject: subject)
     let visit = try visit(link, cluster)
-    let outcome = try await link.call { [request] in
-      await Result(of: { () async throws(ExchangeError) in
-        try await visit.disk.files.list(request, visit.disk.files.current.value)
-      })
+    let outcome = try await link.call {
+      await Result(of: { () async throws(ExchangeError) in try await question(visit.disk.files) })
     }
     return try outcome.mapError { failed(visit.naming($0), link) }.get()
   }

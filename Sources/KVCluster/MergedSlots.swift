@@ -1,0 +1,29 @@
+import KVCore
+
+extension SlotsAnswer {
+  /// A cluster's answer from those of its disks, among which is a majority of each slot's owners.
+  ///
+  /// Every acknowledged write has changed such a majority, so it has changed the group's digest. Where a majority has the same digest
+  /// for a slot, what one of them lists is decided. Otherwise only the names of the keys are told, by all owners.
+  package init(merging parts: [Member: SlotsAnswer], to request: SlotsRequest, _ layout: Layout) {
+    self.init()
+    let ordered = parts.sorted { $0.key.number < $1.key.number }
+    groupDigests = (0..<(request.group == nil ? Slot.groupCount : 1)).map { index in
+      FNV1a.hash(numbers: [layout.version] + ordered.flatMap { [UInt64($0.key.number), $0.value.groupDigests[index]] })
+    }
+    guard let group = request.group else { return }
+    let views = Slot.all(inGroup: group).map(layout.view)
+    slotDigests = views.enumerated().map { place, view in
+      let told = view.owners.compactMap { parts[$0]?.slotDigests[place] }
+      return told.first { digest in told.count { $0 == digest } >= view.quorumCount }
+    }
+    listings = request.places.enumerated().map { index, place in
+      let told = views[place].owners.compactMap { parts[$0] }
+      if let digest = slotDigests[place], let part = told.first(where: { $0.slotDigests[place] == digest }) {
+        return part.listings[index]
+      }
+      let keys = Set(told.flatMap { $0.listings[index].map(\.key) }).sorted { $0.lexicographicallyPrecedes($1) }
+      return keys.map { SlotKey(key: $0, versions: nil) }
+    }
+  }
+}

@@ -1,0 +1,61 @@
+import KVHTTP
+
+/// What a host knows of a prefix that follows another store for good.
+package struct SecondSite: Equatable, Sendable {
+  /// How long a follower may fail or be silent, and how far behind it may be otherwise.
+  package static let troubleSecondsMax: Int64 = 60
+  package static let lagSecondsMax: Int64 = 900
+
+  package let prefix: [UInt8]
+  package let source: String
+  /// Without a report of its rule, this is an empty one that was received when the rule was set.
+  package let report: FollowerReport
+
+  package init(prefix: [UInt8], source: String, sinceMilliseconds: Int64, report: FollowerReport?) {
+    var empty = FollowerReport(sinceMilliseconds: sinceMilliseconds)
+    empty.receivedMilliseconds = sinceMilliseconds
+    (self.prefix, self.source) = (prefix, source)
+    self.report = report.flatMap { $0.sinceMilliseconds == sinceMilliseconds ? $0 : nil } ?? empty
+  }
+
+  package var name: String { PrintableText.shortened(PrintableText.escape(prefix), to: 100) }
+
+  /// Why it needs attention; nil if it does not. A first copy may take days.
+  package func trouble(atMilliseconds now: Int64) -> String? {
+    let age = { (time: Int64) in (now - time) / 1000 }
+    let reason: String? =
+      if age(report.receivedMilliseconds) > Self.troubleSecondsMax {
+        "its follower does not run, or its reports cannot be read"
+      } else if let failure = report.failure {
+        age(report.completeMilliseconds ?? report.sinceMilliseconds) > Self.troubleSecondsMax ? failure : nil
+      } else {
+        age(report.completeMilliseconds ?? now) > Self.lagSecondsMax ? "a pass takes long, as over a slow link" : nil
+      }
+    return reason.map { "\(name) is \(FollowerReport.text(ofComplete: report.completeMilliseconds)): \($0)" }
+  }
+}
+
+extension [SecondSite] {
+  /// The earliest of their times; nil if one is not complete yet.
+  package var completeMilliseconds: Int64? {
+    let times = compactMap(\.report.completeMilliseconds)
+    return times.count == count ? times.min() : nil
+  }
+
+  /// The first few prefixes, and where they come from.
+  package var summary: String? {
+    guard !isEmpty else { return nil }
+    let names = prefix(4).map(\.name) + (count > 4 ? ["\(count - 4) more"] : [])
+    return "\(names.listed) from \(PrintableText.shortened(Set(map(\.source)).sorted().listed, to: 300))"
+  }
+
+  /// A status has limited room, so only the first trouble is told.
+  package func problems(atMilliseconds now: Int64) -> [Problem] {
+    let (troubles, holding) = (compactMap { $0.trouble(atMilliseconds: now) }, filter(\.report.isHolding))
+    let others = troubles.count > 1 ? " (and \(Counted(troubles.count - 1, "other prefix", "other prefixes")))" : ""
+    return [
+      troubles.first.map { Problem(.followerBehind, $0 + others) },
+      holding.summary.map { Problem(.followerHolding, $0) },
+    ].compactMap(\.self)
+  }
+}

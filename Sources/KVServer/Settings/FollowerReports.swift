@@ -1,0 +1,72 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVReplica
+
+/// The reports of followers as the cluster keeps them. As a worker it reads them for this host's status.
+struct FollowerReports: Worker {
+  private static let subject = "FOLLOWER"
+
+  let values: ValueService
+  let notices: RuleNotices
+
+  private var followed: FollowedPrefixes { values.current.value.followed }
+
+  var pace: Duration { followed.secondSites.isEmpty ? Self.idlePace : .seconds(5) }
+  var events: [Event] { [values.peerRequests.layouts.settings.copy.changes] }
+
+  func begin() async { await step() }
+
+  func step() async {
+    var outcomes: [[UInt8]: Result<FollowerReport?, ExchangeError>] = [:]
+    for site in followed.secondSites {
+      outcomes[site.prefix] = await Result(of: { () async throws(ExchangeError) in try await stored(site.prefix) })
+    }
+    notices.report(outcomes)
+  }
+
+  /// Reads the report of a prefix now, so that this host tells the latest.
+  func refresh(_ prefix: [UInt8]) async throws(ExchangeError) {
+    notices.report([prefix: .success(try await stored(prefix))])
+  }
+
+  /// Refuses a report of another rule than the present one, or by another client than its follower.
+  func store(_ report: FollowerReport, of prefix: [UInt8], by tokenName: String?) async throws(ExchangeError) {
+    guard let rule = followed.rules.first(where: { $0.prefix == prefix })?.following,
+      rule.sinceMilliseconds == report.sinceMilliseconds, rule.tokenName == tokenName
+    else {
+      throw .refused(Failure(.conflict, "\(Self.subject): that client does not follow the prefix (kvctl rule list)"))
+    }
+    var report = report
+    report.receivedMilliseconds = Instant.wallNanoseconds / 1_000_000
+    // A follower's clock that is ahead must not promise what is still to be written.
+    report.completeMilliseconds = report.completeMilliseconds.map { min($0, report.receivedMilliseconds) }
+    if report.completeMilliseconds == nil, let last = try await stored(prefix),
+      last.sinceMilliseconds == report.sinceMilliseconds
+    {
+      report.completeMilliseconds = last.completeMilliseconds
+    }
+    let request = ValueRequest(.put, Self.key(of: prefix))
+    do throws(ExchangeError) { _ = try await values.answer(request, bytes: report.bytes) } catch {
+      throw error.told(of: request, Self.subject)
+    }
+    notices.report([prefix: .success(report)])
+  }
+
+  /// One that is damaged or cannot be understood promises nothing, and the next replaces it.
+  private func stored(_ prefix: [UInt8]) async throws(ExchangeError) -> FollowerReport? {
+    var request = ValueRequest(.get, Self.key(of: prefix))
+    (request.consistency, request.options.isInternal) = (.majority, true)
+    do throws(ExchangeError) {
+      guard let answer = try await values.answerIfPresent(request) else { return nil }
+      return try await values.bytes(of: answer, to: request, max: FollowerReport.bytesMax).flatMap {
+        try? FollowerReport($0)
+      }
+    } catch {
+      guard error.kind == .storeFailed else { throw error.told(of: request, Self.subject) }
+      return nil
+    }
+  }
+
+  private static func key(of prefix: [UInt8]) -> Key { FollowerReport.key(of: prefix, digest: SHA256.digest) }
+}

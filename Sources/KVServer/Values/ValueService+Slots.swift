@@ -1,0 +1,107 @@
+import KVCluster
+import KVCore
+import KVDialect
+import KVHTTP
+import KVLinux
+import KVReplica
+import KVStore
+
+/// Answers a `SlotsRequest`: for this disk, and for a client from the answers of all disks.
+extension ValueService {
+  private static let subject = "SLOTS"
+  /// A follower asks hundreds of times for a few seconds of changes.
+  private static let slotsPatience = Duration.milliseconds(250)
+
+  /// Nil if this cluster has no digests to tell, so that the follower has to list all keys.
+  func slots(_ request: SlotsRequest) async throws(ExchangeError) -> SlotsAnswer? {
+    try await current.retryingIfStale(current.value) { cluster throws(ExchangeError) in
+      let (topology, watch) = (cluster.topology, relay.peers.watch)
+      guard let layout = topology.layout else {
+        return topology.isAlone && cluster.configuration.diskPatterns.isEmpty
+          ? try await ownSlots(request, cluster) : nil
+      }
+      guard !topology.otherStoringPeers.contains(where: { watch.lacks(.secondSites, $0) }) else { return nil }
+      let answer = SlotsAnswer(merging: try await parts(request, layout, cluster), to: request, layout)
+      guard current.value.topology.layoutVersion == layout.version else { throw .staleLayout(.listingOutdated) }
+      return answer
+    }
+  }
+
+  /// This disk's part, for the node with that mark.
+  func slots(_ request: SlotsRequest, for mark: RelayMark) async throws(ExchangeError) -> SlotsAnswer {
+    if current.value.topology.isBehind(mark) { await peerRequests.catchUp(with: mark.node, current.value) }
+    let cluster = current.value
+    if let failure = cluster.topology.listingDisagreement(with: mark) { throw .refused(failure) }
+    return try await ownSlots(request, cluster)
+  }
+
+  private func ownSlots(_ request: SlotsRequest, _ cluster: Cluster) async throws(ExchangeError) -> SlotsAnswer {
+    let (name, hasCopies) = (cluster.configuration.nodeName, cluster.topology.layout?.hasCopies == true)
+    guard !hasCopies || listing.decisions.mayVote else {
+      throw .refused(Failure(.unavailable, "\(Self.subject): what is on the disk of \(name) does not count yet"))
+    }
+    var answer: SlotsAnswer
+    do throws(StoreError) { answer = try await slotFiles.answer(to: request) } catch {
+      throw .refused(Failure(.storeFailed, "\(Self.subject): \(name): \(error.reason)"))
+    }
+    // A file that cannot be read is in no digest. Only other copies make up for that.
+    let unreadable = own.store.index.unreadable
+    if let reason = unreadable.text, unreadable.hidesKeys || !hasCopies {
+      throw .refused(Failure(.storeFailed, "\(Self.subject): \(name): \(reason)"))
+    }
+    answer.member = cluster.topology.ownMember
+    return answer
+  }
+
+  private func parts(_ request: SlotsRequest, _ layout: Layout, _ cluster: Cluster) async throws(ExchangeError)
+    -> [Member: SlotsAnswer]
+  {
+    let storing = Set(layout.lists.flatMap { $0.members.filter(\.storesValues).map(\.member) }).subtracting(layout.lost)
+    let names = Set(layout.members.filter { storing.contains($0.member) }.map(\.name))
+    let byMember = { (outcomes: [String: Result<SlotsAnswer, ExchangeError>]) in
+      var parts: [Member: SlotsAnswer] = [:]
+      for case .success(let part) in outcomes.values {
+        if let member = part.member, storing.contains(member) { parts[member] = part }
+      }
+      return parts
+    }
+    let isWhole = { layout.hasMajorities(without: storing.subtracting(byMember($0).keys)) }
+    let gathering = PartsGathering(peers: listing.peers, network: listing.network, patience: Self.slotsPatience) {
+      name in
+      await Result(of: { () async throws(ExchangeError) in try await self.part(request, of: name, cluster) })
+    }
+    let outcomes = await gathering.parts(of: names, isWhole: isWhole)
+    guard isWhole(outcomes) else { throw Self.shortfall(outcomes) }
+    return byMember(outcomes)
+  }
+
+  private static func shortfall(_ outcomes: [String: Result<SlotsAnswer, ExchangeError>]) -> ExchangeError {
+    let failures = outcomes.sorted { $0.key < $1.key }.compactMap { _, outcome -> Failure? in
+      if case .failure(.refused(let failure)) = outcome { failure } else { nil }
+    }
+    if let stale = failures.first(where: { $0.kind == .misdirected }) { return .staleLayout(stale) }
+    let reason = failures.first.map { "; \($0.reason(about: subject))" } ?? ""
+    return .refused(Failure(.unavailable, "\(subject): too few nodes answer\(reason)"))
+  }
+
+  private func part(_ request: SlotsRequest, of name: String, _ cluster: Cluster) async throws(ExchangeError)
+    -> SlotsAnswer
+  {
+    if name == cluster.configuration.nodeName { return try await ownSlots(request, cluster) }
+    guard let peer = cluster.topology.peer(named: name) else {
+      throw .refused(Failure(.unavailable, "\(Self.subject): the address of \(name) is not known"))
+    }
+    let mark = cluster.topology.relayMark
+    if peer.host == cluster.topology.hostName {
+      return try await relay.local.ask(peer, about: Self.subject, cluster) { disk throws(ExchangeError) in
+        try await disk.slots(request, for: mark)
+      }
+    }
+    let question = PeerQuestion(
+      subject: Self.subject, head: request.head(to: peer, mark: mark), answerBytesMax: SlotsAnswer.bytesMax)
+    let bytes = try await listing.peers.ask(question, of: peer, cluster.limits)
+    do throws(ByteReader.Malformed) { return try SlotsAnswer(bytes, to: request) } catch {
+      throw listing.peers.malformed(.bad("\(error)"), question, of: peer)
+    }
+  }
+}

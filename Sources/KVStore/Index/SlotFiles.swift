@@ -1,0 +1,79 @@
+import KVCluster
+import KVCore
+import KVLinux
+import Synchronization
+
+/// One disk's answers to a `SlotsRequest`.
+package final class SlotFiles: Sendable {
+  private let store: Store
+  /// A follower asks every second, so the index is read only for groups that have changed.
+  private let groupDigests = Mutex<[Int: (digest: UInt64, stamp: StoreUsage.ChangeStamp)]>([:])
+
+  package init(_ store: Store) { self.store = store }
+
+  package func answer(to request: SlotsRequest) async throws(StoreError) -> SlotsAnswer {
+    var answer = SlotsAnswer()
+    guard let group = request.group else {
+      for group in 0..<Slot.groupCount { answer.groupDigests.append(try await digest(of: group)) }
+      return answer
+    }
+    let digests = try await store.groupFiles.summary(of: group).digest.slots
+    (answer.groupDigests, answer.slotDigests) = ([FNV1a.hash(numbers: digests)], digests)
+    guard !request.places.isEmpty else { return answer }
+    var wanted = SlotSet()
+    for place in request.places { wanted.insert(place) }
+    let all = try await store.groupFiles.states(of: group, in: wanted, behind: nil, limit: .max).page
+    let states = Dictionary(grouping: all, by: \.key.slot.place)
+    for place in request.places {
+      let (digest, keys) = await listing(of: states[place] ?? [], below: request.prefix)
+      answer.slotDigests[place] = digest
+      answer.listings.append(keys)
+    }
+    return answer
+  }
+
+  private func digest(of group: Int) async throws(StoreError) -> UInt64 {
+    if let kept = groupDigests.withLock({ $0[group] }), store.usage.isUnchanged(shard: group, since: kept.stamp) {
+      return kept.digest
+    }
+    let stamp = store.usage.changeStamp(shard: group)
+    let digest = FNV1a.hash(numbers: try await store.groupFiles.summary(of: group).digest.slots)
+    groupDigests.withLock { $0[group] = (digest, stamp) }
+    return digest
+  }
+
+  /// The digest is that of the very files that are listed; nil if one has changed meanwhile.
+  private func listing(of states: [KeyState], below prefix: [UInt8]) async -> (UInt64?, [SlotKey]) {
+    var digest: UInt64? = states.reduce(0) { $0 ^ GroupDigest.hash($1) }
+    var keys: [SlotKey] = []
+    for (key, files) in Dictionary(grouping: states, by: { $0.key.versionOf?.key ?? $0.key })
+    where !key.isReserved && key.bytes.starts(with: prefix) {
+      let isShort = files.count <= SlotKey.versionsMax
+      let versions = isShort ? await store.files.perform { self.versions(of: key, in: files) } : nil
+      if isShort, versions == nil { digest = nil }
+      if versions?.isEmpty != true { keys.append(SlotKey(key: key.bytes, versions: versions)) }
+    }
+    return (digest, keys.sorted { $0.key.lexicographicallyPrecedes($1.key) })
+  }
+
+  /// Nil if a file is no longer in that state, or cannot be read.
+  private func versions(of key: Key, in files: [KeyState]) -> [SlotKey.Version]? {
+    var versions: [SlotKey.Version] = []
+    for state in files {
+      let head = try? store.files.open(state.key)?.head
+      // After the fields: if the file still has its state, they are of that state too.
+      let reading = store.groupFiles.indexer.reading(of: state.key, saved: SavedListing())
+      guard reading.indexed.record?.state == state else { return nil }
+      guard var value = (reading.indexed.marker ?? reading.indexed.listed)?.whole else { continue }
+      value.key = key.bytes
+      if let number = state.key.versionOf?.number { value.numberIfUnrecorded(number) }
+      let details = head.map { ($0.whole ?? $0).fields.detailsHash }
+      versions.append(SlotKey.Version(ListedVersion(value, isCurrent: state.key == key), detailsHash: details ?? 0))
+    }
+    // An old-version key with the current version's number counts for nothing.
+    let current = versions.first(where: \.listed.isCurrent)?.listed.name
+    return versions.filter { $0.listed.isCurrent || $0.listed.name != current }.sorted {
+      $0.listed.place < $1.listed.place
+    }
+  }
+}
